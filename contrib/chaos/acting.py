@@ -1,7 +1,8 @@
 """Reads acting logs and computes from them who acted when, and whether two ever did at once.
 
 A line is `BOOT_NS EVENT TERM UNTIL_NS NODE PID [KEY=VALUE...]`. From a `begin` or `extend` on the
-node may act until UNTIL_NS or until the next line of its process, whichever is first. Events and
+node may act until UNTIL_NS or until the next line of its process, whichever is first. A
+`release` of its next process ends that term too. Events and
 pairs that are not known are passed over, so that later releases may write more.
 """
 
@@ -36,8 +37,13 @@ class Evidence:
                 self.doubts.append(f"{name}: {line.node} lost {line.pairs.get('count')} lines")
             elif line.event == "begin":
                 self.begins.append(line)
+        released = {line.term: line.at for line in lines if line.event == "release"}
         for process in processes(lines):
-            self.windows += windows(process)
+            for window in windows(process):
+                # A release counts only if the process wrote nothing after it.
+                end = released.get(window.term, 0)
+                is_cut = process[-1].at < end < window.end
+                self.windows.append(window._replace(end=end) if is_cut else window)
         self.windows.sort()
 
     def judge(self):

@@ -6,7 +6,7 @@ Only Python's standard library. Every process it starts ends with it.
 from .etcd import Etcd
 from .machines import Machine, loopback_bytes, network, own_network
 from .process import PATIENCE, ROOT, Process, binary, fail, until
-from .quorate import NAMES, TIMINGS, Node, Quorate, moment
+from .quorate import NAMES, TIMINGS, Node, Quorate
 
 __all__ = [
     "NAMES",
@@ -21,7 +21,6 @@ __all__ = [
     "binary",
     "fail",
     "loopback_bytes",
-    "moment",
     "network",
     "own_network",
     "until",

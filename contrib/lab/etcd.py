@@ -3,11 +3,8 @@
 import atexit
 import http.client
 import json
-import random
 import shutil
-import signal
 import tempfile
-import time
 from pathlib import Path
 
 from .process import Process, fail, until
@@ -17,11 +14,10 @@ class Etcd:
     """Three etcd members at their defaults: heartbeat 100 ms, election time-out 1 s."""
 
     name = "etcd"
-    election_timeout = 1.0
 
     def __init__(self, count=3):
         if not shutil.which("etcd"):
-            fail("--etcd needs etcd (Debian: apt-get install etcd-server)")
+            fail("--others needs etcd (Debian: apt-get install etcd-server)")
         self.place = Path(tempfile.mkdtemp(prefix="etcd-bench-"))
         atexit.register(shutil.rmtree, self.place, ignore_errors=True)
         self.hosts = [f"127.0.1.{i + 1}" for i in range(count)]
@@ -29,15 +25,19 @@ class Etcd:
         for index in range(count):
             self.start_member(index)
 
-    def start_member(self, index):
-        hosts = [f"m{i}=http://{host}:2380" for i, host in enumerate(self.hosts)]
-        peer, client = f"http://{self.hosts[index]}:2380", f"http://{self.hosts[index]}:2379"
-        line = ["etcd", "--name", f"m{index}", "--data-dir", self.place / f"m{index}"]
+    @staticmethod
+    def line(place, addresses, index):
+        """The command that starts one member."""
+        hosts = [f"m{i}=http://{host}:2380" for i, host in enumerate(addresses)]
+        peer, client = f"http://{addresses[index]}:2380", f"http://{addresses[index]}:2379"
+        line = ["etcd", "--name", f"m{index}", "--data-dir", place / f"m{index}"]
         line += ["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer]
         line += ["--listen-client-urls", client, "--advertise-client-urls", client]
-        line += ["--initial-cluster", ",".join(hosts), "--initial-cluster-state", "new"]
+        return [*line, "--initial-cluster", ",".join(hosts), "--initial-cluster-state", "new"]
+
+    def start_member(self, index):
         with open(self.place / f"m{index}.log", "ab") as log:
-            self.members[index] = Process(line, log)
+            self.members[index] = Process(self.line(self.place, self.hosts, index), log)
 
     def is_leader(self, index):
         """Whether the member says of itself that it leads; None if it does not answer."""
@@ -56,23 +56,6 @@ class Etcd:
 
     def settle(self):
         return until("the etcd cluster settles", self.settled) - 1
-
-    def failover(self, number, heartbeat=0.1):
-        """Seconds from that signal to the leader until another member says that it leads."""
-        leader = self.settle()
-        time.sleep(1.0 + random.random() * heartbeat)
-        others = [index for index in range(len(self.members)) if index != leader]
-        start = time.monotonic()
-        self.members[leader].send(number)
-        until(
-            "another member leads",
-            lambda: any(self.is_leader(index) for index in others),
-            pause=0.0005,
-        )
-        took = time.monotonic() - start
-        self.members[leader].wait()
-        self.start_member(leader)
-        return took
 
     def stop(self):
         for member in self.members:

@@ -20,7 +20,7 @@ class Machine:
         )
         if self.holder.stdout.readline() != b"inside\n":
             fail("this machine forbids network namespaces: run as root")
-        self.index, self.pid = index, self.holder.pid
+        self.index, self.pid, self.hub = index, self.holder.pid, hub
         self.prefix = ["nsenter", f"--net=/proc/{self.pid}/ns/net"]
         self.address = f"10.99.1.{index + 1}"
 

@@ -12,7 +12,6 @@ import subprocess
 import tempfile
 import threading
 import time
-from datetime import datetime
 from pathlib import Path
 
 from .process import PATIENCE, Process, fail, until
@@ -22,6 +21,8 @@ TIMINGS = {
     "default": ("{heartbeat: 500ms, dead_after: 4s, stop: 500ms}", 0.5, 4.0, 0.05),
     "lan": ("{heartbeat: 100ms, dead_after: 600ms, stop: 150ms}", 0.1, 0.6, 0.02),
     "wan": ("{heartbeat: 1s, dead_after: 8s, stop: 2s}", 1.0, 8.0, 0.1),
+    # It forgets so soon that promises shrink and grow between any two faults.
+    "auto": ("{heartbeat: 50ms, dead_after: 1s, stop: 150ms, adapt: 1s}", 0.05, 1.0, 0.02),
 }
 NAMES = ["alpha", "bravo", "charlie", "delta", "echo"]
 
@@ -216,24 +217,6 @@ class Quorate:
         self.start_node(node)
         return arrival - start
 
-    def handover(self):
-        """Seconds from SIGTERM until the next one acts, and of them those without a master."""
-        master = self.settle()
-        self.forget()
-        node = self.node(master)
-        start = time.monotonic()
-        node.daemon.send(signal.SIGTERM)
-        _, demoted = self.next("demoted", lambda event: event["node"] == master)
-        arrival, elected = self.next("elected", lambda event: event["node"] != master)
-        node.daemon.wait()
-        self.start_node(node)
-        return arrival - start, moment(elected) - moment(demoted)
-
     def stop(self):
         for node in self.nodes:
             node.daemon.kill()
-
-
-def moment(event):
-    """An event's own time, in seconds; all nodes here share one clock."""
-    return datetime.fromisoformat(event["time"].replace("Z", "+00:00")).timestamp()

@@ -234,9 +234,9 @@ fn all_presets(format: Format, console: &mut Console<'_>) -> Outcome {
         console.print_json(&PresetsReport { schema: SCHEMA, presets })?;
         return Ok(Exit::Done);
     }
-    console.print(&format!("{:<28}{:>10}{:>10}{:>10}\n", "", "lan", "default", "wan"))?;
-    for [name, lan, default, wan] in timing::table() {
-        console.print(&format!("{name:<28}{lan:>10}{default:>10}{wan:>10}\n"))?;
+    let head = ["", "lan", "default", "wan", "auto"].map(str::to_owned);
+    for [name, lan, default, wan, auto] in [head].into_iter().chain(timing::table()) {
+        console.print(&format!("{name:<28}{lan:>10}{default:>10}{wan:>10}{auto:>10}\n"))?;
     }
     console.print("\nquorate config timing PRESET or FILE shows the calculation.\n")?;
     Ok(Exit::Done)

@@ -39,6 +39,8 @@ pub struct Budget {
     /// Longest time without a master after a crash; in addition a stagger for each preferred voter
     /// that is also down, and a few round trips.
     pub failover_ms: u64,
+    /// The shortest promise: dead_after, unless promises adapt.
+    pub shortest_promise_ms: u64,
 }
 
 impl Budget {
@@ -64,6 +66,7 @@ impl Budget {
             round_trip_max_ms: whole(timing.slack()),
             stagger_ms: whole(timing.stagger()),
             vote_limit_ms: whole(timing.vote_limit()),
+            shortest_promise_ms: whole(timing.shortest_promise()),
             failover_ms: whole(timing.longest_promise()),
         }
     }
@@ -82,7 +85,7 @@ impl Budget {
         let Self { begins_with_ms, round_trip_max_ms, stagger_ms, .. } = *self;
         let Self { vote_limit_ms, failover_ms, .. } = *self;
         let drift = self.drift();
-        vec![
+        let mut lines = vec![
             format!("heartbeat {heartbeat_ms} ms, dead_after {dead_after_ms} ms, drift {drift}"),
             format!(
                 "lease       {lease_ms} ms = dead_after x (1 - drift) / (1 + drift) - 2 ms, from a \
@@ -110,23 +113,36 @@ impl Budget {
                  ms for each preferred"
             ),
             "            voter that is down, and about 5 round trips and writes".to_owned(),
-        ]
+        ];
+        let shortest = self.shortest_promise_ms;
+        if shortest < dead_after_ms {
+            lines.push(format!(
+                "promises    shrink to {shortest} ms without delays; quorate status shows their \
+                 length and its reason"
+            ));
+        }
+        lines
     }
 }
 
 /// The presets, by name.
 #[must_use]
-pub fn presets() -> [(&'static str, Timing); 3] {
-    [("lan", Timing::LAN), ("default", Timing::DEFAULT), ("wan", Timing::WAN)]
+pub fn presets() -> [(&'static str, Timing); 4] {
+    [
+        ("lan", Timing::LAN),
+        ("default", Timing::DEFAULT),
+        ("wan", Timing::WAN),
+        ("auto", Timing::auto()),
+    ]
 }
 
 /// The presets side by side, one quantity per row, as in contrib/doc/timing.md.
 #[must_use]
-pub fn table() -> Vec<[String; 4]> {
+pub fn table() -> Vec<[String; 5]> {
     let budgets = presets().map(|(_, timing)| Budget::of(&timing));
     let row = |name: &str, of: fn(&Budget) -> String| {
-        let [lan, default, wan] = &budgets;
-        [name.to_owned(), of(lan), of(default), of(wan)]
+        let [lan, default, wan, auto] = &budgets;
+        [name.to_owned(), of(lan), of(default), of(wan), of(auto)]
     };
     vec![
         row("heartbeat", |b| milliseconds(b.heartbeat_ms)),
@@ -142,6 +158,7 @@ pub fn table() -> Vec<[String; 4]> {
         row("a winner begins with", |b| milliseconds(b.begins_with_ms)),
         row("longest round trip", |b| milliseconds(b.round_trip_max_ms)),
         row("failover at most", |b| milliseconds(b.failover_ms)),
+        row("shortest promise", |b| milliseconds(b.shortest_promise_ms)),
     ]
 }
 

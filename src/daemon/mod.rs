@@ -21,6 +21,7 @@
 //! | `acting-log` | writes the acting log, if node.yaml has one | a line |
 //! | `documents` | writes the document archive and cluster.yaml | a new document, an edited file |
 //! | `processes` | lists what runs under mastership, for the next daemon | a change |
+//! | `crash-release` | releases the term of a crashed daemon, then ends | the end of its programs |
 //!
 //! | network thread | what it does | waits for |
 //! |---|---|---|

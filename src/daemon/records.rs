@@ -52,7 +52,13 @@ pub(super) fn keep_papers(directory: &StateDir, driver: &Arc<Driver>) -> Result<
 }
 
 /// Starts the list of processes under mastership and its thread.
-pub(super) fn keep_processes(directory: &StateDir, survivors: &Arc<Survivors>) -> io::Result<()> {
+pub(super) fn keep_processes(
+    directory: &StateDir,
+    survivors: &Arc<Survivors>,
+    driver: &Driver,
+) -> io::Result<()> {
+    let listener = Arc::clone(survivors);
+    driver.on_acting(move |term| listener.record().set_term(term));
     let (directory, survivors) = (directory.share()?, Arc::clone(survivors));
     spawn("processes", move || survivors.record().run(&directory)).map(drop)
 }

@@ -2,6 +2,7 @@
 //! order. If a part does not start, the daemon exits.
 
 use std::io;
+use std::ops::ControlFlow::Continue;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,7 +19,7 @@ use crate::daemon::events::logger as lines;
 use crate::daemon::events::{DaemonEvent, Severity};
 use crate::daemon::health::fitness::NodeHealth;
 use crate::daemon::health::probe;
-use crate::daemon::hooks::config::HookConfig;
+use crate::daemon::hooks::config::{HookConfig, lock_file};
 use crate::daemon::hooks::start::PreparedHooks;
 use crate::daemon::http::HttpListeners;
 use crate::daemon::input_sink::InputSink;
@@ -32,13 +33,14 @@ use crate::daemon::network::{Network, NetworkError, NetworkOptions};
 use crate::daemon::records;
 use crate::daemon::reload::{is_json, level, read_settings, reload};
 use crate::daemon::sd_notify::Supervisor;
-use crate::daemon::setup::first_start;
+use crate::daemon::setup::first_start::{self, StateOrigin};
 use crate::daemon::setup::identity;
 use crate::daemon::setup::load_state;
 use crate::daemon::setup::used_terms;
 use crate::daemon::storage::state_dir::StateDir;
 use crate::daemon::storage::state_file::{StateFile, StateWriter};
 use crate::daemon::storage::write_timeout;
+use crate::daemon::workload::crashed_master::CrashedMaster;
 use crate::daemon::workload::hardware_watchdog::{HardwareWatchdog, WatchdogThread};
 use crate::daemon::workload::leftovers;
 use crate::protocol::durable::Durable;
@@ -107,9 +109,7 @@ fn run(paths: &Paths) -> Result<(), Failure> {
     child_limits::run_ahead();
     // This comes first, since most of these signals kill a process that does not catch them.
     let signals = catch_signals()?;
-    if first_start::ensure_state(paths, &signals)?.is_break() {
-        return Ok(());
-    }
+    let Continue(origin) = first_start::ensure_state(paths, &signals)? else { return Ok(()) };
     let config = &paths.config.path;
     let settings = read_settings(config)?;
     let limits = ChildLimits::current();
@@ -122,17 +122,24 @@ fn run(paths: &Paths) -> Result<(), Failure> {
     let keys = identity::load_keys(&directory)?;
     let mut store = load_state::load_state(directory, &settings, keys.pin())?;
     first_start::log_differences(&settings, &store.last().committed.config);
-    if leftovers::end_all(&load_state::identities(&store), &store, &signals).is_break() {
+    let identities = load_state::identities(&store);
+    let Continue(crashed) = leftovers::end_all(&identities, &store, &signals) else {
         return Ok(());
-    }
+    };
+    let crashed = crashed.map(|recorded| CrashedMaster {
+        node: store.last().identity.clone(),
+        recorded,
+        hook_lock: prepared_hooks.is_none().then(|| lock_file(&paths.state_dir.path)),
+    });
     load_state::ask_other_voters(&mut store, &settings, &keys)?;
-    let mut parts = start(paths, &settings, keys, store, signals, (started, limits))?;
+    let mut parts = start(paths, &settings, keys, store, signals, (started, limits, origin))?;
     if let Some(prepared_hooks) = prepared_hooks {
-        let objections = Arc::clone(parts.fitness.objections());
-        parts.hooks = Some(prepared_hooks.perform(&parts.driver, objections)?);
+        let survivors = Arc::clone(parts.fitness.survivors());
+        parts.hooks = Some(prepared_hooks.perform(&parts.driver, survivors)?);
     }
     keep_reset(&settings, &mut parts)?;
     start_ticking(&parts)?;
+    crashed.map_or(Ok(()), |crashed| crashed.start(&parts.driver, parts.fitness.survivors()))?;
     log::info!("serving: {}", summary(&parts));
     warn_of_port(&parts);
     tell_supervisor(&parts)?;
@@ -149,11 +156,11 @@ fn start(
     keys: Keys,
     store: StateFile,
     signals: Receiver<Signal>,
-    (started, limits): (Moment, ChildLimits),
+    (started, limits, origin): (Moment, ChildLimits, StateOrigin),
 ) -> Result<Parts, Failure> {
     let durable = store.last().clone();
     let seed = u64::from_ne_bytes(identity::random()?);
-    let node = Node::new(load_state::first_record(&durable), clock::now(), seed);
+    let node = Node::new(load_state::first_record(&durable, origin), clock::now(), seed);
     let node = hold_off::resumed(node, store.disk_metadata());
     let members = node.known_members();
     let (queue, records) = StateWriter::new();
@@ -246,7 +253,7 @@ fn start_threads(parts: &Parts, store: StateFile, records: Receiver<Durable>) ->
             (Arc::clone(&parts.driver), Arc::clone(store.disk_metadata()));
         spawn("used-terms", move || used_terms::propose_term(&driver, &disk_metadata, used))?;
     }
-    records::keep_processes(store.directory(), parts.fitness.survivors())?;
+    records::keep_processes(store.directory(), parts.fitness.survivors(), &parts.driver)?;
     let (driver, writing) = (Arc::clone(&parts.driver), Arc::clone(store.writing()));
     spawn("write-timeout", move || {
         let never = crossbeam_channel::never();
@@ -376,10 +383,10 @@ fn wait(
                 // Only one attempt: partly started threads are not started again.
                 let are_first = parts.hooks.is_none() && settings.hooks.is_some();
                 if are_first && !std::mem::replace(&mut has_tried, true) {
-                    let objections = parts.fitness.objections();
+                    let survivors = parts.fitness.survivors();
                     let driver = &parts.driver;
                     parts.hooks =
-                        PreparedHooks::start_late(&settings, paths, limits, driver, objections);
+                        PreparedHooks::start_late(&settings, paths, limits, driver, survivors);
                 }
                 parts.socket.restore();
                 parts.supervisor.reloaded();

@@ -190,10 +190,13 @@ impl Candidate {
 
     /// Whether the outstanding replies cannot make a majority any more. Voters that are not heard
     /// do not reply. Waiting for them would take as long as a promise whenever two candidates meet
-    /// and some voters are down.
+    /// and some voters are down. Nor does the master that was lost, which still counts as heard if
+    /// its promise was shorter than `dead_after` (R81).
     fn is_hopeless(&self, voter: &NodeState, now: Moment) -> bool {
         let is_asked = matches!(self.stage, CampaignPhase::Asking | CampaignPhase::Polling);
-        let may_answer = self.awaited(voter, now).count();
+        let is_refused = !self.refusals.is_empty() && voter.keeps(Rule::LostElectionEnds);
+        let lost = voter.lost_master(now).filter(|_| is_refused);
+        let may_answer = self.awaited(voter, now).filter(|it| Some(&it.id) != lost).count();
         is_asked && self.tally.grants() + may_answer < voter.members().majority()
     }
 
@@ -296,8 +299,10 @@ impl Candidate {
     /// When enough of the refusing voters' promises will have expired to free a majority, if
     /// promises are what prevents one.
     fn promises_end(&self, voter: &NodeState) -> Option<Moment> {
-        let missing = voter.members().majority().saturating_sub(self.tally.grants());
-        let ends = self.refusals.values().filter_map(|(refusal, answered)| match refusal {
+        let bound = self.refusals.values().filter(|(refusal, _)| !is_passing(refusal, voter));
+        let free = self.tally.grants() + self.refusals.len() - bound.clone().count();
+        let missing = voter.members().majority().saturating_sub(free);
+        let ends = bound.filter_map(|(refusal, answered)| match refusal {
             VoteRefusal::Promised { remaining, .. }
             | VoteRefusal::QuietPeriod { remaining }
             | VoteRefusal::LeaseHolder { remaining } => Some(answered.after(*remaining)),
@@ -411,4 +416,15 @@ impl Candidate {
     pub(crate) fn add_deadlines(&self, next_deadline: &mut NextDeadline) {
         next_deadline.waits_until(self.deadline);
     }
+}
+
+/// Whether the next attempt may get this vote at once (R81): it went to another candidate, a
+/// document is being fetched, or the voter had not received the master's release yet.
+fn is_passing(refusal: &VoteRefusal, voter: &NodeState) -> bool {
+    let passes = if let VoteRefusal::Promised { to, .. } = refusal {
+        voter.has_released(to, voter.term())
+    } else {
+        matches!(refusal, VoteRefusal::AlreadyVoted { .. } | VoteRefusal::PositionBehind { .. })
+    };
+    passes && voter.keeps(Rule::CollisionRetries)
 }

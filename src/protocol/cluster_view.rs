@@ -37,6 +37,8 @@ struct Ended {
     why: ChangeReason,
     /// The node to which it was about to hand over automatically.
     failback_to: Option<NodeId>,
+    /// Whether it was its next process that reported the end.
+    has_restarted: bool,
 }
 
 /// The present view, and its history.
@@ -194,7 +196,8 @@ impl ClusterView {
         let Some(master) = &self.master else { return };
         // A master that is still heard has not fallen silent. Its release went to voters only, or
         // is late.
-        let is_there = voter.peers.heard(&master.id, now, voter.dead_after()).is_some();
+        let is_there = voter.peers.heard(&master.id, now, voter.dead_after()).is_some()
+            && !has_lapsed(voter, &master.id, now);
         let mut why = self.reason_for(None, voter);
         if is_there && matches!(why, ChangeReason::PromiseExpired | ChangeReason::NoLongerTold) {
             why = ChangeReason::Released;
@@ -202,15 +205,18 @@ impl ClusterView {
         let next = voter.failback_by(&master.id, now);
         let is_due = |left| left <= voter.timing().heartbeat();
         let failback_to = next.filter(|next| is_due(next.left)).map(|next| next.to);
-        self.ended = Some(Ended { id: master.id.clone(), term: master.term, why, failback_to });
+        let has_restarted = voter.has_restarted_since(&master.id, self.since);
+        let (id, term) = (master.id.clone(), master.term);
+        self.ended = Some(Ended { id, term, why, failback_to, has_restarted });
     }
 
     /// The master before the present one, or before there was none.
     pub(crate) fn predecessor(&self, voter: &NodeState) -> Option<Predecessor> {
-        let Ended { id, term, why, failback_to } = self.ended.as_ref()?;
+        let Ended { id, term, why, failback_to, has_restarted } = self.ended.as_ref()?;
         let master = self.master.as_ref().map(|master| &master.id);
         let end = match why {
             ChangeReason::Stopped(reason) => TermEnd::Stopped(reason.clone()),
+            ChangeReason::Released if *has_restarted => TermEnd::Crashed,
             ChangeReason::Released if voter.was_moved_from(*term) => TermEnd::ByHand,
             ChangeReason::Released if master.is_some() && failback_to.as_ref() == master => {
                 TermEnd::Failback
@@ -236,8 +242,9 @@ impl ClusterView {
         if let Some(ended) = &self.master {
             let peer = voter.peers.get(&ended.id);
             let is_sick = peer.is_some_and(|peer| !peer.presence.is_healthy);
+            let has_crashed = voter.has_restarted_since(&ended.id, self.since);
             let has_failed = *reason == ChangeReason::PromiseExpired
-                || *reason == ChangeReason::Released && is_sick;
+                || *reason == ChangeReason::Released && (is_sick || has_crashed);
             if has_failed {
                 voter.note_term_length(&ended.id, now.waited_since(self.since), now);
             }
@@ -335,8 +342,16 @@ fn told(voter: &NodeState, now: Moment) -> Option<Evidence<'_>> {
         let id = seen.presence.follows.as_ref()?;
         let term = seen.presence.term;
         let is_credible = *id != voter.me && !voter.has_released(id, term);
-        is_credible.then_some((id, term, peer))
+        // A master that is lost or replaced says nothing about itself any more.
+        let is_gone = id == peer && (term < voter.term() || has_lapsed(voter, id, now));
+        (is_credible && !is_gone).then_some((id, term, peer))
     });
     let (id, term, peer) = tales.max_by_key(|(_, term, _)| *term)?;
     Some(Evidence { id, term, source: Source::ToldBy(peer) })
+}
+
+/// Whether the promise to `id` has expired without another word from it. It still counts as heard
+/// then, if the promise was shorter than `dead_after`.
+fn has_lapsed(voter: &NodeState, id: &NodeId, now: Moment) -> bool {
+    voter.running_promise(now).is_none() && voter.lost_master(now) == Some(id)
 }

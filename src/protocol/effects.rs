@@ -48,6 +48,12 @@ pub enum Input {
         /// The term in which it acted.
         term: Term,
     },
+    /// An earlier process of this node acted in `term` and did not release it. It is dead, and so
+    /// is everything that it ran (R80).
+    CrashCleared {
+        /// The term in which it acted.
+        term: Term,
+    },
     /// Clocks or scheduling cannot be relied on at present (R21).
     Suspicion(ClockFault),
     /// Health and freshness of this node. Until the first report it counts as healthy, with unknown

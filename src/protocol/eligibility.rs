@@ -55,7 +55,7 @@ impl NodeState {
     }
 
     /// The holder of an expired promise, unless it was heard again since.
-    fn lost_master(&self, now: Moment) -> Option<&NodeId> {
+    pub(crate) fn lost_master(&self, now: Moment) -> Option<&NodeId> {
         let promise = self.promise.as_ref()?;
         let peer = self.peers.heard(&promise.holder, now, self.dead_after());
         let spoke_since = peer.is_some_and(|peer| {
@@ -162,6 +162,9 @@ impl NodeState {
     }
 
     pub(crate) fn is_electable(&self, now: Moment) -> bool {
-        self.is_able() && !self.is_held_back(now)
+        // Nobody shall wait for a node that has just crashed. It says so in time when it is back.
+        let is_far = |left| left > self.dead_after() / 2;
+        let has_crashed = self.crashed_in.is_some() && self.quiet_left(now).is_some_and(is_far);
+        self.is_able() && !self.is_held_back(now) && !has_crashed
     }
 }

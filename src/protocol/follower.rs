@@ -37,9 +37,10 @@ impl Follower {
         self.stand_delay.failed_elections
     }
 
-    /// A master was heard. Earlier failed attempts no longer count.
+    /// A master was heard. Earlier failed attempts no longer count, and no candidate is waited for.
     pub(crate) fn followed(&mut self, now: Moment) {
-        if self.stand_delay.failed_elections > 0 || self.stand_delay.is_eager {
+        let StandDelay { floor, failed_elections, is_eager } = self.stand_delay;
+        if failed_elections > 0 || is_eager || !now.has_surely_reached(floor) {
             self.stand_delay = StandDelay::from(now);
         }
     }
@@ -226,7 +227,10 @@ fn follow(voter: &mut NodeState, from: &NodeId, beat: &Heartbeat, now: Moment) {
     voter.master_of = Some((beat.term, from.clone()));
     let length =
         if voter.keeps(Rule::LeaseNamedByHeartbeat) { beat.promise } else { voter.dead_after() };
-    voter.disk_state.note_promise_length(length, now);
+    // A promise that has to grow must not wait for the disk (R82).
+    let may_grow = voter.timing().adapt().is_some() && voter.keeps(Rule::HighWaterOfAdapting);
+    let longest = if may_grow { length.max(voter.dead_after()) } else { length };
+    voter.disk_state.note_promise_length(longest, now);
     voter.promise(from, beat.term, length, now);
     if let Some(promise) = voter.promise.as_mut() {
         promise.is_acting = beat.is_acting;

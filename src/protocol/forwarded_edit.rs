@@ -68,13 +68,7 @@ impl Node {
         } else {
             Err(Rejection::EditPending)
         };
-        match judged {
-            Ok(document) => {
-                self.voter.disk_state.accept(document);
-                master.begin_replication(&mut self.voter, asker, now);
-            }
-            Err(why) => master.reject_edit(&mut self.voter, asker, why),
-        }
+        master.decide_edit(&mut self.voter, asker, judged, now);
     }
 
     /// The node that decides about edits, and its term: the master. While everything is suspended,
@@ -117,13 +111,14 @@ impl Node {
             EditOrigin::Client(_) => &self.voter.me,
             EditOrigin::Peer(from, _) => from,
         };
-        match edit_check::judge(&master_context, &self.voter, editor, (revision, document), now) {
-            Ok(document) => {
-                self.voter.disk_state.accept(document);
-                master.begin_replication(&mut self.voter, asker, now);
-            }
-            Err(why) => master.reject_edit(&mut self.voter, asker, why),
+        let judged =
+            edit_check::judge(&master_context, &self.voter, editor, (revision, document), now);
+        if let (Err(Rejection::LeaseTooShort), Some(adaptive)) = (&judged, &mut self.voter.adaptive)
+        {
+            // The daemon tries again when the lease has grown.
+            adaptive.learn_again(now);
         }
+        master.decide_edit(&mut self.voter, asker, judged, now);
     }
 
     pub(crate) fn on_edit_reply(&mut self, reply: EditReply) {

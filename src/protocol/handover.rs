@@ -57,7 +57,7 @@ impl Plan {
     /// Whether it was requested so recently that the next replies may remove the obstacle. Scripts
     /// request a transfer right after the command that makes it possible.
     pub(crate) fn is_young(&self, voter: &NodeState, now: Moment) -> bool {
-        let until = self.since.after(voter.timing().heartbeat() * 2);
+        let until = self.since.after(voter.timing().reply_time() * 2);
         self.asker.is_some() && !now.has_surely_reached(until)
     }
 }
@@ -197,7 +197,7 @@ impl HandoverCheck<'_> {
     }
 
     fn is_fresh(&self, id: &NodeId) -> bool {
-        let limit = self.voter.timing().heartbeat() * 2;
+        let limit = self.voter.timing().reply_time() * 2;
         let answered = self.lease.of(id).map(|support| support.answered);
         answered.is_some_and(|at| self.now.held_since(at) < limit)
     }

@@ -26,13 +26,13 @@ impl Node {
         let dead_after = self.voter.dead_after();
         self.voter.peers.touch(from, now, dead_after);
         match message {
-            Message::Beat(presence) => self.hear(now, from, presence),
+            Message::Beat(presence) => self.hear(now, from, presence, false),
             Message::Heartbeat(beat) => {
-                self.hear(now, from, beat.presence.clone());
+                self.hear(now, from, beat.presence.clone(), true);
                 self.on_heartbeat(now, from, &beat);
             }
             Message::HeartbeatAck(ack) => {
-                self.hear(now, from, ack.presence.clone());
+                self.hear(now, from, ack.presence.clone(), true);
                 if let Role::Master(master) = &mut self.role {
                     let transition = master.on_heartbeat_ack(&mut self.voter, from, &ack, now);
                     self.enter_role(transition, now);
@@ -79,12 +79,17 @@ impl Node {
 
     // ---- peers -------------------------------------------------------------------------------
 
-    fn hear(&mut self, now: Moment, from: &NodeId, presence: PeerState) {
+    fn hear(&mut self, now: Moment, from: &NodeId, presence: PeerState, is_renewal: bool) {
         let timing = self.voter.timing();
         let theirs = presence.position;
         self.voter.hear_outlook(from, presence.outlook.as_deref(), now);
-        if self.voter.peers.hear(from, &self.voter.me, presence, now, &timing) {
+        let late = self.voter.lateness(from, (&presence, is_renewal), now);
+        if self.voter.peers.hear(from, &self.voter.me, (presence, is_renewal), now, &timing) {
             self.voter.alarm(Alarm::ClockRate { voter: from.clone() }, now);
+        }
+        if let (Some(late), Some(adaptive)) = (late, &mut self.voter.adaptive) {
+            let round_trip = self.voter.peers.get(from).and_then(|peer| peer.round_trip);
+            adaptive.note_delay(from, late.max(round_trip.unwrap_or_default()));
         }
         if !self.is_master() {
             self.voter.fetch_if_behind(from, theirs, now);
@@ -260,7 +265,7 @@ impl Node {
         self.voter.note_release(from, release.term);
         if let Role::Follower(follower) = &mut self.role {
             let head_start = match &release.successor {
-                Some(_) => self.voter.timing().heartbeat(),
+                Some(_) => self.voter.timing().reply_time(),
                 None => Duration::ZERO,
             };
             follower.yield_until(now.after(head_start));

@@ -74,7 +74,7 @@ impl LeaseRenewal {
         if self.sent.len() == SENT_MAX {
             self.sent.pop_front();
         }
-        let promise = voter.timing().dead_after();
+        let promise = voter.promise_length();
         self.sent.push_back(Sent { sequence: self.sequence, at: now, promise });
         self.sequence
     }
@@ -91,7 +91,7 @@ impl LeaseRenewal {
         let heartbeat = Heartbeat {
             term: self.term,
             sequence,
-            promise: voter.timing().dead_after(),
+            promise: voter.promise_length(),
             position: accepted.position,
             hash: accepted.hash,
             committed: voter.durable().committed.position,
@@ -110,7 +110,7 @@ impl LeaseRenewal {
         ack: &HeartbeatAck,
         now: Moment,
     ) {
-        let sent = self.sent.iter().find(|sent| sent.sequence == ack.sequence).copied();
+        let sent = self.sent.iter().rfind(|sent| sent.sequence == ack.sequence).copied();
         // An observer's promise is as good as a voter's. It counts once a document makes the
         // observer a voter (R42).
         let is_member = voter.belongs(from, ack.presence.storage);

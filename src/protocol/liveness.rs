@@ -24,6 +24,10 @@ pub(crate) struct Peer {
     /// without a failed attempt.
     pub(crate) fit_since: Moment,
     pub(crate) presence: PeerState,
+    /// When `presence` arrived.
+    pub(crate) reported: Moment,
+    /// Whether it came with a heartbeat or its acknowledgement.
+    is_renewal: bool,
     /// Whether it reports that it hears this node.
     pub(crate) hears_us: bool,
     pub(crate) round_trip: Option<Duration>,
@@ -39,7 +43,14 @@ impl Peer {
     /// How much longer it does not stand after a step-down, by its last report.
     pub(crate) fn hold_off_left(&self, now: Moment) -> Option<Duration> {
         let said = self.presence.outlook.as_ref()?.hold_off?;
-        said.checked_sub(now.held_since(self.last_heard)).filter(|left| !left.is_zero())
+        said.checked_sub(now.held_since(self.reported)).filter(|left| !left.is_zero())
+    }
+
+    /// By how much its next report is late at `now`, if that is a renewal of a promise or not.
+    pub(crate) fn overdue(&self, is_renewal: bool, timing: &Timing, now: Moment) -> Duration {
+        let pause =
+            if self.is_renewal && is_renewal { Duration::ZERO } else { timing.beat_interval() };
+        now.held_since(self.reported).saturating_sub(timing.heartbeat() + pause)
     }
 
     pub(crate) fn is_clock_deviant(&self) -> bool {
@@ -82,7 +93,7 @@ impl Peers {
         &mut self,
         from: &NodeId,
         me: &NodeId,
-        presence: PeerState,
+        (presence, is_renewal): (PeerState, bool),
         now: Moment,
         timing: &Timing,
     ) -> bool {
@@ -92,6 +103,8 @@ impl Peers {
             streak_start: now,
             fit_since: now,
             presence: presence.clone(),
+            reported: now,
+            is_renewal,
             hears_us: false,
             round_trip: None,
             rate: RateWatch::default(),
@@ -105,7 +118,7 @@ impl Peers {
             peer.fit_since = now;
         }
         peer.hears_us = presence.hears.contains(me);
-        peer.presence = presence;
+        (peer.presence, peer.reported, peer.is_renewal) = (presence, now, is_renewal);
         // Ignore a reading from before this machine was last booted.
         let PeerState { echo, reading, .. } = peer.presence;
         let echo = echo.filter(|echo| now.has_surely_reached(echo.reading));
@@ -144,7 +157,7 @@ impl Peers {
     /// The clock reading to return to `to`, so that it can measure the round trip.
     pub(crate) fn echo_for(&self, to: &NodeId, now: Moment) -> Option<Echo> {
         let peer = self.0.get(to)?;
-        Some(Echo { reading: peer.presence.reading, held: now.held_since(peer.last_heard) })
+        Some(Echo { reading: peer.presence.reading, held: now.held_since(peer.reported) })
     }
 
     /// When the next peer falls silent, to wake up then.

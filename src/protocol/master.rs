@@ -11,6 +11,7 @@ use core::time::Duration;
 
 use crate::protocol::activity::Activity;
 use crate::protocol::deadline::NextDeadline;
+use crate::protocol::durable::Document;
 use crate::protocol::edit::{EditOutcome, Rejection};
 use crate::protocol::edit_check::MasterContext;
 use crate::protocol::edit_tracker::{EditOrigin, EditTracker};
@@ -113,13 +114,21 @@ impl Master {
         self.lease_renewal.send_heartbeats(voter, now);
     }
 
-    /// Begins to replicate an edited document, which `voter` has already accepted.
-    pub(crate) fn begin_replication(
+    /// Accepts an edited document and begins to replicate it, or tells `asker` why not.
+    pub(crate) fn decide_edit(
         &mut self,
         voter: &mut NodeState,
         asker: EditOrigin,
+        judged: Result<Document, Rejection>,
         now: Moment,
     ) {
+        match judged {
+            Ok(document) => voter.disk_state.accept(document),
+            Err(why) => {
+                let outcome = EditOutcome::Rejected(why);
+                return self.replication.edit_tracker.decide(voter, asker, outcome);
+            }
+        }
         self.replication.replace(voter, asker);
         self.lease_renewal.send_heartbeats(voter, now);
         self.replication.push_to_all(voter, now);
@@ -128,10 +137,6 @@ impl Master {
     /// The edits requested from this master.
     pub(crate) fn edit_tracker(&self) -> &EditTracker {
         &self.replication.edit_tracker
-    }
-
-    pub(crate) fn reject_edit(&mut self, voter: &mut NodeState, asker: EditOrigin, why: Rejection) {
-        self.replication.edit_tracker.decide(voter, asker, EditOutcome::Rejected(why));
     }
 
     /// Mastership ends. The pending edit may still be committed (R43).

@@ -4,12 +4,17 @@
 //! under one of them learns of every commit under the other. If two voters changed at once, this
 //! would not be certain.
 
+use core::time::Duration;
+
 use crate::protocol::membership::{ChangeRefusal, Member, MemberRole, Membership, Unheard};
 use crate::protocol::message::PeerState;
 use crate::protocol::mutant::Rule;
 use crate::protocol::node_state::NodeState;
 use crate::protocol::replication::Replication;
 use crate::protocol::types::{Moment, NodeId};
+
+/// How long a new voter has been connected at least, unless twice `dead_after` is shorter (R46).
+const CONNECTED_FOR: Duration = Duration::from_secs(1);
 
 /// Whether the members of the document may become `after` (R45, R46), by a request at `editor`.
 pub(crate) fn check(
@@ -92,7 +97,7 @@ fn check_new(
     }
     let peer = voter.heard(new, now).filter(|peer| {
         peer.presence.position == voter.durable().accepted.position
-            && now.waited_since(peer.streak_start) >= voter.dead_after() * 2
+            && now.waited_since(peer.streak_start) >= CONNECTED_FOR.min(voter.dead_after() * 2)
     });
     let Some(peer) = peer else {
         return Err(ChangeRefusal::NotCaughtUp { node, unheard: None });

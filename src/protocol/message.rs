@@ -6,13 +6,13 @@
 //!
 //! | message | sent by | to | answered by |
 //! |---|---|---|---|
-//! | `Beat` | every node, once per heartbeat | each peer that got no other message | nothing |
+//! | `Beat` | every node, at most once per heartbeat | each peer that got no other message | nothing |
 //! | `Heartbeat` | the master of a term | every peer | `HeartbeatAck` |
 //! | `PreVote` | a node that is about to stand | every other voter | `PreVoteReply` |
 //! | `Vote` | a candidate, once its term and own vote are durable | every other voter | `VoteReply` |
 //! | `Append` | the master | each node that lacks the document | `AppendAck` |
 //! | `Fetch` | a node that knows of a newer document | a node that has it | `Offer` |
-//! | `Release` | a master whose programs are dead | every voter | nothing |
+//! | `Release` | a master whose programs are dead, or its next process | every voter | nothing |
 //! | `TimeoutNow` | the same master | its successor | the successor's `Vote` |
 //! | `Handover` | a node that received an operator's request | the master | `HandoverReply` |
 //! | `Edit` | a node that received an operator's request | the master | `EditReply`, once it is decided |

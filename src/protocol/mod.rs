@@ -12,7 +12,7 @@
 //! It is Raft's leader election with pre-vote, plus leases that rest on promises of the voters. One
 //! replicated document, cluster.yaml, takes the place of the log.
 //!
-//! New here? The ten conversations between nodes in `tests/transcripts` show all of it at work.
+//! New here? The eleven conversations between nodes in `tests/transcripts` show all of it at work.
 //! `contrib/doc/rules.md` explains the rules that comments cite, such as R1.
 //!
 //! # Words
@@ -103,6 +103,9 @@ pub(crate) mod eligibility;
 pub(crate) mod ranking;
 pub(crate) mod promise;
 pub(crate) mod failback;
+pub(crate) mod adaptive;
+pub(crate) mod beats;
+pub(crate) mod crash_release;
 // roles
 pub(crate) mod transition;
 pub(crate) mod follower;

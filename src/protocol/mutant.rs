@@ -145,6 +145,16 @@ rules! {
     EditKeepsAttachment,
     /// R78: a new attachment brings back the document that it was made for.
     AttachmentKeepsEdit,
+    /// R79: evidence about an earlier term releases the present one.
+    CrashReleaseOfLastTerm,
+    /// R79: a release that arrives a second time ends a promise of a later term.
+    ReleaseOfOneTerm,
+    /// R81: a refused candidate waits for the reply of the master that was lost.
+    LostElectionEnds,
+    /// R81: after a split vote a candidate waits for a voter that is bound.
+    CollisionRetries,
+    /// R82: M follows an adapting promise down, so that a longer one waits for the disk.
+    HighWaterOfAdapting,
 }
 
 /// The disabled rule, if any.

@@ -9,6 +9,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use crate::protocol::activity::Activity;
+use crate::protocol::beats::Beats;
 use crate::protocol::candidate::Candidate;
 use crate::protocol::cluster_view::ClusterView;
 use crate::protocol::deadline::NextDeadline;
@@ -18,7 +19,6 @@ use crate::protocol::follower::Follower;
 use crate::protocol::forwarded_edit::ForwardedEdit;
 use crate::protocol::master::Master;
 use crate::protocol::membership::Member;
-use crate::protocol::message::{Message, PeerState};
 use crate::protocol::node_state::NodeState;
 use crate::protocol::pending_handover::PendingHandover;
 use crate::protocol::ranking;
@@ -51,7 +51,7 @@ pub struct Node {
     pub(crate) cluster_view: ClusterView,
     pub(crate) pending_handover: Option<PendingHandover>,
     pub(crate) forwarded_edit: Option<ForwardedEdit>,
-    next_beat: Moment,
+    beats: Beats,
     leave_by: Option<Moment>,
     /// The term of the last `TimeoutNow` that was followed. Each is valid once (R39).
     pub(crate) timeout_now_of: Option<Term>,
@@ -72,7 +72,7 @@ impl Node {
             cluster_view,
             pending_handover: None,
             forwarded_edit: None,
-            next_beat: now,
+            beats: Beats::default(),
             leave_by: None,
             timeout_now_of: None,
         }
@@ -151,10 +151,13 @@ impl Node {
     /// could block (R20).
     pub fn step(&mut self, now: Moment, input: Input) -> Effects {
         self.check_expired_lease(now);
+        self.voter.adapt_promise(now);
         self.take(now, input);
         self.pursue_plan(now);
         self.advance(now);
-        self.send_heartbeats(now);
+        if !matches!(self.role, Role::Master(_)) {
+            self.beats.send_if_due(&mut self.voter, now);
+        }
         self.cluster_view.observe(&mut self.voter, now);
         self.check_pending_handover(now);
         self.expire_forwarded_edit(now);
@@ -184,6 +187,7 @@ impl Node {
             Input::PersistRefused => self.voter.storage_refused(),
             Input::PersistFailed { error } => self.voter.storage_failed(error, now),
             Input::Stopped { term } => self.voter.stopped(term),
+            Input::CrashCleared { term } => self.voter.release_crashed(term, now),
             Input::Suspicion(clock_fault) => {
                 self.voter.alarm(Alarm::Suspicion(clock_fault), now);
                 if let Role::Master(master) = &mut self.role {
@@ -255,30 +259,12 @@ impl Node {
 
     // ---- state reports -----------------------------------------------------------------------
 
-    /// Sends this node's state to every peer, unless heartbeats already do.
-    fn send_heartbeats(&mut self, now: Moment) {
-        if matches!(self.role, Role::Master(_)) || !now.has_surely_reached(self.next_beat) {
-            return;
-        }
-        self.next_beat = now.after(self.voter.timing().heartbeat());
-        let master = self.voter.running_promise(now).map(|promise| promise.holder.clone());
-        let presence = self.voter.presence(now);
-        for to in self.voter.peer_names() {
-            if Some(&to) != master.as_ref() {
-                let echo = self.voter.peers.echo_for(&to, now);
-                let presence = PeerState { echo, ..presence.clone() };
-                self.voter.send(&to, Message::Beat(presence));
-            }
-        }
-    }
-
     fn greet(&mut self, now: Moment, to: &NodeId) {
         if let Role::Master(master) = &mut self.role {
             master.greet(&mut self.voter, to, now);
             return;
         }
-        let presence = self.voter.presence_for(to, now);
-        self.voter.send(to, Message::Beat(presence));
+        self.voter.introduce(to, now);
     }
 
     // ---- shutdown ----------------------------------------------------------------------------
@@ -308,10 +294,8 @@ impl Node {
     /// A follower exits at once. Without this, peers would count it as present for `dead_after`.
     fn tell_all(&mut self, now: Moment) {
         for to in self.voter.peer_names() {
-            let presence = self.voter.presence_for(&to, now);
-            self.voter.send(&to, Message::Beat(presence));
+            self.voter.introduce(&to, now);
         }
-        self.next_beat = now.after(self.voter.timing().heartbeat());
     }
 
     /// Whether this node holds nothing any more, and its vote is no longer needed.
@@ -339,7 +323,7 @@ impl Node {
             Role::Master(master) => master.add_deadlines(&self.voter, &mut next_deadline),
         }
         if !matches!(self.role, Role::Master(_)) {
-            next_deadline.waits_until(self.next_beat);
+            next_deadline.waits_until(self.beats.deadline(&self.voter, now));
         }
         if let Some(promise) = self.voter.running_promise(now) {
             next_deadline.waits_until(promise.until);

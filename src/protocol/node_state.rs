@@ -9,6 +9,7 @@ use core::mem;
 use core::time::Duration;
 
 use crate::protocol::activity::Activity;
+use crate::protocol::adaptive::AdaptivePromise;
 use crate::protocol::disk_state::DiskState;
 use crate::protocol::durable::{Document, Durable};
 use crate::protocol::effects::{Alarm, Effects, Event, Fitness, StopReason};
@@ -63,6 +64,9 @@ pub(crate) struct NodeState {
     /// When this process started, and M at that time (R12).
     pub(crate) started: Moment,
     quiet_length: Duration,
+    /// The term of a crashed process that this one has released (R79).
+    pub(crate) crashed_in: Option<Term>,
+    pub(crate) adaptive: Option<AdaptivePromise>,
     pub(crate) releases: BTreeMap<NodeId, Term>,
     /// When an alarm of each kind was last raised about each node.
     alarmed: BTreeMap<(u8, Option<NodeId>), Moment>,
@@ -101,6 +105,8 @@ impl NodeState {
             is_forced: false,
             started: now,
             quiet_length,
+            crashed_in: None,
+            adaptive: None,
             releases: BTreeMap::new(),
             alarmed: BTreeMap::new(),
             disruptions: BTreeMap::new(),
@@ -466,7 +472,7 @@ impl NodeState {
     /// Fetches the document of `from` if that is newer, at most once per heartbeat (R70).
     pub(crate) fn fetch_if_behind(&mut self, from: &NodeId, theirs: Position, now: Moment) {
         let mine = self.durable().accepted.position;
-        let pause = self.timing().heartbeat();
+        let pause = self.timing().reply_time();
         let last = self.last_fetch.get(from);
         let asked = last.is_some_and(|last| now.held_since(*last) < pause);
         let may_ask = !asked && !self.is_storage_failed() && self.keeps(Rule::FetchWhenBehind);

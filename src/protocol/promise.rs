@@ -27,7 +27,8 @@ impl NodeState {
     pub(crate) fn note_release(&mut self, holder: &NodeId, term: Term) {
         let released = self.releases.entry(holder.clone()).or_insert(term);
         *released = term.max(*released);
-        if self.promise.as_ref().is_some_and(|p| p.holder == *holder && p.term <= term) {
+        let is_meant = |p: &Promise| p.term <= term || !self.keeps(Rule::ReleaseOfOneTerm);
+        if self.promise.as_ref().is_some_and(|p| p.holder == *holder && is_meant(p)) {
             self.promise = None;
         }
     }

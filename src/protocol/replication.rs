@@ -82,7 +82,7 @@ impl Replication {
         let mine = &voter.durable().accepted;
         let is_counted = self.copies.has(to) || !voter.counts(to, ack.presence.storage);
         let has_it = (ack.position, ack.hash) == (mine.position, mine.hash) && is_counted;
-        let pause = voter.timing().heartbeat();
+        let pause = voter.timing().reply_time();
         let is_time = self.pushed.get(to).is_none_or(|last| now.held_since(*last) >= pause);
         if !has_it && ack.position <= mine.position && is_time {
             self.push(voter, to, now);

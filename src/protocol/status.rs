@@ -3,6 +3,7 @@
 //! Every field is copied or derived from the state at one moment.
 
 use alloc::vec::Vec;
+use core::fmt;
 use core::time::Duration;
 
 use crate::protocol::effects::{Fitness, StopReason};
@@ -63,6 +64,8 @@ pub struct Predecessor {
 pub enum TermEnd {
     /// The promises to it expired without being renewed.
     Silent,
+    /// Its daemon crashed, and was started again.
+    Crashed,
     /// An operator moved mastership.
     ByHand,
     /// The master handed over to the preferred node.
@@ -204,6 +207,8 @@ pub struct Status {
     pub suspension: Option<Suspension>,
     /// The timing in force.
     pub timing: crate::protocol::timing::Timing,
+    /// The promise that this node asks for, or would ask for as master, and why.
+    pub promise_asked: (Duration, PromiseReason),
 }
 
 /// The most frequently read fields, cheap enough to be taken after every step.
@@ -285,4 +290,34 @@ pub enum FailoverBlocker {
         /// The first direction that fails.
         unheard: Unheard,
     },
+}
+
+/// Why promises are as long as they are.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+pub enum PromiseReason {
+    /// The timing does not adapt.
+    Fixed,
+    /// The node has not measured for long enough, or an edit needs a full lease.
+    Learning,
+    /// A message of this voter was so late.
+    Delay(NodeId, Duration),
+    /// A message of this voter is overdue.
+    Silence(NodeId),
+    /// There is no reason for the present length any more.
+    Falling,
+    /// Nothing was late.
+    Quiet,
+}
+
+impl fmt::Display for PromiseReason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Fixed => f.write_str("the timing is fixed"),
+            Self::Learning => f.write_str("still measuring delays"),
+            Self::Delay(id, late) => write!(f, "{id} was heard {} ms late", late.as_millis()),
+            Self::Silence(id) => write!(f, "{id} is overdue"),
+            Self::Falling => f.write_str("no recent delays, getting shorter"),
+            Self::Quiet => f.write_str("no recent delays"),
+        }
+    }
 }

@@ -15,6 +15,8 @@ use core::time::Duration;
 const MILLION: u64 = 1_000_000;
 /// Subtracted from every lease for rounding and for the time between two clock readings (R22).
 const LEASE_SLACK: Duration = Duration::from_millis(2);
+/// Followers report to each other at least this often, unless heartbeats are rarer.
+const BEAT_INTERVAL_MAX: Duration = Duration::from_millis(500);
 
 /// The validated timing of a cluster. Only that of the committed document is in force (R42).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -24,6 +26,8 @@ pub struct Timing {
     stop: Duration,
     drift_ppm: u64,
     stagger: Duration,
+    adapt: Option<Duration>,
+    shortest_promise: Duration,
 }
 
 /// Why a combination of values cannot work (R28).
@@ -39,6 +43,8 @@ pub enum TimingError {
     DriftOutOfRange,
     /// `stagger` is below 20 ms or above `dead_after`.
     StaggerOutOfRange,
+    /// `adapt` is below `dead_after`.
+    AdaptTooShort,
     /// A lease less the stop budget leaves less than three heartbeats.
     NoTimeToAct {
         /// The part of a lease in which a master may act.
@@ -62,6 +68,7 @@ impl fmt::Display for TimingError {
             Self::StaggerOutOfRange => {
                 f.write_str("stagger must be at least 20ms and at most dead_after")
             }
+            Self::AdaptTooShort => f.write_str("adapt must be at least dead_after"),
             Self::NoTimeToAct { left, needed } => write!(
                 f,
                 "a lease leaves {left:?} to act before stopping begins, and three heartbeats need \
@@ -86,7 +93,62 @@ impl Timing {
             stop: Duration::from_millis(stop),
             drift_ppm: 10_000,
             stagger: Duration::from_millis(stagger),
+            adapt: None,
+            shortest_promise: Duration::from_millis(dead_after),
         }
+    }
+
+    /// The preset `auto`: heartbeat 100 ms, and promises between 1 s and 4 s.
+    #[must_use]
+    pub fn auto() -> Self {
+        let adapting = Self::preset(100, 4_000, 500, 20).adapting(Duration::from_secs(3_600));
+        adapting.expect("an hour is longer than dead_after")
+    }
+
+    /// The same timing with promises that adapt to the delays of the last `memory` (R82). The
+    /// shortest one leaves three and a half heartbeats to act, so that two may be lost.
+    ///
+    /// # Errors
+    /// `memory` is too short.
+    pub fn adapting(mut self, memory: Duration) -> Result<Self, TimingError> {
+        if memory < self.dead_after {
+            return Err(TimingError::AdaptTooShort);
+        }
+        self.adapt = Some(memory);
+        let acting = self.heartbeat * 7 / 2;
+        self.shortest_promise = self.stop + acting;
+        // K and σ grow with the promise.
+        while self.lease_length(self.shortest_promise) < self.stop_budget() + acting {
+            self.shortest_promise += Duration::from_millis(10);
+        }
+        self.shortest_promise = self.shortest_promise.min(self.dead_after);
+        Ok(self)
+    }
+
+    /// For how long delays lengthen promises; none if their length is fixed.
+    #[must_use]
+    pub fn adapt(&self) -> Option<Duration> {
+        self.adapt
+    }
+
+    /// The shortest promise that a master asks for: P, unless promises adapt.
+    #[must_use]
+    pub fn shortest_promise(&self) -> Duration {
+        self.shortest_promise
+    }
+
+    /// How long a reply is waited for: a heartbeat. An adapting timing has quick heartbeats, but
+    /// has to work on any link that the default timing works on.
+    #[must_use]
+    pub fn reply_time(&self) -> Duration {
+        self.adapt.map_or(self.heartbeat, |_| self.heartbeat.max(self.dead_after / 8))
+    }
+
+    /// How often followers without news report to each other: a whole number of heartbeats.
+    pub(crate) fn beat_interval(&self) -> Duration {
+        let longest = (self.dead_after * 2 / 5).min(BEAT_INTERVAL_MAX).subsec_nanos();
+        let heartbeat = u32::try_from(self.heartbeat.as_nanos()).unwrap_or(u32::MAX);
+        self.heartbeat * (longest / heartbeat).max(1)
     }
 
     /// The default of `stagger`: a tenth of a heartbeat, at least 20 ms.
@@ -106,7 +168,9 @@ impl Timing {
         drift_ppm: u64,
         stagger: Duration,
     ) -> Result<Self, TimingError> {
-        let timing = Self { heartbeat, dead_after, stop, drift_ppm, stagger };
+        let (adapt, shortest_promise) = (None, dead_after);
+        let timing =
+            Self { heartbeat, dead_after, stop, drift_ppm, stagger, adapt, shortest_promise };
         let range = Duration::from_millis(200)..=Duration::from_secs(300);
         if !range.contains(&dead_after) {
             return Err(TimingError::DeadAfterOutOfRange);
@@ -169,17 +233,17 @@ impl Timing {
         self.stagger
     }
 
-    /// K: how long killing may take, P/12 within 20 to 250 ms (R29).
+    /// K: how long killing may take, a twelfth of the shortest promise within 20 to 250 ms (R29).
     #[must_use]
     pub fn kill(&self) -> Duration {
-        (self.dead_after / 12).clamp(Duration::from_millis(20), Duration::from_millis(250))
+        (self.shortest_promise / 12).clamp(Duration::from_millis(20), Duration::from_millis(250))
     }
 
-    /// σ: the margin at the end of a lease in which nothing may run, P/20 within 10 to 100 ms
-    /// (R29).
+    /// σ: the margin at the end of a lease in which nothing may run, a twentieth of the shortest
+    /// promise within 10 to 100 ms (R29).
     #[must_use]
     pub fn margin(&self) -> Duration {
-        (self.dead_after / 20).clamp(Duration::from_millis(10), Duration::from_millis(100))
+        (self.shortest_promise / 20).clamp(Duration::from_millis(10), Duration::from_millis(100))
     }
 
     /// T + K + σ: how long before the end of a lease stopping begins (R31).
@@ -228,7 +292,7 @@ impl Timing {
     #[must_use]
     pub fn reset_reach(&self) -> Duration {
         let reserve = self.margin() + self.heartbeat * 2;
-        self.lease_length(self.dead_after).saturating_sub(reserve)
+        self.lease_length(self.shortest_promise).saturating_sub(reserve)
     }
 
     /// How long a candidate waits for votes, each of which is written to disk first. A voter does
@@ -241,6 +305,6 @@ impl Timing {
     /// How long a candidate waits for replies that need no disk write, such as pre-votes.
     #[must_use]
     pub fn round_limit(&self) -> Duration {
-        self.heartbeat.max(self.stagger * 2)
+        self.reply_time().max(self.stagger * 2)
     }
 }

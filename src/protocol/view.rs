@@ -65,6 +65,7 @@ pub(crate) fn of(node: &Node, now: Moment) -> Status {
         moves_by_itself: config.moves_by_itself(),
         suspension: voter.is_suspended().then(|| suspension(node, now)),
         timing: voter.timing(),
+        promise_asked: (voter.promise_length(), voter.promise_reason()),
     }
 }
 

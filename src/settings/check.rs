@@ -81,16 +81,20 @@ fn cluster_note(config: &ClusterConfig) -> String {
 }
 
 fn timing_notes(timing: &Timing) -> [String; 3] {
-    let lease = timing.lease_length(timing.dead_after());
+    let lease = timing.lease_length(timing.shortest_promise());
     let acting = lease.saturating_sub(timing.stop_budget());
     let beats = acting.as_nanos() / timing.heartbeat().as_nanos();
     let [heartbeat, dead_after, stop, stagger] =
         [timing.heartbeat(), timing.dead_after(), timing.stop(), timing.stagger()]
             .map(duration::show);
+    let adapts = timing.adapt().map_or_else(String::new, |memory| {
+        let shortest = about(timing.shortest_promise());
+        format!(", adapt {}; with the shortest promise, {shortest}:", duration::show(memory))
+    });
     [
         format!(
             "timing: heartbeat {heartbeat}, dead_after {dead_after}, stop {stop}, drift {}, \
-             stagger {stagger}",
+             stagger {stagger}{adapts}",
             percent::show(timing.drift_ppm()),
         ),
         format!(

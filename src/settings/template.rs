@@ -19,7 +19,7 @@ id: \"{id}\"
 generation: 1
 
 # How fast a failed master is replaced: a preset, or single times. These are the defaults.
-# timing: default     # or lan (100ms/600ms/150ms), wan (1s/8s/2s)
+# timing: default     # or lan (100ms/600ms/150ms), wan (1s/8s/2s), auto
 # timing: {{heartbeat: 500ms, dead_after: 4s, stop: 500ms, drift: 1%}}
 
 # Which node should be master if several can: the lowest id, once it has been up for `failback`.

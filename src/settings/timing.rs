@@ -4,31 +4,56 @@
 use super::error::ConfigError;
 use super::reader::{Field, Table};
 use super::yaml_edit::YamlValue;
-use super::{known_keys, percent};
+use super::{duration, known_keys, percent};
 use crate::protocol::timing::{Timing, TimingError};
 
 /// Valid presets.
-pub const PRESETS: [&str; 3] = ["lan", "default", "wan"];
+pub const PRESETS: [&str; 4] = ["lan", "default", "wan", AUTO];
+const AUTO: &str = "auto";
 
 /// Parses `timing`. Without it, the default applies.
 pub(super) fn read(field: Option<Field<'_>>) -> Result<Timing, ConfigError> {
     let Some(field) = field else { return Ok(Timing::DEFAULT) };
-    if field.as_text().is_some() {
-        return preset(&field);
+    if let Some(word) = field.as_text() {
+        if word.trim().eq_ignore_ascii_case(AUTO) {
+            return Ok(auto(&field));
+        }
+        return preset(&field, &PRESETS);
     }
     let table = field.table(&known_keys::TIMING)?;
-    let base = table.find("preset").map_or(Ok(Timing::DEFAULT), |field| preset(&field))?;
+    let base = table.find("preset").map_or(Ok(Timing::DEFAULT), |field| base(&field))?;
     let span = |key, default| table.find(key).map_or(Ok(default), |field| field.duration());
     let heartbeat = span("heartbeat", base.heartbeat())?;
     let dead_after = span("dead_after", base.dead_after())?;
     let stop = span("stop", base.stop())?;
     let drift = table.find("drift").map_or(Ok(base.drift_ppm()), |field| drift(&field))?;
     let stagger = span("stagger", Timing::default_stagger(heartbeat))?;
-    Timing::new(heartbeat, dead_after, stop, drift, stagger).map_err(|error| located(&table, error))
+    let adapt = table.find("adapt").map(|field| field.duration()).transpose()?;
+    Timing::new(heartbeat, dead_after, stop, drift, stagger)
+        .and_then(|timing| adapt.map_or(Ok(timing), |memory| timing.adapting(memory)))
+        .map_err(|error| located(&table, error))
 }
 
-fn preset(field: &Field<'_>) -> Result<Timing, ConfigError> {
-    Ok(match field.word(&PRESETS)? {
+/// Earlier releases refuse a document with an unknown preset, but store one with an unknown key
+/// and go on voting (R44). So the word is replaced by its keys.
+fn auto(field: &Field<'_>) -> Timing {
+    let timing = Timing::auto();
+    let keys = [("heartbeat", timing.heartbeat()), ("adapt", timing.adapt().unwrap_or_default())];
+    let keys = keys.map(|(key, span)| (key.to_owned(), YamlValue::Word(duration::show(span))));
+    field.respell(YamlValue::Table(keys.to_vec()));
+    timing
+}
+
+fn base(field: &Field<'_>) -> Result<Timing, ConfigError> {
+    let [fixed @ .., _] = &PRESETS;
+    preset(field, fixed).map_err(|error| match field.as_text() {
+        Some(AUTO) => error.hint("beside other keys, write `heartbeat: 100ms` and `adapt: 1h`"),
+        Some(_) | None => error,
+    })
+}
+
+fn preset(field: &Field<'_>, words: &[&'static str]) -> Result<Timing, ConfigError> {
+    Ok(match field.word(words)? {
         "lan" => Timing::LAN,
         "wan" => Timing::WAN,
         _ => Timing::DEFAULT,
@@ -52,6 +77,7 @@ fn located(table: &Table<'_>, error: TimingError) -> ConfigError {
         TimingError::HeartbeatTooSlow | TimingError::HeartbeatTooFast => {
             &["heartbeat", "dead_after"]
         }
+        TimingError::AdaptTooShort => &["adapt"],
         TimingError::DriftOutOfRange => &["drift"],
         TimingError::StaggerOutOfRange => &["stagger", "dead_after", "heartbeat"],
         TimingError::NoTimeToAct { .. } => &["stop", "dead_after", "heartbeat", "stagger", "drift"],

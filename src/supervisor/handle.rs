@@ -155,11 +155,6 @@ impl RunSupervisorHandle {
         self.tell(&RunCommand::Stop { kill: kill.into() });
     }
 
-    /// Tells it to end CMD by the known deadline, which will not be extended.
-    pub fn end(&self) {
-        self.tell(&RunCommand::End);
-    }
-
     /// Kills CMD and all of its processes now.
     pub fn kill(&self) {
         self.tell(&RunCommand::Kill);

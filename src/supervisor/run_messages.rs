@@ -36,8 +36,6 @@ pub(crate) enum RunCommand {
         /// When CMD is killed.
         kill: MomentReport,
     },
-    /// End CMD, and kill what is left at the known deadline.
-    End,
     /// Kill CMD now.
     Kill,
     /// Forward this signal to CMD.

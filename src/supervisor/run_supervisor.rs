@@ -229,7 +229,7 @@ impl<'a> RunSupervisor<'a> {
         match *order {
             RunCommand::Extend { until, kill } => self.schedule.extend(until.into(), kill.into()),
             RunCommand::Stop { kill } => self.schedule.stop(now, kill.into()),
-            RunCommand::End | RunCommand::Begin { .. } => self.schedule.end(now),
+            RunCommand::Begin { .. } => self.schedule.end(now),
             RunCommand::Kill => self.schedule.kill(),
             RunCommand::Signal { number } => {
                 if let Some(signal) = Signal::from_named_raw(number) {
@@ -261,7 +261,7 @@ fn first_end(schedule: &mut StopSchedule, line: &Channel<RunReport, RunCommand>)
 }
 
 /// The node under whose mastership a program with that environment acts: `CLUSTER/NODE`.
-fn owner(environment: &[(String, String)]) -> Option<String> {
+pub(super) fn owner(environment: &[(String, String)]) -> Option<String> {
     let value =
         |wanted| environment.iter().find(|(name, _)| name == wanted).map(|(_, value)| value);
     let is_master = value(environment::ROLE).is_some_and(|role| role == "master");

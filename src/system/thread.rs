@@ -1,6 +1,7 @@
 //! Starts threads, each with a name and a small stack.
 
 use std::io;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread::{Builder, JoinHandle};
 
 /// The stack size of a thread, in bytes. A TLS handshake in an unoptimized build needs about
@@ -29,4 +30,9 @@ pub fn spawn_with_stack<T: Send + 'static>(
     body: Box<dyn FnOnce() -> T + Send>,
 ) -> io::Result<JoinHandle<T>> {
     Builder::new().name(name.to_owned()).stack_size(stack).spawn(body)
+}
+
+/// Locks `mutex`. A panic aborts the process, so no half-changed state is ever seen.
+pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -248,6 +248,11 @@ pub struct StatusReport {
     pub dead_after_ms: u64,
     /// heartbeat in force.
     pub heartbeat_ms: u64,
+    /// The promise that this node asks for, or would ask for as master.
+    #[serde(default)]
+    pub promise_ms: u64,
+    /// Why it is that long, for people; null if the timing is fixed.
+    pub promise_reason: Option<String>,
     /// All other members; on an observer, the voters only.
     pub peers: Vec<PeerReport>,
     /// What would keep the other nodes from electing a master if the current one failed now.

@@ -62,6 +62,8 @@ pub struct TimingReport {
     pub drift_ppm: u64,
     /// stagger.
     pub stagger_us: u64,
+    /// adapt, if it is set.
+    pub adapt_us: Option<u64>,
 }
 
 /// Latency of the last writes of the state file, fsync included.

@@ -28,6 +28,8 @@ pub enum Class {
     /// How many writes of its state the sender has on disk; sent ahead of a message, to peers that
     /// accept it (R54).
     Progress,
+    /// A periodic message as its difference from the last one, to peers that accept it.
+    Delta,
 }
 
 impl Class {
@@ -39,6 +41,7 @@ impl Class {
             Self::Message => 4 << 10,
             Self::Document | Self::Welcome => BODY_MAX + (4 << 10),
             Self::Progress => 20,
+            Self::Delta => 128,
         }
     }
 
@@ -50,12 +53,20 @@ impl Class {
             Self::Join => b'J',
             Self::Welcome => b'W',
             Self::Progress => b'P',
+            Self::Delta => b'd',
         }
     }
 
     fn of(byte: u8) -> Option<Self> {
-        let all =
-            [Self::Hello, Self::Message, Self::Document, Self::Join, Self::Welcome, Self::Progress];
+        let all = [
+            Self::Hello,
+            Self::Message,
+            Self::Document,
+            Self::Join,
+            Self::Welcome,
+            Self::Progress,
+            Self::Delta,
+        ];
         all.into_iter().find(|class| class.byte() == byte)
     }
 }

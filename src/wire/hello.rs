@@ -103,6 +103,9 @@ pub struct Hello {
     /// Whether the sender accepts `Progress` frames.
     #[serde(default, skip_serializing_if = "is_false")]
     pub hears_progress: bool,
+    /// Whether the sender accepts `Delta` frames.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub deltas: bool,
     /// Where the sender reaches voters at another address than cluster.yaml has; this includes the
     /// receiver if it was reached at such an address.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -210,6 +213,7 @@ impl Hello {
             former: None,
             earlier: Vec::new(),
             hears_progress: false,
+            deltas: false,
             places: BTreeMap::new(),
         }
     }

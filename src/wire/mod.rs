@@ -10,6 +10,7 @@ pub mod codec;
 pub mod codes;
 pub mod control;
 pub mod control_frame;
+pub mod delta;
 pub mod environment;
 pub mod prometheus;
 pub mod facts;

@@ -2,6 +2,7 @@
 
 mod addresses;
 mod alerting;
+mod auto_timing;
 mod awaited;
 mod bootstrap;
 mod check_commands;
@@ -15,6 +16,7 @@ mod completions;
 mod contacts;
 mod containment;
 mod cooldown;
+mod crash_release;
 mod demo;
 mod descriptors;
 mod disk;

@@ -40,6 +40,7 @@ pub(crate) enum Count {
     WinnersThatNeverActed,
     RecordsLostInCrash,
     CrashesWhileActing,
+    CrashesCleared,
     NapsWhileActing,
     DisksFailed,
     VotesRefusedByPromise,
@@ -74,7 +75,7 @@ pub(crate) enum Count {
 
 impl Count {
     /// All of them.
-    pub(crate) const ALL: [Self; 54] = [
+    pub(crate) const ALL: [Self; 55] = [
         Self::ElectionsWon,
         Self::ElectionsFailed,
         Self::Activations,
@@ -99,6 +100,7 @@ impl Count {
         Self::WinnersThatNeverActed,
         Self::RecordsLostInCrash,
         Self::CrashesWhileActing,
+        Self::CrashesCleared,
         Self::NapsWhileActing,
         Self::DisksFailed,
         Self::VotesRefusedByPromise,

@@ -62,13 +62,13 @@ impl World {
         let machine = &mut self.machines[node];
         let booted = machine.draw.between(Duration::from_millis(1), Duration::from_secs(1));
         let fresh = Clocks::new(self.now, booted, booted);
-        machine.clocks = fresh;
+        (machine.clocks, machine.recorded) = (fresh, None);
         if let Some(term) = machine.guard.lose_power() {
             self.observe(&Fact::Died { term });
         }
     }
 
-    /// The daemon starts, unless it runs. It knows nothing of what its last process left behind.
+    /// The daemon starts, unless it runs. What its last process left behind may still be alive.
     pub(crate) fn start(&mut self, node: usize) {
         let is_at_home = self.is_at_home(node);
         let machine = &mut self.machines[node];
@@ -98,6 +98,16 @@ impl World {
         for peer in (0..self.plan.size).filter(|peer| *peer != node) {
             self.open_soon(node, peer);
             self.open_soon(peer, node);
+        }
+        self.clear_crash(node);
+    }
+
+    /// A daemon looks whether it can release the term of an earlier one.
+    pub(crate) fn clear_crash(&mut self, node: usize) {
+        let is_hasty = self.missing == Some(Missing::CrashInspection);
+        if let Some(input) = self.machines[node].clear_crash(is_hasty) {
+            self.counters.add(Count::CrashesCleared);
+            self.feed(node, input);
         }
     }
 
@@ -166,6 +176,7 @@ impl World {
         machine.guard.execute(order, timing, self.now, &mut machine.draw);
         match order {
             ActivityOrder::Start { term, .. } if was_idle => {
+                machine.recorded = self.plan.records_crashes.then_some((term, machine.life));
                 self.observe(&Fact::Began { node, term, accepted });
             }
             // Nothing to stop: the guard says so at once.

@@ -60,6 +60,8 @@ pub(crate) struct Machine {
     pub(crate) is_away: bool,
     /// Who it could talk to when it last took a document, a bit each.
     pub(crate) known: u16,
+    /// The term in which a daemon has recorded that it acts, and the life of that daemon (R80).
+    pub(crate) recorded: Option<(Term, u64)>,
 }
 
 impl Machine {
@@ -81,6 +83,7 @@ impl Machine {
             is_gone: false,
             is_away: false,
             known: u16::MAX,
+            recorded: None,
         }
     }
 
@@ -88,6 +91,13 @@ impl Machine {
     pub(crate) fn acting(&self) -> Option<Term> {
         let children = self.guard.children().filter(|_| self.nap != Nap::Suspended);
         children.map(|children| children.term)
+    }
+
+    /// What a daemon tells its node once the programs of an earlier one are dead, or at once.
+    pub(crate) fn clear_crash(&mut self, is_hasty: bool) -> Option<Input> {
+        let is_due = self.node.is_some() && (self.guard.children().is_none() || is_hasty);
+        let (term, _) = self.recorded.take_if(|(_, life)| is_due && *life < self.life)?;
+        Some(Input::CrashCleared { term })
     }
 
     /// Whether its daemon runs and is neither stopped nor asleep.

@@ -28,10 +28,12 @@ pub(crate) enum Missing {
     RecoveryTerm,
     /// R63: a new generation does not wait until old promises have run out.
     RecoveryQuiet,
+    /// R80: the term of a crashed daemon is released before its last program is dead.
+    CrashInspection,
 }
 
 /// What is no rule of the protocol.
-const OTHERS: [Missing; 8] = [
+const OTHERS: [Missing; 9] = [
     Missing::Guard,
     Missing::BootClock,
     Missing::FoundingQuestion,
@@ -40,6 +42,7 @@ const OTHERS: [Missing; 8] = [
     Missing::InstanceCheck,
     Missing::RecoveryTerm,
     Missing::RecoveryQuiet,
+    Missing::CrashInspection,
 ];
 
 impl Missing {
@@ -54,6 +57,7 @@ impl Missing {
         match self {
             Self::Rule(_) | Self::Guard | Self::BootClock => true,
             Self::RollbackCheck | Self::InstanceCheck => plan.has_copies,
+            Self::CrashInspection => plan.records_crashes,
             Self::FoundingQuestion
             | Self::CopyRefusal
             | Self::RecoveryTerm

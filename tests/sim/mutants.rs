@@ -47,7 +47,7 @@ fn seeds_max(missing: Missing) -> u64 {
         | Missing::InstanceCheck
         | Missing::RecoveryTerm
         | Missing::RecoveryQuiet => RARE_SEEDS_MAX,
-        Missing::Rule(_) | Missing::Guard => SEEDS_MAX,
+        Missing::Rule(_) | Missing::Guard | Missing::CrashInspection => SEEDS_MAX,
     }
 }
 

@@ -103,6 +103,8 @@ pub(crate) struct Plan {
     pub(crate) has_copies: bool,
     /// Whether the master changes the attachment just before most faults.
     pub(crate) attaches: bool,
+    /// Whether a daemon can find out what became of the programs of one that crashed.
+    pub(crate) records_crashes: bool,
     /// The documents' contents: the first is the founding one.
     pub(crate) settings: Vec<Settings>,
     /// How long faults strike.
@@ -143,7 +145,7 @@ impl Plan {
             4..6 => Timing::DEFAULT,
             _ => any_timing(draw),
         };
-        let mut settings = any_settings(timing, draw);
+        let mut settings = any_settings(timing, lot % 3 == 2, draw);
         if churns {
             settings.iter_mut().for_each(|one| one.customs.policy = draw.pick(&POLICIES));
         }
@@ -188,6 +190,7 @@ impl Plan {
             is_operated,
             has_copies,
             attaches: ATTACHING_LOTS.contains(&lot),
+            records_crashes: lot % 5 != 4,
         }
     }
 
@@ -202,6 +205,7 @@ impl Plan {
             is_operated: false,
             has_copies: false,
             attaches: false,
+            records_crashes: false,
             settings: vec![settings],
             stormy: Duration::ZERO,
             pace: Duration::ZERO,
@@ -298,13 +302,19 @@ fn any_standby(size: usize, draw: &mut Draw) -> u16 {
     draw.pick(&[all, u16::try_from(some).expect("no more than all"), 0, 0])
 }
 
-/// What the founding document says, and three others.
-fn any_settings(timing: Timing, draw: &mut Draw) -> Vec<Settings> {
+/// What the founding document says, and three others. If `adapts`, all but the last have promises
+/// that adapt, many times within one run.
+fn any_settings(timing: Timing, adapts: bool, draw: &mut Draw) -> Vec<Settings> {
     let mut settings = vec![Settings::plain(timing, any_failback(timing, draw))];
     for _ in 0..3 {
         let timing = if draw.one_in(2) { any_timing(draw) } else { timing };
         let failback = any_failback(timing, draw);
         settings.push(Settings::plain(timing, failback));
+    }
+    for Settings { timing, .. } in settings.iter_mut().take(3).filter(|_| adapts) {
+        let (promise, stagger) = (timing.dead_after(), timing.stagger());
+        let quick = Timing::new(promise / 10, promise, timing.stop() / 2, DRIFT_PPM, stagger);
+        *timing = quick.and_then(|quick| quick.adapting(promise)).expect("it has more room");
     }
     settings
 }

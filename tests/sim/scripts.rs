@@ -4,6 +4,7 @@
 
 mod attachments;
 mod copies;
+mod crashes;
 mod terms;
 mod voters;
 
@@ -37,6 +38,8 @@ enum Cast {
     Lan,
     /// The same with the default timing.
     Default,
+    /// The same with promises that adapt within seconds.
+    Adapting,
     /// c is a witness.
     Witness,
     /// d votes too, and e is an observer.
@@ -59,6 +62,7 @@ impl Cast {
     fn settings(self) -> Settings {
         let timing = match self {
             Self::Default | Self::All => Timing::DEFAULT,
+            Self::Adapting => Timing::auto().adapting(SECOND * 30).expect("it is long enough"),
             Self::Lan | Self::Witness | Self::Four | Self::Five => Timing::LAN,
             Self::Two | Self::Pair | Self::Alone | Self::Copied => Timing::LAN,
         };
@@ -68,7 +72,7 @@ impl Cast {
     fn roles(self) -> Vec<MemberRole> {
         const V: MemberRole = MemberRole::Voter;
         match self {
-            Self::Lan | Self::Default => vec![V; 3],
+            Self::Lan | Self::Default | Self::Adapting => vec![V; 3],
             Self::Witness => vec![V, V, MemberRole::Witness],
             Self::Copied => vec![V, MemberRole::Witness, V],
             Self::Pair => vec![V, V, MemberRole::Observer],
@@ -113,7 +117,32 @@ const fn script(rule: Rule, cast: Cast, name: &'static str, scene: fn(Stage)) ->
 }
 
 /// All of them.
-pub(crate) const SCRIPTS: [Script; 27] = [
+pub(crate) const SCRIPTS: [Script; 32] = [
+    script(
+        Rule::CrashReleaseOfLastTerm,
+        Cast::Lan,
+        "stale_record",
+        crashes::a_stale_record_is_found,
+    ),
+    script(Rule::ReleaseOfOneTerm, Cast::Default, "released_twice", crashes::a_release_comes_twice),
+    script(
+        Rule::LostElectionEnds,
+        Cast::Adapting,
+        "short_split",
+        crashes::two_stand_after_a_short_promise,
+    ),
+    script(
+        Rule::CollisionRetries,
+        Cast::Default,
+        "quiet_split",
+        crashes::two_stand_beside_a_quiet_voter,
+    ),
+    script(
+        Rule::HighWaterOfAdapting,
+        Cast::Adapting,
+        "hanging_disks",
+        crashes::promises_grow_while_disks_hang,
+    ),
     script(Rule::OneMasterPerTerm, Cast::Lan, "second_master", a_second_master_speaks),
     script(Rule::HighWater, Cast::Default, "shorter_promise", promises_become_shorter),
     script(Rule::HighWaterStays, Cast::Default, "shorter_promise", promises_become_shorter),

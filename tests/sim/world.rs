@@ -226,6 +226,7 @@ impl World {
             }
             Due::Stopped { node, life, term } if self.machines[node].life == life => {
                 self.feed(node, Input::Stopped { term });
+                self.clear_crash(node);
             }
             Due::Orphaned { node, life } if self.machines[node].life == life => {
                 let machine = &mut self.machines[node];

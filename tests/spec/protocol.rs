@@ -12,6 +12,7 @@ mod documents;
 mod elections;
 mod monitor_rules;
 mod failback;
+mod failover;
 #[path = "hooks/fence_target.rs"]
 mod fence_target;
 mod founding;

@@ -32,7 +32,7 @@ pub(crate) const C: usize = 2;
 
 /// A cluster of nodes `a`, `b`, `c` … with the lan timing.
 pub(crate) struct Stage {
-    world: World,
+    pub(crate) world: World,
 }
 
 impl Stage {

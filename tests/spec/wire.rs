@@ -4,6 +4,7 @@
 mod attachments;
 mod bylines;
 mod control;
+mod deltas;
 mod envelopes;
 mod exposition;
 mod http;

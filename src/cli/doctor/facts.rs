@@ -61,8 +61,12 @@ impl Facts {
 /// The timing in a daemon's report is always valid.
 fn timing(report: &TimingReport) -> Option<Timing> {
     let us = core::time::Duration::from_micros;
-    let TimingReport { heartbeat_us, dead_after_us, stop_us, drift_ppm, stagger_us } = *report;
-    Timing::new(us(heartbeat_us), us(dead_after_us), us(stop_us), drift_ppm, us(stagger_us)).ok()
+    let TimingReport { heartbeat_us, dead_after_us, stop_us, drift_ppm, stagger_us, adapt_us } =
+        *report;
+    let timing =
+        Timing::new(us(heartbeat_us), us(dead_after_us), us(stop_us), drift_ppm, us(stagger_us))
+            .ok()?;
+    adapt_us.map_or(Some(timing), |memory| timing.adapting(us(memory)).ok())
 }
 
 /// Severity of a finding.

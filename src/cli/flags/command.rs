@@ -382,7 +382,7 @@ pub enum Traces {
     Kept,
 }
 
-/// The timing presets.
+/// The timing presets, in the order of their names in `settings::timing`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Preset {
     /// Nodes on the same switch.
@@ -391,17 +391,15 @@ pub enum Preset {
     Default,
     /// Nodes at different sites.
     Wan,
+    /// Promises that adapt to delays.
+    Auto,
 }
 
 impl Preset {
     /// Its name in cluster.yaml.
     #[must_use]
     pub fn name(self) -> &'static str {
-        match self {
-            Self::Lan => "lan",
-            Self::Default => "default",
-            Self::Wan => "wan",
-        }
+        crate::settings::timing::PRESETS[self as usize]
     }
 }
 

@@ -55,7 +55,7 @@ pub static COMMANDS: &[CommandSpec] = &[
         flags: &[
             option("nodes", "N", "number of nodes, 1 to 9 (default 3)"),
             switch("once", "run the scenario once, then exit"),
-            option("timing", "PRESET", "lan, default or wan (default lan)"),
+            option("timing", "PRESET", "lan, default, wan or auto (default lan)"),
             switch("keep", "keep the directory with state and logs"),
         ],
         about: "Starts real nodes on this machine's loopback interface, with TLS, in a\n\

@@ -139,6 +139,10 @@ fn facts(report: &StatusReport, style: Style) -> Vec<String> {
     if report.lease_left_ms.is_some() || report.acting_left_ms.is_some() {
         lines.push(label("lease", lease(report, style)));
     }
+    if let Some(reason) = &report.promise_reason {
+        let length = span(report.promise_ms);
+        lines.push(label("timing", format!("promises of {length}: {}", sanitized(reason))));
+    }
     lines.push(label("quorum", quorum(report, style)));
     lines.push(label("document", document(report, style)));
     lines

@@ -295,7 +295,10 @@ impl<'a> MasterRun<'a> {
             RunEvent::DaemonGone | RunEvent::Refused(_) => {
                 *client = None;
                 self.is_lost = true;
-                supervisor.into_iter().for_each(|supervisor| supervisor.end());
+                // CMD gets its stop time, not the rest of the lease: the next daemon waits for it.
+                let stop = Moment::from(self.span.kill).waited_since(self.span.until.into());
+                let kill = supervisor::now().after(stop);
+                supervisor.into_iter().for_each(|supervisor| supervisor.stop(kill));
             }
         }
     }

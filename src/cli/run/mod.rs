@@ -136,7 +136,7 @@ impl<'a> RunClient<'a> {
 
     /// Connects to the daemon. With `--restart`, waits for one that is not running yet.
     fn connect(&mut self, give_up: Option<Moment>) -> Result<Client, u8> {
-        let mut is_told = false;
+        let (mut is_told, began) = (false, supervisor::now());
         loop {
             let trouble = match self.try_connect() {
                 Ok(client) => return Ok(client),
@@ -157,7 +157,9 @@ impl<'a> RunClient<'a> {
                 is_told = true;
                 print(Level::Warn, &format!("waiting: {}", failure.message));
             }
-            self.pause(TRY_AGAIN, give_up)?;
+            // After a crash, the next daemon releases mastership once this run is back (R80).
+            let pause = supervisor::now().waited_since(began) / 10;
+            self.pause(pause.clamp(TRY_AGAIN / 25, TRY_AGAIN), give_up)?;
         }
     }
 

@@ -71,6 +71,7 @@ fn timing(document: &Document) -> TimingReport {
         stop_us: us(timing.stop()),
         drift_ppm: timing.drift_ppm(),
         stagger_us: us(timing.stagger()),
+        adapt_us: timing.adapt().map(us),
     }
 }
 

@@ -4,7 +4,7 @@
 use std::io;
 use std::net::SocketAddr;
 use std::os::unix::net::UnixStream;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use log::Level;
 
@@ -18,6 +18,7 @@ use crate::protocol::edit::{EditOutcome, Rejection};
 use crate::protocol::effects::ClientReply;
 use crate::protocol::types::{Hash, NodeId, Pin};
 use crate::settings::operators::{Operator, Permission, parse_operators};
+use crate::system::thread::lock;
 use crate::system::thread::spawn;
 use crate::wire::codec::quoted;
 use crate::wire::control::{ErrorReport, Request, Response};
@@ -160,8 +161,4 @@ impl ListedOperators {
         });
         operators.iter().find(|operator| operator.pin == pin).cloned()
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -98,6 +98,8 @@ pub fn status(status: &Status, around: &StatusInputs) -> StatusReport {
         revision: status.revision,
         dead_after_ms: milliseconds(status.timing.dead_after()),
         heartbeat_ms: milliseconds(status.timing.heartbeat()),
+        promise_ms: milliseconds(status.promise_asked.0),
+        promise_reason: status.timing.adapt().map(|_| status.promise_asked.1.to_string()),
         peers: status.peers.iter().map(|one| peer(one, &around.connections)).collect(),
         blockers: around
             .held
@@ -130,6 +132,7 @@ pub fn status(status: &Status, around: &StatusInputs) -> StatusReport {
 fn reason(status: &Status) -> String {
     let ended = status.predecessor.as_ref().map(|Predecessor { id, end }| match end {
         TermEnd::Silent => format!("{id} fell silent"),
+        TermEnd::Crashed => format!("the daemon of {id} crashed"),
         TermEnd::ByHand => format!("handed over by {id}: people asked for it"),
         TermEnd::Failback => format!("handed over by {id}: failback"),
         TermEnd::Released => format!("{id} gave mastership up"),

@@ -87,6 +87,7 @@ struct Core {
     hold_off: Option<Moment>,
     /// The term that this node won last, and the term of the document with which it won.
     won: Option<(Term, Term)>,
+    acting_listener: Option<programs::ActingListener>,
     commit_listener: Option<attachments::CommitListener>,
 }
 
@@ -117,6 +118,7 @@ impl Driver {
             started_boot_ns: clock::now().boot_ns,
             holders: LeaseHolders::default(),
             won: None,
+            acting_listener: None,
             commit_listener: None,
         };
         Ok(Self {
@@ -401,6 +403,7 @@ impl Driver {
                 ActivityOrder::Start { term, until, kill } => {
                     log.inspect(|log| log.begin(now, term, until));
                     core.holders.start(LeaseSpan { term, until, kill });
+                    core.acting_listener.iter().for_each(|tell| tell(term));
                     self.open(core, term, until);
                 }
                 ActivityOrder::Extend { term, until, kill } => {

@@ -77,6 +77,12 @@ impl Objections {
         self.pass_on(state);
     }
 
+    /// Whether `source` objects.
+    #[must_use]
+    pub fn has(&self, source: ObjectionSource) -> bool {
+        self.lock().objections.contains_key(&source)
+    }
+
     /// Sets the freshness of the data; none if it is unknown.
     pub fn set_freshness(&self, freshness: Option<u64>) {
         let mut state = self.lock();

@@ -19,7 +19,7 @@ pub struct ConfiguredRole {
     pub is_standby: bool,
     /// Whether maintenance stops everything that runs as master, on all nodes.
     pub is_suspended: bool,
-    /// The heartbeat interval.
+    /// The heartbeat interval; with `adapt`, the longer time that a reply may take.
     pub heartbeat: Duration,
 }
 
@@ -33,7 +33,7 @@ impl ConfiguredRole {
             role: own.map(|own| own.role),
             is_standby: own.is_some_and(|own| own.standby.is_some()),
             is_suspended: config.is_suspended(),
-            heartbeat: config.timing.heartbeat(),
+            heartbeat: config.timing.reply_time(),
         }
     }
 }

@@ -17,6 +17,9 @@
 //! little. `lost` counts lines that were dropped because the queue was full. Readers skip events
 //! and pairs that they do not know.
 //!
+//! The next daemon writes a `release` when it has found everything of a killed one dead. Acting in
+//! that term ends then at the latest.
+//!
 //! If the file was renamed or removed, as by logrotate, the next line goes to a new file at the
 //! same path. That begins with a line like `open`, but named `continue`: the process is the same.
 
@@ -153,6 +156,11 @@ impl ActingLog {
     /// At `at`, the node could no longer act in `term`.
     pub fn end(&self, at: Moment, term: Term) {
         self.put(at.boot_ns, "end", term, at.boot_ns, "");
+    }
+
+    /// At `at`, the earlier process that acted in `term` was dead, with all that it ran.
+    pub fn release(&self, at: Moment, term: Term) {
+        self.put(at.boot_ns, "release", term, at.boot_ns, "");
     }
 
     /// Waits until everything so far is written, at most `timeout`.

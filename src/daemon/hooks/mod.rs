@@ -3,6 +3,7 @@
 
 pub mod scheduler;
 pub mod context;
+mod descendants;
 
 pub mod config;
 pub mod outcome;

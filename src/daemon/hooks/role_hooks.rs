@@ -14,9 +14,11 @@ use crate::daemon::core::objections::{ObjectionSource, Objections};
 use crate::daemon::events::logger::repeated;
 use crate::daemon::hooks::applied_state::AppliedState;
 use crate::daemon::hooks::config::{HookConfig, lock_file, policy};
+use crate::daemon::hooks::descendants::Descendants;
 use crate::daemon::hooks::invocation::{HookTrigger, InvocationBuilder, hook_of};
 use crate::daemon::hooks::outcome;
 use crate::daemon::hooks::scheduler::{HookScheduler, SchedulerAction, SchedulerInput, State};
+use crate::daemon::workload::survivors::Survivors;
 use crate::protocol::effects::{ClientRequest, StepDownReason};
 use crate::protocol::types::{Moment, Term};
 use crate::settings::hooks::{HookName, Hooks};
@@ -51,8 +53,8 @@ pub struct Surroundings {
     pub state_dir: PathBuf,
     /// The control socket, for hooks.
     pub socket: PathBuf,
-    /// Where hooks object to this node as master.
-    pub objections: Arc<Objections>,
+    /// Where hooks object to this node as master, and record their processes.
+    pub(crate) survivors: Arc<Survivors>,
     /// Whether this node took part in elections before it had hooks. Objections then count only
     /// from the first failure on, so that no node loses mastership through a reload.
     pub is_late: bool,
@@ -76,6 +78,7 @@ pub struct RoleHooks {
     objections: Arc<Objections>,
     lock: PathBuf,
     record: AppliedState,
+    descendants: Descendants,
     scheduler: HookScheduler,
     invocation_builder: InvocationBuilder,
     supervisor: Guard,
@@ -103,7 +106,8 @@ impl RoleHooks {
         around: Surroundings,
         supervisor: HookSupervisorHandle,
     ) -> std::io::Result<Option<Self>> {
-        let Surroundings { driver, hook_config, state_dir, socket, objections, is_late } = around;
+        let Surroundings { driver, hook_config, state_dir, socket, survivors, is_late } = around;
+        let objections = Arc::clone(survivors.objections());
         let record = AppliedState::of(&state_dir);
         let (role, seq) = record.read();
         let strangers = ProcessTree::of_strangers()?;
@@ -119,6 +123,7 @@ impl RoleHooks {
             objections,
             lock: lock_file(&state_dir),
             record,
+            descendants: Descendants::new(survivors, holder),
             scheduler: HookScheduler::new(policy, seq),
             hook_config,
             invocation_builder: InvocationBuilder::new(&socket, role),
@@ -142,7 +147,8 @@ impl RoleHooks {
             self.beat();
             self.mend();
             let wake = self.run_due_actions();
-            self.wait(wake);
+            let wakes = wake.into_iter().chain(self.descendants.observe());
+            self.wait(wakes.reduce(Moment::earliest));
         }
     }
 
@@ -328,6 +334,7 @@ impl RoleHooks {
                 SchedulerAction::Confirm { term } => {
                     self.span = None;
                     self.driver.gone(self.holder, term);
+                    self.descendants.forget();
                 }
                 SchedulerAction::End { term } => self.driver.end_acting(term),
                 SchedulerAction::StepDown => {
@@ -397,6 +404,11 @@ impl RoleHooks {
 
     fn start(&mut self, id: u64, hook: HookName, state: State, seq: u64) {
         (self.missed, self.next_beat) = (0, clock::now().after(BEAT));
+        if let (HookName::Master, State::Master(term), Guard::Here(post)) =
+            (hook, state, &self.supervisor)
+        {
+            self.descendants.watch(post.pid(), term);
+        }
         match self.spec(id, hook, state, seq) {
             Ok(Some(spec)) => self.order(&HookCommand::Run(spec)),
             // The hook was removed from node.yaml meanwhile.
@@ -461,11 +473,5 @@ impl RoleHooks {
         if let Err(error) = outcome {
             repeated(Level::Error, format!("hooks cannot be waited for: {error}"));
         }
-    }
-}
-
-impl std::fmt::Debug for RoleHooks {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Stage").field("conductor", &self.scheduler).finish_non_exhaustive()
     }
 }

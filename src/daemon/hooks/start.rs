@@ -7,11 +7,11 @@ use std::sync::Arc;
 
 use crate::daemon::core::driver::Driver;
 use crate::daemon::core::lease_holders::Mailbox;
-use crate::daemon::core::objections::Objections;
 use crate::daemon::hooks::config::{HookConfig, lock_file};
 use crate::daemon::hooks::event_hook::EventHook;
 use crate::daemon::hooks::fence::Fence;
 use crate::daemon::hooks::role_hooks::{RoleHooks, Surroundings};
+use crate::daemon::workload::survivors::Survivors;
 use crate::settings::node::NodeSettings;
 use crate::settings::paths::Paths;
 use crate::supervisor::child_limits::ChildLimits;
@@ -65,16 +65,16 @@ impl PreparedHooks {
     /// Starts everything in a running daemon, after a reload added the first hooks. Without them
     /// the daemon continues as before. A `fence` hook could not hold back what acts already: it
     /// applies from the next start on.
-    pub fn start_late(
+    pub(crate) fn start_late(
         settings: &NodeSettings,
         paths: &Paths,
         limits: ChildLimits,
         driver: &Arc<Driver>,
-        objections: &Arc<Objections>,
+        survivors: &Arc<Survivors>,
     ) -> Option<Arc<HookConfig>> {
         let hooks = Self::gather(settings, paths, limits).and_then(|prepared| {
             let late = prepared.map(|prepared| Self { is_late: true, ..prepared });
-            late.map(|late| late.perform(driver, Arc::clone(objections))).transpose()
+            late.map(|late| late.perform(driver, Arc::clone(survivors))).transpose()
         });
         let failed = "the hooks of node.yaml do not run before a restart";
         hooks.unwrap_or_else(|failure| {
@@ -83,26 +83,22 @@ impl PreparedHooks {
         })
     }
 
-    /// Starts the threads that run the hooks, before the first tick. `objections` receives their
-    /// objections to this node as master. Returns where a reload sets new hooks.
+    /// Starts the threads that run the hooks, before the first tick. `survivors` receives their
+    /// processes and objections. Returns where a reload sets new hooks.
     ///
     /// # Errors
     /// The system provides no threads, or does not reparent orphans to this process.
-    pub fn perform(
+    pub(crate) fn perform(
         self,
         driver: &Arc<Driver>,
-        objections: Arc<Objections>,
+        survivors: Arc<Survivors>,
     ) -> Result<Arc<HookConfig>, Failure> {
         let failed = "the system gives no threads for hooks";
-        self.begin(driver, objections)
+        self.begin(driver, survivors)
             .map_err(|error| Failure::of_system(failure::IO, failed, &error))
     }
 
-    fn begin(
-        self,
-        driver: &Arc<Driver>,
-        objections: Arc<Objections>,
-    ) -> io::Result<Arc<HookConfig>> {
+    fn begin(self, driver: &Arc<Driver>, survivors: Arc<Survivors>) -> io::Result<Arc<HookConfig>> {
         let Self { supervisor, hook_config, state_dir, socket, is_late } = self;
         let herald = EventHook::new(Arc::clone(driver), Arc::clone(&hook_config), &socket);
         let fence = hook_config.read().fence.is_some() && !is_late;
@@ -113,7 +109,7 @@ impl PreparedHooks {
             hook_config: Arc::clone(&hook_config),
             state_dir,
             socket,
-            objections,
+            survivors,
             is_late,
         };
         let stage = RoleHooks::open(around, supervisor)?

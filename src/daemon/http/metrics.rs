@@ -79,6 +79,9 @@ impl Measured<'_> {
         );
         let help = "For how long it may act as master if nothing renews that; 0 if it does not.";
         text.one("quorate_lease_remaining_seconds", Gauge, help, &seconds(left));
+        let help = "The promise that it asks for, or would as master; `timing: auto` varies it.";
+        let promise = seconds(Duration::from_millis(report.promise_ms));
+        text.one("quorate_promise_seconds", Gauge, help, &promise);
         let has_quorum = truth(summary.has_quorum);
         text.one("quorate_has_quorum", Gauge, "Whether it hears a majority.", has_quorum);
         let term = probe_snapshot.term().0.to_string();

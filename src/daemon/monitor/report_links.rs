@@ -10,7 +10,7 @@ use log::Level;
 
 use crate::daemon::events::logger::repeated;
 use crate::daemon::monitor::committed::CommittedState;
-use crate::daemon::monitor::service::{Monitor, lock, now};
+use crate::daemon::monitor::service::{Monitor, now};
 use crate::daemon::network::session::{Session, SessionError};
 use crate::monitor::config::{CONTACTS_MAX, Name};
 use crate::monitor::message::Receipt;
@@ -18,6 +18,7 @@ use crate::monitor::observation::Observation;
 use crate::monitor::reports::{BATCH_INTERVAL, ObservationBatch};
 use crate::protocol::membership::Member;
 use crate::protocol::types::NodeId;
+use crate::system::thread::lock;
 use crate::system::thread::spawn;
 use crate::wire::monitor_link::{self, LinkRequest};
 

@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::path::Path;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, unbounded};
@@ -21,6 +21,7 @@ use crate::protocol::durable::Document;
 use crate::protocol::types::Position;
 use crate::settings::monitoring::Monitoring;
 use crate::system::clock;
+use crate::system::thread::lock;
 use crate::system::thread::spawn_with_stack;
 
 /// Most inputs that wait for the `monitor` thread, apart from the results of its own threads.
@@ -192,8 +193,4 @@ pub(super) fn now() -> Now {
     let reading = clock::read();
     let [wall, local] = [reading.wall_ns, reading.moment.boot_ns].map(|ns| ns / 1_000_000);
     Now { wall: WallTime(wall), local: LocalTime(local) }
-}
-
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -123,6 +123,7 @@ impl IdentityChecks {
             seen: self.disk_metadata.seen(peer),
             doubled: self.lock().duplicate_detector.is_doubled(peer),
             hears_progress: true,
+            deltas: true,
             ..plain.clone()
         };
         hello.with_formers(formers.iter().map(|former| former.cluster))

@@ -42,6 +42,7 @@ pub(crate) mod outbound;
 pub mod outbox;
 pub(crate) mod peer_info;
 pub(crate) mod recovery_watch;
+mod sending;
 pub(crate) mod session;
 pub mod socket;
 pub(crate) mod state;

@@ -14,8 +14,9 @@ use crate::daemon::network::backoff::{BACKOFF_MAX, Backoff};
 use crate::daemon::network::connect::{AddressHistory, ConnectOptions, Dialer};
 use crate::daemon::network::keyring::{Keyring, Way};
 use crate::daemon::network::outbox::Outbox;
+use crate::daemon::network::sending::Sending;
 use crate::daemon::network::session::steps::PartialWrite;
-use crate::daemon::network::session::{FRAME_LIMIT, Session, SessionError};
+use crate::daemon::network::session::{Session, SessionError};
 use crate::daemon::network::state::NetworkState;
 use crate::daemon::network::{cluster_query, socket};
 use crate::protocol::effects::Input;
@@ -32,6 +33,8 @@ pub(crate) struct PeerLink {
     pub(crate) peer: NodeId,
     /// Its outbox.
     pub(crate) outbox: Outbox,
+    /// Its open session.
+    pub(super) sending: Sending,
     inner: Mutex<Inner>,
 }
 
@@ -94,7 +97,12 @@ impl PeerLink {
             state: "connecting".into(),
             socket: None,
         };
-        Self { peer: last.id.clone(), outbox, inner: Mutex::new(inner) }
+        Self {
+            peer: last.id.clone(),
+            outbox,
+            sending: Sending::default(),
+            inner: Mutex::new(inner),
+        }
     }
 
     /// Its address in the document.
@@ -300,8 +308,11 @@ pub(crate) fn run(
             }
         };
         match found {
-            Ok((mut reached, partial_write)) => {
-                let ending = write(shared, &mut reached.session, &link.outbox, partial_write);
+            Ok((reached, partial_write)) => {
+                let written = || shared.identity_checks.written();
+                let (session, ending) =
+                    link.sending.run((reached.session, partial_write), &link.outbox, &written);
+                let mut reached = OutboundSession { session, ..reached };
                 disconnected(shared, link, &mut reached, ending.as_ref(), &mut backoff);
             }
             Err(why) => connect_failed(shared, link, &why),
@@ -431,35 +442,5 @@ fn opened(shared: &NetworkState, link: &PeerLink) -> Result<OutboundSession, Str
             Err(format!("refused: {ending}"))
         }
         Err(ending) => Err(ending.to_string()),
-    }
-}
-
-/// Writes the rest of an earlier message, then messages as they come. `None` means that this side
-/// ended it: the outbox is closed, and everything is sent.
-fn write(
-    shared: &NetworkState,
-    session: &mut Session,
-    outbox: &Outbox,
-    mut partial_write: PartialWrite,
-) -> Option<SessionError> {
-    if let Err(ending) = session.say_all(&mut partial_write, Deadline::after(FRAME_LIMIT)) {
-        return Some(ending);
-    }
-    loop {
-        // Read before the outbox is emptied, so that everything posted before the close is sent.
-        let is_closed = outbox.is_closed();
-        while let Some(message) = outbox.take() {
-            // The record on which this message relies was on disk before the message was posted.
-            let told = session.send_progress(shared.identity_checks.written());
-            if let Err(ending) = told.and_then(|()| session.send_message(&message)) {
-                return Some(ending);
-            }
-        }
-        if is_closed {
-            return None;
-        }
-        if let Err(ending) = session.rest(outbox) {
-            return Some(ending);
-        }
     }
 }

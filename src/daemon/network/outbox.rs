@@ -102,6 +102,12 @@ impl Outbox {
         self.lock().is_closed
     }
 
+    /// Whether it is open and empty, so that a message that bypasses it overtakes none.
+    pub(crate) fn is_idle(&self) -> bool {
+        let inner = self.lock();
+        inner.queue.is_empty() && !inner.is_closed
+    }
+
     /// Ends a pause, because the peer has just shown that it is reachable.
     pub fn hurry(&self) {
         self.lock().is_hurried = true;

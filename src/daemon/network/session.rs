@@ -19,15 +19,15 @@ use rustls::pki_types::CertificateDer;
 use rustls::server::Acceptor;
 use rustls::{ClientConfig, ClientConnection, Connection, ServerConnection};
 
-use crate::daemon::network::outbox::Outbox;
 use crate::daemon::network::tls::Listening;
 use crate::daemon::network::{socket, tls};
 use crate::protocol::durable::Document;
 use crate::protocol::membership::ClusterConfig;
 use crate::protocol::message::Message;
 use crate::protocol::types::NodeId;
-use crate::system::poll::{Deadline, Interest, wait, wait_with_waker};
-use crate::wire::codec::{self, WireError};
+use crate::system::poll::{Deadline, Interest, wait};
+use crate::wire::codec::WireError;
+use crate::wire::delta::DeltaBase;
 use crate::wire::frame::{self, Class, Frame, FrameError, Frames};
 use crate::wire::hello::{Hello, HelloError};
 use crate::wire::join::{JoinAnswer, JoinRequest, PROTOCOL};
@@ -116,6 +116,9 @@ pub(crate) struct Session {
     progress: Option<u64>,
     /// The last document with an attachment that was received.
     last_document: Option<Box<Document>>,
+    /// The last periodic message that was received.
+    delta_base: DeltaBase,
+    takes_deltas: bool,
 }
 
 impl Session {
@@ -153,6 +156,8 @@ impl Session {
             told: None,
             progress: None,
             last_document: None,
+            delta_base: DeltaBase::default(),
+            takes_deltas: false,
         }
     }
 
@@ -209,7 +214,7 @@ impl Session {
         }
         let theirs = Hello::decode(&frame.payload).map_err(SessionError::Hello)?;
         theirs.fits(ours, proved).map_err(SessionError::Hello)?;
-        self.is_newer = theirs.is_newer();
+        (self.is_newer, self.takes_deltas) = (theirs.is_newer(), theirs.deltas);
         self.told = theirs.hears_progress.then_some(ours.sequence);
         Ok(theirs)
     }
@@ -268,17 +273,9 @@ impl Session {
         }
     }
 
-    /// Sends one message within `FRAME_LIMIT`. A message that is too large is dropped and logged,
-    /// since its receiver would end the session.
-    pub(crate) fn send_message(&mut self, message: &Message) -> Result<(), SessionError> {
-        let class = steps::class_of(message);
-        match self.send(class, &codec::encode(message), Deadline::after(FRAME_LIMIT)) {
-            Err(SessionError::Frame(error)) => {
-                log::error!("a message was not sent: {error}");
-                Ok(())
-            }
-            outcome => outcome,
-        }
+    /// Whether the other side accepts `Delta` frames.
+    pub(crate) fn takes_deltas(&self) -> bool {
+        self.takes_deltas
     }
 
     /// Receives one message, which must begin before `idle`, and returns it with its size. An
@@ -290,19 +287,6 @@ impl Session {
     ) -> Result<(Received, usize), SessionError> {
         let frame = self.receive_past_progress(idle)?;
         self.understood(&frame, parse_config)
-    }
-
-    /// Waits until the outbox has something to send. The other side must only receive: anything
-    /// that it sends meanwhile, or the end of the stream, ends the session.
-    pub(crate) fn rest(&mut self, outbox: &Outbox) -> Result<(), SessionError> {
-        // Data that came with the hello is already buffered; the socket would not report it.
-        self.reject_frames()?;
-        let woken = wait_with_waker(&*self.socket, Interest::Reading, outbox.waker(), None)?;
-        if !woken.socket {
-            return Ok(());
-        }
-        self.check_silent()?;
-        self.flush(Deadline::after(FRAME_LIMIT), "answering")
     }
 
     /// Reads everything that is there; a frame in it ends the session.
@@ -402,11 +386,9 @@ impl Session {
             if deadline.has_passed() {
                 return Err(SessionError::Late(what));
             }
-            if self.take_some()? {
+            if wait(&*self.socket, Interest::Reading, deadline)? && self.take_some()? {
                 return Ok(());
             }
-            // The result does not matter: the deadline is checked above.
-            wait(&*self.socket, Interest::Reading, deadline)?;
         }
     }
 

@@ -9,7 +9,7 @@ use std::fmt::Display;
 use std::io;
 use std::net::{IpAddr, Shutdown, SocketAddr, TcpStream};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use ring::rand::{SecureRandom, SystemRandom};
@@ -37,6 +37,7 @@ use crate::protocol::message::Envelope;
 use crate::protocol::types::{NodeId, Pin};
 use crate::settings::address::Address;
 use crate::system::poll::Waker;
+use crate::system::thread::lock;
 use crate::wire::codes;
 use crate::wire::hello::{HTTP_ADDRESS_MAX, Hello, HelloError};
 use crate::wire::state_metadata::DiskProgress;
@@ -285,7 +286,7 @@ impl NetworkState {
 
     pub(crate) fn post(&self, envelope: Envelope) {
         if let Some(link) = lock(&self.links).get(&envelope.to) {
-            link.outbox.post(envelope.message);
+            link.sending.post(envelope.message, &link.outbox, self.identity_checks.written());
         }
     }
 
@@ -482,11 +483,6 @@ impl NetworkState {
     pub(crate) fn is_closing(&self) -> bool {
         self.is_closing.load(Ordering::SeqCst)
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // A panic aborts the process, so no half-changed state is ever seen.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn nanoseconds(span: Duration) -> u64 {

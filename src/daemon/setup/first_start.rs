@@ -49,16 +49,25 @@ const KEYS: [(&str, &str); 3] =
 /// The file beside node.yaml that says that this node has founded a cluster.
 const MARKER: &str = "founded";
 
+/// Where the state of a daemon comes from.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum StateOrigin {
+    /// It was there at the start.
+    Disk,
+    /// This process created it.
+    Environment,
+}
+
 /// Creates the state if there is none and the environment says how. A node that joins waits for its
 /// token and for the cluster without a time limit; `Break` if a signal ended that.
 pub(crate) fn ensure_state(
     paths: &Paths,
     signals: &Receiver<Signal>,
-) -> Result<ControlFlow<()>, Failure> {
+) -> Result<ControlFlow<(), StateOrigin>, Failure> {
     // If it is unknown whether there is a state, loading it reports why.
     let is_new = matches!(fs::exists(paths.state_dir.path.join(STATE_FILE)), Ok(false));
     if !is_new || (variable(CLUSTER).is_none() && token().is_none()) {
-        return Ok(ControlFlow::Continue(()));
+        return Ok(ControlFlow::Continue(StateOrigin::Disk));
     }
     let (paths, (sender, done)) = (paths.clone(), bounded(1));
     // The receiver is gone if the process is about to end.
@@ -67,7 +76,8 @@ pub(crate) fn ensure_state(
     loop {
         select! {
             recv(done) -> outcome => {
-                return outcome.expect("the thread sends its outcome").map(ControlFlow::Continue);
+                outcome.expect("the thread sends its outcome")?;
+                return Ok(ControlFlow::Continue(StateOrigin::Environment));
             }
             recv(signals) -> signal => if matches!(signal, Ok(Signal::Leave(_))) {
                 return Ok(ControlFlow::Break(()));

@@ -10,6 +10,7 @@ use crate::daemon::network::identity_checks::recoveries::{
 use crate::daemon::network::identity_checks::second_founding::{founded_beside, refusal_by_older};
 use crate::daemon::network::recovery_watch::ask_former_voters;
 use crate::daemon::network::tls::Keys;
+use crate::daemon::setup::first_start::StateOrigin;
 use crate::daemon::setup::identity;
 use crate::daemon::setup::init::other_voters;
 use crate::daemon::setup::recovery::old_states;
@@ -38,10 +39,11 @@ const ALONE_AND_QUIET: Duration = Duration::from_secs(3);
 const AT_RESTART: Duration = Duration::from_secs(2);
 
 /// The record to start with: that on disk, possibly with a longer quiet period.
-pub(crate) fn first_record(state: &Durable) -> Durable {
+pub(crate) fn first_record(state: &Durable, origin: StateOrigin) -> Durable {
     let ours = Lineage::of(&state.accepted);
     let is_unled = ours.is_founding() || Recovery::of(&state.accepted).is_unled();
-    let is_alone = ours.voters == 1 && is_unled;
+    // Nobody has a longer version of a document that this process has just made up.
+    let is_alone = ours.voters == 1 && is_unled && origin == StateOrigin::Disk;
     let dead_after = state.committed.config.timing.dead_after();
     let least = if is_alone { ALONE_AND_QUIET.max(dead_after) } else { Duration::ZERO };
     Durable { promise_high_water: state.promise_high_water.max(least), ..state.clone() }

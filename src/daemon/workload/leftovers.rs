@@ -21,7 +21,7 @@ use rustix::process::Signal as ProcessSignal;
 
 use crate::daemon::sd_notify::Supervisor;
 use crate::daemon::storage::state_file::StateFile;
-use crate::daemon::workload::run_record::{self, RecordedRun};
+use crate::daemon::workload::run_record::{self, Recorded, RecordedMaster, RecordedRun};
 use crate::protocol::durable::Identity;
 use crate::protocol::types::Moment;
 use crate::system::cgroup::{Cgroup, PopulatedCgroup};
@@ -47,26 +47,26 @@ const START_LATER: Duration = Duration::from_secs(60);
 const NAMED_MAX: usize = 3;
 
 /// Ends what earlier daemons of `nodes`, all of which are this node, left behind, and returns when
-/// none of it is alive. Aborted by a signal that ends this daemon.
+/// none of it is alive. Aborted by a signal that ends this daemon. The result is the mastership in
+/// which the last daemon ended, if it did.
 pub fn end_all(
     nodes: &[Identity],
     store: &StateFile,
     signals: &Receiver<Signal>,
-) -> ControlFlow<()> {
+) -> ControlFlow<(), Option<RecordedMaster>> {
     let (directory, timing) = (store.directory(), store.last().committed.config.timing);
     // No lease that they granted lasts longer.
     let lease_end = clock::now().after(timing.dead_after() + timing.kill());
     let recorded = run_record::read(directory);
-    let has_record = !recorded.as_ref().is_ok_and(Vec::is_empty);
-    let mut recorded = recorded.unwrap_or_else(|why| {
+    let Recorded { mut runs, master, .. } = recorded.unwrap_or_else(|why| {
         log::warn!(
             "{why}: what an earlier daemon left running as master is found by its environment and \
              its control group only"
         );
-        Vec::new()
+        Recorded::default()
     });
     for node in nodes {
-        let mut leftovers = Leftovers::of(node, std::mem::take(&mut recorded), lease_end);
+        let mut leftovers = Leftovers::of(node, std::mem::take(&mut runs), lease_end);
         while !leftovers.kill_and_check() {
             if let Ok(Signal::Leave(number)) = signals.recv_timeout(leftovers.pause()) {
                 log::warn!("signal {number}: ending, and what ran as master before may still live");
@@ -74,10 +74,18 @@ pub fn end_all(
             }
         }
     }
-    if has_record {
+    if directory.has(run_record::FILE) {
         run_record::forget(directory);
     }
-    ControlFlow::Continue(())
+    // After an orderly end, the node has voted in a later term or has no quiet period.
+    let last = store.last();
+    let may_be_promised = !last.promise_high_water.is_zero();
+    ControlFlow::Continue(master.filter(|master| may_be_promised && master.term == last.term.0))
+}
+
+/// Whether nothing runs as master of `node`, by control groups and environment. Kills nothing.
+pub(crate) fn are_gone(node: &Identity) -> bool {
+    Leftovers::of(node, Vec::new(), clock::now()).find().is_none()
 }
 
 /// The search for processes of one node.
@@ -154,9 +162,7 @@ impl Leftovers {
 
     /// Checks once, and acts on the result; true when nothing is alive.
     fn kill_and_check(&mut self) -> bool {
-        // A process that forks and exits all the time may be missed once.
-        let living = (0..2).map(|_| self.living()).find(|living| !living.is_nothing());
-        let Some(living) = living else { return true };
+        let Some(living) = self.find() else { return true };
         let now = clock::now();
         let is_over = now.has_surely_reached(self.lease_end);
         let refused = self.kill(&living, is_over);
@@ -173,9 +179,16 @@ impl Leftovers {
         false
     }
 
+    fn find(&mut self) -> Option<Living> {
+        // A process that forks and exits all the time may be missed once.
+        (0..2).map(|_| self.living()).find(|living| !living.is_nothing())
+    }
+
     fn pause(&self) -> Duration {
         let is_new = !clock::now().has_surely_reached(self.began.after(QUICK_FOR));
-        if is_new { LOOK_AGAIN } else { LOOK_LATER }
+        // A failover may be waiting for this.
+        let soon = (clock::now().waited_since(self.began) / 2).min(LOOK_AGAIN);
+        if is_new { soon } else { LOOK_LATER }
     }
 
     fn living(&mut self) -> Living {
@@ -191,6 +204,9 @@ impl Leftovers {
         let mut living = Living { groups, unread: marks.unread.clone(), ..Living::default() };
         self.find_recorded(&snapshot, &mut living);
         find_marked(&snapshot, &marks, &mut living);
+        let roots: Vec<i32> = living.left.iter().map(|one| one.pid).collect();
+        let below = snapshot.below(&roots, |one| one.pid == std::process::id().cast_signed());
+        living.left.extend(below.into_iter().filter(|one| !one.is_dead()));
         let is_below = |one: &Process| living.supervised.iter().any(|other| other.is(one));
         living.left.retain(|one| !is_below(one));
         // One process may have been found in several ways.

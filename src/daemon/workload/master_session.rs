@@ -15,6 +15,7 @@ use crate::daemon::core::lease_holders::{HolderId, KillDeadline, LeaseSpan, Leas
 use crate::daemon::events::logger::repeated;
 use crate::daemon::workload::connection::{Limited, send};
 use crate::daemon::workload::reaper::{self, Reaper, TrackedRun};
+use crate::daemon::workload::run_record::ClientId;
 use crate::daemon::workload::survivors::Survivors;
 use crate::protocol::types::{Moment, Term};
 use crate::system::cgroup::{Cgroup, PopulatedCgroup};
@@ -41,6 +42,7 @@ pub(crate) struct MasterSession {
     driver: Arc<Driver>,
     survivors: Arc<Survivors>,
     id: HolderId,
+    client_id: ClientId,
     mailbox: Arc<Mailbox>,
     /// The client and its processes, if they are visible and this daemon may kill them.
     tracked_run: Option<TrackedRun>,
@@ -83,10 +85,25 @@ impl MasterSession {
             Some(Err(why)) => (None, Some(why)),
             None => (None, None),
         };
-        let id = driver.join(&mailbox)?;
+        let client_id = client.as_ref().map(PidFd::id);
+        survivors.record().add_client(client_id);
+        let Some(id) = driver.join(&mailbox) else {
+            survivors.record().remove_client(client_id);
+            return None;
+        };
         let tracked_run = client.map(TrackedRun::of);
         let (driver, survivors) = (Arc::clone(driver), Arc::clone(survivors));
-        Some(Self { driver, survivors, id, mailbox, tracked_run, unseen, acts_in: None, due: None })
+        Some(Self {
+            driver,
+            survivors,
+            id,
+            client_id,
+            mailbox,
+            tracked_run,
+            unseen,
+            acts_in: None,
+            due: None,
+        })
     }
 
     /// Serves the client until none of its processes is alive, or all must be dead by time.
@@ -369,6 +386,7 @@ impl Drop for MasterSession {
     fn drop(&mut self) {
         self.survivors.report(self.id, None);
         self.survivors.record().put(self.id, None);
+        self.survivors.record().remove_client(self.client_id);
         self.survivors.set_uncontained(self.id, None);
         self.driver.left_holder(self.id);
     }

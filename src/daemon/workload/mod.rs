@@ -2,6 +2,7 @@
 
 pub(crate) mod backup_session;
 pub mod connection;
+pub(crate) mod crashed_master;
 pub mod hardware_watchdog;
 pub mod leftovers;
 pub(crate) mod master_session;

@@ -93,8 +93,13 @@ impl TrackedRun {
 
     /// The client reports that it started a supervisor.
     pub fn find_supervisor(&mut self) {
-        self.next_look = Some((clock::now().after(OBSERVED_FIRST), OBSERVED_FIRST));
+        self.observe_soon();
         self.search_supervisor();
+    }
+
+    /// A program is being started, so there will soon be something new to observe.
+    pub fn observe_soon(&mut self) {
+        self.next_look = Some((clock::now().after(OBSERVED_FIRST), OBSERVED_FIRST));
     }
 
     /// Finds the youngest supervisor below the client. The kernel shows no command line while a

@@ -32,6 +32,11 @@ impl Survivors {
         }
     }
 
+    /// Where they object to this node as master.
+    pub(crate) fn objections(&self) -> &Arc<Objections> {
+        &self.objections
+    }
+
     /// The shared snapshot of the machine's processes.
     pub(crate) fn processes(&self) -> &SharedSnapshot {
         &self.processes

@@ -79,7 +79,7 @@ pub static CLUSTER: Mapping = Mapping {
         ),
         key(
             "timing",
-            "`lan`, `default`, `wan`, or a mapping",
+            "`lan`, `default`, `wan`, `auto`, or a mapping",
             "`default`",
             "How fast a failed master is replaced, and how long stopping may take.",
         ),
@@ -160,7 +160,7 @@ pub static TIMING: Mapping = Mapping {
             "a duration, 200ms to 300s",
             "`4s`, or the preset's",
             "How long a node may be silent before it counts as down, and how long a voter keeps \
-             its promise to the master. After a crash there is no master for this long.",
+             its promise to the master. A lost machine is replaced after this long.",
         ),
         key(
             "stop",
@@ -179,6 +179,13 @@ pub static TIMING: Mapping = Mapping {
             "a duration of at least 20ms, and at most dead_after",
             "a tenth of the heartbeat, at least 20ms",
             "How long a node waits in an election for each node that is preferred to it.",
+        ),
+        key(
+            "adapt",
+            "a duration of at least dead_after, such as `1h`",
+            "none",
+            "Makes promises as short as the delays of this period allow, and at most dead_after. \
+             `timing: auto` stands for `{heartbeat: 100ms, adapt: 1h}`.",
         ),
     ],
 };

@@ -41,6 +41,7 @@ use crate::supervisor::inherited_fds;
 use crate::supervisor::kill_backoff::KillBackoff;
 use crate::supervisor::oom::{self, OomProtection};
 use crate::supervisor::process_tree::{Left, ProcessTree};
+use crate::supervisor::run_supervisor::owner;
 use crate::supervisor::signals::SignalFlags;
 use crate::supervisor::stop_schedule::{Act, StopSchedule};
 use crate::supervisor::{self, BootTimer, ring_at};
@@ -464,6 +465,11 @@ impl<'a> HookSupervisor<'a> {
     }
 
     fn begin_run(&mut self, spec: &HookSpec, until: Moment) {
+        // The next daemon finds the group by its label, wherever it is started.
+        let armed_for = self.grant.as_ref().and_then(|_| owner(&spec.environment));
+        if let (Some(cgroup), Some(owner)) = (&self.cgroup, armed_for) {
+            cgroup.label(&owner).unwrap_or_else(|why| log::debug!("no label: {why}"));
+        }
         match Run::begin(spec, until, self.score.as_deref()) {
             Ok(run) => {
                 if self.grant.is_none() {

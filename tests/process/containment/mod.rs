@@ -89,6 +89,11 @@ fn without_control_groups_no_program_outlives_its_mastership() {
 }
 
 #[test]
+fn without_control_groups_the_next_daemon_ends_what_hooks_left() {
+    contains("no control group", &["forgets, kill daemon and guard"]);
+}
+
+#[test]
 fn where_control_groups_are_read_only_no_program_outlives_its_mastership() {
     contains("read-only control groups", &["leaves, no memory", "holds, kill client and guard"]);
 }

@@ -52,7 +52,8 @@ hook) sh "$0" "$log" "$own" "$4" > /dev/null 2>&1 & ;;
 backup) : > "$own/ran" ;;
 obeys | ignores) act ;;
 leaves) (setsid sh "$0" "$log" "$own" ignores &); exec sleep 600 ;;
-forgets) setsid env -i PATH="$PATH" sh "$0" "$log" "$own" recalls "$QUORATE_TERM" & wait ;;
+forgets) setsid env -i PATH="$PATH" sh "$0" "$log" "$own" recalls "$QUORATE_TERM" &
+    case $own in *.run.d) wait ;; esac ;;
 recalls) QUORATE_TERM=$4; act ;;
 # The kernel cuts this name within a character.
 names) ln -sf /bin/sh "$own/) (Z 1обработчик"

@@ -4,7 +4,9 @@
 
 use std::sync::Arc;
 
+use crate::protocol::effects::{ClientRequest, Input};
 use crate::protocol::message::Message;
+use crate::protocol::types::RequestId;
 use crate::sim::configs;
 use crate::sim::disk::Health;
 use crate::sim::machine::Nap;
@@ -112,6 +114,14 @@ impl Small {
             Some(due) => self.moves_before(due),
             None => self.moves_between_instants(),
         }
+    }
+
+    /// An operator asks `node` to hand over to `to`.
+    fn transfer(&mut self, node: usize, to: usize) {
+        self.transfers += 1;
+        let client_request = ClientRequest::Transfer { to: Some(configs::name(to)) };
+        let request = RequestId(100 + u64::from(self.transfers));
+        self.feed(node, Input::Asked { request, client_request });
     }
 
     fn is_awake(&self, node: usize) -> bool {

@@ -142,7 +142,7 @@ impl Small {
         for machine in &self.machines {
             (&machine.node, &machine.disk, machine.guard.children()).hash(&mut all);
             (machine.nap, machine.wake.0, &machine.backlog).hash(&mut all);
-            machine.knows_disk_failed.hash(&mut all);
+            (machine.knows_disk_failed, machine.recorded).hash(&mut all);
         }
         let held = self.held.iter().map(|held| {
             let mut one = DefaultHasher::new();
@@ -248,7 +248,10 @@ impl Small {
                 self.feed(to, Input::Received { from, message });
             }
             Due::Written { node } => self.written(node),
-            Due::Stopped { node, term } => self.feed(node, Input::Stopped { term }),
+            Due::Stopped { node, term } => {
+                self.feed(node, Input::Stopped { term });
+                self.clear_crash(node);
+            }
             Due::Open { from, to } => {
                 let is_up = |node: usize| self.machines[node].node.is_some();
                 if is_up(from) && is_up(to) && !self.cut[from][to] {
@@ -350,6 +353,13 @@ impl Small {
             self.queue.push_back(Due::Open { from: node, to: peer });
             self.queue.push_back(Due::Open { from: peer, to: node });
         }
+        self.clear_crash(node);
+    }
+
+    fn clear_crash(&mut self, node: usize) {
+        if let Some(input) = self.machines[node].clear_crash(false) {
+            self.feed(node, input);
+        }
     }
 
     /// The daemon is killed. Its guard does not notice: the children live to their deadline.
@@ -373,7 +383,7 @@ impl Small {
         });
     }
 
-    /// The power goes: the children end with the daemon.
+    /// The children end with the daemon, and the next one may release their term at once (R79).
     pub(crate) fn lose_power(&mut self, node: usize) {
         self.crash(node, false);
         if let Some(term) = self.machines[node].guard.lose_power() {
@@ -406,6 +416,7 @@ impl Small {
         machine.guard.execute(order, timing, self.now, &mut no_dice());
         match order {
             ActivityOrder::Start { term, .. } if was_idle => {
+                machine.recorded = Some((term, machine.life));
                 self.observe(&Fact::Began { node, term, accepted });
             }
             ActivityOrder::Stop { term, .. } if was_idle => {
@@ -471,13 +482,5 @@ impl Small {
             node,
             Input::Asked { request, client_request: ClientRequest::Propose { revision, document } },
         );
-    }
-
-    /// An operator asks `node` to hand over to `to`.
-    pub(crate) fn transfer(&mut self, node: usize, to: usize) {
-        self.transfers += 1;
-        let client_request = ClientRequest::Transfer { to: Some(configs::name(to)) };
-        let request = RequestId(100 + u64::from(self.transfers));
-        self.feed(node, Input::Asked { request, client_request });
     }
 }

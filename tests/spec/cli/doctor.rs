@@ -41,6 +41,7 @@ fn report() -> FactsReport {
             stop_us: 500_000,
             drift_ppm: 10_000,
             stagger_us: 50_000,
+            adapt_us: None,
         },
         writes: WritesReport {
             count: 9,

@@ -45,6 +45,8 @@ pub(super) fn follower() -> StatusReport {
         revision: 7,
         dead_after_ms: 4_000,
         heartbeat_ms: 500,
+        promise_ms: 4_000,
+        promise_reason: None,
         peers: vec![peer("alpha"), peer("charlie")],
         blockers: vec![],
         ranking: quorate::wire::ranking::RankingReport::default(),

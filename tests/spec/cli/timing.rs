@@ -36,7 +36,7 @@ fn the_page_about_timing_has_the_numbers_of_the_code() {
         .lines()
         .filter(|line| line.starts_with("| "))
         .map(|line| line.trim_matches('|').split('|').map(|cell| cell.trim().to_owned()).collect())
-        .filter(|cells: &Vec<String>| cells.len() == 4 && cells[0] != "preset")
+        .filter(|cells: &Vec<String>| cells.len() == 5 && cells[0] != "preset")
         .collect();
     assert_eq!(
         rows,

@@ -107,6 +107,13 @@ impl Scene {
             Step::Heal => stage.heal(),
             Step::Delay(delay) => stage.set_delay(delay),
             Step::Crash(node) => stage.crash(node),
+            Step::Restart(node) => {
+                let machine = &mut stage.world.machines[node];
+                machine.recorded = machine.acting().map(|term| (term, machine.life));
+                stage.crash(node);
+                stage.end_work(node);
+                stage.start(node);
+            }
             Step::Start(node) => stage.start(node),
             Step::BreakDisk(node) => stage.break_disk(node),
             Step::MendDisk(node) => stage.mend_disk(node),

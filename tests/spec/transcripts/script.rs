@@ -13,6 +13,7 @@
 //! | `cut a - b`, `cut a -> b`, `isolate a`, `heal` | links: both ways, one way, all of a's |
 //! | `let messages take 45 ms` | on every link, from now on |
 //! | `crash a`, `start a` | the daemon of a |
+//! | `crash and restart a` | the same at once, and the new daemon finds the record of the old one |
 //! | `break disk of b`, `mend disk of b` | the next write fails, or none does |
 //! | `edit at a` | an operator changes the document there and waits for no answer |
 //! | `ask a to hand over to c` | an operator's wish |
@@ -38,6 +39,7 @@ pub(super) enum Step {
     Heal,
     Delay(Duration),
     Crash(usize),
+    Restart(usize),
     Start(usize),
     BreakDisk(usize),
     MendDisk(usize),
@@ -98,6 +100,7 @@ impl Step {
             ["heal"] => Self::Heal,
             ["let", "messages", "take", number, unit] => Self::Delay(span(number, unit)?),
             ["crash", who] => Self::Crash(node(who)?),
+            ["crash", "and", "restart", who] => Self::Restart(node(who)?),
             ["start", who] => Self::Start(node(who)?),
             ["break", "disk", "of", who] => Self::BreakDisk(node(who)?),
             ["mend", "disk", "of", who] => Self::MendDisk(node(who)?),

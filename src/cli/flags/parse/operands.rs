@@ -159,7 +159,7 @@ fn condition(typed: &mut Typed) -> Result<WaitCondition, UsageError> {
 /// The timing that `config timing` shows.
 pub(super) fn timing(typed: &mut Typed) -> TimingSource {
     let Some(word) = typed.operands.pop() else { return TimingSource::Presets };
-    let presets = [Preset::Lan, Preset::Default, Preset::Wan];
+    let presets = [Preset::Lan, Preset::Default, Preset::Wan, Preset::Auto];
     match presets
         .into_iter()
         .find(|preset| word.to_str().is_some_and(|word| is_same(preset.name(), word)))

@@ -20,7 +20,12 @@ pub(super) fn demo(typed: &mut Typed) -> Result<DemoOptions, UsageError> {
             }
         },
     };
-    let presets = [("lan", Preset::Lan), ("default", Preset::Default), ("wan", Preset::Wan)];
+    let presets = [
+        ("lan", Preset::Lan),
+        ("default", Preset::Default),
+        ("wan", Preset::Wan),
+        ("auto", Preset::Auto),
+    ];
     let timing = choice(typed, "timing", &presets)?;
     let show = if typed.has("once") { Show::Once } else { Show::Live };
     let traces = if typed.has("keep") { Traces::Kept } else { Traces::Removed };

@@ -36,7 +36,7 @@ pub(super) const CONFIG_TIMING: CommandSpec = CommandSpec {
     flags: &[JSON],
     about: "Shows what dead_after and the other times result in, with the calculation: how\n\
             long a lease is, when stopping begins, how many heartbeats may be lost, and\n\
-            how long a failover takes. PRESET is lan, default or wan; FILE is a\n\
+            how long a failover takes. PRESET is lan, default, wan or auto; FILE is a\n\
             cluster.yaml (- is standard input). Without either, it compares the presets.",
     exits: &[
         (65, "it is larger than 1 MiB"),

@@ -23,7 +23,8 @@ impl Driver {
     /// Proposes an edit that is based on `revision`, and waits for its outcome; none if that is not
     /// known in time. `document` gets the present attachment.
     pub fn propose(&self, revision: u64, document: &mut Document) -> Option<ClientReply> {
-        let pending = Some(ClientReply::Edited(EditOutcome::Rejected(Rejection::EditPending)));
+        let [pending, too_short] = [Rejection::EditPending, Rejection::LeaseTooShort]
+            .map(|why| Some(ClientReply::Edited(EditOutcome::Rejected(why))));
         let deadline = Deadline::after(EDIT_RETRY_FOR);
         loop {
             match attachment::attach(document, self.accepted().attached()) {
@@ -36,7 +37,10 @@ impl Driver {
             let proposal = ClientRequest::Propose { revision, document: document.clone() };
             let reply = self.outcome_of(proposal);
             let has_attachment = || document.attached().or(self.accepted().attached()).is_some();
-            if reply != pending || !has_attachment() || deadline.has_passed() {
+            // An adapting lease grows when an edit needs that (R82).
+            let adapts = || self.committed().config.timing.adapt().is_some();
+            let may_pass = reply == pending && has_attachment() || reply == too_short && adapts();
+            if !may_pass || deadline.has_passed() {
                 return reply;
             }
             pause(EDIT_RETRY_PAUSE);

@@ -1,13 +1,21 @@
 //! The driver as the network sees it: a sink for input, and a source of facts about the cluster.
 
+use std::time::Duration;
+
 use crate::daemon::core::driver::Driver;
 use crate::daemon::events::DaemonEvent;
 use crate::daemon::input_sink::ClusterState;
 use crate::daemon::input_sink::InputSink;
 use crate::protocol::effects::Input;
+use crate::system::clock;
 
 impl InputSink for Driver {
     fn deliver(&self, input: Input) {
+        if let (Input::CrashCleared { term }, Some(log)) = (&input, self.acting_log.get()) {
+            log.release(clock::now(), *term);
+            // The evidence must not be lost if this daemon is killed right after the release.
+            log.flush(Duration::from_secs(1));
+        }
         self.take(self.lock(), input);
     }
 

@@ -10,7 +10,14 @@ use crate::protocol::effects::Input;
 use crate::protocol::types::Term;
 use crate::system::clock;
 
+pub(super) type ActingListener = Box<dyn Fn(Term) + Send>;
+
 impl Driver {
+    /// Calls `tell` whenever this node begins to act. It runs under the lock, and must not block.
+    pub fn on_acting(&self, tell: impl Fn(Term) + Send + 'static) {
+        self.lock().acting_listener = Some(Box::new(tell));
+    }
+
     /// Registers a program that wants to act while this node does; none if there is no room.
     pub fn join(&self, mailbox: &Arc<Mailbox>) -> Option<HolderId> {
         let kill_time = self.kill_time();

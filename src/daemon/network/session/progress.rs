@@ -3,21 +3,11 @@
 
 use std::io::Write;
 
-use super::{FRAME_LIMIT, Session, SessionError};
+use super::{Session, SessionError};
 use crate::system::poll::Deadline;
 use crate::wire::frame::{self, Class, Frame};
 
 impl Session {
-    /// Sends how many records this node's disk has written, if the other side does not know it yet.
-    pub(crate) fn send_progress(&mut self, written: u64) -> Result<(), SessionError> {
-        match self.news_of_progress(written) {
-            Some(digits) => {
-                self.send(Class::Progress, digits.as_bytes(), Deadline::after(FRAME_LIMIT))
-            }
-            None => Ok(()),
-        }
-    }
-
     /// The number as text, if the other side does not know it yet; it then counts as sent.
     fn news_of_progress(&mut self, written: u64) -> Option<String> {
         if self.told.is_none_or(|told| told >= written) {

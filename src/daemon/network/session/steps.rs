@@ -17,18 +17,19 @@ pub(crate) type OutgoingFrame = Arc<[u8]>;
 /// The frame of `message`. A message that is too large is dropped and logged, since its receiver
 /// would end the session.
 pub(crate) fn outgoing_frame(message: &Message) -> Option<OutgoingFrame> {
-    let payload = codec::encode(message);
-    match frame::header(class_of(message), &payload) {
-        Ok(header) => Some([&header[..], &payload[..]].concat().into()),
+    let class = if codec::carries_document(message) { Class::Document } else { Class::Message };
+    frame_of(class, &codec::encode(message))
+}
+
+/// The same for a message that is already encoded.
+pub(crate) fn frame_of(class: Class, payload: &[u8]) -> Option<OutgoingFrame> {
+    match frame::header(class, payload) {
+        Ok(header) => Some([&header[..], payload].concat().into()),
         Err(error) => {
             log::error!("a message was not sent: {error}");
             None
         }
     }
-}
-
-pub(super) fn class_of(message: &Message) -> Class {
-    if codec::carries_document(message) { Class::Document } else { Class::Message }
 }
 
 /// The part of a frame that is not yet written.

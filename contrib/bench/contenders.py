@@ -1,0 +1,124 @@
+"""Three nodes of quorate, etcd or keepalived in network namespaces, for `run`.
+
+All are judged alike: by when the log line arrives in which a node says that it is master, or no longer.
+"""
+
+import os
+import shutil
+import signal
+import subprocess
+import tempfile
+import threading
+import time
+from pathlib import Path
+
+import lab
+
+
+class Cluster:
+    """`line(index)` starts a node; `begins` and `ends` are parts of its log lines."""
+
+    # Seconds until a cluster that has a master is in its steady state.
+    rest = 2.0
+
+    def __init__(self):
+        self.machines, self.daemons = lab.network(3), [None] * 3
+        self.folder = tempfile.TemporaryDirectory(prefix="quorate-bench-")
+        self.place = Path(self.folder.name)
+        # When each node last began and ceased to be master.
+        self.began, self.ended = [0.0] * 3, [0.0] * 3
+
+    def start(self, index):
+        line = self.line(index)
+        if not shutil.which(line[0]):
+            lab.fail(f"{line[0]} is not installed")
+        log, sink = os.pipe()
+        self.ended[index] = time.monotonic()
+        self.daemons[index] = lab.Process([*self.machines[index].prefix, *line], sink)
+        os.close(sink)
+        threading.Thread(target=self.read, args=[index, log], daemon=True).start()
+
+    def read(self, index, log):
+        with open(log, errors="replace") as lines:
+            for line in lines:
+                if self.begins in line:
+                    self.began[index] = time.monotonic()
+                elif self.ends in line and index in self.masters():
+                    self.ended[index] = time.monotonic()
+
+    def masters(self):
+        return [index for index in range(3) if self.began[index] > self.ended[index]]
+
+    def settle(self):
+        time.sleep(self.rest)
+        return lab.until("there is one master", lambda: len(found := self.masters()) == 1 and found)[0]
+
+    def pids(self, index):
+        """The daemon, after its children."""
+        pid = self.daemons[index].pid
+        return [*map(int, Path(f"/proc/{pid}/task/{pid}/children").read_text().split()), pid]
+
+    def kill(self, index):
+        pids = self.pids(index)
+        for number in (signal.SIGSTOP, signal.SIGKILL):
+            for pid in pids:
+                os.kill(pid, number)
+        self.daemons[index].wait()
+        self.ended[index] = time.monotonic()
+
+    def plug(self, index, is_in):
+        """Connects a machine to the bridge or takes it off; it keeps its carrier."""
+        self.machines[index].hub.do("ip", "link", "set", f"port{index}", *(["master", "bridge"] if is_in else ["nomaster"]))
+
+
+class Quorate(Cluster):
+    begins, ends = "MASTER of term", "master no longer"
+
+    def __init__(self, program, timing):
+        super().__init__()
+        addresses = [f"{machine.address}:9901" for machine in self.machines]
+        self.cluster = lab.Quorate(program, timing, addresses=addresses, prefixes=[m.prefix for m in self.machines])
+
+    def line(self, index):
+        node = self.cluster.nodes[index]
+        return [node.program, "serve", *node.places]
+
+    def settle(self):
+        def is_calm():
+            reasons = {(node.status() or {}).get("promise_reason") for node in self.cluster.nodes}
+            return reasons <= {None, "no recent delays"}
+
+        self.cluster.settle()
+        lab.until("promises are short", is_calm, patience=600, pause=0.2)
+        return lab.NAMES.index(self.cluster.settle())
+
+
+class Etcd(Cluster):
+    """Heartbeat 100 ms, election timeout 1 s."""
+
+    begins, ends = "became leader at term", "became follower at term"
+    # A member that was cut off takes a while to connect again.
+    rest = 7.0
+
+    def __init__(self, *flags):
+        super().__init__()
+        self.flags = flags
+
+    def line(self, index):
+        return [*lab.Etcd.line(self.place, [machine.address for machine in self.machines], index), *self.flags]
+
+
+class Keepalived(Cluster):
+    begins, ends = "Entering MASTER STATE", "Entering BACKUP STATE"
+
+    def line(self, index):
+        own = self.place / str(time.monotonic_ns())
+        keys = f"version 3,nopreempt,interface wire,virtual_router_id 7,priority {100 - index * 5},advert_int 0.25"
+        own.write_text("\n".join(["vrrp_instance bench {", *keys.split(","), "virtual_ipaddress {\n10.99.1.100\n}\n}\n"]))
+        line = ["keepalived", "--dont-fork", "--vrrp", "--no-syslog", "--log-console", f"--use-file={own}"]
+        return [*line, f"--pid={own}.pid", f"--vrrp_pid={own}.vrrp"]
+
+
+def busy_loops():
+    """Two for each core."""
+    return [lab.Process(["sh", "-c", "while :; do :; done"], subprocess.DEVNULL) for _ in range(os.cpu_count() * 2)]
