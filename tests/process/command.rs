@@ -1,7 +1,9 @@
 //! Starts programs: to their end, or as a child that is killed when its owner is dropped.
 
 use std::ffi::OsString;
-use std::fs::File;
+use std::fs::{self, File, Permissions};
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::LazyLock;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
@@ -66,7 +68,7 @@ fn command<A: Into<OsString>>(prefix: &[String], line: impl IntoIterator<Item = 
 /// Whether whoever runs these tests made them ignore what a program in the foreground hears, as
 /// nohup(1) and background jobs of scripts do.
 fn is_deaf() -> bool {
-    let status = std::fs::read_to_string("/proc/self/status").expect("there is /proc");
+    let status = fs::read_to_string("/proc/self/status").expect("there is /proc");
     let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
     let ignored = ignored.map(|mask| u64::from_str_radix(mask.trim(), 16).expect("it is a mask"));
     ignored.is_some_and(|mask| mask & 0b111 != 0)
@@ -102,6 +104,14 @@ pub(super) fn python() -> Option<&'static [String]> {
 /// starting could still have it open, and it would be busy (execve(2), ETXTBSY).
 pub(super) fn copy_program(from: impl Into<OsString>, to: impl Into<OsString>) {
     run(&[], ["cp".into(), "--remove-destination".into(), from.into(), to.into()]).printed();
+}
+
+/// Makes a script executable that this process wrote. It becomes a new file, for the same reason.
+pub(super) fn make_executable(script: impl AsRef<Path>) {
+    let (script, copy) = (script.as_ref(), script.as_ref().with_extension("executable"));
+    copy_program(script, &copy);
+    fs::set_permissions(&copy, Permissions::from_mode(0o755)).unwrap();
+    fs::rename(copy, script).unwrap();
 }
 
 /// Runs a tool of the system that has to work; gives what it printed.

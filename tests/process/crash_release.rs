@@ -90,7 +90,7 @@ fn a_client_that_has_not_read_its_grant_holds_the_release_back() {
 
 #[test]
 fn nothing_is_released_before_hook_backup_has_succeeded() {
-    let hooks = "hooks:\n  master: [/bin/true]\n  backup: [/usr/bin/test, '!', -e, HOME/fails]\n";
+    let hooks = "hooks:\n  master: [/bin/true]\n  backup: [/bin/sh, -c, '[ ! -e HOME/fails ]']\n";
     let mut cluster = led_by_alpha(hooks).cluster;
     recorded(&cluster, 0);
     let fails = cluster.nodes[0].home.join("fails");

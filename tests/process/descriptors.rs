@@ -1,11 +1,10 @@
 //! File descriptors that a daemon or `quorate run` inherits: which processes get them, and which do
 //! not.
 
-use std::fs::{self, Permissions};
+use std::fs::{self};
 use std::io::IoSlice;
 use std::mem::MaybeUninit;
 use std::os::fd::AsFd;
-use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 
@@ -16,7 +15,7 @@ use rustix::process::Pid;
 
 use super::clock::PATIENCE;
 use super::cluster::Cluster;
-use super::command::run;
+use super::command::{make_executable, run};
 use super::hooked::Hooked;
 use super::looks::eventually;
 use super::run_stage::Stage;
@@ -41,7 +40,7 @@ fn lister(place: &Path) -> String {
                 cat /proc/self/oom_score_adj; nice; } > \"$1.draft\"; \
                 mv \"$1.draft\" \"$1\"; echo 1\n";
     fs::write(&script, body).unwrap();
-    fs::set_permissions(&script, Permissions::from_mode(0o755)).unwrap();
+    make_executable(&script);
     script.to_str().unwrap().to_owned()
 }
 

@@ -1,13 +1,12 @@
 //! Edits of the document while the cluster runs: requested at any node, decided by the master.
 
-use std::fs::{self, File, Permissions};
-use std::os::unix::fs::PermissionsExt;
+use std::fs::{self, File};
 use std::path::PathBuf;
 
 use serde_json::Value;
 
 use super::cluster::{Cluster, loopback_addresses};
-use super::command::{QUORATE, Running};
+use super::command::{QUORATE, Running, make_executable};
 use super::looks::eventually;
 
 /// A cluster of that many nodes, led by alpha, where `edit` runs the script `editor` of the place.
@@ -149,7 +148,7 @@ fn an_editor_changes_the_document_and_a_mistake_keeps_the_text() {
     let script = PathBuf::from(cluster.node("alpha").prefix[2].split_once('=').unwrap().1);
     let edit_by = |cluster: &mut Cluster, words: &str| {
         fs::write(&script, format!("{words}\n")).unwrap();
-        fs::set_permissions(&script, Permissions::from_mode(0o755)).unwrap();
+        make_executable(&script);
         let outcome = cluster.node("bravo").ask(&["edit"]);
         fs::remove_file(&script).unwrap();
         outcome

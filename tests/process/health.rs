@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use quorate::wire::control::StatusReport;
 
 use super::cluster::{Cluster, acting, loopback_addresses, report};
+use super::command::make_executable;
 use super::looks::{eventually, pids};
 use super::network::apart;
 use super::node::Node;
@@ -23,7 +24,7 @@ fn script(node: &Node, name: &str, text: &str) -> PathBuf {
     // Written beside and renamed: nobody executes a file that is open for writing.
     let draft = node.home.join(format!("{name}.draft"));
     fs::write(&draft, format!("#!/bin/sh\n{text}\n")).unwrap();
-    fs::set_permissions(&draft, Permissions::from_mode(0o755)).unwrap();
+    make_executable(&draft);
     fs::rename(&draft, &path).unwrap();
     path
 }

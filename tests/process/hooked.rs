@@ -2,14 +2,14 @@
 //!
 //! The file shows what happened, whatever the daemon reports.
 
-use std::fs::{self, OpenOptions, Permissions};
+use std::fs::{self, OpenOptions};
 use std::io::Write;
-use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
 use rustix::process::Pid;
 
 use super::cluster::Cluster;
+use super::command::make_executable;
 use super::looks::{child_of, eventually, mentions, pids};
 
 /// Long enough to undo a mastership on a machine that is busy with other tests.
@@ -62,7 +62,7 @@ impl Hooked {
         let place = cluster.place().to_str().unwrap().to_owned();
         let script = format!("{place}/hook");
         fs::write(&script, HOOK.replace("PLACE", &place)).unwrap();
-        fs::set_permissions(&script, Permissions::from_mode(0o755)).unwrap();
+        make_executable(&script);
         for node in &cluster.nodes {
             let path = node.home.join("node.yaml");
             let mut file = OpenOptions::new().append(true).open(path).unwrap();

@@ -8,6 +8,7 @@ use rustix::process::{Signal, kill_process};
 use serde_json::Value;
 
 use super::cluster::{acting, report};
+use super::command::make_executable;
 use super::hooked::Hooked;
 use super::looks::eventually;
 use super::node::Node;
@@ -243,7 +244,7 @@ fn every_event_reaches_the_event_hook_in_order() {
     let script = place.join("tell");
     let body = format!("#!/bin/sh\necho \"$QUORATE_SEQ $1\" >> {}/told\n", place.display());
     fs::write(&script, body).unwrap();
-    fs::set_permissions(&script, Permissions::from_mode(0o755)).unwrap();
+    make_executable(&script);
     let yaml = hooked.cluster.node("alpha").home.join("node.yaml");
     let text = fs::read_to_string(&yaml).unwrap();
     fs::write(&yaml, format!("{text}  event: [{}]\n", script.display())).unwrap();

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use serde_json::Value;
 
 use super::cluster::Cluster;
-use super::command::run;
+use super::command::{make_executable, run};
 use super::network::apart;
 use super::node::Node;
 
@@ -18,7 +18,7 @@ fn hooked(names: &[&str], script: &str, more: &str) -> Cluster {
     let node = cluster.node("alpha");
     let program = program(node);
     fs::write(&program, format!("#!/bin/sh\n{script}\n")).unwrap();
-    fs::set_permissions(&program, Permissions::from_mode(0o755)).unwrap();
+    make_executable(&program);
     let path = node.home.join("node.yaml");
     let mut text = fs::read_to_string(&path).unwrap();
     text.push_str("hooks:\n");

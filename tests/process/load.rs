@@ -27,6 +27,15 @@ pub(super) fn await_room() {
     PERMIT.with(|_| ());
 }
 
+/// Plays the cases of one test side by side. The test itself must not have taken a place.
+pub(super) fn side_by_side<T: Send>(cases: impl IntoIterator<Item = T>, play: impl Fn(T) + Sync) {
+    std::thread::scope(|scope| {
+        for case in cases {
+            scope.spawn(|| play(case));
+        }
+    });
+}
+
 struct Permit;
 
 impl Permit {

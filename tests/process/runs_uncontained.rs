@@ -2,7 +2,7 @@
 //! master acts, whatever its processes are called, and whichever process was killed before.
 
 use std::fs;
-use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::os::unix::fs::MetadataExt;
 
 use quorate::daemon::workload::reaper::TrackedRun;
 use quorate::protocol::types::Term;
@@ -13,7 +13,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 use super::cluster::{Cluster, loopback_addresses, report};
-use super::command::{Running, run};
+use super::command::{Running, make_executable, run};
 use super::led::Led;
 use super::looks::eventually;
 use super::network::skip;
@@ -71,7 +71,7 @@ fn a_program_whose_name_is_no_text_is_dead_before_the_next_begins() {
         shared.display()
     );
     fs::write(&worker, text).unwrap();
-    fs::set_permissions(&worker, fs::Permissions::from_mode(0o755)).unwrap();
+    make_executable(&worker);
     let script = format!("{} & wait", worker.display());
     let _runs: Vec<_> = ["alpha", "bravo", "charlie"]
         .iter()

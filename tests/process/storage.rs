@@ -11,6 +11,7 @@ use quorate::wire::record;
 use rustix::io::Errno;
 
 use super::cluster::{acting, report};
+use super::load::side_by_side;
 use super::orders::Frail;
 use crate::spec::crashes::{STEPS, Step as Played};
 
@@ -83,10 +84,10 @@ const CALLS: [(Step, &str); 5] = [
 /// F48, F61, R4: every cell of the table in `storage::write_error`.
 #[test]
 fn a_refusing_disk_is_asked_again_and_one_that_may_have_lost_something_is_not() {
-    let Some((mut frail, ..)) = Frail::settled(1) else { return };
-    let mut priorities = 1..;
-    let mut next = || format!("priority={}", priorities.next().unwrap());
-    for errno in [NO_SPACE, READ_ONLY, TOO_MANY_FILES, INPUT_OUTPUT] {
+    side_by_side([NO_SPACE, READ_ONLY, TOO_MANY_FILES, INPUT_OUTPUT], |errno| {
+        let Some((mut frail, ..)) = Frail::settled(1) else { return };
+        let mut priorities = 1..;
+        let mut next = || format!("priority={}", priorities.next().unwrap());
         for (step, call) in CALLS {
             frail.cluster.settles();
             frail.order_disk("alpha", &format!("disk {call} fail {errno}"));
@@ -114,7 +115,7 @@ fn a_refusing_disk_is_asked_again_and_one_that_may_have_lost_something_is_not() 
             });
             frail.cluster.nodes[0].ask(&["node", "set", "alpha", &next()]).printed();
         }
-    }
+    });
 }
 
 /// F48
@@ -212,12 +213,10 @@ fn a_record_is_written_in_the_steps_whose_power_cuts_are_played_through() {
 /// F50, R1, R3
 #[test]
 fn a_crash_at_any_step_of_a_write_leaves_the_old_or_the_new_record() {
-    let Some(frail) = Frail::founded(1) else { return };
-    let mut before = frail.on_disk("alpha");
-    let mut crashes = 0;
-    let mut kept = 0;
     // The first write of a start is the loaded state's; then come vote, document, commit.
-    for nth in 1..=4 {
+    side_by_side(1..=4, |nth| {
+        let Some(frail) = Frail::founded(1) else { return };
+        let (mut before, mut crashes, mut kept) = (frail.on_disk("alpha"), 0, 0);
         // The first fsync is that of the directory, before anything is written over.
         for (call, each, before_all) in [("write", 1, 0), ("fsync", 2, 1), ("rename", 1, 0)] {
             for step in 0..each {
@@ -236,7 +235,14 @@ fn a_crash_at_any_step_of_a_write_leaves_the_old_or_the_new_record() {
                 }
             }
         }
-    }
-    assert_eq!(crashes, 4 * 4 * 2);
-    assert!(kept > 0 && before.term.0 >= 10, "{kept} kept, and {:?}", before.term);
+        // The vote is on disk from the exchange of names in the second write on.
+        assert_eq!(
+            (crashes, kept, before.term.0),
+            match nth {
+                1 => (8, 8, 0),
+                2 => (8, 5, 3),
+                _ => (8, 0, 8),
+            }
+        );
+    });
 }

@@ -96,3 +96,9 @@ pub fn daemon_event(hook: HookName, ran: &HookOutcome) -> Option<DaemonEvent> {
 pub fn alarm(code: &'static str, message: String) -> DaemonEvent {
     DaemonEvent { code, severity: Severity::Alarm, reason: None, message }
 }
+
+/// Reports a hook that could not be started, and why.
+pub fn report_not_started(driver: &Driver, hook: HookName, why: String) {
+    let ran = HookOutcome { end: HookExit::NotStarted, last: Some(why), dropped: 0, took_ms: 0 };
+    report(driver, hook, &ran);
+}

@@ -414,13 +414,7 @@ impl RoleHooks {
             // The hook was removed from node.yaml meanwhile.
             Ok(None) => self.ended_at_once(id, HookExit::Code(0)),
             Err(why) => {
-                let ran = outcome::HookOutcome {
-                    end: HookExit::NotStarted,
-                    last: Some(why),
-                    dropped: 0,
-                    took_ms: 0,
-                };
-                outcome::report(&self.driver, hook, &ran);
+                outcome::report_not_started(&self.driver, hook, why);
                 self.ended_at_once(id, HookExit::NotStarted);
             }
         }
@@ -448,18 +442,14 @@ impl RoleHooks {
 
     fn wait(&mut self, wake: Option<Moment>) {
         let now = clock::now();
-        let until = |moment: Moment| {
-            let boot = moment.boot_ns.saturating_sub(now.boot_ns);
-            Duration::from_nanos(boot.max(moment.raw_ns.saturating_sub(now.raw_ns)))
-        };
+        let until = |moment: Moment| moment.held_since(now);
         let mut span = wake.map_or(LOOK_AGAIN, until).min(LOOK_AGAIN);
         if self.scheduler.is_busy() {
             span = span.min(until(self.next_beat));
         }
-        let waker = self.hook_config.mailbox().waker();
+        let (waker, deadline) = (self.hook_config.mailbox().waker(), Deadline::after(span));
         let outcome = match &self.supervisor {
             Guard::Here(post) => {
-                let deadline = Deadline::after(span);
                 wait_with_waker(post, Interest::Reading, waker, Some(deadline)).map(drop)
             }
             Guard::Lost(_) => {

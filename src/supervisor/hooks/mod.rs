@@ -36,7 +36,7 @@ use crate::protocol::types::Moment;
 use crate::supervisor::channel::{Channel, ChannelMessage};
 use crate::supervisor::hooks::messages::{HookCommand, HookExit, HookReport, HookSpec};
 use crate::supervisor::hooks::output::Output;
-use crate::supervisor::hooks::run::Run;
+use crate::supervisor::hooks::run::{Run, not_begun};
 use crate::supervisor::inherited_fds;
 use crate::supervisor::kill_backoff::KillBackoff;
 use crate::supervisor::oom::{self, OomProtection};
@@ -487,8 +487,4 @@ impl<'a> HookSupervisor<'a> {
     fn begin_to_beat(&mut self, now: Moment) {
         (self.next_beat, self.missed) = (now.after(BEAT), 0);
     }
-}
-
-fn not_begun(id: u64, end: HookExit, last: Option<String>) -> HookReport {
-    HookReport::Ended { id, end, last, dropped: 0, took_ms: 0 }
 }

@@ -179,3 +179,8 @@ fn explained(end: HookExit, last: Option<&str>) -> HookExit {
         | HookExit::NotStarted => end,
     }
 }
+
+/// The report of a run that was never started.
+pub(super) fn not_begun(id: u64, end: HookExit, last: Option<String>) -> HookReport {
+    HookReport::Ended { id, end, last, dropped: 0, took_ms: 0 }
+}

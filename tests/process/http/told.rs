@@ -13,7 +13,9 @@ use super::{door, founded_with, get, row};
 use crate::spec::schema::{Judge, judged, schema};
 
 /// What has no value here, and why: a field, or all of a definition.
-const ELSEWHERE: [(&str, &str); 38] = [
+const ELSEWHERE: [(&str, &str); 40] = [
+    ("Status.promise_reason", "with `timing: auto`"),
+    ("Timing.adapt_us", "with `timing: auto`"),
     ("Status.monitoring", "with checks"),
     ("UptimeSeries", "with checks"),
     ("CheckSeries", "with checks"),

@@ -4,13 +4,12 @@
 
 use std::cell::RefCell;
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use rustix::process::Signal;
 
 use super::super::cluster::Cluster;
-use super::super::command::{QUORATE, run};
+use super::super::command::{QUORATE, make_executable, run};
 use super::super::looks::eventually;
 use super::super::mending::told;
 use super::super::network::require;
@@ -90,7 +89,7 @@ impl Lab {
         let tool = bin.join(name);
         fs::write(&tool, text.replace("PLACE", &self.cluster.place().display().to_string()))
             .unwrap();
-        fs::set_permissions(&tool, fs::Permissions::from_mode(0o755)).unwrap();
+        make_executable(&tool);
     }
 
     /// Where a machine keeps its things; the copy of one has another home under the same name.

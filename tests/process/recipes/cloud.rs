@@ -1,10 +1,9 @@
 //! The hook `floating-ip`, edited as its text says, with a file in the place of the cloud.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use super::super::command::{Outcome, QUORATE, run};
+use super::super::command::{Outcome, QUORATE, make_executable, run};
 use super::{Bench, shipped};
 
 /// A cloud with one address: `owner` says who has it, `theft` who takes it after the next order.
@@ -45,7 +44,7 @@ impl Cloud {
         }
         let hook = self.bench.file("floating-ip");
         fs::write(&hook, text).unwrap();
-        fs::set_permissions(&hook, fs::Permissions::from_mode(0o755)).unwrap();
+        make_executable(&hook);
         hook
     }
 

@@ -8,7 +8,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin};
 
-use super::super::command::{Outcome, must, run};
+use super::super::command::{Outcome, copy_program, make_executable, must, run};
 use super::super::load::await_room;
 use super::super::network::{held, require, tell_skipped};
 use super::{eventually, shipped};
@@ -83,7 +83,7 @@ impl Machine {
     /// Copies a program into it.
     pub(crate) fn install(&self, name: &str, from: &Path) {
         self.write(name, "");
-        crate::process::command::copy_program(from, self.file(name));
+        copy_program(from, self.file(name));
         fs::set_permissions(self.file(name), Permissions::from_mode(0o755)).unwrap();
     }
 
@@ -92,7 +92,7 @@ impl Machine {
         let path = self.file(name);
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(&path, text).unwrap();
-        fs::set_permissions(&path, Permissions::from_mode(0o755)).unwrap();
+        make_executable(&path);
     }
 
     /// Runs a program inside, to its end.

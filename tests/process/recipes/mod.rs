@@ -16,12 +16,12 @@ mod served;
 mod service;
 
 use std::fs;
-use std::os::unix::fs::{PermissionsExt, symlink};
+use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 use tempfile::TempDir;
 
-use super::command::{Outcome, run};
+use super::command::{Outcome, make_executable, run};
 use super::looks;
 use super::network::skip;
 
@@ -91,7 +91,7 @@ impl Bench {
         let text = format!("#!/bin/sh\ncd {place}\necho \"{name} $*\" >> calls\n{body}\n");
         let program = self.program(name);
         fs::write(&program, text).unwrap();
-        fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).unwrap();
+        make_executable(&program);
     }
 
     /// How the fakes were called since the last look.

@@ -6,7 +6,7 @@ use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 
 use super::super::cluster::Cluster;
-use super::super::command::must;
+use super::super::command::{copy_program, must};
 use super::super::hooked;
 use super::super::network::{Network, skip};
 use super::{eventually, shipped};
@@ -33,7 +33,7 @@ impl Scene {
         let mut cluster = Cluster::founded_with(addresses, prefixes, choices, |_| {});
         // A checkout may belong to anybody; what a daemon of root runs may not.
         let hook = cluster.place().join("vip");
-        crate::process::command::copy_program(shipped("vip"), &hook);
+        copy_program(shipped("vip"), &hook);
         fs::set_permissions(&hook, Permissions::from_mode(0o755)).unwrap();
         let words = format!("[{}, {ADDRESS}, dev, wire, announce, \"2\"]", hook.display());
         for node in &cluster.nodes {

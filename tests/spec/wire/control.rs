@@ -117,6 +117,7 @@ fn a_field_that_may_be_null_may_be_missing_and_few_others_have_a_default() {
         ("status.newcomers", json!([])),
         ("status.objections", json!([])),
         ("status.overrides", json!([])),
+        ("status.promise_ms", json!(0)),
         ("status.ranking", ranking),
         ("status.uncontained", json!(0)),
     ];
