@@ -85,10 +85,10 @@ class Quorate(Cluster):
 
     def settle(self):
         def is_calm():
-            reasons = {(node.status() or {}).get("promise_reason") for node in self.cluster.nodes}
-            return reasons <= {None, "no recent delays"}
+            status = self.cluster.node(self.cluster.settle()).status()
+            is_longer_running = (status["lease_left_ms"] or 0) > status.get("promise_ms", status["dead_after_ms"])
+            return status.get("promise_reason") in (None, "no recent delays") and not is_longer_running
 
-        self.cluster.settle()
         lab.until("promises are short", is_calm, patience=600, pause=0.2)
         return lab.NAMES.index(self.cluster.settle())
 

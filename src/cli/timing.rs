@@ -36,7 +36,7 @@ pub struct Budget {
     pub stagger_ms: u64,
     /// How long a candidate waits for votes, which have to be written to disk first.
     pub vote_limit_ms: u64,
-    /// Longest time without a master after a crash; in addition a stagger for each preferred voter
+    /// Longest time without a master after its loss; in addition a stagger for each preferred voter
     /// that is also down, and a few round trips.
     pub failover_ms: u64,
     /// The shortest promise: dead_after, unless promises adapt.

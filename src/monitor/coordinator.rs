@@ -17,8 +17,6 @@ use crate::monitor::{delivery, notify};
 
 /// How long a new master waits for the receipts of its predecessor before it sends again (N2).
 const RECEIPT_WAIT: Duration = Duration::from_secs(5);
-/// The time between two heartbeats to a dead man's switch (N6).
-pub const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(60);
 /// A master whose changes have not been committed for this long cannot alert.
 const STUCK_AFTER: Duration = Duration::from_secs(30);
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use rustix::io::retry_on_intr;
 use rustix::process::{Pid, WaitId, WaitIdOptions, WaitOptions, waitid, waitpid};
 
-use crate::system::poll::pause;
+use crate::system::clock::pause;
 use crate::system::procfs::{self, Process};
 
 /// The interval between checks while processes are ending.

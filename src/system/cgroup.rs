@@ -20,7 +20,7 @@ use rustix::fs::{Access, FlockOperation, XattrFlags, access, flock, getxattr, se
 use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, Signal, getpid, pidfd_open, pidfd_send_signal};
 
-use crate::system::poll::pause;
+use crate::system::clock::pause;
 
 /// The prefix of all our groups, followed by the id of the process that created it.
 const NAME: &str = "quorate-run-";

@@ -128,14 +128,7 @@ impl Stopwatch {
 
 /// Waits for `span`, between two checks of something that cannot be waited for.
 pub fn pause(span: Duration) {
-    let limit = Timespec {
-        tv_sec: i64::try_from(span.as_secs()).unwrap_or(i64::MAX),
-        tv_nsec: i64::from(span.subsec_nanos()),
-    };
-    if let Err(error) = rustix::event::poll(&mut [], Some(&limit)) {
-        // A signal ended the pause early. The caller checks again anyway.
-        log::trace!("pause ended early: {error}");
-    }
+    crossbeam_channel::never::<()>().recv_timeout(span).ok();
 }
 
 /// Whole nanoseconds, up to the year 2554; a clock set to before 1970 reads as zero.

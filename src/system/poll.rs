@@ -248,9 +248,3 @@ pub(crate) fn timespec(span: Duration) -> Timespec {
         tv_nsec: i64::from(span.subsec_nanos()),
     }
 }
-
-/// Sleeps, if there is nothing to wait for: the kernel does not notify when file descriptors or a
-/// lock become free.
-pub(crate) fn pause(span: Duration) {
-    crossbeam_channel::never::<()>().recv_timeout(span).ok();
-}

@@ -90,6 +90,16 @@ pub fn ring_at(now: Moment, wake: Moment) -> u64 {
     now.after(delay.max(DELAY_MIN)).boot_ns
 }
 
+/// Whether a timer that is `set` serves for `due` too. Each step computes its deadline from new
+/// clock readings, so the same one comes out a few nanoseconds earlier or later.
+#[must_use]
+pub fn is_set_for(set: Option<u64>, due: Option<u64>) -> bool {
+    // Less than `DELAY_MIN`, so that a timer that has fired is always set again.
+    let is_close =
+        |(set, due): (u64, u64)| Duration::from_nanos(set.abs_diff(due)) < DELAY_MIN / 10;
+    set == due || set.zip(due).is_some_and(is_close)
+}
+
 impl AsFd for BootTimer {
     fn as_fd(&self) -> BorrowedFd<'_> {
         self.timer.as_fd()

@@ -386,7 +386,7 @@ impl Driver {
 
     /// Sets the timer, unless it is already set for the same time and has not fired.
     fn wake_at(&self, core: &mut Core, due_boot_ns: Option<u64>) {
-        if core.due_boot_ns != due_boot_ns {
+        if !timer::is_set_for(core.due_boot_ns, due_boot_ns) {
             self.alarm.arm(due_boot_ns);
             core.due_boot_ns = due_boot_ns;
         }

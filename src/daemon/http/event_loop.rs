@@ -20,9 +20,9 @@ use crate::daemon::network::handshake_limit::HandshakeSlots;
 use crate::daemon::network::listen_sockets::ListenSockets;
 use crate::daemon::network::socket::canonical;
 use crate::daemon::rate_limit::LogThrottle;
-use crate::system::clock;
+use crate::system::clock::{self, pause};
 use crate::system::epoll::{Epoll, Wants};
-use crate::system::poll::{Deadline, pause};
+use crate::system::poll::Deadline;
 use crate::system::thread::spawn;
 use crate::wire::http::{self, HttpError, HttpRequest, HttpResponse, Method};
 

@@ -15,8 +15,8 @@ use crate::daemon::network::join_handler::{JoinAttempt, JoinHandler, JoinRefusal
 use crate::protocol::durable::Document;
 use crate::protocol::edit::Rejection;
 use crate::protocol::types::NodeId;
-use crate::system::clock;
-use crate::system::poll::{Deadline, pause};
+use crate::system::clock::{self, pause};
+use crate::system::poll::Deadline;
 use crate::wire::codes;
 use crate::wire::join::JoinAnswer;
 

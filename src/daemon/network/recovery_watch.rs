@@ -12,8 +12,8 @@ use crate::daemon::network::tls::Keys;
 use crate::protocol::durable::{Document, Identity};
 use crate::protocol::membership::Member;
 use crate::protocol::recovery::Recovery;
+use crate::system::clock::pause;
 use crate::system::failure::Failure;
-use crate::system::poll::pause;
 use crate::wire::cluster_query::ClusterAnswer;
 use crate::wire::state_metadata::Former;
 

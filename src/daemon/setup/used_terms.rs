@@ -14,7 +14,7 @@ use crate::daemon::storage::state_dir::StateDir;
 use crate::protocol::durable::{Document, Durable};
 use crate::protocol::types::{ClusterId, Term};
 use crate::settings::yaml_edit::{self, YamlEdit, YamlEditError, YamlValue};
-use crate::system::poll::pause;
+use crate::system::clock::pause;
 use crate::wire::codes;
 use crate::wire::state_metadata::StateMetadata;
 

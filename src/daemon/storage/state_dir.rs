@@ -11,8 +11,9 @@ use rustix::fs::{AtFlags, FlockOperation, Mode, OFlags, RenameFlags, flock, fsta
 use rustix::io::Errno;
 
 use crate::daemon::storage::write_error::{Step, WriteError};
+use crate::system::clock::pause;
 use crate::system::failure::{self, Failure};
-use crate::system::poll::{Deadline, pause};
+use crate::system::poll::Deadline;
 
 /// The name of a file until it is complete. One name is enough, since there is one writer at a
 /// time.

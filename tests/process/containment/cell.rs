@@ -11,7 +11,7 @@ use rustix::process::{Pid, Signal, geteuid, kill_process};
 
 use super::super::cluster::{Cluster, acting, loopback_addresses};
 use super::super::command::{Running, run};
-use super::super::looks::{child_of, eventually, pids};
+use super::super::looks::{child_of, eventually, mentions, pids};
 use super::super::network::{Network, skip};
 use super::super::node::Node;
 use super::super::recipes::inits::Machine;
@@ -48,11 +48,11 @@ impl Cell {
         if let Some(machine) = &cell.machine {
             let alpha = &cluster.nodes[0];
             start_services(machine, alpha, &command(alpha, "run", &[program]).join(" "));
-            cluster.nodes[1..].iter_mut().for_each(Node::start);
-            cluster.watch_without(&[]);
         } else {
-            cluster.start();
+            platform.start(&mut cluster.nodes[0]);
         }
+        cluster.nodes[1..].iter_mut().for_each(Node::start);
+        cluster.watch_without(&[]);
         cluster.settles();
         cluster.hand_to("alpha");
         let programs = [program, "obeys", "obeys"].into_iter().enumerate();
@@ -100,7 +100,7 @@ impl Cell {
         let node = &self.stage.cluster.nodes[index];
         let (mut prefix, mut line) = self.stage.line(&node.name, &["--restart"], &[]);
         line.extend(command(node, "run", &[program]));
-        if self.platform == Platform::Pid1 {
+        if self.platform == Platform::Pid1 || self.platform.is_container() && index == 0 {
             let daemon = daemon_of(node).as_raw_pid();
             prefix = words(&format!("nsenter --target {daemon} --pid --mount"));
         }
@@ -190,7 +190,7 @@ impl Cell {
         for pid in pids.iter().rev() {
             assert!(matches!(kill_process(*pid, Signal::KILL), Ok(()) | Err(Errno::SRCH)));
         }
-        if victims.contains(&Victim::Client) && self.platform == Platform::Pid1 {
+        if victims.contains(&Victim::Client) && self.platform.is_container() {
             // nsenter has stopped with its child, and PID 1 cannot end before that is reaped.
             self.clients[0].signal(Signal::KILL);
         }
@@ -198,7 +198,8 @@ impl Cell {
             // As a service manager does. The signal is harmless: this only waits for the end.
             let alpha = self.stage.cluster.node("alpha");
             alpha.end(Signal::CONT);
-            alpha.start();
+            self.platform.start(alpha);
+            alpha.await_start();
         }
     }
 
@@ -213,6 +214,23 @@ impl Cell {
 
     fn alpha(&self) -> &Node {
         &self.stage.cluster.nodes[0]
+    }
+}
+
+/// A container outlives a podman that is killed.
+impl Drop for Cell {
+    fn drop(&mut self) {
+        if self.platform == Platform::Podman {
+            self.clients.clear();
+            let state = self.alpha().state();
+            let is_inside = |pid: &i32| {
+                mentions(*pid, "cmdline", state.to_str().unwrap())
+                    && mentions(*pid, "comm", "quorate")
+            };
+            for pid in pids().filter(is_inside).filter_map(Pid::from_raw) {
+                assert!(matches!(kill_process(pid, Signal::KILL), Ok(()) | Err(Errno::SRCH)));
+            }
+        }
     }
 }
 

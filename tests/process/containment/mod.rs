@@ -122,6 +122,11 @@ fn in_a_container_no_program_outlives_its_mastership() {
 }
 
 #[test]
+fn under_podman_no_program_outlives_its_mastership() {
+    contains("podman", &["forgets, freeze daemon"]);
+}
+
+#[test]
 fn in_a_time_namespace_no_program_outlives_its_mastership() {
     contains("clocks ahead", &["ignores, isolate"]);
     contains("clocks behind", &["ignores, freeze daemon"]);

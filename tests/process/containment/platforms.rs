@@ -12,6 +12,7 @@ use super::super::recipes::inits::Machine;
 use super::table::Platform;
 
 const AS_NOBODY: &str = "setpriv --reuid 65534 --regid 65534 --clear-groups";
+const HAS_PODMAN: &str = "command -v podman && command -v runc && unshare --mount true";
 
 impl Platform {
     /// The command that starts a program there, if this machine can do that.
@@ -19,7 +20,11 @@ impl Platform {
         // In the hybrid layout, version 2 is a mount of its own below /sys/fs/cgroup.
         let cgroups = "findmnt -nt cgroup2 -o TARGET -l | xargs -rn1";
         let prefix = match self {
-            Self::Plain | Self::Init(_) => Vec::new(),
+            Self::Podman if run(&[], ["sh", "-c", HAS_PODMAN]).code != 0 => {
+                skip("there is no podman with runc for root here");
+                return None;
+            }
+            Self::Plain | Self::Podman | Self::Init(_) => Vec::new(),
             Self::NoCgroup => after(&format!("{cgroups} umount -l")),
             Self::ReadOnlyCgroup => after(&format!("{cgroups} mount -o remount,bind,ro")),
             Self::Unprivileged => words(AS_NOBODY),
@@ -38,6 +43,32 @@ impl Platform {
             return None;
         }
         Some(prefix)
+    }
+
+    pub(super) fn is_container(self) -> bool {
+        matches!(self, Self::Pid1 | Self::Podman)
+    }
+
+    /// Starts the daemon of `node`. The image of a container is this machine's /usr.
+    pub(super) fn start(self, node: &mut Node) {
+        let outside = node.prefix.clone();
+        if self == Self::Podman {
+            // All of podman's state ends with the mount namespace.
+            node.prefix.extend(after(
+                "for it in /var/lib /dev/shm /run; do mount -t tmpfs none $it || exit; done; \
+                 mkdir /run/image && ln -s usr/bin usr/sbin usr/lib usr/lib64 /run/image",
+            ));
+            node.prefix.extend(words(
+                "podman --runtime=runc --cgroup-manager=cgroupfs --storage-driver=vfs \
+                 --events-backend=none run --rm --network=host --cgroups=no-conmon --pids-limit=0 \
+                 --ulimit=host",
+            ));
+            let shared = ["/usr", QUORATE, node.home.parent().unwrap().to_str().unwrap()];
+            node.prefix.extend(shared.map(|path| format!("--volume={path}:{path}")));
+            node.prefix.extend(words("--rootfs /run/image"));
+        }
+        node.start();
+        node.prefix = outside;
     }
 
     pub(super) fn is_unprivileged(self) -> bool {

@@ -15,13 +15,15 @@ pub(super) enum Platform {
     IgnoredChildren,
     /// The daemon is PID 1 of a namespace that the client enters.
     Pid1,
+    /// The same in a container of podman and runc, with their default restrictions.
+    Podman,
     /// In a time namespace, with this offset in seconds.
     Clocks(i32),
     /// As services of this init, from the shipped files.
     Init(&'static str),
 }
 
-pub(super) const PLATFORMS: [(&str, Platform); 12] = [
+pub(super) const PLATFORMS: [(&str, Platform); 13] = [
     ("control group", Platform::Plain),
     ("no control group", Platform::NoCgroup),
     ("read-only control groups", Platform::ReadOnlyCgroup),
@@ -29,6 +31,7 @@ pub(super) const PLATFORMS: [(&str, Platform); 12] = [
     ("hidepid=2", Platform::HiddenProcesses),
     ("SIGCHLD ignored", Platform::IgnoredChildren),
     ("PID 1", Platform::Pid1),
+    ("podman", Platform::Podman),
     ("clocks ahead", Platform::Clocks(86_400)),
     // No clock may become negative, and the machine may have booted a moment ago.
     ("clocks behind", Platform::Clocks(-30)),

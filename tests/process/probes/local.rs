@@ -1,7 +1,7 @@
 //! Ping, and what a node may not or cannot do: that is an error, never an outage (M6).
 
 use std::fs;
-use std::os::unix::fs::symlink;
+use std::os::unix::fs::{PermissionsExt, symlink};
 
 use quorate::daemon::monitor::client::program::permit;
 use quorate::settings::monitoring::CommandPolicy;
@@ -10,7 +10,7 @@ use rustix::thread::{CapabilitySet, capabilities, set_capabilities};
 use tempfile::TempDir;
 
 use super::{is_isolated, node, probe, probe_on};
-use crate::process::command::{make_executable, must};
+use crate::process::command::must;
 
 fn give_up(capability: CapabilitySet) {
     let mut sets = capabilities(None).unwrap();
@@ -66,7 +66,7 @@ fn directories() -> (TempDir, String) {
     for name in ["allowed/good", "allowed/negate", "allowed-not/other"] {
         must(&[], &format!("install -D -m 755 /dev/null {path}/{name}"));
     }
-    make_executable(&path);
+    fs::set_permissions(&path, PermissionsExt::from_mode(0o755)).unwrap();
     symlink("../allowed-not/other", format!("{path}/allowed/link")).unwrap();
     symlink("negate", format!("{path}/allowed/alias")).unwrap();
     (home, format!("{path}/allowed"))

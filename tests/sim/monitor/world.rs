@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use crate::monitor::command::MonitorCommand;
 use crate::monitor::config::{CheckPolicy, ContactPolicy, MonitorConfig, Name};
-use crate::monitor::coordinator::{Coordinator, HEARTBEAT_INTERVAL};
+use crate::monitor::coordinator::Coordinator;
 use crate::monitor::message::{ContactMessage, Receipt, SendFailure, SendFailureKind, SendOutcome};
 use crate::monitor::observation::{ProbeOutcome, ProbeResult};
 use crate::monitor::record::{AttemptId, CheckState, Record, Subject};
@@ -275,7 +275,7 @@ impl World {
         coordinator.step(&self.config, &self.machines[master.node].reports, &self.windows, now);
         master.proposal = coordinator.propose(now);
         master.outgoing = coordinator.release(now);
-        self.heartbeats += u64::from(coordinator.take_heartbeat(HEARTBEAT_INTERVAL, now));
+        self.heartbeats += u64::from(coordinator.take_heartbeat(Duration::from_secs(60), now));
         self.master = Some(master);
     }
 

@@ -49,8 +49,8 @@ pub(super) const REMOVE: CommandSpec = CommandSpec {
 pub(super) const PROMOTE: CommandSpec = CommandSpec {
     operand: Operand::One("NODE"),
     flags: &[DRY_RUN, TRANSFER, FORCE, WAIT, JSON],
-    about: "An observer gets its vote once it has been connected and up to date for twice\n\
-            dead_after. A witness can be master from then on.",
+    about: "An observer gets its vote once it has been connected and up to date for a\n\
+            second. A witness can be master from then on.",
     exits: CHANGING,
     ..spec("node promote", CommandGroup::Nodes, "make a node a voter")
 };

@@ -6,7 +6,8 @@ use super::{Core, Driver};
 use crate::protocol::durable::Document;
 use crate::protocol::effects::{ClientReply, ClientRequest, EditOutcome, Rejection};
 use crate::protocol::types::Position;
-use crate::system::poll::{Deadline, pause};
+use crate::system::clock::pause;
+use crate::system::poll::Deadline;
 use crate::wire::attachment;
 
 /// How long an edit waits for a moment between two attachments.

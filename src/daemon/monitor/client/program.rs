@@ -11,7 +11,8 @@ use crate::settings::monitoring::CommandPolicy;
 use crate::settings::users;
 use crate::supervisor::oneshot::{self, End, OneShot, Output, Ran};
 use crate::system::account::Account;
-use crate::system::poll::{Deadline, pause};
+use crate::system::clock::pause;
+use crate::system::poll::Deadline;
 use crate::system::trusted_path;
 
 /// Plugins whose arguments can name a program to run, or a file to print or write, or reach a
