@@ -120,6 +120,9 @@ impl Cell {
                 let log = fs::read_to_string(self.alpha().home.with_extension("run")).ok();
                 log.filter(|log| log.contains("CMD has no control group"))
             });
+        }
+        // The machine with OpenRC does not run its service `cgroups`.
+        if self.platform.lacks_cgroups() || self.platform == Platform::Init("openrc") {
             self.stage.cluster.outlives("alpha", OBSERVED_MS);
         }
         let term = self.stage.cluster.settles_on("alpha", &["bravo", "charlie"]);

@@ -12,7 +12,6 @@ use super::super::recipes::inits::Machine;
 use super::table::Platform;
 
 const AS_NOBODY: &str = "setpriv --reuid 65534 --regid 65534 --clear-groups";
-const HAS_PODMAN: &str = "command -v podman && command -v runc && unshare --mount true";
 
 impl Platform {
     /// The command that starts a program there, if this machine can do that.
@@ -20,11 +19,8 @@ impl Platform {
         // In the hybrid layout, version 2 is a mount of its own below /sys/fs/cgroup.
         let cgroups = "findmnt -nt cgroup2 -o TARGET -l | xargs -rn1";
         let prefix = match self {
-            Self::Podman if run(&[], ["sh", "-c", HAS_PODMAN]).code != 0 => {
-                skip("there is no podman with runc for root here");
-                return None;
-            }
-            Self::Plain | Self::Podman | Self::Init(_) => Vec::new(),
+            Self::Podman => podman(&[]),
+            Self::Plain | Self::Init(_) => Vec::new(),
             Self::NoCgroup => after(&format!("{cgroups} umount -l")),
             Self::ReadOnlyCgroup => after(&format!("{cgroups} mount -o remount,bind,ro")),
             Self::Unprivileged => words(AS_NOBODY),
@@ -42,30 +38,19 @@ impl Platform {
             skip(&format!("no platform {self:?} here: {}", outcome.stderr.trim()));
             return None;
         }
-        Some(prefix)
+        // Only the daemon of the master gets a container.
+        Some(if self == Self::Podman { Vec::new() } else { prefix })
     }
 
     pub(super) fn is_container(self) -> bool {
         matches!(self, Self::Pid1 | Self::Podman)
     }
 
-    /// Starts the daemon of `node`. The image of a container is this machine's /usr.
+    /// Starts the daemon of `node`.
     pub(super) fn start(self, node: &mut Node) {
         let outside = node.prefix.clone();
         if self == Self::Podman {
-            // All of podman's state ends with the mount namespace.
-            node.prefix.extend(after(
-                "for it in /var/lib /dev/shm /run; do mount -t tmpfs none $it || exit; done; \
-                 mkdir /run/image && ln -s usr/bin usr/sbin usr/lib usr/lib64 /run/image",
-            ));
-            node.prefix.extend(words(
-                "podman --runtime=runc --cgroup-manager=cgroupfs --storage-driver=vfs \
-                 --events-backend=none run --rm --network=host --cgroups=no-conmon --pids-limit=0 \
-                 --ulimit=host",
-            ));
-            let shared = ["/usr", QUORATE, node.home.parent().unwrap().to_str().unwrap()];
-            node.prefix.extend(shared.map(|path| format!("--volume={path}:{path}")));
-            node.prefix.extend(words("--rootfs /run/image"));
+            node.prefix.extend(podman(&[node.home.parent().unwrap().to_str().unwrap()]));
         }
         node.start();
         node.prefix = outside;
@@ -76,7 +61,8 @@ impl Platform {
     }
 
     pub(super) fn lacks_cgroups(self) -> bool {
-        self.is_unprivileged() || matches!(self, Self::NoCgroup | Self::ReadOnlyCgroup)
+        self.is_unprivileged()
+            || matches!(self, Self::NoCgroup | Self::ReadOnlyCgroup | Self::Podman)
     }
 }
 
@@ -88,6 +74,22 @@ pub(super) fn words(line: &str) -> Vec<String> {
 fn after(change: &str) -> Vec<String> {
     let script = format!("{change} && exec \"$@\"");
     ["unshare", "--mount", "sh", "-c", &script, "sh"].map(str::to_owned).to_vec()
+}
+
+/// Starts quorate in a container with this machine's /usr, and the folders `shared`. All of
+/// podman's state ends with its mount namespace.
+fn podman(shared: &[&str]) -> Vec<String> {
+    let mut line = after(
+        "for it in /var/lib /dev/shm /run; do mount -t tmpfs none $it || exit; done; \
+         mkdir -p /run/image/etc && ln -s usr/bin usr/sbin usr/lib usr/lib64 /run/image",
+    );
+    line.extend(words(
+        "podman --runtime=runc --cgroup-manager=cgroupfs --storage-driver=vfs \
+         --events-backend=none run --rm --network=host --cgroups=no-conmon --pids-limit=0 \
+         --ulimit=nofile=1024:1024 --ulimit=nproc=4096:4096",
+    ));
+    line.extend(["/usr", QUORATE].iter().chain(shared).map(|it| format!("--volume={it}:{it}")));
+    [line, words("--rootfs /run/image")].concat()
 }
 
 /// Moves a node that is not initialized yet onto a machine with that init.
