@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::mock::Mock;
 use super::{Sender, about, assert_has, down, many, message, up};
-use crate::process::command::run;
+use crate::process::command::{python, run};
 
 /// A server that offers only AUTH LOGIN, records complete mails, and answers the command that
 /// starts with `special` with `reply`. An empty reply closes the connection.
@@ -52,16 +52,17 @@ fn sender(mock: &Mock<String>, inner: &str, outer: &str) -> Sender {
 }
 
 /// The decoded headers, and `body`.
-pub(super) fn parsed(mail: &str) -> Value {
+pub(super) fn parsed(python: &[String], mail: &str) -> Value {
     let script = "import email, email.policy, json, sys\n\
                   m = email.message_from_string(sys.argv[1], policy=email.policy.strict)\n\
                   assert m['Date'].datetime and not m['Message-ID'].defects\n\
                   print(json.dumps({**m, 'body': m.get_content()}))";
-    serde_json::from_str(&run(&[], ["python3", "-c", script, mail]).printed()).unwrap()
+    serde_json::from_str(&run(python, ["-c", script, mail]).printed()).unwrap()
 }
 
 #[test]
 fn any_text_arrives_unchanged_and_adds_no_header() {
+    let Some(python) = python() else { return };
     let mock = server("none", "");
     let sender = sender(&mock, "", "subject: \"{{check}}\", text: \".\\n{{reason}}\"");
     for name in ["a\r\nBcc: x@y", "=?UTF-8?B?YQ==?=", &"Größe 𝕏".repeat(8)] {
@@ -69,7 +70,7 @@ fn any_text_arrives_unchanged_and_adds_no_header() {
         sender.delivers(&[about(1, name, &reason)]);
         let raw = mock.only();
         assert!(raw.is_ascii() && raw.lines().all(|it| it.len() <= 76 && !it.starts_with('.')));
-        let mail = parsed(&raw);
+        let mail = parsed(python, &raw);
         assert_eq!(mail["Subject"], name.replace("\r\n", "  "));
         assert_eq!((&mail["Bcc"], &mail["body"]), (&Value::Null, &format!(".\r\n{reason}").into()));
     }
@@ -77,11 +78,12 @@ fn any_text_arrives_unchanged_and_adds_no_header() {
 
 #[test]
 fn a_recovery_is_in_the_thread_of_its_outage_even_if_that_was_combined() {
+    let Some(python) = python() else { return };
     let mock = server("none", "");
     let sender = sender(&mock, "", "");
     let [both, first, second] = [&[down(1), down(2)][..], &[up(1)], &[up(2)]].map(|notices| {
         sender.delivers(notices);
-        parsed(&mock.only())
+        parsed(python, &mock.only())
     });
     assert_eq!(first["In-Reply-To"], both["Message-ID"]);
     assert_eq!(second["References"].as_str().unwrap(), both["References"]);

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::{Sender, about, assert_has, down, message, mock, up};
 use crate::process::cluster::{Cluster, loopback_addresses};
-use crate::process::command::run;
+use crate::process::command::{python, run};
 use crate::process::looks::eventually;
 
 #[test]
@@ -46,6 +46,7 @@ fn the_values_in_a_body_are_escaped_for_its_content_type() {
 
 #[test]
 fn another_implementation_computes_the_same_signature() {
+    let Some(python) = python() else { return };
     let mock = mock::accepting();
     Sender::to(&mock.at("webhook: {url: \"URL\", secret: whsec_YWJj}")).delivers(&[down(1)]);
     let it = mock.only();
@@ -53,7 +54,7 @@ fn another_implementation_computes_the_same_signature() {
     let script = "import base64, hmac, sys\n\
         mac = hmac.digest(b'abc', sys.argv[1].encode(), 'sha256')\n\
         print('v1,' + base64.b64encode(mac).decode())";
-    let expected = run(&[], ["python3", "-c", script, &signed]).printed();
+    let expected = run(python, ["-c", script, &signed]).printed();
     assert_eq!(it.header("webhook-signature"), expected.trim());
 }
 

@@ -11,7 +11,7 @@ use tempfile::TempDir;
 use super::mail::parsed;
 use super::{Sender, about, assert_has, down, many, up};
 use crate::process::cluster::loopback_addresses;
-use crate::process::command::{Running, run};
+use crate::process::command::{Running, python, run};
 use crate::process::looks::eventually;
 use crate::process::mail_server::{MailServer, PASSWORD, USER};
 use crate::process::network::{skip, tell_skipped};
@@ -93,6 +93,7 @@ fn ntfy_threads_an_incident_and_keeps_one_delayed_alarm_for_all_heartbeats() {
 
 #[test]
 fn a_mail_server_delivers_after_tls_and_login_and_refuses_a_wrong_password() {
+    let Some(python) = python() else { return };
     let Some(server) = MailServer::start() else { return };
     let trusted = format!("pin: \"{}\"", server.pin);
     let sender = |address: &str, tls: &str, password: &str, trust: &str| {
@@ -107,7 +108,7 @@ fn a_mail_server_delivers_after_tls_and_login_and_refuses_a_wrong_password() {
     );
     for (address, tls) in [(&server.starttls, "starttls"), (&server.implicit, "implicit")] {
         sender(address, tls, PASSWORD, &trusted).delivers(&[about(1, "Größe", tls)]);
-        let mail = parsed(&server.next_mail());
+        let mail = parsed(python, &server.next_mail());
         assert_eq!(mail["Subject"], "[prod] Größe is down");
         assert_has(&mail.to_string(), &[&format!("Reason: {tls}"), "esmtpsa"]);
     }

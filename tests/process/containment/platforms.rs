@@ -6,7 +6,7 @@ use std::path::Path;
 
 use super::super::command::{QUORATE, run};
 use super::super::installing::SHIPPED;
-use super::super::network::skip;
+use super::super::network::{skip, tell_skipped};
 use super::super::node::Node;
 use super::super::recipes::inits::Machine;
 use super::table::Platform;
@@ -35,7 +35,8 @@ impl Platform {
         };
         let outcome = run(&prefix, [QUORATE, "version"]);
         if outcome.code != 0 {
-            skip(&format!("no platform {self:?} here: {}", outcome.stderr.trim()));
+            let tell = if self == Self::Podman { tell_skipped } else { skip };
+            tell(&format!("no platform {self:?} here: {}", outcome.stderr.trim()));
             return None;
         }
         // Only the daemon of the master gets a container.

@@ -5,7 +5,7 @@ use std::io::Write;
 use rustix::process::Signal;
 
 use super::super::cluster::{Cluster, loopback_addresses};
-use super::super::command::run;
+use super::super::command::{python, run};
 use super::super::looks::eventually;
 use super::balancers::{found, recipe};
 use super::nginx::start_nginx;
@@ -46,8 +46,10 @@ fn the_public_sees_an_outage_without_its_details_and_operators_see_everything() 
     {
         visit(&bravo, path, 404);
     }
-    assert!(texts_of_xml(&bravo, WEB_BADGE).contains("</script><u>web: up"));
-    assert!(texts_of_xml(&bravo, "feed.atom").contains("<u>soon"));
+    if let Some(python) = python() {
+        assert!(texts_of_xml(python, &bravo, WEB_BADGE).contains("</script><u>web: up"));
+        assert!(texts_of_xml(python, &bravo, "feed.atom").contains("<u>soon"));
+    }
     assert_eq!(get(&bravo, "/public/feed.json").json()["items"][1]["title"], "job is down");
     behind_nginx_and_in_a_browser(&cluster);
     cluster.crash("alpha");
@@ -66,9 +68,9 @@ fn visit(address: &str, path: &str, status: u16) -> Reply {
     Reply::of(&all).filter(|it| it.status == status).unwrap_or_else(|| panic!("{path}: {all}"))
 }
 
-fn texts_of_xml(address: &str, file: &str) -> String {
+fn texts_of_xml(python: &[String], address: &str, file: &str) -> String {
     let script = "import sys, xml.etree.ElementTree as x; print(*x.XML(sys.argv[1]).itertext())";
-    run(&[], ["python3", "-c", script, &get(address, &format!("/public/{file}")).body]).printed()
+    run(python, ["-c", script, &get(address, &format!("/public/{file}")).body]).printed()
 }
 
 fn behind_nginx_and_in_a_browser(cluster: &Cluster) {

@@ -18,7 +18,7 @@ use quorate::settings::node;
 use quorate::supervisor::child_limits::ChildLimits;
 
 use super::command::{must, run};
-use super::network::{Holder, skip};
+use super::network::{Holder, require, skip};
 use crate::spec::settings::checks::monitoring;
 
 /// A node with these lines in its node.yaml.
@@ -105,6 +105,7 @@ fn is_isolated() -> bool {
     if std::env::var_os("QUORATE_ISOLATED").is_some() {
         return true;
     }
+    let Some(()) = require(&["ip"]) else { return false };
     let Some(holder) = Holder::try_new(&["--net", "--mount"]) else { return false };
     must(&holder.prefix, "ip link set lo up");
     let (program, test) = (std::env::current_exe().unwrap(), thread::current());
