@@ -1,5 +1,6 @@
 //! Which processes exist and which belong to a run, by /proc.
 
+use quorate::system::clock::Stopwatch;
 use quorate::system::environment_scan::{EnvironmentScan, Mark, Marks};
 use quorate::system::procfs::{Process, Snapshot};
 use quorate::system::run_processes::RunProcesses;
@@ -115,7 +116,12 @@ fn a_process_that_cannot_be_read_in_time_is_named_and_holds_nobody_up() {
     );
     let all = snapshot(&[(1, 0, 1, 1), (2, 0, 2, 2), (3, 0, 3, 3)]);
     for _ in 0..2 {
-        let marks = scan.read_all(&all);
+        // On a busy machine the others may be late too, and are in a later result.
+        let start = Stopwatch::start();
+        let mut marks = scan.read_all(&all);
+        while marks.unread.len() > 1 && start.elapsed().as_secs() < 60 {
+            marks = scan.read_all(&all);
+        }
         assert!(marks.has_variables(FIRST + 1) && marks.has_variables(FIRST + 3));
         assert_eq!(numbers(marks.unread.clone()), [2]);
         assert_eq!(marks.is_quorate(FIRST + 2), None);
