@@ -130,7 +130,15 @@ impl Cluster {
     /// The same, but those nodes stay down, and nobody watches them.
     pub(super) fn start_without(&mut self, absent: &[&str]) {
         let is_absent = |node: &Node| absent.contains(&node.name.as_str());
-        self.nodes.iter_mut().filter(|node| !is_absent(node)).for_each(Node::start);
+        let mut present: Vec<_> = self.nodes.iter_mut().filter(|node| !is_absent(node)).collect();
+        let has_others = present.len() > 1;
+        for (index, node) in present.iter_mut().enumerate() {
+            node.start();
+            // The preferred node wins the first election, however long its start takes.
+            if index == 0 && has_others {
+                node.await_start();
+            }
+        }
         self.watch_without(absent);
     }
 

@@ -100,9 +100,9 @@ fn nothing_said_before_a_handover_counts_after_it() {
     // As another process of that name it would not be heard: it repeats the hello too.
     let hello = scene.charlie.session(first, None).read_hello().unwrap();
     session.greet(&Hello { seen: None, ..hello }).unwrap();
-    for message in [Message::Release(release.clone()), Message::TimeoutNow(release)] {
-        session.say(&spelled(&message)).unwrap();
-    }
+    // In one write, since the session may have ended before a second one.
+    let messages = [Message::Release(release.clone()), Message::TimeoutNow(release)];
+    session.say(&messages.each_ref().map(spelled).concat()).unwrap();
     // Its own daemon calls again, and the ghost's session ends: by then it was read.
     wait_for_line(&scene.cluster, second, &[first, "is connected from", &source]);
     scene.hears_more_heartbeats_of(again);
