@@ -4,6 +4,7 @@ use std::fs;
 use std::fs::File;
 
 use super::cluster::Cluster;
+use super::looks::eventually;
 
 /// Begins to wait for `goal` at bravo.
 fn waiting(cluster: &mut Cluster, goal: &str) -> super::command::Running {
@@ -22,7 +23,12 @@ fn wait_ends_when_a_revision_is_committed_and_when_a_node_is_heard() {
     let node = cluster.node("bravo");
     let short = ["--timeout", "100ms"];
     for goal in ["revision=2", "node=charlie", "master=charlie"] {
-        let outcome = node.ask(&[&["wait", "--for", goal], &short[..]].concat());
+        // On a busy machine the time may be up before the daemon has answered.
+        let outcome = eventually("it names the last state", || {
+            let outcome = node.ask(&[&["wait", "--for", goal], &short[..]].concat());
+            outcome.refused(124, &["timed out"]);
+            outcome.stderr.contains("bravo is ").then_some(outcome)
+        });
         outcome.refused(124, &["timed out: bravo is ", "revision 1, connected to alpha"]);
     }
     let body = node.ask(&["show"]).printed();

@@ -9,7 +9,7 @@ use std::thread::available_parallelism;
 use std::time::Duration;
 
 /// So many tests run at any load.
-const RUNNING_MIN: usize = 10;
+const RUNNING_MIN: usize = 8;
 /// More start only while at most so many threads for each core are runnable.
 const RUNNABLE_MAX: usize = 2;
 /// That must hold at so many looks in a row.
