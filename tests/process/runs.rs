@@ -185,7 +185,7 @@ fn a_run_on_a_backup_says_once_whom_it_waits_for() {
     let stage = Stage::of(3);
     let (master, _) = stage.cluster.settles();
     let follower = if master == "alpha" { "bravo" } else { "alpha" };
-    let outcome = stage.run(follower, &["--wait", "300ms"], &["true"]);
+    let outcome = stage.run(follower, &["--wait", "3s"], &["true"]);
     let words = format!("{master} is master: waiting until this node is");
     assert_eq!(outcome.stderr.matches(&words).count(), 1, "{}", outcome.stderr);
     let outcome = stage.run(follower, &["--no-wait"], &["true"]);
