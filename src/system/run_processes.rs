@@ -54,6 +54,15 @@ impl RunProcesses {
         }
     }
 
+    /// Also remembers the process groups of `living` whose leaders ended before they were seen, as
+    /// a hook does that starts something in the background. `inherited` is not the run's own group.
+    pub fn observe_groups(&mut self, living: &[Process], inherited: i32) {
+        for one in living.iter().filter(|one| one.group != inherited && one.group > 1) {
+            // No process has this start time, so the group counts only while it has no leader.
+            self.seen.entry(one.group).or_insert(u64::MAX);
+        }
+    }
+
     /// The remembered processes, as process id and start time.
     #[must_use]
     pub fn seen(&self) -> Vec<(i32, u64)> {

@@ -144,6 +144,9 @@ impl TrackedRun {
         let mut living = snapshot.below(&[root.pid], |one| self.spares(one));
         living.retain(|one| Some(one.pid) != supervisor);
         self.processes.observe(&living, &snapshot);
+        if let Some(client) = snapshot.processes.iter().find(|one| one.id() == self.client.id()) {
+            self.processes.observe_groups(&living, client.group);
+        }
         true
     }
 

@@ -90,7 +90,10 @@ fn without_control_groups_no_program_outlives_its_mastership() {
 
 #[test]
 fn without_control_groups_the_next_daemon_ends_what_hooks_left() {
-    contains("no control group", &["forgets, kill daemon and guard"]);
+    contains(
+        "no control group",
+        &["forgets, kill daemon and guard", "forks, kill daemon and guard"],
+    );
 }
 
 #[test]
