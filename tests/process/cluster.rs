@@ -131,14 +131,15 @@ impl Cluster {
     pub(super) fn start_without(&mut self, absent: &[&str]) {
         let is_absent = |node: &Node| absent.contains(&node.name.as_str());
         let mut present: Vec<_> = self.nodes.iter_mut().filter(|node| !is_absent(node)).collect();
-        let has_others = present.len() > 1;
-        for (index, node) in present.iter_mut().enumerate() {
-            node.start();
-            // The preferred node wins the first election, however long its start takes.
-            if index == 0 && has_others {
-                node.await_start();
-            }
+        let (first, others) = present.split_first_mut().expect("some node is started");
+        first.start();
+        // However long a start takes, the preferred node wins the first election, and a test can
+        // ask any node once one of them has answered.
+        if !others.is_empty() {
+            first.await_start();
         }
+        others.iter_mut().for_each(|node| node.start());
+        others.iter_mut().for_each(|node| node.await_start());
         self.watch_without(absent);
     }
 
