@@ -117,6 +117,22 @@ fn without_a_majority_no_edit_is_said_to_be_committed() {
     all_have(&mut cluster, &text);
 }
 
+#[test]
+fn an_edit_at_the_end_of_a_lease_is_not_blamed_on_its_timing() {
+    let mut cluster = led(3);
+    let (_, file) = changed(&mut cluster, "failback: never", "failback: 4m");
+    cluster.crash("bravo");
+    cluster.crash("charlie");
+    let alpha = cluster.node("alpha");
+    eventually("the lease is nearly over", || {
+        let status: serde_json::Value =
+            serde_json::from_str(&alpha.ask(&["status", "--json"]).stdout).unwrap();
+        status["lease_left_ms"].as_u64().is_none_or(|left| left < 600).then_some(())
+    });
+    let outcome = alpha.ask(&["apply", file.to_str().unwrap(), "--wait", "1s"]);
+    assert_eq!(outcome.code, 75, "{}{}", outcome.stdout, outcome.stderr);
+}
+
 /// H74: earlier and later each time, between its start and its end.
 #[test]
 fn an_edit_that_is_interrupted_happens_whole_or_not_at_all() {

@@ -128,10 +128,13 @@ fn status_and_doctor_name_a_program_without_a_control_group_and_no_other() {
     // Where no control group can be made, this one ends at once.
     let _contained = start(&stage, &[], "alpha", &["--contain=require"], &["sleep", "600"]);
     let bare = start(&stage, &prefix, "alpha", &[], &["sleep", "601"]);
-    let all = eventually("it is named", || named(1));
+    // The other one is named too while it is slow to enter its control group.
+    let all = eventually("it is named", || {
+        let is_shown = node.ask(&["status"]).stdout.contains("1 program without a control group")
+            && node.ask(&["doctor"]).stdout.contains("no-control-group");
+        named(1).filter(|_| is_shown)
+    });
     assert!(all[0].as_str().unwrap().contains("quorate run"), "{all:?}");
-    assert!(node.ask(&["status"]).stdout.contains("1 program without a control group"));
-    assert!(node.ask(&["doctor"]).stdout.contains("no-control-group"));
     kill_process(bare.pid(), Signal::TERM).unwrap();
     eventually("nothing is named any more", || named(0));
 }

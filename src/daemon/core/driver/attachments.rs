@@ -42,6 +42,11 @@ impl Driver {
             let adapts = || self.committed().config.timing.adapt().is_some();
             let may_pass = reply == pending && has_attachment() || reply == too_short && adapts();
             if !may_pass || deadline.has_passed() {
+                if reply == too_short && document.config.timing == self.committed().config.timing {
+                    // The edit is not at fault: the master is losing its majority.
+                    let why = Rejection::NotMaster { master: None };
+                    return Some(ClientReply::Edited(EditOutcome::Rejected(why)));
+                }
                 return reply;
             }
             pause(EDIT_RETRY_PAUSE);
