@@ -7,6 +7,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::protocol::durable::Durable;
 use crate::protocol::effects::Event;
 use crate::protocol::membership::VOTERS_MAX;
 use crate::protocol::types::{Hash, Term};
@@ -59,6 +60,18 @@ impl Lineage {
     /// Nodes are founded beside a cluster with the same id that they cannot reach.
     pub(crate) fn part(&mut self) {
         (self.was_founded_twice, self.is_apart) = (true, true);
+    }
+
+    /// A disk of that generation was wiped. What no other voter has is lost with it.
+    pub(crate) fn wipe(&mut self, generation: usize, machines: &[Machine]) {
+        self.generations[generation].committed.take_if(|(revision, _)| {
+            let left =
+                machines.iter().filter(|one| !one.is_away && generation_at(one) == generation);
+            !left.map(|one| one.disk.record()).any(|Durable { identity, accepted, .. }| {
+                let voter = accepted.config.members.voter(&identity.node, identity.storage);
+                voter.is_some() && accepted.revision >= *revision
+            })
+        });
     }
 
     /// Everybody has reached everybody.

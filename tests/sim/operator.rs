@@ -393,6 +393,9 @@ impl World {
         record.identity.storage = storage;
         self.settle_in(node, record);
         self.machines[node].is_away = true;
+        if let Some(operators) = self.operators.as_mut() {
+            operators.lineage.wipe(generation_at(&self.machines[node]), &self.machines);
+        }
         self.counters.add(Count::StatesRenewed);
     }
 

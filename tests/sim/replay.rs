@@ -164,3 +164,9 @@ fn one_seed_can_be_replayed() {
         Verdict::Broken(_) | Verdict::Panicked(_) => panic!("\n{}", report(seed, missing)),
     }
 }
+
+/// The only voter's disk is wiped, and others are founded from a longer file.
+#[test]
+fn edits_that_were_wiped_with_the_last_voter_are_not_expected_of_the_next_master() {
+    assert_eq!(run_seed(25_790, None, Detail::Silent).broken, None);
+}
