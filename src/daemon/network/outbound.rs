@@ -361,6 +361,8 @@ pub(crate) fn connect_failed(shared: &NetworkState, link: &PeerLink, why: &str) 
     if link.note(&why) && !link.outbox.is_closed() {
         shared.log_peer(Level::Warn, peer, &format_args!("cannot reach {peer}: {why}"));
     }
+    // A child between fork and exec would keep a socket open that is only closed.
+    link.cut();
     link.with(|inner| inner.socket = None);
 }
 
