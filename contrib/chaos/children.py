@@ -92,19 +92,9 @@ def kill(who):
 
 
 def freeze(who):
-    """Never together with the daemon: a machine that stands still as a whole is out of reach."""
-
     def fault(world, _step, _index, node, _peer, seconds):
-        if node.name in world.frozen and who == "both":
-            return
         world.children.send(node, who, signal.SIGSTOP)
-        world.still.add(node.name)
-
-        def thaw():
-            world.children.send(node, "both", signal.SIGCONT)
-            world.still.discard(node.name)
-
-        world.later(seconds, thaw)
+        world.later(seconds, lambda: world.children.send(node, "both", signal.SIGCONT))
 
     return fault
 

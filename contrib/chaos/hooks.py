@@ -93,9 +93,8 @@ def kill(world, _step, _index, node, _peer, _seconds):
 
 
 def freeze(world, _step, _index, node, _peer, seconds):
-    """Never together with the daemon: a machine that stands still as a whole is out of reach."""
     guards = world.guards
-    if node.name in world.down | world.frozen | guards.frozen.keys():
+    if node.name in world.down | guards.frozen.keys():
         return
     guards.frozen[node.name] = boot_ns(), guards.find(node)
     for pid in guards.frozen[node.name][1]:

@@ -28,8 +28,8 @@ class World:
         self.tell_line, self.wrong = tell, []
         # Not told to run, told to end, standing still: names of nodes.
         self.down, self.leaving, self.frozen, self.full = set(), {}, set(), set()
-        # What runs under mastership, if anything does: its faults, and where it stands still.
-        self.children, self.faults, self.still = None, {}, set()
+        # What runs under mastership, if anything does, and its faults.
+        self.children, self.faults = None, {}
         # What guards the hooks of every node, if there are any.
         self.guards = None
         # Whose daemons may have met a full disk while they started.
@@ -122,8 +122,7 @@ class World:
             node.daemon.send(signal.SIGTERM)
 
     def freeze(self, node):
-        is_alone = self.guards and node.name in self.guards.frozen or not self.has_guard(node)
-        if node.name not in self.down | self.still and not is_alone:
+        if node.name not in self.down and self.has_guard(node):
             self.frozen.add(node.name)
             self.was_frozen.add(node.name)
             node.daemon.send(signal.SIGSTOP)
@@ -201,7 +200,6 @@ class World:
         """Everything at once; gives when all was well again. What told daemons to leave is waited
         for, since until then they are not there to vote."""
         self.due.clear()
-        self.still.clear()
         if self.children:
             self.children.heal()
         if self.guards:

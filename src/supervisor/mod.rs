@@ -19,7 +19,8 @@
 //!   client, which kills it.
 //! - If the supervisor hangs, the client notices at the kill deadline, and kills it.
 //! - If no message arrives, the supervisor ends CMD at the last deadline that it was given, by
-//!   whichever of the two clocks is ahead (R21), also right after a suspend.
+//!   whichever of the two clocks is ahead (R21), also right after a suspend. If it is stopped, a
+//!   timer resumes it for that.
 //!
 //! For hooks, the daemon takes the place of the client, and [`hooks`] that of the supervisor: it
 //! runs hooks one after another instead of one CMD.
@@ -31,6 +32,7 @@ pub mod hooks;
 pub mod stop_schedule;
 mod inherited_fds;
 pub mod child_limits;
+mod resume_timer;
 mod run_messages;
 pub mod run_supervisor;
 pub mod exec;

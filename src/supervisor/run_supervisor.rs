@@ -17,6 +17,7 @@ use crate::supervisor::exec::{self, Room, StartLine};
 use crate::supervisor::kill_backoff::KillBackoff;
 use crate::supervisor::oom::{self, OomProtection};
 use crate::supervisor::process_tree::{Left, ProcessTree};
+use crate::supervisor::resume_timer::ResumeTimer;
 use crate::supervisor::run_messages::{RunCommand, RunReport};
 use crate::supervisor::signals::SignalFlags;
 use crate::supervisor::stop_schedule::{Act, StopSchedule};
@@ -50,6 +51,7 @@ struct RunSupervisor<'a> {
     main: Pid,
     start: StartLine,
     alarm: BootTimer,
+    resume: ResumeTimer,
     flags: SignalFlags,
     client_is_gone: bool,
     main_has_ended: bool,
@@ -99,6 +101,8 @@ impl<'a> RunSupervisor<'a> {
         let OomProtection { score, notes } = oom::hold();
         notes.iter().for_each(|note| log::debug!("the keeper: {note}"));
         let room = Room { environment: &environment, score: score.as_deref() };
+        let mut resume = ResumeTimer::new();
+        resume.arm(ring_at(supervisor::now(), until));
         let (main, start) = exec::start(cmd, until, group, stdin, &room)?;
         // If this process cannot leave the group, the group is not used. The process tree is killed
         // completely in either case.
@@ -112,6 +116,7 @@ impl<'a> RunSupervisor<'a> {
             main,
             start,
             alarm,
+            resume,
             flags,
             client_is_gone: false,
             main_has_ended: false,
@@ -137,7 +142,9 @@ impl<'a> RunSupervisor<'a> {
                 return 0;
             }
             self.start.answer(self.schedule.starts_until(now));
-            self.alarm.arm(Some(ring_at(now, self.schedule.wake())));
+            let due = ring_at(now, self.schedule.wake());
+            self.alarm.arm(Some(due));
+            self.resume.arm(due);
             // Each death ends the pause.
             let pause = (act == Act::Kill).then(|| self.backoff.pause(now));
             self.wait(pause);

@@ -72,6 +72,16 @@ fn a_daemon_that_stands_still_is_undone_before_the_next_master_hook_begins() {
     });
 }
 
+/// F36
+#[test]
+fn a_guard_that_is_stopped_with_its_daemon_undoes_mastership_in_time() {
+    is_undone_before_the_next_begins(|hooked, master| {
+        let guard = hooked.guard_of(master);
+        hooked.cluster.node(master).signal(Signal::STOP);
+        kill_process(guard, Signal::STOP).unwrap();
+    });
+}
+
 /// F98
 #[test]
 fn a_killed_guard_ends_mastership_and_the_next_one_undoes_it() {

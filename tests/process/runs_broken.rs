@@ -86,6 +86,18 @@ fn a_client_and_a_supervisor_that_stand_still_are_woken_and_their_node_votes_aga
 
 /// F36
 #[test]
+fn a_stopped_supervisor_ends_its_program_without_daemon_or_client() {
+    let mut stage = Stage::of(1);
+    let front = stage.start("alpha", &[], "stubborn");
+    stage.acts_after(0);
+    let both = [front.pid(), keeper_of(front.pid())];
+    both.iter().for_each(|pid| kill_process(*pid, Signal::STOP).unwrap());
+    stage.cluster.crash("alpha");
+    stage.all_die();
+}
+
+/// F36
+#[test]
 fn what_runs_below_those_that_never_wake_is_killed_by_the_daemon() {
     let mut is_frozen = false;
     let (_, log) = hands_over_with(|front| {

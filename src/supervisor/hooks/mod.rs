@@ -17,6 +17,7 @@
 pub mod output;
 pub mod messages;
 pub mod handle;
+mod grant;
 mod lock_holder;
 mod run;
 
@@ -34,6 +35,7 @@ use signal_hook::consts::{SIGCHLD, SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SI
 
 use crate::protocol::types::Moment;
 use crate::supervisor::channel::{Channel, ChannelMessage};
+use crate::supervisor::hooks::grant::{Grant, Stage};
 use crate::supervisor::hooks::messages::{HookCommand, HookExit, HookReport, HookSpec};
 use crate::supervisor::hooks::output::Output;
 use crate::supervisor::hooks::run::{Run, not_begun};
@@ -41,6 +43,7 @@ use crate::supervisor::inherited_fds;
 use crate::supervisor::kill_backoff::KillBackoff;
 use crate::supervisor::oom::{self, OomProtection};
 use crate::supervisor::process_tree::{Left, ProcessTree};
+use crate::supervisor::resume_timer::ResumeTimer;
 use crate::supervisor::run_supervisor::owner;
 use crate::supervisor::signals::SignalFlags;
 use crate::supervisor::stop_schedule::{Act, StopSchedule};
@@ -86,25 +89,6 @@ pub fn run(words: &[OsString]) -> u8 {
     }
 }
 
-/// The mastership under which hooks act.
-struct Grant {
-    schedule: StopSchedule,
-    until: Moment,
-    kill: Moment,
-    undo: Option<HookSpec>,
-    stage: Stage,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Stage {
-    /// Hooks may run.
-    Armed,
-    /// What acted is killed and undone.
-    Undoing,
-    /// Everything is killed.
-    Clearing,
-}
-
 struct HookSupervisor<'a> {
     line: &'a Channel<HookReport, HookCommand>,
     lock: Option<File>,
@@ -115,6 +99,7 @@ struct HookSupervisor<'a> {
     cgroup: Option<Own>,
     tree: ProcessTree,
     alarm: BootTimer,
+    resume: ResumeTimer,
     flags: SignalFlags,
     grant: Option<Grant>,
     run: Option<Run>,
@@ -141,6 +126,7 @@ impl<'a> HookSupervisor<'a> {
             cgroup: None,
             tree: ProcessTree::take()?,
             alarm: BootTimer::new()?,
+            resume: ResumeTimer::new(),
             flags,
             grant: None,
             run: None,
@@ -199,6 +185,9 @@ impl<'a> HookSupervisor<'a> {
             }
             let now = supervisor::now();
             self.alarm.arm(self.wake(now).map(|wake| ring_at(now, wake)));
+            if let Some(grant) = &self.grant {
+                self.resume.arm(ring_at(now, grant.schedule.wake()));
+            }
             let pause = self.pause(now);
             self.wait(pause);
             self.flags.take();
@@ -456,11 +445,7 @@ impl<'a> HookSupervisor<'a> {
     fn begins_until(&self, now: Moment) -> Option<Moment> {
         match &self.grant {
             None => Some(Moment { boot_ns: u64::MAX, raw_ns: u64::MAX }),
-            Some(Grant { stage: Stage::Armed, schedule, .. }) => schedule.starts_until(now),
-            Some(Grant { stage: Stage::Undoing, kill, .. }) => {
-                Some(*kill).filter(|kill| !now.may_have_reached(*kill))
-            }
-            Some(Grant { stage: Stage::Clearing, .. }) => None,
+            Some(grant) => grant.begins_until(now),
         }
     }
 

@@ -168,7 +168,7 @@ impl Cell {
                 self.kill_and_restart_in_time(victims);
             }
             (Failure::Kill(victims), _) => self.kill(victims),
-            (Failure::Freeze(victim), _) => kill_process(self.pid(victim), Signal::STOP).unwrap(),
+            (Failure::Freeze(victims), _) => drop(self.freeze(victims)),
         }
     }
 
@@ -185,10 +185,15 @@ impl Cell {
         others.iter().for_each(|pid| kill_process(*pid, Signal::CONT).unwrap());
     }
 
-    /// All are stopped first, so that none sees the end of another.
-    fn kill(&mut self, victims: &[Victim]) {
+    fn freeze(&self, victims: &[Victim]) -> Vec<Pid> {
         let pids: Vec<Pid> = victims.iter().map(|victim| self.pid(*victim)).collect();
         pids.iter().for_each(|pid| kill_process(*pid, Signal::STOP).unwrap());
+        pids
+    }
+
+    /// All are stopped first, so that none sees the end of another.
+    fn kill(&mut self, victims: &[Victim]) {
+        let pids = self.freeze(victims);
         // Children first: the kernel resumes a stopped process group when it is orphaned.
         for pid in pids.iter().rev() {
             assert!(matches!(kill_process(*pid, Signal::KILL), Ok(()) | Err(Errno::SRCH)));

@@ -89,12 +89,11 @@ pub(super) enum Failure {
     NoMemory,
     /// SIGKILL for these at once.
     Kill(&'static [Victim]),
-    /// SIGSTOP.
-    Freeze(Victim),
+    /// SIGSTOP for these.
+    Freeze(&'static [Victim]),
 }
 
-/// Not among them: all processes frozen together. Nothing is left that could end the program then.
-pub(super) const FAILURES: [(&str, Failure); 19] = [
+pub(super) const FAILURES: [(&str, Failure); 20] = [
     ("transfer", Transfer),
     ("stop", Stop),
     ("isolate", Isolate),
@@ -110,10 +109,11 @@ pub(super) const FAILURES: [(&str, Failure); 19] = [
     ("kill client and guard", Kill(&[Client, Guard])),
     ("kill supervisor and guard", Kill(&[Supervisor, Guard])),
     ("kill all", Kill(&[Daemon, Client, Supervisor, Guard])),
-    ("freeze daemon", Freeze(Daemon)),
-    ("freeze client", Freeze(Client)),
-    ("freeze supervisor", Freeze(Supervisor)),
-    ("freeze guard", Freeze(Guard)),
+    ("freeze daemon", Freeze(&[Daemon])),
+    ("freeze client", Freeze(&[Client])),
+    ("freeze supervisor", Freeze(&[Supervisor])),
+    ("freeze guard", Freeze(&[Guard])),
+    ("freeze all", Freeze(&[Daemon, Client, Supervisor, Guard])),
 ];
 
 impl Failure {
@@ -121,8 +121,7 @@ impl Failure {
         match self {
             Transfer => false,
             Stop | Isolate | NoMemory => victim == Daemon,
-            Kill(victims) => victims.contains(&victim),
-            Freeze(frozen) => frozen == victim,
+            Kill(victims) | Freeze(victims) => victims.contains(&victim),
         }
     }
 }

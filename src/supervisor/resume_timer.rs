@@ -1,0 +1,34 @@
+//! Resumes a stopped supervisor at its deadline, when no other process may be left to do so.
+//!
+//! SIGCONT continues a stopped process when it is generated, even if it is blocked or ignored
+//! (POSIX.1-2024, 2.4.1), and a running process does not notice it. Children do not inherit the
+//! timer (timer_create(2)). It does nothing against the cgroup freezer or a debugger.
+
+use std::time::Duration;
+
+use nix::sys::signal::{SigEvent, SigevNotify, Signal};
+use nix::sys::timer::{Expiration, Timer, TimerSetTimeFlags};
+use nix::time::ClockId;
+
+/// A timer that sends SIGCONT to this process.
+pub(super) struct ResumeTimer(Option<Timer>);
+
+impl ResumeTimer {
+    /// Creates a timer that is not set. At the limit of pending signals there is none, and only the
+    /// daemon or the client resumes the supervisor.
+    pub(super) fn new() -> Self {
+        let event =
+            SigEvent::new(SigevNotify::SigevSignal { signal: Signal::SIGCONT, si_value: 0 });
+        let timer = Timer::new(ClockId::CLOCK_BOOTTIME, event);
+        Self(timer.inspect_err(|error| log::debug!("no timer against SIGSTOP: {error}")).ok())
+    }
+
+    /// Sets it to fire when CLOCK_BOOTTIME reads `at_boot_ns`, in place of any earlier setting.
+    pub(super) fn arm(&mut self, at_boot_ns: u64) {
+        let at = Expiration::OneShot(Duration::from_nanos(at_boot_ns).into());
+        if let Some(timer) = &mut self.0 {
+            let set = timer.set(at, TimerSetTimeFlags::TFD_TIMER_ABSTIME);
+            set.expect("our own timer takes every normalised time");
+        }
+    }
+}
