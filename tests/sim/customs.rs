@@ -93,9 +93,12 @@ impl World {
         running.map_or(Duration::ZERO, |running| running.voter.age(machine.clocks.read(self.now)))
     }
 
-    /// Whether nobody who can lead is preferred to this node.
+    /// Whether nobody who can lead, and is not on standby, is preferred to this node.
     pub(crate) fn is_best(&self, node: usize) -> bool {
-        let mut others = (0..self.plan.size).filter(|other| *other != node);
+        let standby =
+            self.document_at(node).map_or(0, |one| configs::settings(one).customs.standby);
+        let mut others =
+            (0..self.plan.size).filter(|other| *other != node && standby & 1 << other == 0);
         !others.any(|other| self.can_lead(other) && self.is_better(other, node))
     }
 }

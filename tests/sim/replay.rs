@@ -170,3 +170,8 @@ fn one_seed_can_be_replayed() {
 fn edits_that_were_wiped_with_the_last_voter_are_not_expected_of_the_next_master() {
     assert_eq!(run_seed(25_790, None, Detail::Silent).broken, None);
 }
+
+#[test]
+fn no_failback_is_expected_to_a_node_on_standby() {
+    assert_eq!(run_seed(139_488, None, Detail::Silent).broken, None);
+}
