@@ -47,6 +47,8 @@ pub(crate) struct ClusterView {
     pub(crate) master: Option<ObservedMaster>,
     pub(crate) since: Moment,
     pub(crate) reason: Option<ChangeReason>,
+    /// Whether this node heard the present master itself before it was only told of it.
+    was_direct: bool,
     ended: Option<Ended>,
     pub(crate) changes: u64,
     pub(crate) has_quorum: bool,
@@ -60,7 +62,7 @@ pub(crate) struct ClusterView {
 /// Reasons and counts are for people. They never influence what a node does next.
 impl Hash for ClusterView {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        (&self.master, self.since, self.has_quorum, &self.heard).hash(state);
+        (&self.master, self.was_direct, self.since, self.has_quorum, &self.heard).hash(state);
     }
 }
 
@@ -70,6 +72,7 @@ impl ClusterView {
             master: None,
             since: now,
             reason: None,
+            was_direct: false,
             ended: None,
             changes: 0,
             has_quorum: false,
@@ -176,6 +179,8 @@ impl ClusterView {
         let [old, new] = [&self.master, &current].map(|m| m.as_ref().map(|m| &m.id));
         if old == new {
             // The same master, known from another source.
+            let source = self.master.as_ref().map(|master| &master.master_source);
+            self.was_direct |= source == Some(&MasterSource::Direct);
             self.reason = Some(self.reason_for(current.as_ref(), voter));
         } else {
             let [old, new] = [old.cloned(), new.cloned()];
@@ -184,6 +189,7 @@ impl ClusterView {
             self.note_end_of(voter, new.as_ref(), &reason, now);
             self.changes = self.changes.saturating_add(1);
             self.since = now;
+            self.was_direct = false;
             self.reason = Some(reason.clone());
             let term = current.as_ref().map_or(voter.term(), |master| master.term);
             voter.event(Event::MasterChanged { from: old, to: new, term, reason });
@@ -278,7 +284,9 @@ impl ClusterView {
             }
             MasterSource::Direct => ChangeReason::PromiseExpired,
             MasterSource::ToldBy(_) => {
-                let was_ours = voter.promise.as_ref().is_some_and(|p| p.holder == old.id);
+                // A vote for the successor may have replaced the promise already.
+                let was_ours =
+                    self.was_direct || voter.promise.as_ref().is_some_and(|p| p.holder == old.id);
                 if was_ours { ChangeReason::PromiseExpired } else { ChangeReason::NoLongerTold }
             }
         }

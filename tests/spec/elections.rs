@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
 use crate::protocol::durable::Document;
-use crate::protocol::effects::{Alarm, Event};
+use crate::protocol::effects::{Alarm, ChangeReason, Event};
 use crate::protocol::membership::{Failback, MemberRole, Policy};
 use crate::protocol::status::{CurrentRole, MasterSource};
 use crate::protocol::timing::Timing;
@@ -272,4 +272,23 @@ fn a_voter_that_comes_back_free_is_asked_although_another_is_quiet_for_long() {
     stage.heal();
     stage.await_that("somebody acts", |stage| stage.acting().is_some());
     assert!(stage.now() - healed < Timing::LAN.dead_after() * 4, "{:?}", stage.now() - healed);
+}
+
+#[test]
+fn a_master_that_fell_silent_is_reported_so_even_after_a_vote_for_the_next() {
+    for (follower, ms) in
+        [B, C].into_iter().flat_map(|node| [0, 100, 300, 900].map(|ms| (node, ms)))
+    {
+        let mut stage = Stage::led_by_a(3);
+        stage.run_for(Duration::from_secs(1));
+        stage.cut(A, follower);
+        stage.run_for(Duration::from_millis(ms));
+        stage.crash(A);
+        stage.await_that("it knows no master", |stage| stage.status(follower).master.is_none());
+        assert_eq!(
+            stage.status(follower).reason,
+            Some(ChangeReason::PromiseExpired),
+            "after {ms} ms"
+        );
+    }
 }
