@@ -260,6 +260,8 @@ fn start_threads(parts: &Parts, store: StateFile, records: Receiver<Durable>) ->
         write_timeout::watch(&writing, &never, |taken| leave_stalled_disk(&driver, taken));
     })?;
     let driver = Arc::clone(&parts.driver);
+    // Before anything answers, so that the first metrics include the disk.
+    store.look_at_room(&|daemon_event| driver.report_event(daemon_event));
     spawn("store", move || {
         store.run(
             &records,

@@ -271,7 +271,6 @@ impl StateFile {
         is_acting: impl Fn() -> bool,
         say: impl Fn(DaemonEvent),
     ) {
-        self.look_at_room(&say);
         loop {
             let was_refused = self.owed.is_some();
             let (is_record, written) = select! {
@@ -335,7 +334,8 @@ impl StateFile {
         }
     }
 
-    fn look_at_room(&self, say: &impl Fn(DaemonEvent)) {
+    /// Measures the free space, and reports when it becomes scarce or sufficient.
+    pub(crate) fn look_at_room(&self, say: &impl Fn(DaemonEvent)) {
         let path = self.directory.path().display();
         let (severity, message) = match self.writing.volume().check_space(&self.directory) {
             Ok(Some(News::Scarce(words))) => {
