@@ -99,12 +99,13 @@ fn open_sessions_outlive_their_names_and_a_wrong_name_leads_to_nobody() {
     named.cluster.crash(first);
     named.knows(first, &[(&master, index(second))]);
     named.cluster.node(first).start();
-    eventually("it says what is wrong with both names", || {
+    eventually("both say what is wrong with the other's name", || {
         let log = named.cluster.node(first).log();
-        let unknown = format!("cannot reach {second}: its name does not resolve");
+        // Not asked of the follower: it may find the other one by its key, at the wrong name.
+        let unknown = format!("cannot reach {first}: its name does not resolve");
         let wrong = format!("cannot reach {master}: ");
         let has_wrong = log.lines().any(|line| line.contains(&wrong) && line.contains(" key"));
-        (log.contains(&unknown) && has_wrong).then_some(())
+        (named.cluster.node(&master).log().contains(&unknown) && has_wrong).then_some(())
     });
     assert_eq!(named.cluster.until("it acts", |view| Some(acting(view, &master)?.term)), term);
     NODES.iter().for_each(|node| named.knows_all(node));
