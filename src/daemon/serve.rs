@@ -219,6 +219,8 @@ fn start(
     parts.driver.report_event(own(codes::DAEMON_STARTED, Severity::Info, start_words()));
     let driver = Arc::clone(&parts.driver);
     let report = move |event| driver.report_event(event);
+    // Before anything answers, so that the first metrics include the disk.
+    store.look_at_room(&report);
     let asking = fitness.start(settings, &environment, limits, report).and_then(|()| {
         listeners.attend(settings, &parts.driver, &parts.control, paths.state_dir.path.clone())
     });
@@ -260,8 +262,6 @@ fn start_threads(parts: &Parts, store: StateFile, records: Receiver<Durable>) ->
         write_timeout::watch(&writing, &never, |taken| leave_stalled_disk(&driver, taken));
     })?;
     let driver = Arc::clone(&parts.driver);
-    // Before anything answers, so that the first metrics include the disk.
-    store.look_at_room(&|daemon_event| driver.report_event(daemon_event));
     spawn("store", move || {
         store.run(
             &records,
