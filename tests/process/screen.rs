@@ -111,7 +111,8 @@ fn a_status_that_is_watched_is_drawn_calmly_at_any_size_and_leaves_the_terminal_
     let mut cluster = Cluster::of(3);
     cluster.settles_on("alpha", &["bravo", "charlie"]);
     let unicode = ["LANG=C.UTF-8"];
-    let (screen, came) = watched(&mut cluster, &unicode, "80x24,<charlie,<q or ^C,>q");
+    // Until all is well, lines come and go and move the others.
+    let (screen, came) = watched(&mut cluster, &unicode, "80x24,<All is well,<charlie,<q or ^C,>q");
     assert!(came.starts_with(ENTERED) && came.ends_with(LEFT), "{came:?}");
     assert!(screen.contains("\u{25cf} alpha is master of shop"), "{screen}");
     assert!(came.contains("\u{1b}[32m"), "it has colours: {came:?}");
