@@ -225,9 +225,8 @@ fn start(
         listeners.attend(settings, &parts.driver, &parts.control, paths.state_dir.path.clone())
     });
     let turning = move || spawn("rotation", move || rotation.run());
-    let started =
-        asking.and_then(|()| start_threads(&parts, store, records)).and_then(|()| turning());
-    started.map_err(|error| {
+    let started = asking.and_then(|()| start_threads(&parts, store, records));
+    started.and_then(|()| turning()).map_err(|error| {
         Failure::of_system(failure::IO, "the system gives no threads for the daemon", &error)
     })?;
     Ok(parts)
