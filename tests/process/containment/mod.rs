@@ -132,7 +132,7 @@ fn under_podman_no_program_outlives_its_mastership() {
 #[test]
 fn in_a_time_namespace_no_program_outlives_its_mastership() {
     contains("clocks ahead", &["ignores, isolate"]);
-    contains("clocks behind", &["ignores, freeze all"]);
+    contains("clocks behind", &["ignores, freeze daemon", "ignores, freeze all"]);
 }
 
 #[test]
