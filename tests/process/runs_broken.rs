@@ -10,7 +10,7 @@ use rustix::process::{Pid, Resource, Rlimit, Signal, kill_process, prlimit};
 
 use super::looks::{eventually, mentions};
 use super::network::skip;
-use super::run_stage::{Stage, keeper_of};
+use super::run_stage::{Stage, freeze_run, keeper_of};
 
 /// A control group whose processes stand still whatever they are sent, until dropped.
 struct Freezer {
@@ -78,7 +78,7 @@ fn a_client_that_stands_still_is_woken_and_its_node_votes_again() {
 #[test]
 fn a_client_and_a_supervisor_that_stand_still_are_woken_and_their_node_votes_again() {
     let (_, log) = hands_over_with(|front| {
-        [front, keeper_of(front)].iter().for_each(|pid| kill_process(*pid, Signal::STOP).unwrap());
+        freeze_run(front);
         None
     });
     assert!(log.contains("woken"), "{log}");
@@ -90,8 +90,7 @@ fn a_stopped_supervisor_ends_its_program_without_daemon_or_client() {
     let mut stage = Stage::of(1);
     let front = stage.start("alpha", &[], "stubborn");
     stage.acts_after(0);
-    let both = [front.pid(), keeper_of(front.pid())];
-    both.iter().for_each(|pid| kill_process(*pid, Signal::STOP).unwrap());
+    freeze_run(front.pid());
     stage.cluster.crash("alpha");
     stage.all_die();
 }
@@ -172,11 +171,10 @@ fn what_escaped_from_a_client_and_a_supervisor_that_were_killed_dies_in_its_cont
     let stage = Stage::of(1);
     let front = stage.start("alpha", &[], "stubborn");
     stage.acts_after(0);
-    let both = [front.pid(), keeper_of(front.pid())];
     let Some(group) = group_of(&stage) else {
         return eprintln!("skipped: no control group can be made here");
     };
-    both.iter().for_each(|pid| kill_process(*pid, Signal::STOP).unwrap());
+    let both = freeze_run(front.pid());
     both.iter().for_each(|pid| kill_process(*pid, Signal::KILL).unwrap());
     stage.all_die();
     eventually("its group is gone", || (!group.exists()).then_some(()));

@@ -14,7 +14,7 @@ use super::command::{Running, run};
 use super::looks::eventually;
 use super::network::skip;
 use super::node::Node;
-use super::run_stage::{Stage, keeper_of};
+use super::run_stage::{Stage, freeze_run};
 use super::runs_uncontained::{kill_both, start, uncontained};
 
 /// A program that acts and has left all by which it could be told from others.
@@ -73,8 +73,7 @@ fn what_supervisors_that_stand_still_run_is_dead_before_the_next_daemon_takes_pa
     let mut stage = Stage::of(1);
     let front = stage.start("alpha", &[], "stubborn");
     stage.acts_after(0);
-    let both = [front.pid(), keeper_of(front.pid())];
-    both.iter().for_each(|pid| kill_process(*pid, Signal::STOP).unwrap());
+    freeze_run(front.pid());
     stage.cluster.crash("alpha");
     stage.cluster.node("alpha").start();
     stage.cluster.settles();
