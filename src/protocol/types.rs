@@ -111,7 +111,10 @@ macro_rules! opaque_bytes {
 
         impl fmt::Display for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+                // One write: serde_json escapes each piece separately.
+                let digit = |value: u8| b"0123456789abcdef"[usize::from(value)];
+                let digits = self.0.map(|byte| [digit(byte >> 4), digit(byte & 15)]);
+                f.write_str(str::from_utf8(digits.as_flattened()).expect("digits are ASCII"))
             }
         }
 

@@ -13,10 +13,10 @@ use std::sync::{Arc, Condvar, Mutex};
 use std::time::Duration;
 
 use quorate::daemon::events::DaemonEvent;
-use quorate::daemon::input_sink::InputSink;
+use quorate::daemon::input_sink::{ClusterState, InputSink};
 use quorate::daemon::network::tls::{self, Keys, PinnedKeys};
 use quorate::daemon::network::{ConnectionStatus, Network, NetworkOptions};
-use quorate::protocol::durable::Identity;
+use quorate::protocol::durable::{Document, Identity};
 use quorate::protocol::effects::Input;
 use quorate::protocol::membership::{Member, MemberRole};
 use quorate::protocol::message::{Envelope, Fetch, Message, Offer};
@@ -47,6 +47,7 @@ struct Inbox {
     inputs: Mutex<Vec<Input>>,
     remarks: Mutex<Vec<DaemonEvent>>,
     arrived: Condvar,
+    document: Mutex<Option<Document>>,
 }
 
 impl InputSink for Inbox {
@@ -57,6 +58,12 @@ impl InputSink for Inbox {
 
     fn report_event(&self, daemon_event: DaemonEvent) {
         self.remarks.lock().unwrap().push(daemon_event);
+    }
+
+    fn cluster_state(&self) -> Option<ClusterState> {
+        let accepted = self.document.lock().unwrap().clone()?;
+        let committed = accepted.clone();
+        Some(ClusterState { accepted, committed, master: None, has_been_led: false })
     }
 }
 
@@ -242,6 +249,21 @@ fn two_nodes_hear_each_other_in_order() {
     bravo.send(&alpha, fetch(7));
     wait_until("all mail at bravo", || bravo.inbox.received("alpha") == sent);
     wait_until("mail at alpha", || alpha.inbox.received("bravo") == [fetch(7)]);
+}
+
+#[test]
+fn only_a_text_that_the_node_does_not_have_is_parsed() {
+    let (alpha, bravo) = pair();
+    // No parse of this text has this result.
+    let mut known = document("#");
+    Arc::make_mut(&mut known.config).generation += 1;
+    *bravo.inbox.document.lock().unwrap() = Some(known.clone());
+    for size in [1, 2] {
+        alpha.send(&bravo, offer(size));
+        wait_until("the offer", || bravo.inbox.received("alpha").len() == size);
+    }
+    let expected = [Message::Offer(Offer { document: known }), offer(2)];
+    assert_eq!(bravo.inbox.received("alpha"), expected);
 }
 
 #[test]

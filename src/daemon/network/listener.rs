@@ -279,7 +279,7 @@ fn read(shared: &NetworkState, session: &mut Session, caller: &InboundSession) -
     let mut allowance = RateLimiter::full();
     loop {
         let idle = Deadline::after(shared.idle_limit());
-        let (message, size) = match session.receive_message(idle, shared.parse_config) {
+        let (message, size) = match session.receive_message(idle, &|body| shared.config_of(body)) {
             Ok(received) => received,
             Err(ending) => return ending,
         };

@@ -21,12 +21,10 @@ use rustls::{ClientConfig, ClientConnection, Connection, ServerConnection};
 
 use crate::daemon::network::tls::Listening;
 use crate::daemon::network::{socket, tls};
-use crate::protocol::durable::Document;
-use crate::protocol::membership::ClusterConfig;
 use crate::protocol::message::Message;
 use crate::protocol::types::NodeId;
 use crate::system::poll::{Deadline, Interest, wait};
-use crate::wire::codec::WireError;
+use crate::wire::codec::{CharterOf, WireError};
 use crate::wire::delta::DeltaBase;
 use crate::wire::frame::{self, Class, Frame, FrameError, Frames};
 use crate::wire::hello::{Hello, HelloError};
@@ -114,8 +112,6 @@ pub(crate) struct Session {
     told: Option<u64>,
     /// The number of its writes that the other side sent since the last message.
     progress: Option<u64>,
-    /// The last document with an attachment that was received.
-    last_document: Option<Box<Document>>,
     /// The last periodic message that was received.
     delta_base: DeltaBase,
     takes_deltas: bool,
@@ -155,7 +151,6 @@ impl Session {
             is_newer: false,
             told: None,
             progress: None,
-            last_document: None,
             delta_base: DeltaBase::default(),
             takes_deltas: false,
         }
@@ -247,11 +242,11 @@ impl Session {
         &mut self,
         request: &JoinRequest,
         deadline: Deadline,
-        parse_config: fn(&str) -> Result<ClusterConfig, String>,
+        parse_config: CharterOf<'_>,
     ) -> Result<JoinAnswer, SessionError> {
         self.send(Class::Join, &request.encode(), deadline)?;
         let frame = self.receive_only(Class::Welcome, deadline)?;
-        JoinAnswer::decode(&frame.payload, &parse_config).map_err(SessionError::Message)
+        JoinAnswer::decode(&frame.payload, parse_config).map_err(SessionError::Message)
     }
 
     /// Answers a caller that wants to join.
@@ -283,7 +278,7 @@ impl Session {
     pub(crate) fn receive_message(
         &mut self,
         idle: Deadline,
-        parse_config: fn(&str) -> Result<ClusterConfig, String>,
+        parse_config: CharterOf<'_>,
     ) -> Result<(Received, usize), SessionError> {
         let frame = self.receive_past_progress(idle)?;
         self.understood(&frame, parse_config)

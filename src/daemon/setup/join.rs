@@ -313,7 +313,7 @@ impl<'a> JoinClient<'a> {
             self.storage,
             Proof::of(token, &session.number()?),
         );
-        session.ask_to_join(&request, Deadline::after(ANSWERED_WITHIN), parse_config)
+        session.ask_to_join(&request, Deadline::after(ANSWERED_WITHIN), &parse_config)
     }
 }
 

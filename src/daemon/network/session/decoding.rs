@@ -1,8 +1,9 @@
 //! Decodes the frames of a session into messages.
 
 use super::{Received, Session, SessionError};
+use crate::daemon::network::state::NetworkState;
 use crate::protocol::membership::ClusterConfig;
-use crate::wire::codec::{self, WireError};
+use crate::wire::codec::{self, CharterOf, WireError};
 use crate::wire::frame::{Class, Frame};
 
 impl Session {
@@ -10,7 +11,7 @@ impl Session {
     pub(super) fn understood(
         &mut self,
         frame: &Frame,
-        parse_config: fn(&str) -> Result<ClusterConfig, String>,
+        parse_config: CharterOf<'_>,
     ) -> Result<(Received, usize), SessionError> {
         let size = frame.payload.len();
         let is_large = match frame.class {
@@ -25,17 +26,9 @@ impl Session {
                 return Err(SessionError::Unexpected(frame.class));
             }
         };
-        // Heartbeats wait behind this frame, so a text is not parsed anew for each attachment.
-        let parse = |body: &str| match &self.last_document {
-            Some(last) if *last.body == *body => Ok(ClusterConfig::clone(&last.config)),
-            Some(_) | None => parse_config(body),
-        };
-        match codec::decode(&frame.payload, &parse) {
+        match codec::decode(&frame.payload, parse_config) {
             Ok(message) if codec::carries_document(&message) == is_large => {
                 self.delta_base.note(&message);
-                if let Some(document) = codec::document_of(&message) {
-                    self.last_document = document.attached().map(|_| Box::new(document.clone()));
-                }
                 Ok((Received::Message(Box::new(message)), size))
             }
             Ok(_) => Err(SessionError::Unexpected(frame.class)),
@@ -43,6 +36,17 @@ impl Session {
                 Ok((Received::Unknown(kind), size))
             }
             Err(error) => Err(SessionError::Message(error)),
+        }
+    }
+}
+
+impl NetworkState {
+    /// The configuration in the body of a received document. Each election (R18) and each new
+    /// attachment repeats the text that the node has, and heartbeats would wait while it is parsed.
+    pub(crate) fn config_of(&self, body: &str) -> Result<ClusterConfig, String> {
+        match self.delivery.cluster_state().map(|state| state.accepted) {
+            Some(known) if *known.body == *body => Ok(ClusterConfig::clone(&known.config)),
+            Some(_) | None => (self.parse_config)(body),
         }
     }
 }

@@ -5,10 +5,9 @@ use std::io::Write;
 use std::sync::Arc;
 
 use crate::daemon::network::session::{Received, Session, SessionError};
-use crate::protocol::membership::ClusterConfig;
 use crate::protocol::message::Message;
 use crate::system::poll::Deadline;
-use crate::wire::codec;
+use crate::wire::codec::{self, CharterOf};
 use crate::wire::frame::{self, Class};
 
 /// An encoded message, which can be sent to many peers.
@@ -54,7 +53,7 @@ impl Session {
     /// The next message, if it has already arrived, with its size.
     pub(crate) fn message_at_hand(
         &mut self,
-        parse_config: fn(&str) -> Result<ClusterConfig, String>,
+        parse_config: CharterOf<'_>,
     ) -> Result<Option<(Received, usize)>, SessionError> {
         while let Some(frame) = self.frames.read(&mut self.tls.reader())? {
             // There is at most one progress frame before each message.
