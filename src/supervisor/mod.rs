@@ -32,7 +32,7 @@ pub mod hooks;
 pub mod stop_schedule;
 mod inherited_fds;
 pub mod child_limits;
-mod resume_timer;
+pub(crate) mod resume_timer;
 mod run_messages;
 pub mod run_supervisor;
 pub mod exec;

@@ -14,13 +14,10 @@ use nix::time::ClockId;
 pub(super) struct ResumeTimer(Option<Timer>);
 
 impl ResumeTimer {
-    /// Creates a timer that is not set. At the limit of pending signals there is none, and only the
-    /// daemon or the client resumes the supervisor.
+    /// Creates a timer that is not set. Where that fails, only the daemon or the client resumes the
+    /// supervisor; they print the [`warning`].
     pub(super) fn new() -> Self {
-        let event =
-            SigEvent::new(SigevNotify::SigevSignal { signal: Signal::SIGCONT, si_value: 0 });
-        let timer = Timer::new(ClockId::CLOCK_BOOTTIME, event);
-        Self(timer.inspect_err(|error| log::debug!("no timer against SIGSTOP: {error}")).ok())
+        Self(create().inspect_err(|error| log::debug!("no timer against SIGSTOP: {error}")).ok())
     }
 
     /// Sets it to fire when CLOCK_BOOTTIME reads `at_boot_ns`, in place of any earlier setting.
@@ -31,4 +28,19 @@ impl ResumeTimer {
             set.expect("our own timer takes every normalised time");
         }
     }
+}
+
+/// A warning if the supervisors that this process starts can have no timer. Each timer counts
+/// against RLIMIT_SIGPENDING, which they inherit (timer_create(2), NOTES).
+pub(crate) fn warning() -> Option<String> {
+    let error = create().err()?;
+    Some(format!(
+        "cannot create a timer ({error}): after SIGSTOP of all processes of quorate, a program \
+         can outlive its lease; raise LimitSIGPENDING or `ulimit -i`"
+    ))
+}
+
+fn create() -> nix::Result<Timer> {
+    let event = SigEvent::new(SigevNotify::SigevSignal { signal: Signal::SIGCONT, si_value: 0 });
+    Timer::new(ClockId::CLOCK_BOOTTIME, event)
 }

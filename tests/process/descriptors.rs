@@ -1,5 +1,5 @@
-//! File descriptors that a daemon or `quorate run` inherits: which processes get them, and which do
-//! not.
+//! File descriptors and limits that a daemon or `quorate run` inherits: which processes get them,
+//! and which do not.
 
 use std::fs::{self};
 use std::io::IoSlice;
@@ -18,6 +18,7 @@ use super::cluster::Cluster;
 use super::command::{make_executable, run};
 use super::hooked::Hooked;
 use super::looks::eventually;
+use super::network::require;
 use super::run_stage::Stage;
 
 /// The file that a careless caller has open.
@@ -124,4 +125,21 @@ fn a_program_has_what_whoever_runs_it_left_open_and_nothing_else() {
     let printed = stage.run("alpha", &[], &ask).printed();
     assert_eq!(printed, run(&prefix, ask).printed());
     assert!(NUMBERS.iter().all(|number| printed.lines().any(|line| line == *number)));
+}
+
+#[test]
+fn a_limit_that_leaves_supervisors_without_a_timer_is_reported() {
+    let Some(()) = require(&["prlimit"]) else { return };
+    let limited = ["prlimit", "--sigpending=0"].map(str::to_owned).to_vec();
+    let mut stage = Stage::of(1);
+    assert!(!stage.run("alpha", &[], &["true"]).stderr.contains("timer"));
+    stage.cluster.nodes[0].prefix.clone_from(&limited);
+    let outcome = stage.run("alpha", &[], &["true"]);
+    assert!(outcome.code == 0 && outcome.stderr.contains("ulimit -i"), "{outcome:?}");
+
+    let mut hooked = Hooked::founded(1, "");
+    hooked.cluster.nodes[0].prefix = limited;
+    hooked.cluster.start();
+    hooked.waits_for(0, "alpha", "master", "end");
+    eventually("a warning", || hooked.cluster.nodes[0].log().contains("ulimit -i").then_some(()));
 }

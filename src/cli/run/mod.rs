@@ -15,7 +15,7 @@ use crate::cli::terminal::exit::Exit;
 use crate::protocol::types::Moment;
 use crate::settings::paths::ResolvedPath;
 use crate::supervisor::handle::{RunSpec, check_cgroup, is_by_our_clocks};
-use crate::supervisor::{self, exec};
+use crate::supervisor::{self, exec, resume_timer};
 use crate::system::journal;
 use crate::wire::control::{Request, Response};
 use crate::wire::environment;
@@ -106,6 +106,9 @@ impl<'a> RunClient<'a> {
             && let Err(why) = check_cgroup()
         {
             return refuse(&format!("CMD can have no control group here: {why}"), exec::FAILED);
+        }
+        if let Some(warning) = resume_timer::warning() {
+            print(Level::Warn, &warning);
         }
         let give_up = match self.options.timeout {
             WaitLimit::Limited(timeout) => Some(supervisor::now().after(timeout)),

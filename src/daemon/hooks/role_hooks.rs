@@ -28,6 +28,7 @@ use crate::supervisor::hooks::messages::{HookCommand, HookExit, HookReport, Hook
 use crate::supervisor::hooks::{BEAT, BEATS_MISSED_MAX};
 use crate::supervisor::kill_backoff::KillBackoff;
 use crate::supervisor::process_tree::{Left, ProcessTree};
+use crate::supervisor::resume_timer;
 use crate::system::clock;
 use crate::system::poll::{Deadline, Interest, wait_for_waker, wait_with_waker};
 use crate::wire::codes;
@@ -204,6 +205,7 @@ impl RoleHooks {
         match report {
             HookReport::Ready { notes } => {
                 notes.iter().for_each(|note| log::debug!("the guard of hooks: {note}"));
+                resume_timer::warning().inspect(|words| log::warn!("the guard of hooks {words}"));
                 if std::mem::take(&mut self.is_locked_out) {
                     log::info!("the guard of hooks waits no more");
                     self.object(NOT_UNDONE);

@@ -318,8 +318,8 @@ impl HookScheduler {
                 armed.is_lost = false;
                 SchedulerAction::Arm { term, undo: armed.undo }
             }
-            Guard::Absent => self.stop_undone(term),
-            Guard::Ready if armed.is_lost => self.stop_undone(term),
+            Guard::Absent => self.give_up_undo(now),
+            Guard::Ready if armed.is_lost => self.give_up_undo(now),
             Guard::Ready if !armed.is_told_to_stop => {
                 armed.is_told_to_stop = true;
                 SchedulerAction::Stop { kill }
@@ -329,10 +329,14 @@ impl HookScheduler {
         }
     }
 
-    /// Confirms the end of `term`: nothing is alive, although nothing was undone.
-    fn stop_undone(&mut self, term: Term) -> SchedulerAction {
-        (self.armed, self.grant) = (None, None);
-        SchedulerAction::Confirm { term }
+    /// Lets mastership end: nothing of it is alive, although nothing was undone.
+    fn give_up_undo(&mut self, now: Moment) -> SchedulerAction {
+        let is_late = self.armed.take().is_some_and(|armed| self.needs_undo(armed));
+        if is_late { SchedulerAction::UndoneLate } else { self.turn(now) }
+    }
+
+    fn needs_undo(&self, armed: Armed) -> bool {
+        armed.undo.is_some() && self.policy.on_fail != OnFail::Ignore
     }
 
     /// The next action towards the wanted state.
@@ -446,8 +450,7 @@ impl HookScheduler {
         (self.run, self.tries) = (None, None);
         self.end_upkeep();
         self.seq += 1;
-        let is_forgiven = armed.undo.is_none() || self.policy.on_fail == OnFail::Ignore;
-        if armed.is_undone || is_forgiven {
+        if armed.is_undone || !self.needs_undo(armed) {
             self.apply(State::Backup);
         } else {
             self.doubt();

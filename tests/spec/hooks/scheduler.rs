@@ -208,6 +208,7 @@ fn where_no_new_guard_comes_in_time_a_lost_one_is_confirmed_and_backup_runs_late
     theatre.ends(OK);
     theatre.loses_its_guard();
     theatre.passes(SECOND);
+    assert_eq!(theatre.said, ["end", "late", "confirm"]);
     assert_eq!(theatre.acts_in(), None);
     assert_eq!(theatre.is_ready, Some(false));
     theatre.hear(SchedulerInput::Ready);
@@ -225,7 +226,7 @@ fn a_guard_that_does_not_end_mastership_in_time_is_killed_and_backup_runs_later(
     theatre.passes(STOP + ALL.kill_time / 4);
     assert_eq!(theatre.acts_in(), Some(term));
     theatre.passes(ALL.kill_time / 4);
-    assert_eq!(theatre.said, ["stop", "abandon", "confirm"]);
+    assert_eq!(theatre.said, ["stop", "abandon", "late", "confirm"]);
     assert_eq!(theatre.acts_in(), None);
     assert_eq!(theatre.begun, [State::Master(term), State::Backup]);
     assert_eq!(theatre.is_ready, Some(false));
