@@ -85,7 +85,7 @@ fn a_voter_whose_clocks_run_far_off_is_found_out_and_carries_no_lease() {
     let log = frail.log(one);
     assert!(log.contains("lease not renewed: too few voters answered"), "{log}");
     frail.cluster.node(other).start();
-    frail.cluster.settles();
+    frail.cluster.agrees();
 }
 
 /// F31, F46

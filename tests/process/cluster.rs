@@ -176,25 +176,22 @@ impl Cluster {
         });
     }
 
-    /// Waits until `master` acts and all of `followers` know it; gives its term.
+    /// Waits until `master` acts, all of `followers` know it, and all of them are connected with
+    /// each other; gives its term.
     pub(super) fn settles_on(&self, master: &str, followers: &[&str]) -> u64 {
-        let what = format!("{master} acts and {followers:?} know");
-        self.until(&what, |view| {
-            let acting = acting(view, master)?;
-            let knows = |name: &&str| report(view, name).is_some_and(|r| follows(r, acting));
-            followers.iter().all(knows).then_some(acting.term)
-        })
+        let what = format!("{master} acts and {followers:?} know, all connected");
+        self.until(&what, |view| settled(view, master, followers))
     }
 
-    /// Waits until some node acts and all others know it; gives its name and term.
+    /// The same for any master and all other nodes; gives its name and term.
     pub(super) fn settles(&self) -> (String, u64) {
-        self.until("somebody acts and all others know", |view| {
-            let acting = view.values().flatten().find(|report| report.role == "master")?;
-            let others = view
-                .values()
-                .filter(|report| report.as_ref().is_some_and(|report| follows(report, acting)));
-            (others.count() + 1 == view.len()).then(|| (acting.node.clone(), acting.term))
-        })
+        let what = "somebody acts and all others know, all connected";
+        self.until(what, |view| with_any_master(view, settled))
+    }
+
+    /// As `settles`, for a cluster with a lasting fault: not all nodes need hear each other.
+    pub(super) fn agrees(&self) -> (String, u64) {
+        self.until("somebody acts and all others know", |view| with_any_master(view, led))
     }
 
     /// Waits until that daemon has run on for so long.
@@ -263,6 +260,34 @@ pub(super) fn report<'a>(view: &'a View, name: &str) -> Option<&'a StatusReport>
 /// The node's answer, if it acts as master.
 pub(super) fn acting<'a>(view: &'a View, name: &str) -> Option<&'a StatusReport> {
     report(view, name).filter(|report| report.role == "master")
+}
+
+fn with_any_master(
+    view: &View,
+    term_of: fn(&View, &str, &[&str]) -> Option<u64>,
+) -> Option<(String, u64)> {
+    let names = || view.keys().map(String::as_str);
+    let master = names().find(|name| acting(view, name).is_some())?;
+    let others: Vec<&str> = names().filter(|name| *name != master).collect();
+    Some((acting(view, master)?.node.clone(), term_of(view, master, &others)?))
+}
+
+/// The term in which `master` acts, if all of `followers` know it.
+fn led(view: &View, master: &str, followers: &[&str]) -> Option<u64> {
+    let acting = acting(view, master)?;
+    let knows = |name: &&str| report(view, name).is_some_and(|report| follows(report, acting));
+    followers.iter().all(knows).then_some(acting.term)
+}
+
+/// The same once the voters among them hear each other: a master is elected before that.
+fn settled(view: &View, master: &str, followers: &[&str]) -> Option<u64> {
+    let is_meant = |name: &str| name == master || followers.contains(&name);
+    let reports = view.values().flatten().filter(|report| is_meant(&report.node));
+    let is_connected = reports
+        .flat_map(|report| &report.peers)
+        .filter(|peer| is_meant(&peer.id) && peer.role != "observer")
+        .all(|peer| peer.heard && peer.hears_us != Some(false) && peer.link == "connected");
+    led(view, master, followers).filter(|_| is_connected)
 }
 
 /// Whether `report` names `acting` as the master of the same term.

@@ -120,7 +120,7 @@ fn a_program_that_was_typed_with_a_tilde_is_completed_too() {
 fn shell(name: &str, words: &[&str]) -> Option<Outcome> {
     let outcome = run(&[], ["env", name].iter().chain(words));
     if outcome.code == 127 {
-        tell_skipped(&format!("there is no {name}: its completions are not tried"));
+        tell_skipped(&format!("{}: its completions are not tried", outcome.stderr.trim()));
         return None;
     }
     Some(outcome)

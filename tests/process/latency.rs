@@ -58,5 +58,5 @@ fn late_heartbeats_of_a_dead_master_delay_its_successor_and_do_nothing_else() {
     });
     assert!(later > term, "term {later} is not above {term}");
     cluster.node(&master).start();
-    assert_eq!(cluster.settles().1, later);
+    assert_eq!(cluster.agrees().1, later);
 }

@@ -39,7 +39,7 @@ impl Led {
     /// that all know it, by whatever way.
     pub(super) fn stays_with_alpha(&self) {
         self.acts_on("alpha", self.term);
-        assert_eq!(self.cluster.settles(), ("alpha".to_owned(), self.term));
+        assert_eq!(self.cluster.agrees(), ("alpha".to_owned(), self.term));
     }
 
     /// Sees `master` act in `term`, without a break, for three seconds more.

@@ -64,7 +64,7 @@ impl Canary {
 
     /// Nothing moved since the beginning, every daemon still answers a person, none grew.
     pub(super) fn sings(&self, cluster: &Cluster) {
-        assert_eq!(cluster.settles(), (self.master.clone(), self.term), "mastership moved");
+        assert_eq!(cluster.agrees(), (self.master.clone(), self.term), "mastership moved");
         for (name, before) in &self.before {
             let status = fresh(cluster, name);
             assert_eq!(status.pid, before.pid, "{name} was started anew");
