@@ -1,19 +1,24 @@
 //! All generations of one cluster, as a resource sees them that checks fencing tokens, and what
 //! must hold over all of them whatever operators type.
-//! Knows two limits, and only those. Whoever recovers a cluster declares its other machines lost:
+//! Knows three limits, and only those. Whoever recovers a cluster declares its other machines lost:
 //! if those could elect a master all the same, two generations may act until somebody ends one
-//! (R63). And two clusters that were founded under one id, while their nodes could not reach each
-//! other, are noticed when they meet.
+//! (R63). Two clusters that were founded under one id, while their nodes could not reach each
+//! other, are noticed when they meet. And two recoveries at the same moment begin with one term.
 
+use core::time::Duration;
 use std::collections::BTreeMap;
 
 use crate::protocol::durable::Durable;
 use crate::protocol::effects::Event;
 use crate::protocol::membership::VOTERS_MAX;
 use crate::protocol::types::{Hash, Term};
+use crate::sim::clock::TrueTime;
 use crate::sim::configs;
 use crate::sim::history::Fact;
 use crate::sim::machine::Machine;
+
+/// First terms count milliseconds, so a few elections bridge the gap between recoveries this close.
+const SIMULTANEOUS: Duration = Duration::from_millis(10);
 
 /// A promise, its sentence, and how it does not hold.
 pub(crate) type Breach = (&'static str, &'static str, String);
@@ -23,6 +28,8 @@ pub(crate) type Breach = (&'static str, &'static str, String);
 struct Generation {
     /// The number of the one that this was recovered from.
     parent: Option<usize>,
+    /// When it was recovered.
+    recovered_at: Option<TrueTime>,
     /// Whether what was declared lost then could still elect a master of the old one.
     is_beside_majority: bool,
     /// The last term in which a node acted.
@@ -90,10 +97,21 @@ impl Lineage {
     }
 
     /// A new generation is made from `parent`. Returns its number.
-    pub(crate) fn fork(&mut self, parent: usize, is_beside_majority: bool) -> usize {
-        let parent = Some(parent);
-        self.generations.push(Generation { parent, is_beside_majority, ..Generation::default() });
+    pub(crate) fn fork(&mut self, parent: usize, is_beside_majority: bool, at: TrueTime) -> usize {
+        let (parent, recovered_at) = (Some(parent), Some(at));
+        self.generations.push(Generation {
+            parent,
+            recovered_at,
+            is_beside_majority,
+            ..Generation::default()
+        });
         self.generations.len() - 1
+    }
+
+    /// The first generation can get a majority again, beside those that were recovered from it.
+    pub(crate) fn revive_first(&mut self) {
+        let recovered = self.generations.iter_mut().filter(|one| one.parent == Some(0));
+        recovered.for_each(|one| one.is_beside_majority = true);
     }
 
     /// What this fact breaks, if anything.
@@ -191,9 +209,16 @@ impl Lineage {
             let detail = format!("{term} in {generation} after {last:?} in {other}");
             return Some(("P2", sentence, detail));
         }
-        let other = self.terms.get(&term)?;
+        let other =
+            self.terms.get(&term).filter(|other| !self.began_together(**other, generation))?;
         let detail = format!("{term} in generations {other} and {generation}");
         Some(("P2", "no two generations of a cluster use one term", detail))
+    }
+
+    fn began_together(&self, one: usize, other: usize) -> bool {
+        let [first, second] = [one.min(other), one.max(other)].map(|n| &self.generations[n]);
+        let times = first.recovered_at.zip(second.recovered_at).filter(|_| one != other);
+        times.is_some_and(|(first, second)| second.since(first) < SIMULTANEOUS)
     }
 
     fn is_lost(&self, generation: usize, machine: &Machine) -> Option<Breach> {

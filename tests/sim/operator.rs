@@ -16,7 +16,6 @@ use crate::protocol::durable::{Document, Durable, Identity};
 use crate::protocol::effects::ClientRequest;
 use crate::protocol::membership::MemberRole;
 use crate::protocol::types::{NodeId, StorageId, Term};
-use crate::sim::clock::TrueTime;
 use crate::sim::configs::{self, Seat};
 use crate::sim::counters::Count;
 use crate::sim::faults::Kind;
@@ -24,7 +23,7 @@ use crate::sim::lineage::{Lineage, generation_at};
 use crate::sim::machine::Machine;
 use crate::sim::missing::Missing;
 use crate::sim::operator::copies::Twins;
-use crate::sim::operator::identity::Checks;
+use crate::sim::operator::identity::{Checks, Marks};
 use crate::sim::world::{Due, World};
 
 /// So many founding files are kept.
@@ -259,10 +258,11 @@ impl World {
 
     /// A machine without a daemon gets this state, and a daemon that begins with it.
     fn begin_with(&mut self, node: usize, first: Durable) {
-        self.settle_in(node, first);
-        // Sessions ended with the last daemon; what was said to it reaches no other.
-        let is_for_it = |due: &Due| matches!(due, Due::Deliver { to, .. } if *to == node);
-        self.queue.forget_after(TrueTime::default(), is_for_it);
+        self.put_state(node, first, Marks::new());
+        self.start_or_forget(node);
+    }
+
+    fn start_or_forget(&mut self, node: usize) {
         if !self.draw.one_in(4) {
             self.start(node);
         }
@@ -275,6 +275,7 @@ impl World {
         let mut document = self.draw.pick(&operators.files);
         if !lists(&document, &self.identity(node)) {
             let Some(longer) = self.with_more_lines(&document, node) else { return };
+            self.note_new_file(&longer);
             document = longer;
         }
         if self.has_lost_terms() {
@@ -445,7 +446,6 @@ impl World {
             self.crash(node);
             self.machines[node].is_gone = true;
         }
-        let record = self.machines[node].disk.record().clone();
         let id = self.machines[node].id.clone();
         if let Some(operators) = self.operators.as_mut() {
             let is_moved = command == Command::Move;
@@ -454,8 +454,8 @@ impl World {
                 operators.addresses[configs::index(&id)] = target;
             }
         }
-        self.machines[target].id = id;
-        self.begin_with(target, record);
+        self.copy_state(node, target);
+        self.start_or_forget(target);
         let is_moved = command == Command::Move;
         self.counters.add(if is_moved { Count::StatesMoved } else { Count::StatesCopied });
     }

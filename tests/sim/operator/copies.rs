@@ -236,8 +236,9 @@ impl World {
     }
 
     /// A machine has this state, with what was kept beside the record, and no daemon yet.
-    fn put_state(&mut self, node: usize, record: Durable, marks: Marks) {
+    pub(super) fn put_state(&mut self, node: usize, record: Durable, marks: Marks) {
         self.settle_in(node, record);
+        // Sessions ended with the last daemon; what was said to it reaches no other.
         let is_for_it = |due: &Due| matches!(due, Due::Deliver { to, .. } if *to == node);
         self.queue.forget_after(TrueTime::default(), is_for_it);
         if let Some(operators) = self.operators.as_mut() {

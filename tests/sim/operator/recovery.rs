@@ -78,7 +78,7 @@ impl World {
         let old = configs::cluster_number(best.identity.cluster);
         let is_beside_majority = self.could_elect(old, node) || self.is_led(old, node);
         let operators = self.operators.as_mut().expect("somebody types");
-        let cluster = configs::cluster(operators.lineage.fork(old, is_beside_majority));
+        let cluster = configs::cluster(operators.lineage.fork(old, is_beside_majority, self.now));
         let term = match self.missing {
             Some(Missing::RecoveryTerm) => known.iter().map(|one| one.term).max(),
             _ => Some(recovery::first_term(known, self.wall_ms())),
@@ -115,6 +115,17 @@ impl World {
         others.any(|(_, one)| generation_at(one) == generation && one.acting().is_some())
     }
 
+    /// A founding file was written. If it lists no machine of a recovered cluster, its nodes have
+    /// nobody to ask about that (disaster.md, "What cannot be noticed").
+    pub(super) fn note_new_file(&mut self, file: &Document) {
+        let listed = file.config.members.voters().filter_map(|voter| self.at_address(&voter.id));
+        let founded = listed.map(|there| &self.machines[there]).filter(|one| !one.is_away);
+        let can_ask = { founded }.any(|one| generation_at(one) > 0);
+        if let Some(operators) = self.operators.as_mut().filter(|_| !can_ask) {
+            operators.lineage.revive_first();
+        }
+    }
+
     /// What the clocks on the wall show.
     fn wall_ms(&self) -> u64 {
         STARTED_AT_MS + self.now.0 / 1_000_000
@@ -132,7 +143,7 @@ impl World {
             others.iter().any(|other| self.identity(*other).storage == voter.storage)
         };
         let operators = self.operators.as_ref().filter(|_| generation == 0);
-        let founding = operators.and_then(|operators| operators.files.first());
+        let founding = operators.into_iter().flat_map(|operators| &operators.files);
         let documents = others.iter().filter_map(|other| self.document_at(*other));
         documents.chain(founding).any(|document| {
             let members = &document.config.members;
