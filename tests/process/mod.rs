@@ -59,6 +59,7 @@ mod orders;
 mod overlap;
 mod documents;
 mod partitions;
+mod pid_namespace;
 mod player;
 mod probes;
 mod reachability;

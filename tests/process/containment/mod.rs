@@ -16,6 +16,7 @@ use std::sync::Mutex;
 
 use super::load::await_room;
 use cell::Cell;
+pub(super) use platforms::AS_NOBODY;
 use table::{FAILURES, Failure, PLATFORMS, PROGRAMS, Platform};
 
 /// Cells tried at once.

@@ -11,7 +11,7 @@ use super::super::node::Node;
 use super::super::recipes::inits::Machine;
 use super::table::Platform;
 
-const AS_NOBODY: &str = "setpriv --reuid 65534 --regid 65534 --clear-groups";
+pub(crate) const AS_NOBODY: &str = "setpriv --reuid 65534 --regid 65534 --clear-groups";
 
 impl Platform {
     /// The command that starts a program there, if this machine can do that.
