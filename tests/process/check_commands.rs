@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use quorate::wire::control::CONTROL_FRAME_MAX;
 use serde_json::{Value, json};
 
-use super::cluster::{Cluster, loopback_addresses};
+use super::cluster::{Cluster, unused_address};
 use super::command::{Outcome, QUORATE, run};
 use super::completions::in_bash;
 use super::looks::eventually;
@@ -101,7 +101,7 @@ fn probing_files(node: &Node, site: &StubSite) {
         let seen = ["web sees", "alpha up", "bravo up", "charlie up", "job waits for beats"];
         assert_has(&probed(&text).printed(), &seen);
     }
-    let closed = probed(&format!("checks: [{{name: db, tcp: '{}'}}]", loopback_addresses(1)[0]));
+    let closed = probed(&format!("checks: [{{name: db, tcp: '{}'}}]", unused_address()));
     assert_eq!(
         (closed.code, closed.stdout.matches("refused").count() >= 3),
         (1, true),

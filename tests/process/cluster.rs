@@ -72,7 +72,7 @@ impl Cluster {
     pub(super) fn add_unfounded(&mut self, name: &str) {
         let home = self.place().join(name);
         std::fs::create_dir(&home).expect("no machine has this name yet");
-        let mut nodes = [Node::new(name, &loopback_addresses(1)[0], &home, &[])];
+        let mut nodes = [Node::new(name, &unused_address(), &home, &[])];
         answer_over_http(&mut nodes);
         nodes.iter().for_each(Node::settle);
         self.nodes.extend(nodes);
@@ -298,10 +298,16 @@ fn follows(report: &StatusReport, acting: &StatusReport) -> bool {
     report.role == "follower" && report.master.as_ref().is_some_and(known)
 }
 
-/// Addresses nobody else on this machine listens at.
+/// An address that nobody else on this machine uses, also while it is closed.
+pub(crate) fn unused_address() -> String {
+    loopback_addresses(1).remove(0)
+}
+
+/// Several of them, with one port. It is below the range from which Linux takes ports for `:0` and
+/// for connections (ip(7), `ip_local_port_range`): once closed, those may go to any socket.
 pub(super) fn loopback_addresses(count: usize) -> Vec<String> {
     let [high, low] = [(std::process::id() >> 8) % 254 + 1, std::process::id() % 256];
-    let port = 20_000 + MADE.fetch_add(1, Ordering::Relaxed);
+    let port = 10_000 + MADE.fetch_add(1, Ordering::Relaxed);
     (1..=count).map(|host| format!("127.{high}.{low}.{host}:{port}")).collect()
 }
 

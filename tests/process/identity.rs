@@ -6,7 +6,7 @@
 use std::fs;
 use std::path::Path;
 
-use super::cluster::{Cluster, loopback_addresses, report};
+use super::cluster::{Cluster, report, unused_address};
 use super::command::{Outcome, must};
 use super::looks::eventually;
 use super::mending::{comes_back, stored, told};
@@ -159,7 +159,7 @@ fn of_two_live_instances_neither_counts_until_one_is_gone() {
     });
     let home = cluster.place().join("clone");
     copy(&cluster.node("charlie").home.clone(), &home);
-    let address = loopback_addresses(1).remove(0);
+    let address = unused_address();
     // Whoever says that a state may move has only this net left.
     let settings = format!("id: charlie\nlisten: \"{address}\"\nmay_move: true\n");
     fs::write(home.join("node.yaml"), settings).unwrap();

@@ -6,7 +6,7 @@ use std::net::TcpStream;
 
 use tempfile::TempDir;
 
-use super::cluster::loopback_addresses;
+use super::cluster::unused_address;
 use super::command::{Running, must, run};
 use super::looks::eventually;
 use super::network::tell_skipped;
@@ -75,7 +75,7 @@ impl MailServer {
         }
         let home = TempDir::new().unwrap();
         // Exim tells them apart by their ports.
-        let [starttls, implicit] = [(); 2].map(|()| loopback_addresses(1).remove(0));
+        let [starttls, implicit] = [(); 2].map(|()| unused_address());
         let path = home.path().to_str().unwrap();
         let line = ["sh", "-c", SCRIPT, "sh", path, &starttls, &implicit, USER, PASSWORD];
         let _running =

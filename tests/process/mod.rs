@@ -93,3 +93,5 @@ mod terminal;
 mod undying;
 mod upgrade;
 mod watch;
+
+pub(crate) use cluster::unused_address;

@@ -8,7 +8,7 @@ use std::os::fd::OwnedFd;
 use rustix::fs::{OFlags, fcntl_setfl};
 use rustix::process::Signal;
 
-use super::cluster::{Cluster, acting, loopback_addresses, report};
+use super::cluster::{Cluster, acting, loopback_addresses, report, unused_address};
 use super::command::must;
 use super::network::{Holder, skip};
 use super::node::Node;
@@ -66,7 +66,7 @@ fn a_second_daemon_is_refused_also_when_it_comes_through_another_mount() {
     fs::copy(first.join("node.yaml"), home.join("node.yaml")).unwrap();
     let [from, to] = [first.join("state"), home.join("state")];
     must(&holder.prefix, &format!("mount --bind {} {}", from.display(), to.display()));
-    let second = Node::new("alpha", &loopback_addresses(1)[0], &home, &holder.prefix);
+    let second = Node::new("alpha", &unused_address(), &home, &holder.prefix);
     second.fail_to_start().refused(75, &["another quorate", "uses"]);
     assert_eq!(cluster.settles().1, term);
 }

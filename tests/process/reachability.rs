@@ -4,7 +4,7 @@ use std::fs;
 
 use quorate::wire::control::StatusReport;
 
-use super::cluster::{Cluster, loopback_addresses};
+use super::cluster::{Cluster, loopback_addresses, unused_address};
 use super::command::must;
 use super::looks::eventually;
 use super::network::Network;
@@ -189,7 +189,7 @@ fn a_removed_node_is_told_so_and_a_machine_in_its_place_how_it_gets_in() {
     let other = if master == "alpha" { "bravo" } else { "alpha" };
     let home = cluster.place().join("reinstalled");
     fs::create_dir(&home).unwrap();
-    let reinstalled = Node::new(other, &loopback_addresses(1)[0], &home, &[]);
+    let reinstalled = Node::new(other, &unused_address(), &home, &[]);
     reinstalled.settle();
     let token = cluster.node(&master).ask(&["invite"]).printed();
     let advice = format!("quorate node remove {other}, there, then join again");

@@ -10,14 +10,14 @@ use std::path::Path;
 
 use rustix::fs::{OFlags, fcntl_setfl};
 
-use super::cluster::{Cluster, acting, loopback_addresses};
+use super::cluster::{Cluster, acting, unused_address};
 use super::command::{QUORATE, Running};
 use super::node::Node;
 
 #[test]
 fn a_directory_without_an_identity_is_not_served() {
     let place = tempfile::tempdir().unwrap();
-    let node = Node::new("alpha", &loopback_addresses(1)[0], place.path(), &[]);
+    let node = Node::new("alpha", &unused_address(), place.path(), &[]);
     node.fail_to_start().refused(66, &["node.yaml", "quorate init"]);
     node.identify(&[]);
     node.fail_to_start().refused(66, &["no cluster yet", "init --from cluster.yaml"]);
@@ -124,7 +124,7 @@ fn a_cluster_yaml_that_does_not_list_the_node_founds_nothing() {
     let cluster = Cluster::founded(1, "never");
     let home = cluster.place().join("stranger");
     fs::create_dir(&home).unwrap();
-    let stranger = Node::new("zulu", &loopback_addresses(1)[0], &home, &[]);
+    let stranger = Node::new("zulu", &unused_address(), &home, &[]);
     stranger.identify(&[]);
     let file = cluster.place().join("cluster.yaml");
     let refused = stranger.ask(&["init", "--from", file.to_str().unwrap()]);
@@ -155,7 +155,7 @@ fn a_node_of_another_cluster_at_a_members_address_is_kept_out() {
 #[test]
 fn a_refusal_that_nobody_can_read_still_ends_with_its_code() {
     let place = tempfile::tempdir().unwrap();
-    let node = Node::new("alpha", &loopback_addresses(1)[0], place.path(), &[]);
+    let node = Node::new("alpha", &unused_address(), place.path(), &[]);
     assert_eq!(node.start_another(Path::new("/dev/full")).wait(), 66);
     let (_unread, mut full) = std::io::pipe().unwrap();
     fcntl_setfl(&full, OFlags::NONBLOCK).unwrap();
@@ -175,7 +175,7 @@ fn too_few_files_are_refused_with_the_way_to_more() {
 #[test]
 fn a_document_may_come_through_a_pipe() {
     let place = tempfile::tempdir().unwrap();
-    let address = &loopback_addresses(1)[0];
+    let address = &unused_address();
     let file = place.path().join("cluster.yaml");
     let mut node = Node::new("alpha", address, place.path(), &[]);
     fs::write(&file, node.identify(&["--cluster", "shop"])).unwrap();

@@ -5,7 +5,6 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::net::TcpListener;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -22,6 +21,7 @@ use quorate::system::clock;
 use quorate::wire::state_metadata::StateMetadata;
 
 use super::workshop::{Workshop, alone, parse_config};
+use crate::process::unused_address;
 
 const NAMES: [&str; 3] = ["alpha", "bravo", "charlie"];
 /// How many stories are played, and how long each is.
@@ -43,11 +43,8 @@ struct World {
 
 impl World {
     fn new(seed: u64) -> Self {
-        let machine = |_| {
-            // Nobody listens there: whoever asks the others finds them silent.
-            let free = TcpListener::bind("127.0.0.1:0").unwrap();
-            (Workshop::new(), free.local_addr().unwrap().to_string())
-        };
+        // Nobody listens there: whoever asks the others finds them silent.
+        let machine = |_| (Workshop::new(), unused_address());
         let mut world = Self {
             machines: (0..NAMES.len()).map(machine).collect(),
             place: Workshop::new(),

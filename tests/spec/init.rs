@@ -11,6 +11,7 @@ use quorate::settings::cluster;
 use quorate::system::failure::{self, Failure};
 
 use super::workshop::{Workshop, parse_config};
+use crate::process::unused_address;
 
 fn options(workshop: &Workshop) -> InitOptions {
     InitOptions {
@@ -75,18 +76,12 @@ fn init_with_a_cluster_name_prints_a_whole_valid_document() {
     assert_eq!(config.members.all().count(), 1);
 }
 
-/// Where nobody listens on this machine: founding asks the others.
-fn silent_address() -> String {
-    let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    taken.local_addr().unwrap().to_string()
-}
-
 #[test]
 fn lines_of_other_hosts_can_be_appended_to_the_document_of_the_first() {
     let [first, second] = [Workshop::new(), Workshop::new()];
     let bravo = InitOptions {
         name: Some("bravo".to_owned()),
-        advertise: Some(silent_address()),
+        advertise: Some(unused_address()),
         ..options(&second)
     };
     let text = init_cluster(&first).unwrap().text + &prepare(&bravo).unwrap().text;

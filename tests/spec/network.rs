@@ -28,6 +28,7 @@ use quorate::wire::hello::Hello;
 use rustls::{ClientConnection, ServerConnection, StreamOwned};
 
 use super::wire::{document, id, parse_config};
+use crate::process::unused_address;
 
 /// Whatever does not happen within this does not happen.
 const PATIENCE: Duration = Duration::from_secs(15);
@@ -155,7 +156,7 @@ impl Station {
         keys.save(keys_dir.path()).unwrap();
         let pin = keys.pin();
         let inbox = Arc::<Inbox>::default();
-        let network = network(&name, cluster, keys, ("127.0.0.1:0", None), &inbox);
+        let network = network(&name, cluster, keys, (&unused_address(), None), &inbox);
         let member = Member {
             id: name.clone(),
             address: network.local_addr().to_string().into(),

@@ -7,7 +7,7 @@ use quorate::monitor::message::SendFailureKind::{LeaseEnded, Rejected, Temporary
 use super::mock::{self, SILENCE, response};
 use super::providers::{PROVIDERS, TOKEN};
 use super::{Sender, assert_has, down, message};
-use crate::process::cluster::loopback_addresses;
+use crate::process::cluster::unused_address;
 use crate::process::looks::eventually;
 
 #[test]
@@ -62,7 +62,7 @@ fn only_a_request_that_was_sent_may_have_been_delivered() {
         // On a busy machine the time can be over before the request is sent.
         eventually("it is unanswered", || (sender.failure().kind == Unanswered).then_some(()));
     }
-    let closed = Sender::to(&format!("webhook: \"http://{}\"", loopback_addresses(1)[0]));
+    let closed = Sender::to(&format!("webhook: \"http://{}\"", unused_address()));
     assert_eq!(closed.failure().kind, Temporary);
 }
 

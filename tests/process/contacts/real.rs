@@ -10,7 +10,7 @@ use tempfile::TempDir;
 
 use super::mail::parsed;
 use super::{Sender, about, assert_has, down, many, up};
-use crate::process::cluster::loopback_addresses;
+use crate::process::cluster::unused_address;
 use crate::process::command::{Running, python, run};
 use crate::process::looks::eventually;
 use crate::process::mail_server::{MailServer, PASSWORD, USER};
@@ -29,7 +29,7 @@ pub(super) fn get(address: &str, path: &str) -> Option<String> {
 
 /// Starts `line`, in which `HOME` is a directory with the file `config`, and waits for `ADDRESS`.
 fn serve(line: &str, config: &str) -> (String, (Running, TempDir)) {
-    let (home, address) = (TempDir::new().unwrap(), loopback_addresses(1).remove(0));
+    let (home, address) = (TempDir::new().unwrap(), unused_address());
     fs::write(home.path().join("config"), config).unwrap();
     let line = line.replace("ADDRESS", &address).replace("HOME", home.path().to_str().unwrap());
     let running =
@@ -48,7 +48,7 @@ fn alertmanager_keeps_one_alert_for_an_incident_until_it_ends() {
          --web.listen-address=ADDRESS --cluster.listen-address=",
         "route: {receiver: nobody}\nreceivers: [{name: nobody}]\n",
     );
-    let members = format!("[\"http://{}\", \"http://{address}\"]", loopback_addresses(1)[0]);
+    let members = format!("[\"http://{}\", \"http://{address}\"]", unused_address());
     let sender = Sender::to(&format!("alertmanager: {{url: {members}, labels: {{team: web}}}}"));
     let alerts = || -> Vec<Value> {
         serde_json::from_str(&get(&address, "/api/v2/alerts").unwrap()).unwrap()

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use rustix::process::Signal;
 
 use super::super::clock::PATIENCE;
-use super::super::cluster::{Cluster, loopback_addresses};
+use super::super::cluster::{Cluster, loopback_addresses, unused_address};
 use super::super::command::Running;
 use super::super::looks::eventually;
 use super::super::network::skip;
@@ -102,7 +102,7 @@ pub(super) fn moved(cluster: &Cluster, to: &str) {
 
 #[test]
 fn the_agent_says_up_on_the_master_and_down_with_the_reason_elsewhere() {
-    let mut cluster = with_agents(agent_port(&loopback_addresses(1)[0]));
+    let mut cluster = with_agents(agent_port(&unused_address()));
     cluster.start();
     let (master, _) = cluster.settles();
     let agent = |cluster: &Cluster, name: &str| rest(connect(&agent(cluster, name)));

@@ -4,7 +4,7 @@ use std::io::Write;
 
 use rustix::process::Signal;
 
-use super::super::cluster::{Cluster, loopback_addresses};
+use super::super::cluster::{Cluster, unused_address};
 use super::super::command::{python, run};
 use super::super::looks::eventually;
 use super::balancers::{found, recipe};
@@ -75,7 +75,7 @@ fn texts_of_xml(python: &[String], address: &str, file: &str) -> String {
 
 fn behind_nginx_and_in_a_browser(cluster: &Cluster) {
     let Some(nginx) = found("nginx") else { return };
-    let front = loopback_addresses(1).remove(0);
+    let front = unused_address();
     let mut rules = recipe("public-nginx").replace("listen 80;", &format!("listen {front};"));
     for (number, node) in (1..).zip(&cluster.nodes) {
         rules = rules.replace(&format!("10.0.0.{number}:9902"), &node.http);

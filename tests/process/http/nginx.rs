@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 
 use rustix::process::Signal;
 
-use super::super::cluster::{Cluster, loopback_addresses};
+use super::super::cluster::{Cluster, loopback_addresses, unused_address};
 use super::super::command::Running;
 use super::super::looks::eventually;
 use super::balancers::{follow_a_failover, found, moved, recipe, served_by, start};
@@ -101,7 +101,7 @@ struct Nginx {
 impl Nginx {
     fn start() -> Option<Self> {
         let nginx = found("nginx")?;
-        let front = loopback_addresses(1).remove(0);
+        let front = unused_address();
         let mut cluster = founded(3);
         cluster.start();
         let place = cluster.place().display().to_string();

@@ -3,7 +3,7 @@
 use std::fs;
 use std::net::TcpListener;
 
-use super::super::cluster::{Cluster, loopback_addresses};
+use super::super::cluster::{Cluster, unused_address};
 use super::super::command::run;
 use super::super::looks::eventually;
 use super::balancers::{found, recipe, start};
@@ -80,7 +80,7 @@ fn through_prometheus(cluster: &Cluster, node: &str, target: &str) {
     assert_eq!(outcome.code, 0, "{}{}", outcome.stdout, outcome.stderr);
     let jobs = recipe("blackbox").replace("10.0.0.1:9902", node);
     let jobs = jobs.replace("https://shop.example.net/", target);
-    let address = loopback_addresses(1).remove(0);
+    let address = unused_address();
     let listen = format!("--web.listen-address={address}");
     let storage = format!("--storage.tsdb.path={}/tsdb", cluster.place().display());
     let line = [program.to_str().unwrap(), "--config.file=FILE", &listen, &storage];

@@ -3,7 +3,7 @@
 
 use std::{env, fs, slice};
 
-use super::super::cluster::loopback_addresses;
+use super::super::cluster::{loopback_addresses, unused_address};
 use super::super::looks::eventually;
 use super::super::network::tell_skipped;
 use super::balancers::{follow_a_failover, recipe, serve, served_by, start};
@@ -18,7 +18,7 @@ fn traefik_leads_to_the_service_of_the_master_only_and_nowhere_without_one() {
     };
     let mut cluster = founded(3);
     cluster.start();
-    let front = loopback_addresses(1).remove(0);
+    let front = unused_address();
     let mut text = recipe("traefik") + "  routers: {all: {rule: PathPrefix(`/`), service: shop}}\n";
     for ((node, service), host) in cluster.nodes.iter().zip(loopback_addresses(3)).zip(1..) {
         serve(&node.name, &service);

@@ -4,7 +4,7 @@ use std::fs;
 
 use rustix::process::Signal;
 
-use super::super::cluster::loopback_addresses;
+use super::super::cluster::unused_address;
 use super::super::command::must;
 use super::super::looks::eventually;
 use super::super::mending::{comes_back, told};
@@ -121,7 +121,7 @@ impl Lab {
         let copy = self.home("copy");
         let home = self.home(name);
         must(&[], &format!("cp -a {} {}", home.display(), copy.display()));
-        let address = loopback_addresses(1).remove(0);
+        let address = unused_address();
         let settings = format!("id: {name}\nlisten: \"{address}\"\nmay_move: true\n");
         fs::write(copy.join("node.yaml"), settings).unwrap();
         self.cluster.nodes.push(Node::new(name, &address, &copy, &[]));

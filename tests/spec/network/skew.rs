@@ -60,7 +60,7 @@ fn a_member_without_a_common_version_is_refused_by_name_and_told_once() {
 fn a_member_that_moved_is_called_where_it_says_it_listens() {
     let (alpha, mut bravo) = (Station::new("alpha"), Station::new("bravo"));
     let real = bravo.member.address.clone();
-    let nowhere = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+    let nowhere = unused_address();
     bravo.member.address = nowhere.as_str().into();
     alpha.knows(&[&bravo]);
     alpha.wait_for_link(&bravo, "connection refused");
@@ -81,7 +81,7 @@ fn a_member_that_moved_is_called_where_it_says_it_listens() {
 fn a_member_that_says_a_wrong_address_is_still_called_at_the_documents() {
     let (alpha, mut bravo) = (Station::new("alpha"), Station::new("bravo"));
     bravo.member.address = bravo.network.local_addr().to_string().as_str().into();
-    let nowhere = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+    let nowhere = unused_address();
     bravo.moves_to(&nowhere);
     alpha.knows(&[&bravo]);
     bravo.knows(&[&alpha]);
