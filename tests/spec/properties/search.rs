@@ -5,6 +5,8 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::thread::available_parallelism;
 
 use super::any::Any;
 use super::{TARGETS, Target};
@@ -118,23 +120,30 @@ fn search(name: &str) {
     let target = *TARGETS.iter().find(|target| target.name == name).expect("it is in the table");
     let seeds = (target.seeds)();
     let inputs = [seeds.clone(), kept_for(target)].concat();
-    let [mut taken, mut refused] = [0, 0];
-    let mut count = |is_taken| if is_taken { taken += 1 } else { refused += 1 };
-    for input in &inputs {
-        count(tried(target, input));
-    }
+    let mut all = inputs.clone();
     let mut any = Any::from_seed(58);
     for round in 0..ROUNDS {
         // One edit of a seed is often still good; several of anything reach further.
-        let input = match round % 2 {
+        all.push(match round % 2 {
             0 => mutated(&seeds, target.words, 1, &mut any),
             _ => {
                 let edits = 1 + any.pick(4);
                 mutated(&inputs, target.words, edits, &mut any)
             }
-        };
-        count(tried(target, &input));
+        });
     }
+    // On all cores: the slowest target is the last test to end.
+    let parts = all.chunks(all.len().div_ceil(available_parallelism().map_or(1, usize::from)));
+    let taken = AtomicUsize::new(0);
+    std::thread::scope(|scope| {
+        for part in parts {
+            let count = || part.iter().filter(|input| tried(target, input)).count();
+            let taken = &taken;
+            scope.spawn(move || taken.fetch_add(count(), Ordering::Relaxed));
+        }
+    });
+    let taken = taken.into_inner();
+    let refused = all.len() - taken;
     assert!(taken > 5 && refused > 5, "{name}: {taken} taken, {refused} refused");
 }
 
