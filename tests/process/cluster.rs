@@ -2,6 +2,7 @@
 //!
 //! Each cluster has its own addresses on the loopback network, or its own namespaces.
 
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -306,7 +307,10 @@ pub(crate) fn unused_address() -> String {
 /// Several of them, with one port. It is below the range from which Linux takes ports for `:0` and
 /// for connections (ip(7), `ip_local_port_range`): once closed, those may go to any socket.
 pub(super) fn loopback_addresses(count: usize) -> Vec<String> {
-    let [high, low] = [(std::process::id() >> 8) % 254 + 1, std::process::id() % 256];
+    // One test runs this program again, always as process 1 of a new namespace.
+    let namespace = std::fs::metadata("/proc/self/ns/pid").map_or(0, |it| it.ino());
+    let own = namespace + u64::from(std::process::id());
+    let [high, low] = [(own >> 8) % 254 + 1, own % 256];
     let port = 10_000 + MADE.fetch_add(1, Ordering::Relaxed);
     (1..=count).map(|host| format!("127.{high}.{low}.{host}:{port}")).collect()
 }
