@@ -1,5 +1,7 @@
 //! Any JSON on a real daemon's control socket gets a reply, and the daemon continues.
 
+use std::io::Write;
+
 use serde_json::{Map, Value, json};
 
 use quorate::wire::control::{Request, Response};
@@ -70,8 +72,11 @@ fn a_request_as_large_as_its_frame_is_answered_in_a_few_words() {
             json!({ "ask": "transfer", "to": text }),
             json!(text),
         ] {
+            // Encoded first: the daemon's time limit counts from the connection.
+            let mut frame = Vec::new();
+            control_frame::write(&mut frame, &value).unwrap();
             let mut stream = connect(&socket);
-            control_frame::write(&mut stream, &value).unwrap();
+            stream.write_all(&frame).unwrap();
             let Response::Error(report) = control_frame::read(&mut stream).unwrap() else {
                 panic!("it is no request")
             };

@@ -6,6 +6,7 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Mutex, PoisonError};
 use std::thread::available_parallelism;
 
 use super::any::Any;
@@ -132,7 +133,9 @@ fn search(name: &str) {
             }
         });
     }
-    // On all cores: the slowest target is the last test to end.
+    // One target at a time, on all cores. More threads would starve tests that have time limits.
+    static CORES: Mutex<()> = Mutex::new(());
+    let _cores = CORES.lock().unwrap_or_else(PoisonError::into_inner);
     let parts = all.chunks(all.len().div_ceil(available_parallelism().map_or(1, usize::from)));
     let taken = AtomicUsize::new(0);
     std::thread::scope(|scope| {
