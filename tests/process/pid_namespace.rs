@@ -3,14 +3,14 @@
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt, chown};
 
-use rustix::process::{Signal, geteuid};
+use rustix::process::geteuid;
 
 use super::cluster::{Cluster, loopback_addresses};
 use super::command::{Running, run};
 use super::containment::AS_NOBODY;
 use super::network::skip;
 use super::run_stage::Stage;
-use super::runs_uncontained::{kill_both, start};
+use super::runs_uncontained::{kill_all, start};
 use crate::tidy::pages::page;
 
 /// `stop` is long enough for a shell on a busy machine.
@@ -66,9 +66,7 @@ fn a_program_in_a_pid_namespace_dies_with_the_last_process_of_quorate() {
         let script = "setsid sh -c 'echo 1 >> $0; exec sleep 600' $0 & wait";
         let client = start_script(&stage, wrapper, script);
         assert!(!stage.living().is_empty());
-        stage.cluster.node("alpha").signal(Signal::STOP);
-        kill_both(&client);
-        stage.cluster.crash("alpha");
+        kill_all(&mut stage, &client);
         stage.all_die();
     });
 }

@@ -57,6 +57,13 @@ pub(super) fn kill_both(front: &Running) {
     both.iter().for_each(|pid| kill_process(*pid, Signal::KILL).unwrap());
 }
 
+/// Kills the daemon of alpha too, which sees nothing of their end.
+pub(super) fn kill_all(stage: &mut Stage, client: &Running) {
+    stage.cluster.node("alpha").signal(Signal::STOP);
+    kill_both(client);
+    stage.cluster.crash("alpha");
+}
+
 /// The system cuts this name within a character.
 #[test]
 fn a_program_whose_name_is_no_text_is_dead_before_the_next_begins() {
@@ -180,9 +187,7 @@ fn abandoned() -> Option<Stage> {
     );
     let front = start(&stage, &prefix, "alpha", &[], &["sh", "-c", &script]);
     stage.acts_after(0);
-    stage.cluster.node("alpha").signal(Signal::STOP);
-    kill_both(&front);
-    stage.cluster.crash("alpha");
+    kill_all(&mut stage, &front);
     assert!(!stage.living().is_empty(), "nothing outlived them all");
     Some(stage)
 }
