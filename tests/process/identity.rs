@@ -243,6 +243,10 @@ fn a_disk_that_was_rolled_back_is_known_even_to_those_who_restarted_meanwhile() 
         let doubts = format!("{} {}", told("alpha"), told("bravo"));
         doubts.contains("the disk of charlie was rolled back").then_some(())
     });
+    // It is silent at once, and writes that down afterwards.
+    eventually("its state says so", || {
+        String::from_utf8_lossy(&fs::read(&file).ok()?).contains("was rolled back").then_some(())
+    });
     // However often it starts, it does not grow into what was seen.
     cluster.crash("charlie");
     for _ in 0..2 {
