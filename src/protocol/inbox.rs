@@ -265,7 +265,7 @@ impl Node {
         self.voter.note_release(from, release.term);
         if let Role::Follower(follower) = &mut self.role {
             let head_start = match &release.successor {
-                Some(_) => self.voter.timing().reply_time(),
+                Some(_) => self.voter.timing().head_start(),
                 None => Duration::ZERO,
             };
             follower.yield_until(now.after(head_start));

@@ -144,6 +144,13 @@ impl Timing {
         self.adapt.map_or(self.heartbeat, |_| self.heartbeat.max(self.dead_after / 8))
     }
 
+    /// How long all others wait for the successor of a handover (R40). It is silent while it writes
+    /// its own vote (R2), and disks stall for longer than networks. If it has died instead, that
+    /// still costs much less than the loss of a master.
+    pub(crate) fn head_start(&self) -> Duration {
+        self.reply_time().max(self.shortest_promise / 3)
+    }
+
     /// How often followers without news report to each other: a whole number of heartbeats.
     pub(crate) fn beat_interval(&self) -> Duration {
         let longest = (self.dead_after * 2 / 5).min(BEAT_INTERVAL_MAX).subsec_nanos();

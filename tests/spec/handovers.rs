@@ -118,6 +118,34 @@ fn when_the_successor_dies_right_after_the_release_another_leads_without_a_lease
     assert!(stage.now() - before < Timing::LAN.dead_after() / 2, "{:?}", stage.now() - before);
 }
 
+/// A cluster with the default timing that has stopped acting for C, whose writes take so long.
+fn handed_to_a_slow_disk(latency: Duration) -> Stage {
+    let mut stage = Stage::timed(3, Timing::DEFAULT);
+    stage.run_for(Duration::from_secs(5));
+    stage.slow_disk(C, latency);
+    stage.client_request(A, transfer_to(C));
+    stage.await_no_master();
+    stage
+}
+
+/// Promises: P9
+#[test]
+fn a_successor_is_waited_for_while_it_writes_its_vote() {
+    let mut stage = handed_to_a_slow_disk(Duration::from_millis(1_200));
+    stage.await_that("somebody acts", |stage| stage.acting().is_some());
+    assert_eq!(stage.acting(), Some(C));
+}
+
+/// Promises: P7, P9
+#[test]
+fn a_successor_whose_disk_hangs_is_passed_over_without_a_lease_wait() {
+    let mut stage = handed_to_a_slow_disk(Duration::from_secs(60));
+    let stopped = stage.now();
+    stage.await_master(B);
+    let gap = stage.now() - stopped;
+    assert!(gap < Timing::DEFAULT.dead_after() / 2, "nobody acted for {gap:?}");
+}
+
 /// Promises: P9
 #[test]
 fn nothing_stops_for_a_target_that_stood_still_just_now() {

@@ -71,7 +71,7 @@ impl Master {
         // The successor goes first (R40).
         let voters = u32::try_from(voter.members().voters().count()).unwrap_or(u32::MAX);
         let pause = voter.timing().stagger().saturating_mul(voters.saturating_add(1));
-        let head_start = voter.timing().reply_time();
+        let head_start = voter.timing().head_start();
         Transition::Follow(StandDelay::from(now.after(pause).after(head_start)))
     }
 
