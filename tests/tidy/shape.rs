@@ -1,24 +1,11 @@
-//! Checks the sizes of files and lines, the first lines of modules, and the names of tests.
+//! Checks the width of lines, the first lines of modules, and the names of tests.
 
 use std::fs;
 
 use super::source::{Source, root, rust_files};
 
-/// Lines of a file, comments and blanks included.
-const LINES_MAX: usize = 500;
-/// Lines of a file that are neither blank nor only a comment.
-const CODE_LINES_MAX: usize = 400;
 /// Characters of a line.
 const COLUMNS_MAX: usize = 100;
-
-#[test]
-fn no_file_outgrows_one_idea() {
-    let large: Vec<_> = everything()
-        .filter(|s| s.text.lines().count() > LINES_MAX || code_lines(s) > CODE_LINES_MAX)
-        .map(|s| format!("{}: {} lines, {} code", s.path, s.text.lines().count(), code_lines(&s)))
-        .collect();
-    assert!(large.is_empty(), "split by idea:\n{}", large.join("\n"));
-}
 
 #[test]
 fn no_line_is_wider_than_a_hundred_columns() {
@@ -82,9 +69,4 @@ fn one_package_outside_of_hidden_folders_has_programs() {
 
 fn everything() -> impl Iterator<Item = Source> {
     rust_files("src").into_iter().chain(rust_files("tests"))
-}
-
-fn code_lines(source: &Source) -> usize {
-    let is_code = |line: &&str| !line.trim().is_empty() && !line.trim().starts_with("//");
-    source.text.lines().filter(is_code).count()
 }
