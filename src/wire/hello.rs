@@ -21,6 +21,22 @@ use crate::wire::state_metadata::DiskProgress;
 /// The versions of the node protocol that this release supports.
 pub const SPOKEN: Versions = Versions { oldest: 1, newest: 1 };
 
+/// What a release supports within one version of the protocol. Each level includes the lower ones.
+/// Anything that an older voter would drop or misread waits until all voters have its level.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
+pub struct FeatureLevel(u32);
+
+impl FeatureLevel {
+    /// The level of 0.7: replicated records beside the incident record, and incidents about nodes.
+    pub const RECORDS: Self = Self(1);
+    /// The level of this release.
+    pub const CURRENT: Self = Self::RECORDS;
+
+    fn is_base(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
 /// Longest release name that is accepted, in bytes.
 const RELEASE_MAX: usize = 32;
 /// Longest address: a host name of 253 characters and a port.
@@ -66,6 +82,9 @@ pub struct Hello {
     /// The sender's release, for people only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub release: Option<String>,
+    /// What the sender supports. Releases before 0.7 send none.
+    #[serde(default, skip_serializing_if = "FeatureLevel::is_base")]
+    pub level: FeatureLevel,
     /// An address at which the sender can be reached.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub address: Option<String>,
@@ -199,6 +218,7 @@ impl Hello {
             version: oldest,
             newest: (newest != oldest).then_some(newest),
             release: Some(env!("CARGO_PKG_VERSION").into()),
+            level: FeatureLevel::CURRENT,
             address: None,
             http: None,
             cluster: identity.cluster,

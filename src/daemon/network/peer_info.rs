@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crate::protocol::types::NodeId;
-use crate::wire::hello::{Hello, SPOKEN};
+use crate::wire::hello::{FeatureLevel, Hello, SPOKEN};
 
 /// What is known of one member.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -15,6 +15,8 @@ pub struct PeerInfo {
     pub release: Option<String>,
     /// The version of the protocol that is spoken with it; none before its hello.
     pub protocol: Option<u32>,
+    /// What it supports; none before its hello.
+    pub level: Option<FeatureLevel>,
     /// The address that it announces.
     pub address: Option<String>,
     /// The address at which it serves HTTP.
@@ -40,6 +42,7 @@ impl PeerDirectory {
         let mut all = self.lock();
         let peer_info = all.entry(peer.clone()).or_default();
         peer_info.release = hello.release.clone();
+        peer_info.level = Some(hello.level);
         peer_info.http = hello.http.clone();
         peer_info.protocol = SPOKEN.common(hello.versions());
         // If two sessions begin at once, the hello of one may not contain this yet.

@@ -9,6 +9,7 @@ use crate::protocol::durable::Document;
 use crate::protocol::status::{CurrentRole, RankedMember, Status};
 use crate::protocol::types::{Moment, NodeId};
 use crate::system::clock;
+use crate::wire::hello::FeatureLevel;
 
 /// A node at one moment.
 #[derive(Clone, Debug)]
@@ -45,6 +46,17 @@ impl Driver {
     /// The state of each peer's connections, and what it reported about itself.
     pub fn connections(&self) -> BTreeMap<NodeId, ConnectionStatus> {
         self.network.get().map(|network| network.connections()).unwrap_or_default()
+    }
+
+    /// The lowest level among the voters of the committed document, by their latest hellos. None
+    /// while a voter has not greeted this process: a caller that must keep working without that
+    /// voter commits the fact that the level was reached.
+    pub fn voters_level(&self) -> Option<FeatureLevel> {
+        let (config, connections) = (self.committed().config, self.connections());
+        let mut peers = config.members.voters().filter(|voter| voter.id != *self.name());
+        peers.try_fold(FeatureLevel::CURRENT, |lowest, voter| {
+            Some(lowest.min(connections.get(&voter.id)?.peer_info.level?))
+        })
     }
 
     /// The network, once it is connected.
