@@ -23,7 +23,7 @@ pub struct Lineage {
     pub position: Position,
     /// The number of its voters.
     pub voters: usize,
-    /// The hash of its content.
+    /// The hash of its text. The attachment changes without an edit, and plays no part (R90).
     pub hash: Hash,
 }
 
@@ -31,8 +31,9 @@ impl Lineage {
     /// The lineage of `document`.
     #[must_use]
     pub fn of(document: &Document) -> Self {
-        let Document { revision, position, hash, .. } = *document;
-        Self { revision, position, voters: document.config.members.voters().count(), hash }
+        let Document { revision, position, .. } = *document;
+        let voters = document.config.members.voters().count();
+        Self { revision, position, voters, hash: document.body_hash() }
     }
 
     /// Whether it has never been edited.
@@ -60,10 +61,14 @@ impl Lineage {
             && self.is_younger_than(theirs)
     }
 
-    /// Of two documents, the edited one is older, then the one at the higher position, because its
-    /// terms are higher. Then the one with fewer voters, because lines are added to a file.
+    /// Of two documents, the edited one is older, then the one with the higher term. Then the one
+    /// with fewer voters, because lines are added to a file. Versions rise with every attachment,
+    /// so each side could find itself behind: only version 0, which never prevails, counts (R90).
     fn is_younger_than(&self, other: &Self) -> bool {
-        let age = |one: &Self| (!one.is_founding(), one.position, Reverse(one.voters), one.hash.0);
+        let age = |one: &Self| {
+            let Position { term, version } = one.position;
+            (!one.is_founding(), term, version > 0, Reverse(one.voters), one.hash.0)
+        };
         age(self) < age(other)
     }
 }

@@ -26,6 +26,20 @@ fn a_cluster_of_three_elects_one_master_that_all_know() {
     assert!(term > 0);
 }
 
+/// R90: the incident record changes the document's hash, and leaves it at its first revision.
+#[test]
+fn a_founder_that_starts_after_the_first_incident_takes_part() {
+    let with_check: fn(&str) -> Vec<u8> =
+        |text| format!("{text}checks: [{{name: job, beat: 1h}}]\n").into_bytes();
+    let mut cluster = Cluster::saved(&[with_check; 3]);
+    cluster.start_without(&["charlie"]);
+    let alpha = cluster.node("alpha");
+    eventually("a beat is committed", || (alpha.ask(&["beat", "job"]).code == 0).then_some(()));
+    let charlie = cluster.node("charlie");
+    charlie.start();
+    eventually("charlie knows the master", || (charlie.ask(&["master"]).code == 0).then_some(()));
+}
+
 #[test]
 fn a_cluster_of_five_elects_one_master_that_all_know() {
     let cluster = Cluster::of(5);

@@ -52,3 +52,11 @@ fn of_two_founding_documents_exactly_one_side_stops() {
         assert!(stops[0] != stops[1], "{caller:?} and {called:?}");
     }
 }
+
+/// Promises: P1
+#[test]
+fn attachments_between_two_questions_do_not_stop_both_sides() {
+    let [alone, grown] = [|at| lineage(1, (1, at), 1, 1), |at| lineage(1, (1, at), 3, 2)];
+    assert!(grown(5).stops_for_voter(&alone(6)));
+    assert!(!alone(6).stops_for_stranger(&grown(7)));
+}

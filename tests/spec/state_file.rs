@@ -300,6 +300,28 @@ fn a_probe_writes_the_same_record_and_is_the_last_write_if_it_fails() {
     assert_eq!(*load(&workshop).unwrap().last(), alone());
 }
 
+/// R91
+#[test]
+fn an_idle_probe_writes_one_block_and_is_the_last_write_if_it_fails() {
+    let workshop = Workshop::new();
+    let mut store = workshop.store(alone());
+    store.probe().unwrap();
+    let read = |name: &str| fs::read(workshop.state_path().join(name)).unwrap();
+    fs::write(workshop.state_path().join("unfinished"), [b'x'; 20_000]).unwrap();
+    let state = read("state");
+    store.probe_block().unwrap();
+    assert_eq!(read("state"), state);
+    let spare = read("unfinished");
+    assert!(spare[..4096].iter().all(|byte| *byte != b'x') && spare[4096..] == [b'x'; 15_904]);
+    store.write(later(&alone())).unwrap();
+    fs::rename(workshop.state_path(), workshop.path("moved")).unwrap();
+    let failure = store.probe_block().unwrap_err();
+    fs::rename(workshop.path("moved"), workshop.state_path()).unwrap();
+    assert_eq!(store.probe_block().unwrap_err(), failure);
+    drop(store);
+    assert_eq!(*load(&workshop).unwrap().last(), later(&alone()));
+}
+
 /// R1: the next record finds its room reserved, in the file of the one before the last.
 #[test]
 fn two_files_take_turns_and_both_have_room_for_a_larger_record() {

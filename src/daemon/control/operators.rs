@@ -151,13 +151,13 @@ struct ListedOperators(Mutex<Option<(Hash, Vec<Operator>)>>);
 impl ListedOperators {
     fn find(&self, document: &Document, pin: Pin) -> Option<Operator> {
         let mut last = lock(&self.0);
-        last.take_if(|(hash, _)| *hash != document.hash);
+        last.take_if(|(hash, _)| *hash != document.body_hash());
         let (_, operators) = last.get_or_insert_with(|| {
             let operators = parse_operators(&document.body).unwrap_or_else(|problem| {
                 log::error!("no operator is admitted: {problem}");
                 Vec::new()
             });
-            (document.hash, operators)
+            (document.body_hash(), operators)
         });
         operators.iter().find(|operator| operator.pin == pin).cloned()
     }

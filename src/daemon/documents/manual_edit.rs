@@ -211,7 +211,7 @@ impl ManualEdits {
             |hash: &Hash| *hash == self.committed.body_hash() || self.export.has_noted(*hash);
         let windows = hash_of(text.replace('\n', "\r\n").as_bytes());
         let same = [Some(bytes), Some(hash_of(text.as_bytes())), Some(windows)];
-        let same = same.into_iter().chain([document.map(|document| document.hash)]);
+        let same = same.into_iter().chain([document.map(Document::body_hash)]);
         same.flatten().find(is_known).unwrap_or(bytes)
     }
 

@@ -62,11 +62,7 @@ impl SpareFile {
                 WriteError::of_step(step, &format!("{what} {}", path.display()), &error)
             }
         };
-        directory.check_still_there().map_err(WriteError::lasting)?;
-        if self.0 == Standing::Unsure {
-            directory.sync_names()?;
-            self.0 = Standing::Free;
-        }
+        self.prepare(directory)?;
         let (mut file, length) =
             self.open(directory).map_err(at(Step::Create, "cannot create a new"))?;
         let content = encode(length);
@@ -83,6 +79,38 @@ impl SpareFile {
             .map_err(|errno| at(Step::Rename, "cannot rename the new")(errno.into()))?;
         directory.sync_names()?;
         self.0 = Standing::Free;
+        Ok(())
+    }
+
+    /// Overwrites one block of the spare file, and waits until it is on disk (R91).
+    ///
+    /// # Errors
+    /// The error of the system, and what it says about the disk.
+    pub fn probe(&mut self, directory: &StateDir) -> Result<(), WriteError> {
+        let at = |step: Step, what: &'static str| {
+            let path = directory.path().join(UNFINISHED_FILE);
+            move |error: std::io::Error| {
+                WriteError::of_step(step, &format!("{what} {}", path.display()), &error)
+            }
+        };
+        self.prepare(directory)?;
+        let (mut file, length) = self.open(directory).map_err(at(Step::Create, "cannot open"))?;
+        // The length stays, so that no metadata has to be written.
+        let block = vec![b'\n'; length.clamp(1, BLOCK)];
+        file.write_all(&block).map_err(at(Step::Write, "cannot write"))?;
+        let before = std::mem::replace(&mut self.0, Standing::Spoilt);
+        file.sync_data().map_err(at(Step::SyncFile, "cannot fsync"))?;
+        self.0 = before;
+        Ok(())
+    }
+
+    /// Checks that the directory is still in its place, and that its names are on disk.
+    fn prepare(&mut self, directory: &StateDir) -> Result<(), WriteError> {
+        directory.check_still_there().map_err(WriteError::lasting)?;
+        if self.0 == Standing::Unsure {
+            directory.sync_names()?;
+            self.0 = Standing::Free;
+        }
         Ok(())
     }
 

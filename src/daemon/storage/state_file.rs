@@ -33,8 +33,8 @@ pub const STATE_FILE: &str = "state";
 /// The largest accepted state file.
 pub const STATE_FILE_MAX: u64 = 4 << 20;
 
-/// A master that had nothing to write for this long writes its record again. Otherwise a dead disk
-/// would go unnoticed until an election needs it, while heartbeats keep its node in power (F57).
+/// A master that had nothing to write for this long writes one block. Otherwise a dead disk would
+/// go unnoticed until an election needs it, while heartbeats keep its node in power (F57).
 pub const PROBE_EVERY: Duration = Duration::from_secs(10);
 
 /// How soon a record that the disk refused is retried.
@@ -200,6 +200,29 @@ impl StateFile {
         }
     }
 
+    /// Writes one block to prove that the disk still works (R91). The whole record is written only
+    /// if the state file lacks something.
+    ///
+    /// # Errors
+    /// As `write`.
+    pub fn probe_block(&mut self) -> Result<(), WriteError> {
+        let is_current = self.owed.is_none()
+            && !self.disk_metadata.has_changed()
+            && self.directory.has(STATE_FILE);
+        if self.failed.is_some() || !is_current {
+            return self.probe();
+        }
+        self.writing.begin(clock::now().boot_ns);
+        let written = self.spare.probe(&self.directory);
+        self.writing.end(clock::now().boot_ns);
+        match written.as_ref().map_err(|error| (error.verdict, &error.failure)) {
+            Ok(()) => {}
+            Err((Verdict::Refused, _)) => self.owed = Some(self.last.clone()),
+            Err((Verdict::Failed, failure)) => self.failed = Some(failure.clone()),
+        }
+        written
+    }
+
     /// Writes a record. After a refusal, the next one counts only if the content of the disk itself
     /// is verified before and after the write (R4). Nothing is written after a record that silences
     /// the disk.
@@ -285,7 +308,7 @@ impl StateFile {
                     if self.failed.is_some() || !is_due {
                         continue;
                     }
-                    (false, self.probe())
+                    (false, self.probe_block())
                 }
             };
             self.tell_of_refusal(&written, &say);
