@@ -11,7 +11,9 @@ use std::mem;
 use std::time::Duration;
 
 use crate::monitor::config::{ContactPolicy, MonitorConfig, Name};
-use crate::monitor::message::{ContactMessage, Notice, Receipt, SendFailure, SendFailureKind};
+use crate::monitor::message::{
+    ContactMessage, Notice, NoticeOutcome, Receipt, SEPARATE_MAX, SendFailure, SendFailureKind,
+};
 use crate::monitor::mutant::{MonitorRule, keeps};
 use crate::monitor::observation::{REASON_BYTES_MAX, one_line};
 use crate::monitor::record::{ContactState, FailureStreak, Incident, NoticeKind, Record, Subject};
@@ -22,9 +24,6 @@ use crate::monitor::{incidents, notify};
 pub const HOURLY_MAX: usize = 20;
 /// The time between the summaries that follow them.
 pub const SUMMARY_INTERVAL: Duration = Duration::from_secs(15 * 60);
-/// Most notices in one attempt for a contact that gets them one by one. If the master dies, this
-/// many may be repeated.
-const SEPARATE_MAX: usize = 50;
 const HOUR: Duration = Duration::from_secs(3600);
 /// The pause after the first failure. It doubles with each further one (N3).
 const PAUSE_MIN: Duration = Duration::from_secs(1);
@@ -99,6 +98,7 @@ pub(super) fn message(record: &Record, state: &ContactState, now: WallTime) -> C
         notices: notices.collect(),
         is_repetition: state.is_repetition && keeps(MonitorRule::MarkRepetition),
         is_summary: is_at_limit(state, now),
+        only: None,
     }
 }
 
@@ -109,8 +109,7 @@ pub fn refresh(record: &Record, contact: &Name) -> Option<ContactMessage> {
     let is_known = |it: &&Incident| it.recipient(contact).is_some_and(|it| it.told.is_some());
     let known = record.open_incidents().filter(is_known);
     let notices: Vec<_> = known.map(|it| notice(it, NoticeKind::Down, contact)).collect();
-    let (contact, is_repetition, is_summary) = (contact.clone(), false, false);
-    (!notices.is_empty()).then_some(ContactMessage { contact, notices, is_repetition, is_summary })
+    (!notices.is_empty()).then(|| ContactMessage::new(contact.clone(), notices))
 }
 
 fn notice(incident: &Incident, kind: NoticeKind, contact: &Name) -> Notice {
@@ -144,8 +143,11 @@ pub(super) fn receive(
     let state = &mut record.contacts[index];
     let Some((name, contact)) = config.contacts.get_key_value(&state.name) else { return };
     state.attempt = None;
-    let mut delivered = mem::take(&mut state.sending);
-    let mut rest = delivered.split_off(outcome.delivered.min(delivered.len()));
+    let (mut delivered, mut rest) = (Vec::new(), Vec::new());
+    for (index, sent) in mem::take(&mut state.sending).into_iter().enumerate() {
+        let is_delivered = *outcome.of(index) == NoticeOutcome::Delivered;
+        if is_delivered { delivered.push(sent) } else { rest.push(sent) }
+    }
     if !delivered.is_empty() {
         if contact.combine.is_some() {
             state.delivered.drain(..state.delivered.len().saturating_sub(HOURLY_MAX - 1));
@@ -157,7 +159,8 @@ pub(super) fn receive(
         conclude(record, name, sent, Conclusion::Delivered, now);
     }
     let mut is_repetition = record.contacts[index].is_repetition;
-    let failure = outcome.failure.as_ref().filter(|it| it.kind != SendFailureKind::LeaseEnded);
+    let failure =
+        outcome.failure().filter(|it| it.kind != SendFailureKind::LeaseEnded && !rest.is_empty());
     if let Some(failure) = failure {
         // Of separate notices only the first was tried.
         let tried = if contact.combine.is_some() { rest.len() } else { rest.len().min(1) };

@@ -82,7 +82,7 @@ pub(super) fn pending(
             let is_wanted = contact.wants_recovery && keeps(MonitorRule::Recovery);
             is_wanted.then_some((NoticeKind::Up, ended))
         }
-        (None, Some(NoticeKind::Down | NoticeKind::StillDown)) => {
+        (None, Some(NoticeKind::Down | NoticeKind::StillDown | NoticeKind::Acknowledged)) => {
             let time = recipient.settled.or(contact.repeat.map(|span| recipient.at.after(span)));
             time.filter(|_| !is_acknowledged(incident)).map(|time| (NoticeKind::StillDown, time))
         }

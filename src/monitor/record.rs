@@ -224,6 +224,9 @@ pub enum NoticeKind {
     Down,
     /// It goes on.
     StillDown,
+    /// An operator has acknowledged it (N5). Release 0.6 cannot read this, so it is never in
+    /// [`Recipient::told`] or [`ContactState::sending`].
+    Acknowledged,
     /// It has ended.
     Up,
 }
@@ -235,6 +238,7 @@ impl NoticeKind {
         match self {
             Self::Down => "down",
             Self::StillDown => "still-down",
+            Self::Acknowledged => "acknowledged",
             Self::Up => "up",
         }
     }

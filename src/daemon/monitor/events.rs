@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::daemon::events::{DaemonEvent, Severity};
-use crate::monitor::message::{ContactMessage, SendOutcome};
+use crate::monitor::message::{ContactMessage, NoticeOutcome, SendOutcome};
 use crate::monitor::record::{ContactState, Incident, Record};
 use crate::settings::duration;
 use crate::system::clock;
@@ -98,9 +98,12 @@ fn ending(incident: &Incident) -> String {
 
 /// Logs what a contact has accepted. Failures become events once they are committed.
 pub(super) fn log_delivery(message: &ContactMessage, outcome: &SendOutcome) {
-    if let Some(first) = message.notices.first().filter(|_| outcome.delivered > 0) {
+    let all = message.notices.iter().enumerate();
+    let mut delivered = all.filter(|(index, _)| *outcome.of(*index) == NoticeOutcome::Delivered);
+    if let Some((_, first)) = delivered.next() {
         let (subject, state) = (&first.incident.subject, first.kind.word());
-        let more = (outcome.delivered > 1).then(|| format!(", and {} more", outcome.delivered - 1));
+        let more = Some(delivered.count()).filter(|count| *count > 0);
+        let more = more.map(|count| format!(", and {count} more"));
         log::info!("sent to {}: {subject} {state}{}", message.contact, more.unwrap_or_default());
     }
 }

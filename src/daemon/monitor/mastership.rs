@@ -199,8 +199,7 @@ impl MonitorMastership {
         });
         if let Err(reason) = started {
             let (kind, retry_after_ms) = (SendFailureKind::Temporary, None);
-            let failure = Some(SendFailure { kind, reason, retry_after_ms });
-            let outcome = SendOutcome { delivered: 0, failure };
+            let outcome = SendOutcome::of_all(Err(SendFailure { kind, reason, retry_after_ms }));
             self.monitor.deliver(LoopInput::Sent(Receipt { attempt, outcome }));
         }
     }
@@ -234,9 +233,8 @@ impl MonitorMastership {
             let started = self.start(settings, move |monitor, context| {
                 let _in_order = lock(&order);
                 let message = delivery::refresh(&monitor.committed().record, &contact.name);
-                if let Some(failure) =
-                    message.and_then(|message| contact::send(&contact, &message, context).failure)
-                {
+                let outcome = message.map(|message| contact::send(&contact, &message, context));
+                if let Some(failure) = outcome.as_ref().and_then(SendOutcome::failure) {
                     complain(format!("{}: {}", contact.name, failure.reason));
                 }
             });
@@ -258,6 +256,7 @@ impl MonitorMastership {
                 node: &monitor.node,
                 probes: &monitor.probe_context(),
                 may_send: &|| monitor.driver.acting().term_at(clock::now()) == Some(term),
+                reach_within: None,
                 purpose: SendPurpose::Alert,
             };
             body(&monitor, &context);

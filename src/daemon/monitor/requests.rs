@@ -147,16 +147,13 @@ impl Monitor {
         rehearsals.truncate(REHEARSALS_KEPT - 1);
         rehearsals.insert(0, (contact.name.clone(), incident.clone()));
         drop(rehearsals);
-        let message = ContactMessage {
-            contact: contact.name.clone(),
-            notices: vec![Notice { kind, reminders: 0, incident }],
-            is_repetition: false,
-            is_summary: false,
-        };
+        let notices = vec![Notice { kind, reminders: 0, incident }];
+        let message = ContactMessage::new(contact.name.clone(), notices);
         let (node, probes) = (&*self.node, &*self.probe_context());
-        let context = SendContext { settings, node, probes, may_send: &|| true, purpose };
-        if let Some(failure) = contact::send(contact, &message, &context).failure {
-            return Err(failure.reason);
+        let context =
+            SendContext { settings, node, probes, may_send: &|| true, reach_within: None, purpose };
+        if let Some(failure) = contact::send(contact, &message, &context).failure() {
+            return Err(failure.reason.clone());
         }
         let mut states = committed.record.contacts.iter();
         if states.any(|state| state.name == contact.name && state.failures.is_some())

@@ -67,11 +67,12 @@ fn only_a_request_that_was_sent_may_have_been_delivered() {
 }
 
 #[test]
-fn separate_notices_stop_at_the_first_failure() {
+fn a_failed_notice_holds_up_only_the_later_ones_of_its_incident() {
     let mock =
         mock::http(|it| response(if it.body.contains("shop/3") { 500 } else { 200 }, "", ""));
-    let outcome = Sender::to(&mock.at("webhook: \"URL\"")).send(&message(&[1, 2, 3, 4].map(down)));
-    assert_eq!((outcome.delivered, mock.all().len()), (2, 3));
+    let notices = [down(3), super::up(3), down(4)];
+    let outcome = Sender::to(&mock.at("webhook: \"URL\"")).send(&message(&notices));
+    assert_eq!((outcome.delivered(2), outcome.delivered(3), mock.all().len()), (0, 1, 2));
 }
 
 #[test]
@@ -81,8 +82,8 @@ fn whenever_the_lease_ends_the_outcome_counts_exactly_what_arrived() {
     for lease in 0.. {
         sender.lease.set(lease);
         let outcome = sender.send(&message(&[down(1), down(2)]));
-        assert_eq!(outcome.delivered, mock.all().len());
-        let Some(failure) = outcome.failure else { return assert!(lease >= 4) };
+        assert_eq!(outcome.delivered(2), mock.all().len());
+        let Some(failure) = outcome.failure() else { return assert!(lease >= 4) };
         assert_eq!(failure.kind, LeaseEnded);
     }
 }

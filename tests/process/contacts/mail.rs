@@ -130,8 +130,8 @@ fn no_mail_is_completed_after_the_lease_has_ended() {
     for lease in 0.. {
         sender.lease.set(lease);
         let outcome = sender.send(&message(&[down(1)]));
-        assert_eq!(outcome.delivered, mock.all().len());
-        let Some(failure) = outcome.failure else { return assert!(lease >= 9) };
+        assert_eq!(outcome.delivered(1), mock.all().len());
+        let Some(failure) = outcome.failure() else { return assert!(lease >= 9) };
         assert_eq!(failure.kind, LeaseEnded);
     }
 }

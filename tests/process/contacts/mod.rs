@@ -72,7 +72,14 @@ impl Sender {
     fn with_context<T>(&self, act: impl FnOnce(&SendContext<'_>) -> T) -> T {
         let Self { settings, probes, purpose, lease, .. } = self;
         let may_send = &|| lease.replace(lease.get().saturating_sub(1)) > 0;
-        act(&SendContext { settings, node: "alpha", probes, may_send, purpose: *purpose })
+        act(&SendContext {
+            settings,
+            node: "alpha",
+            probes,
+            may_send,
+            reach_within: None,
+            purpose: *purpose,
+        })
     }
 
     fn send(&self, message: &ContactMessage) -> SendOutcome {
@@ -85,21 +92,20 @@ impl Sender {
 
     #[track_caller]
     fn delivers(&self, notices: &[Notice]) {
-        let all = SendOutcome { delivered: notices.len(), failure: None };
-        assert_eq!(self.send(&message(notices)), all, "{}", self.settings.contacts[0].kind());
+        let (outcome, kind) = (self.send(&message(notices)), self.settings.contacts[0].kind());
+        assert_eq!(outcome.delivered(notices.len()), notices.len(), "{kind}: {outcome:?}");
     }
 
     #[track_caller]
     fn failure(&self) -> SendFailure {
         let outcome = self.send(&message(&[down(1)]));
-        assert_eq!(outcome.delivered, 0);
-        outcome.failure.unwrap()
+        assert_eq!(outcome.delivered(1), 0);
+        outcome.failure().unwrap().clone()
     }
 }
 
 fn message(notices: &[Notice]) -> ContactMessage {
-    let (contact, notices) = ("ops".into(), notices.to_vec());
-    ContactMessage { contact, notices, is_repetition: false, is_summary: false }
+    ContactMessage::new("ops".into(), notices.to_vec())
 }
 
 fn about(number: u64, check: &str, reason: &str) -> Notice {

@@ -15,7 +15,7 @@ use crate::process::looks::eventually;
 fn the_format_of_the_webhook_is_fixed() {
     let mock = mock::accepting();
     let repeated = ContactMessage { is_repetition: true, ..message(&[down(7), up(7)]) };
-    assert_eq!(Sender::to(&mock.at("webhook: \"URL\"")).send(&repeated).delivered, 2);
+    assert_eq!(Sender::to(&mock.at("webhook: \"URL\"")).send(&repeated).delivered(2), 2);
     let notice = |state, since| {
         json!({"schema": 1, "incident": "prod/shop/7", "check": "shop", "state": state,
             "since": since, "reason": "status 503", "seen_by": ["alpha", "bravo"],

@@ -11,7 +11,7 @@ use super::{Sender, about, assert_has, document, down, many, message, mock, up};
 fn said(more: &str, purpose: SendPurpose, message: &ContactMessage) -> String {
     let mock = mock::accepting();
     let keys = mock.at(&format!("gotify: {{server: \"URL\", token: t}}, {more}"));
-    assert_eq!(Sender { purpose, ..Sender::to(&keys) }.send(message).failure, None);
+    assert_eq!(Sender { purpose, ..Sender::to(&keys) }.send(message).failure(), None);
     let request = mock.only();
     format!("{}\n{}", request.text("/title"), request.text("/message"))
 }

@@ -153,7 +153,9 @@ impl Oracles {
             let before = self.heard.insert(key, (number, notice.kind == NoticeKind::Up));
             let is_in_order = match notice.kind {
                 NoticeKind::Down => before.is_none_or(|(_, has_ended)| has_ended),
-                NoticeKind::StillDown | NoticeKind::Up => before == Some((number, false)),
+                NoticeKind::StillDown | NoticeKind::Acknowledged | NoticeKind::Up => {
+                    before == Some((number, false))
+                }
             };
             assert!(is_in_order, "each \"down\" is followed by its \"recovered\"");
         }

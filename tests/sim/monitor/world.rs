@@ -9,7 +9,9 @@ use std::time::Duration;
 use crate::monitor::command::MonitorCommand;
 use crate::monitor::config::{CheckPolicy, ContactPolicy, MonitorConfig, Name};
 use crate::monitor::coordinator::Coordinator;
-use crate::monitor::message::{ContactMessage, Receipt, SendFailure, SendFailureKind, SendOutcome};
+use crate::monitor::message::{
+    ContactMessage, NoticeOutcome, Receipt, SendFailure, SendFailureKind, SendOutcome,
+};
 use crate::monitor::observation::{ProbeOutcome, ProbeResult};
 use crate::monitor::record::{AttemptId, CheckState, Record, Subject};
 use crate::monitor::reports::{ObservationBatch, ReportTable};
@@ -166,7 +168,7 @@ impl World {
         let Some(master) = self.master.take() else { return };
         let unsent = master.outgoing.iter().map(|(attempt, _)| Receipt {
             attempt: *attempt,
-            outcome: SendOutcome { delivered: 0, failure: failure(SendFailureKind::LeaseEnded) },
+            outcome: outcome(0, failure(SendFailureKind::LeaseEnded)),
         });
         self.machines[master.node].receipts.extend(unsent.chain(master.answers));
     }
@@ -296,8 +298,13 @@ impl World {
         message.notices.truncate(accepted);
         let is_answered = provider != Provider::Hangs;
         self.arrivals.push(Arrival { second: self.second, term: self.term, is_answered, message });
-        SendOutcome { delivered: if is_answered { accepted } else { 0 }, failure }
+        outcome(if is_answered { accepted } else { 0 }, failure)
     }
+}
+
+fn outcome(delivered: usize, failure: Option<SendFailure>) -> SendOutcome {
+    let each = vec![NoticeOutcome::Delivered; delivered];
+    SendOutcome { each, ..SendOutcome::of_all(failure.map_or(Ok(Vec::new()), Err)) }
 }
 
 fn failure(kind: SendFailureKind) -> Option<SendFailure> {

@@ -31,6 +31,8 @@ pub(super) fn pagerduty(
         .text("dedup_key", &*wording.thread(notice));
     let event = if notice.kind == NoticeKind::Up {
         event.text("event_action", "resolve")
+    } else if notice.kind == NoticeKind::Acknowledged {
+        event.text("event_action", "acknowledge")
     } else {
         let [check, .., subject, text] = &wording.variables(notice);
         let summary = match wording.contact.subject {
@@ -82,7 +84,9 @@ fn alert(wording: &Wording<'_>, notice: &Notice, own: &[(String, String)]) -> St
     let annotations = Object::new().text("summary", &**subject).text("description", &**text);
     let ends = match notice.kind {
         NoticeKind::Up => incident.ended.unwrap_or(wording.now),
-        NoticeKind::Down | NoticeKind::StillDown => wording.now.after(ALERT_LIFETIME),
+        NoticeKind::Down | NoticeKind::StillDown | NoticeKind::Acknowledged => {
+            wording.now.after(ALERT_LIFETIME)
+        }
     };
     Object::new()
         .raw("labels", &labels.end())

@@ -18,6 +18,8 @@ mod webhook;
 mod alerts;
 mod command;
 
+use std::time::Duration;
+
 use self::attempt::Attempt;
 use self::wording::Wording;
 use crate::daemon::monitor::client::ProbeContext;
@@ -25,6 +27,11 @@ use crate::monitor::message::{ContactMessage, Notice, SendFailure, SendOutcome};
 use crate::settings::monitoring::Monitoring;
 use crate::settings::monitoring::channel::ContactChannel;
 use crate::settings::monitoring::contacts::{Contact, Heartbeat, TIMEOUT_DEFAULT};
+use crate::system::poll::Deadline;
+
+/// After this long an attempt begins no further notice. The rest go into another attempt, so that
+/// slow answers do not add up (N10).
+const BATCH_TIME: Duration = Duration::from_secs(5);
 
 /// What sending needs beside the contact and the message.
 #[derive(Clone, Copy)]
@@ -37,6 +44,9 @@ pub struct SendContext<'a> {
     pub probes: &'a ProbeContext,
     /// Whether the lease still holds. It is asked before every write (N2).
     pub may_send: &'a dyn Fn() -> bool,
+    /// A shorter limit than the contact's timeout for reaching the server: name resolution,
+    /// connection, TLS and the greeting of SMTP. It is set while another voter could try (N8).
+    pub reach_within: Option<Duration>,
     /// Why the message is sent.
     pub purpose: SendPurpose,
 }
@@ -62,20 +72,27 @@ impl SendPurpose {
     }
 }
 
-/// Sends `message`. Each request takes at most the contact's timeout; the first failure ends it.
-#[must_use]
+/// Sends `message`. Each request takes at most the contact's timeout.
 pub fn send(contact: &Contact, message: &ContactMessage, context: &SendContext<'_>) -> SendOutcome {
-    let notices = &message.notices;
-    if notices.is_empty() {
-        return SendOutcome { delivered: 0, failure: None };
+    let is_addressed = |only: &String| match &contact.channel {
+        ContactChannel::Email(email) => email.to.iter().any(|to| **to == **only),
+        ContactChannel::Chat(..)
+        | ContactChannel::Alertmanager { .. }
+        | ContactChannel::Webhook(..)
+        | ContactChannel::PagerDuty { .. }
+        | ContactChannel::Command(_) => false,
+    };
+    if message.notices.is_empty() || !message.only.iter().all(is_addressed) {
+        return SendOutcome::of_all(Ok(Vec::new()));
     }
     let attempt = &Attempt::new(context, &contact.transport, contact.timeout);
     let wording = &Wording::new(contact, message, context);
-    let together = |sent: Result<(), SendFailure>| sent.err().map(|failure| (0, failure));
+    let together = |sent: Result<(), SendFailure>| SendOutcome::of_all(sent.map(|()| Vec::new()));
     let each = |send: &dyn Fn(&Notice) -> Result<(), SendFailure>| {
-        notices.iter().enumerate().find_map(|(index, notice)| Some((index, send(notice).err()?)))
+        let deadline = Deadline::after(BATCH_TIME);
+        SendOutcome::of_each(&message.notices, send, || deadline.has_passed())
     };
-    let failed = match &contact.channel {
+    match &contact.channel {
         ContactChannel::Email(email) => {
             together(smtp::send(attempt, email, &mail::compose(wording, email)))
         }
@@ -90,10 +107,6 @@ pub fn send(contact: &Contact, message: &ContactMessage, context: &SendContext<'
             each(&|notice| alerts::pagerduty(attempt, wording, notice, server, key, severity))
         }
         ContactChannel::Command(words) => each(&|it| command::run(attempt, wording, it, words)),
-    };
-    match failed {
-        Some((delivered, failure)) => SendOutcome { delivered, failure: Some(failure) },
-        None => SendOutcome { delivered: notices.len(), failure: None },
     }
 }
 

@@ -49,7 +49,9 @@ pub(super) fn fixed_format(wording: &Wording<'_>, notice: &Notice) -> String {
         NoticeKind::Down | NoticeKind::StillDown if incident.is_flapping => {
             format!("flapping: {}", incident.reason)
         }
-        NoticeKind::Down | NoticeKind::StillDown | NoticeKind::Up => incident.reason.to_string(),
+        NoticeKind::Down | NoticeKind::StillDown | NoticeKind::Acknowledged | NoticeKind::Up => {
+            incident.reason.to_string()
+        }
     };
     let since = incident.ended.filter(|_| notice.kind == NoticeKind::Up).unwrap_or(incident.since);
     let fields = Object::new()

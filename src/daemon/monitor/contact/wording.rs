@@ -170,7 +170,9 @@ impl<'a> Wording<'a> {
                 format!("{name} is flapping between up and down")
             }
             NoticeKind::Down => format!("{name} is down"),
-            NoticeKind::StillDown => format!("{name} is still down after {lasted}"),
+            NoticeKind::StillDown | NoticeKind::Acknowledged => {
+                format!("{name} is still down after {lasted}")
+            }
         }
     }
 
@@ -294,7 +296,7 @@ fn verb(notice: &Notice) -> &'static str {
         NoticeKind::Up => recovered,
         NoticeKind::Down | NoticeKind::StillDown if notice.incident.is_flapping => flapping,
         NoticeKind::Down => down,
-        NoticeKind::StillDown => still_down,
+        NoticeKind::StillDown | NoticeKind::Acknowledged => still_down,
     }
 }
 
