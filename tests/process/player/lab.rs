@@ -126,7 +126,9 @@ impl Lab {
             ["systemctl", "stop", "quorate"] | ["rc-service", "quorate", "stop"] => {
                 self.stop(machine, Signal::TERM);
             }
-            ["systemctl", "restart", "quorate"] | ["reboot"] => {
+            ["systemctl", "restart", "quorate"]
+            | ["rc-service", "quorate", "restart"]
+            | ["reboot"] => {
                 self.stop(machine, Signal::TERM);
                 self.start(machine);
             }

@@ -8,11 +8,21 @@ use std::path::Path;
 use super::super::command::{Outcome, QUORATE};
 use super::super::installing::{SHIPPED, copy};
 use super::eventually;
-use super::inits::Machine;
+use super::inits::{Machine, command};
 
 /// What the system's own tools leave where users were made, and what belongs to the other nodes.
-const TRACES: [&str; 8] =
-    ["passwd", "shadow", "group", "/etc/subuid", "/etc/subgid", ".pwd.lock", "bravo", "charlie"];
+const TRACES: [&str; 10] = [
+    "passwd",
+    "shadow",
+    "group",
+    "/etc/subuid",
+    "/etc/subgid",
+    ".pwd.lock",
+    "bravo",
+    "charlie",
+    "shop",
+    "till",
+];
 
 /// The nodes of the cluster; the first is the one that is installed.
 const NODES: [(&str, &str); 3] = [
@@ -84,6 +94,36 @@ impl Host {
             _ => drop(self.machine.must("systemctl enable --now quorate")),
         }
         eventually("it answers", || self.ask("status").code == 0);
+    }
+
+    /// Starts a service that depends on quorate, and one that depends on that service.
+    fn start_dependents(&self) {
+        let deeds = "while sleep 1; do :; done";
+        for (name, needs) in [("shop", "quorate"), ("till", "shop")] {
+            self.machine.define(name, deeds);
+            match self.init {
+                "openrc" => {
+                    let how = format!("command_background=yes\npidfile=/run/{name}.pid");
+                    let needs = format!("depend() {{ need {needs}; }}");
+                    let text = [how, command(name, deeds), needs].join("\n");
+                    self.machine.define_for_openrc(name, &text);
+                }
+                "systemd" => {
+                    let text = format!("[Unit]\nRequires={needs}.service\nAfter={needs}.service\n");
+                    let path = format!("etc/systemd/system/{name}.service.d/needs.conf");
+                    self.machine.write(&path, &text);
+                    self.machine.must("systemctl daemon-reload");
+                }
+                _ => {}
+            }
+            self.machine.order("start", name);
+        }
+    }
+
+    fn runs_dependents(&self) {
+        for name in ["shop", "till"] {
+            eventually(&format!("{name} runs"), || self.machine.count(name) > 0);
+        }
     }
 
     fn ask(&self, words: &str) -> Outcome {
@@ -158,7 +198,9 @@ fn lives(init: &'static str, meanwhile: impl FnOnce(&Host)) {
     host.start();
     host.lead();
     host.runs_as("quorate");
+    host.start_dependents();
     meanwhile(&host);
+    host.runs_dependents();
     host.install("--uninstall").printed();
     assert!(host.machine.file("var/lib/quorate/state").exists());
     host.install("").printed();
