@@ -101,6 +101,9 @@ fn two_nodes_join_a_founded_one_and_all_three_vote() {
         outcome.printed();
         assert!(join(&node, &token, &[]).printed().is_empty(), "a second time changes nothing");
         node.start();
+        eventually("its daemon answers", || told(&node));
+        let again = join(&node, &token, &[]);
+        assert!(again.code == 0 && again.stderr.contains("its daemon is running"), "{again:?}");
         cluster.nodes.push(node);
         until_needed(&mut cluster, "alpha", need);
         let part = &token[40..80];

@@ -143,11 +143,14 @@ fn a_node_with_a_state_prints_its_line_and_starts_no_other_cluster() {
 }
 
 #[test]
-fn a_running_node_prints_its_line_and_is_not_founded() {
+fn on_a_running_node_init_can_be_repeated_and_changes_nothing() {
     let (workshop, text) = founded();
     let _daemon = StateDir::open(&workshop.state_path()).unwrap();
     assert!(text.ends_with(&init(&workshop).unwrap().text));
-    assert_eq!(init_from(&workshop, &text).unwrap_err().code, failure::TRY_AGAIN);
+    assert_eq!(init_cluster(&workshop).unwrap().text, text);
+    assert!(init_from(&workshop, &text).unwrap().notes[0].contains("nothing to do"));
+    let other = init_from(&workshop, &format!("{text}# another file\n"));
+    assert_eq!(other.unwrap_err().code, failure::CANNOT_CREATE);
 }
 
 #[test]

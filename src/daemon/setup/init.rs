@@ -97,7 +97,7 @@ pub fn prepare(options: &InitOptions) -> Result<CommandOutput, Failure> {
     if from.is_none() {
         plan.address.clone()?;
     }
-    let directory = open(options)?;
+    let directory = open(&options.paths)?;
     let mut notes = Vec::new();
     if from.is_none() {
         notes.extend(leave_loopback(&mut plan));
@@ -120,15 +120,12 @@ struct From {
 }
 
 /// Opens and locks the state directory. Where a daemon is running, state and keys exist already, so
-/// the node's line can be printed without the lock.
-fn open(options: &InitOptions) -> Result<StateDir, Failure> {
-    let path = &options.paths.state_dir.path;
-    let only_asks = options.from.is_none() && options.cluster.is_none();
+/// it is only read: a command that is repeated there finds that it has nothing to do.
+pub(super) fn open(paths: &Paths) -> Result<StateDir, Failure> {
+    let path = &paths.state_dir.path;
     match StateDir::make(path) {
-        Err(failure) if failure.code == failure::TRY_AGAIN && only_asks => {
-            StateDir::open_read_only(path)
-                .and_then(|found| if found.has(STATE_FILE) { Ok(found) } else { Err(failure) })
-        }
+        Err(failure) if failure.code == failure::TRY_AGAIN => StateDir::open_read_only(path)
+            .and_then(|found| if found.has(STATE_FILE) { Ok(found) } else { Err(failure) }),
         outcome => outcome,
     }
 }
@@ -146,8 +143,8 @@ pub(crate) fn introduce(
     let text = match (cluster_name, &state) {
         (Some(name), Some(state)) if name == &*state.committed.config.name => {
             notes.push(format!(
-                "this node belongs to cluster {name} already, whose cluster.yaml this is: start \
-                 `quorate serve`"
+                "this node belongs to cluster {name} already, whose cluster.yaml this is{}",
+                if directory.is_locked() { ": start `quorate serve`" } else { "" }
             ));
             masked(&state.committed.body)
         }
@@ -244,7 +241,7 @@ fn may_replace(
         && state.identity.generation == document.config.generation;
     let (_, marks) = StateFile::read_marked(directory, parse_config)?;
     load_state::check_suspended(&marks)?;
-    Ok(is_unused && is_another)
+    Ok(is_unused && is_another && directory.is_locked())
 }
 
 fn found_already(
@@ -261,7 +258,9 @@ fn found_already(
     if !is_same {
         return Err(belongs_already(state));
     }
-    identity::spend_storage(directory)?;
+    if directory.is_locked() {
+        identity::spend_storage(directory)?;
+    }
     notes.push("this node has exactly this document already: nothing to do".to_owned());
     Ok(CommandOutput { text: String::new(), notes })
 }

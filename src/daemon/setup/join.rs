@@ -89,9 +89,9 @@ pub(super) fn joined(options: &JoinOptions, adjust: Adjust<'_>) -> Result<Comman
         token.seeds.iter_mut().for_each(|seed| at.clone_into(&mut seed.address));
     }
     let plan = plan(options, &token, adjust)?;
-    let directory = StateDir::make(&options.paths.state_dir.path)?;
+    let directory = init::open(&options.paths)?;
     if let Some(state) = init::state_if_there(&directory)? {
-        return belongs(&state, &token);
+        return belongs(&directory, &state, &token);
     }
     let id = plan.settings.id.clone();
     let keys = identity::keys_or_new(&directory, &id)?;
@@ -157,15 +157,19 @@ fn plan(options: &JoinOptions, token: &Token, adjust: Adjust<'_>) -> Result<Init
 }
 
 /// If the node already has a state of that cluster, there is nothing to do.
-fn belongs(state: &Durable, token: &Token) -> Result<CommandOutput, Failure> {
+fn belongs(directory: &StateDir, state: &Durable, token: &Token) -> Result<CommandOutput, Failure> {
     let name = &state.committed.config.name;
     if state.identity.cluster == token.cluster {
         if let Some(removal) = joining_members::removal(&state.accepted, &state.identity.node) {
             return Err(Failure::new(failure::CANNOT_CREATE, removal));
         }
+        let next = match directory.is_locked() {
+            true => "start it with `quorate serve`",
+            false => "its daemon is running",
+        };
         let note = format!(
-            "this node belongs to cluster {name} already: start it with `quorate serve`. If it was \
-             removed there while it was down, run `quorate init --renew` here and join again"
+            "this node belongs to cluster {name} already: {next}. If it was removed there while it \
+             was down, run `quorate init --renew` here and join again"
         );
         return Ok(CommandOutput { text: String::new(), notes: vec![note] });
     }

@@ -76,6 +76,11 @@ impl StateDir {
         Self::open(path)
     }
 
+    /// Whether this process holds the lock, and may write.
+    pub fn is_locked(&self) -> bool {
+        self.lock.is_some()
+    }
+
     /// Its path.
     #[must_use]
     pub fn path(&self) -> &Path {
