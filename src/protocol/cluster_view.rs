@@ -6,6 +6,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::hash::{Hash, Hasher};
 use core::mem;
+use core::time::Duration;
 
 use crate::protocol::activity::Activity;
 use crate::protocol::effects::{ChangeReason, Event, StopReason};
@@ -49,6 +50,8 @@ pub(crate) struct ClusterView {
     pub(crate) reason: Option<ChangeReason>,
     /// Whether this node heard the present master itself before it was only told of it.
     was_direct: bool,
+    /// The latest time at which the present master is known to have acted.
+    last_seen: Moment,
     ended: Option<Ended>,
     pub(crate) changes: u64,
     pub(crate) has_quorum: bool,
@@ -73,6 +76,7 @@ impl ClusterView {
             since: now,
             reason: None,
             was_direct: false,
+            last_seen: now,
             ended: None,
             changes: 0,
             has_quorum: false,
@@ -166,6 +170,10 @@ impl ClusterView {
 
     fn observe_master(&mut self, voter: &mut NodeState, now: Moment) {
         let evidence = current(voter, now);
+        let is_same = |it: &Evidence<'_>| self.master.as_ref().is_some_and(|old| old.id == *it.id);
+        if let Some(evidence) = evidence.filter(is_same) {
+            self.last_seen = self.last_seen.latest(evidence.seen);
+        }
         let is_known = match (&evidence, &self.master) {
             (Some(evidence), Some(master)) => evidence.is_for(master),
             (None, None) => true,
@@ -188,11 +196,12 @@ impl ClusterView {
             let reason = self.reason_for(current.as_ref(), voter);
             self.note_end_of(voter, new.as_ref(), &reason, now);
             self.changes = self.changes.saturating_add(1);
-            self.since = now;
+            let silent_for = self.silence(voter, now);
+            (self.since, self.last_seen) = (now, now);
             self.was_direct = false;
             self.reason = Some(reason.clone());
             let term = current.as_ref().map_or(voter.term(), |master| master.term);
-            voter.event(Event::MasterChanged { from: old, to: new, term, reason });
+            voter.event(Event::MasterChanged { from: old, to: new, term, reason, silent_for });
         }
         voter.has_known_master |= current.is_some();
         self.master = current;
@@ -214,6 +223,15 @@ impl ClusterView {
         let has_restarted = voter.has_restarted_since(&master.id, self.since);
         let (id, term) = (master.id.clone(), master.term);
         self.ended = Some(Ended { id, term, why, failback_to, has_restarted });
+    }
+
+    /// For how long the master that has just ended was not seen, unless it announced its end. A
+    /// promise, and the news of a crash, outlast the mastership itself.
+    fn silence(&self, voter: &NodeState, now: Moment) -> Option<Duration> {
+        self.master.as_ref()?;
+        let is_unannounced =
+            matches!(self.predecessor(voter)?.end, TermEnd::Silent | TermEnd::Crashed);
+        is_unannounced.then(|| now.held_since(self.last_seen))
     }
 
     /// The master before the present one, or before there was none.
@@ -259,7 +277,7 @@ impl ClusterView {
             && let Some(expected) = voter.failback_to.take()
             && new != Some(&expected)
         {
-            voter.note_term_length(&expected, core::time::Duration::ZERO, now);
+            voter.note_term_length(&expected, Duration::ZERO, now);
         }
     }
 
@@ -299,6 +317,8 @@ struct Evidence<'a> {
     id: &'a NodeId,
     term: Term,
     source: Source<'a>,
+    /// A time at which it acted.
+    seen: Moment,
 }
 
 /// A borrowed [`MasterSource`].
@@ -335,11 +355,11 @@ fn current(voter: &NodeState, now: Moment) -> Option<Evidence<'_>> {
     if let Activity::Acting { term, until } = voter.activity
         && !now.may_have_reached(until)
     {
-        return Some(Evidence { id: &voter.me, term, source: Source::Own });
+        return Some(Evidence { id: &voter.me, term, source: Source::Own, seen: now });
     }
     if let Some(promise) = voter.running_promise(now).filter(|promise| promise.is_acting) {
-        let Promise { holder: id, term, .. } = promise;
-        return Some(Evidence { id, term: *term, source: Source::Direct });
+        let Promise { holder: id, term, renewed, .. } = promise;
+        return Some(Evidence { id, term: *term, source: Source::Direct, seen: *renewed });
     }
     told(voter, now)
 }
@@ -352,10 +372,12 @@ fn told(voter: &NodeState, now: Moment) -> Option<Evidence<'_>> {
         let is_credible = *id != voter.me && !voter.has_released(id, term);
         // A master that is lost or replaced says nothing about itself any more.
         let is_gone = id == peer && (term < voter.term() || has_lapsed(voter, id, now));
-        (is_credible && !is_gone).then_some((id, term, peer))
+        (is_credible && !is_gone).then_some((id, term, peer, seen.last_heard))
     });
-    let (id, term, peer) = tales.max_by_key(|(_, term, _)| *term)?;
-    Some(Evidence { id, term, source: Source::ToldBy(peer) })
+    let (id, term, peer, heard) = tales.max_by_key(|(_, term, ..)| *term)?;
+    // A peer names its master for as long as its promise runs.
+    let seen = if id == peer { heard } else { heard.before(voter.dead_after()) };
+    Some(Evidence { id, term, source: Source::ToldBy(peer), seen })
 }
 
 /// Whether the promise to `id` has expired without another word from it. It still counts as heard

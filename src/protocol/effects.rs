@@ -273,6 +273,8 @@ pub enum Event {
         term: Term,
         /// How this node learned of the change.
         reason: ChangeReason,
+        /// If the previous master fell silent or crashed: the time since it was last seen acting.
+        silent_for: Option<Duration>,
     },
     /// This node hears a majority of the voters again, or no longer does.
     QuorumChanged {

@@ -456,6 +456,10 @@ pub struct ChangeReport {
     pub to: Option<String>,
     /// The new master's term; without one, this node's.
     pub term: u64,
+    /// If the previous master fell silent or crashed: how long before this event it was last seen
+    /// acting.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub silent_ms: Option<u64>,
 }
 
 /// When a history was read, and whether it is complete.

@@ -122,7 +122,8 @@ pub struct ReignReport {
     pub until: Option<String>,
     /// Duration, up to now if it has not ended.
     pub lasted_ms: u64,
-    /// False if it may have ended earlier: this daemon was killed and did not see the end.
+    /// False if this node did not see its start or its end: the master fell silent or crashed, or
+    /// this daemon was killed.
     pub exact: bool,
     /// The reason code for its start.
     pub began: String,

@@ -1,6 +1,6 @@
 //! The history after restarts and crashes: who was master, when, for how long, and why it ended.
 
-use quorate::wire::control::{EventReport, ReignReport};
+use quorate::wire::control::{EventReport, ReignReport, StatusReport};
 use serde::de::DeserializeOwned;
 
 use super::cluster::Cluster;
@@ -36,7 +36,11 @@ fn a_history_survives_kills_and_restarts_and_shows_who_was_master_for_how_long()
     assert_eq!(masters(cluster.node(&witness)), expected, "and the same after it was killed:");
     let before: Vec<ReignReport> = history(cluster.node(&witness), &[]);
     let reign = before.iter().find(|reign| reign.master.as_deref() == Some(&first)).unwrap();
-    assert!(reign.lasted_ms > 0 && reign.exact, "{reign:?}");
+    // No node is elected before the promises to the killed master have expired.
+    let gap = before.iter().find(|gap| gap.began == "promise-expired").unwrap();
+    let status = cluster.node(&witness).ask(&["status", "--json"]).printed();
+    let status: StatusReport = serde_json::from_str(&status).unwrap();
+    assert!(gap.lasted_ms >= status.dead_after_ms / 2 && !gap.exact, "{before:?}");
     assert_eq!(reign.ended.as_deref(), Some("promise-expired"));
     cluster.crash(&witness);
     // Nobody answers, and the file tells.

@@ -52,7 +52,7 @@ fn a_change_of_master_names_both_and_the_reason() {
     let changed = |from: Option<&str>, to: Option<&str>| {
         let [from, to] = [from, to].map(|id| id.map(node));
         let reason = ChangeReason::PromiseExpired;
-        sentence(&Event::MasterChanged { from, to, term: Term(7), reason })
+        sentence(&Event::MasterChanged { from, to, term: Term(7), reason, silent_for: None })
     };
     for (from, to, words) in [
         (Some("alpha"), None, "there is no master now, it was alpha"),
@@ -156,7 +156,13 @@ fn an_event_carries_its_reason_as_a_code() {
     let term = Term(7);
     for event in [
         Event::Demoted { term, reason: StopReason::Failback },
-        Event::MasterChanged { from: None, to: None, term, reason: ChangeReason::Released },
+        Event::MasterChanged {
+            from: None,
+            to: None,
+            term,
+            reason: ChangeReason::Released,
+            silent_for: None,
+        },
         Event::Alarm(Alarm::StopOverdue { term }),
     ] {
         ring.push_event(&event, &node("alpha"), term, at(""));

@@ -34,7 +34,7 @@ fn kept_while(directory: &Path, work: impl FnOnce(&mut EventRing)) -> Vec<Arc<Ev
 fn changed(ring: &mut EventRing, term: u64, to: Option<&str>) {
     let [from, to] = [None, to.map(node)];
     let reason = ChangeReason::Announced;
-    let event = Event::MasterChanged { from, to, term: Term(term), reason };
+    let event = Event::MasterChanged { from, to, term: Term(term), reason, silent_for: None };
     let stamp = Stamp { time: "2027-01-15T08:00:00.000Z".to_owned(), uptime_ms: term };
     ring.push_event(&event, &node("alpha"), Term(term), stamp);
 }

@@ -8,9 +8,10 @@
 //!
 //! Within one run of the daemon, durations are measured with its own clock, which cannot be set;
 //! across a restart there is only the wall clock. A term has one master and one mastership: if it
-//! is the same after a restart, it has lasted all the time.
+//! is the same after a restart, it has lasted all the time. A master that falls silent or crashes
+//! is counted until it was last seen, not until this node noticed.
 
-use core::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use crate::wire::codes::{DAEMON_STARTED, DAEMON_STOPPED};
 use crate::wire::control::{EventReport, HistoryEnd, ReignReport, SCHEMA};
@@ -33,6 +34,18 @@ struct Instant {
 }
 
 impl Instant {
+    fn before(&self, ms: u64) -> Self {
+        let wall = humantime::parse_rfc3339(&self.time).ok();
+        let wall = wall.and_then(|wall| wall.checked_sub(Duration::from_millis(ms)));
+        // humantime cannot format a time before 1970.
+        let time = wall.filter(|wall| *wall >= UNIX_EPOCH).map(humantime::format_rfc3339_millis);
+        Self {
+            time: time.map_or_else(|| self.time.clone(), |time| time.to_string()),
+            uptime_ms: self.uptime_ms.saturating_sub(ms),
+            run: self.run,
+        }
+    }
+
     fn since(&self, earlier: &Self) -> u64 {
         if self.run == earlier.run {
             return self.uptime_ms.saturating_sub(earlier.uptime_ms);
@@ -86,10 +99,10 @@ impl MastershipBuilder {
                 self.run += 1;
                 let at = self.instant(&event.time, event.uptime_ms);
                 self.close(&at, DAEMON_STARTED);
-                if let (true, Some((last, _))) = (was_watched, self.periods.last_mut()) {
-                    last.exact = false;
-                }
                 self.open(NO_MASTER, at, DAEMON_STARTED);
+                if was_watched {
+                    self.doubt_last_change();
+                }
             }
             DAEMON_STOPPED => {
                 let at = self.instant(&event.time, event.uptime_ms);
@@ -104,9 +117,19 @@ impl MastershipBuilder {
         let Some(change) = &event.change else { return };
         let at = self.instant(&event.time, event.uptime_ms);
         let reason = event.reason.as_deref().unwrap_or(&event.code);
+        if let Some(silent_ms) = change.silent_ms {
+            let last_seen = at.before(silent_ms);
+            let why = if change.to.is_some() { SUPERSEDED } else { reason };
+            self.close(&last_seen, why);
+            self.open(NO_MASTER, last_seen, why);
+            self.doubt_last_change();
+            if change.to.is_none() {
+                return;
+            }
+        }
         let ended = match (&change.from, &change.to) {
-            (Some(_), Some(_)) => SUPERSEDED,
-            (None, _) | (_, None) => reason,
+            (Some(_), Some(_)) if change.silent_ms.is_none() => SUPERSEDED,
+            (Some(_) | None, _) => reason,
         };
         self.close(&at, ended);
         match &change.to {
@@ -119,6 +142,11 @@ impl MastershipBuilder {
             }
             None => self.open(NO_MASTER, at, reason),
         }
+    }
+
+    /// This node did not see when the last period replaced the one before.
+    fn doubt_last_change(&mut self) {
+        self.periods.iter_mut().rev().take(2).for_each(|(period, _)| period.exact = false);
     }
 
     /// Reopens the last mastership if this is the same one, and it was followed only by a restart

@@ -131,9 +131,10 @@ fn reason(event: &Event) -> Option<&'static str> {
 
 /// The change of master, if there was one.
 fn change(event: &Event) -> Option<Box<ChangeReport>> {
-    let Event::MasterChanged { from, to, term, .. } = event else { return None };
+    let Event::MasterChanged { from, to, term, silent_for, .. } = event else { return None };
     let [from, to] = [from, to].map(|id| id.as_ref().map(NodeId::to_string));
-    Some(Box::new(ChangeReport { from, to, term: term.0 }))
+    let silent_ms = silent_for.map(|span| u64::try_from(span.as_millis()).unwrap_or(u64::MAX));
+    Some(Box::new(ChangeReport { from, to, term: term.0, silent_ms }))
 }
 
 /// The voters that refused their vote, with the codes of the reasons.
@@ -158,7 +159,7 @@ pub fn sentence(event: &Event) -> String {
         Event::StopConfirmed { term } => {
             format!("everything that ran as master of term {term} is stopped")
         }
-        Event::MasterChanged { from, to, term, reason } => {
+        Event::MasterChanged { from, to, term, reason, .. } => {
             let now = to.as_ref().map_or_else(
                 || "there is no master now".to_owned(),
                 |to| format!("{to} is master now"),

@@ -27,6 +27,7 @@ fn change(uptime_ms: u64, from: Option<&str>, to: Option<(&str, u64)>, why: &str
         from,
         to: to.map(|(master, _)| master.to_owned()),
         term: to.map_or(1, |(_, term)| term),
+        silent_ms: None,
     };
     let reason = Some(why.to_owned());
     EventReport { reason, change: Some(Box::new(change)), ..at("master-changed", uptime_ms) }
@@ -85,6 +86,25 @@ fn a_failover_is_two_masterships_with_a_gap_between() {
 }
 
 #[test]
+fn the_time_without_a_master_begins_when_a_silent_one_was_last_seen() {
+    let mut events = failover();
+    events.push(change(70_000, Some("bravo"), Some(("alpha", 5)), "announced"));
+    for (index, silent_ms) in [(3, 3_500), (5, 600)] {
+        events[index].change.as_mut().unwrap().silent_ms = Some(silent_ms);
+    }
+    let periods = periods(&events, None);
+    let wanted = [
+        row("alpha 3", "~56500", "promise-expired"),
+        row("no-master", "~4700", "elected-here"),
+        row("bravo 4", "~6700", "ended-superseded"),
+        row("no-master", "~600", "announced"),
+        row("alpha 5", "0", ""),
+    ];
+    assert_eq!(told(&periods)[1..], wanted);
+    assert_eq!(periods[2].from, "2027-01-15T08:00:57.500Z");
+}
+
+#[test]
 fn without_a_daemon_the_last_mastership_lasted_as_long_as_its_last_event_says() {
     let events = [failover(), vec![at("alarm-stall", 63_000)]].concat();
     assert_eq!(told(&periods(&events, None)).pop(), Some(row("bravo 4", "300", "")));
@@ -118,7 +138,7 @@ fn a_daemon_that_was_killed_saw_no_end_and_says_at_most_how_long() {
     let events = [failover(), more.to_vec()].concat();
     let told = told(&periods(&events, None));
     assert_eq!(told[3], row("bravo 4", "~3538000", "daemon-started"));
-    assert_eq!(told[4], row("no-master", "2000", "announced"));
+    assert_eq!(told[4], row("no-master", "~2000", "announced"));
 }
 
 #[test]

@@ -30,7 +30,7 @@ fn change(term: u64, from: Option<&str>, to: Option<&str>, reason: &str) -> Even
         code: "master-changed".to_owned(),
         level: "info".to_owned(),
         reason: Some(reason.to_owned()),
-        change: Some(Box::new(ChangeReport { from, to, term })),
+        change: Some(Box::new(ChangeReport { from, to, term, silent_ms: None })),
         refusals: std::collections::BTreeMap::new(),
         lost: 0,
         message: String::new(),
@@ -109,7 +109,7 @@ fn a_term_that_this_node_won_before_a_restart_says_nothing_of_the_master_before(
 
 /// What `a` tells of a change of master in a simulated cluster.
 fn told(event: &Event) -> Option<EventReport> {
-    let Event::MasterChanged { from, to, term, reason } = event else { return None };
+    let Event::MasterChanged { from, to, term, reason, .. } = event else { return None };
     let [from, to] = [from, to].map(|name| name.as_ref().map(|name| name.as_str()));
     let reason = if *reason == ChangeReason::Released { "released" } else { "another" };
     Some(change(term.0, from, to, reason))
