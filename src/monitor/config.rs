@@ -22,6 +22,46 @@ pub struct MonitorConfig {
     pub checks: BTreeMap<Name, CheckPolicy>,
     /// The contacts.
     pub contacts: BTreeMap<Name, ContactPolicy>,
+    pub watch: WatchPolicy,
+}
+
+/// What the monitor reports about itself, and after how long (M8-M11). `None` turns a report off.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct WatchPolicy {
+    /// The contacts for nodes, failovers and the quorum.
+    pub notify: Vec<Name>,
+    /// How long a voter may be silent.
+    pub nodes: Option<Duration>,
+    /// How long a voter may be without a quorum.
+    pub quorum: Option<Duration>,
+    /// Replaces shorter delays after a clean stop, and while a machine has just booted.
+    pub reboot: Duration,
+    /// For how many of its intervals a check may have no verdict.
+    pub checks: Option<u32>,
+    pub reports_failovers: bool,
+}
+
+impl WatchPolicy {
+    pub const OFF: Self = Self {
+        notify: Vec::new(),
+        nodes: None,
+        quorum: None,
+        reboot: Duration::from_secs(600),
+        checks: None,
+        reports_failovers: false,
+    };
+
+    /// The default settings.
+    pub fn new(notify: Vec<Name>) -> Self {
+        let [nodes, quorum] = [30, 120].map(|seconds| Some(Duration::from_secs(seconds)));
+        Self { notify, nodes, quorum, checks: Some(3), ..Self::OFF }
+    }
+}
+
+impl Default for WatchPolicy {
+    fn default() -> Self {
+        Self::OFF
+    }
 }
 
 /// How the state of a check is found.

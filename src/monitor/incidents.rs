@@ -137,7 +137,9 @@ impl IncidentTracker {
     fn withdraw(&mut self, record: &mut Record, config: &MonitorConfig, now: WallTime) {
         let is_paused = |subject: &Subject| match subject {
             Subject::Contact(name) => config.contacts.get(name).map(|it| it.is_paused),
-            Subject::Check(name, node) => {
+            Subject::Node(_) => config.watch.nodes.map(|_| false),
+            Subject::Failover | Subject::Quorum(_) => Some(false),
+            Subject::Check(name, node) | Subject::Unwatched(name, node) => {
                 let check = config.checks.get(name)?;
                 let fits = node.is_some() == (check.mode == CheckMode::EachNode)
                     && node.as_ref().is_none_or(|node| check.nodes.contains(node));

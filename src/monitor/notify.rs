@@ -20,8 +20,8 @@ pub(super) fn is_silenced(
     windows: &BTreeSet<Name>,
     now: WallTime,
 ) -> bool {
-    let is_covered = |name: &Name| windows.contains(name) || record.silence_of(name, now).is_some();
-    incident.subject.check().is_some_and(is_covered) && keeps(MonitorRule::Silences)
+    let is_covered = |name: &str| windows.contains(name) || record.silence_of(name, now).is_some();
+    incident.subject.silence_name().is_some_and(is_covered) && keeps(MonitorRule::Silences)
 }
 
 /// Adds the contacts whose time has come to each open incident. From then on they get its beginning
@@ -41,11 +41,11 @@ pub(super) fn add_recipients(
             continue;
         }
         let incident = &mut record.incidents[index];
-        let check = incident.subject.check().and_then(|name| config.checks.get(name));
+        let named = incident.subject.contacts(config);
         for (name, contact) in &config.contacts {
             // A failing contact concerns all others (N3).
             let is_concerned =
-                check.map_or(!incident.subject.is_contact(name), |it| it.notify.contains(name));
+                named.map_or(!incident.subject.is_contact(name), |it| it.contains(name));
             let is_time =
                 now.since(incident.since) >= contact.after || !keeps(MonitorRule::Escalation);
             if is_concerned && is_time && !contact.is_paused {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::monitor::config::{CheckMode, CheckPolicy, Name};
+use crate::monitor::config::{CheckMode, CheckPolicy, MonitorConfig, Name};
 use crate::monitor::time::WallTime;
 
 /// Most open incidents. A further one is opened when there is room.
@@ -18,6 +18,10 @@ pub const OPEN_MAX: usize = 1000;
 pub const UNDELIVERED_MAX: usize = 1000;
 /// How many ended incidents are kept beyond those, for people.
 pub const ENDED_KEPT: usize = 50;
+
+/// Stands for the cluster itself where silences name checks and nodes. No name is empty, so only a
+/// silence of everything covers it.
+pub const WHOLE_CLUSTER: &str = "";
 
 /// Everything that a master takes over from its predecessor.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -47,6 +51,14 @@ pub enum Subject {
     Check(Name, Option<Name>),
     /// A contact to which nothing can be delivered (N3).
     Contact(Name),
+    /// A voter that does not respond (M8).
+    Node(Name),
+    /// The change of master after one was lost (M8).
+    Failover,
+    /// The quorum, as missed by this voter and those that it reaches (M10).
+    Quorum(Name),
+    /// The monitoring of a check that has no verdict, and the node if each has its own (M11).
+    Unwatched(Name, Option<Name>),
 }
 
 impl Subject {
@@ -61,7 +73,27 @@ impl Subject {
     #[must_use]
     pub fn check(&self) -> Option<&Name> {
         match self {
-            Self::Check(name, _) => Some(name),
+            Self::Check(name, _) | Self::Unwatched(name, _) => Some(name),
+            Self::Contact(_) | Self::Node(_) | Self::Failover | Self::Quorum(_) => None,
+        }
+    }
+
+    /// The contacts that cluster.yaml names for it; none for a contact, which concerns the others.
+    pub fn contacts<'a>(&self, config: &'a MonitorConfig) -> Option<&'a [Name]> {
+        match self {
+            Self::Check(name, _) | Self::Unwatched(name, _) => {
+                Some(config.checks.get(name).map_or(&[], |check| &check.notify))
+            }
+            Self::Node(_) | Self::Failover | Self::Quorum(_) => Some(&config.watch.notify),
+            Self::Contact(_) => None,
+        }
+    }
+
+    /// The name under which silences and maintenance windows cover it, if they do.
+    pub fn silence_name(&self) -> Option<&str> {
+        match self {
+            Self::Check(name, _) | Self::Unwatched(name, _) | Self::Node(name) => Some(name),
+            Self::Failover | Self::Quorum(_) => Some(WHOLE_CLUSTER),
             Self::Contact(_) => None,
         }
     }
@@ -79,27 +111,45 @@ impl fmt::Display for Subject {
             Self::Check(name, None) => f.write_str(name),
             Self::Check(name, Some(node)) => write!(f, "{name} on {node}"),
             Self::Contact(name) => write!(f, "contact {name}"),
+            Self::Node(name) => write!(f, "node {name}"),
+            Self::Failover => f.write_str("master"),
+            Self::Quorum(node) => write!(f, "quorum at {node}"),
+            Self::Unwatched(name, None) => write!(f, "monitoring of {name}"),
+            Self::Unwatched(name, Some(node)) => write!(f, "monitoring of {name} on {node}"),
         }
     }
 }
 
-/// Keys of JSON are text. No name is empty or contains a tab.
+/// Keys of JSON are text. No name is empty, contains a tab, or ends in a space. Releases before 0.7
+/// read a subject that does end in one as a check that was removed, and withdraw its incident.
 impl From<Subject> for String {
     fn from(subject: Subject) -> Self {
         match subject {
             Subject::Check(name, None) => name.to_string(),
             Subject::Check(name, Some(node)) => format!("{name}\t{node}"),
             Subject::Contact(name) => format!("\t{name}"),
+            Subject::Unwatched(name, Some(node)) => format!("monitoring of {name} \t{node}"),
+            Subject::Node(_) | Subject::Failover | Subject::Quorum(_) | Subject::Unwatched(..) => {
+                format!("{subject} ")
+            }
         }
     }
 }
 
 impl From<String> for Subject {
     fn from(text: String) -> Self {
-        match text.split_once('\t') {
-            None => Self::Check(text.into(), None),
-            Some(("", name)) => Self::Contact(name.into()),
-            Some((name, node)) => Self::Check(name.into(), Some(node.into())),
+        let (first, node) = match text.split_once('\t') {
+            None => (text.as_str(), None),
+            Some(("", name)) => return Self::Contact(name.into()),
+            Some((first, node)) => (first, Some(Name::from(node))),
+        };
+        let named = |prefix| first.strip_prefix(prefix)?.strip_suffix(' ').map(Name::from);
+        match (named("node "), named("quorum at "), named("monitoring of "), node) {
+            (Some(name), _, _, None) => Self::Node(name),
+            (_, Some(name), _, None) => Self::Quorum(name),
+            (_, _, Some(name), node) => Self::Unwatched(name, node),
+            (.., None) if first == "master " => Self::Failover,
+            (.., node) => Self::Check(first.into(), node),
         }
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::daemon::core::driver::Driver;
 use crate::daemon::monitor::events;
 use crate::daemon::monitor::windows::Windows;
-use crate::monitor::config::MonitorConfig;
+use crate::monitor::config::{MonitorConfig, WatchPolicy};
 use crate::monitor::record::Record;
 use crate::protocol::durable::Document;
 use crate::settings::monitoring::{self, Monitoring};
@@ -35,8 +35,11 @@ impl CommittedState {
 
     /// The checks and contacts; none of either if the document has no monitoring.
     pub(super) fn config(&self) -> &MonitorConfig {
-        static NONE: MonitorConfig =
-            MonitorConfig { checks: BTreeMap::new(), contacts: BTreeMap::new() };
+        static NONE: MonitorConfig = MonitorConfig {
+            checks: BTreeMap::new(),
+            contacts: BTreeMap::new(),
+            watch: WatchPolicy::OFF,
+        };
         self.monitoring().map_or(&NONE, |settings| &settings.config)
     }
 }

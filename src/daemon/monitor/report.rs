@@ -325,8 +325,8 @@ fn newest(view: &MonitorView, all: &[Incident], ended_max: usize) -> Vec<Inciden
 
 fn node_of(subject: &Subject) -> Option<&Name> {
     match subject {
-        Subject::Check(_, node) => node.as_ref(),
-        Subject::Contact(_) => None,
+        Subject::Check(_, node) | Subject::Unwatched(_, node) => node.as_ref(),
+        Subject::Contact(_) | Subject::Node(_) | Subject::Failover | Subject::Quorum(_) => None,
     }
 }
 

@@ -124,6 +124,7 @@ pub(crate) fn config(nodes: usize, checks: usize, contacts: usize) -> MonitorCon
     };
     let contact = ContactPolicy { combine: None, ..ContactPolicy::default() };
     MonitorConfig {
+        watch: crate::monitor::config::WatchPolicy::OFF,
         checks: (0..checks).map(|index| (check_name(index), check.clone())).collect(),
         contacts: (0..contacts).map(|index| (contact_name(index), contact.clone())).collect(),
     }

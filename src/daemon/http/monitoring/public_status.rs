@@ -86,7 +86,8 @@ impl PublicStatus {
         let [open, ended] =
             [true, false].map(|open| all.iter().rev().filter(move |it| it.ended.is_none() == open));
         let incidents = open.chain(ended).filter_map(|it| {
-            let check = it.subject.check().filter(|name| is_public(name))?.clone();
+            let Subject::Check(check, _) = &it.subject else { return None };
+            let check = Some(check).filter(|name| is_public(name))?.clone();
             let (number, since, ended) = (it.number, it.since, it.ended);
             Some(PublicIncident { number, check, since, ended, is_withdrawn: it.is_withdrawn })
         });

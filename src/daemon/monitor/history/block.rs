@@ -33,6 +33,9 @@ pub(super) fn key_of(subject: &Subject) -> u64 {
     let (first, second) = match subject {
         Subject::Check(name, node) => (&**name, node.as_deref().unwrap_or_default()),
         Subject::Contact(name) => ("", &**name),
+        Subject::Node(_) | Subject::Failover | Subject::Quorum(_) | Subject::Unwatched(..) => {
+            return hash(HASH_START, String::from(subject.clone()).as_bytes());
+        }
     };
     [first, "\t", second].iter().fold(HASH_START, |state, part| hash(state, part.as_bytes()))
 }
