@@ -86,6 +86,11 @@ impl Document {
         self.attachment.as_ref().map(|attachment| &attachment.content)
     }
 
+    /// The text alone.
+    pub fn without_attachment(&self) -> Self {
+        Self { hash: self.body_hash(), attachment: None, ..self.clone() }
+    }
+
     /// The same content at another position (R18).
     #[must_use]
     pub fn restamped(&self, position: Position) -> Self {

@@ -1,29 +1,53 @@
-//! Encoding of a document's attachment (R78), and of the incident record in it (N1).
+//! Encoding of a document's attachment (R78): the incident record (N1), and named records (R94).
 //!
 //! ```text
 //! cluster: shop⏎
 //! …⏎
-//! ⏎# quorate attachment: eJyrVspJLC6JzyvNTUotUrIy…⏎
+//! ⏎# quorate attachment: eJyrVspJLC6JzyvNTUotUrIy…eyJmZW5jZSI6…0000004cNamedRecords⏎
+//!                        incident record          named records, their length, a mark
 //! ```
 //!
-//! The record is JSON, compressed with zlib, in base64. That alphabet has none of the characters
-//! that the limits for a YAML text count.
+//! The incident record is JSON, compressed with zlib, in base64. That alphabet has none of the
+//! characters that the limits for a YAML text count. The named records are a JSON object in base64.
+//! Releases before 0.7 decode the whole line, and ignore what follows the zlib stream.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use base64ct::{Base64, Encoding};
-use miniz_oxide::deflate::compress_to_vec_zlib;
+use miniz_oxide::deflate::core::{
+    CompressorOxide, TDEFLFlush, compress_to_output, create_comp_flags_from_zip_params,
+};
 use miniz_oxide::inflate::decompress_to_vec_zlib_with_limit;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use crate::monitor::record::Record;
 use crate::protocol::durable::{ATTACHMENT_MARK, Attachment, Document};
 use crate::protocol::types::Label;
+use crate::wire::chunks::chunks;
 use crate::wire::codec::{BODY_MAX, WireError, hash_of, quoted};
 
 /// The largest record as JSON, in bytes: all incidents that it may have, each for all contacts.
 const RECORD_JSON_MAX: usize = 24 << 20;
-const COMPRESSION_LEVEL: u8 = 3;
+const COMPRESSION_LEVEL: i32 = 3;
+const WINDOW_BITS: i32 = 15;
+/// The incident record is compressed in independent blocks of about 8 KiB of JSON.
+const BLOCK_BITS: u32 = 13;
+/// A stored block without content (RFC 1951, section 3.2.4).
+const EMPTY_BLOCK: [u8; 5] = [0, 0, 0, 0xff, 0xff];
+
+/// Ends an attachment that has named records. With the digits before it, it is valid base64.
+const NAMED_MARK: &str = "NamedRecords";
+const LENGTH_DIGITS: usize = 8;
+/// The incident record leaves this many bytes to the named records.
+const NAMED_ROOM: usize = 32 << 10;
+/// `{}`, compressed: stands ahead of named records if there is no incident record.
+const NO_INCIDENTS: &str = "eJyrrgUAAXUA+QAA";
+
+/// Records by name. Those that this release does not know are carried along.
+type NamedRecords = BTreeMap<String, serde_json::Value>;
 
 /// The text that is hashed, stored and sent: the body, followed by the line of the attachment.
 #[must_use]
@@ -46,13 +70,87 @@ pub(super) fn split(text: &str) -> (&str, Option<Arc<Attachment>>) {
     }
 }
 
-/// `document` with that line as its attachment, or with none.
+/// `document` with that incident record, or with none. Its named records stay.
+///
+/// # Errors
+/// All together are too large.
+pub fn attach(document: &Document, incidents: Option<&Label>) -> Result<Document, WireError> {
+    let (_, named) = parts(document.attached());
+    let size = document.body.len() + incidents.map_or(0, |it| it.len() + NAMED_ROOM);
+    if size > BODY_MAX {
+        return Err(WireError::BodyTooLarge(size));
+    }
+    with_content(document, joined(incidents.map(|it| &**it), named))
+}
+
+/// `document` with the whole attachment of `source`.
 ///
 /// # Errors
 /// Both together are too large.
-pub fn attach(document: &Document, content: Option<&Label>) -> Result<Document, WireError> {
+pub fn inherit(document: &Document, source: &Document) -> Result<Document, WireError> {
+    with_content(document, source.attached().cloned())
+}
+
+pub fn has_incident_record(document: &Document) -> bool {
+    parts(document.attached()).0.is_some()
+}
+
+/// The record of that name, if `document` has one.
+///
+/// # Errors
+/// Why it cannot be read, for people.
+pub fn named<T: DeserializeOwned>(document: &Document, name: &str) -> Result<Option<T>, String> {
+    let record = named_records(document)?.remove(name);
+    record.map(serde_json::from_value).transpose().map_err(|error| quoted(&error))
+}
+
+/// `document` with `record` under that name. All other records stay, unless they cannot be read.
+///
+/// # Errors
+/// All together are too large.
+pub fn with_named(
+    document: &Document,
+    name: &str,
+    record: &impl Serialize,
+) -> Result<Document, WireError> {
+    let mut records = named_records(document).unwrap_or_default();
+    records.insert(name.into(), serde_json::to_value(record).expect("a record always serializes"));
+    let mut json = serde_json::to_vec(&records).expect("JSON always serializes");
+    json.resize(json.len().next_multiple_of(3), b' ');
+    let (incidents, _) = parts(document.attached());
+    with_content(document, joined(incidents, Some(&Base64::encode_string(&json))))
+}
+
+fn named_records(document: &Document) -> Result<NamedRecords, String> {
+    let Some(named) = parts(document.attached()).1 else { return Ok(NamedRecords::new()) };
+    let json = Base64::decode_vec(named).map_err(|error| error.to_string())?;
+    serde_json::from_slice(&json).map_err(|error| quoted(&error))
+}
+
+/// The incident record and the named records in an attachment, both still in base64.
+fn parts(content: Option<&Label>) -> (Option<&str>, Option<&str>) {
+    let both = || {
+        let rest = content?.strip_suffix(NAMED_MARK)?;
+        let (rest, digits) = rest.split_at_checked(rest.len().checked_sub(LENGTH_DIGITS)?)?;
+        let length = usize::from_str_radix(digits, 16).ok()?;
+        rest.split_at_checked(rest.len().checked_sub(length)?)
+    };
+    match both() {
+        Some((incidents, named)) => ((incidents != NO_INCIDENTS).then_some(incidents), Some(named)),
+        None => (content.map(|content| &**content), None),
+    }
+}
+
+fn joined(incidents: Option<&str>, named: Option<&str>) -> Option<Label> {
+    let Some(named) = named else { return incidents.map(Label::from) };
+    // Padding may stand only at the end of base64, so it becomes zero bytes.
+    let incidents = incidents.unwrap_or(NO_INCIDENTS).replace('=', "A");
+    Some(format!("{incidents}{named}{:0LENGTH_DIGITS$x}{NAMED_MARK}", named.len()).into())
+}
+
+fn with_content(document: &Document, content: Option<Label>) -> Result<Document, WireError> {
     let body_hash = document.body_hash();
-    let attachment = content.map(|it| Arc::new(Attachment { content: it.clone(), body_hash }));
+    let attachment = content.map(|content| Arc::new(Attachment { content, body_hash }));
     let changed = Document { attachment, ..document.clone() };
     let text = replicated_text(&changed);
     if text.len() > BODY_MAX {
@@ -61,21 +159,40 @@ pub fn attach(document: &Document, content: Option<&Label>) -> Result<Document, 
     Ok(Document { hash: hash_of(text.as_bytes()), ..changed })
 }
 
-/// The attachment for `record`; none for an empty one.
+/// The encoding of `record`; none for an empty one.
 #[must_use]
 pub fn encode_record(record: &Record) -> Option<Label> {
     (*record != Record::default()).then(|| {
         let json = serde_json::to_vec(record).expect("a record always serializes");
-        Base64::encode_string(&compress_to_vec_zlib(&json, COMPRESSION_LEVEL)).into()
+        Base64::encode_string(&compress_in_blocks(&json)).into()
     })
 }
 
-/// Decodes the output of [`encode_record`].
+/// One zlib stream, in which a change of `json` changes only the blocks that it touches, so that a
+/// patch stays small (R92). Each block is padded to whole groups of base64.
+fn compress_in_blocks(json: &[u8]) -> Vec<u8> {
+    let flags = create_comp_flags_from_zip_params(COMPRESSION_LEVEL, WINDOW_BITS, 0);
+    let (mut compressor, mut packed) = (CompressorOxide::new(flags), Vec::new());
+    let blocks = chunks(json, BLOCK_BITS).map(|block| (block, TDEFLFlush::Full));
+    for (block, flush) in blocks.chain([(&[][..], TDEFLFlush::Finish)]) {
+        while packed.len() % 3 != 0 {
+            packed.extend(EMPTY_BLOCK);
+        }
+        let (_, taken) = compress_to_output(&mut compressor, block, flush, |bytes| {
+            packed.extend_from_slice(bytes);
+            true
+        });
+        assert_eq!(taken, block.len(), "a vector takes all output");
+    }
+    packed
+}
+
+/// Decodes the incident record in an attachment.
 ///
 /// # Errors
 /// Why it is no record, for people.
 pub fn decode_record(content: Option<&Label>) -> Result<Record, String> {
-    let Some(content) = content else { return Ok(Record::default()) };
+    let Some(content) = parts(content).0 else { return Ok(Record::default()) };
     let packed = Base64::decode_vec(content).map_err(|error| error.to_string())?;
     let json = decompress_to_vec_zlib_with_limit(&packed, RECORD_JSON_MAX);
     serde_json::from_slice(&json.map_err(|error| error.to_string())?).map_err(|it| quoted(&it))

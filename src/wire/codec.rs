@@ -61,6 +61,10 @@ pub enum WireError {
     BodyNotText,
     /// The body does not match the SHA-256 in the message.
     HashMismatch,
+    /// The patch is malformed, or produces too much.
+    BadPatch,
+    /// The patch is based on a document that this node does not have.
+    UnknownBase,
     /// This release cannot parse the body.
     Charter(String),
     /// The heartbeat requests no promise, or one longer than 300 s.
@@ -80,6 +84,8 @@ impl fmt::Display for WireError {
             }
             Self::BodyNotText => f.write_str("a document that is not valid UTF-8"),
             Self::HashMismatch => f.write_str("a document that does not match its SHA-256"),
+            Self::BadPatch => f.write_str("an invalid patch of a document"),
+            Self::UnknownBase => f.write_str("a patch of a document that this node does not have"),
             Self::Charter(why) => write!(f, "a document that this release cannot parse: {why}"),
             Self::PromiseOutOfRange => f.write_str("a heartbeat with a promise out of range"),
         }

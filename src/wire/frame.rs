@@ -30,6 +30,12 @@ pub enum Class {
     Progress,
     /// A periodic message as its difference from the last one, to peers that accept it.
     Delta,
+    /// The document that the sender has; sent ahead of a message, to peers that accept patches.
+    Holdings,
+    /// A part of a patch (R92). Other frames may come between the parts.
+    Part,
+    /// The last part of a patch, or its only one.
+    LastPart,
 }
 
 impl Class {
@@ -42,6 +48,8 @@ impl Class {
             Self::Document | Self::Welcome => BODY_MAX + (4 << 10),
             Self::Progress => 20,
             Self::Delta => 128,
+            Self::Holdings => 64,
+            Self::Part | Self::LastPart => 2 << 10,
         }
     }
 
@@ -54,6 +62,9 @@ impl Class {
             Self::Welcome => b'W',
             Self::Progress => b'P',
             Self::Delta => b'd',
+            Self::Holdings => b'h',
+            Self::Part => b'p',
+            Self::LastPart => b'l',
         }
     }
 
@@ -66,6 +77,9 @@ impl Class {
             Self::Welcome,
             Self::Progress,
             Self::Delta,
+            Self::Holdings,
+            Self::Part,
+            Self::LastPart,
         ];
         all.into_iter().find(|class| class.byte() == byte)
     }

@@ -125,6 +125,9 @@ pub struct Hello {
     /// Whether the sender accepts `Delta` frames.
     #[serde(default, skip_serializing_if = "is_false")]
     pub deltas: bool,
+    /// Whether the sender accepts `Holdings`, `Part` and `LastPart` frames.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub patches: bool,
     /// Where the sender reaches voters at another address than cluster.yaml has; this includes the
     /// receiver if it was reached at such an address.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -234,6 +237,7 @@ impl Hello {
             earlier: Vec::new(),
             hears_progress: false,
             deltas: false,
+            patches: false,
             places: BTreeMap::new(),
         }
     }

@@ -4,6 +4,7 @@ mod addresses;
 mod doubled;
 mod hostile;
 mod observers;
+mod patches;
 mod places;
 mod skew;
 

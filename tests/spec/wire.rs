@@ -5,6 +5,7 @@ mod attachments;
 mod bylines;
 mod control;
 mod deltas;
+mod patches;
 mod envelopes;
 mod exposition;
 mod http;

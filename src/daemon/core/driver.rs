@@ -46,6 +46,7 @@ use crate::system::poll::Waker;
 use crate::system::timer::{self, BootTimer};
 use crate::wire::control::EventReport;
 
+pub use attachments::RecordUpdateError;
 pub use view::View;
 
 /// How long a request may take beyond two `dead_after` before its outcome counts as unknown.
@@ -360,6 +361,7 @@ impl Driver {
             self.state_writer.put(record);
         }
         if let Some(network) = self.network.get() {
+            network.note_accepted(&core.node.durable().accepted);
             mail.into_iter().for_each(|envelope| network.send(envelope));
         }
         core.announce_commit();

@@ -22,6 +22,7 @@ use crate::monitor::reports::ObservationBatch;
 use crate::settings::monitoring::Check;
 use crate::supervisor::child_limits;
 use crate::system::clock;
+use crate::wire::attachment::has_incident_record;
 use crate::wire::monitor_link::LinkAnswer;
 
 /// The longest wait. Nothing tells this thread that a mastership has begun or ended.
@@ -73,7 +74,7 @@ pub(super) fn run(monitor: &Arc<Monitor>) {
     loop {
         state.follow();
         let document = &state.committed.document;
-        let is_idle = state.committed.settings.is_none() && document.attachment.is_none();
+        let is_idle = state.committed.settings.is_none() && !has_incident_record(document);
         if is_idle && monitor.retire(document.position) {
             return;
         }

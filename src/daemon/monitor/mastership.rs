@@ -8,6 +8,7 @@ use std::time::Duration;
 use crossbeam_channel::{Receiver, Sender, TryRecvError};
 use log::Level;
 
+use crate::daemon::core::driver::Driver;
 use crate::daemon::events::logger::repeated;
 use crate::daemon::monitor::committed::CommittedState;
 use crate::daemon::monitor::contact::{self, SendContext, SendPurpose};
@@ -28,13 +29,16 @@ use crate::system::clock;
 use crate::system::thread::lock;
 use crate::system::thread::spawn;
 use crate::wire::attachment;
+use crate::wire::hello::FeatureLevel;
 use crate::wire::monitor_link::LinkAnswer;
 
 /// The time between two steps of the coordinator if nothing has changed.
 const STEP_INTERVAL: Duration = Duration::from_secs(1);
-/// A commit sends the whole document to every member. Commits are spaced so that this takes about
-/// as many bytes per millisecond, however often checks change; edits get through in the pauses.
-const COMMIT_BYTES_PER_MS: usize = 200;
+/// A commit rewrites the state file, and sends the whole document to members of a release before
+/// 0.7; the others get a patch (R92). Commits are spaced so that this takes about as many bytes per
+/// millisecond, however often checks change; edits get through in the pauses.
+const WRITTEN_BYTES_PER_MS: usize = 500;
+const SENT_BYTES_PER_MS: usize = 200;
 const COMMIT_PAUSE_MIN: Duration = Duration::from_millis(100);
 const COMMIT_PAUSE_MAX: Duration = Duration::from_secs(5);
 /// How often a pending commit is looked at.
@@ -141,7 +145,8 @@ impl MonitorMastership {
         let windows = committed.settings.as_ref().map(|(_, windows)| windows.active(now.wall));
         let windows = windows.unwrap_or_default();
         self.coordinator.step(committed.config(), &monitor.reports(), &windows, now);
-        self.may_step = now.local.after(commit_pause(&committed.document) / 4);
+        self.may_step =
+            now.local.after(commit_pause(&self.monitor.driver, &committed.document) / 4);
         self.next_step = now.local.after(STEP_INTERVAL).max(self.may_step);
         let Some(record) = self.coordinator.propose(now) else {
             let recorded = LinkAnswer::Recorded(committed.document.position);
@@ -180,7 +185,7 @@ impl MonitorMastership {
             }
         }
         self.proposal = None;
-        self.may_step = now.local.after(commit_pause(&committed.document));
+        self.may_step = now.local.after(commit_pause(&self.monitor.driver, &committed.document));
         self.hurry();
         true
     }
@@ -265,11 +270,13 @@ impl MonitorMastership {
     }
 }
 
-fn commit_pause(document: &Document) -> Duration {
+fn commit_pause(driver: &Driver, document: &Document) -> Duration {
     let size = document.body.len() + document.attached().map_or(0, |content| content.len());
-    let copies = document.config.members.all().count().saturating_sub(1).max(1);
-    let pause = Duration::from_millis((size.saturating_mul(copies) / COMMIT_BYTES_PER_MS) as u64);
-    pause.clamp(COMMIT_PAUSE_MIN, COMMIT_PAUSE_MAX)
+    let levels = driver.connections().into_values().filter_map(|peer| peer.peer_info.level);
+    let copies = levels.filter(|level| *level < FeatureLevel::RECORDS).count();
+    let pause_ms =
+        (size / WRITTEN_BYTES_PER_MS).max(size.saturating_mul(copies) / SENT_BYTES_PER_MS);
+    Duration::from_millis(pause_ms as u64).clamp(COMMIT_PAUSE_MIN, COMMIT_PAUSE_MAX)
 }
 
 fn answer(clients: Vec<Sender<LinkAnswer>>, answer: &LinkAnswer) {

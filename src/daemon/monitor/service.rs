@@ -23,6 +23,7 @@ use crate::settings::monitoring::Monitoring;
 use crate::system::clock;
 use crate::system::thread::lock;
 use crate::system::thread::spawn_with_stack;
+use crate::wire::attachment::has_incident_record;
 
 /// Most inputs that wait for the `monitor` thread, apart from the results of its own threads.
 const INPUTS_MAX: usize = 1024;
@@ -175,7 +176,7 @@ impl Monitor {
     fn follow(self: &Arc<Self>, document: &Document) {
         let mut latest = lock(&self.latest);
         latest.document = document.clone();
-        if !latest.has_thread && (document.config.is_monitoring || document.attachment.is_some()) {
+        if !latest.has_thread && (document.config.is_monitoring || has_incident_record(document)) {
             let theirs = Arc::clone(self);
             match spawn_with_stack("monitor", STACK, Box::new(move || event_loop::run(&theirs))) {
                 Ok(_) => latest.has_thread = true,

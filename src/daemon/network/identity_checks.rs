@@ -124,6 +124,7 @@ impl IdentityChecks {
             doubled: self.lock().duplicate_detector.is_doubled(peer),
             hears_progress: true,
             deltas: true,
+            patches: true,
             ..plain.clone()
         };
         hello.with_formers(formers.iter().map(|former| former.cluster))

@@ -279,7 +279,7 @@ fn read(shared: &NetworkState, session: &mut Session, caller: &InboundSession) -
     let mut allowance = RateLimiter::full();
     loop {
         let idle = Deadline::after(shared.idle_limit());
-        let (message, size) = match session.receive_message(idle, &|body| shared.config_of(body)) {
+        let (message, size) = match session.receive_message(idle, shared) {
             Ok(received) => received,
             Err(ending) => return ending,
         };
@@ -311,5 +311,11 @@ pub(crate) fn deliver_message(
             shared.delivery.deliver(Input::Received { from: peer.clone(), message });
         }
         Received::Unknown(kind) => shared.passed_over(peer, &kind),
+        Received::Holdings(holdings) => {
+            if let Some(link) = shared.link_to(peer) {
+                link.announced.set(holdings);
+            }
+        }
+        Received::Part => {}
     }
 }

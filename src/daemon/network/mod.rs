@@ -19,6 +19,7 @@
 //! | `read-NAME` | receives the messages of one voter | its socket |
 //! | `call-NAME` | performs one outgoing handshake, then ends | its socket |
 //! | `send-NAME` | sends messages to one voter | its outbox, its socket |
+//! | `compress` | compresses one large patch, then ends | nothing |
 //! | `former` | asks the voters of former clusters | their answers |
 //! | `observers` | serves the sessions with all observers | their outboxes and sockets |
 
@@ -41,6 +42,7 @@ pub(crate) mod operator_handler;
 pub(crate) mod outbound;
 pub mod outbox;
 pub(crate) mod peer_info;
+mod recent_documents;
 pub(crate) mod recovery_watch;
 mod sending;
 pub(crate) mod session;
@@ -67,7 +69,7 @@ use crate::daemon::network::tls::Keys;
 use crate::daemon::storage::disk_metadata::DiskMetadata;
 use crate::system::thread::spawn;
 
-use crate::protocol::durable::Identity;
+use crate::protocol::durable::{Document, Identity};
 use crate::protocol::membership::{ClusterConfig, Member};
 use crate::protocol::message::Envelope;
 use crate::protocol::types::{NodeId, Pin};
@@ -194,6 +196,11 @@ impl Network {
     /// unknown node is dropped, and a full outbox drops its least important message.
     pub fn send(&self, envelope: Envelope) {
         self.shared.post(envelope);
+    }
+
+    /// This node has accepted `document`, so patches may be based on it (R92).
+    pub fn note_accepted(&self, document: &Document) {
+        self.shared.recent_documents.note(document);
     }
 
     /// The document changed: trusts and connects to exactly these members from now on. A removed

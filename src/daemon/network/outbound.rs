@@ -15,6 +15,7 @@ use crate::daemon::network::connect::{AddressHistory, ConnectOptions, Dialer};
 use crate::daemon::network::keyring::{Keyring, Way};
 use crate::daemon::network::outbox::Outbox;
 use crate::daemon::network::sending::Sending;
+use crate::daemon::network::session::patches::Announced;
 use crate::daemon::network::session::steps::PartialWrite;
 use crate::daemon::network::session::{Session, SessionError};
 use crate::daemon::network::state::NetworkState;
@@ -35,6 +36,8 @@ pub(crate) struct PeerLink {
     pub(crate) outbox: Outbox,
     /// Its open session.
     pub(super) sending: Sending,
+    /// The document that it has.
+    pub(super) announced: Announced,
     inner: Mutex<Inner>,
 }
 
@@ -101,6 +104,7 @@ impl PeerLink {
             peer: last.id.clone(),
             outbox,
             sending: Sending::default(),
+            announced: Announced::default(),
             inner: Mutex::new(inner),
         }
     }
@@ -309,9 +313,8 @@ pub(crate) fn run(
         };
         match found {
             Ok((reached, partial_write)) => {
-                let written = || shared.identity_checks.written();
                 let (session, ending) =
-                    link.sending.run((reached.session, partial_write), &link.outbox, &written);
+                    link.sending.run((reached.session, partial_write), link, shared);
                 let mut reached = OutboundSession { session, ..reached };
                 disconnected(shared, link, &mut reached, ending.as_ref(), &mut backoff);
             }

@@ -2,8 +2,9 @@
 //! are not sent (R75).
 //!
 //! A newer heartbeat, beat or document replaces a waiting one of the same kind, since the peer
-//! needs only the latest (R23). Everything else keeps its order. When the queue is full, the oldest
-//! message that its sender repeats anyway is dropped first.
+//! needs only the latest (R23). Everything else keeps its order, except that small messages may
+//! overtake documents (R93). When the queue is full, the oldest message that its sender repeats
+//! anyway is dropped first.
 
 use std::collections::VecDeque;
 use std::io;
@@ -13,6 +14,7 @@ use std::time::Duration;
 
 use crate::protocol::message::Message;
 use crate::system::poll::{Deadline, Waker, wait_for_waker};
+use crate::wire::codec::carries_document;
 
 /// The most messages that wait for one peer.
 pub const CAPACITY: usize = 64;
@@ -74,8 +76,18 @@ impl Outbox {
 
     /// Takes the oldest message that is still worth sending.
     pub fn take(&self) -> Option<Message> {
+        self.take_first(|_| true)
+    }
+
+    /// The same, but documents stay.
+    pub fn take_small(&self) -> Option<Message> {
+        self.take_first(|message| !carries_document(message))
+    }
+
+    fn take_first(&self, is_wanted: fn(&Message) -> bool) -> Option<Message> {
         let mut inner = self.lock();
-        while let Some((fresh_until, message)) = inner.queue.pop_front() {
+        while let Some(at) = inner.queue.iter().position(|(_, message)| is_wanted(message)) {
+            let (fresh_until, message) = inner.queue.remove(at)?;
             if !fresh_until.has_passed() {
                 return Some(message);
             }
@@ -102,10 +114,10 @@ impl Outbox {
         self.lock().is_closed
     }
 
-    /// Whether it is open and empty, so that a message that bypasses it overtakes none.
+    /// Whether it is open, and a message that bypasses it overtakes only documents.
     pub(crate) fn is_idle(&self) -> bool {
         let inner = self.lock();
-        inner.queue.is_empty() && !inner.is_closed
+        inner.queue.iter().all(|(_, message)| carries_document(message)) && !inner.is_closed
     }
 
     /// Ends a pause, because the peer has just shown that it is reachable.

@@ -3,11 +3,16 @@
 //! The voter's thread does whatever may block. While it is idle, the thread that posts a small
 //! message writes it to the non-blocking socket itself, which saves a wake-up for each (R75).
 
+use std::net::TcpStream;
 use std::sync::Mutex;
 
+use crate::daemon::network::outbound::PeerLink;
 use crate::daemon::network::outbox::Outbox;
+use crate::daemon::network::session::patches::{self, Patch};
 use crate::daemon::network::session::steps::{PartialWrite, frame_of, outgoing_frame};
 use crate::daemon::network::session::{FRAME_LIMIT, Session, SessionError};
+use crate::daemon::network::state::NetworkState;
+use crate::protocol::durable::Document;
 use crate::protocol::message::Message;
 use crate::system::poll::{Deadline, Interest, wait_with_waker};
 use crate::system::thread::lock;
@@ -34,15 +39,14 @@ impl std::fmt::Debug for Sending {
 }
 
 impl Sending {
-    /// Sends `message` at once, or puts it into `outbox`; never blocks. `written` is the number of
-    /// records on this node's disk.
-    pub(crate) fn post(&self, message: Message, outbox: &Outbox, written: u64) {
+    /// Sends `message` at once, or puts it into `outbox`; never blocks.
+    pub(crate) fn post(&self, message: Message, outbox: &Outbox, shared: &NetworkState) {
         if !codec::carries_document(&message)
             && let Ok(Some(writer)) = self.0.try_lock().as_deref_mut()
             && matches!(writer.is_drained, Ok(true))
             && outbox.is_idle()
         {
-            let begun = writer.begin(&message, written);
+            let begun = writer.begin(&message, shared);
             writer.is_drained = begun.and_then(|()| writer.session.say(&mut writer.partial_write));
             if !matches!(writer.is_drained, Ok(true)) {
                 outbox.waker().wake();
@@ -57,34 +61,56 @@ impl Sending {
     pub(crate) fn run(
         &self,
         (session, partial_write): (Box<Session>, PartialWrite),
-        outbox: &Outbox,
-        written: &dyn Fn() -> u64,
+        link: &PeerLink,
+        shared: &NetworkState,
     ) -> (Box<Session>, Option<SessionError>) {
         let (socket, base) = (session.socket(), DeltaBase::default());
         *lock(&self.0) = Some(Writer { session, base, partial_write, is_drained: Ok(false) });
-        let mut waited = Ok(());
+        let mut prepared = Ok(None);
         loop {
             let mut place = lock(&self.0);
             let mut writer = place.take().expect("only this thread removes the session");
             // Read before the outbox is emptied, so that all posted before the close is sent.
-            let is_closed = outbox.is_closed();
-            let ending = waited.and_then(|()| writer.drain(outbox, written)).err();
-            if is_closed || ending.is_some() {
-                return (writer.session, ending);
-            }
+            let is_closed = link.outbox.is_closed();
+            let next = match prepared.and_then(|patch| writer.drain(patch, link, shared)) {
+                Ok(Next::Idle) if is_closed => return (writer.session, None),
+                Ok(next) => next,
+                Err(ending) => return (writer.session, Some(ending)),
+            };
             *place = Some(writer);
             drop(place);
-            let woken = wait_with_waker(&*socket, Interest::Reading, outbox.waker(), None);
-            waited = woken.map(drop).map_err(SessionError::from);
+            prepared = next.perform(&socket, &link.outbox);
         }
+    }
+}
+
+/// What the voter's thread does next without the lock, so that heartbeats are sent meanwhile.
+enum Next {
+    /// Waits for a message.
+    Idle,
+    /// Also waits until the socket has room for the next part of a patch.
+    Room,
+    /// Encodes a message as a patch of that base.
+    Encode(Box<(Message, Option<Document>)>),
+}
+
+impl Next {
+    fn perform(self, socket: &TcpStream, outbox: &Outbox) -> Result<Option<Patch>, SessionError> {
+        let (interest, deadline) = match self {
+            Self::Encode(job) => return Ok(Some(patches::encode(&job.0, job.1.as_ref())?)),
+            Self::Idle => (Interest::Reading, None),
+            Self::Room => (Interest::Writing, Some(Deadline::after(FRAME_LIMIT))),
+        };
+        let ready = wait_with_waker(socket, interest, outbox.waker(), deadline)?;
+        let is_late = !ready.socket && !ready.waker && deadline.is_some();
+        if is_late { Err(SessionError::Late("sending")) } else { Ok(None) }
     }
 }
 
 impl Writer {
     /// Makes `message` the one that is being written. The last one must be complete.
-    fn begin(&mut self, message: &Message, written: u64) -> Result<(), SessionError> {
-        // The record on which this message relies was on disk before the message was posted.
-        self.session.say_progress(written)?;
+    fn begin(&mut self, message: &Message, shared: &NetworkState) -> Result<(), SessionError> {
+        self.session.say_preamble(shared)?;
         let frame = match self.session.takes_deltas().then(|| self.base.encode(message)).flatten() {
             Some(delta) => frame_of(Class::Delta, &delta),
             None => outgoing_frame(message),
@@ -96,15 +122,36 @@ impl Writer {
         Ok(())
     }
 
-    /// Writes all that waits. The other side must only receive: anything that it has sent, or the
-    /// end of its stream, ends the session.
-    fn drain(&mut self, outbox: &Outbox, written: &dyn Fn() -> u64) -> Result<(), SessionError> {
+    /// Writes all that waits, beginning with a `patch` that was just encoded. The other side must
+    /// only receive: anything that it has sent, or the end of its stream, ends the session.
+    fn drain(
+        &mut self,
+        mut patch: Option<Patch>,
+        link: &PeerLink,
+        shared: &NetworkState,
+    ) -> Result<Next, SessionError> {
         std::mem::replace(&mut self.is_drained, Ok(true))?;
         self.session.check_silent()?;
         loop {
             self.session.say_all(&mut self.partial_write, Deadline::after(FRAME_LIMIT))?;
-            let Some(message) = outbox.take() else { return Ok(()) };
-            self.begin(&message, written())?;
+            if let Some(patch) = patch.take() {
+                self.session.say_preamble(shared)?;
+                self.partial_write = self.session.begin_patch(patch)?;
+                continue;
+            }
+            let has_parts = self.session.has_parts();
+            match if has_parts { link.outbox.take_small() } else { link.outbox.take() } {
+                Some(message) if self.session.patches(&message) => {
+                    let recent = &shared.recent_documents;
+                    let base = self.session.choose_base(&message, &link.announced, recent);
+                    return Ok(Next::Encode(Box::new((message, base))));
+                }
+                Some(message) => self.begin(&message, shared)?,
+                None => match self.session.next_part()? {
+                    Some(part) => self.partial_write = part,
+                    None => return Ok(if has_parts { Next::Room } else { Next::Idle }),
+                },
+            }
         }
     }
 }

@@ -5,6 +5,7 @@
 pub(crate) mod cluster_query;
 pub(crate) mod monitor_link;
 mod operator;
+pub(crate) mod patches;
 mod progress;
 mod decoding;
 pub(crate) mod steps;
@@ -19,6 +20,7 @@ use rustls::pki_types::CertificateDer;
 use rustls::server::Acceptor;
 use rustls::{ClientConfig, ClientConnection, Connection, ServerConnection};
 
+use crate::daemon::network::state::NetworkState;
 use crate::daemon::network::tls::Listening;
 use crate::daemon::network::{socket, tls};
 use crate::protocol::message::Message;
@@ -29,6 +31,7 @@ use crate::wire::delta::DeltaBase;
 use crate::wire::frame::{self, Class, Frame, FrameError, Frames};
 use crate::wire::hello::{Hello, HelloError};
 use crate::wire::join::{JoinAnswer, JoinRequest, PROTOCOL};
+use crate::wire::patch::Holdings;
 use crate::wire::proof::{EXPORT_LABEL, SessionNumber};
 
 /// From the first byte to the end of both hellos (H01, H02).
@@ -99,6 +102,10 @@ pub(crate) enum Received {
     Message(Box<Message>),
     /// A message of this kind from a later release; it counts as lost.
     Unknown(String),
+    /// The document that the other side has.
+    Holdings(Holdings),
+    /// A part of a patch that is not complete yet.
+    Part,
 }
 
 /// A session. Dropping it closes the socket, unless something else holds it too.
@@ -115,6 +122,8 @@ pub(crate) struct Session {
     /// The last periodic message that was received.
     delta_base: DeltaBase,
     takes_deltas: bool,
+    /// None if the other side does not accept patches.
+    patches: Option<patches::Patches>,
 }
 
 impl Session {
@@ -153,6 +162,7 @@ impl Session {
             progress: None,
             delta_base: DeltaBase::default(),
             takes_deltas: false,
+            patches: None,
         }
     }
 
@@ -210,6 +220,7 @@ impl Session {
         let theirs = Hello::decode(&frame.payload).map_err(SessionError::Hello)?;
         theirs.fits(ours, proved).map_err(SessionError::Hello)?;
         (self.is_newer, self.takes_deltas) = (theirs.is_newer(), theirs.deltas);
+        self.patches = theirs.patches.then(patches::Patches::default);
         self.told = theirs.hears_progress.then_some(ours.sequence);
         Ok(theirs)
     }
@@ -278,10 +289,10 @@ impl Session {
     pub(crate) fn receive_message(
         &mut self,
         idle: Deadline,
-        parse_config: CharterOf<'_>,
+        shared: &NetworkState,
     ) -> Result<(Received, usize), SessionError> {
         let frame = self.receive_past_progress(idle)?;
-        self.understood(&frame, parse_config)
+        self.understood(&frame, shared)
     }
 
     /// Reads everything that is there; a frame in it ends the session.

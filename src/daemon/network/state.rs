@@ -27,6 +27,7 @@ use crate::daemon::network::observers::ObserverPool;
 use crate::daemon::network::operator_handler::OperatorHandler;
 use crate::daemon::network::outbound::{PeerLink, Source};
 use crate::daemon::network::peer_info::{PeerDirectory, PeerInfo};
+use crate::daemon::network::recent_documents::RecentDocuments;
 use crate::daemon::network::session::{HANDSHAKE_LIMIT, SessionError};
 use crate::daemon::network::socket;
 use crate::daemon::network::tls::PinnedKeys;
@@ -67,6 +68,7 @@ pub(crate) struct NetworkState {
     pub(crate) delivery: Arc<dyn InputSink>,
     /// Parses the body of a document.
     pub(crate) parse_config: fn(&str) -> Result<ClusterConfig, String>,
+    pub(super) recent_documents: RecentDocuments,
     /// Where this node listens, or will listen; nothing while the name does not resolve.
     listening: Mutex<Vec<SocketAddr>>,
     /// Wakes the listener.
@@ -163,6 +165,7 @@ impl NetworkState {
             operator_handler: OnceLock::new(),
             delivery,
             parse_config: options.parse_config,
+            recent_documents: RecentDocuments::default(),
             listening: Mutex::new(sockets.addresses()),
             waker: Waker::new().map_err(NetworkError::System)?,
             slots: Arc::default(),
@@ -286,7 +289,7 @@ impl NetworkState {
 
     pub(crate) fn post(&self, envelope: Envelope) {
         if let Some(link) = lock(&self.links).get(&envelope.to) {
-            link.sending.post(envelope.message, &link.outbox, self.identity_checks.written());
+            link.sending.post(envelope.message, &link.outbox, self);
         }
     }
 

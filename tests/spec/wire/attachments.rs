@@ -1,10 +1,18 @@
 //! The incident record as it is stored and sent.
 
+use base64ct::{Base64, Encoding};
+use miniz_oxide::inflate::decompress_to_vec_zlib;
 use quorate::monitor::config::CHECKS_MAX;
 use quorate::monitor::record::{CheckState, NoticeKind, Record, Subject, SubjectState};
 use quorate::monitor::time::WallTime;
+use quorate::protocol::message::{Message, Offer};
 use quorate::protocol::types::Rng;
-use quorate::wire::attachment::{decode_record, encode_record};
+use quorate::wire::attachment::{
+    attach, decode_record, encode_record, has_incident_record, inherit, named, with_named,
+};
+use quorate::wire::patch;
+
+use super::document;
 
 /// A record with every field, in the format of release 0.5.
 const STORED: &str = include_str!("incident-record");
@@ -23,9 +31,7 @@ fn a_stored_record_opens_completely_and_a_damaged_one_is_an_error() {
     assert!((0..stored.len() - 4).all(|end| decode_record(Some(&stored[..end].into())).is_err()));
 }
 
-#[test]
-fn a_check_takes_less_than_64_bytes_and_no_check_takes_none() {
-    assert_eq!(encode_record(&Record::default()), None);
+fn record_of_all_checks() -> Record {
     let mut rng = Rng::new(1);
     let states = (0..CHECKS_MAX).map(|_| {
         let name = format!("{:016x}.example.net", rng.bits());
@@ -33,6 +39,55 @@ fn a_check_takes_less_than_64_bytes_and_no_check_takes_none() {
         let state = SubjectState { since, changes: vec![before, since], ..Default::default() };
         (Subject::Check(name.into(), None), state)
     });
-    let record = Record { states: states.collect(), ..Record::default() };
-    assert!(encode_record(&record).unwrap().len() < 64 * CHECKS_MAX);
+    Record { states: states.collect(), ..Record::default() }
+}
+
+#[test]
+fn a_check_takes_less_than_64_bytes_and_no_check_takes_none() {
+    assert_eq!(encode_record(&Record::default()), None);
+    assert!(encode_record(&record_of_all_checks()).unwrap().len() < 64 * CHECKS_MAX);
+}
+
+/// R92
+#[test]
+fn the_patch_for_one_check_is_a_small_part_of_the_record() {
+    let mut record = record_of_all_checks();
+    let before = attach(&document("#"), encode_record(&record).as_ref()).unwrap();
+    record.states.values_mut().nth(100).unwrap().changes.push(WallTime(1));
+    let after = attach(&before, encode_record(&record).as_ref()).unwrap();
+    assert_eq!(decode_record(after.attached()), Ok(record));
+    let whole = after.attached().unwrap().len();
+    let size = patch::encode(&Message::Offer(Offer { document: after }), Some(&before)).len();
+    assert!(size < whole / 4, "{size} of {whole} bytes");
+}
+
+/// R94
+#[test]
+fn each_record_survives_changes_of_the_others_and_of_the_text() {
+    let incidents = STORED.trim().into();
+    let first = with_named(&document("#"), "later", &["unknown", "here"]).unwrap();
+    assert!(!has_incident_record(&first));
+    assert_eq!(decode_record(first.attached()), Ok(Record::default()));
+    let second = with_named(&attach(&first, Some(&incidents)).unwrap(), "count", &7).unwrap();
+    let edited = inherit(&document("##"), &second).unwrap();
+    assert_eq!(decode_record(edited.attached()), decode_record(Some(&incidents)));
+    let without = attach(&edited, None).unwrap();
+    assert!(has_incident_record(&edited) && !has_incident_record(&without));
+    assert_eq!(named(&without, "later"), Ok(Some(["unknown".to_owned(), "here".to_owned()])));
+    assert_eq!([named(&without, "count"), named(&without, "other")], [Ok(Some(7)), Ok(None)]);
+    assert!(named::<String>(&without, "count").is_err());
+}
+
+/// R94
+#[test]
+fn a_release_without_named_records_reads_the_incident_record_ahead_of_them() {
+    for last_number in [0, 1, 22, 333, 4444] {
+        let record = Record { last_number, ..Record::default() };
+        let plain = attach(&document("#"), encode_record(&record).as_ref()).unwrap();
+        let both = with_named(&plain, "count", &last_number).unwrap();
+        // `decode_record` of 0.5.0 to 0.6.2.
+        let packed = Base64::decode_vec(both.attached().unwrap()).unwrap();
+        let json = decompress_to_vec_zlib(&packed).unwrap();
+        assert_eq!(serde_json::from_slice::<Record>(&json).unwrap(), record);
+    }
 }

@@ -1,14 +1,22 @@
-//! The attachment of the document (R78): edits that keep it, and news of every change.
+//! The attachment of the document (R78): edits that keep it, named records (R94), and news of
+//! every change.
 
+use std::fmt;
 use std::time::Duration;
 
+use log::Level;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
 use super::{Core, Driver};
+use crate::daemon::events::logger::repeated;
 use crate::protocol::durable::Document;
 use crate::protocol::effects::{ClientReply, ClientRequest, EditOutcome, Rejection};
 use crate::protocol::types::Position;
 use crate::system::clock::pause;
 use crate::system::poll::Deadline;
 use crate::wire::attachment;
+use crate::wire::codec::WireError;
 
 /// How long an edit waits for a moment between two attachments.
 const EDIT_RETRY_FOR: Duration = Duration::from_secs(3);
@@ -20,7 +28,70 @@ pub(super) struct CommitListener {
     tell: Box<dyn Fn(&Document) + Send>,
 }
 
+/// Why a named record was not changed, or may not have been.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum RecordUpdateError {
+    /// Nothing was changed.
+    Rejected(Rejection),
+    /// The document has no room for it. Nothing was changed.
+    TooLarge(WireError),
+    /// The change may still be committed.
+    Unknown,
+}
+
+impl fmt::Display for RecordUpdateError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Rejected(why) => why.fmt(f),
+            Self::TooLarge(error) => write!(f, "with its records, cluster.yaml would be {error}"),
+            Self::Unknown => f.write_str("a majority has not confirmed it in time"),
+        }
+    }
+}
+
 impl Driver {
+    /// The committed record of that name. One that cannot be read is logged, and counts as missing.
+    pub fn record<T: DeserializeOwned>(&self, name: &str) -> Option<T> {
+        readable(&self.committed(), name)
+    }
+
+    /// Commits what `change` makes of the record of that name, and waits for that; `None` leaves it
+    /// as it is. `change` runs again if anything else was committed first. Only the master can do
+    /// this, also while a gate holds it back. A master before 0.7 drops named records, or leaves
+    /// them unchanged: see [`Self::voters_level`].
+    ///
+    /// # Errors
+    /// See [`RecordUpdateError`].
+    pub fn update_record<T: Serialize + DeserializeOwned>(
+        &self,
+        name: &str,
+        mut change: impl FnMut(Option<T>) -> Option<T>,
+    ) -> Result<(), RecordUpdateError> {
+        let deadline = Deadline::after(EDIT_RETRY_FOR);
+        loop {
+            let present = self.committed();
+            let Some(record) = change(readable(&present, name)) else { return Ok(()) };
+            let document = attachment::with_named(&present, name, &record)
+                .map_err(RecordUpdateError::TooLarge)?;
+            // A change that is still pending may replace what is committed.
+            if document.hash == present.hash && self.accepted().position == present.position {
+                return Ok(());
+            }
+            let reply = self.outcome_of(ClientRequest::Attach { document });
+            let Some(ClientReply::Edited(outcome)) = reply else {
+                return Err(RecordUpdateError::Unknown);
+            };
+            match outcome {
+                EditOutcome::Committed { .. } => return Ok(()),
+                EditOutcome::Rejected(Rejection::EditPending) if !deadline.has_passed() => {
+                    pause(EDIT_RETRY_PAUSE);
+                }
+                EditOutcome::Rejected(why) => return Err(RecordUpdateError::Rejected(why)),
+                EditOutcome::Unknown => return Err(RecordUpdateError::Unknown),
+            }
+        }
+    }
+
     /// Proposes an edit that is based on `revision`, and waits for its outcome; none if that is not
     /// known in time. `document` gets the present attachment.
     pub fn propose(&self, revision: u64, document: &mut Document) -> Option<ClientReply> {
@@ -28,7 +99,7 @@ impl Driver {
             .map(|why| Some(ClientReply::Edited(EditOutcome::Rejected(why))));
         let deadline = Deadline::after(EDIT_RETRY_FOR);
         loop {
-            match attachment::attach(document, self.accepted().attached()) {
+            match attachment::inherit(document, &self.accepted()) {
                 Ok(whole) => *document = whole,
                 Err(error) => {
                     log::warn!("with the incident record, an edit would be {error}");
@@ -61,6 +132,13 @@ impl Driver {
         let told = core.node.committed().position;
         core.commit_listener = Some(CommitListener { told, tell: Box::new(tell) });
     }
+}
+
+fn readable<T: DeserializeOwned>(document: &Document, name: &str) -> Option<T> {
+    attachment::named(document, name).unwrap_or_else(|why| {
+        repeated(Level::Error, format!("the replicated record `{name}` cannot be read: {why}"));
+        None
+    })
 }
 
 impl Core {

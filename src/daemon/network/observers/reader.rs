@@ -90,9 +90,7 @@ impl Reader {
 
     fn hear_what_is_here(&mut self, shared: &NetworkState) -> Result<(), SessionError> {
         while self.paused.is_none() {
-            let Some((received, size)) =
-                self.session.message_at_hand(&|body| shared.config_of(body))?
-            else {
+            let Some((received, size)) = self.session.message_at_hand(shared)? else {
                 return Ok(());
             };
             listener::deliver_message(shared, &self.caller, &mut self.session, received);

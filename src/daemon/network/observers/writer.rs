@@ -1,6 +1,8 @@
 //! The outgoing session to one observer, written as far as its socket accepts data. A document that
 //! goes to many observers is encoded once.
 
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::io;
 use std::net::TcpStream;
 use std::sync::Arc;
@@ -11,10 +13,13 @@ use super::Wake;
 use crate::daemon::events::logger::repeated;
 use crate::daemon::network::backoff::Backoff;
 use crate::daemon::network::outbound::{self, OutboundSession, PeerLink};
+use crate::daemon::network::session::patches::{self, Patch};
 use crate::daemon::network::session::steps::{OutgoingFrame, PartialWrite, outgoing_frame};
 use crate::daemon::network::session::{FRAME_LIMIT, SessionError};
 use crate::daemon::network::state::NetworkState;
+use crate::protocol::durable::Document;
 use crate::protocol::message::{Append, Message};
+use crate::protocol::types::Hash;
 use crate::system::epoll::Wants;
 use crate::system::poll::Deadline;
 
@@ -209,54 +214,77 @@ impl Open {
         if wake == Wake::Socket {
             self.reached.session.check_silent()?;
         }
-        loop {
-            if !self.reached.session.say(&mut self.partial_write)? {
-                let by = *self.by.get_or_insert_with(|| Deadline::after(FRAME_LIMIT));
-                return if by.has_passed() {
-                    Err(SessionError::Late("sending"))
-                } else {
-                    Ok(false)
-                };
-            }
-            self.by = None;
+        let session = &mut self.reached.session;
+        while session.say(&mut self.partial_write)? {
             // Read before the outbox is emptied, so that everything posted before the close is
             // sent.
             let is_closed = link.outbox.is_closed();
-            let Some(message) = link.outbox.take() else { return Ok(is_closed) };
-            // The record on which this message relies was on disk before the message was posted.
-            self.reached.session.say_progress(shared.identity_checks.written())?;
-            self.partial_write =
-                copied.outgoing_frame(&message).map(PartialWrite::whole).unwrap_or_default();
+            let has_parts = session.has_parts();
+            let message = if has_parts { link.outbox.take_small() } else { link.outbox.take() };
+            self.partial_write = if let Some(message) = message {
+                session.say_preamble(shared)?;
+                if session.patches(&message) {
+                    let recent = &shared.recent_documents;
+                    let base = session.choose_base(&message, &link.announced, recent);
+                    session.begin_patch(copied.patch(&message, base.as_ref())?)?
+                } else {
+                    copied.outgoing_frame(&message).map(PartialWrite::whole).unwrap_or_default()
+                }
+            } else if let Some(part) = session.next_part()? {
+                part
+            } else if has_parts {
+                break;
+            } else {
+                self.by = None;
+                return Ok(is_closed);
+            };
+            self.by = None;
         }
+        let by = *self.by.get_or_insert_with(|| Deadline::after(FRAME_LIMIT));
+        if by.has_passed() { Err(SessionError::Late("sending")) } else { Ok(false) }
     }
 }
 
 /// The document that was encoded last: a new master sends the same one to all.
 #[derive(Default)]
 pub(super) struct Copied {
-    last: Option<(Append, OutgoingFrame)>,
+    last: Option<Append>,
+    whole: Option<OutgoingFrame>,
+    /// By the hash of their base.
+    patches: BTreeMap<Option<Hash>, Patch>,
     was_asked: bool,
 }
 
 impl Copied {
     fn outgoing_frame(&mut self, message: &Message) -> Option<OutgoingFrame> {
         let Message::Append(append) = message else { return outgoing_frame(message) };
-        self.was_asked = true;
-        if let Some((last, outgoing_frame)) =
-            self.last.as_ref().filter(|(last, _)| is_same(last, append))
-        {
-            debug_assert_eq!(last, append, "what looks the same is the same");
-            return Some(Arc::clone(outgoing_frame));
+        self.select(append);
+        self.whole = self.whole.take().or_else(|| outgoing_frame(message));
+        self.whole.clone()
+    }
+
+    fn patch(&mut self, message: &Message, base: Option<&Document>) -> io::Result<Patch> {
+        let Message::Append(append) = message else { return patches::encode(message, base) };
+        self.select(append);
+        Ok(Arc::clone(match self.patches.entry(base.map(|base| base.hash)) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(place) => place.insert(patches::encode(message, base)?),
+        }))
+    }
+
+    /// Forgets the encodings of any other document.
+    fn select(&mut self, append: &Append) {
+        if !self.last.as_ref().is_some_and(|last| is_same(last, append)) {
+            *self = Self { last: Some(append.clone()), ..Self::default() };
         }
-        let outgoing_frame = outgoing_frame(message)?;
-        self.last = Some((append.clone(), Arc::clone(&outgoing_frame)));
-        Some(outgoing_frame)
+        debug_assert_eq!(self.last.as_ref(), Some(append), "what looks the same is the same");
+        self.was_asked = true;
     }
 
     /// Drops the document if nothing used it in this round.
     pub(super) fn end_of_round(&mut self) {
         if !std::mem::take(&mut self.was_asked) {
-            self.last = None;
+            *self = Self::default();
         }
     }
 }

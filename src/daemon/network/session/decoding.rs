@@ -3,32 +3,52 @@
 use super::{Received, Session, SessionError};
 use crate::daemon::network::state::NetworkState;
 use crate::protocol::membership::ClusterConfig;
-use crate::wire::codec::{self, CharterOf, WireError};
+use crate::wire::codec::{self, WireError};
 use crate::wire::frame::{Class, Frame};
+use crate::wire::patch::Holdings;
 
 impl Session {
     /// The message in `frame`, and its size.
     pub(super) fn understood(
         &mut self,
         frame: &Frame,
-        parse_config: CharterOf<'_>,
+        shared: &NetworkState,
     ) -> Result<(Received, usize), SessionError> {
         let size = frame.payload.len();
-        let is_large = match frame.class {
+        let patched;
+        let (payload, is_large) = match frame.class {
             Class::Delta => {
                 let message = self.delta_base.decode(&frame.payload);
                 let message = message.ok_or(SessionError::Unexpected(frame.class))?;
                 return Ok((Received::Message(Box::new(message)), size));
             }
-            Class::Message => false,
-            Class::Document => true,
+            Class::Holdings => {
+                let holdings = Holdings::decode(&frame.payload);
+                let holdings = holdings.ok_or(SessionError::Unexpected(frame.class))?;
+                return Ok((Received::Holdings(holdings), size));
+            }
+            Class::Part => {
+                self.collect_part(frame.class, &frame.payload)?;
+                return Ok((Received::Part, size));
+            }
+            Class::LastPart => {
+                self.collect_part(frame.class, &frame.payload)?;
+                let applied = self.apply_patch(&shared.recent_documents);
+                patched = applied.map_err(SessionError::Message)?;
+                (&patched, true)
+            }
+            Class::Message => (&frame.payload, false),
+            Class::Document => (&frame.payload, true),
             Class::Hello | Class::Join | Class::Welcome | Class::Progress => {
                 return Err(SessionError::Unexpected(frame.class));
             }
         };
-        match codec::decode(&frame.payload, parse_config) {
+        // A small patch can cause the work of a large document, and the rate limit counts that.
+        let size = payload.len();
+        match codec::decode(payload, &|body| shared.config_of(body)) {
             Ok(message) if codec::carries_document(&message) == is_large => {
                 self.delta_base.note(&message);
+                self.note_document(&message);
                 Ok((Received::Message(Box::new(message)), size))
             }
             Ok(_) => Err(SessionError::Unexpected(frame.class)),

@@ -5,9 +5,10 @@ use std::io::Write;
 use std::sync::Arc;
 
 use crate::daemon::network::session::{Received, Session, SessionError};
+use crate::daemon::network::state::NetworkState;
 use crate::protocol::message::Message;
 use crate::system::poll::Deadline;
-use crate::wire::codec::{self, CharterOf};
+use crate::wire::codec;
 use crate::wire::frame::{self, Class};
 
 /// An encoded message, which can be sent to many peers.
@@ -53,16 +54,23 @@ impl Session {
     /// The next message, if it has already arrived, with its size.
     pub(crate) fn message_at_hand(
         &mut self,
-        parse_config: CharterOf<'_>,
+        shared: &NetworkState,
     ) -> Result<Option<(Received, usize)>, SessionError> {
         while let Some(frame) = self.frames.read(&mut self.tls.reader())? {
             // There is at most one progress frame before each message.
             if frame.class != Class::Progress || self.progress.is_some() {
-                return self.understood(&frame, parse_config).map(Some);
+                return self.understood(&frame, shared).map(Some);
             }
             self.note_progress(&frame)?;
         }
         Ok(None)
+    }
+
+    /// Queues what the other side has to know before the next message: the record on which that
+    /// message relies was on disk before it was posted.
+    pub(crate) fn say_preamble(&mut self, shared: &NetworkState) -> Result<(), SessionError> {
+        self.say_holdings(&shared.recent_documents)?;
+        self.say_progress(shared.identity_checks.written())
     }
 
     /// Whether a frame has begun and is not complete; then its deadline applies.

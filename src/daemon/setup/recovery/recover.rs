@@ -363,7 +363,7 @@ fn first_state(
         .map_err(|problem| refused(problem.to_string()))?;
     document.byline = author::of(rustix::process::geteuid().as_raw(), &only.id);
     // Open incidents go on in the new generation, and nobody is told of them twice (N1).
-    let document = attachment::attach(&document, old.accepted.attached())
+    let document = attachment::inherit(&document, &old.accepted)
         .map_err(|error| refused(format!("the new cluster.yaml would be {error}")))?;
     let identity = Identity { cluster, generation, node: only.id.clone(), storage: only.storage };
     let first = recovery::first_state(identity, document, known);

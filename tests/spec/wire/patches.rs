@@ -1,0 +1,62 @@
+//! Documents as patches (R92).
+
+use quorate::protocol::durable::Document;
+use quorate::protocol::message::{Message, Offer};
+use quorate::protocol::types::Rng;
+use quorate::wire::codec::{self, WireError};
+use quorate::wire::patch::{apply, compress, encode};
+
+use super::document;
+
+fn offer(lines: &[String]) -> Message {
+    Message::Offer(Offer { document: document(&lines.concat()) })
+}
+
+fn lines(rng: &mut Rng, count: u64) -> Vec<String> {
+    (0..count).map(|_| format!("# check {:016x}\n", rng.bits())).collect()
+}
+
+fn applied(patch: &[u8], base: &Document) -> Result<Vec<u8>, WireError> {
+    apply(patch, |hash| (hash == base.hash).then(|| base.clone()))
+}
+
+#[test]
+fn a_patch_restores_the_message_and_its_size_follows_the_change() {
+    let mut rng = Rng::new(3);
+    for changes in (0..4).cycle().take(12) {
+        let mut text = lines(&mut rng, 4000);
+        let base = document(&text.concat());
+        for _ in 0..changes {
+            let (at, added) = (usize::try_from(rng.bits() % 3900).unwrap(), rng.bits() % 5);
+            text.splice(at..at + 2, lines(&mut rng, added));
+        }
+        let patch = encode(&offer(&text), Some(&base));
+        assert!(patch.len() < 300 + 2000 * changes, "{} bytes for {changes}", patch.len());
+        for patch in [compress(&patch), patch, encode(&offer(&text), None)] {
+            assert!(applied(&patch, &base) == Ok(codec::encode(&offer(&text))));
+        }
+    }
+}
+
+#[test]
+fn a_damaged_patch_or_another_base_never_yields_the_message() {
+    let text = lines(&mut Rng::new(4), 40);
+    let base = document(&text[1..].concat());
+    let patch = encode(&offer(&text), Some(&base));
+    assert_eq!(applied(&patch, &document("#")), Err(WireError::UnknownBase));
+    let whole = Ok(codec::encode(&offer(&text)));
+    for at in 0..patch.len() - 12 {
+        let mut damaged = patch.clone();
+        damaged[at] ^= 0x80;
+        assert!(applied(&damaged, &base) != whole && applied(&patch[..at], &base) != whole);
+    }
+}
+
+#[test]
+fn a_patch_that_repeats_its_base_beyond_the_size_of_a_document_is_refused() {
+    let base = document(&"#".repeat(1 << 16));
+    let step = [0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0];
+    let patch = |steps| [&[0][..], &base.hash.0, &step.repeat(steps)].concat();
+    assert_eq!(applied(&patch(16), &base).map(|bytes| bytes.len()), Ok(1 << 20));
+    assert_eq!(applied(&patch(17), &base), Err(WireError::BadPatch));
+}
