@@ -12,7 +12,7 @@ const BYTES_MAX: usize = 8192;
 /// The words of a command. The first one is the absolute path of the program.
 pub(super) fn command(field: &Field<'_>) -> Result<Vec<String>, ConfigError> {
     if let Some(line) = field.as_text() {
-        let words: Vec<_> = line.split_whitespace().map(quoted).collect();
+        let words: Vec<_> = field.quotable(line).split_whitespace().map(quoted).collect();
         let list = format!("write it as a list of words: [{}]", words.join(", "));
         return Err(field.expected("a list").hint(list));
     }

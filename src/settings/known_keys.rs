@@ -30,6 +30,47 @@ pub struct Key {
     pub without: &'static str,
     /// Its meaning.
     pub means: &'static str,
+    /// Which part of its value is secret.
+    pub secrecy: Secrecy,
+}
+
+impl Key {
+    const fn secret(self, secrecy: Secrecy) -> Self {
+        Self { secrecy, ..self }
+    }
+}
+
+/// Which part of a value is masked in output, and removed from quoted answers and from errors
+/// (N16). In every value that includes the login of a URL and the tokens in its query.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Secrecy {
+    /// Nothing else. Such a key cannot be read as a `Secret`.
+    Plain,
+    /// Nothing else, although it may be in a file: a certificate, or the URL of a server.
+    Public,
+    Whole,
+    /// All of it, if it has a word such as `password`.
+    IfSensitive,
+    /// The path of its URL.
+    UrlPath,
+    /// The same, unless that is one short word such as `/hook`.
+    UnguessableUrlPath,
+    /// The value of each header, except for some well-known ones.
+    Headers,
+    /// The arguments of a command that carry credentials.
+    Arguments,
+}
+
+/// The innermost declared key on the way through `keys` of cluster.yaml, and the keys below it.
+/// None if a mapping on that way has no such key.
+pub(super) fn of_cluster<'a>(keys: &'a [&'a str]) -> Option<(&'static Key, &'a [&'a str])> {
+    let mapping_at = |depth: usize| {
+        let is_there =
+            |it: &&&Mapping| it.place.split_terminator('.').eq(keys[..depth].iter().copied());
+        Some((cluster::FILE.mappings.iter().find(is_there)?, depth))
+    };
+    let (mapping, depth) = (0..keys.len()).rev().find_map(mapping_at)?;
+    Some((mapping.keys.iter().find(|key| key.name == keys[depth])?, &keys[depth + 1..]))
 }
 
 /// The keys of a mapping.
@@ -91,5 +132,5 @@ const fn key(
     without: &'static str,
     means: &'static str,
 ) -> Key {
-    Key { name, takes, without, means }
+    Key { name, takes, without, means, secrecy: Secrecy::Plain }
 }

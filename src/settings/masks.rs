@@ -16,6 +16,9 @@ use super::locate::Step;
 use super::yaml::{self, YamlNode};
 use super::yaml_edit::texts;
 
+pub(super) use places::{all_at, quotable, secrecy_at};
+pub use places::{in_words, is_public_header};
+
 const PREFIX: &str = "REDACTED-";
 const DIGITS: usize = 12;
 /// The keys of a document below which there may be secrets.
@@ -101,6 +104,11 @@ pub(super) fn refuse_masks(text: &str, file: &str) -> Result<(), ConfigError> {
     Err(ConfigError::new(file, "this value has the mask of a secret that is not known here")
         .at(Location::of(text, offset))
         .hint("write the secret itself; cluster.yaml in a member's state directory has no masks"))
+}
+
+/// Whether a valid document has masks in place of secrets.
+pub fn has_masks(body: &str) -> bool {
+    refuse_masks(body, "").is_err()
 }
 
 /// Whether a file with this text has to be private.

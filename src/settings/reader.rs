@@ -2,6 +2,7 @@
 //! reported with its line and column, and with a hint.
 
 mod collections;
+mod secrets;
 mod values;
 
 use std::cell::{Cell, RefCell};
@@ -12,7 +13,6 @@ use super::error::ConfigError;
 use super::kind::FileKind;
 use super::known_keys::{FILES, Mapping};
 use super::locate::{Step, locate};
-use super::suggest;
 use super::yaml::{self, YamlNode};
 use super::yaml_edit::YamlValue;
 
@@ -112,12 +112,13 @@ pub(super) struct Field<'a> {
 impl<'a> Field<'a> {
     /// An error about this value, with its location.
     pub(super) fn problem(&self, message: impl Into<String>) -> ConfigError {
-        self.source.problem_at(&self.path, message.into())
+        self.source.problem_at(&self.path, self.without_secrets(message.into()))
     }
 
     /// How this value is called in messages.
     pub(super) fn name(&self) -> String {
         match self.path.last() {
+            _ if self.is_stray_header() => "an entry of `headers`".into(),
             Some(Step::Key(name) | Step::Name(name)) => format!("`{}`", name.escape_debug()),
             Some(Step::Item(index)) => format!("item {}", index + 1),
             None => "the document".into(),
@@ -145,7 +146,7 @@ impl<'a> Field<'a> {
         match entries.iter().find(|(key, _)| !known.has(key)) {
             None => Ok(table),
             Some(_) if self.ignores_unknown() => Ok(table),
-            Some((key, _)) => {
+            Some((key, value)) => {
                 // Without a space after the colon, a value is part of its key. It may be a secret.
                 if let Some((name, _)) = key.split_once([':', '=', ' '])
                     && known.has(name)
@@ -161,8 +162,7 @@ impl<'a> Field<'a> {
                 if let Some(other) = other {
                     return Err(table.of_other_file(key, other.name, FileKind::of(entries)));
                 }
-                let meant = suggest::did_you_mean(key, &names);
-                let message = format!("unknown key `{}`{meant}", key.escape_debug());
+                let message = self.unknown_key(key, value, &names);
                 let keys = format!("valid keys: {}", names.join(", "));
                 Err(table.key_problem(key, message).hint(keys))
             }

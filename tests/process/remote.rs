@@ -126,6 +126,14 @@ fn only_an_administrator_is_sent_secrets_and_the_edits_of_others_keep_them() {
     cluster.nodes[0].ask(&["apply", file.to_str().unwrap()]).printed();
     let [runner, anna] = ["operate", "admin"].map(|it| Desk::of(&cluster, it, it));
     runner.ask("alpha", "maintenance on").printed();
+    let changed = runner.ask("alpha", "show").printed().replace("beat: 1h", "beat: 2h");
+    fs::write(&file, changed).unwrap();
+    let path = file.display();
+    for line in
+        [&format!("apply {path}"), &format!("check {path} --now"), "edit", "check add b beat=1h"]
+    {
+        runner.ask("alpha", line).refused(77, &["needs the permission admin"]);
+    }
     let requests = [Request::Show {}, Request::Revision { revision: 2 }, Request::Documents {}];
     for (desk, is_sent) in [(&runner, false), (&anna, true)] {
         for (request, skipped) in requests.iter().zip([0, 0, 1]) {
@@ -136,6 +144,15 @@ fn only_an_administrator_is_sent_secrets_and_the_edits_of_others_keep_them() {
             assert_eq!((text.contains("canary"), text.contains("REDACTED")), (is_sent, !is_sent));
         }
     }
+}
+
+#[test]
+fn a_watch_ends_when_its_key_is_revoked() {
+    let cluster = led(1);
+    let anna = Desk::of(&cluster, "anna", "read");
+    cluster.nodes[0].ask(&["operator", "remove", "anna"]).printed();
+    anna.until("alpha", "status", 77);
+    assert_eq!(anna.ask("alpha", "checks --watch").code, 77);
 }
 
 #[test]

@@ -51,6 +51,9 @@ pub(crate) fn apply(
     let mut now = comparable(committed(socket)?);
     let mut base = base(socket, &options.text, &now);
     let text = masks::restored(&text, &base.as_ref().unwrap_or(&now).body);
+    if masks::has_masks(&text) {
+        require_secrets(&now.body)?;
+    }
     let mut text = cluster::usual_spelling(&text, &name).map_err(invalid)?;
     if text == now.body {
         return conclude(unchanged(&now), options.format, console);
@@ -106,6 +109,16 @@ pub(crate) fn apply(
             }
         }
     }
+}
+
+/// Fails if the daemon has sent `committed` with masks, as it does for every key but an
+/// administrator's.
+pub(crate) fn require_secrets(committed: &str) -> Result<(), CommandError> {
+    if masks::has_masks(committed) {
+        let words = "permission denied: this needs the permission admin, and the key has less";
+        return Err(CommandError::new(Exit::Permission, words));
+    }
+    Ok(())
 }
 
 /// The new text of the document, and its name in messages.

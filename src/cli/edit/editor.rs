@@ -83,6 +83,7 @@ pub(crate) fn edit(
     console: &mut Console<'_>,
 ) -> Outcome {
     let before = comparable(committed(socket)?);
+    super::apply::require_secrets(&before.body)?;
     let buffer = EditBuffer::set(&masks::masked(&before.body))?;
     let text = match edited_text(&buffer, &before.body, console) {
         Ok(text) => text,

@@ -71,7 +71,7 @@ fn keys_of(text: &mut String, mapping: &Mapping) {
     if !mapping.about.is_empty() {
         text.push_str(&format!("{}\n", escape(mapping.about)));
     }
-    for Key { name, takes, without, means } in mapping.keys {
+    for Key { name, takes, without, means, .. } in mapping.keys {
         let without = match *without {
             "needed" => "It is required.".to_owned(),
             without => format!("Without it: {}.", escape(without)),

@@ -126,16 +126,15 @@ fn contact(provider: &Foreign, alerts: &[Alert<'_>]) -> Drafted {
 }
 
 fn custom(provider: &Foreign) -> Drafted {
-    let (url, mut body) = (provider.text("url"), provider.text("body").trim().to_owned());
+    let mut url = provider.text("url").to_owned();
+    let mut body = provider.text("body").trim().to_owned();
     for (theirs, ours) in PLACEHOLDERS {
-        if url.contains(theirs) {
-            return Err(format!("its URL contains {theirs}, but only a body can be a template"));
-        }
+        url = url.replace(theirs, ours);
         body = body.replace(theirs, ours);
     }
     let mut webhook = EntryDraft::default();
-    webhook.url("url", url).copy(provider, "method=method=GET").text("body", &body);
-    if body.contains("{{verb") {
+    webhook.url("url", &url).copy(provider, "method=method=GET").text("body", &body);
+    if body.contains("{{verb") || url.contains("{{verb") {
         webhook.note("its body now says DOWN and RECOVERED in place of TRIGGERED and RESOLVED");
     }
     Ok(providers::contact("webhook", webhook.headers(provider.items("headers"), "")))

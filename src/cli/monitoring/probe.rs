@@ -5,6 +5,7 @@ use std::path::Path;
 use super::{failure, report};
 use crate::cli::client::committed;
 use crate::cli::config::{self, invalid};
+use crate::cli::edit::apply::require_secrets;
 use crate::cli::flags::command::Format;
 use crate::cli::query::watch::Printable;
 use crate::cli::terminal::console::{CommandError, Console, Outcome};
@@ -31,6 +32,7 @@ pub(super) fn probe(
         let why = review::unknown_name("check", &name, &known);
         return Err(CommandError::new(Exit::NoInput, format!("there is no such file, and {why}")));
     } else {
+        require_secrets(&document)?;
         let (text, file) = (config::read(word)?, config::name_of(word));
         let (body, names) = entries::complete(&text, &file, &document).map_err(invalid)?;
         settings = monitoring::parse(&body).map_err(invalid)?;

@@ -124,7 +124,10 @@ pub(crate) fn watch(
             },
             recv(query.answers) -> answer => {
                 let gone = |_| CommandError::new(Exit::No, "the query thread has ended");
-                query.store(answer.map_err(gone)?);
+                match answer.map_err(gone)? {
+                    Err(error @ ClientError::Forbidden(_)) => return Err(error.into()),
+                    answer => query.store(answer),
+                }
                 news = News::Fresh;
             },
             recv(changes) -> _ => query.ask(),

@@ -83,7 +83,8 @@ impl Control {
                 }
             }),
             MonitorRequest::Probe(check, body) => {
-                let results = monitor.probe_now(body.as_deref(), &check);
+                let author = byline.as_ref().map_or("an unknown user", Byline::author);
+                let results = monitor.probe_now(body.as_deref(), &check, author);
                 let results = results.map_err(CommandError::Refused)?;
                 let probes = results.iter().map(|(node, it)| report::probe(node, it)).collect();
                 json::of(&ProbesReport { schema: SCHEMA, check, probes })

@@ -20,7 +20,7 @@ use crate::monitor::record::{Incident, NoticeKind, Subject};
 use crate::monitor::reports::ObservationBatch;
 use crate::protocol::types::NodeId;
 use crate::settings::masks;
-use crate::settings::monitoring::{self, Monitoring};
+use crate::settings::monitoring::{self, Check, Monitoring, review};
 use crate::system::clock::pause;
 use crate::system::poll::Deadline;
 use crate::system::thread::lock;
@@ -95,10 +95,13 @@ impl Monitor {
         self: &Arc<Self>,
         body: Option<&str>,
         check: &str,
+        author: &str,
     ) -> Result<Vec<(Name, ProbeResult)>, String> {
         let known = self.committed().document.body.clone();
         let body = body.map(|body| masks::restored(body, &known).into()).unwrap_or(known);
         let settings = self.settings_with(&body, check)?;
+        let found = settings.check(check).expect("these settings have the check");
+        log_secret_files(&body, found, author);
         let policy = &settings.config.checks[check];
         let limit = policy.timeout + ANSWER_LIMIT;
         let start = |node: &Name| {
@@ -253,9 +256,13 @@ impl Monitor {
                 answer.unwrap_or_else(|_| LinkAnswer::Unavailable(NO_MASTER.into()))
             }
             LinkRequest::Probe(name) => {
-                let settings = self.settings_with(&String::from_utf8_lossy(bytes), &name);
+                let body = String::from_utf8_lossy(bytes);
+                let settings = self.settings_with(&body, &name);
                 settings.map_or_else(LinkAnswer::Refused, |settings| {
                     let check = settings.check(&name).expect("these settings have the check");
+                    if peer != self.driver.name() {
+                        log_secret_files(&body, check, &format!("a client of {peer}"));
+                    }
                     LinkAnswer::Probed(probe::run(check, &self.probe_context()).bounded())
                 })
             }
@@ -279,6 +286,15 @@ impl Monitor {
             (true, settings) => Ok(settings),
             (false, _) => Err(format!("`{check}` is not probed: it waits for `quorate beat`")),
         }
+    }
+}
+
+/// A probe on request leaves no revision, and its client may have chosen target and files (N16).
+fn log_secret_files(body: &str, check: &Check, author: &str) {
+    let files = review::secret_files_of_check(body, &check.name);
+    if !files.is_empty() {
+        let (name, target) = (&check.name, check.target());
+        log::warn!("{author} requests a probe of {name} at {target}, which reads {files:?}");
     }
 }
 

@@ -1,6 +1,6 @@
 //! The keys of checks and silences.
 
-use super::{Mapping, key};
+use super::{Mapping, Secrecy, key};
 
 const SWITCH: &str = "`true` or `false`";
 const NAME: &str = "text of at most 100 bytes";
@@ -32,7 +32,8 @@ pub static CHECKS: Mapping = Mapping {
             "a list of words, the first an absolute path",
             KIND,
             "Runs a Nagios plugin, if `checks` of node.yaml allows it.",
-        ),
+        )
+        .secret(Secrecy::Arguments),
         key("beat", "1s to 366d", KIND, "The period within which a job has to report."),
         key(
             "expect",
@@ -84,18 +85,20 @@ pub static CHECKS: Mapping = Mapping {
             "a mapping",
             NOTHING,
             "Headers of the request; each is text, or {file: PATH}.",
-        ),
-        key("body", SECRET, NOTHING, "The body of the request."),
+        )
+        .secret(Secrecy::Headers),
+        key("body", SECRET, NOTHING, "The body of the request.").secret(Secrecy::IfSensitive),
         key("user", "text", NOTHING, "The user for basic authentication."),
-        key("password", SECRET, NOTHING, "The password of `user`."),
-        key("bearer", SECRET, NOTHING, "The token for bearer authentication."),
+        key("password", SECRET, NOTHING, "The password of `user`.").secret(Secrecy::Whole),
+        key("bearer", SECRET, NOTHING, "The token for bearer authentication.")
+            .secret(Secrecy::Whole),
         key(
             "redirects",
             "0 to 10",
             "`10`; none if a redirect is expected",
             "How many redirects are followed.",
         ),
-        key("send", SECRET, NOTHING, "What a `tcp` check sends."),
+        key("send", SECRET, NOTHING, "What a `tcp` check sends.").secret(Secrecy::IfSensitive),
         key(
             "starttls",
             "`smtp`, `imap`, `pop3`, `ftp` or `postgres`",
@@ -109,7 +112,8 @@ pub static CHECKS: Mapping = Mapping {
             "It is down if the certificate expires within this time.",
         ),
         key("sni", "a host", "the host of the target", "The name that the certificate must have."),
-        key("ca", PEM, "the machine's root certificates", "The certificates that are trusted."),
+        key("ca", PEM, "the machine's root certificates", "The certificates that are trusted.")
+            .secret(Secrecy::Public),
         key(
             "pin",
             "a SHA-256 hash, or a list",
@@ -117,8 +121,9 @@ pub static CHECKS: Mapping = Mapping {
             "Accepts only this certificate, whatever its issuer and name.",
         ),
         key("insecure", SWITCH, "`false`", "Accepts any certificate."),
-        key("client_cert", PEM, NOTHING, "The client certificate and its chain."),
-        key("client_key", PEM, NOTHING, "The key of `client_cert`."),
+        key("client_cert", PEM, NOTHING, "The client certificate and its chain.")
+            .secret(Secrecy::Public),
+        key("client_key", PEM, NOTHING, "The key of `client_cert`.").secret(Secrecy::Whole),
         key(
             "family",
             "`ipv4` or `ipv6`",
@@ -139,7 +144,8 @@ pub static CHECKS: Mapping = Mapping {
             "a tenth of the period, between 1s and 5m",
             "How late a `beat` may be.",
         ),
-        key("token", SECRET, NOTHING, "What a `beat` over HTTP has to present."),
+        key("token", SECRET, NOTHING, "What a `beat` over HTTP has to present.")
+            .secret(Secrecy::Whole),
     ],
 };
 

@@ -1,6 +1,6 @@
 //! The keys of cluster.yaml.
 
-use super::{File, Mapping, checks, contacts, key};
+use super::{File, Mapping, Secrecy, checks, contacts, key};
 
 pub(super) static FILE: File = File {
     name: "cluster.yaml",
@@ -110,7 +110,8 @@ pub static CLUSTER: Mapping = Mapping {
             "a URL, or a mapping",
             NOTHING,
             "An external service that the master reports to, and that alerts when it stops.",
-        ),
+        )
+        .secret(Secrecy::UnguessableUrlPath),
         key("notify", "a list of contacts", "`[]`", "The default contacts of all checks."),
         key("silences", "a list of mappings, at most 200", "`[]`", "Maintenance windows."),
         key("public", "a mapping", "see its keys", "The public status page."),

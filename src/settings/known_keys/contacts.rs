@@ -1,6 +1,6 @@
 //! The keys of `contacts` and `heartbeat` in cluster.yaml.
 
-use super::{Key, Mapping, key};
+use super::{Key, Mapping, Secrecy, key};
 
 const NEEDED: &str = "needed";
 const NOTHING: &str = "nothing";
@@ -11,15 +11,19 @@ const TEMPLATE: &str = "a template";
 const SECRET_URL: &str = "a URL, as a secret";
 const URL_OR_MAPPING: &str = "a URL, as a secret, or a mapping";
 
-const TOKEN: Key = key("token", HIDDEN, NOTHING, "For bearer authentication.");
+const TOKEN: Key =
+    key("token", HIDDEN, NOTHING, "For bearer authentication.").secret(Secrecy::Whole);
 const USER: Key = key("user", "text", NOTHING, "The name for logging in.");
-const PASSWORD: Key = key("password", HIDDEN, NOTHING, "The password of `user`.");
-const CA: Key = key("ca", "as in a check", "the system's", "The certificate authority to trust.");
+const PASSWORD: Key =
+    key("password", HIDDEN, NOTHING, "The password of `user`.").secret(Secrecy::Whole);
+const CA: Key = key("ca", "as in a check", "the system's", "The certificate authority to trust.")
+    .secret(Secrecy::Public);
 const PIN: Key = key("pin", "as in a check", NOTHING, "The hash of the server's certificate.");
 const PROXY: Key = key("proxy", "as in a check", NOTHING, "The proxy to connect through.");
 
 const fn server(without: &'static str) -> Key {
     key("server", "a URL", without, "The address of the server, without the path of its API.")
+        .secret(Secrecy::Public)
 }
 
 const fn mapping(place: &'static str, keys: &'static [Key]) -> Mapping {
@@ -39,17 +43,23 @@ pub static CONTACT: Mapping = Mapping {
     keys: &[
         key("name", "text", NEEDED, "Its name in `notify`."),
         key("email", MAPPING, NOTHING, "Sends mail over SMTP."),
-        key("webhook", URL_OR_MAPPING, NOTHING, "Sends an HTTP request for each notice."),
-        key("ntfy", URL_OR_MAPPING, NOTHING, "Publishes to a topic of ntfy."),
-        key("slack", SECRET_URL, NOTHING, "Posts to a webhook of Slack, or a compatible one."),
-        key("discord", SECRET_URL, NOTHING, "Posts to a webhook of Discord."),
+        key("webhook", URL_OR_MAPPING, NOTHING, "Sends an HTTP request for each notice.")
+            .secret(Secrecy::UnguessableUrlPath),
+        key("ntfy", URL_OR_MAPPING, NOTHING, "Publishes to a topic of ntfy.")
+            .secret(Secrecy::UnguessableUrlPath),
+        key("slack", SECRET_URL, NOTHING, "Posts to a webhook of Slack, or a compatible one.")
+            .secret(Secrecy::UrlPath),
+        key("discord", SECRET_URL, NOTHING, "Posts to a webhook of Discord.")
+            .secret(Secrecy::UrlPath),
         key("telegram", MAPPING, NOTHING, "Writes to a chat as a Telegram bot."),
         key("matrix", MAPPING, NOTHING, "Writes to an unencrypted Matrix room."),
         key("gotify", MAPPING, NOTHING, "Pushes through Gotify."),
         key("pushover", MAPPING, NOTHING, "Pushes through Pushover."),
         key("pagerduty", MAPPING, NOTHING, "Triggers and resolves alerts of PagerDuty."),
-        key("alertmanager", "a URL, a list of them, or a mapping", NOTHING, "Posts alerts."),
-        key("command", "a list of words", NOTHING, "Runs a program that node.yaml allows."),
+        key("alertmanager", "a URL, a list of them, or a mapping", NOTHING, "Posts alerts.")
+            .secret(Secrecy::Public),
+        key("command", "a list of words", NOTHING, "Runs a program that node.yaml allows.")
+            .secret(Secrecy::Arguments),
         key("after", "a duration", "`0s`", "It is notified once an incident has lasted this long."),
         key("repeat", "1s to 30d", "no reminders", "The interval of reminders."),
         key(
@@ -64,7 +74,12 @@ pub static CONTACT: Mapping = Mapping {
         key("paused", SWITCH, "`false`", "With `true` it gets nothing."),
         key("subject", TEMPLATE, "the built-in one", "The subject or title of a notice."),
         key("text", TEMPLATE, "the built-in one", "The text of a notice."),
-        key("timeout", "100ms to 2m", "`10s`", "The time limit of one request, mail or run."),
+        key(
+            "timeout",
+            "100ms to 2m",
+            "`10s`, for mail 1m",
+            "The time limit of one request, mail or run.",
+        ),
         CA,
         PIN,
         key("insecure", SWITCH, "`false`", "With `true` any certificate is accepted."),
@@ -99,11 +114,16 @@ pub static EMAIL: Mapping = mapping(
 pub static WEBHOOK: Mapping = mapping(
     "contacts.webhook",
     &[
-        key("url", SECRET_URL, NEEDED, "The receiver."),
+        key("url", SECRET_URL, NEEDED, "The receiver. Its path and query may have variables.")
+            .secret(Secrecy::UnguessableUrlPath),
         key("method", "`POST`, `PUT`, `PATCH` or `GET`", "`POST`", "GET sends no body."),
-        key("headers", "a mapping of secrets", NOTHING, "Further headers."),
-        key("body", TEMPLATE, "the fixed format", "Values are escaped for its Content-Type."),
-        key("secret", HIDDEN, NOTHING, "Signs each request, as Standard Webhooks defines it."),
+        key("headers", "a mapping of secrets", NOTHING, "Further headers, with variables.")
+            .secret(Secrecy::Headers),
+        key("body", TEMPLATE, "the fixed format", "Values are escaped for its Content-Type.")
+            .secret(Secrecy::IfSensitive),
+        key("expect", "text", "any answer with status 2xx", "What the answer has to contain."),
+        key("secret", HIDDEN, NOTHING, "Signs as Standard Webhooks does: `whsec_` and Base64.")
+            .secret(Secrecy::Whole),
         TOKEN,
         USER,
         PASSWORD,
@@ -116,7 +136,8 @@ const PRIORITY: &str = "The priority of a message about an outage.";
 pub static NTFY: Mapping = mapping(
     "contacts.ntfy",
     &[
-        key("url", SECRET_URL, NEEDED, "The server and the topic."),
+        key("url", SECRET_URL, NEEDED, "The server and the topic.")
+            .secret(Secrecy::UnguessableUrlPath),
         key("priority", "1 to 5", "`4`", PRIORITY),
         TOKEN,
         USER,
@@ -128,7 +149,7 @@ pub static NTFY: Mapping = mapping(
 pub static TELEGRAM: Mapping = mapping(
     "contacts.telegram",
     &[
-        key("token", HIDDEN, NEEDED, "The bot's token."),
+        key("token", HIDDEN, NEEDED, "The bot's token.").secret(Secrecy::Whole),
         key("chat", "text", NEEDED, "The id of the chat, or the name of a channel."),
         key("topic", "a whole number", NOTHING, "The topic, in a forum."),
         server("`\"https://api.telegram.org\"`"),
@@ -141,11 +162,13 @@ pub static MATRIX: Mapping = mapping(
     &[
         server(NEEDED),
         key("room", "text", NEEDED, "The internal id of the room, which starts with `!`."),
-        key("token", HIDDEN, NEEDED, "An access token, the same on all nodes."),
+        key("token", HIDDEN, NEEDED, "An access token, the same on all nodes.")
+            .secret(Secrecy::Whole),
     ],
 );
 
-const APPLICATION: Key = key("token", HIDDEN, NEEDED, "The application's token.");
+const APPLICATION: Key =
+    key("token", HIDDEN, NEEDED, "The application's token.").secret(Secrecy::Whole);
 
 /// `gotify` of a contact.
 pub static GOTIFY: Mapping = mapping(
@@ -158,7 +181,7 @@ pub static PUSHOVER: Mapping = mapping(
     "contacts.pushover",
     &[
         APPLICATION,
-        key("user", HIDDEN, NEEDED, "The key of the user or group."),
+        key("user", HIDDEN, NEEDED, "The key of the user or group.").secret(Secrecy::Whole),
         key("priority", "0 to 2", "`1`", PRIORITY),
         server("`\"https://api.pushover.net\"`"),
     ],
@@ -168,7 +191,8 @@ pub static PUSHOVER: Mapping = mapping(
 pub static PAGERDUTY: Mapping = mapping(
     "contacts.pagerduty",
     &[
-        key("key", HIDDEN, NEEDED, "The integration key for the Events API v2."),
+        key("key", HIDDEN, NEEDED, "The integration key for the Events API v2.")
+            .secret(Secrecy::Whole),
         key("severity", "`critical`, `error`, `warning` or `info`", "`critical`", "Of its alerts."),
         server("`\"https://events.pagerduty.com\"`"),
     ],
@@ -178,7 +202,8 @@ pub static PAGERDUTY: Mapping = mapping(
 pub static ALERTMANAGER: Mapping = mapping(
     "contacts.alertmanager",
     &[
-        key("url", "a URL, or a list of them", NEEDED, "Each member of its cluster."),
+        key("url", "a URL, or a list of them", NEEDED, "Each member of its cluster.")
+            .secret(Secrecy::Public),
         key("labels", "a mapping of texts", NOTHING, "Further labels of each alert."),
         TOKEN,
         USER,
@@ -190,13 +215,15 @@ pub static ALERTMANAGER: Mapping = mapping(
 pub static HEARTBEAT: Mapping = mapping(
     "heartbeat",
     &[
-        key("url", SECRET_URL, "needed unless there is ntfy", "It is requested with GET."),
+        key("url", SECRET_URL, "needed unless there is ntfy", "It is requested with GET.")
+            .secret(Secrecy::UnguessableUrlPath),
         key(
             "ntfy",
             SECRET_URL,
             NOTHING,
             "A topic of ntfy 2.16 or later, which delivers a message after three missed requests.",
-        ),
+        )
+        .secret(Secrecy::UnguessableUrlPath),
         key("every", "1s to 12h", "`1m`, with ntfy 10m", "The interval of the requests."),
         TOKEN,
         USER,

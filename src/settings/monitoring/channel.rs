@@ -59,6 +59,8 @@ pub struct Webhook {
     pub body: Option<TextTemplate>,
     /// The key of its signature.
     pub secret: Option<Secret>,
+    /// What the answer to a delivered notice contains.
+    pub expect: Option<String>,
 }
 
 /// A URL, and the authentication that it needs.
@@ -164,6 +166,7 @@ fn webhook(field: &Field<'_>) -> Result<ContactChannel, ConfigError> {
         headers: find("headers").as_ref().map_or(Ok(Vec::new()), headers)?,
         body: find("body").as_ref().map(TextTemplate::read).transpose()?,
         secret: find("secret").as_ref().map(Secret::read).transpose()?,
+        expect: find("expect").map(|it| it.text().map(str::to_owned)).transpose()?,
     };
     if webhook.method == "GET" && webhook.body.is_some() {
         return Err(field.problem("a GET request has no `body`").hint("use POST"));

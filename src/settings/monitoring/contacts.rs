@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::channel::{self, ContactChannel, HttpReceiver, KINDS};
 use super::free_name;
+use super::secret::Secret;
 use super::text_template::TextTemplate;
 use super::transport::Transport;
 use crate::monitor::config::{CONTACTS_MAX, ContactPolicy, Name};
@@ -14,6 +15,8 @@ use crate::settings::suggest;
 
 /// The time limit of one request, unless a contact sets another.
 pub const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
+/// The same for a mail. Servers delay their greeting on purpose, and look up the addresses.
+const MAIL_TIMEOUT_DEFAULT: Duration = Duration::from_secs(60);
 const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);
 const HOUR: Duration = Duration::from_secs(3600);
@@ -34,6 +37,8 @@ pub struct Contact {
     pub timeout: Duration,
     /// How connections are made.
     pub transport: Transport,
+    /// What output masks of its entry, and no failure may quote (N16).
+    pub secrets: Vec<Secret>,
 }
 
 impl Contact {
@@ -97,14 +102,16 @@ fn contact(name: &Name, table: &Table<'_>) -> Result<Contact, ConfigError> {
         return Err(field.problem(message).hint("write a contact for each"));
     }
     let template = |key| table.find(key).as_ref().map(TextTemplate::read).transpose();
+    let timeout = if kind == "email" { MAIL_TIMEOUT_DEFAULT } else { TIMEOUT_DEFAULT };
     Ok(Contact {
         name: name.clone(),
         kind,
         channel: read(&field)?,
         subject: template("subject")?,
         text: template("text")?,
-        timeout: span(table, "timeout", SECOND / 10, MINUTE * 2)?.unwrap_or(TIMEOUT_DEFAULT),
+        timeout: span(table, "timeout", SECOND / 10, MINUTE * 2)?.unwrap_or(timeout),
         transport: Transport::read(table)?,
+        secrets: field.secrets().into_iter().map(Secret::Value).collect(),
     })
 }
 

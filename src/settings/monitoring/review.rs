@@ -91,6 +91,15 @@ pub fn secret_files(body: &str, settings: &Monitoring, node: &str) -> Vec<(Strin
     found
 }
 
+/// Each `{file: PATH}` of the check `name` in `body`.
+pub fn secret_files_of_check(body: &str, name: &str) -> Vec<PathBuf> {
+    let (Ok(tree), mut found) = (yaml::read(body, ""), Vec::new()) else { return Vec::new() };
+    for (_, entry) in entries::named(&tree, "checks").iter().filter(|(own, _)| *own == name) {
+        add_files(entry, name, &mut found);
+    }
+    found.into_iter().map(|(_, path)| path).collect()
+}
+
 fn add_files(value: &YamlNode, owner: &str, found: &mut Vec<(String, PathBuf)>) {
     let YamlNode::Table(entries) = value else { return };
     match entries.as_slice() {

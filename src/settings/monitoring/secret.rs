@@ -4,13 +4,14 @@ use std::fmt;
 use std::path::PathBuf;
 
 use crate::settings::error::ConfigError;
+use crate::settings::known_keys::Secrecy;
 use crate::settings::known_keys::contacts::SECRET;
 use crate::settings::reader::{Field, Table};
 
 /// Longest secret, in bytes: enough for a private key.
 pub const SECRET_BYTES_MAX: usize = 16 * 1024;
 
-/// A secret. `daemon::monitor::secrets::reveal` returns its value.
+/// A secret. `ProbeContext::reveal` returns its value.
 #[derive(Clone, PartialEq, Eq)]
 pub enum Secret {
     /// It is written in the document.
@@ -23,6 +24,8 @@ impl Secret {
     /// Reads text or `{file: PATH}`. No error quotes the value.
     pub(in crate::settings) fn read(field: &Field<'_>) -> Result<Self, ConfigError> {
         const HINT: &str = "write it in quotes, or as {file: /etc/quorate/secrets/NAME}";
+        // Tests read every key, so a new one cannot be left out of masks and redaction (N16).
+        debug_assert!(field.secrecy() != Secrecy::Plain, "declare {} as secret", field.name());
         if field.has_key("file") {
             return field.table(&SECRET)?.need("file", HINT)?.absolute_path().map(Self::File);
         }
@@ -32,6 +35,14 @@ impl Secret {
             return Err(field.problem(message));
         }
         Ok(Self::Value(value.to_owned()))
+    }
+
+    /// Its value, if that is written in the document.
+    pub fn inline(&self) -> Option<&str> {
+        match self {
+            Self::Value(value) => Some(value),
+            Self::File(_) => None,
+        }
     }
 }
 

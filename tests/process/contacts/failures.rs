@@ -13,7 +13,9 @@ use crate::process::looks::eventually;
 #[test]
 fn a_status_decides_whether_to_try_again_and_no_reason_quotes_a_credential() {
     let kinds = [(302, Rejected), (400, Rejected), (401, Rejected), (429, Temporary)];
-    for (status, kind) in kinds.into_iter().chain([(503, Temporary), (504, Unanswered)]) {
+    for (status, kind) in
+        kinds.into_iter().chain([(503, Temporary), (504, Unanswered), (524, Unanswered)])
+    {
         let mock = mock::http(move |it| {
             let echo = format!("bad token {TOKEN} {} {}", it.header("authorization"), it.line());
             response(status, "Location: /elsewhere\r\nRetry-After: 7\r\n", &echo)
@@ -119,4 +121,37 @@ fn a_heartbeat_reports_a_refusal_and_an_ntfy_that_cannot_replace_messages() {
     assert_eq!(beat("URL/ping"), Ok(()));
     assert_has(&beat("URL/other").unwrap_err(), &["404"]);
     assert_has(&beat("{ntfy: \"URL/old\"}").unwrap_err(), &["2.16"]);
+}
+
+#[test]
+fn an_answer_that_does_not_confirm_the_message_is_no_delivery() {
+    let denial = r#"{"ok":false,"status":0,"success":false,"error":"no"}"#;
+    for body in ["<html>Sign in</html>", denial, "Welcome"] {
+        let mock = mock::http(move |_| response(200, "", body));
+        for provider in &PROVIDERS[..9] {
+            let failure = provider.sender(&mock).failure();
+            assert_eq!(failure.kind, Rejected);
+            assert_has(&failure.reason, &["did not confirm"]);
+        }
+        let expecting =
+            |text| Sender::to(&mock.at(&format!("webhook: {{url: URL, expect: '{text}'}}")));
+        assert_eq!(expecting("queued").failure().kind, Rejected);
+        expecting(&body[..5]).delivers(&[down(1)]);
+    }
+    let cut = mock::http(|_| "HTTP/1.1 200 OK\r\nContent-Length: 99\r\n\r\n{\"ok".to_owned());
+    assert_eq!(PROVIDERS[2].sender(&cut).failure().kind, Unanswered);
+    let rocket_chat = mock::http(|_| response(200, "", r#"{"success":true}"#));
+    PROVIDERS[0].sender(&rocket_chat).delivers(&[down(1)]);
+}
+
+#[test]
+fn pushover_is_left_alone_for_five_seconds_after_a_failure_of_its_own() {
+    for (answer, pause_ms) in [
+        (response(500, "", ""), Some(5000)),
+        (String::new(), Some(5000)),
+        (response(400, "", ""), None),
+    ] {
+        let mock = mock::http(move |_| answer.clone());
+        assert_eq!(PROVIDERS[6].sender(&mock).failure().retry_after_ms, pause_ms);
+    }
 }

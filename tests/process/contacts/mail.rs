@@ -2,7 +2,6 @@
 
 use std::io::{BufRead, BufReader, Write};
 
-use quorate::daemon::monitor::contact::SendPurpose;
 use quorate::monitor::message::SendFailureKind::{LeaseEnded, Rejected, Temporary, Unanswered};
 use serde_json::Value;
 
@@ -85,8 +84,10 @@ fn a_recovery_is_in_the_thread_of_its_outage_even_if_that_was_combined() {
         sender.delivers(notices);
         parsed(python, &mock.only())
     });
-    assert_eq!(first["In-Reply-To"], both["Message-ID"]);
-    assert_eq!(second["References"].as_str().unwrap(), both["References"]);
+    for recovery in [&first, &second] {
+        let root = recovery["References"].as_str().unwrap().split_whitespace().next().unwrap();
+        assert_has(both["References"].as_str().unwrap(), &[root]);
+    }
     assert_ne!(first["Message-ID"], both["Message-ID"]);
     sender.delivers(&many(3000));
     assert_has(&mock.only().replace("=\r\n", ""), &["Subject: [prod] 3000 down", "<3000>"]);
@@ -99,7 +100,10 @@ fn a_reply_decides_whether_a_mail_is_tried_again() {
         ("greeting", "ééé", Temporary, "not SMTP"),
         ("EHLO", "250 mock", Rejected, "does not offer AUTH"),
         ("Y2FuYXJ5", "535 5.7.8 canary Y2FuYXJ5", Rejected, "the login: 535 5.7.8"),
-        ("RCPT TO:<c", "451 greylisted", Temporary, "c@b.test: 451"),
+        ("RCPT", "451 greylisted", Temporary, "a@b.test: 451"),
+        ("RCPT TO:<c", "421 closing", Temporary, "c@b.test: 421"),
+        ("RCPT TO:<c", "", Temporary, "no reply"),
+        ("Y2FuYXJ5", "550 5.7.30 Basic authentication is not supported", Rejected, "Direct Send"),
         ("RCPT", "550 unknown", Rejected, "550 unknown"),
         ("DATA", "", Temporary, "no reply"),
         (".", "552 too large", Rejected, "552"),
@@ -115,12 +119,18 @@ fn a_reply_decides_whether_a_mail_is_tried_again() {
 }
 
 #[test]
-fn an_unknown_recipient_fails_a_test_but_keeps_no_alert_from_the_others() {
-    let mock = server("RCPT TO:<a", "550 unknown");
-    sender(&mock, "", "").delivers(&[down(1)]);
-    let test = Sender { purpose: SendPurpose::Test, ..sender(&mock, "", "") };
-    assert_has(&test.failure().reason, &["a@b.test: 550"]);
-    mock.only();
+fn an_outage_and_its_recovery_share_a_reference_that_is_not_the_id_of_a_mail() {
+    let Some(python) = python() else { return };
+    let mock = server("none", "");
+    let sender = sender(&mock, "", "");
+    let [outage, recovery] = [down(1), up(1)].map(|notice| {
+        sender.delivers(&[notice]);
+        parsed(python, &mock.only())
+    });
+    assert_eq!(outage["References"], "<f7cbc1eb5a6f-1@b.test>");
+    assert_eq!(outage["X-Quorate-ID"], "f7cbc1eb5a6f-1-down");
+    assert_has(recovery["References"].as_str().unwrap(), &["<f7cbc1eb5a6f-1@b.test>"]);
+    assert_eq!(recovery["In-Reply-To"], outage["Message-ID"]);
 }
 
 #[test]

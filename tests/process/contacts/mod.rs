@@ -6,6 +6,8 @@ mod providers;
 mod failures;
 mod texts;
 mod mail;
+mod smtp;
+mod chat;
 mod programs;
 mod real;
 mod secrets;
@@ -13,6 +15,7 @@ mod import;
 
 use std::cell::Cell;
 use std::fs;
+use std::time::Duration;
 
 use quorate::daemon::monitor::client::ProbeContext;
 use quorate::daemon::monitor::contact::{self, SendContext, SendPurpose};
@@ -41,6 +44,7 @@ struct Sender {
     purpose: SendPurpose,
     /// How often the lease is still found to hold.
     lease: Cell<usize>,
+    reach_within: Option<Duration>,
     home: TempDir,
 }
 
@@ -65,6 +69,7 @@ impl Sender {
             probes: ProbeContext::new(&own, ChildLimits::default()),
             purpose: SendPurpose::Alert,
             lease: Cell::new(usize::MAX),
+            reach_within: None,
             home,
         }
     }
@@ -77,7 +82,7 @@ impl Sender {
             node: "alpha",
             probes,
             may_send,
-            reach_within: None,
+            reach_within: self.reach_within,
             purpose: *purpose,
         })
     }
@@ -132,6 +137,11 @@ fn down(number: u64) -> Notice {
 fn up(number: u64) -> Notice {
     let incident = Incident { ended: Some(WallTime(BEGAN + 312_000)), ..down(number).incident };
     Notice { kind: NoticeKind::Up, reminders: 0, incident }
+}
+
+fn about_contact(number: u64) -> Notice {
+    let incident = Incident { subject: Subject::Contact("chat".into()), ..down(number).incident };
+    Notice { incident, ..down(number) }
 }
 
 fn many(count: u64) -> Vec<Notice> {

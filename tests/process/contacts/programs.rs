@@ -48,14 +48,37 @@ fn the_values_in_a_body_are_escaped_for_its_content_type() {
 fn another_implementation_computes_the_same_signature() {
     let Some(python) = python() else { return };
     let mock = mock::accepting();
-    Sender::to(&mock.at("webhook: {url: \"URL\", secret: whsec_YWJj}")).delivers(&[down(1)]);
-    let it = mock.only();
-    let signed = [it.header("webhook-id"), it.header("webhook-timestamp"), &it.body].join(".");
-    let script = "import base64, hmac, sys\n\
-        mac = hmac.digest(b'abc', sys.argv[1].encode(), 'sha256')\n\
-        print('v1,' + base64.b64encode(mac).decode())";
-    let expected = run(python, ["-c", script, &signed]).printed();
-    assert_eq!(it.header("webhook-signature"), expected.trim());
+    for (secret, key) in [("whsec_YWI=", "ab"), ("whsec_YWI", "ab"), ("YWJj", "YWJj")] {
+        let keys = mock.at(&format!("webhook: {{url: \"URL\", secret: {secret}}}"));
+        Sender::to(&keys).delivers(&[down(1)]);
+        let it = mock.only();
+        let signed = [it.header("webhook-id"), it.header("webhook-timestamp"), &it.body].join(".");
+        let script = "import base64, hmac, sys\n\
+            mac = hmac.digest(sys.argv[2].encode(), sys.argv[1].encode(), 'sha256')\n\
+            print('v1,' + base64.b64encode(mac).decode())";
+        let expected = run(python, ["-c", script, &signed, key]).printed();
+        assert_eq!(it.header("webhook-signature"), expected.trim());
+    }
+}
+
+#[test]
+fn the_filter_chat_leaves_no_link_or_mention_in_a_body() {
+    let mock = mock::accepting();
+    let keys = mock.at(r#"webhook: {url: "URL", body: '{"text": "<users/all> {{reason|chat}}"}'}"#);
+    Sender::to(&keys).delivers(&[about(1, "shop", "[a](b) <users/all> @all \"c\"")]);
+    let expected = "<users/all> [a]\u{200b}(b) ‹users/all› @\u{200b}all \"c\"";
+    assert_eq!(mock.only().text("/text"), expected);
+}
+
+#[test]
+fn variables_in_a_url_and_in_headers_are_filled_and_other_braces_stay() {
+    let mock = mock::accepting();
+    let keys = r#"webhook: {url: "URL/{{check}}?m={{ subject }}&t={{x}}", method: GET,
+        headers: {X-Text: "{{verb|upper}} {{text}}"}}"#;
+    Sender::to(&mock.at(keys)).delivers(&[about(1, "a/b", "c&d")]);
+    let request = mock.only();
+    assert_eq!(request.line(), "GET /a%2Fb?m=%5Bprod%5D%20a%2Fb%20is%20down&t={{x}}");
+    assert_has(request.header("x-text"), &["DOWN Reason: c&d Check: a/b"]);
 }
 
 /// Commands start through the daemon's own executable, so this needs a daemon.
@@ -73,6 +96,10 @@ fn a_command_gets_the_notice_but_only_if_the_node_allows_it() {
     let contacts = r#"contacts:
       - {name: other, command: [/usr/bin/touch, OUT]}
       - {name: failing, command: [/bin/sh, -c, 'echo no modem >&2; exit 3']}
+      - name: arguments
+        command: [/bin/sh, -c, 'echo {{text}} "$0" "$1" >&2; exit 1', '{{verb}}', '{{.Id}}']
+        text: "-n $(id); `id`"
+      - {name: leaking, command: [/bin/sh, -c, 'echo "$@" >&2; exit 1', sh, --token, canary]}
       - {name: hanging, command: [/bin/sh, -c, 'sleep 600'], timeout: 200ms}
       - name: good
         command: [/bin/sh, -c, '(echo "$QUORATE_STATE $QUORATE_SUBJECT $(id -u)"; cat) > OUT']
@@ -83,6 +110,15 @@ fn a_command_gets_the_notice_but_only_if_the_node_allows_it() {
     eventually("it is refused", || test("other").stderr.contains("checks.commands").then_some(()));
     assert!(!fs::exists(&out).unwrap());
     assert_has(&test("failing").stderr, &["exited with 3: no modem"]);
+    assert_has(&test("arguments").stderr, &[": _n _[id], ’id’ This is a test", "down {{.Id}}"]);
+    assert_has(&test("leaking").stderr, &["exited with 1: --token <secret>"]);
+    let check = r#"- name: echo
+  command: [/bin/sh, -c, 'echo "$@" $(echo "$2" | cut -b14-19); exit 2', sh,
+    "http://h/x?token=canary1", "postgres://u:canar2@db", PGPASSWORD=canar3,
+    -H, "Authorization: Bearer canar4"]"#;
+    fs::write(&file, check).unwrap();
+    let probed = node.ask(&["check", &file, "--now"]).stdout;
+    assert!(probed.contains("token=<secret>") && !probed.contains("canar"), "{probed}");
     assert_has(&test("hanging").stderr, &["timeout"]);
     test("good").printed();
     let expected = format!("down [test] $(id) {user}\n{{\"schema\":1,");

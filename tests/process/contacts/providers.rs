@@ -1,10 +1,12 @@
 //! Each HTTP provider as its documentation describes it. The sources are beside the code that
 //! makes the requests.
 
+use quorate::monitor::message::Notice;
+use quorate::monitor::record::NoticeKind;
 use serde_json::{Value, json};
 
 use super::mock::{self, Mock, Request, response};
-use super::{Sender, about, assert_has, down, many, up};
+use super::{Sender, about, about_contact, assert_has, down, many, up};
 
 /// The credential of every provider; 32 characters, as PagerDuty's.
 pub(super) const TOKEN: &str = "c4n4ry0123456789c4n4ry0123456789";
@@ -181,7 +183,7 @@ fn thousands_of_incidents_are_one_message_within_the_limits_of_each_service() {
         sender.delivers(&many(3000));
         let text = (provider.read)(&mock.only());
         let rest = format!("and {} more", 3000 - text.matches('𝕏').count());
-        assert_has(&text, &["3000 down", "down: 𝕏", &rest]);
+        assert_has(&text, &["3000 down", "is down: ü", "\ndown: 𝕏", &rest]);
     }
 }
 
@@ -218,4 +220,23 @@ fn text_from_a_target_becomes_no_mention_link_or_header() {
         assert!(index >= 2 || !text.contains("[a](b)"), "{text}");
         assert!(index != 1 || !text.contains("**"), "{text}");
     }
+}
+
+#[test]
+fn pagerduty_gets_one_key_from_every_release_and_a_warning_about_a_failing_contact() {
+    let mock = mock::http(|_| response(202, "", r#"{"status":"success"}"#));
+    let acknowledged = Notice { kind: NoticeKind::Acknowledged, ..down(7) };
+    for notice in [down(7), acknowledged, up(7), about_contact(8)] {
+        PROVIDERS[7].sender(&mock).delivers(&[notice]);
+    }
+    let fields =
+        |it: &Request| ["/event_action", "/dedup_key", "/payload/severity"].map(|at| it.text(at));
+    // Release 0.6.2 triggers the alert with this key.
+    let expected = [
+        ["trigger", "f7cbc1eb5a6f-7", "critical"],
+        ["acknowledge", "f7cbc1eb5a6f-7", ""],
+        ["resolve", "f7cbc1eb5a6f-7", ""],
+        ["trigger", "f7cbc1eb5a6f-8", "warning"],
+    ];
+    assert_eq!(mock.all().iter().map(fields).collect::<Vec<_>>(), expected);
 }

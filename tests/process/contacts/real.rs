@@ -4,12 +4,13 @@ use std::fs::{self, File};
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
-use quorate::monitor::message::SendFailureKind;
+use quorate::monitor::message::{Notice, SendFailureKind};
+use quorate::monitor::record::NoticeKind;
 use serde_json::Value;
 use tempfile::TempDir;
 
 use super::mail::parsed;
-use super::{Sender, about, assert_has, down, many, up};
+use super::{Sender, about, assert_has, down, many, mock, up};
 use crate::process::cluster::unused_address;
 use crate::process::command::{Running, python, run};
 use crate::process::looks::eventually;
@@ -112,4 +113,27 @@ fn a_mail_server_delivers_after_tls_and_login_and_refuses_a_wrong_password() {
         assert_eq!(mail["Subject"], "[prod] Größe is down");
         assert_has(&mail.to_string(), &[&format!("Reason: {tls}"), "esmtpsa"]);
     }
+}
+
+#[test]
+fn alertmanager_notifies_of_an_outage_that_was_over_before_it_got_it() {
+    if !is_installed("prometheus-alertmanager") {
+        return skip("there is no prometheus-alertmanager here");
+    }
+    let receiver = mock::accepting();
+    let (address, _server) = serve(
+        "prometheus-alertmanager --config.file=HOME/config --storage.path=HOME \
+         --web.listen-address=ADDRESS --cluster.listen-address=",
+        &receiver.at("route: {receiver: hook, group_wait: 1s, group_interval: 1s}\n\
+                      receivers: [{name: hook, webhook_configs: [{url: 'URL'}]}]\n"),
+    );
+    let sender = Sender::to(&format!("alertmanager: \"http://{address}\""));
+    sender.delivers(&[Notice { kind: NoticeKind::Down, ..up(1) }, up(1)]);
+    // The resolved alert is repeated, and must not end the other one.
+    sender.delivers(&[up(1)]);
+    let is_firing = |it: &mock::Request| it.text("/status") == "firing";
+    let request = eventually("it notifies", || receiver.all().into_iter().find(is_firing));
+    assert_has(&request.body, &["\"late\":\"true\"", "shop has recovered after being down"]);
+    let active: Value = serde_json::from_str(&get(&address, "/api/v2/alerts").unwrap()).unwrap();
+    assert_eq!((&active[0]["labels"]["late"], &active[1]), (&"true".into(), &Value::Null));
 }

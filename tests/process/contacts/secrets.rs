@@ -5,10 +5,11 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use quorate::settings::cluster;
+use quorate::settings::known_keys::{FILES, Secrecy};
 use quorate::settings::masks::{masked, restored};
 
 use super::real::get;
-use super::{assert_has, document, mock};
+use super::{Sender, assert_has, document, mock};
 use crate::process::cluster::{Cluster, loopback_addresses};
 use crate::process::command::{Outcome, QUORATE, run};
 use crate::process::looks::eventually;
@@ -73,6 +74,65 @@ fn no_valid_variation_of_a_document_defeats_the_search_for_its_secrets() {
         if cluster::parse(&varied, "f").is_ok() {
             assert_eq!(restored(&masked(&varied), &varied), varied);
         }
+    }
+}
+
+#[test]
+fn no_error_of_the_parser_quotes_a_secret_or_a_part_of_one() {
+    for (entry, words) in [
+        ("http: \"http://a\", user: u, password: a,c4n4ry", "needs quotes"),
+        ("http: \"http://a\", user: u, password: a, c4n4ry", "needs quotes"),
+        ("http: \"http://a\", user: u, password: a,c4n4ry: b", "needs quotes"),
+        ("http: \"http://a\", user: u, pasword:c4n4ry", "did you mean `password`"),
+        ("http: \"http://a\", headers: {X-Key: a,c4n4ry}", "an entry of `headers`"),
+        ("http: \"http://a\", headers: {X-Key:c4n4ry}", "an entry of `headers`"),
+        ("http: \"http://a\", bearer: {file: c4n4ry}", "not an absolute path"),
+        ("http: \"http://a\", bearer: {file: /a, c4n4ry}", "unknown key"),
+        ("ping: \"https://u:c4n4ry@a/?token=c4n4ry\"", "https://<secret>@a"),
+        ("command: /x --token c4n4ry", "\"--token\""),
+        ("command: [x --token=c4n4ry]", "x --token=<secret>"),
+        ("tls: a, sni: \"u:c4n4ry@a\"", "u:<secret>@a"),
+    ] {
+        let text = document(&format!("checks: [{{name: a, {entry}}}]"));
+        let problem = cluster::parse(&text, "f").unwrap_err().to_string();
+        assert_has(&problem, &["f:4:", words]);
+        assert!(!problem.contains(CANARY), "{problem}");
+    }
+}
+
+#[test]
+fn every_key_that_takes_a_secret_declares_it_and_a_key_of_a_later_release_is_masked() {
+    let keys = FILES[1].mappings.iter().flat_map(|mapping| mapping.keys);
+    let secret: Vec<_> = keys.filter(|key| key.takes.contains("secret")).collect();
+    assert!(secret.len() > 15);
+    for key in secret {
+        assert!(![Secrecy::Plain, Secrecy::Public].contains(&key.secrecy), "{key:?}");
+    }
+    let later = document("contacts: [{name: a, pigeon: {loft: c4n4ry}}]");
+    assert_has(&masked(&later), &["name: a, pigeon: {loft: \"REDACTED-"]);
+}
+
+#[test]
+fn a_failure_does_not_quote_the_secret_in_a_body() {
+    let echo = mock::http(|it| mock::response(400, "", &it.body));
+    let keys = echo.at(r#"webhook: {url: URL, body: '{"token": "c4n4ry", "a": "{{check}}"}'}"#);
+    let reason = Sender::to(&keys).failure().reason;
+    assert!(reason.contains("shop") && !reason.contains(CANARY), "{reason}");
+}
+
+#[test]
+fn a_probe_on_request_that_reads_a_secret_file_is_logged_by_every_node() {
+    let (cluster, target) = (Cluster::of(2), mock::accepting());
+    cluster.settles();
+    let file = cluster.place().join("draft.yaml");
+    let draft = "- {name: draft, http: URL/in, body: {file: /nowhere/token}}\n\
+                 - {name: harmless, http: URL/in}";
+    fs::write(&file, target.at(draft)).unwrap();
+    cluster.nodes[0].ask(&["check", file.to_str().unwrap(), "--now"]);
+    let words = target.at("requests a probe of draft at URL/in, which reads [\"/nowhere/token\"]");
+    for node in &cluster.nodes {
+        eventually("it is logged", || node.log().contains(&words).then_some(()));
+        assert!(!node.log().contains("harmless"));
     }
 }
 

@@ -331,7 +331,7 @@ fn page() -> String {
             };
             page += &if about.is_empty() { String::new() } else { format!("\n{}\n", prose(about)) };
             page += "\n| key | value | without it | what it is |\n|---|---|---|---|\n";
-            for Key { name, takes, without, means } in *keys {
+            for Key { name, takes, without, means, .. } in *keys {
                 let without = if *without == "needed" { "**needed**" } else { without };
                 page += &format!("| `{name}` | {takes} | {without} | {means} |\n");
             }

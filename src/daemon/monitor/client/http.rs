@@ -7,6 +7,7 @@ use super::stream::{ConnectionTrace, Stream};
 use super::{Client, ClientError};
 use crate::settings::monitoring::url::Url;
 use crate::system::clock::Stopwatch;
+use crate::system::poll::Deadline;
 
 /// How much of a body is read.
 pub const BODY_BYTES_MAX: usize = 1 << 20;
@@ -59,21 +60,35 @@ fn find<'a>(headers: &'a [(String, String)], name: &str) -> Option<&'a str> {
     headers.iter().find(|(it, _)| it.eq_ignore_ascii_case(name)).map(|(_, value)| value.as_str())
 }
 
-/// Sends a request. It follows no redirect.
+/// Sends a request. It follows no redirect. The client's deadline is that for the connection,
+/// including TLS, and `end` that for the exchange.
 ///
 /// # Errors
 /// No status was received.
-pub fn send(client: Client<'_>, request: &HttpRequest<'_>) -> Result<HttpResponse, ClientError> {
-    send_traced(client, request, &mut ConnectionTrace::default())
+pub fn send(
+    client: Client<'_>,
+    request: &HttpRequest<'_>,
+    end: Deadline,
+) -> Result<HttpResponse, ClientError> {
+    exchange(client, request, end, &mut ConnectionTrace::default())
 }
 
-/// The same, and fills in `trace` as far as it gets.
+/// The same within the client's deadline. It fills in `trace` as far as it gets.
 ///
 /// # Errors
 /// As [`send`].
 pub fn send_traced(
     client: Client<'_>,
     request: &HttpRequest<'_>,
+    trace: &mut ConnectionTrace,
+) -> Result<HttpResponse, ClientError> {
+    exchange(client, request, client.deadline, trace)
+}
+
+fn exchange(
+    client: Client<'_>,
+    request: &HttpRequest<'_>,
+    end: Deadline,
     trace: &mut ConnectionTrace,
 ) -> Result<HttpResponse, ClientError> {
     let url = request.url;
@@ -87,6 +102,7 @@ pub fn send_traced(
     let secured = if url.is_https { stream.start_tls(&url.host) } else { Ok(()) };
     *trace = std::mem::take(&mut stream.trace);
     secured?;
+    stream.set_deadline(end);
     let watch = Stopwatch::start();
     stream.write_all(&bytes)?;
     let mut response =

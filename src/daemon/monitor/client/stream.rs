@@ -9,7 +9,7 @@ use rustls::{ClientConnection, ProtocolVersion};
 use super::{Client, ClientError, certificate, dial, http, resolver, tls};
 use crate::settings::address::Address;
 use crate::system::clock::Stopwatch;
-use crate::system::poll::{self, Interest};
+use crate::system::poll::{self, Deadline, Interest};
 
 /// Longest line that a server may send.
 const LINE_BYTES_MAX: usize = 32 << 10;
@@ -73,6 +73,11 @@ impl<'a> Stream<'a> {
         let trace = ConnectionTrace { address, connect, ..ConnectionTrace::default() };
         let socket = Socket { tcp, client, is_stopped: false };
         Ok(Self { trace, socket, tls: None, buffer: Vec::new() })
+    }
+
+    /// Replaces the client's deadline for all that follows.
+    pub fn set_deadline(&mut self, deadline: Deadline) {
+        self.socket.client.deadline = deadline;
     }
 
     /// The address of this end.

@@ -4,9 +4,11 @@
 use std::time::Duration;
 
 use super::attempt::Attempt;
+use super::confirmation::Confirmation;
 use super::wording::{self, Wording};
 use crate::monitor::message::{Notice, SendFailure, SendFailureKind};
 use crate::monitor::record::NoticeKind;
+use crate::monitor::time::WallTime;
 use crate::settings::monitoring::channel::HttpReceiver;
 use crate::settings::monitoring::secret::Secret;
 use crate::wire::json::{self, Object};
@@ -14,10 +16,15 @@ use crate::wire::json::{self, Object};
 /// Alertmanager resolves an alert that was not sent for this long. It covers failovers, and clocks
 /// that differ by minutes.
 const ALERT_LIFETIME: Duration = Duration::from_secs(15 * 60);
+/// How long the alert about an outage fires that was over before Alertmanager got it. It notifies
+/// only of alerts that are firing when their group is flushed: after `group_wait`, or after
+/// `group_interval`, which is 5 minutes by default.
+const LATE_ALERT_LIFETIME: Duration = Duration::from_secs(6 * 60);
 
 /// Events API v2 (<https://developer.pagerduty.com/docs/send-alert-event>): an open alert takes in
 /// further triggers with its `dedup_key`. A summary has at most 1,024 characters, which a subject
-/// and a reason do not reach.
+/// and a reason do not reach. An `acknowledge` or `resolve` with an unknown key is dropped, so the
+/// key of an incident must be the same in every release, and after a rename.
 pub(super) fn pagerduty(
     attempt: &Attempt<'_>,
     wording: &Wording<'_>,
@@ -39,16 +46,18 @@ pub(super) fn pagerduty(
             Some(_) => subject.clone(),
             None => format!("{subject}: {}", wording::reason(notice)),
         };
+        let is_lowered = !wording::is_urgent(notice) && severity != "info";
         let payload = Object::new()
             .text("summary", &*summary)
             .text("source", &**check)
-            .text("severity", severity)
+            .text("severity", if is_lowered { "warning" } else { severity })
             .text("timestamp", &*wording::time(notice.incident.since))
             .text("group", &*wording.context.settings.cluster)
             .raw("custom_details", &Object::new().text("text", &**text).end());
         event.text("event_action", "trigger").raw("payload", &payload.end())
     };
-    attempt.send("POST", attempt.request(server)?.at("/v2/enqueue"), &event.end()).map(drop)
+    let head = attempt.request(server)?.at("/v2/enqueue");
+    attempt.send("POST", head, &event.end(), Confirmation::PagerDuty).map(drop)
 }
 
 /// <https://prometheus.io/docs/alerting/latest/alerts_api/>: members do not pass alerts on, so each
@@ -59,8 +68,15 @@ pub(super) fn alertmanager(
     members: &[HttpReceiver],
     labels: &[(String, String)],
 ) -> Result<(), SendFailure> {
-    let body = json::list(wording.latest.iter().map(|notice| alert(wording, notice, labels)));
-    let post = |member| attempt.send("POST", attempt.request(member)?.at("/api/v2/alerts"), &body);
+    let is_late = |it: &Notice| it.kind == NoticeKind::Down && it.incident.ended.is_some();
+    let late = wording.message.notices.iter().filter(|it| is_late(it));
+    let current = wording.latest.iter().filter(|it| !is_late(it));
+    let late = late.map(|notice| late_alert(wording, notice, labels));
+    let body = json::list(late.chain(current.map(|notice| alert(wording, notice, labels))));
+    let post = |member| {
+        let head = attempt.request(member)?.at("/api/v2/alerts");
+        attempt.send("POST", head, &body, Confirmation::Alertmanager)
+    };
     let failures: Vec<_> = members.iter().filter_map(|member| post(member).err()).collect();
     if failures.len() < members.len() {
         failures.iter().for_each(|it| log::warn!("an Alertmanager got no alerts: {}", it.reason));
@@ -69,8 +85,32 @@ pub(super) fn alertmanager(
     failures.into_iter().min_by_key(|it| it.kind == SendFailureKind::Rejected).map_or(Ok(()), Err)
 }
 
-/// The labels identify an alert, so none of them changes during an incident.
 fn alert(wording: &Wording<'_>, notice: &Notice, own: &[(String, String)]) -> String {
+    let ends = match notice.kind {
+        NoticeKind::Up => notice.incident.ended.unwrap_or(wording.now),
+        NoticeKind::Down | NoticeKind::StillDown | NoticeKind::Acknowledged => {
+            wording.now.after(ALERT_LIFETIME)
+        }
+    };
+    alert_until(ends, wording, notice, own)
+}
+
+/// A firing alert with the words of the recovery. A label of its own keeps the resolved alert,
+/// which is sent again for some minutes, from ending it.
+fn late_alert(wording: &Wording<'_>, notice: &Notice, own: &[(String, String)]) -> String {
+    let others = own.iter().filter(|(name, _)| name != "late").cloned();
+    let labels: Vec<_> = others.chain([("late".into(), "true".into())]).collect();
+    let recovery = Notice { kind: NoticeKind::Up, ..notice.clone() };
+    alert_until(wording.now.after(LATE_ALERT_LIFETIME), wording, &recovery, &labels)
+}
+
+/// The labels identify an alert, so none of them changes during an incident.
+fn alert_until(
+    ends: WallTime,
+    wording: &Wording<'_>,
+    notice: &Notice,
+    own: &[(String, String)],
+) -> String {
     let (incident, cluster) = (&notice.incident, &wording.context.settings.cluster);
     let labels = Object::new()
         .text("alertname", "QuorateIncident")
@@ -82,12 +122,6 @@ fn alert(wording: &Wording<'_>, notice: &Notice, own: &[(String, String)]) -> St
     let labels = own.iter().fold(labels, |labels, (name, value)| labels.text(name, &**value));
     let [.., subject, text] = &wording.variables(notice);
     let annotations = Object::new().text("summary", &**subject).text("description", &**text);
-    let ends = match notice.kind {
-        NoticeKind::Up => incident.ended.unwrap_or(wording.now),
-        NoticeKind::Down | NoticeKind::StillDown | NoticeKind::Acknowledged => {
-            wording.now.after(ALERT_LIFETIME)
-        }
-    };
     Object::new()
         .raw("labels", &labels.end())
         .raw("annotations", &annotations.end())

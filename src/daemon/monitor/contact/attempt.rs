@@ -7,11 +7,13 @@ use std::time::Duration;
 use base64ct::{Base64, Encoding};
 
 use super::SendContext;
+use super::confirmation::Confirmation;
 use crate::daemon::monitor::client::http::{self, HttpRequest, HttpResponse};
 use crate::daemon::monitor::client::redact::redact;
 use crate::daemon::monitor::client::{Client, ClientError};
 use crate::monitor::message::{SendFailure, SendFailureKind};
 use crate::monitor::observation::{REASON_BYTES_MAX, one_line};
+use crate::settings::masks;
 use crate::settings::monitoring::channel::HttpReceiver;
 use crate::settings::monitoring::secret::Secret;
 use crate::settings::monitoring::transport::Transport;
@@ -36,6 +38,8 @@ pub(super) struct Attempt<'a> {
 pub(super) struct RequestHead {
     pub(super) url: Url,
     headers: Vec<(String, String)>,
+    /// The least pause that the provider wants after a temporary failure of its own.
+    pub(super) retry_min_ms: Option<u64>,
 }
 
 impl RequestHead {
@@ -71,6 +75,12 @@ impl<'a> Attempt<'a> {
         Self { context, transport, timeout, revealed: RefCell::default() }
     }
 
+    /// Keeps the secrets of the contact's entry out of failures, too (N16).
+    pub(super) fn hiding(self, secrets: &[Secret]) -> Self {
+        secrets.iter().filter_map(Secret::inline).for_each(|secret| self.hide(secret));
+        self
+    }
+
     pub(super) fn failure(&self, kind: SendFailureKind, reason: &str) -> SendFailure {
         let excerpt = one_line(reason, EXCERPT_BYTES_MAX);
         let reason = one_line(&redact(&excerpt, &self.revealed.borrow()), REASON_BYTES_MAX);
@@ -90,18 +100,21 @@ impl<'a> Attempt<'a> {
         }
     }
 
-    /// A client whose time limit starts now.
-    pub(super) fn client(&self) -> Result<Client<'a>, SendFailure> {
+    /// A client with the deadline for reaching the server, and the deadline for all the rest. Both
+    /// start now.
+    pub(super) fn client(&self) -> Result<(Client<'a>, Deadline), SendFailure> {
         self.check_lease()?;
-        Ok(Client {
+        let reach = self.context.reach_within.map_or(self.timeout, |it| it.min(self.timeout));
+        let client = Client {
             context: self.context.probes,
             transport: self.transport,
-            deadline: Deadline::after(self.timeout),
+            deadline: Deadline::after(reach),
             guard: Some(self.context.may_send),
-        })
+        };
+        Ok((client, Deadline::after(self.timeout)))
     }
 
-    /// The value of `secret`. A missing file is a temporary failure: the next master may have it.
+    /// The value of `secret`. A missing file is a temporary failure: another voter may have it.
     pub(super) fn reveal(&self, secret: &Secret) -> Result<String, SendFailure> {
         let value = self.context.probes.reveal(secret);
         let value = value.map_err(|why| self.failure(SendFailureKind::Temporary, &why))?;
@@ -111,6 +124,7 @@ impl<'a> Attempt<'a> {
             Ok(url) => self.hide(&url.path),
             Err(_) => self.hide(&value),
         }
+        masks::in_words(std::slice::from_ref(&value)).iter().for_each(|part| self.hide(part));
         Ok(value)
     }
 
@@ -133,7 +147,7 @@ impl<'a> Attempt<'a> {
         let url = Url::parse(&self.reveal(&receiver.url)?).map_err(|why| {
             self.failure(SendFailureKind::Temporary, &format!("{:?}: {why}", receiver.url))
         })?;
-        let head = RequestHead { url, headers: Vec::new() };
+        let head = RequestHead { url, headers: Vec::new(), retry_min_ms: None };
         let authorization = match (&receiver.token, &receiver.login) {
             (Some(token), _) => format!("Bearer {}", self.reveal(token)?),
             (None, Some(login)) => {
@@ -145,36 +159,53 @@ impl<'a> Attempt<'a> {
         Ok(head.with("Authorization", &authorization))
     }
 
-    /// Sends a request, as JSON unless it has another type, and returns the body of a 2xx response.
-    /// A redirect is a failure: following it would hand credentials to another server.
+    /// Sends a request, as JSON unless it has another type, and returns the body of a 2xx response
+    /// that has the `confirmation`. A redirect is a failure: following it would hand credentials to
+    /// another server.
     pub(super) fn send(
         &self,
         method: &str,
         head: RequestHead,
         body: &str,
+        confirmation: Confirmation<'_>,
     ) -> Result<String, SendFailure> {
         let head =
             if body.is_empty() { head } else { head.with("Content-Type", "application/json") };
-        let RequestHead { url, headers } = &head;
+        let RequestHead { url, headers, retry_min_ms } = &head;
         let request = HttpRequest { method, url, headers, body: body.as_bytes() };
-        let response = http::send(self.client()?, &request).map_err(|it| match it.was_sent {
-            true => self.failure(SendFailureKind::Unanswered, &it.message),
+        let (client, end) = self.client()?;
+        let response = http::send(client, &request, end).map_err(|it| match it.was_sent {
+            true => SendFailure {
+                retry_after_ms: *retry_min_ms,
+                ..self.failure(SendFailureKind::Unanswered, &it.message)
+            },
             false => self.interrupted(&it),
         })?;
         let text = String::from_utf8_lossy(&response.body);
-        let (kind, detail) = match response.status {
-            200..300 => return Ok(text.into_owned()),
-            300..400 => (SendFailureKind::Rejected, "a redirect; configure the final URL"),
-            // A gateway has passed the request on, and got no answer (RFC 9110, 15.6.5).
-            504 => (SendFailureKind::Unanswered, text.trim()),
-            408 | 425 | 429 | 500.. => (SendFailureKind::Temporary, text.trim()),
-            _ => (SendFailureKind::Rejected, text.trim()),
+        let quote = if text.trim_start().starts_with('<') { "" } else { text.trim() };
+        let (kind, remark, quote) = match response.status {
+            200..300 if confirmation.is_in(&text) => return Ok(text.into_owned()),
+            200..300 if response.body_error.is_some() => {
+                (SendFailureKind::Unanswered, ", but the rest of its answer is missing", "")
+            }
+            200..300 if quote.is_empty() => {
+                (SendFailureKind::Rejected, ", but did not confirm the message; check the URL", "")
+            }
+            200..300 => (SendFailureKind::Rejected, ", but did not confirm the message", quote),
+            300..400 => (SendFailureKind::Rejected, ": a redirect; configure the final URL", ""),
+            // A gateway has passed the request on, and got no answer (RFC 9110, 15.6.5). 524 is
+            // Cloudflare's code for that. Any other 5xx may also follow a delivery, which is why a
+            // key covers the content (N14).
+            504 | 524 => (SendFailureKind::Unanswered, "", quote),
+            408 | 425 | 429 | 500.. => (SendFailureKind::Temporary, "", quote),
+            _ => (SendFailureKind::Rejected, "", quote),
         };
-        let mut reason = format!("{} answered with status {}", url.host, response.status);
-        if !detail.is_empty() && !detail.starts_with('<') {
-            reason += &format!(": {detail}");
+        let mut reason = format!("{} answered with status {}{remark}", url.host, response.status);
+        if !quote.is_empty() {
+            reason += &format!(": {quote}");
         }
-        let retry_after_ms = retry_after_ms(&response, &text);
+        let least_ms = retry_min_ms.filter(|_| kind != SendFailureKind::Rejected);
+        let retry_after_ms = retry_after_ms(&response, &text).max(least_ms);
         Err(SendFailure { retry_after_ms, ..self.failure(kind, &reason) })
     }
 }

@@ -3,20 +3,28 @@
 use std::time::Duration;
 
 use super::attempt::{Attempt, RequestHead};
+use super::confirmation::Confirmation;
 use super::escape::Syntax;
 use super::mail::header_text;
 use super::wording::{self, Wording};
 use crate::monitor::message::{SendFailure, SendFailureKind};
+use crate::monitor::record::NoticeKind;
 use crate::settings::monitoring::channel::{ChatService, HttpReceiver};
 use crate::settings::monitoring::contacts::Heartbeat;
 use crate::system::clock;
-use crate::wire::json::Object;
+use crate::wire::json::{self, Object};
 
 /// Telegram allows 4,096 characters. ntfy turns more than 4,096 bytes into an attachment. The
 /// others allow more than people read.
 const TEXT_BYTES_MAX: usize = 4000;
 const DISCORD_BYTES_MAX: usize = 2000;
 const PUSHOVER_BYTES_MAX: usize = 1024;
+/// Pushover wants this pause after a 5xx or a lost reply (<https://pushover.net/api#friendly>).
+const PUSHOVER_RETRY_MIN_MS: u64 = 5000;
+/// Discord may block clients that do not name themselves in this form
+/// (<https://discord.com/developers/docs/reference#user-agent>). The project has no URL of its own.
+const DISCORD_USER_AGENT: &str =
+    concat!("DiscordBot (https://quorate.invalid, ", env!("CARGO_PKG_VERSION"), ")");
 /// ntfy refuses a delay below 10 s, and rounds to seconds.
 const DELAY_MIN: Duration = Duration::from_secs(12);
 
@@ -48,13 +56,27 @@ pub(super) fn send(
             ("POST", pushover(wording, head, keys, *priority))
         }
     };
-    attempt.send(method, head, &body).map(drop)
+    let confirmation = match service {
+        ChatService::Ntfy { .. } => Confirmation::Ntfy,
+        ChatService::Slack => Confirmation::Slack,
+        ChatService::Discord => Confirmation::Discord,
+        ChatService::Telegram { .. } => Confirmation::Telegram,
+        ChatService::Matrix { .. } => Confirmation::Matrix,
+        ChatService::Gotify { .. } => Confirmation::Gotify,
+        ChatService::Pushover { .. } => Confirmation::Pushover,
+    };
+    attempt.send(method, head, &body, confirmation).map(drop)
 }
 
-/// Subject and text, for a service without titles.
+/// Subject and text, for a service without titles. The mentions of the templates come first if they
+/// would be missing, as in a text that is combined or cut.
 fn whole(wording: &Wording<'_>, syntax: Syntax, limit: usize) -> String {
     let subject = wording.subject(&wording.latest, syntax);
-    format!("{subject}\n{}", wording.text(&wording.latest, syntax, limit - subject.len() - 1))
+    let mentions: Vec<_> = wording.mentions().iter().map(|it| format!("{it} ")).collect();
+    let room = limit - mentions.concat().len() - subject.len() - 1;
+    let text = format!("{subject}\n{}", wording.text(&wording.latest, syntax, room));
+    let missing = mentions.into_iter().filter(|mention| !text.contains(mention.trim_end()));
+    missing.collect::<String>() + &text
 }
 
 /// Title and text, for a service that interprets neither.
@@ -63,17 +85,22 @@ fn titled(wording: &Wording<'_>, limit: usize) -> (String, String) {
     (wording.subject(notices, Syntax::Plain), wording.text(notices, Syntax::Plain, limit))
 }
 
-/// A recovery has at most the service's `normal` priority.
+/// What is not urgent has at most the service's `normal` priority.
 fn priority_of(wording: &Wording<'_>, outage: u64, normal: u64) -> u64 {
-    if wording.is_recovery() { outage.min(normal) } else { outage }
+    if wording.is_urgent() { outage } else { outage.min(normal) }
 }
 
 /// <https://docs.ntfy.sh/publish/>: since 2.16, a message replaces the one with its sequence id. So
-/// a recovery replaces its outage, but never a message about several incidents.
+/// a recovery replaces the last message about its outage, but never one about several incidents.
+/// Each reminder has a new id: the Android app makes no sound for an update of a notification that
+/// is still showing (`setOnlyAlertOnce` in NotificationService.kt of ntfy-android).
 fn ntfy(wording: &Wording<'_>, head: RequestHead, priority: u64) -> (RequestHead, String) {
     let (title, text) = titled(wording, TEXT_BYTES_MAX);
     let id = match wording.latest[..] {
-        [only] => wording.thread(only),
+        [only] => match only.reminders + u32::from(only.kind == NoticeKind::StillDown) {
+            0 => wording.thread(only),
+            reminder => format!("{}-{reminder}", wording.thread(only)),
+        },
         _ => wording.message_id(),
     };
     let tag = if wording.is_recovery() { "white_check_mark" } else { "rotating_light" };
@@ -105,8 +132,8 @@ pub(super) fn postpone_alarm(
         clock::wall_seconds(Duration::ZERO)
     );
     let head = ntfy_head(attempt.request(&heartbeat.receiver)?, &title, &id, 5);
-    let answer =
-        attempt.send("POST", head.with("Delay", &format!("{}s", delay.as_secs())), &text)?;
+    let head = head.with("Delay", &format!("{}s", delay.as_secs()));
+    let answer = attempt.send("POST", head, &text, Confirmation::Ntfy)?;
     // The answer is the message as the server has stored it.
     if answer.contains("\"event\"") && !answer.contains(&id) {
         let why = "ntfy will deliver each heartbeat as an alarm: upgrade it to 2.16 or later";
@@ -140,7 +167,7 @@ fn discord(wording: &Wording<'_>, mut head: RequestHead) -> (RequestHead, String
         .text("content", &*whole(wording, Syntax::Markdown, DISCORD_BYTES_MAX))
         .raw("allowed_mentions", mentions)
         .number("flags", SUPPRESS_EMBEDS);
-    (head, body.end())
+    (head.with("User-Agent", DISCORD_USER_AGENT), body.end())
 }
 
 /// <https://core.telegram.org/bots/api#sendmessage>: without `parse_mode` there is no markup.
@@ -153,13 +180,23 @@ fn telegram(wording: &Wording<'_>, chat: &str, topic: Option<u64>) -> String {
 }
 
 /// <https://spec.matrix.org/latest/client-server-api/>: a second request with the same transaction
-/// id and access token returns the first event. An empty `m.mentions` notifies nobody by name.
+/// id and access token returns the first event. Only those in `m.mentions` are notified by
+/// name, whatever the body says ("User and room mentions").
 fn matrix(wording: &Wording<'_>, head: RequestHead, room: &str) -> (RequestHead, String) {
     let (room, id) = (Syntax::Url.escape(room), wording.message_id());
+    let mut users = wording.mentions();
+    let mut mentions = Object::new();
+    if users.contains(&"@room") {
+        mentions = mentions.truth("room", true);
+    }
+    users.retain(|it| it.starts_with('@') && it.contains(':'));
+    if !users.is_empty() {
+        mentions = mentions.raw("user_ids", &json::of(&users));
+    }
     let body = Object::new()
         .text("msgtype", "m.text")
         .text("body", &*whole(wording, Syntax::Mentions, TEXT_BYTES_MAX))
-        .raw("m.mentions", "{}");
+        .raw("m.mentions", &mentions.end());
     (head.at(&format!("/_matrix/client/v3/rooms/{room}/send/m.room.message/{id}")), body.end())
 }
 
@@ -174,12 +211,13 @@ fn gotify(wording: &Wording<'_>, priority: u64) -> String {
 /// (at least 30 s) and `expire` (at most 3 h).
 fn pushover(
     wording: &Wording<'_>,
-    head: RequestHead,
+    mut head: RequestHead,
     [token, user]: [String; 2],
     priority: u64,
 ) -> (RequestHead, String) {
     let (title, text) = titled(wording, PUSHOVER_BYTES_MAX);
     let priority = priority_of(wording, priority, 0);
+    head.retry_min_ms = Some(PUSHOVER_RETRY_MIN_MS);
     let mut form = format!("priority={priority}");
     for (name, value) in [("token", token), ("user", user), ("title", title), ("message", text)] {
         form += &format!("&{name}={}", Syntax::Url.escape(&value));

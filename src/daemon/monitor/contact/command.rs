@@ -1,14 +1,16 @@
 //! Runs the program of a `command` contact for one notice, under the policy of command checks.
 
 use super::attempt::Attempt;
+use super::escape::Syntax;
 use super::webhook::fixed_format;
-use super::wording::Wording;
+use super::wording::{Wording, fill_embedded};
 use crate::daemon::monitor::client::program;
 use crate::monitor::message::{Notice, SendFailure, SendFailureKind};
 use crate::settings::monitoring::text_template::VARIABLES;
 use crate::supervisor::oneshot::End;
 
-/// The program gets the variables in its environment, and the webhook's JSON on standard input.
+/// The program gets the variables in its arguments and its environment, and the webhook's JSON on
+/// standard input.
 pub(super) fn run(
     attempt: &Attempt<'_>,
     wording: &Wording<'_>,
@@ -16,7 +18,10 @@ pub(super) fn run(
     words: &[String],
 ) -> Result<(), SendFailure> {
     let names = VARIABLES.iter().map(|name| format!("QUORATE_{}", name.to_ascii_uppercase()));
-    let environment: Vec<_> = names.zip(wording.variables(notice)).collect();
+    let values = wording.variables(notice);
+    let arguments = words[1..].iter().map(|word| fill_embedded(word, &values, Syntax::Argument));
+    let words = &[words[0].clone()].into_iter().chain(arguments).collect::<Vec<_>>();
+    let environment: Vec<_> = names.zip(values).collect();
     let input = fixed_format(wording, notice) + "\n";
     attempt.check_lease()?;
     let (probes, timeout) = (attempt.context.probes, wording.contact.timeout);

@@ -19,19 +19,34 @@ pub(super) enum Syntax {
     Html,
     /// A part of a URL, or a form value.
     Url,
+    /// Any chat service, whatever its markup: the filter `chat`.
+    Chat,
+    /// The value of an HTTP header.
+    Header,
+    /// An argument of a program, which may be a shell or pass it to one.
+    Argument,
 }
 
 /// It is invisible, and ends a mention or a link.
 const ZERO_WIDTH_SPACE: char = '\u{200b}';
+const SCHEMES: [&str; 2] = ["http://", "https://"];
 
 impl Syntax {
     /// `text` as this syntax writes it.
     pub(super) fn escape(self, text: &str) -> String {
+        let mut escaped = String::with_capacity(text.len());
+        self.append(&mut escaped, text);
+        escaped
+    }
+
+    /// Appends `text` to `escaped`, whose end may be the beginning of a URL.
+    pub(super) fn append(self, escaped: &mut String, text: &str) {
         if self == Self::Json {
             let quoted = json::of(&Some(text));
-            return quoted[1..quoted.len() - 1].to_owned();
+            return escaped.push_str(&quoted[1..quoted.len() - 1]);
         }
-        let mut escaped = String::with_capacity(text.len());
+        let word = escaped.rsplit(|c: char| c.is_whitespace() || "<>)".contains(c)).next();
+        let mut is_in_url = SCHEMES.iter().any(|it| word.is_some_and(|word| word.contains(it)));
         for c in text.chars() {
             match (self, c) {
                 (Self::Slack | Self::Html, '&') => escaped.push_str("&amp;"),
@@ -39,21 +54,52 @@ impl Syntax {
                 (Self::Slack | Self::Html, '>') => escaped.push_str("&gt;"),
                 (Self::Html, '"') => escaped.push_str("&quot;"),
                 (Self::Html, '\'') => escaped.push_str("&#39;"),
-                (Self::Slack, '(') if escaped.ends_with(']') => {
+                (Self::Chat | Self::Argument, '<') => escaped.push('‹'),
+                (Self::Chat | Self::Argument, '>') => escaped.push('›'),
+                (Self::Slack | Self::Chat | Self::Markdown, '(') if escaped.ends_with(']') => {
                     escaped.extend([ZERO_WIDTH_SPACE, c]);
                 }
-                (Self::Mentions | Self::Slack | Self::Markdown, '@') => {
+                // Discord takes all from the scheme to the next space or `<` for a link, including
+                // backslashes (the rule `url` of simple-markdown, which it uses).
+                (Self::Markdown, '\\' | '`' | '|' | '<' | '>' | '@') if is_in_url => {
+                    push_percent_encoded(escaped, c);
+                }
+                (Self::Markdown, _) if is_in_url => escaped.push(c),
+                (Self::Mentions | Self::Slack | Self::Markdown | Self::Chat, '@') => {
                     escaped.extend([c, ZERO_WIDTH_SPACE]);
                 }
                 (Self::Markdown, _) if "\\*_~`|[]<>#".contains(c) => escaped.extend(['\\', c]),
                 (Self::Url, _) if !c.is_ascii_alphanumeric() && !"-._~".contains(c) => {
-                    for byte in c.encode_utf8(&mut [0; 4]).bytes() {
-                        escaped += &format!("%{byte:02X}");
-                    }
+                    push_percent_encoded(escaped, c);
                 }
+                (Self::Header | Self::Argument, _) if c.is_control() => escaped.push(' '),
+                (Self::Argument, _) => escaped.push(inert_in_shell(escaped, c)),
                 _ => escaped.push(c),
             }
+            is_in_url &= !c.is_whitespace();
+            is_in_url |= c == '/' && SCHEMES.iter().any(|scheme| escaped.ends_with(scheme));
         }
-        escaped
+    }
+}
+
+fn push_percent_encoded(escaped: &mut String, c: char) {
+    for byte in c.encode_utf8(&mut [0; 4]).bytes() {
+        *escaped += &format!("%{byte:02X}");
+    }
+}
+
+/// A character like `c` that no shell interprets, and that begins no option after `before`.
+fn inert_in_shell(before: &str, c: char) -> char {
+    let begins_word = before.is_empty() || before.ends_with([' ', '"', '\'']);
+    match c {
+        '\'' | '`' => '’',
+        '"' => '”',
+        '(' | '{' => '[',
+        ')' | '}' => ']',
+        ';' => ',',
+        '$' | '&' | '|' | '\\' | '*' | '?' | '#' | '~' => '_',
+        // curl reads the file whose name follows `@`.
+        '-' | '@' if begins_word => '_',
+        _ => c,
     }
 }

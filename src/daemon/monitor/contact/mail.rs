@@ -28,11 +28,15 @@ pub(super) fn compose(wording: &Wording<'_>, email: &Email) -> String {
         email.to.join(",\r\n "),
         header_text(&wording.subject(&wording.latest, Syntax::Plain), "\r\n "),
     );
-    // Each mail about an incident has the id of its first notice, or refers to it. Clients thread
-    // by a common reference even if that notice was combined into a mail with another id (N2).
-    let first = |it: &&_| format!("<{}-{}@{domain}>", wording.thread(it), NoticeKind::Down.word());
-    let others = wording.latest.iter().map(first).filter(|other| *other != id);
-    let references: Vec<_> = others.take(REFERENCES_MAX).collect();
+    // Clients thread by a common reference. Every mail about an incident, also the first, refers to
+    // an id that no mail has: Amazon SES replaces `Message-ID` ("Amazon SES header fields"). The id
+    // of the first notice follows, for clients that need a parent which exists.
+    let ancestors = wording.latest.iter().take(REFERENCES_MAX).flat_map(|notice| {
+        let thread = wording.thread(notice);
+        [format!("<{thread}@{domain}>"), format!("<{thread}-{}@{domain}>", NoticeKind::Down.word())]
+    });
+    let references: Vec<_> = ancestors.filter(|other| *other != id).collect();
+    mail += &format!("X-Quorate-ID: {}\r\n", wording.message_id());
     if let Some(parent) = references.last() {
         mail += &format!("In-Reply-To: {parent}\r\nReferences: {}\r\n", references.join("\r\n "));
     }

@@ -4,13 +4,14 @@
 //! | file | subject |
 //! |---|---|
 //! | `wording`, `escape` | what a message says, as text that cannot become markup (N4, N7) |
-//! | `attempt` | secrets, the lease, and HTTP requests (N2, N3) |
+//! | `attempt`, `confirmation` | secrets, the lease, HTTP requests and their answers (N2, N3, N15) |
 //! | `chat`, `mail`, `smtp` | providers for people, which get one combined text |
 //! | `webhook`, `alerts`, `command` | programs, which get each notice |
 
 mod escape;
 mod wording;
 mod attempt;
+mod confirmation;
 mod chat;
 mod mail;
 mod smtp;
@@ -21,6 +22,7 @@ mod command;
 use std::time::Duration;
 
 use self::attempt::Attempt;
+use self::confirmation::Confirmation;
 use self::wording::Wording;
 use crate::daemon::monitor::client::ProbeContext;
 use crate::monitor::message::{ContactMessage, Notice, SendFailure, SendOutcome};
@@ -85,7 +87,8 @@ pub fn send(contact: &Contact, message: &ContactMessage, context: &SendContext<'
     if message.notices.is_empty() || !message.only.iter().all(is_addressed) {
         return SendOutcome::of_all(Ok(Vec::new()));
     }
-    let attempt = &Attempt::new(context, &contact.transport, contact.timeout);
+    let attempt = Attempt::new(context, &contact.transport, contact.timeout);
+    let attempt = &attempt.hiding(&contact.secrets);
     let wording = &Wording::new(contact, message, context);
     let together = |sent: Result<(), SendFailure>| SendOutcome::of_all(sent.map(|()| Vec::new()));
     let each = |send: &dyn Fn(&Notice) -> Result<(), SendFailure>| {
@@ -94,7 +97,8 @@ pub fn send(contact: &Contact, message: &ContactMessage, context: &SendContext<'
     };
     match &contact.channel {
         ContactChannel::Email(email) => {
-            together(smtp::send(attempt, email, &mail::compose(wording, email)))
+            let to = message.only.as_ref().map_or(&email.to[..], std::slice::from_ref);
+            SendOutcome::of_all(smtp::send(attempt, email, to, &mail::compose(wording, email)))
         }
         ContactChannel::Chat(to, service) => together(chat::send(attempt, wording, to, service)),
         ContactChannel::Alertmanager { members, labels } => {
@@ -119,7 +123,8 @@ pub fn heartbeat(heartbeat: &Heartbeat, context: &SendContext<'_>) -> Result<(),
     let sent = if heartbeat.is_ntfy {
         chat::postpone_alarm(&attempt, heartbeat)
     } else {
-        attempt.request(&heartbeat.receiver).and_then(|it| attempt.send("GET", it, "")).map(drop)
+        let get = |head| attempt.send("GET", head, "", Confirmation::Text(""));
+        attempt.request(&heartbeat.receiver).and_then(get).map(drop)
     };
     sent.map_err(|failure| failure.reason)
 }

@@ -1,10 +1,11 @@
 //! The webhook: one request for each notice, with the headers of Standard Webhooks
 //! (<https://www.standardwebhooks.com>).
 
-use base64ct::{Base64, Encoding};
+use base64ct::{Base64, Base64Unpadded, Encoding};
 use ring::hmac;
 
 use super::attempt::Attempt;
+use super::confirmation::Confirmation;
 use super::escape::Syntax;
 use super::wording::{self, Wording};
 use crate::monitor::message::{Notice, SendFailure};
@@ -23,13 +24,16 @@ pub(super) fn send(
     let (id, seconds) = (wording.id(notice), (wording.now.0 / 1000).to_string());
     let mut head =
         attempt.request(receiver)?.with("webhook-id", &id).with("webhook-timestamp", &seconds);
+    let values = &wording.variables(notice);
+    head.url.path = wording::fill_embedded(&head.url.path, values, Syntax::Url);
     for (name, value) in &webhook.headers {
-        head = head.with(name, &attempt.reveal(value)?);
+        let value = wording::fill_embedded(&attempt.reveal(value)?, values, Syntax::Header);
+        head = head.with(name, &value);
     }
     let body = match &webhook.body {
         Some(template) => {
             let syntax = head.header("Content-Type").map_or(Syntax::Json, syntax_of);
-            wording::fill(template, &wording.variables(notice), syntax)
+            wording::fill(template, values, syntax)
         }
         None if webhook.method == "GET" => String::new(),
         None => fixed_format(wording, notice),
@@ -38,7 +42,8 @@ pub(super) fn send(
         let signature = signature(&attempt.reveal(secret)?, &format!("{id}.{seconds}.{body}"));
         head = head.with("webhook-signature", &signature);
     }
-    attempt.send(webhook.method, head, &body).map(drop)
+    let confirmation = Confirmation::Text(webhook.expect.as_deref().unwrap_or_default());
+    attempt.send(webhook.method, head, &body, confirmation).map(drop)
 }
 
 /// A notice as JSON. Receivers depend on these fields.
@@ -83,9 +88,11 @@ fn syntax_of(content_type: &str) -> Syntax {
     known.iter().find(|(word, _)| content_type.contains(word)).map_or(Syntax::Plain, |it| it.1)
 }
 
-/// The standard writes a key as `whsec_` and Base64. Any other secret is the key itself.
+/// The standard writes a key as `whsec_` and Base64, whose padding its reference libraries do not
+/// require. Any other secret is the key itself.
 fn signature(secret: &str, signed: &str) -> String {
-    let decoded = secret.strip_prefix("whsec_").and_then(|key| Base64::decode_vec(key).ok());
+    let encoded = secret.strip_prefix("whsec_").map(|key| key.trim_end_matches('='));
+    let decoded = encoded.and_then(|key| Base64Unpadded::decode_vec(key).ok());
     let key = hmac::Key::new(hmac::HMAC_SHA256, decoded.as_deref().unwrap_or(secret.as_bytes()));
     format!("v1,{}", Base64::encode_string(hmac::sign(&key, signed.as_bytes()).as_ref()))
 }

@@ -3,6 +3,7 @@
 //! Limits are counted in bytes, which are never fewer than the characters or UTF-16 units that
 //! providers count.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::escape::Syntax;
@@ -25,6 +26,8 @@ pub(super) const SUBJECT_BYTES_MAX: usize = 200;
 /// The longest text about one notice, for receivers without a limit.
 pub(super) const TEXT_BYTES_MAX: usize = 8000;
 const VALUE_BYTES_MAX: usize = 400;
+/// The lengths to which the values in a subject are cut, one after the other, until it fits.
+const SUBJECT_VALUE_BYTES: [usize; 7] = [usize::MAX, 120, 80, 50, 30, 20, 12];
 /// Room for the line that counts what was left out.
 const REST_BYTES: usize = 60;
 /// The last time that RFC 3339 can express.
@@ -38,10 +41,8 @@ pub(super) struct Wording<'a> {
     pub(super) message: &'a ContactMessage,
     pub(super) context: &'a SendContext<'a>,
     pub(super) now: WallTime,
-    /// The last notice of each incident, the most urgent first.
+    /// The last notice of each incident, the most urgent first, and then by name.
     pub(super) latest: Vec<&'a Notice>,
-    /// Starts every id, so that contacts and clusters may share a receiver.
-    scope: String,
 }
 
 impl<'a> Wording<'a> {
@@ -50,33 +51,61 @@ impl<'a> Wording<'a> {
         message: &'a ContactMessage,
         context: &'a SendContext<'a>,
     ) -> Self {
-        let mut latest = Vec::new();
-        for wanted in VERBS {
-            let runs = message.notices.chunk_by(|a, b| a.incident.number == b.incident.number);
-            latest.extend(runs.filter_map(<[_]>::last).filter(|last| verb(last) == wanted));
-        }
+        let last: BTreeMap<_, _> =
+            message.notices.iter().map(|notice| (notice.incident.number, notice)).collect();
+        let mut latest: Vec<_> = last.into_values().collect();
+        latest.sort_by_cached_key(|it| (VERBS.iter().position(|own| *own == verb(it)), name(it)));
         let now = WallTime(clock::read().wall_ns / 1_000_000);
-        Self { contact, message, context, now, latest, scope: scope(context, &contact.name) }
+        Self { contact, message, context, now, latest }
+    }
+
+    /// Starts every id, so that contacts and clusters may share a receiver.
+    fn scope_of(&self, _notice: &Notice) -> String {
+        scope(self.context, &self.contact.name)
     }
 
     /// The idempotency key of a notice: at most 64 digits, letters and hyphens.
     pub(super) fn id(&self, notice: &Notice) -> String {
-        format!("{}-{}", self.scope, notice.id())
+        format!("{}-{}", self.scope_of(notice), notice.id())
     }
 
-    /// The idempotency key of the combined text.
+    /// The idempotency key of the combined text. It depends on every notice in it: a provider that
+    /// has stored an attempt, although that seemed to fail, must not drop one that says more (N14).
     pub(super) fn message_id(&self) -> String {
-        self.id(&self.message.notices[0])
+        let mut ids: Vec<_> = self.latest.iter().map(|notice| self.id(notice)).collect();
+        if let [only] = &ids[..] {
+            return only.clone();
+        }
+        ids.sort_unstable();
+        hash(&ids.join(" ")).to_string()[..32].to_owned()
     }
 
     /// What all notices of one incident have in common.
     pub(super) fn thread(&self, notice: &Notice) -> String {
-        format!("{}-{}", self.scope, notice.incident.number)
+        format!("{}-{}", self.scope_of(notice), notice.incident.number)
     }
 
     /// Whether all its incidents are over.
     pub(super) fn is_recovery(&self) -> bool {
         self.latest.iter().all(|notice| notice.kind == NoticeKind::Up)
+    }
+
+    /// Whether it has a notice that is worth waking somebody.
+    pub(super) fn is_urgent(&self) -> bool {
+        self.latest.iter().any(|notice| is_urgent(notice))
+    }
+
+    /// The mentions that the author of the templates wrote, each once.
+    pub(super) fn mentions(&self) -> Vec<&'a str> {
+        let templates = [&self.contact.subject, &self.contact.text].into_iter().flatten();
+        let (mut mentions, mut bytes) = (Vec::new(), 0);
+        for mention in templates.flat_map(TextTemplate::mentions) {
+            if !mentions.contains(&mention) && bytes + mention.len() < VALUE_BYTES_MAX {
+                bytes += mention.len() + 1;
+                mentions.push(mention);
+            }
+        }
+        mentions
     }
 
     /// `text` with a mark in front, unless the incident is real.
@@ -89,33 +118,48 @@ impl<'a> Wording<'a> {
         }
     }
 
-    /// The subject of `notices`, in one line.
+    /// The subject of `notices`, in one line. If it is too long, names and other values are cut,
+    /// and not the words that say what happened.
     pub(super) fn subject(&self, notices: &[&Notice], syntax: Syntax) -> String {
-        let subject = match (notices, &self.contact.subject) {
-            ([only], Some(template)) => fill(template, &self.built_in(only), syntax),
-            ([only], None) => syntax.escape(&self.headline(only)),
-            _ => syntax.escape(&self.counts(notices)),
+        let with_values_of = |limit| {
+            self.marked(&match (notices, &self.contact.subject) {
+                ([only], Some(template)) => {
+                    let mut values = self.built_in(only).map(|value| shortened(value, limit));
+                    let [.., subject, _] = &mut values;
+                    *subject = self.headline(only, limit);
+                    fill(template, &values, syntax)
+                }
+                ([only], None) => syntax.escape(&self.headline(only, limit)),
+                _ => syntax.escape(&self.counts(notices, limit)),
+            })
         };
-        one_line(&self.marked(&subject), SUBJECT_BYTES_MAX)
+        let mut subject = String::new();
+        for limit in SUBJECT_VALUE_BYTES {
+            subject = with_values_of(limit);
+            if subject.len() <= SUBJECT_BYTES_MAX {
+                break;
+            }
+        }
+        one_line(&subject, SUBJECT_BYTES_MAX)
     }
 
-    fn counts(&self, notices: &[&Notice]) -> String {
+    fn counts(&self, notices: &[&Notice], limit: usize) -> String {
         let groups = notices.chunk_by(|a, b| verb(a) == verb(b)).map(|group| {
             let names: Vec<_> = group.iter().take(3).map(|notice| name(notice)).collect();
             let names = names.join(", ");
-            let is_short = group.len() <= 3 && names.len() <= 50;
+            let is_short = group.len() <= 3 && names.len() <= limit.min(50);
             let who = if is_short { names } else { group.len().to_string() };
             format!("{who} {}", verb(group[0]))
         });
         format!("[{}] {}", self.context.settings.cluster, groups.collect::<Vec<_>>().join("; "))
     }
 
-    /// The text of `notices` in at most `limit` bytes: in full if that fits, else with as many
-    /// names as fit. The remarks at its end are never cut.
+    /// The text of `notices` in at most `limit` bytes. If they do not fit, the first are in full,
+    /// and of the others there are as many names as fit. The remarks at its end are never cut.
     pub(super) fn text(&self, notices: &[&Notice], syntax: Syntax, limit: usize) -> String {
         let remarks = self.remarks();
         let room = limit.saturating_sub(remarks.len());
-        let mut text = String::new();
+        let (mut text, mut ends) = (String::new(), Vec::new());
         for notice in notices {
             text += if text.is_empty() { "" } else { "\n" };
             text += &match (&self.contact.text, notices.len()) {
@@ -123,8 +167,14 @@ impl<'a> Wording<'a> {
                 (None, 1) => syntax.escape(&self.details(notice)),
                 (None, _) => syntax.escape(&self.line(notice)),
             };
+            ends.push(text.len());
             if text.len() > room && notices.len() > 1 {
-                text = names(notices, syntax, room);
+                let for_names = names(notices, syntax, room / 2).len() + REST_BYTES;
+                let for_full = room.saturating_sub(for_names + 1);
+                let count = ends.iter().take_while(|end| **end <= for_full).count().max(1);
+                text.truncate(ends[count - 1]);
+                text = shortened(text, for_full) + "\n";
+                text += &names(&notices[count..], syntax, room.saturating_sub(text.len()));
                 break;
             }
         }
@@ -152,8 +202,11 @@ impl<'a> Wording<'a> {
         remarks
     }
 
-    fn headline(&self, notice: &Notice) -> String {
-        format!("[{}] {}", self.context.settings.cluster, self.sentence(notice))
+    /// The built-in subject, with a name of at most `limit` bytes.
+    fn headline(&self, notice: &Notice, limit: usize) -> String {
+        let name = name(notice);
+        let sentence = self.sentence(notice).replacen(&name, &shortened(name.clone(), limit), 1);
+        format!("[{}] {sentence}", self.context.settings.cluster)
     }
 
     fn sentence(&self, notice: &Notice) -> String {
@@ -243,7 +296,7 @@ impl<'a> Wording<'a> {
             self.id(notice),
             self.message.is_repetition.to_string(),
             self.context.purpose.word().to_owned(),
-            self.headline(notice),
+            self.headline(notice, usize::MAX),
             self.details(notice),
         ]
     }
@@ -260,16 +313,29 @@ pub(super) fn scope(context: &SendContext<'_>, name: &str) -> String {
 pub(super) fn fill(template: &TextTemplate, values: &[String], syntax: Syntax) -> String {
     let mut text = String::new();
     for part in &template.0 {
-        text += &match *part {
-            TemplatePart::Literal(ref literal) => literal.clone(),
-            TemplatePart::Variable(index, filter) => match filter {
-                None => syntax.escape(&values[index]),
-                Some(TemplateFilter::Upper) => syntax.escape(&values[index].to_ascii_uppercase()),
-                Some(TemplateFilter::Url) => Syntax::Url.escape(&values[index]),
-            },
-        };
+        match *part {
+            TemplatePart::Literal(ref literal) => text += literal,
+            TemplatePart::Variable(index, filter) => {
+                let value = &values[index];
+                match filter {
+                    None => syntax.append(&mut text, value),
+                    Some(TemplateFilter::Upper) => {
+                        syntax.append(&mut text, &value.to_ascii_uppercase());
+                    }
+                    Some(TemplateFilter::Url) => Syntax::Url.append(&mut text, value),
+                    Some(TemplateFilter::Chat) => {
+                        syntax.append(&mut text, &Syntax::Chat.escape(value));
+                    }
+                }
+            }
+        }
     }
     text
+}
+
+/// A URL's path, a header or an argument, with `values` in place of its variables.
+pub(super) fn fill_embedded(text: &str, values: &[String], syntax: Syntax) -> String {
+    fill(&TextTemplate::embedded_in(text), values, syntax)
 }
 
 /// The names of as many of `notices` as fit into `room` bytes, and the number of the others.
@@ -287,6 +353,11 @@ fn names(notices: &[&Notice], syntax: Syntax, room: usize) -> String {
         last = verb;
     }
     text.trim_start().to_owned()
+}
+
+/// A recovery is not, and neither is a failing contact: this one works, and gets its own outages.
+pub(super) fn is_urgent(notice: &Notice) -> bool {
+    notice.kind != NoticeKind::Up && !matches!(notice.incident.subject, Subject::Contact(_))
 }
 
 fn verb(notice: &Notice) -> &'static str {

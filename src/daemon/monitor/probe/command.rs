@@ -6,6 +6,7 @@ use super::evidence::Evidence;
 use crate::daemon::monitor::client::{Client, ClientError, program};
 use crate::monitor::config::NAME_BYTES_MAX;
 use crate::monitor::observation::{MEASUREMENTS_MAX, one_line};
+use crate::settings::masks;
 use crate::settings::monitoring::probes::CommandProbe;
 use crate::supervisor::oneshot::End;
 
@@ -16,7 +17,7 @@ pub(super) fn probe(
 ) -> Finding {
     let ran = program::run(client.context, &plugin.words, &[], &[], client.deadline.left());
     let ran = ran.map_err(ClientError::local)?;
-    hide_passwords(&plugin.words, evidence);
+    masks::in_words(&plugin.words).iter().for_each(|secret| evidence.hide(secret));
     if let End::Code(code) = ran.end {
         evidence.measure("probe_command_exit_code", code.into());
     }
@@ -44,18 +45,6 @@ pub(super) fn probe(
             Err(ClientError::local(after(format!("the command was ended by signal {number}"))))
         }
         End::NotStarted(why) => Err(ClientError::local(why)),
-    }
-}
-
-/// Hides the values of long options such as `--password`. Short ones mean something else to each
-/// plugin.
-fn hide_passwords(words: &[String], evidence: &mut Evidence<'_>) {
-    for (index, word) in words.iter().enumerate().filter(|(_, word)| word.starts_with("--")) {
-        let next = words.get(index + 1).map_or("", String::as_str);
-        let (name, value) = word.split_once('=').unwrap_or((word, next));
-        if ["pass", "auth", "token", "secret", "community"].iter().any(|it| name.contains(it)) {
-            evidence.hide(value);
-        }
     }
 }
 

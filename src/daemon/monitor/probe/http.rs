@@ -8,6 +8,7 @@ use super::evidence::Evidence;
 use crate::daemon::monitor::client::http::{self, HttpRequest, HttpResponse};
 use crate::daemon::monitor::client::stream::ConnectionTrace;
 use crate::daemon::monitor::client::{Client, ClientError};
+use crate::settings::masks;
 use crate::settings::monitoring::probes::HttpProbe;
 use crate::settings::monitoring::secret::Secret;
 use crate::settings::monitoring::transport::Transport;
@@ -68,8 +69,7 @@ pub(super) fn probe(client: Client<'_>, first: &HttpProbe, evidence: &mut Eviden
 
 /// Whether a header of this name carries no credentials.
 fn is_harmless(name: &str) -> bool {
-    let names = "accept accept-language cache-control content-type user-agent";
-    names.split(' ').any(|it| it.eq_ignore_ascii_case(name))
+    masks::is_public_header(name) && !name.eq_ignore_ascii_case("host")
 }
 
 /// The options that identify one server, or this client, are for the first server with TLS on the
@@ -91,8 +91,7 @@ fn headers(
     let mut headers = Vec::new();
     for (name, secret) in &probe.headers {
         let value = client.context.reveal(secret)?;
-        let is_public = is_harmless(name) || name.eq_ignore_ascii_case("host");
-        if !is_public || matches!(secret, Secret::File(_)) {
+        if !masks::is_public_header(name) || matches!(secret, Secret::File(_)) {
             evidence.hide_words(&value);
         }
         headers.push((name.clone(), value));
