@@ -39,6 +39,7 @@ use terminal::exit::Exit;
 use crate::settings::paths::Paths;
 use crate::supervisor::{exec, hooks, run_supervisor};
 use crate::system::journal;
+use crate::wire::control::Request;
 use crate::wire::environment;
 
 /// Runs a command on the real terminal, and returns the exit code. `Serve`, `Init`, `Join` and
@@ -134,7 +135,10 @@ pub fn perform(command: &Command, paths: &Paths, console: &mut Console<'_>) -> O
             query::commands::transfer(socket, to.as_ref(), *format, console)
         }
         Command::ForceTransfer(to, format) => query::commands::force(socket, to, *format, console),
-        Command::SetPosition(position) => query::commands::set_position(socket, *position),
+        Command::SetPosition(position) => {
+            query::commands::submit(socket, &Request::SetPosition { position: *position })
+        }
+        Command::ForgetPrograms => query::commands::submit(socket, &Request::ForgetPrograms {}),
         Command::HookTest(name, trial) => hook::test(*name, *trial, paths, console),
         Command::Events(stay, format) => query::events::events(socket, *stay, *format, console),
         Command::History { count, scope: scope @ (Scope::Documents | Scope::Patches), format } => {

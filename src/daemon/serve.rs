@@ -275,8 +275,8 @@ fn start_threads(parts: &Parts, store: StateFile, records: Receiver<Durable>) ->
     parts.network.set_operator_handler(Arc::new(OperatorService::new(Arc::clone(&parts.control))));
     let (control, socket) = (Arc::clone(&parts.control), Arc::clone(&parts.socket));
     spawn("control", move || control.run(&socket))?;
-    let driver = Arc::clone(&parts.driver);
-    spawn("edits", move || automatic_edits::run(&driver))?;
+    let (driver, survivors) = (Arc::clone(&parts.driver), Arc::clone(parts.fitness.survivors()));
+    spawn("edits", move || automatic_edits::run(&driver, survivors.programs()))?;
     let driver = Arc::clone(&parts.driver);
     spawn("watchdog", move || {
         let never = crossbeam_channel::never();

@@ -14,6 +14,7 @@ mod check;
 pub mod cluster;
 mod command;
 mod command_policy;
+pub mod credentials;
 mod decode;
 pub mod duration;
 mod reader;

@@ -70,3 +70,10 @@ pub fn abridged(names: &[&str], total: usize) -> String {
         more => format!("{} and {more} more", named.join(", ")),
     }
 }
+
+/// `shop-writer does not run on the master alpha`.
+pub fn missing_programs(programs: &[String], master: &str) -> String {
+    let verb = if programs.len() == 1 { "does" } else { "do" };
+    let programs = listed(&programs.iter().map(String::as_str).collect::<Vec<_>>());
+    format!("{programs} {verb} not run on the master {master}")
+}

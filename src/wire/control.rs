@@ -16,7 +16,7 @@ use crate::wire::keys::KeyReport;
 use crate::wire::monitoring::{MonitorRequest, MonitoringReport};
 pub use crate::wire::peers::{ClockReport, PeerReport, SaidReport};
 use crate::wire::ranking::{FailbackReport, RankingReport};
-use crate::wire::run_session::{GrantReport, MomentReport, RunWhile, SpanReport};
+use crate::wire::run_session::{GrantReport, KeptRun, MomentReport, RunWhile, SpanReport};
 
 /// Schema version of every JSON object that programs read.
 pub const SCHEMA: u32 = 1;
@@ -88,6 +88,8 @@ pub enum Request {
         /// The freshness; higher is fresher.
         position: u64,
     },
+    /// Expect only the programs that run on this master now. Answered by `Response::Taken`.
+    ForgetPrograms {},
     /// Everything that `quorate doctor` needs to know. Answered by `Response::Doctor`.
     Doctor {},
     /// Anything about monitoring: any number of `Response::Part`, then `Response::Taken`.
@@ -121,7 +123,7 @@ pub enum Request {
         role: RunWhile,
     },
     /// After `Hold` only: this process has started a supervisor for its program. Not answered.
-    Kept,
+    Kept(KeptRun),
     /// After `Hold` only: everything that acted in `term` has ended. Not answered.
     Gone {
         /// The term it acted in.
@@ -292,6 +294,9 @@ pub struct StatusReport {
     /// names them.
     #[serde(default)]
     pub uncontained: usize,
+    /// Programs of `quorate run --restart` that the master usually runs, and lacks now.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing_programs: Vec<String>,
     /// The states of the checks; null without monitoring.
     pub monitoring: Option<MonitoringReport>,
     /// Time since the last iteration of the election loop.
@@ -351,6 +356,10 @@ pub struct DocumentReport {
     pub author: Option<String>,
     /// Wall-clock time of the edit, as in events; null if unknown.
     pub time: Option<String>,
+    /// Credentials that the cluster has revoked: the start of a key's fingerprint, and `node` or a
+    /// permission.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub revoked: Vec<String>,
     /// The text of cluster.yaml.
     pub body: String,
 }

@@ -87,3 +87,11 @@ pub struct GrantReport {
     #[serde(default)]
     pub time_namespace: String,
 }
+
+/// What a client says about the program that it has started.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct KeptRun {
+    /// The program's name, if it runs with `--restart`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restarted: Option<String>,
+}

@@ -226,6 +226,7 @@ fn given() -> Vec<(&'static str, Vec<String>)> {
     let mut refused: Vec<_> = refusals().iter().map(codes::of_refusal).collect();
     refused.push(codes::NO_ANSWER);
     let mut rejected: Vec<_> = rejections().iter().filter(about).map(codes::of_rejection).collect();
+    rejected.push(codes::REJECTED_REVOKED);
     rejected.extend(members().iter().map(codes::of_members));
     vec![
         ("event", owned(happenings)),

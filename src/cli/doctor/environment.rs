@@ -34,6 +34,7 @@ pub(super) fn findings(report: &FactsReport, timing: Option<&Timing>) -> Vec<Fin
     found.extend(alarms(report));
     found.extend(limits(report));
     found.extend(uncontained(report));
+    found.extend(missing_programs(report));
     found.extend(report.ignored.iter().map(|words| {
         let advice = "remove it, or choose the policy that uses it: quorate edit";
         Finding::new(Weight::Notice, codes::IGNORED, words, advice)
@@ -258,4 +259,13 @@ fn uncontained(report: &FactsReport) -> Option<Finding> {
         doc_page!("containment.md")
     );
     Some(Finding::new(Weight::Notice, codes::NO_CGROUP, message, advice))
+}
+
+fn missing_programs(report: &FactsReport) -> Option<Finding> {
+    let status = &report.status;
+    let master = status.master.as_ref().filter(|_| !status.missing_programs.is_empty())?;
+    let message = names::missing_programs(&status.missing_programs, &master.id);
+    let advice = "start its service on every node; if it was removed on purpose, run quorate \
+                  forget-programs on the master";
+    Some(Finding::new(Weight::Problem, codes::PROGRAM_NOT_RUNNING, message, advice))
 }

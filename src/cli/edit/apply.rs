@@ -9,6 +9,7 @@ use crate::cli::config;
 use crate::cli::config::invalid;
 use crate::cli::doctor::monitoring::outdated_voters;
 use crate::cli::edit::lock::EditLock;
+use crate::cli::edit::readmission::without_revoked;
 use crate::cli::edit::rebase::{self, Draft, RebaseMode};
 use crate::cli::edit::run_plan::{self, StepCounter};
 use crate::cli::flags::command::{ApplyOptions, ApplySource, Format};
@@ -55,6 +56,15 @@ pub(crate) fn apply(
         require_secrets(&now.body)?;
     }
     let mut text = cluster::usual_spelling(&text, &name).map_err(invalid)?;
+    let guarded = |present: &DocumentReport, text, console: &mut Console<'_>| match options.readmit
+    {
+        true => Ok(text),
+        false => without_revoked(socket, present, text, console),
+    };
+    // A text on an earlier base is rejected, or merged with the revocations since then.
+    if base.as_ref().map_or_else(|unknown| *unknown, |base| base.revision) >= now.revision {
+        text = guarded(&now, text, console)?;
+    }
     if text == now.body {
         return conclude(unchanged(&now), options.format, console);
     }
@@ -94,6 +104,10 @@ pub(crate) fn apply(
                 rebase::offer(socket, &Draft { base, text: &text, name: &name }, mode, console)?
             }
             (Ok(_) | Err(_), _) => None,
+        };
+        let next = match next {
+            Some((theirs, merged)) => Some((theirs.clone(), guarded(&theirs, merged, console)?)),
+            None => None,
         };
         match (next, refused) {
             (Some((theirs, merged)), _) if merged == theirs.body => {

@@ -15,6 +15,7 @@ use crate::cli::config::invalid;
 use crate::cli::edit::apply::{
     check, comparable, conclude, is_moved, unchanged, warn_of_outdated_voters,
 };
+use crate::cli::edit::readmission::refuse_revoked;
 use crate::cli::edit::rebase::{self, Draft, RebaseMode};
 use crate::cli::edit::run_plan::{self, StepCounter};
 use crate::cli::flags::command::Format;
@@ -116,6 +117,7 @@ fn carry_out(
 ) -> Outcome {
     warn_of_outdated_voters(socket, &text, console)?;
     loop {
+        refuse_revoked(socket, &before, &text)?;
         let names = [format!("revision {}", before.revision), "yours".to_owned()];
         console.print(&difference(&before.body, &text, [&names[0], &names[1]]))?;
         let from = (before.revision, before.body.as_str());

@@ -10,4 +10,5 @@ pub(crate) mod operators;
 pub mod overrides;
 pub mod plan;
 pub(crate) mod rebase;
+mod readmission;
 pub(crate) mod run_plan;

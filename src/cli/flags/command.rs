@@ -89,6 +89,8 @@ pub enum Command {
     ForceTransfer(NodeId, Format),
     /// Set how fresh this node's data is.
     SetPosition(u64),
+    /// Expect only the programs that run on the master now.
+    ForgetPrograms,
     /// Show how a hook would be run, and run it.
     HookTest(HookName, HookTest),
     /// Print events.
@@ -234,6 +236,8 @@ pub struct ApplyOptions {
     pub dry_run: bool,
     /// Whether to merge it with what others changed meanwhile.
     pub rebase: bool,
+    /// Whether it may bring back revoked credentials.
+    pub readmit: bool,
     /// How long to retry while no decision is possible.
     pub timeout: Duration,
     /// The output format.

@@ -299,6 +299,7 @@ fn command_of(mut typed: Typed) -> Result<Command, UsageError> {
         "wait" => operands::wait(&mut typed)?,
         "step-down" => operands::step_down(&mut typed)?,
         "transfer" => transfer(&mut typed)?,
+        "forget-programs" => Command::ForgetPrograms,
         "set-position" => Command::SetPosition(operands::position(&mut typed)?),
         "hook test" => operands::hook_test(&mut typed)?,
         "events" => Command::Events(stay(&typed)?, typed.format()),

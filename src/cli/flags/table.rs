@@ -243,6 +243,7 @@ pub static COMMANDS: &[CommandSpec] = &[
             switch("dry-run", "only show what would change"),
             option("revision", "N", "base of FILE; without FILE, the revision to restore"),
             REBASE,
+            switch("readmit", "also bring back what was revoked"),
             WAIT,
             JSON,
         ],
@@ -255,7 +256,8 @@ pub static COMMANDS: &[CommandSpec] = &[
                 --rebase merges them if no line was changed by both, and checks the result.\n\
                 FILE with --revision N is accepted only if the cluster is still at revision N.\n\
                 --revision N without FILE restores revision N as a new revision, if this node\n\
-                has it: see quorate history --documents.",
+                has it: see quorate history --documents. Operators, invitations, nodes and keys\n\
+                that were revoked are left out with a warning, unless --readmit is given.",
         exits: EDITING,
         ..spec("apply", CommandGroup::Control, "replace the cluster's document with a file")
     },
@@ -333,6 +335,18 @@ pub static COMMANDS: &[CommandSpec] = &[
             (77, "permission denied, or untrusted control socket"),
         ],
         ..spec("set-position", CommandGroup::Control, "set how fresh this node's data is")
+    },
+    CommandSpec {
+        about: "The cluster remembers which programs run on the master with `run\n\
+                --restart`, and reports a master that lacks one. After removing a program on\n\
+                purpose, run this on the master: only those that run there now are expected.",
+        exits: &[
+            (1, "this node is not the master"),
+            (69, "the daemon cannot be reached"),
+            (75, "there is no master, or no decision in time: try again"),
+            (77, "permission denied, or untrusted control socket"),
+        ],
+        ..spec("forget-programs", CommandGroup::Control, "stop reporting a removed program")
     },
     CommandSpec {
         operand: Operand::One("NAME"),

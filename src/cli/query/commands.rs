@@ -154,12 +154,12 @@ fn tell_handover(
     end.map(|()| Exit::Done)
 }
 
-/// `quorate set-position`.
+/// Sends a request that is accepted without output: `set-position`, `forget-programs`.
 ///
 /// # Errors
 /// node.yaml has a command for it, or the daemon failed.
-pub fn set_position(socket: &ResolvedPath, position: u64) -> Outcome {
-    match client::ask(socket, &Request::SetPosition { position }, ANSWER_LIMIT) {
+pub fn submit(socket: &ResolvedPath, request: &Request) -> Outcome {
+    match client::ask(socket, request, ANSWER_LIMIT) {
         Ok(Response::Taken) => Ok(Exit::Done),
         Ok(_) => Err(ClientError::UnexpectedReply(socket.path.clone()).into()),
         Err(ClientError::Refused(words)) => Err(CommandError::new(Exit::No, words)),

@@ -68,18 +68,21 @@ pub(crate) fn history(
 /// The documents from the daemon or, if it is not running, from its files.
 fn find(paths: &Paths, console: &mut Console<'_>) -> Result<Archive, CommandError> {
     let place = &paths.state_dir.path;
-    daemon_or_files(paths, ask(paths), place, console, |mut failure| match Archive::read(place) {
-        Ok(archive) if !archive.documents.is_empty() => Ok(archive),
-        Ok(_) => Err(failure),
-        Err(error) => {
-            failure.message += &format!("; its documents cannot be read either: {error}");
-            Err(failure)
+    daemon_or_files(paths, ask(&paths.socket), place, console, |mut failure| {
+        match Archive::read(place) {
+            Ok(archive) if !archive.documents.is_empty() => Ok(archive),
+            Ok(_) => Err(failure),
+            Err(error) => {
+                failure.message += &format!("; its documents cannot be read either: {error}");
+                Err(failure)
+            }
         }
     })
 }
 
-fn ask(paths: &Paths) -> Result<Archive, ClientError> {
-    let mut client = Client::connect(&paths.socket, ANSWER_LIMIT)?;
+/// All documents that the daemon has kept.
+pub(crate) fn ask(socket: &ResolvedPath) -> Result<Archive, ClientError> {
+    let mut client = Client::connect(socket, ANSWER_LIMIT)?;
     client.send(&Request::Documents {})?;
     let mut documents = Vec::new();
     loop {

@@ -3,6 +3,7 @@
 //! The daemon is told that CMD is gone only when none of its processes is left.
 
 use std::io;
+use std::path::Path;
 use std::time::Duration;
 
 use log::Level;
@@ -22,7 +23,7 @@ use crate::supervisor::kill_backoff::KillBackoff;
 use crate::supervisor::process_tree::Left;
 use crate::supervisor::{self, exec};
 use crate::wire::control::{Request, Response};
-use crate::wire::run_session::SpanReport;
+use crate::wire::run_session::{KeptRun, SpanReport};
 
 /// How long a start is retried if the machine is too busy for it.
 const START_WITHIN: Duration = Duration::from_secs(10);
@@ -102,7 +103,7 @@ impl<'a> MasterRun<'a> {
         let mut tried_since = None;
         let code = loop {
             let started = supervisor::now();
-            let end = self.once(client);
+            let end = self.once(client, ending);
             if self.is_lost {
                 break Exit::TryAgain.code();
             }
@@ -177,7 +178,7 @@ impl<'a> MasterRun<'a> {
     }
 
     /// Runs CMD once, from its start until none of its processes is left.
-    fn once(&mut self, client: &mut Option<Client>) -> End {
+    fn once(&mut self, client: &mut Option<Client>, ending: Ending) -> End {
         self.await_time(client);
         if self.is_lost || self.asked.is_some() {
             return End::NotBegun;
@@ -189,9 +190,11 @@ impl<'a> MasterRun<'a> {
                 return End::Failed(format!("cannot start the keeper of CMD: {error}"));
             }
         };
+        let name = self.run_spec.cmd.first().and_then(|program| Path::new(program).file_name());
+        let name = name.filter(|_| ending == Ending::Restart);
+        let kept = Request::Kept(KeptRun { restarted: name.map(|it| it.display().to_string()) });
         // A closed connection is noticed where messages are received.
-        if let Some(trouble) = client.as_mut().and_then(|client| client.send(&Request::Kept).err())
-        {
+        if let Some(trouble) = client.as_mut().and_then(|client| client.send(&kept).err()) {
             log::debug!("{trouble}");
         }
         let end = self.watch(&mut supervisor, client);

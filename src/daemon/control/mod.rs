@@ -38,6 +38,7 @@ use crate::daemon::network::keys::KeyError;
 use crate::daemon::rate_limit::LogThrottle;
 use crate::daemon::workload::backup_session::BackupSession;
 use crate::daemon::workload::master_session::MasterSession;
+use crate::daemon::workload::usual_programs;
 use crate::protocol::durable::Byline;
 use crate::protocol::effects::{ClientRequest, StepDownReason};
 use crate::protocol::types::{Moment, NodeId};
@@ -166,7 +167,11 @@ impl Control {
             uncontained: self.fitness.survivors().uncontained().len(),
             monitoring: self.monitor().view().as_ref().map(crate::daemon::monitor::report::status),
         };
-        report::status(&status, &around)
+        let missing = status.master.as_ref().map(|it| usual_programs::missing(&committed, it.term));
+        StatusReport {
+            missing_programs: missing.unwrap_or_default(),
+            ..report::status(&status, &around)
+        }
     }
 
     /// Monitoring on this node.
@@ -304,8 +309,9 @@ impl Control {
                 Ok(()) => Response::Taken,
                 Err(why) => refusal(&why),
             },
+            Request::ForgetPrograms {} => self.forget_programs(),
             Request::Locate { node, address } => self.locate(&node, &address),
-            Request::Gone { .. } | Request::Kept => {
+            Request::Gone { .. } | Request::Kept(_) => {
                 refusal("nothing was held in this conversation")
             }
             Request::Events { .. }
@@ -324,6 +330,18 @@ impl Control {
             Some(Ok(report)) => Response::Key(Box::new(report)),
             Some(Err(error)) => refusal(&error.to_string()),
             None => refusal("this daemon has no key of its own"),
+        }
+    }
+
+    fn forget_programs(&self) -> Response {
+        match self.driver.status().master {
+            Some(master) if master.id == *self.driver.name() => {}
+            Some(master) => return refusal(&format!("run this on the master, {}", master.id)),
+            None => return busy("there is no master"),
+        }
+        match self.fitness.survivors().programs().forget_others(&self.driver) {
+            Ok(()) => Response::Taken,
+            Err(why) => busy(&format!("the programs are not forgotten: {why}")),
         }
     }
 

@@ -20,9 +20,10 @@ pub fn needed(request: &Request, committed: &Document) -> Option<Permission> {
         | Request::Key {}
         | Request::Events { .. }
         | Request::History {} => Some(Permission::Read),
-        Request::Transfer { .. } | Request::StepDown { .. } | Request::Online { .. } => {
-            Some(Permission::Operate)
-        }
+        Request::ForgetPrograms {}
+        | Request::Transfer { .. }
+        | Request::StepDown { .. }
+        | Request::Online { .. } => Some(Permission::Operate),
         Request::Edit { body, .. } if changes_only_overrides(committed, body) => {
             Some(Permission::Operate)
         }
@@ -45,7 +46,7 @@ pub fn needed(request: &Request, committed: &Document) -> Option<Permission> {
         // A lease is measured by this machine's clocks and enforced on its processes, and only its
         // own programs know how fresh its data is.
         Request::Hold { .. }
-        | Request::Kept
+        | Request::Kept(_)
         | Request::Gone { .. }
         | Request::GiveAway { .. }
         | Request::SetPosition { .. } => None,

@@ -120,6 +120,7 @@ pub fn status(status: &Status, around: &StatusInputs) -> StatusReport {
         needs_restart: around.needs_restart.iter().map(ToString::to_string).collect(),
         forced: around.forced.clone(),
         uncontained: around.uncontained,
+        missing_programs: Vec::new(),
         monitoring: around.monitoring.clone(),
         pid: std::process::id(),
         uptime_ms: milliseconds(around.uptime),

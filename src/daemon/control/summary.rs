@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use crate::settings::duration;
-use crate::settings::names::{abridged, listed};
+use crate::settings::names::{abridged, listed, missing_programs};
 use crate::wire::control::{
     NewcomerReport, OverrideReport, PeerReport, StatusReport, SummaryReport,
 };
@@ -24,11 +24,12 @@ const WARNING: &str = "warning";
 const ALARM: &str = "alarm";
 
 /// All checks, the gravest problem first. The first one that finds something decides.
-const CHECKS: [fn(&StatusReport) -> Option<Verdict>; 17] = [
+const CHECKS: [fn(&StatusReport) -> Option<Verdict>; 18] = [
     disk,
     identity,
     quorum,
     election,
+    programs,
     silent_voters,
     links,
     fitness,
@@ -151,6 +152,12 @@ fn election(report: &StatusReport) -> Option<Verdict> {
         None => format!("No master for {since}: quorate events shows why no election succeeds"),
     };
     Some((ALARM, text))
+}
+
+fn programs(report: &StatusReport) -> Option<Verdict> {
+    let master = report.master.as_ref().filter(|_| !report.missing_programs.is_empty())?;
+    let problem = missing_programs(&report.missing_programs, &master.id);
+    Some((ALARM, format!("{problem}: start its service, or run quorate forget-programs there")))
 }
 
 fn silent_voters(report: &StatusReport) -> Option<Verdict> {

@@ -10,16 +10,18 @@ use super::export::{Export, MINE, REJECTED};
 use super::reconcile::{DocumentVersion, FileContent, ReconcileAction, judge};
 use crate::daemon::core::driver::Driver;
 use crate::daemon::events::{DaemonEvent, Severity};
-use crate::daemon::membership::author;
+use crate::daemon::membership::{author, revocations};
 use crate::protocol::durable::Document;
 use crate::protocol::edit::{EditOutcome, Rejection};
 use crate::protocol::effects::ClientReply;
 use crate::protocol::membership::ChangeRefusal;
 use crate::protocol::types::Hash;
+use crate::settings::credentials::{self, Credentials};
 use crate::settings::{self, cluster, masks};
 use crate::system::poll::Deadline;
 use crate::wire::codec::hash_of;
 use crate::wire::codes;
+use crate::wire::document_archive::Archive;
 
 /// The pause between attempts while there is no decision.
 const AGAIN: Duration = Duration::from_secs(1);
@@ -218,6 +220,9 @@ impl ManualEdits {
     /// Proposes `document` to the master.
     fn propose(&mut self, mut document: Document, hash: Hash) -> io::Result<()> {
         if !self.is_pending(Some(hash)) {
+            if let Some(why) = self.readmission(&document.body)? {
+                return self.set_aside_rejected(&why, codes::REJECTED_REVOKED);
+            }
             self.pending = Some(Pending { hash, since: Deadline::now() });
         }
         let revision = self.committed.revision;
@@ -237,6 +242,24 @@ impl ManualEdits {
             Some(_) | None => self.again_at = Some(Deadline::after(AGAIN)),
         }
         Ok(())
+    }
+
+    /// Why `text` is refused, if it has revoked credentials. An editor that was open during a
+    /// revocation saves them without its user's knowledge.
+    fn readmission(&self, text: &str) -> io::Result<Option<String>> {
+        let present = self.driver.committed();
+        let [new, old] = [text, &present.body].map(Credentials::parse);
+        let (new, old) = (new.map_err(io::Error::other)?, old.map_err(io::Error::other)?);
+        let state_dir = self.path.parent().filter(|_| !new.ids().is_subset(&old.ids()));
+        let archive = state_dir.map(Archive::read).transpose()?.unwrap_or_default();
+        let earlier = archive.documents.iter().map(|document| document.body.as_str());
+        let found = new.readmissions(&old, &revocations::revoked(&present), earlier);
+        Ok((!found.is_empty()).then(|| {
+            format!(
+                "it has what was revoked or used up: {} (see quorate apply --readmit)",
+                credentials::describe(&found)
+            )
+        }))
     }
 
     /// Whether a later attempt may succeed, or the conflicting document has not arrived here yet.
@@ -262,8 +285,12 @@ impl ManualEdits {
         }
     }
 
-    /// Keeps the text beside the committed document, and reports the reason.
     fn reject(&mut self, why: &Rejection) -> io::Result<()> {
+        self.set_aside_rejected(&why.to_string(), codes::of_rejection(why))
+    }
+
+    /// Keeps the text beside the committed document, and reports the reason.
+    fn set_aside_rejected(&mut self, why: &str, code: &'static str) -> io::Result<()> {
         self.forget();
         let kept = self.export.write(&self.committed, None, REJECTED)?;
         let kept = kept.map_or(String::new(), |name| {
@@ -271,8 +298,7 @@ impl ManualEdits {
         });
         let path = self.path.display();
         let message = format!("an edit by hand of {path} was not taken: {why}{kept}");
-        let reason = Some(codes::of_rejection(why));
-        self.say(codes::HAND_EDIT_REJECTED, Severity::Warning, reason, message);
+        self.say(codes::HAND_EDIT_REJECTED, Severity::Warning, Some(code), message);
         Ok(())
     }
 

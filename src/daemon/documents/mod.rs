@@ -29,6 +29,7 @@ use crate::daemon::core::document_queue::DocumentQueue;
 use crate::daemon::core::document_queue::WAITING_MAX;
 use crate::daemon::core::driver::Driver;
 use crate::daemon::events::logger::repeated;
+use crate::daemon::membership::revocations;
 use crate::daemon::storage::state_dir::StateDir;
 use crate::protocol::durable::Document;
 use crate::protocol::types::Position;
@@ -179,6 +180,7 @@ pub fn document_report(document: &Document) -> DocumentReport {
         hash: document.body_hash().to_string(),
         author: byline.map(|byline| byline.author().to_owned()),
         time: byline.map(|byline| clock::wall_text_of(byline.at_ms.saturating_mul(1_000_000))),
+        revoked: revocations::revoked(document),
         body: document.body.to_string(),
     }
 }

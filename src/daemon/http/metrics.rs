@@ -142,6 +142,9 @@ impl Measured<'_> {
         text.one("quorate_voters_needed", Gauge, "Voters that make a majority.", &needed);
         let observers = count(members.all().filter(|member| !member.votes()).count());
         text.one("quorate_observers", Gauge, "Observers in cluster.yaml.", &observers);
+        let missing = count(report.missing_programs.len());
+        let help = "Programs of quorate run --restart that the master lacks.";
+        text.one("quorate_programs_missing", Gauge, help, &missing);
         let version = report.committed.version.to_string();
         let help = "The version of the document it knows to be committed.";
         text.one("quorate_config_version", Gauge, help, &version);

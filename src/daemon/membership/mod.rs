@@ -4,6 +4,7 @@
 pub mod address_change;
 pub mod admission;
 pub mod author;
+pub mod revocations;
 pub(crate) mod automatic_edits;
 pub(crate) mod propose;
 pub(crate) mod join_service;

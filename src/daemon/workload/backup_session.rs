@@ -62,7 +62,7 @@ impl BackupSession {
             if heard.map_err(ControlFrameError::Stream)? {
                 match control_frame::read(&mut Limited::new(stream)) {
                     Ok(Request::Gone { term }) => self.gone(Term(term)),
-                    Ok(Request::Kept) => {}
+                    Ok(Request::Kept(_)) => {}
                     Ok(_) | Err(ControlFrameError::Closed) => return Ok(()),
                     Err(error) => return Err(error),
                 }

@@ -91,6 +91,7 @@ impl MasterSession {
             survivors.record().remove_client(client_id);
             return None;
         };
+        survivors.programs().set(id, None);
         let tracked_run = client.map(TrackedRun::of);
         let (driver, survivors) = (Arc::clone(driver), Arc::clone(survivors));
         Some(Self {
@@ -317,7 +318,8 @@ impl MasterSession {
                 self.record();
                 Ok(true)
             }
-            Ok(Request::Kept) => {
+            Ok(Request::Kept(run)) => {
+                self.survivors.programs().set(self.id, run.restarted.as_deref());
                 self.tracked_run.iter_mut().for_each(TrackedRun::find_supervisor);
                 self.record();
                 Ok(true)
@@ -328,6 +330,7 @@ impl MasterSession {
                 | Request::Key {}
                 | Request::Monitor { .. }
                 | Request::RotateKey {}
+                | Request::ForgetPrograms {}
                 | Request::Show {}
                 | Request::Revision { .. }
                 | Request::Documents {}
@@ -388,6 +391,7 @@ impl Drop for MasterSession {
         self.survivors.record().put(self.id, None);
         self.survivors.record().remove_client(self.client_id);
         self.survivors.set_uncontained(self.id, None);
+        self.survivors.programs().remove(self.id);
         self.driver.left_holder(self.id);
     }
 }

@@ -9,4 +9,5 @@ pub(crate) mod master_session;
 pub mod reaper;
 pub mod run_record;
 pub(crate) mod survivors;
+pub mod usual_programs;
 pub mod watchdog_policy;

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use crate::daemon::core::lease_holders::HolderId;
 use crate::daemon::core::objections::{ObjectionSource, Objections};
 use crate::daemon::workload::run_record::RunRecord;
+use crate::daemon::workload::usual_programs::ConnectedPrograms;
 use crate::system::procfs::SharedSnapshot;
 
 /// A sentence for each program that is not confirmed dead.
@@ -16,6 +17,7 @@ pub(crate) struct Survivors {
     reports: Mutex<BTreeMap<HolderId, String>>,
     processes: SharedSnapshot,
     record: RunRecord,
+    programs: ConnectedPrograms,
     /// The programs that have no control group.
     uncontained: Mutex<BTreeMap<HolderId, String>>,
 }
@@ -28,6 +30,7 @@ impl Survivors {
             reports: Mutex::default(),
             processes: SharedSnapshot::default(),
             record: RunRecord::default(),
+            programs: ConnectedPrograms::default(),
             uncontained: Mutex::default(),
         }
     }
@@ -45,6 +48,10 @@ impl Survivors {
     /// The processes of all runs, for the next daemon.
     pub(crate) fn record(&self) -> &RunRecord {
         &self.record
+    }
+
+    pub(crate) fn programs(&self) -> &ConnectedPrograms {
+        &self.programs
     }
 
     /// Names the program of `holder` if it has no control group; none if it has one, or has ended.

@@ -74,6 +74,8 @@ pub const ALARMS: &str = "alarms-lately";
 pub const LIMITS: &str = "limits-low";
 /// A program under mastership has no control group.
 pub const NO_CGROUP: &str = "no-control-group";
+/// The master lacks a program that usually runs there.
+pub const PROGRAM_NOT_RUNNING: &str = "program-not-running";
 /// The document has settings that its policy ignores.
 pub const IGNORED: &str = "setting-ignored";
 
@@ -196,6 +198,12 @@ pub const FINDINGS: &[Code] = &[
         LIMITS,
         "The daemon may open too few files, or lock too little memory.",
         "Raise LimitNOFILE or LimitMEMLOCK, or `ulimit -n` and `ulimit -l`, for its service.",
+    ),
+    code(
+        PROGRAM_NOT_RUNNING,
+        "The master runs fewer programs under quorate run --restart than usual.",
+        "Start the program's service on every node. If it was removed on purpose, run quorate \
+         forget-programs on the master.",
     ),
     code(
         NO_CGROUP,

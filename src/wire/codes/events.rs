@@ -151,6 +151,12 @@ pub(super) const EVENTS: &[Code] = &[
         "Nothing; if the message says that it cannot be removed, remove it with quorate edit.",
     ),
     code(
+        super::PROGRAM_MISSING,
+        "A program that ran on the master under quorate run --restart does not run there now.",
+        "Start its service on every node. If it was removed on purpose, run quorate \
+         forget-programs on the master.",
+    ),
+    code(
         super::NODE_JOINED,
         "This node admitted another one to the cluster by invitation, as an observer. The message \
          gives its address and key.",

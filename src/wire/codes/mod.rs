@@ -107,6 +107,10 @@ pub const WATCHDOG_UNUSABLE: &str = "watchdog-unusable";
 
 /// A temporary `standby` or `maintenance` has expired.
 pub const OVERRIDE_OVER: &str = "override-over";
+/// A program that usually runs on the master does not run there.
+pub const PROGRAM_MISSING: &str = "program-missing";
+/// A text has a credential that was revoked.
+pub const REJECTED_REVOKED: &str = "rejected-revoked";
 /// An edit of the exported cluster.yaml was committed.
 pub const HAND_EDIT_COMMITTED: &str = "hand-edit-committed";
 /// An edit of the exported cluster.yaml was rejected.
@@ -160,6 +164,7 @@ pub const OWN_EVENTS: &[&str] = &[
     GUARD_LOST,
     WATCHDOG_UNUSABLE,
     OVERRIDE_OVER,
+    PROGRAM_MISSING,
     HAND_EDIT_COMMITTED,
     HAND_EDIT_REJECTED,
     HAND_EDIT_INVALID,

@@ -152,6 +152,11 @@ pub(super) const REJECTIONS: &[Code] = &[
         "Leave the first three unchanged, and keep `term` or raise it.",
     ),
     code(
+        super::REJECTED_REVOKED,
+        "The text has an operator, invitation, node or key that was revoked.",
+        "Remove that from the text, or admit it again with quorate apply --readmit FILE.",
+    ),
+    code(
         "rejected-lease-too-short",
         "The current lease is too short for the new timing.",
         "Raise dead_after first; change stop and heartbeat in a second edit.",

@@ -390,6 +390,7 @@ fn waiting_for_an_event_ends_when_the_reader_leaves() {
 #[test]
 fn show_prints_the_bytes_people_wrote() {
     let report = DocumentReport {
+        revoked: Vec::new(),
         schema: SCHEMA,
         position: PositionReport { term: 12, version: 9 },
         revision: 7,

@@ -61,6 +61,7 @@ pub(super) fn follower() -> StatusReport {
         suspended: None,
         forced: None,
         uncontained: 0,
+        missing_programs: Vec::new(),
         monitoring: None,
         core_age_ms: 3,
         pid: 4711,

@@ -77,6 +77,7 @@ pub(super) fn apply(typed: &mut Typed) -> Result<ApplyOptions, UsageError> {
         text,
         dry_run: typed.has("dry-run"),
         rebase: typed.has("rebase"),
+        readmit: typed.has("readmit"),
         timeout: typed.time("wait", DECIDED_WITHIN)?,
         format: typed.format(),
     })

@@ -1,0 +1,64 @@
+//! Keeps revoked credentials out of a new cluster.yaml, unless `--readmit` is given.
+
+use crate::cli::config::invalid;
+use crate::cli::query::documents;
+use crate::cli::terminal::console::{CommandError, Console};
+use crate::cli::terminal::exit::Exit;
+use crate::settings::credentials::{Credentials, Readmission, describe, keep_revoked};
+use crate::settings::paths::ResolvedPath;
+use crate::wire::control::DocumentReport;
+
+/// For `apply`: `text` without the revoked credentials that it would add to `present`.
+pub(super) fn without_revoked(
+    socket: &ResolvedPath,
+    present: &DocumentReport,
+    text: String,
+    console: &mut Console<'_>,
+) -> Result<String, CommandError> {
+    let found = find(socket, present, &text)?;
+    if found.is_empty() {
+        return Ok(text);
+    }
+    let kept = keep_revoked(&text, &found).map_err(|why| {
+        let refusal = refusal(&found);
+        CommandError::new(refusal.exit, format!("{}\n({why})", refusal.message))
+    })?;
+    console.note(&format!(
+        "warning: left out, because revoked or used up: {}. To admit this again, use --readmit",
+        describe(&found)
+    ));
+    Ok(kept)
+}
+
+/// For `edit`: a text that the user has just typed is refused rather than changed. Raising an
+/// operator's permission is an ordinary use of the editor.
+pub(super) fn refuse_revoked(
+    socket: &ResolvedPath,
+    present: &DocumentReport,
+    text: &str,
+) -> Result<(), CommandError> {
+    let mut found = find(socket, present, text)?;
+    found.retain(|it| !it.is_permission);
+    if found.is_empty() { Ok(()) } else { Err(refusal(&found)) }
+}
+
+fn find(
+    socket: &ResolvedPath,
+    present: &DocumentReport,
+    text: &str,
+) -> Result<Vec<Readmission>, CommandError> {
+    let new = Credentials::parse(text).map_err(invalid)?;
+    let old = Credentials::parse(&present.body).map_err(invalid)?;
+    let adds_keys = !new.ids().is_subset(&old.ids());
+    let earlier = if adds_keys { documents::ask(socket)?.documents } else { Vec::new() };
+    Ok(new.readmissions(&old, &present.revoked, earlier.iter().map(|it| it.body.as_str())))
+}
+
+fn refusal(found: &[Readmission]) -> CommandError {
+    let message = format!(
+        "nothing was changed: the text has what was revoked or used up: {}. Remove that, or admit \
+         it again with quorate apply --readmit FILE",
+        describe(found)
+    );
+    CommandError::new(Exit::No, message)
+}

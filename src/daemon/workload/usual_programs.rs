@@ -1,0 +1,139 @@
+//! Notices a master on which a program of `quorate run --restart` is missing, as after its service
+//! was stopped on one node or on all.
+//!
+//! The master commits the names of the programs that it runs. A master that runs fewer, then or in
+//! a later term, reports the others. Their number decides, since names may differ between nodes.
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::daemon::core::driver::{Driver, RecordUpdateError};
+use crate::daemon::core::lease_holders::HolderId;
+use crate::daemon::events::{DaemonEvent, Severity};
+use crate::protocol::durable::Document;
+use crate::protocol::types::Term;
+use crate::settings::names;
+use crate::system::clock;
+use crate::system::poll::Deadline;
+use crate::system::thread::lock;
+use crate::wire::hello::FeatureLevel;
+use crate::wire::{attachment, codes};
+
+const RECORD: &str = "programs";
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// How long a program may be absent, as during a restart of its service.
+const ABSENCE_MAX: Duration = Duration::from_secs(5);
+const NAME_CHARS_MAX: usize = 40;
+
+/// The replicated record.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+struct ProgramRecord {
+    usual: Vec<String>,
+    /// Those that the master of a term lacks.
+    missing: Option<(u64, Vec<String>)>,
+}
+
+/// The clients of `quorate run` on this node, with the name of each program that is restarted.
+/// Jobs that run once have none, and neither have the clients of releases before 0.7.
+#[derive(Debug, Default)]
+pub(crate) struct ConnectedPrograms(Mutex<BTreeMap<HolderId, Option<String>>>);
+
+impl ConnectedPrograms {
+    pub(crate) fn set(&self, holder: HolderId, name: Option<&str>) {
+        let printable =
+            |name: &str| name.chars().filter(|it| !it.is_control()).take(NAME_CHARS_MAX).collect();
+        lock(&self.0).insert(holder, name.map(printable));
+    }
+
+    pub(crate) fn remove(&self, holder: HolderId) {
+        lock(&self.0).remove(&holder);
+    }
+
+    /// The sorted names, and the number of all clients.
+    fn read(&self) -> (Vec<String>, usize) {
+        let clients = lock(&self.0);
+        let mut names: Vec<String> = clients.values().flatten().cloned().collect();
+        names.sort();
+        (names, clients.len())
+    }
+
+    /// Accepts the programs that run on this master as the usual ones.
+    pub(crate) fn forget_others(&self, driver: &Driver) -> Result<(), RecordUpdateError> {
+        let record = ProgramRecord { usual: self.read().0, missing: None };
+        driver.update_record(RECORD, |old: Option<ProgramRecord>| old.map(|_| record.clone()))
+    }
+}
+
+/// The programs that the master of `term` lacks.
+pub fn missing(document: &Document, term: Term) -> Vec<String> {
+    // The master reports a record that cannot be read, and replaces it.
+    let record = attachment::named::<ProgramRecord>(document, RECORD).ok().flatten();
+    let missing = record.and_then(|record| record.missing);
+    missing.filter(|(of, _)| *of == term.0).map_or_else(Vec::new, |(_, names)| names)
+}
+
+#[derive(Default)]
+pub(crate) struct ProgramWatch {
+    /// When an absence in this term is reported.
+    absence_due: Option<(Term, Deadline)>,
+}
+
+impl ProgramWatch {
+    /// Brings the record up to date, if this node acts as master. Returns the time until the next
+    /// check.
+    pub(crate) fn look(&mut self, driver: &Driver, connected: &ConnectedPrograms) -> Duration {
+        let Some(term) = driver.acting().term_at(clock::now()) else { return LOOK_EVERY };
+        let old: ProgramRecord = driver.record(RECORD).unwrap_or_default();
+        let new = self.next(&old, term, connected);
+        if new != old && driver.voters_level().is_none_or(|level| level >= FeatureLevel::RECORDS) {
+            let is_unchanged = |it: &Option<ProgramRecord>| it.clone().unwrap_or_default() == old;
+            match driver.update_record(RECORD, |it| is_unchanged(&it).then(|| new.clone())) {
+                Ok(()) => new.missing.iter().for_each(|(_, names)| report(driver, names)),
+                Err(why) => log::debug!("the programs of this master are recorded later: {why}"),
+            }
+        }
+        LOOK_EVERY
+    }
+
+    fn next(
+        &mut self,
+        old: &ProgramRecord,
+        term: Term,
+        connected: &ConnectedPrograms,
+    ) -> ProgramRecord {
+        let (names, clients) = connected.read();
+        let is_short = clients < old.usual.len();
+        self.absence_due.take_if(|(of, _)| *of != term || !is_short);
+        if names.len() >= old.usual.len() {
+            return ProgramRecord { usual: names, missing: None };
+        }
+        // A client without a name may be the usual program, but ends no warning: it may be a job.
+        let due = || (term, Deadline::after(ABSENCE_MAX));
+        if !is_short || !self.absence_due.get_or_insert_with(due).1.has_passed() {
+            return old.clone();
+        }
+        let mut absent = old.usual.clone();
+        for name in &names {
+            if let Some(index) = absent.iter().position(|usual| usual == name) {
+                absent.remove(index);
+            }
+        }
+        ProgramRecord { usual: old.usual.clone(), missing: Some((term.0, absent)) }
+    }
+}
+
+fn report(driver: &Driver, missing: &[String]) {
+    driver.report_event(DaemonEvent {
+        code: codes::PROGRAM_MISSING,
+        severity: Severity::Warning,
+        reason: None,
+        message: format!(
+            "{}: start its service, or run quorate forget-programs",
+            names::missing_programs(missing, driver.name().as_str())
+        ),
+    });
+}
