@@ -11,7 +11,7 @@ use crate::monitor::config::{CheckMode, MonitorConfig, Name};
 use crate::monitor::delivery;
 use crate::monitor::observation::{REASON_BYTES_MAX, one_line};
 use crate::monitor::record::{Note, Record, Silence, Subject, SubjectState};
-use crate::monitor::time::WallTime;
+use crate::monitor::time::Now;
 
 /// How many notes are kept.
 pub const NOTES_MAX: usize = 30;
@@ -107,14 +107,15 @@ impl MonitorCommand {
         self,
         record: &mut Record,
         beats: &mut Beats,
-        now: WallTime,
+        moment: Now,
     ) -> Result<(), CommandRefusal> {
+        let now = moment.wall;
         let line = |text: &str| one_line(text, REASON_BYTES_MAX).into();
         match self {
             Self::Beat { check, failure } => {
                 let new = SubjectState { since: now, ..SubjectState::default() };
                 let state = record.states.entry(Subject::Check(check.clone(), None)).or_insert(new);
-                beats.arrive((&check, state), failure.as_deref().map(line), now);
+                beats.arrive((&check, state), failure.as_deref().map(line), moment);
             }
             Self::Acknowledge { name, by } => {
                 let is_meant = |it: &Subject| it.check() == Some(&name) || it.is_contact(&name);

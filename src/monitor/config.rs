@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::monitor::identity::{ByEntry, Definition};
+
 /// The name of a check, a contact or a node.
 pub type Name = Arc<str>;
 
@@ -22,6 +24,8 @@ pub struct MonitorConfig {
     pub checks: BTreeMap<Name, CheckPolicy>,
     /// The contacts.
     pub contacts: BTreeMap<Name, ContactPolicy>,
+    /// What identifies each of them when it is renamed (M16).
+    pub definitions: ByEntry<Definition>,
     pub watch: WatchPolicy,
 }
 

@@ -78,6 +78,7 @@ impl Coordinator {
         windows: &BTreeSet<Name>,
         now: Now,
     ) {
+        self.follow_edits(config, now);
         let record = &mut self.draft;
         record.limit_times(now.wall);
         let exists = |check: &Option<Name>| check.iter().all(|it| config.checks.contains_key(it));
@@ -107,6 +108,7 @@ impl Coordinator {
 
     /// Takes the outcome of an attempt, of this master or an earlier one.
     pub fn receive(&mut self, config: &MonitorConfig, receipt: &Receipt, now: Now) {
+        self.follow_edits(config, now);
         delivery::receive(&mut self.draft, config, receipt, now.wall);
     }
 
@@ -121,7 +123,15 @@ impl Coordinator {
         now: Now,
     ) -> Result<(), CommandRefusal> {
         command.validate(config)?;
-        command.apply(&mut self.draft, &mut self.tracker.beats, now.wall)
+        self.follow_edits(config, now);
+        command.apply(&mut self.draft, &mut self.tracker.beats, now)
+    }
+
+    /// Brings the names in the draft in line with `config`, before anything looks one up (M16).
+    fn follow_edits(&mut self, config: &MonitorConfig, now: Now) {
+        if let Some(renames) = self.draft.follow_edits(config, now.wall) {
+            self.tracker.rename(&renames);
+        }
     }
 
     /// The settings of `contact` were changed, perhaps corrected: it is tried again at once.

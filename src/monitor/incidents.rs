@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use crate::monitor::beats::Beats;
 use crate::monitor::config::{CheckMode, CheckPolicy, MonitorConfig, Name};
+use crate::monitor::identity::{Renames, rename_keys};
 use crate::monitor::mutant::{MonitorRule, keeps};
 use crate::monitor::record::{CheckState, Incident, OPEN_MAX, Record, Subject, SubjectState};
 use crate::monitor::reports::{NodeReport, ReportTable};
@@ -33,6 +34,11 @@ pub(super) struct IncidentTracker {
 impl IncidentTracker {
     pub(super) fn new(now: Now) -> Self {
         Self { took_over: now.local, decided: BTreeMap::new(), beats: Beats::new(now) }
+    }
+
+    pub(super) fn rename(&mut self, renames: &Renames) {
+        rename_keys(&mut self.decided, |old| Some(renames.of(old)).filter(|new| new != old));
+        self.beats.rename(renames);
     }
 
     /// Judges all checks, and opens and ends their incidents.
@@ -150,7 +156,7 @@ impl IncidentTracker {
         if self.decided.len() > record.states.len() {
             self.decided.retain(|subject, _| record.states.contains_key(subject));
         }
-        self.beats.tidy(|name| config.checks.contains_key(name), now);
+        self.beats.retain(|name| config.checks.contains_key(name));
         for incident in &mut record.incidents {
             if incident.ended.is_none() && is_paused(&incident.subject) != Some(false) {
                 (incident.ended, incident.is_withdrawn) = (Some(now), true);

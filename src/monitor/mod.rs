@@ -28,11 +28,15 @@ pub mod time;
 pub mod config;
 pub mod observation;
 pub mod record;
+pub mod identity;
+pub mod retention;
 pub mod message;
 pub mod mutant;
 // on every node
 pub mod schedule;
 pub mod reports;
+pub mod clock;
+pub mod currency;
 // on the master
 pub mod verdict;
 mod incidents;

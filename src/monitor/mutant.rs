@@ -16,6 +16,10 @@ pub enum MonitorRule {
     SilentNode,
     /// M3: a node whose own network is down cannot judge.
     IsolatedNode,
+    /// M3: only most of the assigned nodes can show that another one is isolated.
+    IsolationNeedsMost,
+    /// M3: a node that may still see the failure counts against a recovery while it is away.
+    MissingNode,
     /// M4: a state that is not known is no incident.
     UnknownIsSilent,
     /// M5: what fails behind a dependency that is down is no incident.
@@ -30,6 +34,24 @@ pub enum MonitorRule {
     TakeOver,
     /// M7: only probes that began after the last decision can reverse it.
     FreshReports,
+    /// M13: a record that the master has not confirmed lately is not shown.
+    OldIsUnknown,
+    /// M13: only seconds whose record the master has confirmed count as uptime.
+    ConfirmedUptime,
+    /// M14: time is what the voters' clocks agree on.
+    ClusterTime,
+    /// M14: the wait for a beat is measured on the monotonic clock.
+    MonotonicBeats,
+    /// M15: time does not go back behind the record.
+    RecordedTimeHolds,
+    /// M16: a renamed check or contact is the same one.
+    Renames,
+    /// M16: an incident keeps the keys with which it began.
+    RenameKeepsKeys,
+    /// M17: a check that becomes a beat gets a whole period for the first one.
+    BeatsStartAnew,
+    /// M18: a large outage, or a check that keeps failing, displaces only its own incidents.
+    FairRetention,
     /// N1: nothing is sent before the record says so on a majority.
     CommitFirst,
     /// N2: what may not have been delivered is sent again.

@@ -10,6 +10,7 @@ use crate::monitor::mutant::{MonitorRule, keeps};
 use crate::monitor::record::{
     ENDED_KEPT, Incident, NoticeKind, Recipient, Record, UNDELIVERED_MAX,
 };
+use crate::monitor::retention;
 use crate::monitor::time::WallTime;
 
 /// Whether nothing may be sent about `incident`. `windows` are the checks that are in a maintenance
@@ -94,8 +95,8 @@ fn is_acknowledged(incident: &Incident) -> bool {
     incident.acknowledged.is_some() && keeps(MonitorRule::Acknowledgement)
 }
 
-/// Keeps the record within its limits (N1): drops old incidents that everybody knows of, and the
-/// oldest undelivered ones if there are too many. Those are counted as given up.
+/// Keeps the record within its limits (N1): drops incidents that everybody knows of (M18), and
+/// undelivered ones if there are too many. Those are counted as given up.
 pub(super) fn prune(record: &mut Record, config: &MonitorConfig) {
     let Record { incidents, contacts, .. } = record;
     let kept_max = if config.checks.is_empty() { 0 } else { ENDED_KEPT };
@@ -106,12 +107,9 @@ pub(super) fn prune(record: &mut Record, config: &MonitorConfig) {
         let both = incident.recipient(name).zip(config.contacts.get(name));
         both.map_or(0, |(recipient, contact)| pending(incident, recipient, contact).count() as u64)
     };
-    let ended = incidents.iter().enumerate().filter_map(|(index, it)| Some((it.ended?, index)));
-    let mut ended: Vec<_> = ended.collect();
-    ended.sort_unstable();
     let mut is_kept = vec![true; incidents.len()];
     let (mut delivered, mut undelivered) = (0, 0);
-    for (_, index) in ended.into_iter().rev() {
+    for index in retention::by_priority(incidents) {
         let incident = &incidents[index];
         let is_beyond = if contacts.iter().all(|contact| owed(incident, &contact.name) == 0) {
             delivered += 1;

@@ -9,7 +9,9 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::monitor::clock;
 use crate::monitor::config::{CheckMode, CheckPolicy, MonitorConfig, Name};
+use crate::monitor::identity::{ByEntry, EntryIdentity, FirstNames};
 use crate::monitor::time::WallTime;
 
 /// Most open incidents. A further one is opened when there is room.
@@ -31,6 +33,9 @@ pub struct Record {
     pub last_number: u64,
     /// The state of each subject that has been judged.
     pub states: BTreeMap<Subject, SubjectState>,
+    /// The checks and contacts that the names in this record refer to (M16).
+    #[serde(skip_serializing_if = "ByEntry::is_empty")]
+    pub identities: ByEntry<EntryIdentity>,
     /// Open and recent incidents, in the order of their numbers.
     pub incidents: Vec<Incident>,
     /// The state of delivery to each contact.
@@ -217,6 +222,9 @@ pub struct Incident {
     pub number: u64,
     /// What is down.
     pub subject: Subject,
+    /// The names in its keys, if its subject or a recipient was renamed (M16).
+    #[serde(default, skip_serializing_if = "FirstNames::is_empty")]
+    pub first_names: FirstNames,
     /// When it began.
     pub since: WallTime,
     /// Why, in one line.
@@ -242,6 +250,7 @@ impl Incident {
         Self {
             number,
             subject,
+            first_names: FirstNames::default(),
             since,
             reason,
             seen_by: Vec::new(),
@@ -253,10 +262,10 @@ impl Incident {
         }
     }
 
-    /// Its key, which stays the same through failovers and recoveries (N2).
+    /// Its key, which stays the same through failovers, recoveries and renames (N2, M16).
     #[must_use]
     pub fn key(&self, cluster: &str) -> String {
-        format!("{cluster}/{}/{}", self.subject, self.number)
+        format!("{cluster}/{}/{}", self.first_subject(), self.number)
     }
 
     /// What `contact` knows of it.
@@ -409,27 +418,41 @@ impl Record {
         self.last_number
     }
 
-    /// Moves past events that are dated after `now` to `now`. They come from a clock that was
-    /// ahead, and would delay messages by as much.
+    /// The latest time of a past event. The present is not before it (M15).
+    pub fn latest_time(&self) -> WallTime {
+        let mut latest = WallTime(0);
+        self.clone().past_times(|time| latest = latest.max(*time));
+        latest
+    }
+
+    /// Moves past events that are dated after `now` to `now`. Cluster time goes back that far only
+    /// when the clocks have long contradicted the record (M15); such times would delay messages.
     pub(super) fn limit_times(&mut self, now: WallTime) {
-        let limit = |time: &mut WallTime| *time = now.min(*time);
+        self.past_times(|time| {
+            if time.since(now) > clock::TOLERANCE * 2 {
+                *time = now;
+            }
+        });
+    }
+
+    fn past_times(&mut self, mut visit: impl FnMut(&mut WallTime)) {
         for state in self.states.values_mut() {
-            limit(&mut state.since);
-            state.changes.iter_mut().chain(&mut state.beat).for_each(limit);
+            visit(&mut state.since);
+            state.changes.iter_mut().chain(&mut state.beat).for_each(&mut visit);
         }
         for incident in &mut self.incidents {
-            limit(&mut incident.since);
-            incident.ended.iter_mut().for_each(limit);
+            visit(&mut incident.since);
+            incident.ended.iter_mut().for_each(&mut visit);
             for recipient in &mut incident.recipients {
-                limit(&mut recipient.at);
-                recipient.settled.iter_mut().for_each(limit);
+                visit(&mut recipient.at);
+                recipient.settled.iter_mut().for_each(&mut visit);
             }
         }
         for contact in &mut self.contacts {
-            contact.delivered.iter_mut().for_each(limit);
+            contact.delivered.iter_mut().for_each(&mut visit);
             if let Some(failures) = &mut contact.failures {
-                limit(&mut failures.since);
-                limit(&mut failures.last);
+                visit(&mut failures.since);
+                visit(&mut failures.last);
             }
         }
     }

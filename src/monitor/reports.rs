@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::monitor::clock::ClockSample;
 use crate::monitor::config::{CHECKS_MAX, CheckPolicy, NAME_BYTES_MAX, Name};
 use crate::monitor::mutant::{MonitorRule, keeps};
 use crate::monitor::observation::{Observation, ProbeOutcome, ProbeResult};
@@ -24,6 +25,9 @@ pub struct ObservationBatch {
     pub revision: u64,
     /// The sender's clock at the time of sending.
     pub sent: LocalTime,
+    /// Its time of day (M14). Releases before 0.7 send none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub clock: Option<ClockSample>,
     /// The observations, by check.
     pub observations: Vec<(Name, Observation)>,
 }
@@ -154,11 +158,15 @@ impl ReportTable {
         self.checks.get(check).map_or(&[], |reports| &reports.nodes)
     }
 
+    /// When the last batch from `node` arrived.
+    pub fn last_heard(&self, node: &Name) -> Option<LocalTime> {
+        self.heard.iter().find(|(known, _)| known == node).map(|(_, last)| *last)
+    }
+
     /// Whether batches from `node` arrive.
     #[must_use]
     pub fn is_heard(&self, node: &Name, now: LocalTime) -> bool {
-        let last = self.heard.iter().find(|(known, _)| known == node);
-        last.is_some_and(|(_, last)| now < last.after(SILENT_AFTER))
+        self.last_heard(node).is_some_and(|last| now < last.after(SILENT_AFTER))
             || !keeps(MonitorRule::SilentNode)
     }
 }

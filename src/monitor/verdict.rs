@@ -1,5 +1,7 @@
 //! Whether a target is down: which nodes are able to judge, and what their majority says (M3-M7).
 
+use std::time::Duration;
+
 use crate::monitor::config::{CheckMode, CheckPolicy, MonitorConfig, Name};
 use crate::monitor::mutant::{MonitorRule, keeps};
 use crate::monitor::observation::ProbeOutcome;
@@ -8,6 +10,9 @@ use crate::monitor::time::LocalTime;
 
 /// How many targets others have to reach before a node that reaches none counts as isolated.
 const ISOLATION_CHECKS_MIN: usize = 2;
+
+/// How long a node that cannot judge may hold up a recovery: the time of a reboot.
+pub const MISSING_FOR: Duration = Duration::from_secs(600);
 
 /// What the reports say about a subject.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -33,6 +38,9 @@ pub struct Tally {
     pub assigned: usize,
     /// Those that are able to judge, including those whose report is still expected.
     pub able: usize,
+    /// The others that may still see it down: they have lately become unable to judge, and their
+    /// last result was no success.
+    pub missing: usize,
     /// Those that see it up.
     pub up: usize,
     /// The fresh ones among them.
@@ -70,12 +78,14 @@ impl Tally {
 
     /// The verdict on a subject that was failing. The loss of a node that saw the failure is no
     /// recovery: that takes a majority of its own, or half of the nodes if one changed its mind.
+    /// Missing nodes count against it, unless a witness has changed its mind and no node disagrees.
     #[must_use]
     pub fn verdict_if_down(&self, check: &CheckPolicy) -> CheckVerdict {
         let has_recovered = if check.alerts_if_partly {
-            self.fresh_up == self.able
+            self.fresh_up == self.able + self.missing
         } else {
-            self.fresh_up * 2 + usize::from(self.recovered > 0) > self.able
+            let missing = if self.recovered > 0 && self.down == 0 { 0 } else { self.missing };
+            self.fresh_up * 2 + usize::from(self.recovered > 0) > self.able + missing
         };
         if self.able == 0 {
             CheckVerdict::Unknown
@@ -123,22 +133,42 @@ impl<'a> Evidence<'a> {
         let mut tally = Tally { assigned: nodes.len(), ..Tally::default() };
         let mut failures = Vec::new();
         for node in nodes {
+            let report = reports.iter().find(|report| report.node == *node);
+            let missing = |since: LocalTime| {
+                // A success of a witness may be from before the incident.
+                let success = report.filter(|it| it.outcome() == ProbeOutcome::Up);
+                let was_up =
+                    success.is_some_and(|it| it.probed >= decided || !witnesses.contains(node));
+                let is_recent = self.now.since(since) < MISSING_FOR;
+                usize::from(is_recent && !was_up && keeps(MonitorRule::MissingNode))
+            };
             if !self.reports.is_heard(node, self.now) {
-                // A master that has just started has not heard anybody yet.
-                tally.able += usize::from(self.now < self.took_over.after(SILENT_AFTER));
+                if self.now < self.took_over.after(SILENT_AFTER) {
+                    // A master that has just started has not heard anybody yet.
+                    tally.able += 1;
+                } else {
+                    tally.missing +=
+                        missing(self.reports.last_heard(node).unwrap_or(self.took_over));
+                }
                 continue;
             }
             if check.mode == CheckMode::Majority && self.isolated.contains(node) {
                 continue;
             }
-            let Some(report) = reports.iter().find(|report| report.node == *node) else {
+            let Some(report) = report else {
                 tally.able += 1;
                 continue;
             };
             let is_fresh = report.probed >= decided || !keeps(MonitorRule::FreshReports);
             match report.outcome() {
-                _ if !report.is_valid(check, self.now) => continue,
-                ProbeOutcome::Error if keeps(MonitorRule::ErrorIsNoVote) => continue,
+                ProbeOutcome::Error if keeps(MonitorRule::ErrorIsNoVote) => {
+                    tally.missing += missing(report.confirmed());
+                    continue;
+                }
+                _ if !report.is_valid(check, self.now) => {
+                    tally.missing += missing(report.probed.after(check.validity()));
+                    continue;
+                }
                 ProbeOutcome::Up => {
                     tally.up += 1;
                     tally.fresh_up += usize::from(is_fresh);
@@ -182,7 +212,7 @@ impl<'a> Evidence<'a> {
     }
 
     /// The nodes whose own network is down: all of their checks fail, although most of the other
-    /// nodes have reached several of these targets since (M3).
+    /// assigned nodes have reached several of these targets meanwhile (M3).
     pub(super) fn find_isolated(&self) -> Vec<Name> {
         // For each node, how many of its failures others contradict; none once it reaches a target.
         let mut nodes: Vec<(&Name, Option<usize>)> = Vec::new();
@@ -201,8 +231,14 @@ impl<'a> Evidence<'a> {
                 let count = nodes[place].1.filter(|_| vote.outcome() == ProbeOutcome::Down);
                 nodes[place].1 = count.map(|count| {
                     let ups = votes.clone().filter(|it| it.outcome() == ProbeOutcome::Up);
-                    let later = ups.filter(|it| it.probed > vote.confirmed()).count();
-                    count + usize::from(later * 2 >= votes.clone().count())
+                    // A failure from before the others' success only lags behind a recovery.
+                    let is_meanwhile = |it: &&NodeReport| {
+                        it.probed > vote.confirmed() && vote.probed > it.confirmed()
+                    };
+                    let later = ups.filter(is_meanwhile).count();
+                    let is_strict = keeps(MonitorRule::IsolationNeedsMost);
+                    let all = if is_strict { check.nodes.len() } else { votes.clone().count() };
+                    count + usize::from(later * 2 >= all)
                 });
             }
         }

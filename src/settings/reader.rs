@@ -267,6 +267,10 @@ impl<'a> Table<'a> {
             .hint(format!("valid keys: {}", self.known.names().join(", ")))
     }
 
+    pub(super) fn entries(&self) -> &'a [(String, YamlNode)] {
+        self.entries
+    }
+
     /// The value of `key`, if it is there. The table of keys must have it.
     pub(super) fn find(&self, key: &str) -> Option<Field<'a>> {
         debug_assert!(self.known.has(key), "`{key}` is not in the table of keys");

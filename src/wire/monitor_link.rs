@@ -28,6 +28,15 @@ pub enum LinkRequest {
     Command(MonitorCommand),
     /// Probe this check now. The bytes are the cluster.yaml that has it.
     Probe(Name),
+    /// Send the committed record, if it is current and later than the caller's (M13).
+    Record {
+        /// The position of the caller's document.
+        position: Position,
+        /// Its revision.
+        revision: u64,
+    },
+    /// Pass this on to the master, which the caller cannot reach.
+    Forward(MonitorCommand),
     /// The bytes are a question for the uptime history.
     History,
 }
@@ -40,12 +49,36 @@ pub enum LinkAnswer {
     Recorded(Position),
     /// The result of the probe.
     Probed(ProbeResult),
+    /// If the record is later than the caller's, the bytes are its attachment and a line feed,
+    /// followed by cluster.yaml if that has another revision.
+    Record(RecordCopy),
     /// The bytes are the answer of the uptime history.
     History,
     /// It cannot be done, for this reason.
     Refused(String),
     /// It cannot be done now, for this reason.
     Unavailable(String),
+}
+
+impl LinkAnswer {
+    /// Why it is not the expected answer.
+    pub fn into_failure(self) -> String {
+        if let Self::Refused(why) | Self::Unavailable(why) = self {
+            return why;
+        }
+        "the answer does not fit the question".into()
+    }
+}
+
+/// A node's committed document, and how it knows that this is the latest.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct RecordCopy {
+    pub position: Position,
+    pub revision: u64,
+    /// The master that has confirmed it.
+    pub master: Name,
+    /// How long ago it did.
+    pub age_ms: u64,
 }
 
 /// Encodes a message and its bytes.

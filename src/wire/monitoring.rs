@@ -31,7 +31,8 @@ pub enum MonitorRequest {
 pub struct ChecksReport {
     /// Always 1.
     pub schema: u32,
-    /// The master, which judges and alerts; null if the queried node knows of none.
+    /// The master, which judges and alerts; null if there is none, or if the queried node does not
+    /// get its commits.
     pub master: Option<String>,
     /// The checks in the order of the document; one with `on: each` once for each of its nodes.
     pub checks: Vec<CheckReport>,
@@ -90,7 +91,8 @@ pub struct CheckReport {
 pub struct CheckDetailReport {
     /// Always 1.
     pub schema: u32,
-    /// The master, which judges and alerts; null if the queried node knows of none.
+    /// The master, which judges and alerts; null if there is none, or if the queried node does not
+    /// get its commits.
     pub master: Option<String>,
     /// Its state; with `on: each`, one for each of its nodes.
     pub states: Vec<CheckReport>,

@@ -72,10 +72,9 @@ impl Node {
         let requests = Cell::new(0);
         let ask = |request: &[u8]| {
             requests.set(requests.get() + 1);
-            Ok(peer.history.answer(request))
+            Ok(peer.history.answer(request, at(now)))
         };
-        let mut listing = PeerListing::fetch(&ask).unwrap();
-        listing.now = at(now);
+        let listing = PeerListing::fetch(&ask).unwrap();
         self.history.fill(&listing, &ask).unwrap();
         requests.get() - 1
     }
@@ -219,4 +218,22 @@ fn an_incident_outlives_the_record_even_if_its_end_was_never_in_it() {
     let wanted = [incident(1, Some(at(50))), incident(2, Some(at(20)))];
     assert_eq!(away.history.incidents(at(0), at(99)), wanted);
     assert_eq!(away.history.incidents(at(30), at(99)), wanted[..1]);
+}
+
+#[test]
+fn large_outages_do_not_displace_the_earlier_incidents_of_a_check() {
+    let ended = |name: &str, number: u64, second: u64| Incident {
+        ended: Some(at(second + 60)),
+        ..Incident::new(number, subject(name), "r".repeat(200).into(), at(second))
+    };
+    let earlier: Vec<_> = (0..3).map(|day| ended("shop", day, day * DAY)).collect();
+    let outages =
+        (0..3000).map(|it| ended(&format!("c{}", it % 1000), 10 + it, (5 + it / 1000) * DAY));
+    let incidents = earlier.iter().cloned().chain(outages).collect();
+    let mut node = Node::new();
+    node.history.note_incidents(&record(Up), &Record { incidents, ..record(Up) }, at(9 * DAY));
+    node.history.save(at(9 * DAY)).unwrap();
+    node.restart();
+    assert_eq!(node.history.incidents(at(0), at(4 * DAY)), earlier);
+    assert!((1000..=2000).contains(&node.history.incidents(at(0), at(9 * DAY)).len()));
 }

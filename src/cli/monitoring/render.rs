@@ -136,10 +136,11 @@ impl Printable for UptimesReport {
     }
 }
 
-/// The warning that comes first if there is no master.
+/// The warning that comes first if no master confirms the record.
 fn staleness(master: Option<&str>, style: Style) -> String {
-    const WARNING: &str = "No master is known here: the current states are unknown, and without a \
-                           master no alert is sent. See quorate status.";
+    const WARNING: &str = "No master is known here, or its commits do not arrive: the current \
+                           states are unknown. Without a master no alert is sent. See quorate \
+                           status.";
     match master {
         Some(_) => String::new(),
         None => style.paint(Tone::Bad, line(WARNING, style).trim_end()) + "\n",

@@ -6,6 +6,7 @@
 //! drop or replace entries instead of waiting (R76).
 
 mod attachments;
+mod confirmation;
 mod delivery;
 mod gates;
 pub(crate) mod hold_off;
@@ -63,6 +64,7 @@ pub struct Driver {
     acting: ActingWindow,
     snapshot_cell: SnapshotCell,
     counters: Counters,
+    confirmation: Mutex<Option<confirmation::HeardCommit>>,
     acting_log: OnceLock<ActingLog>,
     listener: OnceLock<Arc<Mailbox>>,
     watchdog_waker: OnceLock<Arc<Waker>>,
@@ -131,6 +133,7 @@ impl Driver {
             acting: ActingWindow::default(),
             snapshot_cell,
             counters: Counters::default(),
+            confirmation: Mutex::default(),
             acting_log: OnceLock::new(),
             listener: OnceLock::new(),
             watchdog_waker: OnceLock::new(),
@@ -335,7 +338,9 @@ impl Driver {
         if let Some(stopped) = self.confirm(&mut core) {
             self.step(&mut core, stopped);
         }
+        let heard = confirmation::HeardCommit::of(&input, reading.moment);
         self.step(&mut core, input);
+        self.note_confirmation(&core, heard);
         self.publish(&core, reading.moment);
         self.loop_progress.end(reading.moment.boot_ns, core.due_boot_ns);
     }

@@ -41,7 +41,7 @@ use crate::daemon::http::event_loop::{EventLoop, Handler, Service};
 use crate::daemon::http::host_header::HostAllowlist;
 use crate::daemon::http::metrics::Measured;
 use crate::daemon::http::monitoring::{MonitoringRoutes, public};
-use crate::daemon::http::role_check::{ProbeQuestion, ProbeSnapshot};
+use crate::daemon::http::role_check::{ProbeAnswer, ProbeQuestion, ProbeSnapshot};
 use crate::daemon::network::listen_sockets::ListenSockets;
 use crate::settings::http::{HTTP_DEFAULT, HttpListen};
 use crate::settings::node::NodeSettings;
@@ -145,7 +145,15 @@ impl HttpRouter {
 
     fn verdict(&self, question: ProbeQuestion) -> HttpResponse {
         let probe_snapshot = ProbeSnapshot::of(&self.driver);
-        let verdict = probe_snapshot.answer(question);
+        let mut verdict = probe_snapshot.answer(question);
+        if question == ProbeQuestion::Readiness
+            && verdict.is_yes
+            && self.control.monitor().is_behind()
+        {
+            let reason =
+                "it does not get the master's commits, so the states of checks are unknown";
+            verdict = ProbeAnswer { is_yes: false, reason: reason.into() };
+        }
         let object = Object::new()
             .number("schema", u64::from(SCHEMA))
             .text("node", self.driver.name().as_str())

@@ -7,26 +7,79 @@ use crate::daemon::core::driver::Driver;
 use crate::daemon::monitor::events;
 use crate::daemon::monitor::windows::Windows;
 use crate::monitor::config::{MonitorConfig, WatchPolicy};
+use crate::monitor::identity::ByEntry;
 use crate::monitor::record::Record;
+use crate::monitor::time::WallTime;
 use crate::protocol::durable::Document;
+use crate::protocol::types::Position;
 use crate::settings::monitoring::{self, Monitoring};
 use crate::wire::attachment;
+use crate::wire::monitor_link::RecordCopy;
 
 /// A committed document, decoded.
 pub(super) struct CommittedState {
     pub(super) document: Document,
     pub(super) settings: Option<(Arc<Monitoring>, Arc<Windows>)>,
     pub(super) record: Arc<Record>,
+    pub(super) shown: Arc<ShownState>,
+}
+
+/// A committed document as readers get it. Its record has the names of its settings, even before
+/// the master has recorded a rename (M16).
+pub(super) struct ShownState {
+    pub(super) position: Position,
+    pub(super) revision: u64,
+    pub(super) settings: Option<(Arc<Monitoring>, Arc<Windows>)>,
+    pub(super) record: Arc<Record>,
+}
+
+impl ShownState {
+    fn new(
+        (position, revision): (Position, u64),
+        settings: Option<(Arc<Monitoring>, Arc<Windows>)>,
+        mut record: Arc<Record>,
+        now: WallTime,
+    ) -> Self {
+        if let Some((settings, _)) = settings.as_ref().filter(|it| !record.follows(&it.0.config)) {
+            Arc::make_mut(&mut record).follow_edits(&settings.config, now);
+        }
+        Self { position, revision, settings, record }
+    }
+
+    /// The later document of a peer. `body` is only read if its revision differs.
+    pub(super) fn succeeded_by(
+        &self,
+        copy: &RecordCopy,
+        body: &str,
+        attached: &str,
+        now: WallTime,
+    ) -> Result<Self, String> {
+        let settings = if copy.revision == self.revision {
+            self.settings.clone()
+        } else {
+            monitoring::parse(body).map_err(|problem| problem.to_string())?.map(with_windows)
+        };
+        let attached = (!attached.is_empty()).then(|| attached.into());
+        let record = Arc::new(attachment::decode_record(attached.as_ref())?);
+        Ok(Self::new((copy.position, copy.revision), settings, record, now))
+    }
 }
 
 impl CommittedState {
     /// Decodes the parts of `document` that differ from `before`.
-    pub(super) fn of(document: Document, before: Option<&Self>, driver: &Driver) -> Self {
+    pub(super) fn of(
+        document: Document,
+        before: Option<&Self>,
+        driver: &Driver,
+        now: WallTime,
+    ) -> Self {
         let same_text = before.filter(|it| it.document.body_hash() == document.body_hash());
         let settings = same_text.map_or_else(|| parse(&document, driver), |it| it.settings.clone());
         let same_record = before.filter(|it| it.document.attached() == document.attached());
         let record = same_record.map_or_else(|| decode(&document, driver), |it| it.record.clone());
-        Self { document, settings, record }
+        let place = (document.position, document.revision);
+        let shown = Arc::new(ShownState::new(place, settings.clone(), Arc::clone(&record), now));
+        Self { document, settings, record, shown }
     }
 
     pub(super) fn monitoring(&self) -> Option<&Arc<Monitoring>> {
@@ -39,6 +92,7 @@ impl CommittedState {
             checks: BTreeMap::new(),
             contacts: BTreeMap::new(),
             watch: WatchPolicy::OFF,
+            definitions: ByEntry::EMPTY,
         };
         self.monitoring().map_or(&NONE, |settings| &settings.config)
     }
@@ -50,8 +104,12 @@ fn parse(document: &Document, driver: &Driver) -> Option<(Arc<Monitoring>, Arc<W
         driver.report_event(events::failure(format!("this node probes nothing: {problem}")));
         None
     })?;
+    Some(with_windows(settings))
+}
+
+fn with_windows(settings: Monitoring) -> (Arc<Monitoring>, Arc<Windows>) {
     let windows = Windows::new(&settings);
-    Some((Arc::new(settings), Arc::new(windows)))
+    (Arc::new(settings), Arc::new(windows))
 }
 
 fn decode(document: &Document, driver: &Driver) -> Arc<Record> {

@@ -13,7 +13,7 @@ use crate::daemon::monitor::mastership::MonitorMastership;
 use crate::daemon::monitor::prober::Prober;
 use crate::daemon::monitor::recorder::Recorder;
 use crate::daemon::monitor::report_links::{RECEIPTS_KEPT, ReportLinks};
-use crate::daemon::monitor::service::{Monitor, now};
+use crate::daemon::monitor::service::Monitor;
 use crate::monitor::command::MonitorCommand;
 use crate::monitor::config::Name;
 use crate::monitor::message::Receipt;
@@ -84,19 +84,21 @@ pub(super) fn run(monitor: &Arc<Monitor>) {
         }
         // This node hears itself, also between two probes.
         let (revision, observations) = (state.committed.document.revision, Vec::new());
-        let empty = ObservationBatch { revision, sent: now().local, observations };
+        let empty =
+            ObservationBatch { revision, sent: monitor.now().local, clock: None, observations };
         monitor.receive(&monitor.node, empty);
-        let next_probe = state.prober.start_due(now());
-        let next_step = state.mastership.as_mut().map(|it| it.advance(&state.committed, now()));
+        let next_probe = state.prober.start_due(monitor.now());
+        let next_step =
+            state.mastership.as_mut().map(|it| it.advance(&state.committed, monitor.now()));
         let next = next_probe.into_iter().chain(next_step).min();
-        let wait = next.map_or(WAIT_MAX, |next| next.since(now().local).min(WAIT_MAX));
+        let wait = next.map_or(WAIT_MAX, |next| next.since(monitor.now().local).min(WAIT_MAX));
         first = inputs.recv_timeout(wait).ok();
     }
 }
 
 impl MonitorLoop<'_> {
     fn configure(&mut self) {
-        let changed = self.prober.configure(&self.committed, now());
+        let changed = self.prober.configure(&self.committed, self.monitor.now());
         self.links.configure(&self.committed, &changed);
     }
 
@@ -112,11 +114,12 @@ impl MonitorLoop<'_> {
             self.mastership.iter_mut().for_each(|it| it.reconfigure(&before, &self.committed));
         }
         if !Arc::ptr_eq(&before, &self.committed) {
-            let events = events::of_change(&before.record, &self.committed.record);
+            let events = events::of_change(&before.shown.record, &self.committed.shown.record);
             events.into_iter().for_each(|event| driver.report_event(event));
-            self.prober.hurry_dissent(&before, &self.committed, now());
+            self.prober.hurry_dissent(&before, &self.committed, self.monitor.now());
         }
         let acting = acting.filter(|term| *term == self.committed.document.position.term);
+        let acting = acting.filter(|_| self.mastership.is_some() || self.monitor.has_time());
         if acting != self.mastership.as_ref().map(MonitorMastership::term) {
             self.mastership = acting.map(|_| {
                 let mut mastership = MonitorMastership::new(self.monitor, &self.committed);
@@ -130,12 +133,17 @@ impl MonitorLoop<'_> {
         match input {
             LoopInput::Committed => {}
             LoopInput::Probed(check, result) => {
-                if self.prober.finish(&self.committed, (&check, result), &self.links, now()) {
+                if self.prober.finish(
+                    &self.committed,
+                    (&check, result),
+                    &self.links,
+                    self.monitor.now(),
+                ) {
                     self.mastership.iter_mut().for_each(MonitorMastership::hurry);
                 }
             }
             LoopInput::PeerChanged(changes) => {
-                self.prober.hurry_for_peer(&changes, now());
+                self.prober.hurry_for_peer(&changes, self.monitor.now());
                 self.mastership.iter_mut().for_each(MonitorMastership::hurry);
             }
             LoopInput::Sent(receipt) => {

@@ -14,7 +14,7 @@ use crate::daemon::monitor::committed::CommittedState;
 use crate::daemon::monitor::contact::{self, SendContext, SendPurpose};
 use crate::daemon::monitor::event_loop::LoopInput;
 use crate::daemon::monitor::events;
-use crate::daemon::monitor::service::{Monitor, now};
+use crate::daemon::monitor::service::Monitor;
 use crate::monitor::command::MonitorCommand;
 use crate::monitor::coordinator::Coordinator;
 use crate::monitor::delivery;
@@ -69,7 +69,7 @@ pub(super) struct MonitorMastership {
 impl MonitorMastership {
     /// Begins with the committed document of this node's term.
     pub(super) fn new(monitor: &Arc<Monitor>, committed: &CommittedState) -> Self {
-        let (term, now) = (committed.document.position.term, now());
+        let (term, now) = (committed.document.position.term, monitor.now());
         Self {
             monitor: Arc::clone(monitor),
             coordinator: Coordinator::new(term.0, Arc::clone(&committed.record), now),
@@ -102,7 +102,7 @@ impl MonitorMastership {
     }
 
     pub(super) fn receive(&mut self, committed: &CommittedState, receipt: &Receipt) {
-        self.coordinator.receive(committed.config(), receipt, now());
+        self.coordinator.receive(committed.config(), receipt, self.monitor.now());
         self.hurry();
     }
 
@@ -113,7 +113,7 @@ impl MonitorMastership {
         client: Sender<LinkAnswer>,
     ) {
         if self.clients.len() < COMMANDS_MAX {
-            match self.coordinator.command(committed.config(), command, now()) {
+            match self.coordinator.command(committed.config(), command, self.monitor.now()) {
                 Ok(()) => self.clients.push(client),
                 Err(refusal) => answer(vec![client], &LinkAnswer::Refused(refusal.to_string())),
             }

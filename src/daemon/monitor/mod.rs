@@ -13,6 +13,7 @@ mod mastership;
 mod requests;
 mod events;
 mod recorder;
+mod relay;
 pub mod windows;
 pub mod probe;
 pub mod contact;

@@ -43,7 +43,8 @@ pub fn of_cluster(view: &MonitorView) -> Vec<ObstacleReport> {
     }
     add_probe_errors(view, &mut found);
     if view.master.is_none() {
-        let message = "without a master, no check is judged and no alert is sent";
+        let message = "this node gets no verdicts from a master; without a master, no check is \
+                       judged and no alert is sent";
         add(&mut found, codes::NO_ALERTS, message.to_owned());
         return found;
     }

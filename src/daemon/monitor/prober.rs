@@ -133,7 +133,7 @@ impl Prober {
         let Some(observation) = schedule.finish(policy, result, now).cloned() else { return false };
         let (revision, result) = (committed.document.revision, Arc::clone(&observation.result));
         let observations = vec![(name.clone(), observation.clone())];
-        let batch = ObservationBatch { revision, sent: now.local, observations };
+        let batch = ObservationBatch { revision, sent: now.local, clock: None, observations };
         let is_change = !self.monitor.receive(&self.monitor.node, batch).is_empty();
         links.publish(name, observation);
         if !is_change {
@@ -174,7 +174,7 @@ impl Prober {
             let node = (policy.mode == CheckMode::EachNode).then(|| self.monitor.node.clone());
             let failing = |committed: &CommittedState, name: &Name, node: &Option<Name>| {
                 let subject = Subject::Check(name.clone(), node.clone());
-                committed.record.states.get(&subject).is_some_and(|state| state.is_failing)
+                committed.shown.record.states.get(&subject).is_some_and(|state| state.is_failing)
             };
             let is_failing = failing(new, name, &node);
             let is_news = is_new_master

@@ -1,6 +1,7 @@
-//! The two threads of the uptime history. `uptime` counts the verdicts each second; `uptime-sync`
-//! waits for the disk and for other nodes.
+//! The threads that follow the record for readers. `uptime` counts the verdicts each second;
+//! `uptime-sync` waits for the disk and for other nodes; `record-relay` is [`relay::run`].
 
+use std::mem;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -8,16 +9,15 @@ use std::time::Duration;
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
 
 use crate::daemon::monitor::history::exchange::PeerListing;
-use crate::daemon::monitor::service::{Monitor, MonitorView, now};
+use crate::daemon::monitor::relay;
+use crate::daemon::monitor::service::{Monitor, MonitorView, STACK};
 use crate::monitor::config::Name;
+use crate::monitor::currency::UptimeCounter;
 use crate::monitor::observation::ProbeOutcome;
 use crate::monitor::record::{Record, Subject};
-use crate::monitor::time::Now;
 use crate::system::poll::Deadline;
-use crate::system::thread::spawn;
+use crate::system::thread::{spawn, spawn_with_stack};
 
-/// A longer pause between two counts is a gap: the process was stopped, or the clock has jumped.
-const PAUSE_MAX: Duration = Duration::from_secs(5);
 /// The interval at which files are compared with other nodes and written.
 const SYNC_EVERY: Duration = Duration::from_secs(15 * 60);
 /// The first pause after a node has not answered; it doubles up to the usual interval.
@@ -33,11 +33,19 @@ pub(super) struct Recorder {
 impl Recorder {
     pub(super) fn start(monitor: &Arc<Monitor>) -> Self {
         let ((stop, stopped), (gap, gaps)) = (bounded(0), bounded(1));
-        let monitor = Arc::clone(monitor);
+        let (monitor, relaying, also_stopped) =
+            (Arc::clone(monitor), Arc::clone(monitor), stopped.clone());
         let counter = Arc::new(Recording { monitor, is_skewed: AtomicBool::new(false) });
         let syncer = Arc::clone(&counter);
         let started = spawn("uptime", move || counter.count(&stopped, &gap))
-            .and_then(|_| spawn("uptime-sync", move || syncer.sync(&gaps)));
+            .and_then(|_| spawn("uptime-sync", move || syncer.sync(&gaps)))
+            .and_then(|_| {
+                spawn_with_stack(
+                    "record-relay",
+                    STACK,
+                    Box::new(move || relay::run(&relaying, &also_stopped)),
+                )
+            });
         if let Err(error) = started {
             log::error!("no thread for the uptime history: {error}; restart this node");
         }
@@ -64,7 +72,8 @@ impl Monitor {
 
 struct Recording {
     monitor: Arc<Monitor>,
-    /// Whether this node's clock is far from the master's. It then only copies history.
+    /// Whether the time here is far from the master's, because this node gets no clocks of others:
+    /// it is an observer, or they run an earlier release. It then only copies history.
     is_skewed: AtomicBool,
 }
 
@@ -72,31 +81,38 @@ impl Recording {
     /// Counts until `stopped` is closed, and reports the end of each gap.
     fn count(&self, stopped: &Receiver<()>, gap: &Sender<()>) {
         let history = self.monitor.history();
-        let (mut last, mut record) = (None::<Now>, Arc::<Record>::default());
+        let (mut counter, mut record) = (UptimeCounter::default(), Arc::<Record>::default());
+        let mut is_clock_wrong = false;
         // All nodes look in the middle of the same second, and so mostly see the same verdicts.
-        let pause = || Duration::from_millis(1000 - (now().wall.0 + 500) % 1000);
+        let pause = || Duration::from_millis(1000 - (self.monitor.now().wall.0 + 500) % 1000);
         while stopped.recv_timeout(pause()) == Err(RecvTimeoutError::Timeout) {
-            let Some(view) = self.monitor.view().filter(|view| view.master.is_some()) else {
-                last = None;
+            let view = self.monitor.view().filter(|view| view.master.is_some());
+            let Some(view) = view.filter(|_| self.monitor.has_time()) else {
+                counter.interrupt();
                 continue;
             };
             if !Arc::ptr_eq(&record, &view.record) {
                 history.note_incidents(&record, &view.record, view.now.wall);
                 record = Arc::clone(&view.record);
             }
-            let is_recent = |last: &Now| {
-                (last.wall..last.wall.after(PAUSE_MAX)).contains(&view.now.wall)
-                    && view.now.local.since(last.local) < PAUSE_MAX
-            };
+            let error = self.monitor.clock_error();
+            if !mem::replace(&mut is_clock_wrong, error > SKEW_MAX) && is_clock_wrong {
+                log::warn!(
+                    "this machine's clock is {} s off the time of the cluster, which monitoring \
+                     uses instead; synchronize the clocks",
+                    error.as_secs()
+                );
+            }
             let is_master = view.master.as_ref() == Some(&view.node);
-            match last.replace(view.now).filter(is_recent) {
+            let is_skewed = self.is_skewed.load(Ordering::Relaxed) && !is_master;
+            let is_estimated = self.monitor.clock().is_estimated();
+            match counter.look(&record, view.confirmed, view.now) {
                 // If the channel is full, a round is due already.
                 None => gap.try_send(()).unwrap_or(()),
-                Some(_) if self.is_skewed.load(Ordering::Relaxed) && !is_master => {}
-                Some(last) => {
-                    let seconds = last.wall.0 / 1000 + 1..view.now.wall.0 / 1000 + 1;
-                    history.count(seconds, &record, &|subject| latency_us(&view, subject));
-                }
+                Some(_) if is_skewed || is_estimated => {}
+                Some(spans) => spans.into_iter().for_each(|span| {
+                    history.count(span.seconds, &span.record, &|it| latency_us(&view, it));
+                }),
             }
         }
     }
@@ -112,7 +128,7 @@ impl Recording {
                 Err(RecvTimeoutError::Disconnected) => return save(&self.monitor),
                 Err(RecvTimeoutError::Timeout) if !is_due => retry = SYNC_EVERY.min(retry * 2),
                 Ok(()) | Err(RecvTimeoutError::Timeout) => {
-                    (pending, retry) = (self.voters(), RETRY_FIRST)
+                    (pending, retry) = (self.monitor.other_voters(), RETRY_FIRST)
                 }
             }
             pending.retain(|peer| {
@@ -126,16 +142,10 @@ impl Recording {
         }
     }
 
-    fn voters(&self) -> Vec<Name> {
-        let committed = self.monitor.committed();
-        let voters = committed.document.config.members.voters();
-        voters.map(|it| Name::from(it.id.as_str())).filter(|it| *it != self.monitor.node).collect()
-    }
-
     fn fill_from(&self, peer: &Name) -> Result<(), String> {
         let ask = |request: &[u8]| self.monitor.ask_history(peer, request);
         let listing = PeerListing::fetch(&ask)?;
-        let skew = Duration::from_millis(listing.now.0.abs_diff(now().wall.0));
+        let skew = Duration::from_millis(listing.now.0.abs_diff(self.monitor.now().wall.0));
         let is_skewed = skew > SKEW_MAX;
         if self.monitor.view().is_some_and(|view| view.master.as_ref() == Some(peer)) {
             if !self.is_skewed.swap(is_skewed, Ordering::Relaxed) && is_skewed {
@@ -153,7 +163,7 @@ impl Recording {
 }
 
 fn save(monitor: &Monitor) {
-    if let Err(why) = monitor.history().save(now().wall) {
+    if let Err(why) = monitor.history().save(monitor.now().wall) {
         log::warn!("{why}");
     }
 }

@@ -1,5 +1,5 @@
-//! Reports on checks and incidents, for the command line and HTTP. Without a master the recorded
-//! states may be out of date, so they are reported as `unknown`.
+//! Reports on checks and incidents, for the command line and HTTP. Unless a master confirms the
+//! record, its states may be out of date, so they are reported as `unknown` (M13).
 
 use std::time::Duration;
 
@@ -60,7 +60,7 @@ pub fn check(view: &MonitorView, history: &UptimeHistory, name: &str) -> Option<
         let ongoing = (report.outcome() == ProbeOutcome::Down).then_some(&report.observation);
         Some((&report.node, ongoing.or(report.earlier_failure.as_ref())?))
     });
-    let mut own = all_incidents(view, history);
+    let mut own = view.all_incidents(history);
     own.retain(|incident| incident.subject.check() == Some(&check.name));
     let recorded = view.record.states.get(&Subject::Check(check.name.clone(), None));
     Some(CheckDetailReport {
@@ -95,7 +95,7 @@ pub fn incidents(view: &MonitorView, history: &UptimeHistory, ended_max: usize) 
     IncidentsReport {
         schema: SCHEMA,
         master: text(view.master.as_ref()),
-        incidents: newest(view, &all_incidents(view, history), ended_max),
+        incidents: newest(view, &view.all_incidents(history), ended_max),
         silences: silences.collect(),
         notes: notes.collect(),
     }
@@ -139,10 +139,10 @@ pub fn uptimes(
     history: &UptimeHistory,
     (from, until): (WallTime, WallTime),
 ) -> UptimesReport {
-    let mut incidents = all_incidents(view, history);
+    let mut incidents = view.all_incidents(history);
     incidents.retain(|it| it.since < until && it.ended.is_none_or(|ended| ended > from));
     let rows = subjects(view).map(|(check, subject)| {
-        let uptime = history.uptime(&subject, from, until);
+        let uptime = history.uptime(&view.history_of(&subject), from, until);
         UptimeReport {
             name: check.name.to_string(),
             node: text(node_of(&subject)),
@@ -245,7 +245,8 @@ fn row(
     let open = view.record.open_incidents().find(|incident| incident.subject == *subject);
     let window = view.windows.next(&check.name, now).filter(|(start, _)| *start <= now);
     let silence = view.record.silence_of(&check.name, now).map(|silence| silence.until);
-    let uptime = |days: u32| history.uptime(subject, now.before(DAY * days), now).up_ppm();
+    let kept_as = view.history_of(subject);
+    let uptime = |days: u32| history.uptime(&kept_as, now.before(DAY * days), now).up_ppm();
     let mut row = CheckReport {
         name: check.name.to_string(),
         node: text(node_of(subject)),
@@ -305,16 +306,6 @@ fn add_results(view: &MonitorView, name: &str, row: &mut CheckReport) {
 
 fn observed(node: &str, observation: &Observation) -> ProbeReport {
     ProbeReport { since: Some(time(observation.since)), ..probe(node, &observation.result) }
-}
-
-/// The incidents of the history and of the record, each once, oldest first.
-fn all_incidents(view: &MonitorView, history: &UptimeHistory) -> Vec<Incident> {
-    let mut all = history.incidents(WallTime(0), WallTime(u64::MAX));
-    all.retain(|incident| view.record.incident(incident.number).is_none());
-    for incident in &view.record.incidents {
-        all.insert(all.partition_point(|it| it.number < incident.number), incident.clone());
-    }
-    all
 }
 
 fn newest(view: &MonitorView, all: &[Incident], ended_max: usize) -> Vec<IncidentReport> {

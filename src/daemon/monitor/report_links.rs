@@ -10,7 +10,7 @@ use log::Level;
 
 use crate::daemon::events::logger::repeated;
 use crate::daemon::monitor::committed::CommittedState;
-use crate::daemon::monitor::service::{Monitor, now};
+use crate::daemon::monitor::service::Monitor;
 use crate::daemon::network::session::{Session, SessionError};
 use crate::monitor::config::{CONTACTS_MAX, Name};
 use crate::monitor::message::Receipt;
@@ -111,7 +111,8 @@ fn run(monitor: &Monitor, own: &Mutex<OwnReports>, peer: &NodeId, wakeups: &Rece
     loop {
         let opened = link.take().map_or_else(|| monitor.connect(peer).map(|it| (it, 0)), Ok);
         let outcome = opened.and_then(|(mut session, sent)| {
-            let sent = send_news(&mut session, own, sent).map_err(|error| error.to_string())?;
+            let sent =
+                send_news(monitor, &mut session, own, sent).map_err(|error| error.to_string())?;
             Ok((session, sent))
         });
         match outcome {
@@ -126,6 +127,7 @@ fn run(monitor: &Monitor, own: &Mutex<OwnReports>, peer: &NodeId, wakeups: &Rece
 
 /// Sends all items after number `sent`, and at least an empty batch. Returns the last number.
 fn send_news(
+    monitor: &Monitor,
     session: &mut Session,
     own: &Mutex<OwnReports>,
     sent: u64,
@@ -142,7 +144,8 @@ fn send_news(
     receipts.iter().try_for_each(&mut send)?;
     loop {
         let observations = news.split_off(news.len().saturating_sub(BATCH_MAX));
-        let batch = ObservationBatch { revision, sent: now().local, observations };
+        let (sent, clock) = (monitor.now().local, Some(monitor.clock_sample()));
+        let batch = ObservationBatch { revision, sent, clock, observations };
         send(&LinkRequest::Observations(batch))?;
         if news.is_empty() {
             return Ok(last_number);

@@ -9,11 +9,11 @@ use crossbeam_channel::{RecvTimeoutError, bounded};
 
 use crate::daemon::monitor::contact::{self, SendContext, SendPurpose};
 use crate::daemon::monitor::event_loop::LoopInput;
-use crate::daemon::monitor::probe;
-use crate::daemon::monitor::service::{Monitor, now};
+use crate::daemon::monitor::service::Monitor;
+use crate::daemon::monitor::{probe, relay};
 use crate::daemon::network::session::Session;
 use crate::monitor::command::{CommandRefusal, MonitorCommand};
-use crate::monitor::config::Name;
+use crate::monitor::config::{MonitorConfig, Name};
 use crate::monitor::message::{ContactMessage, Notice};
 use crate::monitor::observation::{ProbeOutcome, ProbeResult};
 use crate::monitor::record::{Incident, NoticeKind, Subject};
@@ -62,16 +62,20 @@ impl Monitor {
     /// # Errors
     /// It was refused, or there is no master.
     pub fn command(&self, command: MonitorCommand) -> Result<(), CommandError> {
-        let committed = self.committed();
-        command.validate(committed.config()).map_err(|it| CommandError::Refused(it.to_string()))?;
-        if committed.config().checks.is_empty() {
+        let (shown, none) = (self.shown(), MonitorConfig::default());
+        let config = shown.settings.as_ref().map_or(&none, |(settings, _)| &settings.config);
+        command.validate(config).map_err(|it| CommandError::Refused(it.to_string()))?;
+        if config.checks.is_empty() {
             return Err(CommandError::Refused("cluster.yaml has no checks".into()));
         }
-        let (request, deadline) = (LinkRequest::Command(command), Deadline::after(COMMAND_LIMIT));
+        let deadline = Deadline::after(COMMAND_LIMIT);
         loop {
-            let master = self.driver.snapshot().summary.master.clone().ok_or(NO_MASTER.to_owned());
             let limit = deadline.left().min(ANSWER_LIMIT);
-            let why = match master.and_then(|it| self.ask(it.as_str(), (&request, &[]), limit)) {
+            let answer = match self.relaying_peer() {
+                Some(peer) => self.ask(&peer, (&LinkRequest::Forward(command.clone()), &[]), limit),
+                None => self.ask_master(&LinkRequest::Command(command.clone()), limit),
+            };
+            let why = match answer {
                 Ok((LinkAnswer::Recorded(position), _)) => {
                     self.await_position(position, COMMIT_NEWS_LIMIT);
                     return Ok(());
@@ -137,7 +141,7 @@ impl Monitor {
             Some(what) => (what, SendPurpose::Rehearsal, "a rehearsal; nothing is down"),
             None => (("test", NoticeKind::Down), SendPurpose::Test, "a test; nothing is down"),
         };
-        let (now, subject) = (now().wall, Subject::Check(check.into(), None));
+        let (now, subject) = (self.now().wall, Subject::Check(check.into(), None));
         let mut rehearsals = lock(&self.rehearsals);
         let begun = rehearsals.iter().find(|(to, it)| *to == contact.name && it.subject == subject);
         let begun = begun.filter(|(_, it)| kind == NoticeKind::Up && it.ended.is_none());
@@ -203,15 +207,38 @@ impl Monitor {
         node: &Name,
         batch: ObservationBatch,
     ) -> Vec<(Name, ProbeOutcome)> {
-        Arc::make_mut(&mut self.reports()).receive(node, batch, now().local)
+        let now = self.now().local;
+        batch.clock.into_iter().for_each(|sample| self.clock().receive(node, sample, now));
+        Arc::make_mut(&mut self.reports()).receive(node, batch, now)
     }
 
     pub(super) fn connect(&self, peer: &NodeId) -> Result<Session, String> {
         self.driver.network().ok_or("this node is only starting")?.open_monitor_link(peer)
     }
 
+    fn ask_master(
+        &self,
+        request: &LinkRequest,
+        limit: Duration,
+    ) -> Result<(LinkAnswer, Vec<u8>), String> {
+        let known = self.driver.snapshot().summary.master.as_ref().map(|it| it.as_str().into());
+        let now = self.now().local;
+        let confirming = self.own_confirmation(now).filter(|it| !it.is_overdue(now));
+        let master: Name = confirming.map(|it| it.master).or(known).ok_or(NO_MASTER)?;
+        self.ask(&master, (request, &[]), limit)
+    }
+
+    /// The peer through which this node reaches the master, if it needs one.
+    fn relaying_peer(&self) -> Option<Name> {
+        let now = self.now().local;
+        let is_direct = self.own_confirmation(now).is_some_and(|own| !own.is_overdue(now));
+        let relayed = lock(&self.relayed);
+        let copy = relayed.as_ref().filter(|it| !is_direct && it.confirmation.is_current(now));
+        copy.map(|copy| copy.peer.clone())
+    }
+
     /// Asks a node, which may be this one.
-    fn ask(
+    pub(super) fn ask(
         &self,
         node: &str,
         (request, bytes): (&LinkRequest, &[u8]),
@@ -266,8 +293,15 @@ impl Monitor {
                     LinkAnswer::Probed(probe::run(check, &self.probe_context()).bounded())
                 })
             }
+            LinkRequest::Record { position, revision } => {
+                return Some(relay::answer(self, position, revision));
+            }
+            LinkRequest::Forward(command) => {
+                let answer = self.ask_master(&LinkRequest::Command(command), ANSWER_LIMIT);
+                answer.map_or_else(LinkAnswer::Unavailable, |(answer, _)| answer)
+            }
             LinkRequest::History => {
-                return Some((LinkAnswer::History, self.history().answer(bytes)));
+                return Some((LinkAnswer::History, self.history().answer(bytes, self.now().wall)));
             }
         };
         Some((answer, Vec::new()))
@@ -300,10 +334,5 @@ fn log_secret_files(body: &str, check: &Check, author: &str) {
 
 /// Why an answer is not the expected one.
 fn failure_of(answer: Result<(LinkAnswer, Vec<u8>), String>) -> String {
-    match answer {
-        Err(why) | Ok((LinkAnswer::Refused(why) | LinkAnswer::Unavailable(why), _)) => why,
-        Ok((LinkAnswer::Recorded(_) | LinkAnswer::Probed(_) | LinkAnswer::History, _)) => {
-            "the answer does not fit the question".into()
-        }
-    }
+    answer.map_or_else(|why| why, |(answer, _)| answer.into_failure())
 }

@@ -8,13 +8,16 @@ use std::time::Duration;
 use crossbeam_channel::{Receiver, Sender, unbounded};
 
 use crate::daemon::core::driver::Driver;
-use crate::daemon::monitor::committed::CommittedState;
+use crate::daemon::monitor::committed::{CommittedState, ShownState};
 use crate::daemon::monitor::event_loop::{self, LoopInput};
 use crate::daemon::monitor::history::UptimeHistory;
 use crate::daemon::monitor::probe::ProbeContext;
+use crate::daemon::monitor::relay::RelayedState;
 use crate::daemon::monitor::windows::Windows;
+use crate::monitor::clock::{ClockSample, ClusterClock};
 use crate::monitor::config::Name;
-use crate::monitor::record::{Incident, Record};
+use crate::monitor::currency::Confirmation;
+use crate::monitor::record::{Incident, Record, Subject};
 use crate::monitor::reports::ReportTable;
 use crate::monitor::time::{LocalTime, Now, WallTime};
 use crate::protocol::durable::Document;
@@ -28,7 +31,7 @@ use crate::wire::attachment::has_incident_record;
 /// Most inputs that wait for the `monitor` thread, apart from the results of its own threads.
 const INPUTS_MAX: usize = 1024;
 /// Its stack, in bytes: the compressor of the record builds its tables there.
-const STACK: usize = 1 << 20;
+pub(super) const STACK: usize = 1 << 20;
 
 /// Monitoring on this node.
 pub struct Monitor {
@@ -40,6 +43,9 @@ pub struct Monitor {
     latest: Mutex<LatestDocument>,
     latest_changed: Condvar,
     decoded: Mutex<Option<Arc<CommittedState>>>,
+    /// A later state than the committed one, or a later confirmation, from a peer.
+    pub(super) relayed: Mutex<Option<RelayedState>>,
+    clock: Mutex<ClusterClock>,
     reports: Mutex<Arc<ReportTable>>,
     /// The latest simulated incidents with their contacts, so that an end has the key of its start.
     pub(super) rehearsals: Mutex<Vec<(Name, Incident)>>,
@@ -55,9 +61,9 @@ struct LatestDocument {
 /// Monitoring at one moment, for people.
 #[derive(Clone)]
 pub struct MonitorView {
-    /// The checks and contacts of the committed document.
+    /// The checks and contacts of the latest committed document that this node knows.
     pub settings: Arc<Monitoring>,
-    /// The committed record.
+    /// Its record.
     pub record: Arc<Record>,
     /// What each node sees. An observer that probes nothing gets no reports.
     pub reports: Arc<ReportTable>,
@@ -65,10 +71,30 @@ pub struct MonitorView {
     pub windows: Arc<Windows>,
     /// This node.
     pub node: Name,
-    /// The master. Without one nobody judges, and the record is out of date.
+    /// The master, while it confirms that `record` is current (M13). Otherwise every state is
+    /// unknown: there is no master, or this node does not get what it commits.
     pub master: Option<Name>,
+    /// When it last did.
+    pub(super) confirmed: LocalTime,
     /// The moment.
     pub now: Now,
+}
+
+impl MonitorView {
+    /// The subject under which the uptime history has `subject` (M16).
+    pub fn history_of(&self, subject: &Subject) -> Subject {
+        self.record.history_of(subject)
+    }
+
+    /// The incidents of the history and of the record, each once, oldest first.
+    pub fn all_incidents(&self, history: &UptimeHistory) -> Vec<Incident> {
+        let mut all = history.incidents(WallTime(0), WallTime(u64::MAX));
+        all.retain(|incident| self.record.incident(incident.number).is_none());
+        self.record.rename_archived(&mut all);
+        all.extend(self.record.incidents.iter().cloned());
+        all.sort_by_key(|incident| incident.number);
+        all
+    }
 }
 
 impl fmt::Debug for Monitor {
@@ -89,6 +115,8 @@ impl Monitor {
             latest: Mutex::new(LatestDocument { document: driver.committed(), has_thread: false }),
             latest_changed: Condvar::new(),
             decoded: Mutex::default(),
+            relayed: Mutex::default(),
+            clock: Mutex::new(ClusterClock::new(driver.name().as_str().into())),
             reports: Mutex::default(),
             rehearsals: Mutex::default(),
             inputs: unbounded(),
@@ -105,17 +133,89 @@ impl Monitor {
     /// Everything at this moment; none if cluster.yaml has no monitoring.
     #[must_use]
     pub fn view(&self) -> Option<MonitorView> {
-        let committed = self.committed();
-        let (settings, windows) = committed.settings.clone()?;
+        // In this order: a confirmation is about the state that this node had by then.
+        let confirmation = self.confirmation();
+        let shown = self.shown();
+        let (settings, windows) = shown.settings.clone()?;
         Some(MonitorView {
             settings,
-            record: Arc::clone(&committed.record),
+            record: Arc::clone(&shown.record),
             reports: Arc::clone(&self.reports()),
             windows,
             node: self.node.clone(),
-            master: self.driver.snapshot().summary.master.as_ref().map(|it| it.as_str().into()),
-            now: now(),
+            confirmed: confirmation.as_ref().map(|it| it.at).unwrap_or_default(),
+            master: confirmation.map(|it| it.master),
+            now: self.now(),
         })
+    }
+
+    /// Whether there are checks whose states this node does not know (M13). It does not block.
+    pub fn is_behind(&self) -> bool {
+        let is_monitoring = lock(&self.latest).document.config.is_monitoring;
+        is_monitoring && self.confirmation().is_none()
+    }
+
+    /// Cluster time, and this machine's monotonic time (M14).
+    pub fn now(&self) -> Now {
+        self.clock().read(machine_time())
+    }
+
+    /// Whether this node knows enough clocks to judge by cluster time.
+    pub(super) fn has_time(&self) -> bool {
+        let now = self.now().local;
+        self.clock().is_settled(now)
+    }
+
+    /// How far this machine's clock is from cluster time.
+    pub(super) fn clock_error(&self) -> Duration {
+        let ClockSample { machine, cluster, .. } = self.clock_sample();
+        Duration::from_millis(machine.0.abs_diff(cluster.0))
+    }
+
+    pub(super) fn clock_sample(&self) -> ClockSample {
+        self.clock().sample(machine_time())
+    }
+
+    /// It is held only to compute.
+    pub(super) fn clock(&self) -> MutexGuard<'_, ClusterClock> {
+        lock(&self.clock)
+    }
+
+    /// The latest confirmation, first-hand or through a peer, if it still holds. This is the only
+    /// place that decides whether readers may take the record for the present state (M13).
+    fn confirmation(&self) -> Option<Confirmation> {
+        let now = machine_time().local;
+        let relayed = lock(&self.relayed).as_ref().map(|copy| copy.confirmation.clone());
+        let all = self.own_confirmation(now).into_iter().chain(relayed);
+        all.max_by_key(|it| it.at).filter(|it| it.is_current(now))
+    }
+
+    /// When this node last knew first-hand that its committed document was the latest.
+    pub(super) fn own_confirmation(&self, now: LocalTime) -> Option<Confirmation> {
+        let heartbeat = self.heartbeat();
+        if self.driver.acting().term_at(clock::now()).is_some() {
+            return Some(Confirmation { master: self.node.clone(), at: now, heartbeat });
+        }
+        let heard = self.driver.last_confirmation().filter(|heard| heard.is_acting)?;
+        let at = LocalTime(heard.at.boot_ns / 1_000_000);
+        Some(Confirmation { master: heard.master.as_str().into(), at, heartbeat })
+    }
+
+    pub(super) fn heartbeat(&self) -> Duration {
+        self.driver.snapshot().place.heartbeat
+    }
+
+    /// The latest committed state that this node knows: its own, or that of a peer.
+    pub(super) fn shown(&self) -> Arc<ShownState> {
+        let relayed = lock(&self.relayed).as_ref().map(|copy| Arc::clone(&copy.state));
+        let own = Arc::clone(&self.committed().shown);
+        relayed.filter(|copy| copy.position > own.position).unwrap_or(own)
+    }
+
+    pub(super) fn other_voters(&self) -> Vec<Name> {
+        let committed = self.committed();
+        let voters = committed.document.config.members.voters();
+        voters.map(|it| Name::from(it.id.as_str())).filter(|it| *it != self.node).collect()
     }
 
     /// Uptime, latency and ended incidents, as this node keeps them.
@@ -136,7 +236,14 @@ impl Monitor {
         let document = lock(&self.latest).document.clone();
         let current = match decoded.take() {
             Some(known) if known.document.position == document.position => known,
-            before => Arc::new(CommittedState::of(document, before.as_deref(), &self.driver)),
+            before => {
+                let now = machine_time().wall;
+                let new = CommittedState::of(document, before.as_deref(), &self.driver, now);
+                let voters = new.document.config.members.voters().map(|it| it.id.as_str().into());
+                let (voters, recorded) = (voters.collect(), new.record.latest_time());
+                self.clock().follow(voters, recorded);
+                Arc::new(new)
+            }
         };
         Arc::clone(decoded.insert(current))
     }
@@ -189,8 +296,8 @@ impl Monitor {
     }
 }
 
-/// The time, as monitoring reads it.
-pub(super) fn now() -> Now {
+/// The clocks of this machine. Its time of day may be wrong: see [`Monitor::now`].
+fn machine_time() -> Now {
     let reading = clock::read();
     let [wall, local] = [reading.wall_ns, reading.moment.boot_ns].map(|ns| ns / 1_000_000);
     Now { wall: WallTime(wall), local: LocalTime(local) }

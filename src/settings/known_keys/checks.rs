@@ -17,6 +17,7 @@ pub static CHECKS: Mapping = Mapping {
              `beat`, which is its kind. checks.md has a recipe for each.",
     keys: &[
         key("name", NAME, "needed", "Its unique name; spaces and any script are allowed."),
+        key("was", NAME, NOTHING, "Its previous name, if a rename changes other keys too."),
         key("http", "a URL", KIND, "Sends a request; any status 2xx is good by default."),
         key("tcp", "an address", KIND, "Opens a connection."),
         key("ping", "a host", KIND, "Sends up to three ICMP echo requests; one reply is enough."),

@@ -42,6 +42,7 @@ pub static CONTACT: Mapping = Mapping {
             A template is text with variables such as `{{check}}`, which contacts.md lists.",
     keys: &[
         key("name", "text", NEEDED, "Its name in `notify`."),
+        key("was", "text", NOTHING, "Its previous name, if a rename changes other keys too."),
         key("email", MAPPING, NOTHING, "Sends mail over SMTP."),
         key("webhook", URL_OR_MAPPING, NOTHING, "Sends an HTTP request for each notice.")
             .secret(Secrecy::UnguessableUrlPath),

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::free_name;
 use super::probes::{self, Probe};
 use super::secret::Secret;
+use super::{definition, free_name};
 use crate::monitor::config::{CHECKS_MAX, CheckMode, CheckPolicy, MonitorConfig, Name};
 use crate::protocol::membership::Membership;
 use crate::settings::error::ConfigError;
@@ -82,6 +82,7 @@ pub(super) fn read(
             let problem = item.problem(format!("two checks are named `{}`", check.name));
             top.tolerate::<()>(Err(problem.hint("names must be unique: rename or remove one")))?;
         }
+        top.tolerate(definition::add(&check.name, &table, &mut config.definitions.checks))?;
         dependents.extend(table.find("needs").map(|field| (check.name.clone(), field)));
         checks.push(Arc::new(check));
     }

@@ -1,13 +1,15 @@
 //! Parser for `contacts` and `heartbeat` of cluster.yaml.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::channel::{self, ContactChannel, HttpReceiver, KINDS};
-use super::free_name;
 use super::secret::Secret;
 use super::text_template::TextTemplate;
 use super::transport::Transport;
+use super::{definition, free_name};
 use crate::monitor::config::{CONTACTS_MAX, ContactPolicy, Name};
+use crate::monitor::identity::Definition;
 use crate::settings::error::ConfigError;
 use crate::settings::known_keys::contacts::{CONTACT, HEARTBEAT};
 use crate::settings::reader::{Field, Table};
@@ -68,8 +70,11 @@ pub struct Heartbeat {
     pub transport: Transport,
 }
 
-/// The contacts of a document, in its order.
-pub(super) fn read(document: &Table<'_>) -> Result<Vec<(Contact, ContactPolicy)>, ConfigError> {
+/// The contacts of a document, in its order. Adds their `definitions`.
+pub(super) fn read(
+    document: &Table<'_>,
+    definitions: &mut BTreeMap<Name, Definition>,
+) -> Result<Vec<(Contact, ContactPolicy)>, ConfigError> {
     let items = document.list("contacts", CONTACTS_MAX)?;
     let mut named: Vec<(Name, Table<'_>)> = Vec::new();
     for item in &items {
@@ -86,6 +91,7 @@ pub(super) fn read(document: &Table<'_>) -> Result<Vec<(Contact, ContactPolicy)>
     for (name, table) in &named {
         let contact = contact(name, table)?;
         let policy = policy(&contact, table, &names)?;
+        definition::add(name, table, definitions)?;
         contacts.push((contact, policy));
     }
     Ok(contacts)

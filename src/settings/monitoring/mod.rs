@@ -1,6 +1,7 @@
 //! The keys of cluster.yaml for monitoring: checks, contacts, silences and the public page.
 
 mod checks;
+mod definition;
 pub mod probes;
 pub mod modules;
 pub mod expect;
@@ -97,7 +98,9 @@ pub(super) fn read(
     table.tolerate(refuse_size(table, bytes))?;
     let mut config = MonitorConfig::default();
     let mut contacts = Vec::new();
-    for (contact, policy) in table.tolerate(contacts::read(table))? {
+    for (contact, policy) in
+        table.tolerate(contacts::read(table, &mut config.definitions.contacts))?
+    {
         config.contacts.insert(contact.name.clone(), policy);
         contacts.push(Arc::new(contact));
     }

@@ -115,6 +115,7 @@ fn message(notices: &[Notice]) -> ContactMessage {
 
 fn about(number: u64, check: &str, reason: &str) -> Notice {
     let incident = Incident {
+        first_names: Default::default(),
         number,
         subject: Subject::Check(check.into(), None),
         since: WallTime(BEGAN),

@@ -3,9 +3,11 @@
 use std::io::Write;
 
 use rustix::process::Signal;
+use serde_json::Value;
 
 use super::super::cluster::{Cluster, unused_address};
 use super::super::command::{python, run};
+use super::super::led::Led;
 use super::super::looks::eventually;
 use super::balancers::{found, recipe};
 use super::nginx::start_nginx;
@@ -55,6 +57,14 @@ fn the_public_sees_an_outage_without_its_details_and_operators_see_everything() 
     cluster.crash("alpha");
     cluster.crash("charlie");
     shows(&bravo, STATUS, "/state", "unknown");
+    assert!(get(&bravo, "/public/feed.atom").body.contains("is unknown</subtitle>"));
+    eventually("no verdict is exported", || {
+        let metrics = get(&bravo, "/metrics").body;
+        let has_verdicts = ["\nquorate_check_up{", "\nquorate_incidents_open"]
+            .iter()
+            .any(|it| metrics.contains(it));
+        (metrics.contains("\nquorate_record_current 0") && !has_verdicts).then_some(())
+    });
 }
 
 /// What a visitor gets, which must have that status and nothing private.
@@ -131,4 +141,71 @@ fn a_node_that_missed_an_outage_copies_its_history_and_keeps_it_through_a_restar
     cluster.node("charlie").start();
     answers(&charlie);
     assert_eq!(down_ms(&charlie), before);
+}
+
+#[test]
+fn a_renamed_check_keeps_its_history_and_its_incidents_with_their_keys() {
+    let mut cluster = founded(1);
+    start_monitoring(&mut cluster, "checks: [{name: job, beat: 1h, public: true}]");
+    let (node, alpha) = (&cluster.nodes[0], door(&cluster, "alpha"));
+    let down_ms = || {
+        node.ask(&["report", "--json"]).printed().parse::<Value>().unwrap()["checks"][0]["down_ms"]
+            .as_u64()
+            .unwrap()
+    };
+    for path in ["/beat/job/fail", "/beat/job", "/beat/job/fail"] {
+        assert_eq!(get(&alpha, path).status, 200);
+    }
+    node.ask(&["ack", "job"]).printed();
+    eventually("downtime is counted", || (down_ms() >= 3000).then_some(()));
+    let incidents = |name: &str| {
+        let report = get(&alpha, &format!("/checks/{name}")).json();
+        let all = report["incidents"].as_array().unwrap().iter();
+        all.map(|it| ["key", "since", "ended", "acknowledged_by"].map(|key| it[key].clone()))
+            .collect::<Vec<_>>()
+    };
+    let before = incidents("job");
+    assert_eq!(before.len(), 2);
+    for (old, new, name) in [
+        ("name: job", "name: backup", "backup"),
+        ("name: backup, beat: 1h", "name: nightly, was: backup, beat: 2h", "nightly"),
+    ] {
+        let (file, counted) = (cluster.place().join("renamed.yaml"), down_ms());
+        std::fs::write(&file, node.ask(&["show"]).printed().replace(old, new)).unwrap();
+        node.ask(&["apply", file.to_str().unwrap()]).printed();
+        assert!(down_ms() >= counted);
+        assert_eq!(incidents(name), before);
+        node.ask(&["note", "--check", name, "renamed"]).printed();
+        assert_eq!(incidents(name), before, "also once the master has recorded the rename");
+        shows(&alpha, STATUS, "/incidents/1/check", name);
+    }
+}
+
+#[test]
+fn a_node_that_is_cut_from_the_master_gets_the_record_through_a_peer_or_shows_unknown() {
+    let Some(led) = Led::of(3) else { return };
+    let [alpha, _, charlie] = &led.cluster.nodes[..] else { unreachable!() };
+    let apply = |old: &str, new: &str| {
+        let file = led.cluster.place().join("monitoring.yaml");
+        std::fs::write(&file, alpha.ask(&["show"]).printed().replacen(old, new, 1)).unwrap();
+        alpha.ask(&["apply", file.to_str().unwrap()]).printed();
+    };
+    let is_shown = |name: &str, state: &str| {
+        eventually(&format!("charlie shows {name} as {state}"), || {
+            let report: Value = charlie.ask(&["checks", "--json"]).stdout.parse().ok()?;
+            let check = &report["checks"][0];
+            (check["name"] == name && check["state"] == state).then_some(())
+        });
+    };
+    apply("nodes:", "checks: [{name: job, beat: 1h}]\nnodes:");
+    alpha.ask(&["beat", "job"]).printed();
+    is_shown("job", "up");
+    led.network.cut(0, 2);
+    led.notices_silence("charlie", "alpha");
+    apply("name: job", "name: backup");
+    is_shown("backup", "up");
+    charlie.ask(&["beat", "backup", "--fail", "no space"]).printed();
+    is_shown("backup", "down");
+    led.network.cut(1, 2);
+    is_shown("backup", "unknown");
 }

@@ -59,10 +59,11 @@ pub(super) fn run_seed(seed: u64) -> [usize; 4] {
     panic!("every incident is reported, and then its end: {:?}", world.committed);
 }
 
-fn mend_nodes(world: &mut World) {
+pub(super) fn mend_nodes(world: &mut World) {
     world.are_commits_refused = false;
     for it in &mut world.machines {
         (it.is_stopped, it.is_cut_off, it.has_no_uplink, it.cannot_probe) = Default::default();
+        it.is_lagging = false;
     }
 }
 
@@ -102,7 +103,7 @@ impl Faults {
             3 => world.machines[node].is_cut_off = true,
             4 => world.machines[self.unlucky].has_no_uplink = true,
             5 => world.machines[node].cannot_probe = true,
-            6 => world.machines[node].clock_ahead = self.below(3_600_000) as u64,
+            6 => world.machines[node].clock_ahead = self.below(3_600_000) as i64,
             7 => world.end_mastership(),
             8 => world.are_commits_refused = true,
             _ => mend_nodes(world),
@@ -136,7 +137,7 @@ impl Faults {
     }
 }
 
-fn may_lead(world: &World, node: usize) -> bool {
+pub(super) fn may_lead(world: &World, node: usize) -> bool {
     let connected = world.machines.iter().filter(|machine| machine.is_connected()).count();
     world.machines[node].is_connected() && connected * 2 > world.machines.len()
 }

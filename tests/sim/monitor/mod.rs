@@ -4,8 +4,12 @@
 //!
 //! `MONITOR_SEEDS=1..1000001 cargo test --profile sweep sim::monitor::every_seed -- --nocapture`
 
+pub(crate) mod edits;
 mod faults;
 mod oracles;
+mod replica;
+mod stability;
+mod stability_oracles;
 pub(crate) mod world;
 
 use std::env;
@@ -25,12 +29,55 @@ pub(crate) fn misses(rule: MonitorRule, scene: fn()) -> bool {
     outcome.is_err()
 }
 
-#[test]
-fn every_seed_reports_each_incident_once() {
-    let seeds = env::var("MONITOR_SEEDS").map_or(SEEDS, |text| {
+fn seeds() -> Range<u64> {
+    env::var("MONITOR_SEEDS").map_or(SEEDS, |text| {
         let (first, end) = text.split_once("..").expect("MONITOR_SEEDS is FIRST..END");
         first.parse().unwrap()..end.parse().unwrap()
-    });
+    })
+}
+
+#[test]
+fn every_seed_keeps_verdicts_times_and_identities_stable() {
+    let (mut totals, mut broken) = ([0; 5], Vec::new());
+    for seed in seeds() {
+        match catch_unwind(|| stability::run_seed(seed)) {
+            Ok(counts) => totals.iter_mut().zip(counts).for_each(|(sum, count)| *sum += count),
+            Err(_) => {
+                println!("that was seed {seed}");
+                broken.push(seed);
+            }
+        }
+    }
+    let [incidents, edits, wrong_clock, unknown, counted] = totals;
+    println!(
+        "seeds {:?}: {incidents} incidents, {edits} edits, {wrong_clock} s under a master with a \
+         wrong clock, {unknown} s shown as unknown beside a master, {counted} s of uptime counted",
+        seeds()
+    );
+    assert!(broken.is_empty(), "{} seeds broke an invariant: {broken:?}", broken.len());
+    assert!(!totals.contains(&0) || seeds().count() < 100, "everything happens");
+}
+
+#[test]
+fn random_faults_alone_show_that_the_rules_of_stability_are_needed() {
+    let rules = [
+        MonitorRule::IsolationNeedsMost,
+        MonitorRule::MissingNode,
+        MonitorRule::OldIsUnknown,
+        MonitorRule::ConfirmedUptime,
+        MonitorRule::ClusterTime,
+        MonitorRule::Renames,
+        MonitorRule::RenameKeepsKeys,
+        MonitorRule::BeatsStartAnew,
+    ];
+    let sweep = || (1..3001).for_each(|seed| _ = stability::run_seed(seed));
+    let survivors: Vec<_> = rules.into_iter().filter(|rule| !misses(*rule, sweep)).collect();
+    assert_eq!(survivors, []);
+}
+
+#[test]
+fn every_seed_reports_each_incident_once() {
+    let seeds = seeds();
     let (mut totals, mut broken) = ([0; 4], Vec::new());
     for seed in seeds.clone() {
         match catch_unwind(|| faults::run_seed(seed)) {

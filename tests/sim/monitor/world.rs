@@ -6,9 +6,12 @@ use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::replica::Replica;
+use crate::monitor::clock::ClusterClock;
 use crate::monitor::command::MonitorCommand;
 use crate::monitor::config::{CheckPolicy, ContactPolicy, MonitorConfig, Name};
 use crate::monitor::coordinator::Coordinator;
+use crate::monitor::identity::Definition;
 use crate::monitor::message::{
     ContactMessage, NoticeOutcome, Receipt, SendFailure, SendFailureKind, SendOutcome,
 };
@@ -33,7 +36,15 @@ pub(crate) struct Machine {
     /// Its probes cannot run.
     pub(crate) cannot_probe: bool,
     /// How far its wall clock is ahead, in milliseconds.
-    pub(crate) clock_ahead: u64,
+    pub(crate) clock_ahead: i64,
+    /// It hears of the master, but gets none of its commits.
+    pub(crate) is_lagging: bool,
+    pub(crate) replica: Replica,
+    /// The nodes whose clocks it has heard since it started, as bits.
+    pub(crate) clocks_heard: u8,
+    clock: ClusterClock,
+    /// Its cluster time minus the true time, in milliseconds.
+    time_ahead: i64,
     schedules: Vec<Option<ProbeSchedule>>,
     reports: ReportTable,
     receipts: Vec<Receipt>,
@@ -93,6 +104,7 @@ pub(crate) struct Arrival {
 pub(crate) struct World {
     pub(crate) second: u64,
     pub(crate) config: MonitorConfig,
+    pub(crate) revision: u64,
     pub(crate) machines: Vec<Machine>,
     pub(crate) targets: Vec<Target>,
     pub(crate) providers: Vec<Provider>,
@@ -113,6 +125,16 @@ pub(crate) fn contact_name(index: usize) -> Name {
     format!("c{index}").into()
 }
 
+/// The index of a check or contact, also after a rename, which appends a letter and a number.
+pub(crate) fn index_of(name: &str) -> usize {
+    name[1..].split('r').next().unwrap().parse().unwrap()
+}
+
+/// The true time of day in that second.
+pub(crate) fn true_time(second: u64) -> WallTime {
+    WallTime(1_800_000_000_000 + second * 1000)
+}
+
 /// Checks every three seconds, and contacts that get each notice of every check at once.
 pub(crate) fn config(nodes: usize, checks: usize, contacts: usize) -> MonitorConfig {
     let check = CheckPolicy {
@@ -123,11 +145,16 @@ pub(crate) fn config(nodes: usize, checks: usize, contacts: usize) -> MonitorCon
         ..CheckPolicy::new((0..nodes).map(|node| format!("n{node}").into()).collect())
     };
     let contact = ContactPolicy { combine: None, ..ContactPolicy::default() };
-    MonitorConfig {
-        watch: crate::monitor::config::WatchPolicy::OFF,
+    let definition = |index| Definition { fingerprint: index as u32, was: None };
+    let mut config = MonitorConfig {
         checks: (0..checks).map(|index| (check_name(index), check.clone())).collect(),
         contacts: (0..contacts).map(|index| (contact_name(index), contact.clone())).collect(),
-    }
+        ..MonitorConfig::default()
+    };
+    config.definitions.checks = (0..checks).map(|it| (check_name(it), definition(it))).collect();
+    config.definitions.contacts =
+        (0..contacts).map(|it| (contact_name(it), definition(it))).collect();
+    config
 }
 
 impl World {
@@ -148,8 +175,46 @@ impl World {
 
     fn now(&self, node: usize) -> Now {
         let ms = self.second * 1000;
-        let wall = WallTime(1_800_000_000_000 + ms + self.machines[node].clock_ahead);
+        let wall = WallTime(
+            true_time(self.second).0.saturating_add_signed(self.machines[node].time_ahead),
+        );
         Now { wall, local: LocalTime(ms + 1_000_000 * (node as u64 + 1)) }
+    }
+
+    fn machine_time(&self, node: usize) -> Now {
+        let wall = true_time(self.second).0.saturating_add_signed(self.machines[node].clock_ahead);
+        Now { wall: WallTime(wall), ..self.now(node) }
+    }
+
+    /// Reads the cluster time of `node`, which holds until the next second.
+    fn keep_time(&mut self, node: usize, recorded: WallTime) {
+        let (now, voters) =
+            (self.machine_time(node), self.machines.iter().map(|it| it.name.clone()));
+        let (voters, machine) = (voters.collect(), &mut self.machines[node]);
+        machine.clock.follow(voters, recorded);
+        machine.time_ahead =
+            machine.clock.read(now).wall.0 as i64 - true_time(self.second).0 as i64;
+    }
+
+    /// Commits another revision, which all nodes follow at once.
+    pub(crate) fn edit(&mut self, change: impl FnOnce(&mut MonitorConfig)) {
+        let before = self.config.clone();
+        change(&mut self.config);
+        self.revision += 1;
+        for node in 0..self.machines.len() {
+            let (first, machine) = (self.now(node).local, &mut self.machines[node]);
+            for (index, (name, check)) in self.config.checks.iter().enumerate() {
+                if before.checks.get(name) != Some(check)
+                    || before.definitions.checks.get(name)
+                        != self.config.definitions.checks.get(name)
+                {
+                    machine.reports.reset(name, self.revision);
+                    machine.schedules[index] =
+                        ProbeSchedule::new(name, check, &machine.name, first);
+                }
+            }
+            machine.reports.retain(self.revision, |name| self.config.checks.contains_key(name));
+        }
     }
 
     /// A new daemon, which knows nothing.
@@ -162,6 +227,9 @@ impl World {
         machine.schedules = self.config.checks.iter().map(schedule).collect();
         (machine.reports, machine.receipts) = Default::default();
         (machine.is_stopped, machine.was_connected) = (false, false);
+        (machine.clock, machine.clocks_heard) = (ClusterClock::new(machine.name.clone()), 0);
+        machine.replica.restart();
+        self.keep_time(node, self.committed.latest_time());
     }
 
     /// The lease ends. A node that lives on learns the outcome of its attempts.
@@ -177,6 +245,7 @@ impl World {
     pub(crate) fn elect(&mut self, node: usize) {
         self.end_mastership();
         self.term += 1;
+        self.keep_time(node, self.committed.latest_time());
         let coordinator = Coordinator::new(self.term, self.committed.clone(), self.now(node));
         let (proposal, outgoing, answers) = Default::default();
         self.master = Some(Master { node, coordinator, proposal, outgoing, answers });
@@ -196,15 +265,34 @@ impl World {
             self.second += 1;
             let is_new = |it: &Machine| it.is_connected() && !it.was_connected;
             let has_reconnected = self.machines.iter().any(is_new);
+            let recorded = self.committed.latest_time();
             for node in 0..self.machines.len() {
                 self.machines[node].was_connected = self.machines[node].is_connected();
                 if !self.machines[node].is_stopped {
+                    self.keep_time(node, recorded);
                     self.probe(node);
                     let since = if has_reconnected { LocalTime(0) } else { self.now(node).local };
                     self.report(node, since);
                 }
             }
             self.lead();
+            self.replicate();
+        }
+    }
+
+    /// The master's heartbeat, and a look of each node at its copy of the record.
+    fn replicate(&mut self) {
+        let master = self.master.as_ref().map(|master| master.node);
+        for node in 0..self.machines.len() {
+            let (now, machine) = (self.now(node), &mut self.machines[node]);
+            if master == Some(node)
+                || master.is_some() && machine.is_connected() && !machine.is_lagging
+            {
+                machine.replica.confirm(&self.committed, now);
+            }
+            if !machine.is_stopped {
+                machine.replica.look(now);
+            }
         }
     }
 
@@ -235,20 +323,25 @@ impl World {
 
     /// Sends what `from` has observed at `since` or later.
     fn report(&mut self, from: usize, since: LocalTime) {
+        let machine_time = self.machine_time(from);
+        let clock = self.machines[from].clock.sample(machine_time);
         let sender = &self.machines[from];
         let observations = self.config.checks.keys().zip(&sender.schedules).filter_map(|it| {
             let observation = it.1.as_ref()?.observation().filter(|it| it.probed >= since)?;
             Some((it.0.clone(), observation.clone()))
         });
         let (sent, observations) = (self.now(from).local, observations.collect());
-        let batch = ObservationBatch { revision: 1, sent, observations };
+        let batch =
+            ObservationBatch { revision: self.revision, sent, clock: Some(clock), observations };
         let (name, is_connected) = (sender.name.clone(), sender.is_connected());
         for to in 0..self.machines.len() {
             let now = self.now(to).local;
             let receiver = &mut self.machines[to];
             if to == from || is_connected && receiver.is_connected() {
+                receiver.clock.receive(&name, clock, now);
+                receiver.clocks_heard |= 1 << from;
                 for (check, outcome) in receiver.reports.receive(&name, batch.clone(), now) {
-                    let schedule = &mut receiver.schedules[check[1..].parse::<usize>().unwrap()];
+                    let schedule = &mut receiver.schedules[index_of(&check)];
                     schedule.iter_mut().for_each(|it| it.hurry_unless(outcome, now));
                 }
             }
@@ -283,7 +376,10 @@ impl World {
     }
 
     fn send(&mut self, mut message: ContactMessage) -> SendOutcome {
-        let provider = self.providers[message.contact[1..].parse::<usize>().unwrap()];
+        let provider = self.providers[index_of(&message.contact)];
+        if !self.config.contacts.contains_key(&message.contact) {
+            return outcome(0, failure(SendFailureKind::Temporary));
+        }
         let all = message.notices.len();
         let one = if self.config.contacts[&message.contact].combine.is_some() { all } else { 1 };
         let temporary = failure(SendFailureKind::Temporary);

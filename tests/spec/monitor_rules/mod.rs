@@ -1,13 +1,15 @@
 //! The rules of monitoring, one scene each. A scene passes with all rules, and fails without each
 //! of those that it names.
 
+mod identity;
 mod messages;
+mod times;
 mod verdicts;
 
 use crate::monitor::config::{CheckPolicy, ContactPolicy, MonitorConfig};
 use crate::monitor::mutant::MonitorRule;
 use crate::sim::monitor::misses;
-use crate::sim::monitor::world::{World, check_name, contact_name};
+use crate::sim::monitor::world::{World, check_name, contact_name, index_of};
 
 const NOTHING: [&str; 0] = [];
 
@@ -35,7 +37,7 @@ impl World {
     /// The notices that a contact has got, such as `t0000 down`.
     fn told(&self, contact: usize) -> Vec<String> {
         let messages = self.arrivals.iter().map(|arrival| &arrival.message);
-        let lines = messages.filter(|it| it.contact == contact_name(contact)).flat_map(|message| {
+        let lines = messages.filter(|it| index_of(&it.contact) == contact).flat_map(|message| {
             let mark = if message.is_repetition { " again" } else { "" };
             let notices = message.notices.iter();
             notices.map(move |it| format!("{} {}{mark}", it.incident.subject, it.kind.word()))

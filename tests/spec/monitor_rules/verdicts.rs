@@ -7,6 +7,7 @@ use crate::monitor::command::MonitorCommand;
 use crate::monitor::config::CheckMode;
 use crate::monitor::mutant::MonitorRule;
 use crate::monitor::record::{CheckState, Record};
+use crate::monitor::verdict::MISSING_FOR;
 use crate::sim::monitor::world::{World, check_name, config};
 
 #[test]
@@ -102,6 +103,55 @@ fn the_loss_of_a_node_that_saw_the_failure_is_no_recovery() {
 }
 
 #[test]
+fn one_dissenter_does_not_isolate_the_witness_that_remains() {
+    shows(&[MonitorRule::IsolationNeedsMost], || {
+        let mut world = settled(3, config(3, 2, 1));
+        world.targets.iter_mut().for_each(|target| target.hidden_from = vec![0, 1]);
+        world.run_for(20);
+        world.machines[1].is_stopped = true;
+        world.run_for(MISSING_FOR.as_secs() + 20);
+        world.restart(1);
+        world.run_for(20);
+        assert_eq!(world.told(0), ["t0000 down", "t0001 down"]);
+    });
+}
+
+#[test]
+fn witnesses_that_restart_end_no_outage_but_those_that_stay_away_do_not_prolong_it() {
+    shows(&[MonitorRule::MissingNode], || {
+        for (witnesses, is_partly) in [(vec![2, 3, 4], false), (vec![4], true)] {
+            let mut config = config(5, 1, 1);
+            check(&mut config, 0).alerts_if_partly = is_partly;
+            let mut world = settled(5, config);
+            world.targets[0].hidden_from = witnesses;
+            world.run_for(20);
+            world.machines[3..].iter_mut().for_each(|machine| machine.is_stopped = true);
+            world.run_for(MISSING_FOR.as_secs() - 10);
+            assert_eq!(world.told(0), ["t0000 down"]);
+            world.run_for(30);
+            assert_eq!(world.told(0), ["t0000 down", "t0000 up"]);
+        }
+    });
+}
+
+#[test]
+fn a_node_that_lags_shows_nothing_and_counts_nothing() {
+    shows(&[MonitorRule::OldIsUnknown, MonitorRule::ConfirmedUptime], || {
+        let mut world = settled(3, config(3, 1, 1));
+        world.down_for(0, 20);
+        world.machines[2].is_lagging = true;
+        let counted = world.machines[2].replica.seconds_counted;
+        world.up_for(0, 20);
+        assert!(world.machines[2].replica.shown.is_none());
+        assert_eq!(world.machines[2].replica.seconds_counted, counted);
+        world.machines[2].is_lagging = false;
+        world.run_for(11);
+        assert_eq!(world.machines[2].replica.shown.as_ref(), Some(&world.committed));
+        assert_eq!(world.machines[2].replica.seconds_counted, counted + 10);
+    });
+}
+
+#[test]
 fn unknown_never_alerts_and_what_is_down_from_the_start_does() {
     shows(&[MonitorRule::UnknownIsSilent], || {
         let mut world = World::new(3, config(3, 2, 1));
@@ -174,17 +224,20 @@ fn a_new_master_ends_the_incident_of_its_predecessor() {
 #[test]
 fn nodes_that_have_not_probed_since_a_decision_do_not_reverse_it() {
     shows(&[MonitorRule::FreshReports], || {
-        let mut config = config(3, 1, 1);
-        check(&mut config, 0).every = Duration::from_secs(90);
+        let mut config = config(2, 1, 1);
+        check(&mut config, 0).every = Duration::from_secs(3600);
         let mut world = settled(3, config);
-        world.machines[2].is_stopped = true;
-        world.down_for(0, 80);
-        world.machines[..2].iter_mut().for_each(|machine| machine.cannot_probe = true);
-        (0..2).for_each(|node| world.restart(node));
-        world.machines[2].is_stopped = false;
         world.elect(2);
-        world.run_for(100);
-        assert_eq!(world.told(0), ["t0000 down"]);
+        (0..2).for_each(|node| world.restart(node));
+        world.down_for(0, 10);
+        world.machines[1].is_stopped = true;
+        world.restart(0);
+        world.up_for(0, 10);
+        world.machines[0].is_stopped = true;
+        world.run_for(10);
+        world.machines[1].is_stopped = false;
+        world.run_for(10);
+        assert_eq!(world.told(0), ["t0000 down", "t0000 up"]);
     });
 }
 
@@ -228,6 +281,7 @@ fn removing_the_last_check_ends_its_incident_and_then_the_record() {
     let mut world = settled(3, config(3, 1, 1));
     world.down_for(0, 20);
     world.config.checks.clear();
+    world.config.definitions.checks.clear();
     world.run_for(10);
     assert_eq!(world.told(0), ["t0000 down", "t0000 up"]);
     assert!(world.arrivals[1].message.notices[0].incident.is_withdrawn);

@@ -28,7 +28,11 @@ fn read(file: &File, text: &str) -> Result<Said, ConfigError> {
         _ => Ok(Said::Cluster(
             Box::new(cluster::parse(text, file.name)?),
             parse_pending_members(text)?,
-            monitoring::parse(text)?.map(Box::new),
+            // Fingerprints follow the text, and only serve to recognize a rename.
+            monitoring::parse(text)?.map(|mut settings| {
+                settings.config.definitions = Default::default();
+                Box::new(settings)
+            }),
             parse_operators(text)?,
         )),
     }

@@ -27,7 +27,7 @@ sayHeadline = () => {
 	const problems = [
 		['down', level === 'alarm' && text],
 		['unknown', isLate && 'The checks cannot be updated'],
-		['unknown', report && !report.master && 'Without a master, checks are not judged and no alerts are sent'],
+		['unknown', report && !report.master && 'This node gets no verdicts from a master; without one, no alerts are sent'],
 		['down', report && named('down', 'down')],
 		['down', failing && `Alerts do not reach ${failing.subject}`],
 		['partly', level === 'warning' && text],

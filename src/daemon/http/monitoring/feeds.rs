@@ -23,9 +23,10 @@ pub(super) fn atom(status: &PublicStatus) -> HttpResponse {
     let id: String = status.title.bytes().map(|byte| format!("{byte:02x}")).collect();
     let mut xml = format!(
         "<?xml version=\"1.0\" encoding=\"utf-8\"?>\n<feed xmlns=\"http://www.w3.org/2005/Atom\">\n\
-         <id>urn:quorate:feed:{id}</id><title>{title}</title><updated>{}</updated>\
-         <author><name>{title}</name></author><link href=\"./\"/>\
+         <id>urn:quorate:feed:{id}</id><title>{title}</title><subtitle>{}</subtitle>\
+         <updated>{}</updated><author><name>{title}</name></author><link href=\"./\"/>\
          <link rel=\"self\" href=\"feed.atom\"/>\n",
+        escaped(&status.headline()),
         time(entries.first().map_or(status.now, |entry| entry.at))
     );
     for Entry { id, at, title, text } in entries {
@@ -44,7 +45,8 @@ pub(super) fn json(status: &PublicStatus) -> HttpResponse {
         object.text("content_text", &*text).text("date_published", &*time(at)).end()
     });
     let feed = Object::new().text("version", "https://jsonfeed.org/version/1.1");
-    let feed = feed.text("title", &*status.title).raw("items", &json::list(items));
+    let feed = feed.text("title", &*status.title).text("description", &*status.headline());
+    let feed = feed.raw("items", &json::list(items));
     HttpResponse { kind: "application/feed+json", ..HttpResponse::line(200, &feed.end()) }
 }
 

@@ -30,22 +30,27 @@ pub(super) fn write(view: &MonitorView, text: &mut PrometheusText) {
         }
     }
     write_states(view, text);
-    write_contacts(view, text);
+    let help =
+        "Whether this node has the cluster's current verdicts; if not, their series are absent.";
+    text.one("quorate_record_current", Gauge, help, truth(view.master.is_some()));
+    if view.master.is_some() {
+        write_contacts(view, text);
+        write_incidents(view, text);
+    }
+    let help = "Checks whose probe cannot run on this node.";
+    text.one("quorate_probe_errors", Gauge, help, &errors.to_string());
+    write_results(&results, text);
+}
+
+fn write_incidents(view: &MonitorView, text: &mut PrometheusText) {
     let open = view.record.open_incidents().count().to_string();
     text.one("quorate_incidents_open", Gauge, "Incidents that have not ended.", &open);
     let new = view.record.open_incidents().filter(|it| it.acknowledged.is_none()).count();
     let help = "Open incidents that nobody has acknowledged.";
     text.one("quorate_incidents_unacknowledged", Gauge, help, &new.to_string());
-    let help = "Checks whose probe cannot run on this node.";
-    text.one("quorate_probe_errors", Gauge, help, &errors.to_string());
     let help = "Whether this node's own network is down, so that its probes do not count.";
-    text.one(
-        "quorate_probe_isolated",
-        Gauge,
-        help,
-        truth(view.record.isolated.contains(&view.node)),
-    );
-    write_results(&results, text);
+    let is_isolated = view.record.isolated.contains(&view.node);
+    text.one("quorate_probe_isolated", Gauge, help, truth(is_isolated));
 }
 
 fn write_states(view: &MonitorView, text: &mut PrometheusText) {
@@ -71,6 +76,9 @@ fn write_states(view: &MonitorView, text: &mut PrometheusText) {
         CheckState::Down | CheckState::Unreachable => Some(0),
         CheckState::Paused | CheckState::Unknown => None,
     });
+    if view.master.is_none() {
+        return;
+    }
     let (states, whole) = (&view.record.states, |time: WallTime| time.0 / 1000);
     let since = |subject: &Subject| Some(whole(states.get(subject)?.since));
     family("quorate_check_since_timestamp_seconds", "When its state last changed.", &since);

@@ -77,12 +77,8 @@ impl PublicStatus {
         checks.first()?;
         let is_public = |name: &Name| checks.iter().any(|check| check.name == *name);
         let from = now.before(Duration::from_secs(DAYS * DAY.as_secs()));
-        let mut all = history.incidents(from, now);
-        for incident in view.record.incidents.iter().filter(|it| it.ended.unwrap_or(now) >= from) {
-            if let Err(place) = all.binary_search_by_key(&incident.number, |it| it.number) {
-                all.insert(place, incident.clone());
-            }
-        }
+        let mut all = view.all_incidents(history);
+        all.retain(|incident| incident.ended.unwrap_or(now) >= from);
         let [open, ended] =
             [true, false].map(|open| all.iter().rev().filter(move |it| it.ended.is_none() == open));
         let incidents = open.chain(ended).filter_map(|it| {
@@ -164,7 +160,7 @@ impl PublicCheck {
                 CheckState::Paused => PublicState::Paused,
                 CheckState::Unknown => PublicState::Unknown,
             });
-            let own = history.series(&subject, (SampleStep::Day, DAYS), now);
+            let own = history.series(&view.history_of(&subject), (SampleStep::Day, DAYS), now);
             days.resize(own.len(), Uptime::default());
             for (day, own) in days.iter_mut().zip(own) {
                 *day = core::cmp::max_by_key(*day, own, |it| (it.down_s, it.up_s));

@@ -115,7 +115,7 @@ fn alert_until(
     let labels = Object::new()
         .text("alertname", "QuorateIncident")
         .text("cluster", &**cluster)
-        .text("check", &*wording::check_name(&incident.subject))
+        .text("check", &*wording::check_name(incident.first_subject()))
         .text("contact", &*wording.contact.name)
         .text("incident", &*incident.key(cluster))
         .text("purpose", wording.context.purpose.word());

@@ -60,8 +60,8 @@ impl<'a> Wording<'a> {
     }
 
     /// Starts every id, so that contacts and clusters may share a receiver.
-    fn scope_of(&self, _notice: &Notice) -> String {
-        scope(self.context, &self.contact.name)
+    fn scope_of(&self, notice: &Notice) -> String {
+        scope(self.context, notice.incident.first_name_of(&self.contact.name))
     }
 
     /// The idempotency key of a notice: at most 64 digits, letters and hyphens.

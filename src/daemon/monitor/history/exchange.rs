@@ -6,7 +6,6 @@ use crate::daemon::monitor::history::UptimeHistory;
 use crate::daemon::monitor::history::block::{Block, BlockId};
 use crate::daemon::monitor::history::incident_log::INCIDENTS_FILE;
 use crate::monitor::time::WallTime;
-use crate::system::clock;
 
 const LIST: &str = "list";
 /// Most files that are fetched from one peer in one round.
@@ -40,11 +39,11 @@ impl PeerListing {
 impl UptimeHistory {
     /// Answers the request of a peer.
     #[must_use]
-    pub fn answer(&self, request: &[u8]) -> Vec<u8> {
+    pub fn answer(&self, request: &[u8], now: WallTime) -> Vec<u8> {
         match &*String::from_utf8_lossy(request) {
             LIST => {
                 let files = self.listing();
-                format!("{}\n{files}", clock::read().wall_ns / 1_000_000_000).into_bytes()
+                format!("{}\n{files}", now.0 / 1000).into_bytes()
             }
             INCIDENTS_FILE => self.store().incidents.encode(),
             name => BlockId::parse(name).map_or_else(Vec::new, |id| self.encoded(id)),

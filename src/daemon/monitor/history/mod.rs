@@ -146,7 +146,8 @@ impl UptimeHistory {
                         CheckState::Down | CheckState::Unreachable => (0, 1, None),
                         CheckState::Paused | CheckState::Unknown => continue,
                     };
-                    has_changed |= block.update(key_of(subject), minute % 60, &|old| {
+                    let key = key_of(&record.history_of(subject));
+                    has_changed |= block.update(key, minute % 60, &|old| {
                         // No second counts twice: not after a merge, nor if the clock is set back.
                         let new = length.min(passed.saturating_sub(old.judged_s()));
                         let more = Uptime { up_s: up * new, down_s: down * new, latency_us };

@@ -1,0 +1,60 @@
+//! What identifies an entry of `checks` or `contacts` when it is renamed (M16).
+
+use std::collections::BTreeMap;
+
+use super::free_name;
+use crate::monitor::config::Name;
+use crate::monitor::identity::Definition;
+use crate::settings::cluster::hash;
+use crate::settings::error::ConfigError;
+use crate::settings::reader::Table;
+use crate::settings::yaml::YamlNode;
+
+/// The keys that may change together with the name: they name other entries, which the same edit
+/// may rename, or do not affect what the entry is.
+const NOT_IDENTIFYING: [&str; 8] =
+    ["name", "was", "needs", "notify", "otherwise", "group", "public", "paused"];
+
+/// Adds the entry `name` to the definitions of its list.
+pub(super) fn add(
+    name: &Name,
+    entry: &Table<'_>,
+    all: &mut BTreeMap<Name, Definition>,
+) -> Result<(), ConfigError> {
+    let was = entry.optional("was", free_name)?.filter(|was| was != name);
+    let rival = was.as_ref().and_then(|_| all.iter().find(|(_, other)| other.was == was));
+    if let Some(((other, _), field)) = rival.zip(entry.find("was")) {
+        let problem = field.problem(format!("`{other}` and `{name}` have the same `was`"));
+        return Err(problem.hint("only one entry can continue another: remove one `was`"));
+    }
+    let mut text = String::new();
+    write_entries(
+        entry.entries().iter().filter(|it| !NOT_IDENTIFYING.contains(&&*it.0)),
+        &mut text,
+    );
+    let [a, b, c, d, ..] = hash(&text).0;
+    all.insert(name.clone(), Definition { fingerprint: u32::from_be_bytes([a, b, c, d]), was });
+    Ok(())
+}
+
+/// A form that does not depend on the layout or on the order of keys. Fingerprints are stored, so
+/// it has to stay the same in later releases.
+fn write_entries<'a>(entries: impl Iterator<Item = &'a (String, YamlNode)>, text: &mut String) {
+    let sorted: BTreeMap<_, _> = entries.map(|(key, value)| (key, value)).collect();
+    for (key, value) in sorted {
+        text.extend([key, ":"]);
+        write(value, text);
+    }
+}
+
+fn write(value: &YamlNode, text: &mut String) {
+    match value {
+        YamlNode::Nothing | YamlNode::Number => {}
+        YamlNode::Switch(is_on) => *text += &is_on.to_string(),
+        YamlNode::Whole(number) => *text += &number.to_string(),
+        YamlNode::Text(words) => *text += words,
+        YamlNode::List(items) => items.iter().for_each(|item| write(item, text)),
+        YamlNode::Table(entries) => write_entries(entries.iter(), text),
+    }
+    text.push('\0');
+}

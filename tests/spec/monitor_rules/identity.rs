@@ -1,0 +1,141 @@
+//! What checks and contacts keep through edits, and which incidents are kept (M16-M18).
+
+use std::time::Duration;
+
+use super::{NOTHING, check, settled, shows};
+use crate::monitor::command::MonitorCommand;
+use crate::monitor::config::{CheckMode, MonitorConfig};
+use crate::monitor::identity::Definition;
+use crate::monitor::mutant::MonitorRule;
+use crate::monitor::record::{Incident, Record, Subject};
+use crate::monitor::retention;
+use crate::monitor::time::WallTime;
+use crate::sim::monitor::edits::Rename;
+use crate::sim::monitor::world::{check_name, config};
+
+#[test]
+fn a_renamed_check_keeps_its_incident_acknowledgement_silence_and_note() {
+    shows(&[MonitorRule::Renames, MonitorRule::RenameKeepsKeys], || {
+        let mut world = settled(3, config(3, 1, 1));
+        world.down_for(0, 20);
+        let (name, by) = (check_name(0), "anna".to_owned());
+        let check = Some(name.clone());
+        world.command(MonitorCommand::Acknowledge { name, by: by.clone() });
+        world.command(MonitorCommand::Silence { check: check.clone(), for_ms: 100_000, by });
+        world.command(MonitorCommand::AddNote { check, text: "soon".into() });
+        world.run_for(5);
+        world.rename_check(0, Rename::Plain);
+        world.fail_over();
+        world.run_for(20);
+        world.rename_check(0, Rename::Stated);
+        world.run_for(20);
+        let (record, name) = (&world.committed, Some(world.check(0)));
+        assert!(matches!(&record.incidents[..], [Incident { acknowledged: Some(_), .. }]));
+        assert_eq!([&record.silences[0].check, &record.notes[0].check], [&name; 2]);
+        world.up_for(0, 100);
+        assert_eq!(world.told(0), ["t0000 down", "t0000r2 up"]);
+        let [down, up] = [0, 1].map(|it| world.arrivals[it].message.notices[0].incident.key("c"));
+        assert_eq!(down, up);
+    });
+}
+
+#[test]
+fn a_renamed_contact_is_told_the_end_and_not_the_beginning_again() {
+    shows(&[MonitorRule::Renames, MonitorRule::RenameKeepsKeys], || {
+        for seconds in 0..12 {
+            let mut world = settled(3, config(3, 1, 1));
+            world.down_for(0, seconds);
+            world.rename_contact(0, Rename::Plain);
+            world.run_for(30);
+            world.up_for(0, 20);
+            assert_eq!(world.told(0), ["t0000 down", "t0000 up"]);
+            let [down, up] = [0, 1].map(|index| &world.arrivals[index].message);
+            let [down, up] = [down, up].map(|it| it.notices[0].incident.first_name_of(&it.contact));
+            assert_eq!(down, up);
+        }
+    });
+}
+
+#[test]
+fn a_renamed_job_keeps_its_last_beat() {
+    let mut config = config(0, 1, 1);
+    check(&mut config, 0).mode = CheckMode::Beat(Duration::from_secs(60));
+    let mut world = settled(3, config);
+    for _ in 0..4 {
+        world.command(MonitorCommand::Beat { check: world.check(0), failure: None });
+        world.run_for(20);
+        world.rename_check(0, Rename::Plain);
+        world.run_for(20);
+    }
+    assert_eq!(world.told(0), NOTHING);
+}
+
+/// Follows revisions whose checks are written `NAME FINGERPRINT [WAS]`. Returns the names under
+/// which the history has the last ones, with `new` for a history that no name had before.
+fn histories(revisions: &[&str]) -> Vec<String> {
+    let (mut record, mut config) = (Record::default(), MonitorConfig::default());
+    for revision in revisions {
+        let entries = revision.split(", ").map(|entry| {
+            let words: Vec<_> = entry.split(' ').collect();
+            let (fingerprint, was) =
+                (words[1].parse().unwrap(), words.get(2).map(|it| (*it).into()));
+            (words[0].into(), Definition { fingerprint, was })
+        });
+        config.definitions.checks = entries.collect();
+        record.follow_edits(&config, WallTime(1));
+        assert_eq!(record.follow_edits(&config, WallTime(2)), None);
+    }
+    let subjects = config.definitions.checks.into_keys().map(|name| Subject::Check(name, None));
+    let names = subjects.map(|subject| record.history_of(&subject).to_string());
+    names.map(|name| if name.contains('\n') { "new".to_owned() } else { name }).collect()
+}
+
+#[test]
+fn a_rename_is_recognized_only_where_it_is_certain_or_stated() {
+    for (revisions, wanted) in [
+        (&["a 1, b 2", "c 2, d 1"][..], &["b", "a"][..]),
+        (&["a 1", "b 1", "c 1", "a 1"], &["a"]),
+        (&["a 1", "b 2"], &["b"]),
+        (&["a 1", "a 1, b 1"], &["a", "b"]),
+        (&["a 1, b 1", "c 1, d 1"], &["c", "d"]),
+        (&["a 1, b 1", "c 1 b, d 1"], &["b", "a"]),
+        (&["a 1", "b 1", "a 2, b 1"], &["new", "a"]),
+        (&["a 1", "a 2, b 3 a"], &["new", "a"]),
+        (&["a 1, b 2", "a 2 b, b 1 a", "a 3 b, b 1 a"], &["b", "a"]),
+        (&["a 1", "b 2 a", "a 3, b 2 a", "a 3, c 2 a"], &["new", "a"]),
+        (&["a 1, b 2", "a 1, b 2 a"], &["a", "b"]),
+        (&["a 1", "x 9", "b 2 a"], &["a"]),
+    ] {
+        assert_eq!(histories(revisions), wanted, "{revisions:?}");
+    }
+}
+
+#[test]
+fn a_check_that_becomes_a_beat_gets_a_whole_period() {
+    shows(&[MonitorRule::BeatsStartAnew], || {
+        let mut world = settled(3, config(3, 1, 1));
+        world.run_for(100);
+        world.change_check(0, Some(Duration::from_secs(60)));
+        world.run_for(55);
+        assert_eq!(world.told(0), NOTHING);
+        world.run_for(15);
+        assert_eq!(world.told(0), ["t0000 down"]);
+    });
+}
+
+#[test]
+fn a_large_outage_and_a_check_that_keeps_failing_displace_only_their_own_incidents() {
+    shows(&[MonitorRule::FairRetention], || {
+        let ended = |check, minute: u64| {
+            let (subject, since) =
+                (Subject::Check(check_name(check), None), WallTime(minute * 60_000));
+            Incident { ended: Some(since), ..Incident::new(minute, subject, "".into(), since) }
+        };
+        let earlier = (0..3).map(|day| ended(0, day * 1440));
+        let outage = (0..999).map(|check| ended(check, 5000));
+        let unsteady = (0..1000).map(|count| ended(1, 6000 + count * 10));
+        let all: Vec<_> = earlier.chain(outage).chain(unsteady).collect();
+        let kept = &retention::by_priority(&all)[..50];
+        assert!([0, 1, 2, 1001, 2001].iter().all(|index| kept.contains(index)), "{kept:?}");
+    });
+}

@@ -1,0 +1,135 @@
+//! Wrong clocks (M14, M15).
+
+use std::time::Duration;
+
+use super::{NOTHING, check, settled, shows};
+use crate::monitor::clock::{BEHIND_RECORD_MAX, ClockSample, ClusterClock};
+use crate::monitor::command::MonitorCommand;
+use crate::monitor::config::CheckMode;
+use crate::monitor::mutant::MonitorRule;
+use crate::monitor::time::{LocalTime, Now};
+use crate::sim::monitor::world::{World, check_name, config, true_time};
+
+const MONTH_MS: i64 = 30 * 86_400_000;
+
+/// A probed check, and a daily job that has just run.
+fn with_job(nodes: usize) -> World {
+    let mut config = config(nodes, 2, 1);
+    let job = check(&mut config, 1);
+    (job.mode, job.nodes) = (CheckMode::Beat(Duration::from_secs(86_400)), [].into());
+    let mut world = settled(nodes, config);
+    world.command(MonitorCommand::Beat { check: check_name(1), failure: None });
+    world.run_for(10);
+    world
+}
+
+fn set_clocks(world: &mut World, ahead_ms: i64) {
+    world.machines.iter_mut().for_each(|machine| machine.clock_ahead = ahead_ms);
+}
+
+/// An outage of the probed check is recorded at its true time.
+fn assert_true_time(world: &mut World) {
+    let began = world.second;
+    world.down_for(0, 15);
+    let since = world.committed.incidents.last().unwrap().since;
+    assert!((true_time(began)..true_time(world.second)).contains(&since), "{since:?}");
+    world.up_for(0, 15);
+}
+
+#[test]
+fn a_master_with_a_wrong_clock_records_true_times_and_makes_no_beat_late() {
+    shows(&[MonitorRule::ClusterTime], || {
+        for ahead_ms in [-MONTH_MS, MONTH_MS] {
+            let mut world = with_job(3);
+            let recorded = world.committed.clone();
+            world.machines[2].clock_ahead = ahead_ms;
+            world.restart(2);
+            for node in [2, 0, 2] {
+                world.run_for(10);
+                world.elect(node);
+            }
+            assert_eq!(world.committed, recorded);
+            assert_true_time(&mut world);
+            assert_eq!(world.told(0), ["t0000 down", "t0000 up"]);
+        }
+    });
+}
+
+#[test]
+fn of_two_clocks_the_one_that_jumps_is_not_followed_even_after_a_restart() {
+    shows(&[MonitorRule::ClusterTime], || {
+        for (wrong, ahead_ms) in [(0, MONTH_MS), (1, MONTH_MS), (0, -MONTH_MS), (1, -MONTH_MS)] {
+            let mut world = with_job(2);
+            world.machines[wrong].clock_ahead = ahead_ms;
+            for node in [0, 1] {
+                world.run_for(10);
+                world.end_mastership();
+                world.restart(node);
+                world.run_for(2);
+                world.elect(node);
+                assert_true_time(&mut world);
+            }
+        }
+    });
+}
+
+#[test]
+fn a_time_of_day_that_jumps_ahead_on_all_nodes_makes_no_beat_late() {
+    shows(&[MonitorRule::MonotonicBeats], || {
+        let mut world = with_job(1);
+        set_clocks(&mut world, MONTH_MS);
+        world.run_for(20);
+        assert_eq!(world.told(0), NOTHING);
+    });
+}
+
+#[test]
+fn clocks_that_all_boot_in_the_past_change_no_recorded_time() {
+    shows(&[MonitorRule::RecordedTimeHolds], || {
+        let in_1970 = -(true_time(0).0 as i64);
+        for (ahead_ms, seconds) in [(-MONTH_MS, 600), (in_1970, BEHIND_RECORD_MAX.as_secs() + 60)] {
+            let mut world = with_job(3);
+            let recorded = world.committed.clone();
+            set_clocks(&mut world, ahead_ms);
+            (0..3).for_each(|node| world.restart(node));
+            world.elect(0);
+            world.run_for(seconds);
+            set_clocks(&mut world, 0);
+            world.run_for(10);
+            world.elect(1);
+            world.run_for(10);
+            assert_eq!((&world.committed, world.told(0).len()), (&recorded, 0));
+        }
+    });
+}
+
+#[test]
+fn a_record_from_clocks_that_were_ahead_is_corrected_after_an_hour() {
+    let mut world = with_job(3);
+    set_clocks(&mut world, MONTH_MS);
+    world.down_for(0, 20);
+    set_clocks(&mut world, 0);
+    world.up_for(0, 20);
+    assert_eq!(world.told(0), ["t0000 down", "t0000 up"], "alerts do not wait for that");
+    world.run_for(BEHIND_RECORD_MAX.as_secs());
+    assert!(world.committed.latest_time() <= true_time(world.second));
+    assert_true_time(&mut world);
+}
+
+#[test]
+fn reports_that_were_delayed_do_not_set_the_time_back() {
+    let at = |second: u64| Now { wall: true_time(second), local: LocalTime(second * 1000) };
+    let mut clock = ClusterClock::new("a".into());
+    clock.follow(["a", "b", "c"].map(Into::into).into(), true_time(0));
+    assert_eq!(clock.read(at(0)), at(0));
+    assert!(!clock.is_settled(at(0).local));
+    for (sent, arrived) in [(1, 1), (2, 60), (3, 60)] {
+        let (wall, age_ms) = (true_time(sent), sent * 1000);
+        for peer in ["b", "c"] {
+            let sample = ClockSample { machine: wall, cluster: wall, age_ms };
+            clock.receive(&peer.into(), sample, at(arrived).local);
+        }
+        assert_eq!(clock.read(at(arrived)), at(arrived));
+        assert!(clock.is_settled(at(arrived).local));
+    }
+}
