@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::monitor::beats::Beats;
 use crate::monitor::config::{CheckMode, MonitorConfig, Name};
-use crate::monitor::delivery;
 use crate::monitor::observation::{REASON_BYTES_MAX, one_line};
+use crate::monitor::outcome;
 use crate::monitor::record::{Note, Record, Silence, Subject, SubjectState};
 use crate::monitor::time::Now;
 
@@ -140,7 +140,7 @@ impl MonitorCommand {
                 record.notes.push(Note { number, check, at: now, text });
             }
             Self::RemoveNote(number) => record.notes.retain(|note| note.number != number),
-            Self::ContactWorks(contact) => delivery::note_success(record, &contact, now),
+            Self::ContactWorks(contact) => outcome::note_test(record, &contact, now),
         }
         Ok(())
     }

@@ -145,6 +145,13 @@ pub struct ContactPolicy {
     pub combine: Option<Duration>,
     /// Whether it is told that an incident is over.
     pub wants_recovery: bool,
+    /// Whether its receiver keeps an alert open until it is told of the end (N5).
+    pub keeps_alerts: bool,
+    /// Whether it is told that an incident was acknowledged (N5).
+    pub wants_acknowledgement: bool,
+    /// Whether it is told that another contact fails (N3). `None`: only if no contact that wants
+    /// this works.
+    pub wants_failing_contacts: Option<bool>,
     /// The contact that gets what cannot be delivered to this one (N3).
     pub otherwise: Option<Name>,
     /// Whether it gets nothing.
@@ -158,6 +165,9 @@ impl Default for ContactPolicy {
             repeat: None,
             combine: Some(Duration::from_secs(10)),
             wants_recovery: true,
+            keeps_alerts: false,
+            wants_acknowledgement: false,
+            wants_failing_contacts: None,
             otherwise: None,
             is_paused: false,
         }

@@ -7,16 +7,15 @@ use std::time::Duration;
 
 use crate::monitor::command::{CommandRefusal, MonitorCommand};
 use crate::monitor::config::{MonitorConfig, Name};
+use crate::monitor::dispatch::{Dispatcher, PermitRequest};
 use crate::monitor::incidents::IncidentTracker;
 use crate::monitor::message::{ContactMessage, Receipt};
 use crate::monitor::mutant::{MonitorRule, keeps};
-use crate::monitor::record::{AttemptId, Record};
+use crate::monitor::record::{Record, SendAttempt};
 use crate::monitor::reports::ReportTable;
 use crate::monitor::time::{LocalTime, Now};
-use crate::monitor::{delivery, notify};
+use crate::monitor::{delivery, notify, outcome};
 
-/// How long a new master waits for the receipts of its predecessor before it sends again (N2).
-const RECEIPT_WAIT: Duration = Duration::from_secs(5);
 /// A master whose changes have not been committed for this long cannot alert.
 const STUCK_AFTER: Duration = Duration::from_secs(30);
 
@@ -24,7 +23,6 @@ const STUCK_AFTER: Duration = Duration::from_secs(30);
 #[derive(Clone, Debug)]
 pub struct Coordinator {
     term: u64,
-    took_over: LocalTime,
     draft: Record,
     /// The record whose commit is awaited.
     proposed: Option<Arc<Record>>,
@@ -33,32 +31,31 @@ pub struct Coordinator {
     /// Since when proposals have not been committed.
     waiting_since: Option<LocalTime>,
     tracker: IncidentTracker,
-    /// How many attempts this master has begun, and how many of them it has released.
-    attempts: u64,
-    released: u64,
-    is_draining: bool,
+    dispatcher: Dispatcher,
+    voters: Vec<Name>,
+    /// Whether there are contacts, and all of them are failing.
+    is_mute: bool,
     next_heartbeat: LocalTime,
 }
 
 impl Coordinator {
-    /// Takes over in `term`, with the committed record (M7).
-    #[must_use]
-    pub fn new(term: u64, committed: Arc<Record>, now: Now) -> Self {
+    /// `node` takes over in `term`, with the committed record (M7).
+    pub fn new(term: u64, node: Name, committed: Arc<Record>, now: Now) -> Self {
+        let mut draft = if keeps(MonitorRule::TakeOver) {
+            Record::clone(&committed)
+        } else {
+            Record::default()
+        };
         Self {
             term,
-            took_over: now.local,
-            draft: if keeps(MonitorRule::TakeOver) {
-                Record::clone(&committed)
-            } else {
-                Record::default()
-            },
+            dispatcher: Dispatcher::new(term, node, &mut draft, now),
+            draft,
             proposed: None,
             committed,
             waiting_since: None,
             tracker: IncidentTracker::new(now),
-            attempts: 0,
-            released: 0,
-            is_draining: false,
+            voters: Vec::new(),
+            is_mute: false,
             next_heartbeat: now.local,
         }
     }
@@ -67,6 +64,21 @@ impl Coordinator {
     #[must_use]
     pub fn term(&self) -> u64 {
         self.term
+    }
+
+    /// Sets the nodes that may be asked to send (N8).
+    pub fn set_voters(&mut self, voters: Vec<Name>) {
+        self.voters = voters;
+    }
+
+    /// The master, and then the other voters that it heard at the last step.
+    pub fn senders(&self) -> &[Name] {
+        self.dispatcher.senders()
+    }
+
+    /// Whether `node` may write for an attempt (N9).
+    pub fn permit(&mut self, node: &Name, request: PermitRequest, now: Now) -> bool {
+        self.dispatcher.permit(node, request, now.local)
     }
 
     /// Judges all checks, and begins the attempts that are due. `windows` are the checks that are
@@ -87,19 +99,10 @@ impl Coordinator {
         delivery::follow_config(record, config);
         self.tracker.judge(record, (config, reports), now);
         notify::add_recipients(record, config, windows, now.wall);
-        for (index, contact) in config.contacts.values().enumerate() {
-            let is_inherited = record.contacts[index].attempt.is_some_and(|it| it.0 != self.term);
-            if is_inherited && now.local >= self.took_over.after(RECEIPT_WAIT) {
-                delivery::abandon(record, index, now.wall);
-            }
-            let state = &record.contacts[index];
-            let notices = delivery::next_attempt(record, (state, contact), windows, now.wall);
-            if let Some(notices) = notices.filter(|_| !self.is_draining) {
-                self.attempts += 1;
-                record.contacts[index].sending = notices;
-                record.contacts[index].attempt = Some((self.term, self.attempts));
-            }
-        }
+        self.dispatcher.follow_voters(&self.voters, reports, now);
+        self.dispatcher.step(record, (config, windows), now);
+        let mut active = config.contacts.iter().filter(|(_, it)| !it.is_paused).peekable();
+        self.is_mute = active.peek().is_some() && active.all(|(name, _)| record.is_failing(name));
         notify::prune(record, config);
         if config.checks.is_empty() && record.incidents.is_empty() {
             *record = Record::default();
@@ -109,7 +112,7 @@ impl Coordinator {
     /// Takes the outcome of an attempt, of this master or an earlier one.
     pub fn receive(&mut self, config: &MonitorConfig, receipt: &Receipt, now: Now) {
         self.follow_edits(config, now);
-        delivery::receive(&mut self.draft, config, receipt, now.wall);
+        self.dispatcher.receive(&mut self.draft, config, receipt, now);
     }
 
     /// Applies a command to the draft.
@@ -136,8 +139,10 @@ impl Coordinator {
 
     /// The settings of `contact` were changed, perhaps corrected: it is tried again at once.
     pub fn retry_now(&mut self, contact: &Name) {
-        let states = self.draft.contacts.iter_mut().filter(|state| state.name == *contact);
-        states.filter_map(|state| state.failures.as_mut()).for_each(|it| it.pause_ms = 0);
+        if let Some(index) = self.draft.contacts.iter().position(|state| state.name == *contact) {
+            self.draft.contacts[index].addresses.clear();
+            outcome::retry_now(&mut self.draft, index);
+        }
     }
 
     /// The record to commit, if the draft has changed and no other proposal is pending.
@@ -177,35 +182,32 @@ impl Coordinator {
         self.waiting_since.is_none() && self.draft == *self.committed
     }
 
-    /// The messages to send now, each once: those whose attempt is committed (N1).
-    pub fn release(&mut self, now: Now) -> Vec<(AttemptId, ContactMessage)> {
+    /// The messages that the master sends now, each once: those whose attempt is committed (N1).
+    /// Other voters find theirs in the record.
+    pub fn release(&mut self, now: Now) -> Vec<(SendAttempt, ContactMessage)> {
         let record = if keeps(MonitorRule::CommitFirst) { &*self.committed } else { &self.draft };
-        let mut messages = Vec::new();
-        let before = self.released;
-        for state in &record.contacts {
-            if let Some(attempt) = state.attempt.filter(|it| it.0 == self.term && it.1 > before) {
-                self.released = self.released.max(attempt.1);
-                messages.push((attempt, delivery::message(record, state, now.wall)));
-            }
-        }
-        messages
+        let own = record.attempts().filter(|(.., it)| self.dispatcher.release(it.id, now.local));
+        own.map(|(state, open, it)| {
+            (it.clone(), delivery::message(record, (state, open), now.wall))
+        })
+        .collect()
     }
 
     /// This mastership is about to end: no further attempt begins. Returns whether the outcome of
     /// every attempt is committed, so that the successor repeats none.
     pub fn drain(&mut self) -> bool {
-        self.is_draining = true;
-        let records = [&self.draft, &*self.committed];
-        let mut attempts = records.iter().flat_map(|it| &it.contacts).filter_map(|it| it.attempt);
-        !attempts.any(|(term, _)| term == self.term)
+        self.dispatcher.is_draining = true;
+        let mut attempts = self.draft.attempts().chain(self.committed.attempts());
+        !attempts.any(|(.., attempt)| attempt.id.0 == self.term)
     }
 
     /// Whether the dead man's switch has to be told now that the cluster is watching. A master that
-    /// cannot commit cannot alert, and lets the switch fire (N6).
+    /// cannot commit, or has no contact that works, cannot alert, and lets the switch fire (N6).
     pub fn take_heartbeat(&mut self, interval: Duration, now: Now) -> bool {
         let is_stuck = self.waiting_since.is_some_and(|it| now.local.since(it) >= STUCK_AFTER)
             && keeps(MonitorRule::HonestHeartbeat);
-        let is_due = now.local >= self.next_heartbeat && !is_stuck;
+        let is_mute = self.is_mute && keeps(MonitorRule::HeartbeatNeedsContact);
+        let is_due = now.local >= self.next_heartbeat && !is_stuck && !is_mute;
         if is_due {
             self.next_heartbeat = now.local.after(interval);
         }

@@ -1,40 +1,40 @@
-//! Delivery to one contact: when an attempt begins, and what follows from its outcome (N2-N4).
+//! Delivery to one contact: which notices go into the next message, and when (N2, N4, N10).
+//! [`super::outcome`] records what became of them.
 //!
 //! ```text
-//! due ──► sending (committed) ──► accepted ──► delivered (committed)
-//!  ▲         │  ▲   └─ no answer, or its master is gone ─┐
-//!  └ failed ─┘  └────── the same notices, marked ────────┘
+//! due ──► message ──► attempt (committed) ──► delivered (committed)
+//!  ▲         ▲           │ failed
+//!  │         └───────────┤ another voter can try the same message (N8)
+//!  └── after a pause ────┘ none can: each notice waits for itself (N3)
 //! ```
+//!
+//! Notices that have failed and new ones go into different messages, and a message that takes long
+//! has others beside it. So only an earlier notice of its own incident holds up a notice.
 
 use std::collections::BTreeSet;
-use std::mem;
 use std::time::Duration;
 
 use crate::monitor::config::{ContactPolicy, MonitorConfig, Name};
-use crate::monitor::message::{
-    ContactMessage, Notice, NoticeOutcome, Receipt, SEPARATE_MAX, SendFailure, SendFailureKind,
-};
+use crate::monitor::message::{ContactMessage, Notice, SEPARATE_MAX};
 use crate::monitor::mutant::{MonitorRule, keeps};
-use crate::monitor::observation::{REASON_BYTES_MAX, one_line};
-use crate::monitor::record::{ContactState, FailureStreak, Incident, NoticeKind, Record, Subject};
+use crate::monitor::notify;
+use crate::monitor::outcome::{RETRY_FOR, TOGETHER_FOR};
+use crate::monitor::record::{
+    ContactState, Incident, NoticeKind, OpenMessage, Recipient, Record, Retry,
+};
 use crate::monitor::time::{WallTime, as_ms};
-use crate::monitor::{incidents, notify};
 
 /// Most messages in an hour for a contact that people read (N4).
 pub const HOURLY_MAX: usize = 20;
 /// The time between the summaries that follow them.
 pub const SUMMARY_INTERVAL: Duration = Duration::from_secs(15 * 60);
+/// `otherwise` gets what has failed for this long (N12).
+pub const OTHERWISE_AFTER: Duration = Duration::from_secs(2 * 60);
 const HOUR: Duration = Duration::from_secs(3600);
-/// The pause after the first failure. It doubles with each further one (N3).
-const PAUSE_MIN: Duration = Duration::from_secs(1);
-const PAUSE_MAX: Duration = Duration::from_secs(300);
-/// How long a notice is tried (N3).
-const RETRY_FOR: Duration = Duration::from_secs(24 * 3600);
-/// The same if the provider rejects it: time to correct a password, after which the notice must no
-/// longer hold up those behind it.
-const RETRY_REJECTED_FOR: Duration = Duration::from_secs(15 * 60);
-/// A contact that has failed for this long is an incident (N3).
-const FAILING_AFTER: Duration = Duration::from_secs(60);
+/// How long a failure delays new notices at most, unless the provider asks for more (N10).
+const NEW_PAUSE_MAX: Duration = Duration::from_secs(5);
+/// Alertmanager expects a resolved alert again for this long (its `docs/alerts_api.md`).
+const RESOLVED_REFRESHED_FOR: Duration = Duration::from_secs(5 * 60);
 
 /// Gives each contact of `config` its state, and drops those of removed contacts.
 pub(super) fn follow_config(record: &mut Record, config: &MonitorConfig) {
@@ -47,40 +47,217 @@ pub(super) fn follow_config(record: &mut Record, config: &MonitorConfig) {
     }
 }
 
-/// The notices of the attempt that has to begin now; none if there is nothing to send, or it is too
-/// early.
-pub(super) fn next_attempt(
-    record: &Record,
-    (state, contact): (&ContactState, &ContactPolicy),
-    windows: &BTreeSet<Name>,
-    now: WallTime,
-) -> Option<Vec<(u64, NoticeKind)>> {
-    let is_pausing = |it: &FailureStreak| as_ms(now.since(it.last)) < it.pause_ms;
-    if contact.is_paused || state.attempt.is_some() || state.failures.iter().any(is_pausing) {
-        return None;
+/// What may be sent to one contact at one moment.
+pub(super) struct Outbox<'a> {
+    pub(super) record: &'a Record,
+    pub(super) state: &'a ContactState,
+    pub(super) contact: &'a ContactPolicy,
+    /// The checks that are in a maintenance window.
+    pub(super) windows: &'a BTreeSet<Name>,
+    pub(super) now: WallTime,
+}
+
+/// The notices of one incident that are due, in order.
+struct Waiting<'a> {
+    incident: &'a Incident,
+    recipient: &'a Recipient,
+    kinds: Vec<NoticeKind>,
+    since: WallTime,
+    /// The failures of the first of them.
+    retry: Option<&'a Retry>,
+}
+
+impl Waiting<'_> {
+    fn may_have_arrived(&self, kind: NoticeKind) -> bool {
+        self.recipient.unconfirmed >= Some(kind)
     }
-    if state.is_repetition {
-        return Some(state.sending.clone());
+
+    fn is_repetition(&self) -> bool {
+        self.may_have_arrived(self.kinds[0])
     }
-    let (mut notices, mut oldest) = (Vec::new(), now);
-    for incident in &record.incidents {
-        let Some(recipient) = incident.recipient(&state.name) else { continue };
-        for (kind, due) in notify::pending(incident, recipient, contact) {
-            if due <= now && !notify::is_silenced(record, incident, windows, now) {
-                notices.push((incident.number, kind));
-                oldest = oldest.min(due);
-            }
+}
+
+impl<'a> Outbox<'a> {
+    /// Whether the provider has asked for a pause that still lasts, or an operator has.
+    pub(super) fn is_closed(&self) -> bool {
+        let mut failures = self.state.failures.iter();
+        self.contact.is_paused || failures.any(|it| as_ms(self.now.since(it.last)) < it.asked_ms)
+    }
+
+    /// Whether a silence has begun for one of the notices of `message`.
+    pub(super) fn is_withheld(&self, message: &OpenMessage) -> bool {
+        message.notices.iter().any(|(number, kind)| {
+            self.record.incident(*number).is_none_or(|it| self.is_silenced(it, *kind))
+        })
+    }
+
+    /// The message to begin now, if any.
+    pub(super) fn next_message(&self) -> Option<OpenMessage> {
+        let is_recent = |last: &WallTime| self.now.since(*last) < SUMMARY_INTERVAL;
+        if is_at_limit(self.state, self.now) && self.state.delivered.last().is_some_and(is_recent) {
+            return None;
         }
+        let waiting = self.waiting();
+        if !keeps(MonitorRule::NoticesApart) && waiting.first()?.retry.is_some() {
+            return self.of_failed(&waiting[..1]);
+        }
+        self.of_new(&waiting)
+            .or_else(|| self.of_failed(&waiting))
+            .or_else(|| self.of_missed(&waiting))
     }
-    let is_early = contact.combine.is_some_and(|span| {
-        let is_recent = |last: &WallTime| now.since(*last) < SUMMARY_INTERVAL;
-        now.since(oldest) < span && keeps(MonitorRule::Combine)
-            || is_at_limit(state, now) && state.delivered.last().is_some_and(is_recent)
-    });
-    if contact.combine.is_none() {
-        notices.truncate(SEPARATE_MAX);
+
+    /// The incidents that the contact has failed to get for too long (N12).
+    pub(super) fn overdue(&self) -> Vec<u64> {
+        let is_old = |since: WallTime| self.now.since(since) >= OTHERWISE_AFTER;
+        let is_broken = self.state.failures.as_ref().is_some_and(|it| is_old(it.since));
+        if self.contact.is_paused || !keeps(MonitorRule::Otherwise) {
+            return Vec::new();
+        }
+        let all = self.record.incidents.iter().filter_map(|it| self.due(it));
+        let overdue = all.filter(|it| match it.kinds[0] {
+            NoticeKind::Acknowledged => false,
+            NoticeKind::Down if is_broken => true,
+            NoticeKind::Down | NoticeKind::StillDown | NoticeKind::Up => {
+                it.retry.is_some_and(|retry| retry.is_rejected || is_old(retry.since))
+            }
+        });
+        overdue.map(|it| it.incident.number).collect()
     }
-    (!is_early && !notices.is_empty()).then_some(notices)
+
+    /// A receiver that keeps alerts open goes on escalating until it is told otherwise, so a
+    /// silence holds back only what raises one (N5).
+    fn is_silenced(&self, incident: &Incident, kind: NoticeKind) -> bool {
+        let is_calming = matches!(kind, NoticeKind::Acknowledged | NoticeKind::Up);
+        !(is_calming && self.contact.keeps_alerts)
+            && notify::is_silenced(self.record, incident, self.windows, self.now)
+    }
+
+    fn due(&self, incident: &'a Incident) -> Option<Waiting<'a>> {
+        let recipient = incident.recipient(&self.state.name)?;
+        let due = notify::pending(incident, recipient, self.contact)
+            .take_while(|(kind, due)| *due <= self.now && !self.is_silenced(incident, *kind));
+        let (kinds, times): (Vec<_>, Vec<_>) = due.unzip();
+        let since = times.into_iter().min()?;
+        let retry = recipient.retry.as_ref().filter(|retry| retry.kind == kinds[0]);
+        Some(Waiting { incident, recipient, kinds, since, retry })
+    }
+
+    fn being_sent(&self) -> BTreeSet<u64> {
+        self.state.messages.iter().flat_map(|it| &it.notices).map(|(number, _)| *number).collect()
+    }
+
+    /// What is due and in no message, in the order of the incidents.
+    fn waiting(&self) -> Vec<Waiting<'a>> {
+        let being_sent = self.being_sent();
+        let free = self.record.incidents.iter().filter(|it| !being_sent.contains(&it.number));
+        let mut waiting: Vec<_> = free.filter_map(|incident| self.due(incident)).collect();
+        // People would take the late end of an earlier outage for that of the present one.
+        let is_superseded = |old: &Incident| {
+            self.record.open_incidents().any(|new| {
+                let recipient =
+                    new.recipient(&self.state.name).filter(|_| new.subject == old.subject);
+                recipient.is_some_and(|it| it.told.is_some() && !it.is_given_up)
+            })
+        };
+        if self.contact.combine.is_some() {
+            waiting.retain(|it| it.incident.ended.is_none() || !is_superseded(it.incident));
+        }
+        waiting
+    }
+
+    /// Whether the pause after the last failure still lasts, if it is cut to `longest`.
+    fn is_pausing(&self, longest: Duration) -> bool {
+        let mut failures = self.state.failures.iter();
+        failures.any(|it| as_ms(self.now.since(it.last)) < it.pause_ms.min(as_ms(longest)))
+    }
+
+    /// A message of notices that have not failed yet.
+    fn of_new(&self, waiting: &[Waiting<'_>]) -> Option<OpenMessage> {
+        let new: Vec<_> = waiting.iter().filter(|it| it.retry.is_none()).collect();
+        let oldest = new.iter().map(|it| it.since).min()?;
+        let is_early = self.contact.combine.is_some_and(|span| self.now.since(oldest) < span);
+        if is_early && keeps(MonitorRule::Combine) || self.is_pausing(NEW_PAUSE_MAX) {
+            return None;
+        }
+        // What has failed about the same subject gets one more try in front, to keep their order.
+        let precedes = |old: &Waiting<'_>, retry: &Retry| {
+            let is_later = |it: &&Waiting<'_>| {
+                it.incident.subject == old.incident.subject
+                    && it.incident.number > old.incident.number
+            };
+            !old.is_repetition()
+                && retry.pause_ms.is_some()
+                && new.iter().copied().filter(is_later).any(|it| retry.last <= it.since)
+        };
+        let chosen = waiting.iter().filter(|it| it.retry.is_none_or(|retry| precedes(it, retry)));
+        Some(self.message_of(chosen.collect()))
+    }
+
+    /// A message of notices whose pause is over. The longer they fail, the fewer go together: that
+    /// separates one that the provider cannot take from the others, and spares a provider that is
+    /// down (N10).
+    fn of_failed(&self, waiting: &[Waiting<'_>]) -> Option<OpenMessage> {
+        let contact_failed = self.state.failures.as_ref().map(|it| it.last);
+        let due = waiting.iter().filter_map(|it| {
+            let retry = it.retry?;
+            // Any attempt shows whether the contact works again.
+            let probed = contact_failed.filter(|_| it.recipient.is_given_up);
+            let last = probed.map_or(retry.last, |probed| probed.max(retry.last));
+            (as_ms(self.now.since(last)) >= retry.pause_ms?).then_some((retry, it))
+        });
+        let mut due: Vec<_> = due.collect();
+        due.sort_by_key(|(retry, _)| (retry.rounds, retry.last));
+        let halvings = (due.first()?.0.rounds + 1).saturating_sub(TOGETHER_FOR);
+        if self.is_pausing(Duration::MAX) {
+            return None;
+        }
+        if keeps(MonitorRule::SplitMessages) {
+            due.truncate(due.len().checked_shr(halvings).unwrap_or(0).max(1));
+        }
+        due.sort_by_key(|(_, it)| it.incident.number);
+        Some(self.message_of(due.into_iter().map(|(_, it)| it).collect()))
+    }
+
+    /// `chosen` is not empty. Separate notices share a message only if all or none need the mark.
+    fn message_of(&self, chosen: Vec<&Waiting<'_>>) -> OpenMessage {
+        let is_combined = self.contact.combine.is_some();
+        let is_repetition = match is_combined {
+            true => chosen.iter().any(|it| it.is_repetition()),
+            false => chosen[0].is_repetition(),
+        };
+        let notices = chosen.iter().flat_map(|it| {
+            let fits = move |kind: &&_| is_combined || it.may_have_arrived(**kind) == is_repetition;
+            it.kinds.iter().take_while(fits).map(|kind| (it.incident.number, *kind))
+        });
+        let notices = notices.take(if is_combined { usize::MAX } else { SEPARATE_MAX }).collect();
+        OpenMessage { notices, is_repetition, ..OpenMessage::default() }
+    }
+
+    /// A mail for one address, with what only the other addresses have got (N10).
+    fn of_missed(&self, waiting: &[Waiting<'_>]) -> Option<OpenMessage> {
+        let mut excluded = self.being_sent();
+        excluded.extend(waiting.iter().map(|it| it.incident.number));
+        let is_ready = |address: &&String| {
+            self.state.addresses.iter().filter(|it| it.address == **address).all(|it| {
+                !it.is_refused && as_ms(self.now.since(it.failures.last)) >= it.failures.pause_ms
+            })
+        };
+        let missed = self.record.incidents.iter().filter_map(|incident| {
+            let recipient = incident.recipient(&self.state.name)?;
+            let kind = recipient.told.filter(|_| !recipient.missed_by.is_empty())?;
+            let is_wanted = (incident.ended.is_none() || self.now.since(recipient.at) < RETRY_FOR)
+                && !excluded.contains(&incident.number)
+                && !self.is_silenced(incident, kind);
+            is_wanted.then_some((&recipient.missed_by, (incident.number, kind)))
+        });
+        let missed: Vec<_> = missed.collect();
+        let address = missed.iter().flat_map(|(addresses, _)| *addresses).find(is_ready)?;
+        let notices = missed.iter().filter(|(addresses, _)| addresses.contains(address));
+        let notices = notices.map(|(_, notice)| *notice).collect();
+        let message =
+            OpenMessage { notices, only: Some(address.clone()), ..OpenMessage::default() };
+        (!self.is_pausing(Duration::MAX) && keeps(MonitorRule::EachAddress)).then_some(message)
+    }
 }
 
 fn is_at_limit(state: &ContactState, now: WallTime) -> bool {
@@ -88,186 +265,46 @@ fn is_at_limit(state: &ContactState, now: WallTime) -> bool {
         && keeps(MonitorRule::HourlyLimit)
 }
 
-/// The message of the contact's present attempt.
-pub(super) fn message(record: &Record, state: &ContactState, now: WallTime) -> ContactMessage {
-    let notices = state.sending.iter().filter_map(|(number, kind)| {
-        record.incident(*number).map(|incident| notice(incident, *kind, &state.name))
+/// What is sent for `open`. Every voter derives the same from the committed record (N8).
+pub fn message(
+    record: &Record,
+    (state, open): (&ContactState, &OpenMessage),
+    now: WallTime,
+) -> ContactMessage {
+    let notices = open.notices.iter().filter_map(|(number, kind)| {
+        let mut notice = notice(record.incident(*number)?, *kind, &state.name);
+        // The other addresses have got this reminder, so it is counted already.
+        notice.reminders = notice.reminders.saturating_sub(open.only.is_some().into());
+        Some(notice)
     });
     ContactMessage {
         contact: state.name.clone(),
         notices: notices.collect(),
-        is_repetition: state.is_repetition && keeps(MonitorRule::MarkRepetition),
+        is_repetition: open.is_repetition && keeps(MonitorRule::MarkRepetition),
         is_summary: is_at_limit(state, now),
-        only: None,
+        only: open.only.clone(),
     }
 }
 
-/// The incidents that `contact` believes to be open, for a receiver that forgets them unless they
-/// are sent again and again.
-#[must_use]
-pub fn refresh(record: &Record, contact: &Name) -> Option<ContactMessage> {
-    let is_known = |it: &&Incident| it.recipient(contact).is_some_and(|it| it.told.is_some());
-    let known = record.open_incidents().filter(is_known);
-    let notices: Vec<_> = known.map(|it| notice(it, NoticeKind::Down, contact)).collect();
+/// The incidents that `contact` believes to be open or to have just ended, for a receiver that
+/// forgets them unless they are sent again and again.
+pub fn refresh(record: &Record, contact: &Name, now: WallTime) -> Option<ContactMessage> {
+    let notices = record.incidents.iter().filter_map(|incident| {
+        let recipient = incident.recipient(contact)?;
+        let kind = match recipient.told? {
+            NoticeKind::Up if now.since(recipient.at) < RESOLVED_REFRESHED_FOR => NoticeKind::Up,
+            NoticeKind::Up
+            | NoticeKind::Down
+            | NoticeKind::StillDown
+            | NoticeKind::Acknowledged => incident.ended.is_none().then_some(NoticeKind::Down)?,
+        };
+        Some(notice(incident, kind, contact))
+    });
+    let notices: Vec<_> = notices.collect();
     (!notices.is_empty()).then(|| ContactMessage::new(contact.clone(), notices))
 }
 
 fn notice(incident: &Incident, kind: NoticeKind, contact: &Name) -> Notice {
     let reminders = incident.recipient(contact).map_or(0, |recipient| recipient.reminders);
     Notice { kind, reminders, incident: incident.clone() }
-}
-
-/// The master of the attempt to the contact at `index` is gone, and nobody knows its outcome (N2).
-pub(super) fn abandon(record: &mut Record, index: usize, now: WallTime) {
-    let state = &mut record.contacts[index];
-    (state.attempt, state.is_repetition) = (None, true);
-    if !keeps(MonitorRule::Resend) {
-        state.is_repetition = false;
-        let name = state.name.clone();
-        for sent in mem::take(&mut state.sending) {
-            conclude(record, &name, sent, Conclusion::Delivered, now);
-        }
-    }
-}
-
-/// Records the outcome of an attempt, unless that was recorded or abandoned before.
-pub(super) fn receive(
-    record: &mut Record,
-    config: &MonitorConfig,
-    Receipt { attempt, outcome }: &Receipt,
-    now: WallTime,
-) {
-    let Some(index) = record.contacts.iter().position(|it| it.attempt == Some(*attempt)) else {
-        return;
-    };
-    let state = &mut record.contacts[index];
-    let Some((name, contact)) = config.contacts.get_key_value(&state.name) else { return };
-    state.attempt = None;
-    let (mut delivered, mut rest) = (Vec::new(), Vec::new());
-    for (index, sent) in mem::take(&mut state.sending).into_iter().enumerate() {
-        let is_delivered = *outcome.of(index) == NoticeOutcome::Delivered;
-        if is_delivered { delivered.push(sent) } else { rest.push(sent) }
-    }
-    if !delivered.is_empty() {
-        if contact.combine.is_some() {
-            state.delivered.drain(..state.delivered.len().saturating_sub(HOURLY_MAX - 1));
-            state.delivered.push(now);
-        }
-        note_success(record, name, now);
-    }
-    for sent in delivered {
-        conclude(record, name, sent, Conclusion::Delivered, now);
-    }
-    let mut is_repetition = record.contacts[index].is_repetition;
-    let failure =
-        outcome.failure().filter(|it| it.kind != SendFailureKind::LeaseEnded && !rest.is_empty());
-    if let Some(failure) = failure {
-        // Of separate notices only the first was tried.
-        let tried = if contact.combine.is_some() { rest.len() } else { rest.len().min(1) };
-        if failure.kind == SendFailureKind::Unanswered && !is_repetition {
-            is_repetition = true;
-            rest.truncate(tried);
-        }
-        let since = note_failure(record, index, failure, now);
-        let fallback = contact.otherwise.as_ref();
-        let fallback = fallback.filter(|it| config.contacts.get(*it).is_some_and(|c| !c.is_paused));
-        let (limit, affected) = match (failure.kind == SendFailureKind::Rejected, fallback) {
-            _ if !keeps(MonitorRule::Retry) => (Duration::ZERO, tried),
-            (true, Some(_)) => (Duration::ZERO, tried),
-            (true, None) => (RETRY_REJECTED_FOR, tried),
-            (false, _) => (RETRY_FOR, rest.len()),
-        };
-        let untried = rest.split_off(affected);
-        rest.retain(|sent| {
-            let due = due_since(record, (name, contact), *sent).unwrap_or(since);
-            let is_over = now.since(due.max(since)) >= limit;
-            if is_over {
-                record.contacts[index].given_up += 1;
-                conclude(record, name, *sent, Conclusion::GivenUp(fallback), now);
-            }
-            !is_over
-        });
-        rest.extend(untried);
-    }
-    // What certainly did not arrive is due again, and is combined with what has come up since.
-    let state = &mut record.contacts[index];
-    state.is_repetition = is_repetition && !rest.is_empty();
-    state.sending = if is_repetition { rest } else { Vec::new() };
-}
-
-/// Since when a notice is due. That of an end is not due before that of its beginning.
-fn due_since(
-    record: &Record,
-    (name, contact): (&Name, &ContactPolicy),
-    (number, kind): (u64, NoticeKind),
-) -> Option<WallTime> {
-    let incident = record.incident(number)?;
-    let pending = notify::pending(incident, incident.recipient(name)?, contact);
-    pending.filter(|(other, _)| *other <= kind).map(|(_, due)| due).max()
-}
-
-/// What became of a notice.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Conclusion<'a> {
-    Delivered,
-    /// This contact, if any, is told instead (N3).
-    GivenUp(Option<&'a Name>),
-}
-
-fn conclude(
-    record: &mut Record,
-    contact: &Name,
-    (number, kind): (u64, NoticeKind),
-    conclusion: Conclusion<'_>,
-    now: WallTime,
-) {
-    let Some(index) = record.index_of(number) else { return };
-    let incident = &mut record.incidents[index];
-    if let Some(recipient) = incident.recipients.iter_mut().find(|it| it.contact == *contact) {
-        (recipient.told, recipient.at, recipient.settled) = (Some(kind), now, None);
-        recipient.reminders += u32::from(kind == NoticeKind::StillDown);
-        recipient.is_given_up = conclusion != Conclusion::Delivered;
-    }
-    if let Conclusion::GivenUp(Some(fallback)) = conclusion {
-        notify::add_recipient(incident, fallback, now);
-    }
-}
-
-/// Something has reached `contact`: it is not failing.
-pub(super) fn note_success(record: &mut Record, contact: &Name, now: WallTime) {
-    for state in record.contacts.iter_mut().filter(|state| state.name == *contact) {
-        state.failures = None;
-    }
-    for incident in record.incidents.iter_mut().filter(|it| it.subject.is_contact(contact)) {
-        incident.ended.get_or_insert(now);
-    }
-}
-
-/// Sets the pause before the next attempt, and opens an incident about a contact that keeps failing
-/// (N3). Returns since when it fails.
-fn note_failure(
-    record: &mut Record,
-    index: usize,
-    failure: &SendFailure,
-    now: WallTime,
-) -> WallTime {
-    let state = &mut record.contacts[index];
-    let (since, before) = state.failures.as_ref().map_or((now, 0), |it| (it.since, it.count));
-    let backoff = PAUSE_MIN.saturating_mul(2_u32.saturating_pow(before)).min(PAUSE_MAX);
-    let asked_ms = if keeps(MonitorRule::RetryAfter) { failure.retry_after_ms } else { None };
-    let failures = state.failures.insert(FailureStreak {
-        since,
-        last: now,
-        count: before.saturating_add(1),
-        pause_ms: as_ms(backoff).max(asked_ms.unwrap_or(0).min(as_ms(RETRY_FOR))),
-        reason: one_line(&failure.reason, REASON_BYTES_MAX).into(),
-    });
-    let is_failing = failure.kind == SendFailureKind::Rejected
-        || now.since(since) >= FAILING_AFTER
-        || failures.pause_ms > as_ms(PAUSE_MAX);
-    let (subject, reason) = (Subject::Contact(state.name.clone()), failures.reason.clone());
-    if is_failing && !record.open_incidents().any(|incident| incident.subject == subject) {
-        incidents::begin(record, subject, reason, now);
-    }
-    since
 }

@@ -199,6 +199,12 @@ pub struct SendFailure {
     pub retry_after_ms: Option<u64>,
 }
 
+impl SendFailure {
+    pub fn temporary(reason: String) -> Self {
+        Self { kind: SendFailureKind::Temporary, reason, retry_after_ms: None }
+    }
+}
+
 /// What follows from a failure.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

@@ -22,6 +22,7 @@
 //! | contact | a recipient of messages |
 //! | notice | what a contact is told about one incident: down, still down, or up |
 //! | message | the notices that go to one contact in one attempt |
+//! | attempt | one voter's try to send one message |
 
 // data
 pub mod time;
@@ -43,5 +44,7 @@ mod incidents;
 mod beats;
 mod notify;
 pub mod delivery;
+mod outcome;
+pub mod dispatch;
 pub mod command;
 pub mod coordinator;

@@ -76,6 +76,28 @@ pub enum MonitorRule {
     Silences,
     /// N6: the master sends heartbeats only while it can commit.
     HonestHeartbeat,
+    /// N6: and only while a contact works.
+    HeartbeatNeedsContact,
+    /// N8: what the master cannot deliver, another voter sends.
+    AnyVoterSends,
+    /// N8: an attempt whose sender is gone passes to another voter.
+    LostSender,
+    /// N9: a voter begins an attempt only once.
+    ClaimOnce,
+    /// N10: a notice that fails does not hold up those of other incidents.
+    NoticesApart,
+    /// N10: a combined message that keeps failing is split.
+    SplitMessages,
+    /// N10: a slow attempt does not hold up the next message.
+    Overtake,
+    /// N10: a mail is sent again to the address that deferred it.
+    EachAddress,
+    /// N11: an unanswered notice is repeated a few times only.
+    BoundedRepetition,
+    /// N12: `otherwise` gets the waiting outages after minutes.
+    Otherwise,
+    /// N13: what was given up is sent when its contact works again.
+    Revival,
     /// N7: text from targets loses its control characters.
     PlainText,
 }

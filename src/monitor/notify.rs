@@ -41,12 +41,12 @@ pub(super) fn add_recipients(
         {
             continue;
         }
+        let failing = config.contacts.keys().find(|name| incident.subject.is_contact(name));
+        let told = failing.map(|name| told_of_contact(record, config, name));
         let incident = &mut record.incidents[index];
         let named = incident.subject.contacts(config);
         for (name, contact) in &config.contacts {
-            // A failing contact concerns all others (N3).
-            let is_concerned =
-                named.map_or(!incident.subject.is_contact(name), |it| it.contains(name));
+            let is_concerned = told.as_deref().or(named).is_some_and(|it| it.contains(name));
             let is_time =
                 now.since(incident.since) >= contact.after || !keeps(MonitorRule::Escalation);
             if is_concerned && is_time && !contact.is_paused {
@@ -59,14 +59,8 @@ pub(super) fn add_recipients(
 /// Makes `contact` a recipient of `incident`, unless it is one.
 pub(super) fn add_recipient(incident: &mut Incident, contact: &Name, now: WallTime) {
     if incident.recipient(contact).is_none() {
-        incident.recipients.push(Recipient {
-            contact: contact.clone(),
-            told: None,
-            at: now,
-            reminders: 0,
-            settled: None,
-            is_given_up: false,
-        });
+        let new = Recipient { contact: contact.clone(), at: now, ..Recipient::default() };
+        incident.recipients.push(new);
     }
 }
 
@@ -76,19 +70,62 @@ pub(super) fn pending(
     recipient: &Recipient,
     contact: &ContactPolicy,
 ) -> impl Iterator<Item = (NoticeKind, WallTime)> + use<> {
-    let first = recipient.told.is_none().then_some((NoticeKind::Down, recipient.at));
-    let next = match (incident.ended, recipient.told) {
-        (_, Some(NoticeKind::Up)) | (None, None) => None,
-        (Some(ended), _) => {
-            let is_wanted = contact.wants_recovery && keeps(MonitorRule::Recovery);
-            is_wanted.then_some((NoticeKind::Up, ended))
+    let given_up = recipient
+        .retry
+        .as_ref()
+        .filter(|it| recipient.is_given_up && recipient.told == Some(it.kind));
+    // What was given up is sent after all, as long as it is true (N13). Release 0.6 left no retry.
+    let is_revived = recipient.is_given_up
+        && recipient
+            .retry
+            .as_ref()
+            .is_none_or(|_| given_up.is_some_and(|it| it.pause_ms.is_some()));
+    let at = recipient.at;
+    let (first, next) = match (incident.ended, recipient.told) {
+        (None, None) => (Some((NoticeKind::Down, at)), None),
+        (None, Some(NoticeKind::Down)) if is_revived => (Some((NoticeKind::Down, at)), None),
+        (_, Some(NoticeKind::Up)) => {
+            (None, given_up.filter(|_| is_revived).map(|_| (NoticeKind::Up, at)))
         }
-        (None, Some(NoticeKind::Down | NoticeKind::StillDown | NoticeKind::Acknowledged)) => {
-            let time = recipient.settled.or(contact.repeat.map(|span| recipient.at.after(span)));
-            time.filter(|_| !is_acknowledged(incident)).map(|time| (NoticeKind::StillDown, time))
+        (Some(_), Some(NoticeKind::Down))
+            if given_up.is_some() && recipient.unconfirmed.is_none() =>
+        {
+            (None, None)
+        }
+        (Some(ended), told) => {
+            let is_wanted = contact.wants_recovery && keeps(MonitorRule::Recovery);
+            (
+                told.is_none().then_some((NoticeKind::Down, at)),
+                is_wanted.then_some((NoticeKind::Up, ended)),
+            )
+        }
+        (None, Some(_)) if is_acknowledged(incident) => {
+            let is_wanted = contact.wants_acknowledgement && !recipient.knows_acknowledgement;
+            (None, is_wanted.then_some((NoticeKind::Acknowledged, at)))
+        }
+        (None, Some(_)) => {
+            let time = recipient.settled.or(contact.repeat.map(|span| at.after(span)));
+            (None, time.map(|time| (NoticeKind::StillDown, time)))
         }
     };
     first.into_iter().chain(next)
+}
+
+/// The contacts that are told that `failing` does not work (N3): its `otherwise` and those that
+/// want to be, and if none of these works, all that have not declined.
+fn told_of_contact(record: &Record, config: &MonitorConfig, failing: &Name) -> Vec<Name> {
+    let otherwise = config.contacts.get(failing).and_then(|it| it.otherwise.as_ref());
+    let others = config.contacts.iter().filter(|(name, contact)| {
+        *name != failing && !contact.is_paused && contact.wants_failing_contacts != Some(false)
+    });
+    let first = others.clone().filter(|(name, contact)| {
+        contact.wants_failing_contacts == Some(true) || Some(*name) == otherwise
+    });
+    let first: Vec<_> = first.map(|(name, _)| name.clone()).collect();
+    match first.iter().all(|name| record.is_failing(name)) {
+        true => others.map(|(name, _)| name.clone()).collect(),
+        false => first,
+    }
 }
 
 fn is_acknowledged(incident: &Incident) -> bool {

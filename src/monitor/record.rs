@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::monitor::clock;
 use crate::monitor::config::{CheckMode, CheckPolicy, MonitorConfig, Name};
 use crate::monitor::identity::{ByEntry, EntryIdentity, FirstNames};
+use crate::monitor::message::SendFailure;
 use crate::monitor::time::WallTime;
 
 /// Most open incidents. A further one is opened when there is room.
@@ -304,7 +305,7 @@ impl NoticeKind {
 }
 
 /// How much one contact knows of one incident.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Recipient {
     /// The contact.
     pub contact: Name,
@@ -318,6 +319,62 @@ pub struct Recipient {
     pub settled: Option<WallTime>,
     /// Whether that last notice was given up (N3).
     pub is_given_up: bool,
+    /// The failures of the next notice, or of the one that was given up.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retry: Option<Retry>,
+    /// The last notice that may have arrived, although no answer says so (N2).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unconfirmed: Option<NoticeKind>,
+    /// The mail addresses that have not got the last notice (N10).
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missed_by: Vec<String>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub knows_acknowledgement: bool,
+}
+
+impl Recipient {
+    /// Its times, all of which are past.
+    fn times_mut(&mut self) -> impl Iterator<Item = &mut WallTime> {
+        let retry = self.retry.iter_mut().flat_map(|it| [&mut it.since, &mut it.last]);
+        retry.chain([&mut self.at]).chain(&mut self.settled)
+    }
+}
+
+/// The failures of one notice (N3).
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Retry {
+    pub kind: NoticeKind,
+    /// When it first failed, and when its last round ended.
+    pub since: WallTime,
+    pub last: WallTime,
+    /// How often all voters have failed.
+    pub rounds: u32,
+    /// The pause after `last`; none if it waits until the contact works again (N13).
+    pub pause_ms: Option<u64>,
+    /// How often it was sent without an answer (N11).
+    pub copies: u32,
+    /// How often it was taken up again after it was given up (N13).
+    pub revivals: u32,
+    /// Whether the provider rejected it in the last round.
+    pub is_rejected: bool,
+    /// Whether something else has reached the contact since it first failed.
+    pub is_overtaken: bool,
+}
+
+impl Retry {
+    pub(super) fn new(kind: NoticeKind, now: WallTime) -> Self {
+        Self {
+            kind,
+            since: now,
+            last: now,
+            rounds: 0,
+            pause_ms: Some(0),
+            copies: 0,
+            revivals: 0,
+            is_rejected: false,
+            is_overtaken: false,
+        }
+    }
 }
 
 /// Identifies an attempt to deliver: the term of its master, and a count within that term.
@@ -329,18 +386,92 @@ pub type AttemptId = (u64, u64);
 pub struct ContactState {
     /// The contact.
     pub name: Name,
-    /// The notices of the message that is being sent or has to be repeated, by incident number.
+    /// The messages that are being sent, or are about to pass to another voter.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub messages: Vec<OpenMessage>,
+    /// The notices of all `messages`. Release 0.6 knows one message at a time, and reads and writes
+    /// only this field and the next two.
     pub sending: Vec<(u64, NoticeKind)>,
-    /// The attempt whose outcome is not known yet.
+    /// The attempt that carries exactly these notices, if there is one.
     pub attempt: Option<AttemptId>,
-    /// Whether an earlier attempt may have delivered these notices (N2).
+    /// Whether another attempt may have delivered them.
     pub is_repetition: bool,
     /// When the latest messages were delivered, oldest first (N4).
     pub delivered: Vec<WallTime>,
-    /// The failures since the last success (N3).
+    /// The rounds in which no voter could deliver, since the last success (N3).
     pub failures: Option<FailureStreak>,
-    /// How many notices were never delivered.
+    /// The voters whose last attempt failed, the latest last (N8).
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unable: Vec<UnableSender>,
+    /// The mail addresses that the server did not accept last time (N10).
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub addresses: Vec<AddressFailure>,
+    /// How many notices were given up.
     pub given_up: u64,
+}
+
+impl ContactState {
+    /// Derives the fields that release 0.6 reads from `messages`.
+    pub(super) fn summarize(&mut self) {
+        let all = self.messages.iter().flat_map(|message| &message.notices).copied();
+        self.sending = all.filter(|(_, kind)| *kind != NoticeKind::Acknowledged).collect();
+        (self.attempt, self.is_repetition) = match &self.messages[..] {
+            [one] if one.notices == self.sending => {
+                (one.attempt.as_ref().map(|it| it.id), one.is_repetition)
+            }
+            _ => (None, !self.sending.is_empty()),
+        };
+    }
+
+    /// Its times, all of which are past.
+    fn times_mut(&mut self) -> impl Iterator<Item = &mut WallTime> {
+        let streaks =
+            self.addresses.iter_mut().map(|it| &mut it.failures).chain(&mut self.failures);
+        let failed = streaks.flat_map(|it| [&mut it.since, &mut it.last]);
+        failed.chain(self.unable.iter_mut().map(|it| &mut it.at)).chain(&mut self.delivered)
+    }
+}
+
+/// Notices that are sent together. They stay the same from one voter to the next, and so does the
+/// id of their message (N8).
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct OpenMessage {
+    /// By incident number.
+    pub notices: Vec<(u64, NoticeKind)>,
+    /// The one mail address that it is for, if the others have these notices.
+    pub only: Option<String>,
+    /// Whether an earlier attempt may have delivered them (N2).
+    pub is_repetition: bool,
+    /// The senders of its earlier attempts, and the most telling of their failures.
+    pub failed_on: Vec<Name>,
+    pub failure: Option<SendFailure>,
+    /// The attempt whose outcome is not known yet.
+    pub attempt: Option<SendAttempt>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct SendAttempt {
+    pub id: AttemptId,
+    /// The voter that makes it; empty if that was a master of release 0.6.
+    pub sender: Name,
+    /// How long it may take to reach the server, if another voter could try next.
+    pub reach_within_ms: Option<u64>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct UnableSender {
+    pub node: Name,
+    pub at: WallTime,
+    pub reason: Arc<str>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct AddressFailure {
+    pub address: String,
+    /// Whether it was refused for good. It is then only tried with the next notice.
+    pub is_refused: bool,
+    pub failures: FailureStreak,
 }
 
 /// Consecutive failures to deliver to one contact.
@@ -354,6 +485,9 @@ pub struct FailureStreak {
     pub count: u32,
     /// The pause after the last one, in milliseconds.
     pub pause_ms: u64,
+    /// The part of it that the provider has asked for, which new notices wait for too.
+    #[serde(default)]
+    pub asked_ms: u64,
     /// The reason of the last one.
     pub reason: Arc<str>,
 }
@@ -400,6 +534,31 @@ impl Record {
         self.index_of(number).map(|index| &self.incidents[index])
     }
 
+    /// The attempts whose outcome is not known.
+    pub fn attempts(&self) -> impl Iterator<Item = (&ContactState, &OpenMessage, &SendAttempt)> {
+        self.contacts.iter().flat_map(|state| {
+            state.messages.iter().filter_map(move |it| Some((state, it, it.attempt.as_ref()?)))
+        })
+    }
+
+    /// Whether `contact` is an open incident (N3).
+    pub fn is_failing(&self, contact: &Name) -> bool {
+        self.open_incidents().any(|incident| incident.subject.is_contact(contact))
+    }
+
+    /// Takes over the messages that a master of release 0.6 has left.
+    pub(super) fn adopt_messages(&mut self) {
+        for state in self.contacts.iter_mut().filter(|it| it.messages.is_empty()) {
+            let attempt = |id| SendAttempt { id, sender: Name::default(), reach_within_ms: None };
+            state.messages.extend((!state.sending.is_empty()).then(|| OpenMessage {
+                notices: state.sending.clone(),
+                is_repetition: state.is_repetition,
+                attempt: state.attempt.map(attempt),
+                ..OpenMessage::default()
+            }));
+        }
+    }
+
     pub(super) fn index_of(&self, number: u64) -> Option<usize> {
         self.incidents.binary_search_by_key(&number, |incident| incident.number).ok()
     }
@@ -443,17 +602,8 @@ impl Record {
         for incident in &mut self.incidents {
             visit(&mut incident.since);
             incident.ended.iter_mut().for_each(&mut visit);
-            for recipient in &mut incident.recipients {
-                visit(&mut recipient.at);
-                recipient.settled.iter_mut().for_each(&mut visit);
-            }
+            incident.recipients.iter_mut().flat_map(Recipient::times_mut).for_each(&mut visit);
         }
-        for contact in &mut self.contacts {
-            contact.delivered.iter_mut().for_each(&mut visit);
-            if let Some(failures) = &mut contact.failures {
-                visit(&mut failures.since);
-                visit(&mut failures.last);
-            }
-        }
+        self.contacts.iter_mut().flat_map(ContactState::times_mut).for_each(&mut visit);
     }
 }

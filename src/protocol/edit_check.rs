@@ -101,9 +101,6 @@ pub(crate) fn judge_attachment(
     if !voter.is_storage_writable() {
         return Err(Rejection::StorageFailed);
     }
-    if !voter.activity.is_acting() {
-        return Err(Rejection::NotMaster { master: None });
-    }
     if changed.position != old.position && voter.keeps(Rule::AttachmentKeepsEdit) {
         return Err(Rejection::EditPending);
     }

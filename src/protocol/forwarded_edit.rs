@@ -64,7 +64,10 @@ impl Node {
         };
         // A handover waits for a settled document, so attachments must not keep it waiting.
         let judged = if master.is_settled() && master.plan.is_none() {
-            edit_check::judge_attachment(&self.voter, document)
+            match master.held_until(&self.voter) {
+                Some(_) => edit_check::judge_attachment(&self.voter, document),
+                None => Err(Rejection::NotMaster { master: None }),
+            }
         } else {
             Err(Rejection::EditPending)
         };

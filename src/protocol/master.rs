@@ -88,6 +88,17 @@ impl Master {
         self.lease_renewal.lease_left(voter, now)
     }
 
+    /// Until when it holds the lease with a document of its own term, acting or not (N9).
+    pub(crate) fn held_until(&self, voter: &NodeState) -> Option<Moment> {
+        match voter.activity {
+            Activity::Acting { until, .. } => Some(until),
+            Activity::Idle if voter.is_suspended() && self.replication.is_established() => {
+                self.lease_renewal.acting_until(voter).filter(|_| !self.has_planned_stop())
+            }
+            Activity::Idle | Activity::Stopping { .. } => None,
+        }
+    }
+
     /// The state on which the decision about an edit with `members` depends.
     pub(crate) fn master_context(
         &self,

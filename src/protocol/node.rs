@@ -257,6 +257,27 @@ impl Node {
         }
     }
 
+    /// The term in which this node may commit attachments, and until when, whether or not it acts
+    /// (N9).
+    pub fn held_lease(&self) -> Option<(Term, Moment)> {
+        match &self.role {
+            Role::Master(master) => Some((master.term(), master.held_until(&self.voter)?)),
+            Role::Follower(_) | Role::Candidate(_) => None,
+        }
+    }
+
+    /// The master, or the winner of a term in which nothing acts.
+    pub fn lease_holder(&self, now: Moment) -> Option<NodeId> {
+        if let Some(master) = &self.cluster_view.master {
+            return Some(master.id.clone());
+        }
+        if self.held_lease().is_some_and(|(_, until)| !now.may_have_reached(until)) {
+            return Some(self.voter.me.clone());
+        }
+        let promise = self.voter.running_promise(now).filter(|_| self.voter.is_suspended())?;
+        (promise.term == self.committed().position.term).then(|| promise.holder.clone())
+    }
+
     // ---- state reports -----------------------------------------------------------------------
 
     fn greet(&mut self, now: Moment, to: &NodeId) {

@@ -7,10 +7,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::monitor::command::MonitorCommand;
 use crate::monitor::config::Name;
+use crate::monitor::dispatch::PermitRequest;
 use crate::monitor::message::Receipt;
 use crate::monitor::observation::ProbeResult;
 use crate::monitor::reports::ObservationBatch;
-use crate::protocol::types::Position;
+use crate::protocol::types::{Position, Term};
 use crate::wire::codec::{WireError, quoted};
 
 /// The name of these sessions in TLS (ALPN). A release that does not know it selects none.
@@ -22,7 +23,7 @@ pub const PROTOCOL: &[u8] = b"quorate-monitor/1";
 pub enum LinkRequest {
     /// Its observations. Not answered.
     Observations(ObservationBatch),
-    /// The outcome of an attempt that it made as master, and could not commit. Not answered.
+    /// The outcome of an attempt that it made, as master or for one. Not answered.
     Receipt(Receipt),
     /// For the master: record this.
     Command(MonitorCommand),
@@ -39,6 +40,20 @@ pub enum LinkRequest {
     Forward(MonitorCommand),
     /// The bytes are a question for the uptime history.
     History,
+    /// For the master of `term`: may the caller write to a provider, for this attempt or for an
+    /// errand (N9)?
+    Permit { term: Term, attempt: Option<PermitRequest> },
+    /// From the master of `term`: do this under its lease (N8).
+    Errand { term: Term, errand: Errand, reach_within_ms: Option<u64> },
+}
+
+/// A request to a provider that the record does not announce.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Errand {
+    Heartbeat,
+    /// Send the open alerts to this contact again.
+    Refresh(Name),
 }
 
 /// The answer to a question.
@@ -54,6 +69,10 @@ pub enum LinkAnswer {
     Record(RecordCopy),
     /// The bytes are the answer of the uptime history.
     History,
+    /// The lease lasts at least this long from now on.
+    Permit { for_ms: u64 },
+    /// The errand has succeeded.
+    Done,
     /// It cannot be done, for this reason.
     Refused(String),
     /// It cannot be done now, for this reason.

@@ -195,7 +195,7 @@ pub struct NoticeReport {
     pub contact: String,
     /// `down`, `still-down` or `up`.
     pub state: String,
-    /// `delivered`, `due` or `given-up`.
+    /// `delivered`, `partly-delivered` (not to every mail address), `due` or `given-up`.
     pub delivery: String,
     /// When it was delivered or given up, or since when it is due.
     pub time: String,

@@ -146,6 +146,45 @@ fn a_message_whose_master_died_before_the_answer_comes_again_with_its_id_and_a_m
 }
 
 #[test]
+fn a_master_without_the_secret_file_has_another_voter_send_alerts_and_heartbeats() {
+    let mut cluster = Cluster::of(3);
+    let (master, term) = cluster.settles();
+    let shop = Shop::watched_by(&cluster.nodes[0]);
+    let switch = TcpListener::bind("127.0.0.1:0").unwrap();
+    switch.set_nonblocking(true).unwrap();
+    // Each node may read only the files beside its own node.yaml.
+    let other = ["alpha", "bravo"].into_iter().find(|name| *name != master).unwrap();
+    let secrets = cluster.node(other).home.join("secrets");
+    fs::create_dir_all(&secrets).unwrap();
+    let hook = format!("{}/hook", shop.url);
+    fs::write(secrets.join("hook"), &hook).unwrap();
+    fs::write(secrets.join("switch"), format!("http://{}/", switch.local_addr().unwrap())).unwrap();
+    let file = |name: &str| format!("{{url: {{file: {}}}}}", secrets.join(name).display());
+    edit(&cluster.nodes[0], |text| {
+        text.replace(&format!("\"{hook}\""), &file("hook"))
+            + &format!("heartbeat: {}\n", file("switch").replace("}}", "}, every: 10s}"))
+    });
+    shop.set_down(true);
+    assert_eq!(shop.is_told(&["down"])[0].1["repetition"], false);
+    eventually("the other voter has sent it", || cluster.node(other).log().find("sent to hook"));
+    shop.set_down(false);
+    shop.is_told(&["down", "up"]);
+    eventually("the heartbeat is requested", || switch.accept().ok());
+    assert_eq!(cluster.settles(), (master, term));
+}
+
+#[test]
+fn an_outage_is_reported_while_maintenance_stops_everything() {
+    let cluster = Cluster::of(3);
+    cluster.settles();
+    let shop = Shop::watched_by(&cluster.nodes[0]);
+    cluster.nodes[0].ask(&["maintenance", "on", "--stop"]).printed();
+    shop.set_down(true);
+    shop.is_told(&["down"]);
+    cluster.nodes[2].ask(&["ack", "läden"]).printed();
+}
+
+#[test]
 fn an_open_incident_survives_a_recovery_and_a_join() {
     let mut cluster = Cluster::of(2);
     cluster.settles();

@@ -62,6 +62,7 @@ pub struct Driver {
     state_writer: StateWriter,
     alarm: BootTimer,
     acting: ActingWindow,
+    lease: ActingWindow,
     snapshot_cell: SnapshotCell,
     counters: Counters,
     confirmation: Mutex<Option<confirmation::HeardCommit>>,
@@ -131,6 +132,7 @@ impl Driver {
             state_writer,
             alarm: BootTimer::new()?,
             acting: ActingWindow::default(),
+            lease: ActingWindow::default(),
             snapshot_cell,
             counters: Counters::default(),
             confirmation: Mutex::default(),
@@ -309,6 +311,12 @@ impl Driver {
         &self.acting
     }
 
+    /// Whether this node holds the lease, even if nothing may act under it. Monitoring needs no
+    /// more (N9). Readable without the lock.
+    pub fn lease(&self) -> &ActingWindow {
+        &self.lease
+    }
+
     /// The progress of the election loop, readable without the lock.
     pub fn loop_progress(&self) -> &LoopProgress {
         &self.loop_progress
@@ -361,6 +369,10 @@ impl Driver {
     fn apply_effects(&self, core: &mut Core, now: Moment, effects: Effects) -> Vec<Input> {
         let Effects { orders, persist, mail, answers, events, left, wake } = effects;
         let stopped = self.execute(core, now, &orders);
+        match core.node.held_lease() {
+            Some((term, until)) => self.lease.open(term, until),
+            None => self.lease.close(),
+        }
         self.note_hold_off(core);
         if let Some(record) = persist {
             self.state_writer.put(record);

@@ -8,7 +8,7 @@ use std::time::Duration;
 use crate::protocol::membership::MemberRole;
 use crate::protocol::node::Node;
 use crate::protocol::status::StatusSummary;
-use crate::protocol::types::Moment;
+use crate::protocol::types::{Moment, NodeId};
 
 /// This node's role according to the committed document; it only changes with that.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -45,13 +45,19 @@ pub struct Snapshot {
     pub summary: StatusSummary,
     /// Its configured role.
     pub place: ConfiguredRole,
+    /// The node that holds the lease, whether or not anything acts under it.
+    pub lease_holder: Option<NodeId>,
 }
 
 impl Snapshot {
     /// The snapshot of `node` at `now`.
     #[must_use]
     pub fn of(node: &Node, now: Moment) -> Self {
-        Self { summary: node.summary(now), place: ConfiguredRole::of(node) }
+        Self {
+            summary: node.summary(now),
+            place: ConfiguredRole::of(node),
+            lease_holder: node.lease_holder(now),
+        }
     }
 }
 

@@ -143,7 +143,7 @@ impl ProbeSnapshot {
     }
 
     fn judge_backup(&self) -> ProbeAnswer {
-        let Snapshot { summary, place } = &*self.snapshot;
+        let Snapshot { summary, place, .. } = &*self.snapshot;
         match (self.acting, summary.current_role, &summary.master) {
             (Some(_), _, _) => return no("it is the master"),
             (None, CurrentRole::Follower, Some(_)) => {}
@@ -175,7 +175,7 @@ impl ProbeSnapshot {
     }
 
     fn judge_readiness(&self) -> ProbeAnswer {
-        let Snapshot { summary, place } = &*self.snapshot;
+        let Snapshot { summary, place, .. } = &*self.snapshot;
         match &summary.master {
             _ if summary.is_storage_failed => storage_failed(),
             _ if place.role.is_none() => no("cluster.yaml does not name it"),

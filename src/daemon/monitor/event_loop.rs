@@ -13,9 +13,11 @@ use crate::daemon::monitor::mastership::MonitorMastership;
 use crate::daemon::monitor::prober::Prober;
 use crate::daemon::monitor::recorder::Recorder;
 use crate::daemon::monitor::report_links::{RECEIPTS_KEPT, ReportLinks};
+use crate::daemon::monitor::sending;
 use crate::daemon::monitor::service::Monitor;
 use crate::monitor::command::MonitorCommand;
 use crate::monitor::config::Name;
+use crate::monitor::dispatch::PermitRequest;
 use crate::monitor::message::Receipt;
 use crate::monitor::observation::{ProbeOutcome, ProbeResult};
 use crate::monitor::reports::ObservationBatch;
@@ -40,6 +42,8 @@ pub(super) enum LoopInput {
     Sent(Receipt),
     /// An attempt of another node has ended.
     PeerSent(Receipt),
+    /// This voter asks whether it may write for an attempt. Only a master answers.
+    Permit(Name, PermitRequest, Sender<bool>),
     /// A command for the master. The sender is dropped if this node is none, or ceases to be.
     Command(MonitorCommand, Sender<LinkAnswer>),
     /// The daemon is about to stop. The sender is dropped once no attempt is under way.
@@ -104,10 +108,10 @@ impl MonitorLoop<'_> {
 
     /// Follows the committed document, and this node's mastership.
     fn follow(&mut self) {
-        // In this order: a master acts only once the document of its own term is committed, and
-        // that has everything that its predecessors have committed (M7).
+        // In this order: a master holds the lease only once the document of its own term is
+        // committed, and that has everything that its predecessors have committed (M7).
         let driver = &self.monitor.driver;
-        let acting = driver.acting().term_at(clock::now());
+        let acting = driver.lease().term_at(clock::now());
         let before = std::mem::replace(&mut self.committed, self.monitor.committed());
         if before.document.revision != self.committed.document.revision {
             self.configure();
@@ -116,6 +120,7 @@ impl MonitorLoop<'_> {
         if !Arc::ptr_eq(&before, &self.committed) {
             let events = events::of_change(&before.shown.record, &self.committed.shown.record);
             events.into_iter().for_each(|event| driver.report_event(event));
+            sending::follow(self.monitor, &before, &self.committed);
             self.prober.hurry_dissent(&before, &self.committed, self.monitor.now());
         }
         let acting = acting.filter(|term| *term == self.committed.document.position.term);
@@ -151,6 +156,12 @@ impl MonitorLoop<'_> {
                 self.keep(receipt);
             }
             LoopInput::PeerSent(receipt) => self.keep(receipt),
+            LoopInput::Permit(node, request, answer) => {
+                if let Some(mastership) = &mut self.mastership {
+                    // One slot: this fails only if that voter has stopped waiting.
+                    answer.try_send(mastership.permit(&node, request)).ok();
+                }
+            }
             LoopInput::Command(command, answer) => {
                 // It may be about a check that was committed a moment ago.
                 self.follow();

@@ -2,9 +2,12 @@
 
 use std::time::Duration;
 
+use log::Level;
+
+use crate::daemon::events::logger::repeated;
 use crate::daemon::events::{DaemonEvent, Severity};
 use crate::monitor::message::{ContactMessage, NoticeOutcome, SendOutcome};
-use crate::monitor::record::{ContactState, Incident, Record};
+use crate::monitor::record::{AddressFailure, ContactState, Incident, Record};
 use crate::settings::duration;
 use crate::system::clock;
 use crate::wire::codes::monitoring as codes;
@@ -67,7 +70,14 @@ fn of_contact(old: &ContactState, new: &ContactState) -> Vec<DaemonEvent> {
     let given_up = new.given_up.checked_sub(old.given_up).filter(|count| *count > 0).map(|count| {
         warning(codes::DELIVERY_GIVEN_UP, format!("notices for {name} were given up: {count}"))
     });
-    change.into_iter().chain(given_up).collect()
+    let is_new =
+        |it: &&AddressFailure| old.addresses.iter().all(|known| known.address != it.address);
+    let refused = new.addresses.iter().filter(is_new).map(|it| {
+        let message =
+            format!("a mail to {name} did not reach {}: {}", it.address, it.failures.reason);
+        warning(codes::DELIVERY_FAILED, message)
+    });
+    change.into_iter().chain(refused).chain(given_up).collect()
 }
 
 /// A sentence for each of the first incidents, and one for the rest.
@@ -96,7 +106,7 @@ fn ending(incident: &Incident) -> String {
     format!("{} {state} after {span}", incident.subject)
 }
 
-/// Logs what a contact has accepted. Failures become events once they are committed.
+/// Logs the outcome of an attempt. A failure becomes an event once all voters have failed.
 pub(super) fn log_delivery(message: &ContactMessage, outcome: &SendOutcome) {
     let all = message.notices.iter().enumerate();
     let mut delivered = all.filter(|(index, _)| *outcome.of(*index) == NoticeOutcome::Delivered);
@@ -105,6 +115,9 @@ pub(super) fn log_delivery(message: &ContactMessage, outcome: &SendOutcome) {
         let more = Some(delivered.count()).filter(|count| *count > 0);
         let more = more.map(|count| format!(", and {count} more"));
         log::info!("sent to {}: {subject} {state}{}", message.contact, more.unwrap_or_default());
+    }
+    if let Some(failure) = outcome.failure() {
+        repeated(Level::Info, format!("not sent to {}: {}", message.contact, failure.reason));
     }
 }
 

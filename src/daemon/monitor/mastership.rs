@@ -1,36 +1,31 @@
-//! Drives the coordinator while this node acts as master: commits its record as the attachment of
+//! Drives the coordinator while this node holds the lease: commits its record as the attachment of
 //! the document (N1), and sends what that announces while the lease lasts (N2).
 
 use std::mem;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, TryRecvError};
-use log::Level;
 
 use crate::daemon::core::driver::Driver;
-use crate::daemon::events::logger::repeated;
 use crate::daemon::monitor::committed::CommittedState;
-use crate::daemon::monitor::contact::{self, SendContext, SendPurpose};
-use crate::daemon::monitor::event_loop::LoopInput;
+use crate::daemon::monitor::errands::Errands;
 use crate::daemon::monitor::events;
+use crate::daemon::monitor::sending;
 use crate::daemon::monitor::service::Monitor;
 use crate::monitor::command::MonitorCommand;
+use crate::monitor::config::Name;
 use crate::monitor::coordinator::Coordinator;
-use crate::monitor::delivery;
-use crate::monitor::message::{ContactMessage, Receipt, SendFailure, SendFailureKind, SendOutcome};
-use crate::monitor::record::AttemptId;
+use crate::monitor::dispatch::PermitRequest;
+use crate::monitor::message::Receipt;
 use crate::monitor::time::{LocalTime, Now};
 use crate::protocol::durable::Document;
 use crate::protocol::effects::{ClientReply, ClientRequest, EditOutcome};
 use crate::protocol::types::Term;
 use crate::settings::monitoring::Monitoring;
-use crate::system::clock;
-use crate::system::thread::lock;
-use crate::system::thread::spawn;
 use crate::wire::attachment;
 use crate::wire::hello::FeatureLevel;
-use crate::wire::monitor_link::LinkAnswer;
+use crate::wire::monitor_link::{Errand, LinkAnswer};
 
 /// The time between two steps of the coordinator if nothing has changed.
 const STEP_INTERVAL: Duration = Duration::from_secs(1);
@@ -61,9 +56,7 @@ pub(super) struct MonitorMastership {
     /// The clients whose commands are only in the draft.
     clients: Vec<Sender<LinkAnswer>>,
     draining: Option<Sender<()>>,
-    /// Held while something is sent to a receiver that gets refreshes, so that a refresh does not
-    /// overtake the end of an incident.
-    refresh_order: Arc<Mutex<()>>,
+    errands: Errands,
 }
 
 impl MonitorMastership {
@@ -72,14 +65,19 @@ impl MonitorMastership {
         let (term, now) = (committed.document.position.term, monitor.now());
         Self {
             monitor: Arc::clone(monitor),
-            coordinator: Coordinator::new(term.0, Arc::clone(&committed.record), now),
+            coordinator: Coordinator::new(
+                term.0,
+                monitor.node.clone(),
+                Arc::clone(&committed.record),
+                now,
+            ),
             may_step: now.local,
             next_step: now.local,
             next_refresh: now.local.after(REFRESH_INTERVAL / 2),
             proposal: None,
             clients: Vec::new(),
             draining: None,
-            refresh_order: Arc::default(),
+            errands: Errands::default(),
         }
     }
 
@@ -104,6 +102,10 @@ impl MonitorMastership {
     pub(super) fn receive(&mut self, committed: &CommittedState, receipt: &Receipt) {
         self.coordinator.receive(committed.config(), receipt, self.monitor.now());
         self.hurry();
+    }
+
+    pub(super) fn permit(&mut self, node: &Name, request: PermitRequest) -> bool {
+        self.coordinator.permit(node, request, self.monitor.now())
     }
 
     pub(super) fn command(
@@ -134,8 +136,7 @@ impl MonitorMastership {
             self.step(committed, now);
         }
         if let Some(settings) = committed.monitoring() {
-            self.send_heartbeat(settings, now);
-            self.refresh(settings, now);
+            self.start_errands(settings, now);
         }
         if self.proposal.is_some() { now.local.after(COMMIT_POLL) } else { self.next_step }
     }
@@ -144,6 +145,8 @@ impl MonitorMastership {
         let monitor = &self.monitor;
         let windows = committed.settings.as_ref().map(|(_, windows)| windows.active(now.wall));
         let windows = windows.unwrap_or_default();
+        let voters = committed.document.config.members.voters();
+        self.coordinator.set_voters(voters.map(|it| it.id.as_str().into()).collect());
         self.coordinator.step(committed.config(), &monitor.reports(), &windows, now);
         self.may_step =
             now.local.after(commit_pause(&self.monitor.driver, &committed.document) / 4);
@@ -176,7 +179,8 @@ impl MonitorMastership {
                 answer(mem::take(clients), &LinkAnswer::Recorded(position));
                 self.coordinator.proposal_committed();
                 for (attempt, message) in self.coordinator.release(now) {
-                    self.send(committed, attempt, message);
+                    let master = self.monitor.driver.name();
+                    sending::begin(&self.monitor, committed, master, (&attempt, message));
                 }
             }
             Ok(_) | Err(TryRecvError::Disconnected) => {
@@ -190,83 +194,24 @@ impl MonitorMastership {
         true
     }
 
-    fn send(&self, committed: &CommittedState, attempt: AttemptId, message: ContactMessage) {
-        let order = Arc::clone(&self.refresh_order);
-        let found = committed.monitoring().and_then(|it| Some((it, it.contact(&message.contact)?)));
-        let started = found.ok_or("it was removed".to_owned()).and_then(|(settings, contact)| {
-            let contact = Arc::clone(contact);
-            self.start(settings, move |monitor, context| {
-                let _in_order = contact.needs_refresh().then(|| lock(&order));
-                let outcome = contact::send(&contact, &message, context);
-                events::log_delivery(&message, &outcome);
-                monitor.deliver(LoopInput::Sent(Receipt { attempt, outcome }));
-            })
-        });
-        if let Err(reason) = started {
-            let (kind, retry_after_ms) = (SendFailureKind::Temporary, None);
-            let outcome = SendOutcome::of_all(Err(SendFailure { kind, reason, retry_after_ms }));
-            self.monitor.deliver(LoopInput::Sent(Receipt { attempt, outcome }));
-        }
-    }
-
-    /// Tells the dead man's switch that the cluster is watching (N6).
-    fn send_heartbeat(&mut self, settings: &Arc<Monitoring>, now: Now) {
-        let complain = |why| repeated(Level::Warn, format!("`heartbeat` was not sent: {why}"));
+    /// Tells the dead man's switch that the cluster is watching (N6), and receivers that forget
+    /// alerts which ones are open.
+    fn start_errands(&mut self, settings: &Monitoring, now: Now) {
+        let mut due = Vec::new();
         if settings.heartbeat.iter().any(|it| self.coordinator.take_heartbeat(it.every, now)) {
-            let started = self.start(settings, move |_, context| {
-                let mut heartbeat = context.settings.heartbeat.iter();
-                heartbeat
-                    .try_for_each(|it| contact::heartbeat(it, context))
-                    .unwrap_or_else(complain);
+            due.push(Errand::Heartbeat);
+        }
+        if now.local >= self.next_refresh {
+            self.next_refresh = now.local.after(REFRESH_INTERVAL);
+            let forgetful = settings.contacts.iter().filter(|contact| {
+                contact.needs_refresh() && !settings.config.contacts[&contact.name].is_paused
             });
-            started.unwrap_or_else(complain);
+            due.extend(forgetful.map(|contact| Errand::Refresh(contact.name.clone())));
         }
-    }
-
-    fn refresh(&mut self, settings: &Arc<Monitoring>, now: Now) {
-        let is_busy = Arc::strong_count(&self.refresh_order) > 1;
-        if now.local < self.next_refresh || is_busy {
-            return;
-        }
-        self.next_refresh = now.local.after(REFRESH_INTERVAL);
-        let complain = |why| repeated(Level::Warn, format!("alerts were not refreshed: {why}"));
-        for contact in &settings.contacts {
-            if !contact.needs_refresh() || settings.config.contacts[&contact.name].is_paused {
-                continue;
-            }
-            let (contact, order) = (Arc::clone(contact), Arc::clone(&self.refresh_order));
-            let started = self.start(settings, move |monitor, context| {
-                let _in_order = lock(&order);
-                let message = delivery::refresh(&monitor.committed().record, &contact.name);
-                let outcome = message.map(|message| contact::send(&contact, &message, context));
-                if let Some(failure) = outcome.as_ref().and_then(SendOutcome::failure) {
-                    complain(format!("{}: {}", contact.name, failure.reason));
-                }
-            });
-            started.unwrap_or_else(complain);
-        }
-    }
-
-    /// Runs `body` on a thread that may send for as long as this node acts in this term (N2).
-    fn start(
-        &self,
-        settings: &Arc<Monitoring>,
-        body: impl FnOnce(&Monitor, &SendContext<'_>) + Send + 'static,
-    ) -> Result<(), String> {
-        let (monitor, settings) = (Arc::clone(&self.monitor), Arc::clone(settings));
         let term = self.term();
-        let started = spawn("alert", move || {
-            let context = SendContext {
-                settings: &settings,
-                node: &monitor.node,
-                probes: &monitor.probe_context(),
-                may_send: &|| monitor.driver.acting().term_at(clock::now()) == Some(term),
-                reach_within: None,
-                purpose: SendPurpose::Alert,
-            };
-            body(&monitor, &context);
-        });
-        started.map(drop).map_err(|error| format!("no thread to send it: {error}"))
+        for errand in due {
+            self.errands.start(&self.monitor, term, self.coordinator.senders(), errand);
+        }
     }
 }
 

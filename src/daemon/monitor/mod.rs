@@ -10,6 +10,8 @@ mod event_loop;
 mod prober;
 mod report_links;
 mod mastership;
+mod sending;
+mod errands;
 mod requests;
 mod events;
 mod recorder;

@@ -62,6 +62,22 @@ pub fn of_cluster(view: &MonitorView) -> Vec<ObstacleReport> {
                 format!("messages to {name} have failed since {}: {reason}", time(*since));
             add(&mut found, codes::CONTACT_BROKEN, message);
         }
+        for address in &contact.addresses {
+            let (address, FailureStreak { since, reason, .. }) =
+                (&address.address, &address.failures);
+            let message = format!(
+                "mail to {name} has not reached {address} since {}: {reason}",
+                time(*since)
+            );
+            add(&mut found, codes::CONTACT_BROKEN, message);
+        }
+        let is_passed_on = contact.failures.is_none() && contact.messages.is_empty();
+        for sender in contact.unable.iter().filter(|_| is_passed_on) {
+            let (node, at, reason) = (&sender.node, time(sender.at), &sender.reason);
+            let message =
+                format!("{node} could not send to {name} at {at}, so other voters do: {reason}");
+            add(&mut found, codes::CONTACT_BROKEN, message);
+        }
         if contact.given_up > 0 {
             let count = names::count(contact.given_up.try_into().unwrap_or(usize::MAX), "notice");
             add(&mut found, codes::NOTICES_LOST, format!("{count} never reached {name}"));

@@ -36,8 +36,8 @@ pub(super) fn run(monitor: &Monitor, stopped: &Receiver<()>) {
         if monitor.own_confirmation(now).is_some_and(|own| !own.is_overdue(now)) {
             let own = monitor.committed().document.position;
             lock(&monitor.relayed).take_if(|copy| copy.state.position <= own);
-        } else if snapshot.summary.master.is_some() || snapshot.summary.has_quorum {
-            let master = snapshot.summary.master.as_ref().map(|master| master.as_str());
+        } else if snapshot.lease_holder.is_some() || snapshot.summary.has_quorum {
+            let master = snapshot.lease_holder.as_ref().map(|master| master.as_str());
             let last = lock(&monitor.relayed).as_ref().map(|copy| copy.peer.clone());
             // The master comes last: it is usually the one that cannot be reached.
             let mut peers = monitor.other_voters();

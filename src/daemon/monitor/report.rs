@@ -110,6 +110,7 @@ pub fn incident(view: &MonitorView, incident: &Incident) -> IncidentReport {
         delivery: String::from(match recipient.told {
             None => "due",
             Some(_) if recipient.is_given_up => "given-up",
+            Some(_) if !recipient.missed_by.is_empty() => "partly-delivered",
             Some(_) => "delivered",
         }),
         time: time(recipient.at),

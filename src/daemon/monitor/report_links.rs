@@ -13,6 +13,7 @@ use crate::daemon::monitor::committed::CommittedState;
 use crate::daemon::monitor::service::Monitor;
 use crate::daemon::network::session::{Session, SessionError};
 use crate::monitor::config::{CONTACTS_MAX, Name};
+use crate::monitor::dispatch::MESSAGES_MAX;
 use crate::monitor::message::Receipt;
 use crate::monitor::observation::Observation;
 use crate::monitor::reports::{BATCH_INTERVAL, ObservationBatch};
@@ -23,7 +24,7 @@ use crate::system::thread::spawn;
 use crate::wire::monitor_link::{self, LinkRequest};
 
 /// How many receipts a node remembers.
-pub(super) const RECEIPTS_KEPT: usize = 2 * CONTACTS_MAX;
+pub(super) const RECEIPTS_KEPT: usize = MESSAGES_MAX * CONTACTS_MAX;
 /// Most observations in one frame.
 const BATCH_MAX: usize = 100;
 

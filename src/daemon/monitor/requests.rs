@@ -162,8 +162,8 @@ impl Monitor {
         if let Some(failure) = contact::send(contact, &message, &context).failure() {
             return Err(failure.reason.clone());
         }
-        let mut states = committed.record.contacts.iter();
-        if states.any(|state| state.name == contact.name && state.failures.is_some())
+        let mut states = committed.record.contacts.iter().filter(|it| it.name == contact.name);
+        if states.any(|it| it.failures.is_some() || !it.addresses.is_empty() || it.given_up > 0)
             && let Err(error) = self.command(MonitorCommand::ContactWorks(contact.name.clone()))
         {
             log::warn!("{name} works, but still counts as failing: {error}");
@@ -221,7 +221,7 @@ impl Monitor {
         request: &LinkRequest,
         limit: Duration,
     ) -> Result<(LinkAnswer, Vec<u8>), String> {
-        let known = self.driver.snapshot().summary.master.as_ref().map(|it| it.as_str().into());
+        let known = self.driver.snapshot().lease_holder.as_ref().map(|it| it.as_str().into());
         let now = self.now().local;
         let confirming = self.own_confirmation(now).filter(|it| !it.is_overdue(now));
         let master: Name = confirming.map(|it| it.master).or(known).ok_or(NO_MASTER)?;
@@ -282,6 +282,12 @@ impl Monitor {
                 let answer = answer.recv_timeout(ANSWER_LIMIT);
                 answer.unwrap_or_else(|_| LinkAnswer::Unavailable(NO_MASTER.into()))
             }
+            LinkRequest::Permit { term, attempt } => self.permit(peer, term, attempt),
+            LinkRequest::Errand { term, errand, reach_within_ms } => {
+                let limit = reach_within_ms.map(Duration::from_millis);
+                let done = self.run_errand((term, peer), &errand, limit);
+                done.map_or_else(LinkAnswer::Unavailable, |()| LinkAnswer::Done)
+            }
             LinkRequest::Probe(name) => {
                 let body = String::from_utf8_lossy(bytes);
                 let settings = self.settings_with(&body, &name);
@@ -333,6 +339,6 @@ fn log_secret_files(body: &str, check: &Check, author: &str) {
 }
 
 /// Why an answer is not the expected one.
-fn failure_of(answer: Result<(LinkAnswer, Vec<u8>), String>) -> String {
+pub(super) fn failure_of(answer: Result<(LinkAnswer, Vec<u8>), String>) -> String {
     answer.map_or_else(|why| why, |(answer, _)| answer.into_failure())
 }

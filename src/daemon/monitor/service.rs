@@ -193,10 +193,12 @@ impl Monitor {
     /// When this node last knew first-hand that its committed document was the latest.
     pub(super) fn own_confirmation(&self, now: LocalTime) -> Option<Confirmation> {
         let heartbeat = self.heartbeat();
-        if self.driver.acting().term_at(clock::now()).is_some() {
+        if self.driver.lease().term_at(clock::now()).is_some() {
             return Some(Confirmation { master: self.node.clone(), at: now, heartbeat });
         }
-        let heard = self.driver.last_confirmation().filter(|heard| heard.is_acting)?;
+        let holder = self.driver.snapshot().lease_holder.clone();
+        let heard = self.driver.last_confirmation()?;
+        (heard.is_acting || holder.as_ref() == Some(&heard.master)).then_some(())?;
         let at = LocalTime(heard.at.boot_ns / 1_000_000);
         Some(Confirmation { master: heard.master.as_str().into(), at, heartbeat })
     }

@@ -72,6 +72,12 @@ pub static CONTACT: Mapping = Mapping {
         ),
         key("recovery", SWITCH, "`true`", "Whether it is notified of the end of an incident."),
         key("otherwise", "the name of a contact", NOTHING, "Gets what cannot be delivered."),
+        key(
+            "failing_contacts",
+            SWITCH,
+            "`true` for a default contact; any other is told only if none of those works",
+            "Whether it is told that another contact fails.",
+        ),
         key("paused", SWITCH, "`false`", "With `true` it gets nothing."),
         key("subject", TEMPLATE, "the built-in one", "The subject or title of a notice."),
         key("text", TEMPLATE, "the built-in one", "The text of a notice."),

@@ -86,12 +86,16 @@ pub(super) fn read(
         dependents.extend(table.find("needs").map(|field| (check.name.clone(), field)));
         checks.push(Arc::new(check));
     }
+    let defaults = scope.notify.clone();
     // First the direct dependencies of all, then those through others.
     for step in [|_: &Name, field: &Field<'_>, config: &_| names(field, config), all_needs] {
         for (name, field) in &dependents {
             let needs = top.tolerate(step(name, field, config))?;
             config.checks.get_mut(name).expect("it was inserted above").needs = needs;
         }
+    }
+    for (_, contact) in config.contacts.iter_mut().filter(|(name, _)| defaults.contains(name)) {
+        contact.wants_failing_contacts.get_or_insert(true);
     }
     Ok(checks)
 }

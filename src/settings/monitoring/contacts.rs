@@ -135,11 +135,15 @@ fn policy(
     }
     let switch = |key, default| table.find(key).map_or(Ok(default), |field| field.switch());
     let otherwise = table.find("otherwise").map(|field| fallback(&field, &contact.name, names));
+    let is_pagerduty = matches!(contact.channel, ContactChannel::PagerDuty { .. });
     Ok(ContactPolicy {
         after: span(table, "after", Duration::ZERO, HOUR * 720)?.unwrap_or(default.after),
         repeat: span(table, "repeat", SECOND, HOUR * 720)?,
         combine: combine.or(default.combine).filter(|_| is_for_people),
         wants_recovery: switch("recovery", default.wants_recovery)?,
+        keeps_alerts: is_pagerduty || contact.needs_refresh(),
+        wants_acknowledgement: is_pagerduty,
+        wants_failing_contacts: table.find("failing_contacts").map(|it| it.switch()).transpose()?,
         otherwise: otherwise.transpose()?,
         is_paused: switch("paused", default.is_paused)?,
     })

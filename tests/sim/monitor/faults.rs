@@ -3,13 +3,15 @@
 use std::time::Duration;
 
 use super::oracles::Oracles;
-use super::world::{self, Provider, World, check_name, contact_name};
+use super::world::{self, Provider, Route, World, check_name, contact_name};
 use crate::protocol::types::Rng;
 
 /// One seed in this many has hundreds of targets.
 const LARGE_ONE_IN: u64 = 500;
 /// The longest calm, in seconds: beyond the longest pause between two attempts.
-const CALM_MAX: u64 = 1200;
+const CALM_MAX: u64 = 2400;
+/// For how many seconds the faults of delivery outlast those of the nodes.
+const LASTING: u64 = 240;
 
 struct Faults {
     rng: Rng,
@@ -35,9 +37,10 @@ pub(super) fn run_seed(seed: u64) -> [usize; 4] {
             }
         }
         if faults.below(15) == 0 {
-            let all = [Provider::AcceptsOne, Provider::Fails, Provider::Limits, Provider::Hangs];
-            let provider = all.get(faults.below(8)).copied();
-            world.providers[faults.below(2)] = provider.unwrap_or(Provider::Accepts);
+            world.strike_provider(&mut faults.rng);
+        }
+        if faults.below(15) == 0 {
+            world.strike_route(&mut faults.rng);
         }
         faults.elect(&mut world);
         world.run_for(1);
@@ -45,6 +48,16 @@ pub(super) fn run_seed(seed: u64) -> [usize; 4] {
     }
     mend_nodes(&mut world);
     oracles.note_disturbance(&world);
+    // In some runs routes and providers stay as they are for a while, and further targets fail.
+    for second in 0..if checks < 10 && faults.below(4) == 0 { LASTING } else { 0 } {
+        if second % 30 == 29 {
+            world.targets[faults.below(checks)].is_down ^= true;
+        }
+        faults.elect(&mut world);
+        world.run_for(1);
+        oracles.check(&world);
+    }
+    world.machines.iter_mut().for_each(|it| it.sender.route = Route::Works);
     world.targets.fill_with(Default::default);
     world.providers.fill(Provider::Accepts);
     world.windows.clear();

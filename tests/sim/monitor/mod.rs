@@ -6,8 +6,10 @@
 
 pub(crate) mod edits;
 mod faults;
+mod guarantee;
 mod oracles;
 mod replica;
+mod sending;
 mod stability;
 mod stability_oracles;
 pub(crate) mod world;
@@ -112,6 +114,9 @@ fn random_faults_alone_show_that_the_rules_behind_the_invariants_are_needed() {
         MonitorRule::Recovery,
         MonitorRule::Retry,
         MonitorRule::Silences,
+        MonitorRule::AnyVoterSends,
+        MonitorRule::LostSender,
+        MonitorRule::NoticesApart,
     ];
     let sweep = || SEEDS.for_each(|seed| _ = faults::run_seed(seed));
     let survivors: Vec<_> = rules.into_iter().filter(|rule| !misses(*rule, sweep)).collect();

@@ -3,14 +3,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::guarantee::Guarantee;
 use super::world::{Arrival, World};
 use crate::monitor::config::Name;
-use crate::monitor::record::{AttemptId, CheckState, NoticeKind, Record, Subject};
+use crate::monitor::record::{AttemptId, CheckState, NoticeKind, Record};
 
 /// An outage that a stable cluster sees for this many seconds is an incident.
 const DETECTED_WITHIN: u64 = 24;
 /// No observation counts for longer than this many seconds.
 const FORGOTTEN_AFTER: u64 = 20;
+
+/// One by each of five voters, four after pauses, and three when the contact works again.
+const COPIES_MAX: u32 = 12;
 
 /// The last second in which each of these was true of a target.
 #[derive(Clone, Copy, Default)]
@@ -23,6 +27,15 @@ struct TargetHistory {
     excused: u64,
 }
 
+#[derive(Clone, Copy)]
+struct LastArrival {
+    second: u64,
+    attempt: AttemptId,
+    is_answered: bool,
+    /// How often it has arrived since a node last failed.
+    copies: u32,
+}
+
 #[derive(Default)]
 pub(super) struct Oracles {
     targets: Vec<TargetHistory>,
@@ -30,10 +43,13 @@ pub(super) struct Oracles {
     /// When a master decided that each incident began, and ended.
     decisions: BTreeMap<u64, (u64, Option<u64>)>,
     last_attempt: AttemptId,
-    /// The last incident of which each contact has heard for each subject, and whether of its end.
-    heard: BTreeMap<(Name, Subject), (u64, bool)>,
-    /// The term in which each notice last arrived, and whether the provider answered.
-    notices: BTreeMap<(Name, u64, NoticeKind, u32), (u64, bool)>,
+    /// The last second in which a node failed or was mended.
+    struck: u64,
+    guarantee: Guarantee,
+    /// Whether each contact has heard of the end of each incident of which it has heard.
+    heard: BTreeMap<(Name, u64), bool>,
+    /// The last arrival of each notice.
+    notices: BTreeMap<(Name, u64, NoticeKind, u32), LastArrival>,
     /// The recipients of all committed incidents.
     owed: BTreeSet<(u64, Name)>,
     arrivals_seen: usize,
@@ -46,7 +62,7 @@ impl Oracles {
     }
 
     pub(super) fn note_disturbance(&mut self, world: &World) {
-        self.disturbed = world.second;
+        (self.disturbed, self.struck) = (world.second, world.second);
     }
 
     pub(super) fn check(&mut self, world: &World) {
@@ -61,6 +77,9 @@ impl Oracles {
         }
         world.arrivals[self.arrivals_seen..].iter().for_each(|it| self.check_arrival(it));
         self.arrivals_seen = world.arrivals.len();
+        self.guarantee.check(world, self.struck, |contact, number| {
+            self.notices.contains_key(&(contact.clone(), number, NoticeKind::Down, 0))
+        });
     }
 
     fn follow_targets(&mut self, world: &World) {
@@ -128,36 +147,43 @@ impl Oracles {
     }
 
     fn check_silences(&mut self, world: &World, record: &Record) {
-        let last = Some(self.last_attempt);
-        for contact in record.contacts.iter().filter(|contact| contact.attempt > last) {
-            self.last_attempt = self.last_attempt.max(contact.attempt.unwrap());
-            for (number, _) in contact.sending.iter().filter(|_| !contact.is_repetition) {
+        let last = self.last_attempt;
+        for (_, message, attempt) in record.attempts().filter(|(.., it)| it.id > last) {
+            self.last_attempt = self.last_attempt.max(attempt.id);
+            for (number, _) in message.notices.iter().filter(|_| !message.is_repetition) {
                 let check = record.incident(*number).unwrap().subject.check();
                 assert!(check.is_none_or(|name| !world.windows.contains(name)), "silences hold");
             }
         }
     }
 
-    fn check_arrival(&mut self, Arrival { term, is_answered, message, .. }: &Arrival) {
-        for notice in &message.notices {
+    fn check_arrival(&mut self, arrival: &Arrival) {
+        let Arrival { second, attempt, is_answered, is_authorized, ref message, .. } = *arrival;
+        assert!(is_authorized, "only committed notices are sent, within the master's lease");
+        for notice in message.notices.iter().filter(|_| message.only.is_none()) {
             let (contact, number) = (&message.contact, notice.incident.number);
             let key = (contact.clone(), number, notice.kind, notice.reminders);
-            if let Some((earlier, was_answered)) = self.notices.insert(key, (*term, *is_answered)) {
+            let earlier = self.notices.get(&key).copied();
+            let undisturbed =
+                earlier.filter(|it| it.attempt.0 == attempt.0 && it.second > self.struck);
+            let copies = undisturbed.map_or(1, |it| it.copies + 1);
+            self.notices.insert(key, LastArrival { second, attempt, is_answered, copies });
+            if earlier.is_some() {
                 assert!(message.is_repetition, "a repetition is marked");
-                let has_cause = earlier < *term || !was_answered;
-                assert!(has_cause, "only a lost master or a lost answer causes a repetition");
+                let has_cause = undisturbed.is_none_or(|it| !it.is_answered);
+                assert!(has_cause, "only a lost sender or a lost answer causes a repetition");
+                assert!(copies <= COPIES_MAX, "repetitions are bounded");
                 self.repetitions += 1;
                 continue;
             }
-            let key = (contact.clone(), notice.incident.subject.clone());
-            let before = self.heard.insert(key, (number, notice.kind == NoticeKind::Up));
-            let is_in_order = match notice.kind {
-                NoticeKind::Down => before.is_none_or(|(_, has_ended)| has_ended),
-                NoticeKind::StillDown | NoticeKind::Acknowledged | NoticeKind::Up => {
-                    before == Some((number, false))
-                }
+            let has_ended =
+                self.heard.insert((contact.clone(), number), notice.kind == NoticeKind::Up);
+            let is_in_order = match (notice.kind, has_ended) {
+                (NoticeKind::Down, known) => known.is_none(),
+                (_, None) => self.guarantee.may_have_swallowed(contact, number),
+                (_, Some(has_ended)) => !has_ended,
             };
-            assert!(is_in_order, "each \"down\" is followed by its \"recovered\"");
+            assert!(is_in_order, "the notices of an incident arrive in order");
         }
     }
 
@@ -165,13 +191,15 @@ impl Oracles {
     pub(super) fn is_all_reported(&self, world: &World) -> bool {
         let has_heard = |(number, contact): &(u64, Name)| {
             self.notices.contains_key(&(contact.clone(), *number, NoticeKind::Down, 0))
+                || self.guarantee.may_have_swallowed(contact, *number)
+                    && self.heard.contains_key(&(contact.clone(), *number))
         };
         let record = &world.committed;
         world.master.as_ref().is_some_and(|master| master.proposal.is_none())
             && record.states.values().all(|state| state.state == CheckState::Up)
             && record.open_incidents().next().is_none()
             && record.contacts.iter().all(|contact| contact.sending.is_empty())
-            && self.heard.values().all(|(_, has_ended)| *has_ended)
+            && self.heard.values().all(|has_ended| *has_ended)
             && self.owed.iter().all(has_heard)
     }
 

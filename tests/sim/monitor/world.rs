@@ -2,31 +2,25 @@
 //! targets and providers around the daemon.
 
 use std::collections::BTreeSet;
-use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::replica::Replica;
+pub(crate) use super::sending::{Arrival, Provider, RETRY_AFTER, Route, Sender};
 use crate::monitor::clock::ClusterClock;
 use crate::monitor::command::MonitorCommand;
 use crate::monitor::config::{CheckPolicy, ContactPolicy, MonitorConfig, Name};
 use crate::monitor::coordinator::Coordinator;
 use crate::monitor::identity::Definition;
-use crate::monitor::message::{
-    ContactMessage, NoticeOutcome, Receipt, SendFailure, SendFailureKind, SendOutcome,
-};
 use crate::monitor::observation::{ProbeOutcome, ProbeResult};
-use crate::monitor::record::{AttemptId, CheckState, Record, Subject};
+use crate::monitor::record::{CheckState, Record, Subject};
 use crate::monitor::reports::{ObservationBatch, ReportTable};
 use crate::monitor::schedule::ProbeSchedule;
 use crate::monitor::time::{LocalTime, Now, WallTime};
 
-/// The pause that a provider asks for when it limits the rate, in seconds.
-pub(crate) const RETRY_AFTER: u64 = 20;
-
 #[derive(Default)]
 pub(crate) struct Machine {
-    name: Name,
+    pub(super) name: Name,
     /// Its daemon is dead or frozen.
     pub(crate) is_stopped: bool,
     /// It has no connection to the other nodes.
@@ -47,7 +41,7 @@ pub(crate) struct Machine {
     time_ahead: i64,
     schedules: Vec<Option<ProbeSchedule>>,
     reports: ReportTable,
-    receipts: Vec<Receipt>,
+    pub(crate) sender: Sender,
     was_connected: bool,
 }
 
@@ -69,35 +63,10 @@ pub(crate) struct Target {
     pub(crate) probes: Vec<u64>,
 }
 
-/// What the provider of the contact at the same index does with a message.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Provider {
-    Accepts,
-    /// It accepts one request, and fails at the next.
-    AcceptsOne,
-    Fails,
-    Limits,
-    Rejects,
-    /// It accepts one request, and does not answer.
-    Hangs,
-}
-
 pub(crate) struct Master {
     pub(crate) node: usize,
-    coordinator: Coordinator,
+    pub(super) coordinator: Coordinator,
     pub(crate) proposal: Option<Arc<Record>>,
-    /// Released, and sent in the next second.
-    outgoing: Vec<(AttemptId, ContactMessage)>,
-    /// Sent, and answered in the next second.
-    pub(crate) answers: Vec<Receipt>,
-}
-
-/// A message, as far as its provider has accepted it.
-pub(crate) struct Arrival {
-    pub(crate) second: u64,
-    pub(crate) term: u64,
-    pub(crate) is_answered: bool,
-    pub(crate) message: ContactMessage,
 }
 
 #[derive(Default)]
@@ -173,7 +142,7 @@ impl World {
         world
     }
 
-    fn now(&self, node: usize) -> Now {
+    pub(super) fn now(&self, node: usize) -> Now {
         let ms = self.second * 1000;
         let wall = WallTime(
             true_time(self.second).0.saturating_add_signed(self.machines[node].time_ahead),
@@ -225,30 +194,27 @@ impl World {
         let schedule =
             |(name, check): (&Name, _)| ProbeSchedule::new(name, check, &machine.name, first);
         machine.schedules = self.config.checks.iter().map(schedule).collect();
-        (machine.reports, machine.receipts) = Default::default();
+        machine.reports = ReportTable::default();
+        machine.sender.restart();
         (machine.is_stopped, machine.was_connected) = (false, false);
         (machine.clock, machine.clocks_heard) = (ClusterClock::new(machine.name.clone()), 0);
         machine.replica.restart();
         self.keep_time(node, self.committed.latest_time());
     }
 
-    /// The lease ends. A node that lives on learns the outcome of its attempts.
+    /// The lease ends.
     pub(crate) fn end_mastership(&mut self) {
-        let Some(master) = self.master.take() else { return };
-        let unsent = master.outgoing.iter().map(|(attempt, _)| Receipt {
-            attempt: *attempt,
-            outcome: outcome(0, failure(SendFailureKind::LeaseEnded)),
-        });
-        self.machines[master.node].receipts.extend(unsent.chain(master.answers));
+        self.master = None;
     }
 
     pub(crate) fn elect(&mut self, node: usize) {
         self.end_mastership();
         self.term += 1;
         self.keep_time(node, self.committed.latest_time());
-        let coordinator = Coordinator::new(self.term, self.committed.clone(), self.now(node));
-        let (proposal, outgoing, answers) = Default::default();
-        self.master = Some(Master { node, coordinator, proposal, outgoing, answers });
+        let (name, committed) = (self.machines[node].name.clone(), self.committed.clone());
+        let mut coordinator = Coordinator::new(self.term, name, committed, self.now(node));
+        coordinator.set_voters(self.machines.iter().map(|it| it.name.clone()).collect());
+        self.master = Some(Master { node, coordinator, proposal: None });
     }
 
     pub(crate) fn command(&mut self, command: MonitorCommand) {
@@ -275,6 +241,7 @@ impl World {
                     self.report(node, since);
                 }
             }
+            self.send();
             self.lead();
             self.replicate();
         }
@@ -351,14 +318,12 @@ impl World {
     fn lead(&mut self) {
         let Some(mut master) = self.master.take() else { return };
         let (now, coordinator) = (self.now(master.node), &mut master.coordinator);
-        let own = &mut self.machines[master.node].receipts;
-        own.append(&mut master.answers);
-        own.drain(..own.len().saturating_sub(2 * self.providers.len()));
         for machine in self.machines.iter().filter(|machine| machine.is_connected()) {
-            machine.receipts.iter().for_each(|it| coordinator.receive(&self.config, it, now));
-        }
-        for (attempt, message) in mem::take(&mut master.outgoing) {
-            master.answers.push(Receipt { attempt, outcome: self.send(message) });
+            machine
+                .sender
+                .receipts
+                .iter()
+                .for_each(|it| coordinator.receive(&self.config, it, now));
         }
         match master.proposal.take() {
             Some(_) if self.are_commits_refused => coordinator.proposal_failed(),
@@ -370,40 +335,8 @@ impl World {
         }
         coordinator.step(&self.config, &self.machines[master.node].reports, &self.windows, now);
         master.proposal = coordinator.propose(now);
-        master.outgoing = coordinator.release(now);
+        self.machines[master.node].sender.begin(coordinator.release(now));
         self.heartbeats += u64::from(coordinator.take_heartbeat(Duration::from_secs(60), now));
         self.master = Some(master);
     }
-
-    fn send(&mut self, mut message: ContactMessage) -> SendOutcome {
-        let provider = self.providers[index_of(&message.contact)];
-        if !self.config.contacts.contains_key(&message.contact) {
-            return outcome(0, failure(SendFailureKind::Temporary));
-        }
-        let all = message.notices.len();
-        let one = if self.config.contacts[&message.contact].combine.is_some() { all } else { 1 };
-        let temporary = failure(SendFailureKind::Temporary);
-        let retry_after_ms = Some(RETRY_AFTER * 1000);
-        let (accepted, failure) = match provider {
-            Provider::AcceptsOne if one < all => (one, temporary),
-            Provider::Accepts | Provider::AcceptsOne => (all, None),
-            Provider::Fails => (0, temporary),
-            Provider::Limits => (0, temporary.map(|it| SendFailure { retry_after_ms, ..it })),
-            Provider::Rejects => (0, failure(SendFailureKind::Rejected)),
-            Provider::Hangs => (one, failure(SendFailureKind::Unanswered)),
-        };
-        message.notices.truncate(accepted);
-        let is_answered = provider != Provider::Hangs;
-        self.arrivals.push(Arrival { second: self.second, term: self.term, is_answered, message });
-        outcome(if is_answered { accepted } else { 0 }, failure)
-    }
-}
-
-fn outcome(delivered: usize, failure: Option<SendFailure>) -> SendOutcome {
-    let each = vec![NoticeOutcome::Delivered; delivered];
-    SendOutcome { each, ..SendOutcome::of_all(failure.map_or(Ok(Vec::new()), Err)) }
-}
-
-fn failure(kind: SendFailureKind) -> Option<SendFailure> {
-    Some(SendFailure { kind, reason: "it failed".into(), retry_after_ms: None })
 }

@@ -38,7 +38,7 @@ fn follower() -> Snapshot {
     let role = Some(MemberRole::Voter);
     let (is_standby, is_suspended) = Default::default();
     let place = ConfiguredRole { role, is_standby, is_suspended, heartbeat: HEARTBEAT };
-    Snapshot { summary, place }
+    Snapshot { summary, place, lease_holder: None }
 }
 
 fn seen(snapshot: Snapshot) -> ProbeSnapshot {

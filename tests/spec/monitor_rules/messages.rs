@@ -94,16 +94,18 @@ fn with_fallback(provider: Provider) -> World {
 }
 
 #[test]
-fn a_failing_contact_is_an_incident_and_after_a_day_its_fallback_is_told() {
-    let mut world = with_fallback(Provider::Fails);
-    world.down_for(0, 23 * 3600);
-    assert_eq!(world.told(1), ["contact c0 down"]);
-    world.run_for(2 * 3600);
-    world.providers[0] = Provider::Accepts;
-    world.up_for(0, 600);
-    let mut told = world.told(1);
-    told.sort();
-    assert_eq!(told, ["contact c0 down", "contact c0 up", "t0000 down", "t0000 up"]);
+fn a_failing_contact_is_an_incident_and_after_two_minutes_its_fallback_gets_the_outage() {
+    shows(&[MonitorRule::Otherwise], || {
+        let mut world = with_fallback(Provider::Fails);
+        world.down_for(0, 110);
+        assert_eq!(world.told(1), ["contact c0 down"]);
+        world.run_for(30);
+        assert_eq!(world.told(1), ["contact c0 down", "t0000 down"]);
+        world.providers[0] = Provider::Accepts;
+        world.up_for(0, 60);
+        assert_eq!(world.told(0), ["t0000 down", "t0000 up"]);
+        assert_eq!(world.told(1).len(), 4);
+    });
 }
 
 #[test]

@@ -26,6 +26,10 @@ impl Driver {
             summary.current_role = CurrentRole::Winner;
         }
         let place = self.snapshot_cell.read().place;
-        self.snapshot_cell.put(Snapshot { summary, place });
+        self.snapshot_cell.put(Snapshot {
+            summary,
+            place,
+            lease_holder: core.node.lease_holder(now),
+        });
     }
 }

@@ -1,0 +1,273 @@
+//! An alert finds a way out: through any voter, and past notices that fail (N8-N13).
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::{NOTHING, check, contact, settled, shows};
+use crate::monitor::command::MonitorCommand;
+use crate::monitor::delivery;
+use crate::monitor::message::{Receipt, SendFailure, SendOutcome};
+use crate::monitor::mutant::MonitorRule;
+use crate::monitor::record::{NoticeKind, Record};
+use crate::sim::monitor::world::{Provider, Route, World, check_name, config, contact_name};
+
+/// One contact, which people read.
+fn combining(nodes: usize, checks: usize) -> World {
+    let mut config = config(nodes, checks, 1);
+    contact(&mut config, 0).combine = Some(Duration::from_secs(5));
+    settled(nodes, config)
+}
+
+fn until_due(world: &mut World) {
+    world.targets[0].is_down = true;
+    world.run_until(|world| world.committed.attempts().next().is_some());
+}
+
+#[test]
+fn what_the_master_cannot_deliver_another_voter_sends_within_thirty_seconds() {
+    shows(&[MonitorRule::AnyVoterSends], || {
+        for route in [Route::Missing, Route::Dropped, Route::Swallowed] {
+            let mut world = settled(3, config(3, 2, 1));
+            world.machines[..2].iter_mut().for_each(|it| it.sender.route = route);
+            until_due(&mut world);
+            world.run_for(30);
+            let mark = if route == Route::Swallowed { " again" } else { "" };
+            assert_eq!(world.told(0), [format!("t0000 down{mark}")], "{route:?}");
+            world.down_for(1, 15);
+            assert_eq!(world.arrivals.iter().map(|it| it.node).collect::<Vec<_>>(), [2, 2]);
+            assert!(world.term == 1 && world.committed.contacts[0].failures.is_none());
+        }
+    });
+}
+
+#[test]
+fn a_voter_that_is_lost_or_too_old_to_send_is_passed_over() {
+    shows(&[MonitorRule::LostSender], || {
+        for seconds in 0..12 {
+            let mut world = settled(4, config(4, 1, 1));
+            (world.machines[0].sender.route, world.machines[1].sender.is_old) =
+                (Route::Missing, true);
+            until_due(&mut world);
+            world.run_for(seconds);
+            world.machines[2].is_stopped = true;
+            world.run_for(30);
+            let told = world.told(0);
+            assert!(
+                told[0].starts_with("t0000 down")
+                    && told[1..].iter().all(|it| it.ends_with("again"))
+            );
+        }
+    });
+}
+
+#[test]
+fn a_voter_that_restarts_does_not_begin_its_attempt_again() {
+    shows(&[MonitorRule::ClaimOnce], || {
+        let mut world = settled(3, config(3, 1, 1));
+        (world.machines[0].sender.route, world.targets[0].is_down) = (Route::Missing, true);
+        world.run_until(|world| !world.arrivals.is_empty());
+        world.restart(1);
+        world.run_for(30);
+        assert_eq!(world.told(0), ["t0000 down", "t0000 down again"]);
+    });
+}
+
+#[test]
+fn a_voter_sends_nothing_once_the_lease_of_its_master_has_ended() {
+    let mut world = settled(3, config(3, 1, 1));
+    (world.machines[0].sender.route, world.targets[0].is_down) = (Route::Missing, true);
+    world.run_until(|world| world.committed.attempts().any(|(.., it)| &*it.sender == "n1"));
+    world.end_mastership();
+    world.run_for(60);
+    assert_eq!(world.told(0), NOTHING);
+}
+
+#[test]
+fn a_notice_that_always_fails_holds_up_no_other_incident() {
+    shows(&[MonitorRule::NoticesApart], || {
+        let mut world = settled(1, config(1, 2, 1));
+        world.providers[0] = Provider::FailsAtRecoveries;
+        world.down_for(0, 20);
+        world.up_for(0, 600);
+        world.down_for(1, 20);
+        world.down_for(0, 20);
+        assert_eq!(world.told(0), ["t0000 down", "t0001 down", "t0000 down"]);
+        world.run_for(600);
+        assert!(!world.committed.is_failing(&contact_name(0)));
+    });
+}
+
+#[test]
+fn a_combined_message_that_fails_for_one_notice_is_split() {
+    shows(&[MonitorRule::SplitMessages], || {
+        let mut world = combining(1, 8);
+        world.providers[0] = Provider::FailsAbout(0);
+        world.targets.iter_mut().for_each(|target| target.is_down = true);
+        world.run_for(150);
+        assert_eq!(world.told(0).len(), 7);
+    });
+}
+
+#[test]
+fn a_slow_answer_holds_up_no_other_incident() {
+    shows(&[MonitorRule::Overtake], || {
+        let mut world = combining(3, 2);
+        world.providers[0] = Provider::Dawdles;
+        world.down_for(0, 20);
+        world.down_for(1, 20);
+        assert_eq!(world.told(0), ["t0000 down", "t0001 down"]);
+    });
+}
+
+#[test]
+fn a_deferred_address_gets_the_mail_later_and_the_others_only_once() {
+    shows(&[MonitorRule::EachAddress], || {
+        let mut world = combining(3, 1);
+        world.providers[0] = Provider::Defers;
+        world.down_for(0, 300);
+        assert_eq!(world.told(0), ["t0000 down"]);
+        assert_eq!(world.committed.contacts[0].addresses[0].address, "ann@example.net");
+        world.providers[0] = Provider::Accepts;
+        world.run_for(300);
+        let delivered = world.arrivals.iter().filter(|it| !it.message.notices.is_empty());
+        let only: Vec<_> = delivered.map(|it| it.message.only.as_deref()).collect();
+        assert_eq!(only, [None, Some("ann@example.net")]);
+        assert_eq!(world.committed.contacts[0].addresses, []);
+    });
+}
+
+#[test]
+fn an_unanswered_notice_is_sent_seven_times_at_most_and_its_end_does_not_wait() {
+    shows(&[MonitorRule::BoundedRepetition], || {
+        let mut world = settled(3, config(3, 2, 1));
+        world.providers[0] = Provider::Hangs;
+        world.down_for(0, 90);
+        assert_eq!(world.told(0).len(), 3);
+        world.run_for(3 * 3600);
+        assert_eq!((world.told(0).len(), world.committed.contacts[0].given_up), (7, 1));
+        world.down_for(1, 15);
+        world.up_for(1, 60);
+        assert!(world.told(0).contains(&"t0001 up".to_owned()));
+    });
+}
+
+#[test]
+fn an_outage_that_was_given_up_is_sent_when_the_contact_works_again_if_it_lasts() {
+    shows(&[MonitorRule::Revival], || {
+        for is_tested in [true, false] {
+            let mut world = settled(1, config(1, 2, 1));
+            (world.providers[0], world.targets[1].is_down) = (Provider::Rejects, true);
+            world.down_for(0, 20 * 60);
+            assert_eq!(world.committed.contacts[0].given_up, 2);
+            assert!(world.arrivals.len() <= 8, "a provider that rejects is rarely asked");
+            world.up_for(1, 20);
+            world.providers[0] = Provider::Accepts;
+            if is_tested {
+                world.command(MonitorCommand::ContactWorks(contact_name(0)));
+            }
+            world.run_for(if is_tested { 10 } else { 15 * 60 });
+            assert_eq!(world.told(0), ["t0000 down"]);
+        }
+    });
+}
+
+#[test]
+fn the_heartbeat_stops_while_no_contact_works() {
+    shows(&[MonitorRule::HeartbeatNeedsContact], || {
+        let mut world = settled(3, config(3, 1, 2));
+        world.providers[0] = Provider::Fails;
+        world.down_for(0, 290);
+        assert_eq!(world.heartbeats, 5);
+        world.providers[1] = Provider::Fails;
+        world.up_for(0, 150);
+        let before = world.heartbeats;
+        world.run_for(600);
+        assert_eq!(world.heartbeats, before);
+        world.providers[1] = Provider::Accepts;
+        world.run_for(120);
+        assert!(world.heartbeats > before);
+    });
+}
+
+#[test]
+fn a_failing_contact_is_reported_to_those_that_want_it_and_to_others_only_if_these_fail() {
+    let mut config = config(1, 1, 4);
+    check(&mut config, 0).notify = vec![contact_name(0)];
+    contact(&mut config, 1).wants_failing_contacts = Some(true);
+    contact(&mut config, 3).wants_failing_contacts = Some(false);
+    let mut world = settled(1, config.clone());
+    world.providers[0] = Provider::Rejects;
+    world.down_for(0, 60);
+    assert_eq!([1, 2, 3].map(|it| world.told(it).len()), [1, 0, 0]);
+    let mut world = settled(1, config);
+    world.providers[..2].fill(Provider::Rejects);
+    world.down_for(0, 60);
+    assert_eq!([1, 2, 3].map(|it| world.told(it).len()), [0, 2, 0]);
+}
+
+#[test]
+fn a_receiver_that_keeps_alerts_learns_of_an_acknowledgement_and_an_end_during_a_silence() {
+    let mut config = config(3, 1, 2);
+    let pager = contact(&mut config, 0);
+    (pager.keeps_alerts, pager.wants_acknowledgement) = (true, true);
+    let mut world = settled(3, config);
+    world.down_for(0, 20);
+    world.command(MonitorCommand::Silence { check: None, for_ms: 7_200_000, by: "root".into() });
+    world.command(MonitorCommand::Acknowledge { name: check_name(0), by: "root".into() });
+    world.run_for(20);
+    world.up_for(0, 20);
+    assert_eq!(world.told(0), ["t0000 down", "t0000 acknowledged", "t0000 up"]);
+    assert_eq!(world.told(1), ["t0000 down"]);
+    let told_at = world.committed.incidents[0].recipients[0].at;
+    let [soon, later] = [4, 6].map(|minutes| {
+        let now = told_at.after(Duration::from_secs(60 * minutes));
+        delivery::refresh(&world.committed, &contact_name(0), now).map(|it| it.notices[0].kind)
+    });
+    assert_eq!((soon, later), (Some(NoticeKind::Up), None));
+}
+
+/// Removes from a record what a master of release 0.6 drops when it commits it.
+fn as_of_release_0_6(record: &Record) -> Value {
+    let mut record = serde_json::to_value(record).unwrap();
+    let keep = |list: &mut Value, known: &str| {
+        for item in list.as_array_mut().unwrap() {
+            item.as_object_mut().unwrap().retain(|key, _| known.split(' ').any(|it| it == key));
+        }
+    };
+    keep(&mut record["contacts"], "name sending attempt is_repetition delivered failures given_up");
+    for incident in record["incidents"].as_array_mut().unwrap() {
+        keep(&mut incident["recipients"], "contact told at reminders settled is_given_up");
+    }
+    record
+}
+
+#[test]
+fn what_is_under_way_survives_a_master_of_release_0_6() {
+    let mut config = config(3, 2, 1);
+    contact(&mut config, 0).wants_acknowledgement = true;
+    let mut world = settled(3, config);
+    world.down_for(0, 20);
+    world.providers[0] = Provider::Dawdles;
+    world.command(MonitorCommand::Acknowledge { name: check_name(0), by: "root".into() });
+    world.down_for(1, 20);
+    let old = as_of_release_0_6(&world.committed);
+    assert!(!old.to_string().contains(",\"acknowledged\"]"), "it cannot read that notice");
+    world.committed = serde_json::from_value::<Record>(old).unwrap().into();
+    world.providers[0] = Provider::Accepts;
+    world.fail_over();
+    world.run_for(20);
+    assert_eq!(world.told(0)[2..], ["t0001 down", "t0001 down again", "t0000 acknowledged"]);
+}
+
+#[test]
+fn receipts_pass_between_this_release_and_0_6() {
+    let failure = SendFailure::temporary("status 500".into());
+    let old = json!({"attempt": [3, 1], "outcome": {"delivered": 2, "failure": failure}});
+    let Receipt { outcome, .. } = serde_json::from_value(old.clone()).unwrap();
+    assert_eq!((outcome.delivered(5), outcome.of(2).failure()), (2, Some(&failure)));
+    let new = serde_json::to_value(&outcome).unwrap();
+    assert!(new["delivered"] == 2 && new["failure"] == old["outcome"]["failure"]);
+    let all = serde_json::to_value(SendOutcome::of_all(Ok(Vec::new()))).unwrap();
+    assert!(all["delivered"] == u32::MAX && all["failure"].is_null());
+}
