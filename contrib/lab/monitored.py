@@ -10,7 +10,7 @@ import time
 
 from .machines import Machine, own_network
 from .process import fail, until
-from .quorate import TIMINGS, Quorate
+from .quorate import TIMINGS, Node, Quorate
 
 PORT = 8080
 
@@ -20,6 +20,9 @@ class Outside:
 
     address = "10.99.1.100"
     url = f"http://{address}:{PORT}"
+    # The same server, for contacts whose route can fail apart from that of the targets.
+    provider = "10.99.1.101"
+    provider_url = f"http://{provider}:{PORT}"
 
     def __init__(self):
         if not own_network():
@@ -27,10 +30,15 @@ class Outside:
         self.pid = os.getpid()
         self.do(*"ip link add bridge address 02:00:00:00:00:01 type bridge".split())
         self.do("ip", "address", "add", f"{self.address}/24", "dev", "bridge")
+        self.do("ip", "address", "add", f"{self.provider}/24", "dev", "bridge")
         self.do("ip", "link", "set", "bridge", "up")
         # The targets that answer 503, and those that never answer.
         self.down, self.hanging = set(), set()
-        # Each with its `webhook-id` as `id`, and the time of its `arrival`.
+        # How /hook fails: "503", "recoveries" (503 for these only), "silent" (takes the message and
+        # never answers), or None. /spare never fails.
+        self.hook_fault = None
+        # Each with its `webhook-id` as `id`, its `contact`, and its `arrival` and `time` by the
+        # monotonic and the wall clock.
         self.messages = []
         threading.Thread(target=asyncio.run, args=[self.serve()], daemon=True).start()
 
@@ -38,22 +46,25 @@ class Outside:
         subprocess.run(words, check=True)
 
     async def serve(self):
-        server = await asyncio.start_server(self.answer, self.address, PORT, backlog=1024)
+        addresses = [self.address, self.provider]
+        server = await asyncio.start_server(self.answer, addresses, PORT, backlog=1024)
         await server.serve_forever()
 
     async def answer(self, reader, writer):
         try:
             first, *lines = (await reader.readuntil(b"\r\n\r\n")).decode().strip().split("\r\n")
             name = first.split()[1][1:]
-            if name == "hook":
+            fault, is_failing = self.hook_fault if name == "hook" else None, name in self.down
+            if name in ("hook", "spare"):
                 headers = dict(line.lower().split(": ", 1) for line in lines)
                 body = json.loads(await reader.readexactly(int(headers["content-length"])))
-                self.messages.append(
-                    body | {"id": headers.get("webhook-id"), "arrival": time.monotonic()}
-                )
-            if name in self.hanging:
+                is_failing = fault == "503" or (fault == "recoveries" and body["state"] == "up")
+                body |= {"id": headers.get("webhook-id"), "contact": name}
+                if not is_failing:
+                    self.messages.append(body | {"arrival": time.monotonic(), "time": time.time()})
+            if name in self.hanging or fault == "silent":
                 await reader.read()
-            status = "503 Down" if name in self.down else "200 OK"
+            status = "503 Down" if is_failing else "200 OK"
             head = f"HTTP/1.1 {status}\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"
             writer.write(head.encode())
         except (OSError, asyncio.IncompleteReadError):
@@ -70,14 +81,14 @@ class Outside:
 class Monitored(Quorate):
     """A running cluster with a check for each of `names`."""
 
-    def __init__(self, program, outside, names, options="", count=3, timing="default"):
+    def __init__(self, program, outside, names, options="", count=3, timing="default", **more):
         self.outside = outside
         self.machines = [Machine(index, outside) for index in range(count)]
         for machine in self.machines:
             machine.join(outside)
         addresses = [f"{machine.address}:9901" for machine in self.machines]
         prefixes = [machine.prefix for machine in self.machines]
-        super().__init__(program, TIMINGS[timing][0], count, addresses, prefixes)
+        super().__init__(program, TIMINGS[timing][0], count, addresses, prefixes, **more)
         self.start()
         self.settle()
         if names:
@@ -101,6 +112,26 @@ class Monitored(Quorate):
         node.daemon.wait()
         time.sleep(pause)
         self.start_node(node)
+
+    def mute(self, node: Node, hangs: bool) -> None:
+        """Its packets to the providers vanish, or it has no route to them."""
+        provider = self.outside.provider
+        vanish = f"ip neighbour replace {provider} lladdr 02:00:00:00:00:99 dev wire"
+        self.machine(node).do(*(vanish if hangs else f"ip route add unreachable {provider}").split())
+
+    def unmute(self, node: Node) -> None:
+        machine, provider = self.machine(node), self.outside.provider
+        machine.do(*f"ip route flush exact {provider}/32".split())
+        machine.do(*f"ip neighbour flush to {provider} nud permanent".split())
+
+    def cut(self, one: Node, other: Node, seconds: float) -> None:
+        """Cuts only the link between these two, for that long."""
+        ends = [self.machine(one), self.machine(other)]
+        for near, far in (ends, ends[::-1]):
+            near.refuse(far)
+        time.sleep(seconds)
+        for end in ends:
+            end.heal()
 
     def strike(self, fault, node, seconds):
         """One fault at `node`, which is over when this returns."""
