@@ -18,9 +18,13 @@ const TOKEN_BYTES_MIN: usize = 16;
 /// A path of up to this many small letters, such as `/hook`, can be guessed and is no credential.
 const WORD_BYTES_MAX: usize = 8;
 
-/// What the key at the end of `path` declares. A key of a later release may be a secret.
+/// What the key at the end of `path` declares. A key of a later release may be a secret. Outside
+/// the sections that are masked, no key can be one.
 pub(in crate::settings) fn secrecy_at(path: &[Step]) -> Secrecy {
     let keys: Vec<_> = path.iter().filter_map(key_of).collect();
+    if keys.first().is_none_or(|section| !super::SECTIONS.contains(section)) {
+        return Secrecy::Plain;
+    }
     let declared = known_keys::of_cluster(&keys).map(|(key, below)| (key.secrecy, below));
     match declared {
         Some((Secrecy::Headers, [name])) if is_public_header(name) => Secrecy::Public,

@@ -240,3 +240,18 @@ fn pagerduty_gets_one_key_from_every_release_and_a_warning_about_a_failing_conta
     ];
     assert_eq!(mock.all().iter().map(fields).collect::<Vec<_>>(), expected);
 }
+
+#[test]
+fn no_provider_gets_another_key_after_the_contact_and_the_check_are_renamed() {
+    let mut renamed = about(1, "store", "status 503");
+    let first_names = json!({"subject": "shop", "contacts": {"night": "ops"}});
+    renamed.incident.first_names = serde_json::from_value(first_names).unwrap();
+    for (provider, key) in PROVIDERS.iter().filter_map(|it| Some((it, it.key?))) {
+        let (mock, mut sender) = provider.start();
+        sender.delivers(&[down(1)]);
+        let before = key(&mock.only());
+        std::sync::Arc::make_mut(&mut sender.settings.contacts[0]).name = "night".into();
+        sender.delivers(std::slice::from_ref(&renamed));
+        assert_eq!(key(&mock.only()), before);
+    }
+}

@@ -116,7 +116,7 @@ fn alert_until(
         .text("alertname", "QuorateIncident")
         .text("cluster", &**cluster)
         .text("check", &*wording::check_name(incident.first_subject()))
-        .text("contact", &*wording.contact.name)
+        .text("contact", &**incident.first_name_of(&wording.contact.name))
         .text("incident", &*incident.key(cluster))
         .text("purpose", wording.context.purpose.word());
     let labels = own.iter().fold(labels, |labels, (name, value)| labels.text(name, &**value));

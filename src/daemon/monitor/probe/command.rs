@@ -44,7 +44,7 @@ pub(super) fn probe(
         End::Signal(number) => {
             Err(ClientError::local(after(format!("the command was ended by signal {number}"))))
         }
-        End::NotStarted(why) => Err(ClientError::local(why)),
+        End::NotStarted(why) => Err(ClientError::local(evidence.quote(why.as_bytes()))),
     }
 }
 
