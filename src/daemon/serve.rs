@@ -162,6 +162,8 @@ fn start(
     let seed = u64::from_ne_bytes(identity::random()?);
     let node = Node::new(load_state::first_record(&durable, origin), clock::now(), seed);
     let node = hold_off::resumed(node, store.disk_metadata());
+    let node = node.with_last_master(store.disk_metadata().marks().last_master);
+    let node = if settings.position.is_some() { node.with_position_command() } else { node };
     let members = node.known_members();
     let (queue, records) = StateWriter::new();
     let driver = Arc::new(Driver::new(node, queue).map_err(|error| {
@@ -221,9 +223,10 @@ fn start(
     let report = move |event| driver.report_event(event);
     // Before anything answers, so that the first metrics include the disk.
     store.look_at_room(&report);
-    let asking = fitness.start(settings, &environment, limits, report).and_then(|()| {
-        listeners.attend(settings, &parts.driver, &parts.control, paths.state_dir.path.clone())
-    });
+    let asking =
+        fitness.start(settings, &environment, limits, &parts.driver, report).and_then(|()| {
+            listeners.attend(settings, &parts.driver, &parts.control, paths.state_dir.path.clone())
+        });
     let turning = move || spawn("rotation", move || rotation.run());
     let started = asking.and_then(|()| start_threads(&parts, store, records));
     started.and_then(|()| turning()).map_err(|error| {

@@ -127,7 +127,7 @@ impl Candidate {
             storage: identity.storage,
             nonce: self.nonce,
             release: self.release.clone(),
-            freshness: voter.fitness.freshness,
+            freshness: voter.freshness(),
             is_forced: voter.is_forced && voter.is_summoned(self.began),
         }
     }
@@ -148,7 +148,7 @@ impl Candidate {
         self.nonce = voter.nonce();
         self.tally = VoteTally::default();
         self.refusals.clear();
-        self.deadline = now.after(voter.timing().vote_limit());
+        self.deadline = now.after(voter.timing().vote_limit()).after(voter.vote_delay());
         self.tally.grant(voter.me.clone());
         let vote_request = self.vote_request(voter);
         for to in voter.other_voters().map(|m| m.id.clone()).collect::<Vec<_>>() {
@@ -253,6 +253,10 @@ impl Candidate {
 
     fn won(&self, voter: &mut NodeState, now: Moment) -> Transition {
         let term = self.term;
+        // After a handover the old master has compared the positions, and reported them.
+        if self.release.is_none() && voter.elects_by_data() {
+            voter.report_positions(term, now);
+        }
         voter.event(Event::Won { term });
         let vote = now.held_since(self.began);
         Transition::Lead(ElectionWin {
@@ -311,6 +315,7 @@ impl Candidate {
             | VoteRefusal::AlreadyVoted { .. }
             | VoteRefusal::PositionBehind { .. }
             | VoteRefusal::DataBehind { .. }
+            | VoteRefusal::BehindLastMaster { .. }
             | VoteRefusal::PositionConflict { .. }
             | VoteRefusal::StillStopping
             | VoteRefusal::StorageFailed

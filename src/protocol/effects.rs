@@ -8,6 +8,7 @@ use core::time::Duration;
 
 use crate::protocol::durable::{Document, Durable};
 use crate::protocol::message::{Envelope, HandoverRefusal, Message, VoteRefusal};
+use crate::protocol::outlook::MasterPosition;
 use crate::protocol::types::{Moment, NodeId, Position, RequestId, Term, Words};
 
 pub use crate::protocol::alarm::Alarm;
@@ -59,6 +60,11 @@ pub enum Input {
     /// Health and freshness of this node. Until the first report it counts as healthy, with unknown
     /// freshness.
     Condition(Fitness),
+    /// A run of the `position` command is over. Its result came before, as a `Condition`.
+    Sampled {
+        /// When the run began.
+        began: Moment,
+    },
     /// A request of a local client. The reply carries `request`.
     Asked {
         /// Identifies the reply.
@@ -165,6 +171,8 @@ pub struct Effects {
     pub answers: Vec<(RequestId, ClientReply)>,
     /// Then: events for the log, hooks and people.
     pub events: Vec<Event>,
+    /// Then: run the `position` command at once, or right after the present run (R96).
+    pub sample: bool,
     /// Set after `Input::Leave`, once this node holds nothing any more and may exit.
     pub left: bool,
     /// Last: when to call again with `Input::Tick` at the latest, by either clock.
@@ -238,6 +246,15 @@ pub enum Event {
         refusals: Vec<(NodeId, VoteRefusal)>,
         /// The voters that did not reply.
         silent: Vec<NodeId>,
+    },
+    /// The data positions that decided an election or a handover.
+    Compared {
+        /// The term of the master that was chosen.
+        term: Term,
+        /// The nodes that could have been chosen.
+        positions: Vec<ComparedPosition>,
+        /// The position that `max_lag_on_failover` was applied to.
+        last_master: Option<MasterPosition>,
     },
     /// This node won the election for `term`, and does not act yet.
     Won {
@@ -315,6 +332,16 @@ pub enum Event {
     },
     /// An alarm, which a person has to look at.
     Alarm(Alarm),
+}
+
+/// The data position of one node in an election or a handover.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+pub struct ComparedPosition {
+    pub node: NodeId,
+    /// `None` if it is unknown.
+    pub value: Option<u64>,
+    /// Whether it was sampled after the last master ended. If not, it is the last known value.
+    pub is_current: bool,
 }
 
 /// The duration of each phase of an election, for the log.

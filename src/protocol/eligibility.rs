@@ -11,6 +11,7 @@ use crate::protocol::mutant::Rule;
 use crate::protocol::node_state::NodeState;
 use crate::protocol::preference;
 use crate::protocol::types::{Moment, NodeId};
+use crate::protocol::vote;
 
 /// How suitable a node is as master. Mastership goes to the first of these classes that has a node
 /// (R69).
@@ -65,7 +66,8 @@ impl NodeState {
     }
 
     /// The number of rivals that go before this node, and so of the staggers that it waits (R67):
-    /// those that are held back less, and the preferred ones among equals.
+    /// those that are held back less, and the preferred ones among equals. Limits on the lag come
+    /// before both, because a majority need not include the voter with the newest data (R96).
     pub(crate) fn rank(&self, now: Moment) -> u32 {
         let resort = |member: &Member| {
             let presence = self.peers.get(&member.id).map(|peer| &peer.presence);
@@ -75,10 +77,22 @@ impl NodeState {
         let mine = self.own_vote().map_or(Resort::HeldOff, |own| {
             Resort::of(own, self.fitness.is_healthy, self.is_electable(now))
         });
-        let goes_before = |rival: &&Member| match resort(rival).cmp(&mine) {
+        let is_preferred = |rival: &Member| match resort(rival).cmp(&mine) {
             Ordering::Less => true,
             Ordering::Equal => preference::is_better(self, &rival.id, &self.me, now),
             Ordering::Greater => false,
+        };
+        let max_lag = self.durable().accepted.config.election.max_lag;
+        let is_behind = |one: Option<u64>, other: Option<u64>| {
+            let limit = max_lag.zip(other);
+            limit.is_some_and(|(max_lag, other)| vote::is_older(one, other, max_lag))
+                && self.keeps(Rule::RankByLag)
+        };
+        let goes_before = |rival: &&Member| {
+            let (mine, theirs) = (self.freshness(), self.freshness_of(rival, now));
+            self.barring(&rival.id, theirs).is_none()
+                && !is_behind(theirs, mine)
+                && (is_behind(mine, theirs) || is_preferred(rival))
         };
         u32::try_from(self.rivals(now).filter(goes_before).count()).unwrap_or(u32::MAX)
     }
@@ -99,7 +113,7 @@ impl NodeState {
     /// How fresh the data of `member` is, as far as it is heard.
     pub(crate) fn freshness_of(&self, member: &Member, now: Moment) -> Option<u64> {
         if member.id == self.me {
-            return self.fitness.freshness;
+            return self.freshness();
         }
         self.heard(member, now)?.presence.freshness
     }

@@ -85,6 +85,9 @@ impl NodeState {
             failback: self.activity.is_acting().then(next).flatten(),
             hold_off: self.hold_off_left(now),
             online: self.wanted_online.clone(),
+            sample: self.sample_report(now),
+            survey: self.sampler.open_survey(),
+            last_master: self.last_master.known.clone(),
         }
     }
 

@@ -11,6 +11,7 @@ use crate::protocol::mutant::Rule;
 use crate::protocol::node_state::NodeState;
 use crate::protocol::preference;
 use crate::protocol::register::Relation;
+use crate::protocol::sampling::SAMPLE_WAIT;
 use crate::protocol::transition::StandDelay;
 use crate::protocol::types::{Moment, NodeId, Term};
 
@@ -24,13 +25,23 @@ pub(crate) struct Follower {
     jitter: Duration,
     /// Since when this node has heard a majority without a break.
     quorum_since: Option<Moment>,
+    sample_wait: SampleWait,
+}
+
+/// The wait for the data positions on which a candidacy depends (R96).
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+enum SampleWait {
+    None,
+    Running,
+    /// The delays by rank count from this moment, which is about the same on all nodes.
+    Ended(Moment),
 }
 
 impl Follower {
     pub(crate) fn new(voter: &mut NodeState, stand_delay: StandDelay) -> Self {
         let limit = voter.timing().stagger();
         let jitter = voter.rng.span_below(limit);
-        Self { stand_delay, jitter, quorum_since: None }
+        Self { stand_delay, jitter, quorum_since: None, sample_wait: SampleWait::None }
     }
 
     pub(crate) fn failed_elections(&self) -> u32 {
@@ -52,15 +63,24 @@ impl Follower {
     }
 
     /// Whether this node has to stand now (R13, R67).
-    pub(crate) fn wants_to_stand(&mut self, voter: &NodeState, now: Moment) -> bool {
+    pub(crate) fn wants_to_stand(&mut self, voter: &mut NodeState, now: Moment) -> bool {
         if !voter.leans_on_majority(now) {
             self.quorum_since = None;
             return false;
         }
         self.quorum_since.get_or_insert(now);
-        self.may_stand(voter, now)
-            && now.has_surely_reached(self.bound(voter, now))
-            && now.has_surely_reached(self.stand_time(voter, now))
+        let bound = self.bound(voter, now);
+        if !self.may_stand(voter, now) || !now.has_surely_reached(bound) {
+            return false;
+        }
+        if !voter.has_samples_to_stand(bound, now) {
+            self.sample_wait = SampleWait::Running;
+            return false;
+        }
+        if self.sample_wait == SampleWait::Running {
+            self.sample_wait = SampleWait::Ended(now);
+        }
+        !voter.is_barred(now) && now.has_surely_reached(self.stand_time(voter, now))
     }
 
     fn may_stand(&self, voter: &NodeState, now: Moment) -> bool {
@@ -69,6 +89,7 @@ impl Follower {
             && (voter.activity == Activity::Idle || !voter.keeps(Rule::OwnChildrenBind))
             && voter.is_storage_writable()
             && !voter.is_leaving
+            && !voter.sampler.has_deferred_votes()
     }
 
     /// When everything that binds this node is over. It does not stand earlier.
@@ -97,6 +118,9 @@ impl Follower {
         if self.stand_delay.is_eager || voter.is_summoned(now) {
             return base;
         }
+        if let SampleWait::Ended(at) = self.sample_wait {
+            base = base.latest(at);
+        }
         let mut rank = voter.rank(now);
         if voter.is_held_back(now) && self.stand_delay.failed_elections == 0 {
             // The last resort (R69): a node that is held back stands only if no other did, and
@@ -122,7 +146,18 @@ impl Follower {
         // The end of a running promise is already among the deadlines, and this node cannot stand
         // earlier.
         let is_bound = voter.running_promise(now).is_some() && voter.keeps(Rule::OwnPromiseBinds);
-        if self.quorum_since.is_some() && !is_bound && self.may_stand(voter, now) {
+        if self.quorum_since.is_none() || is_bound || !self.may_stand(voter, now) {
+            return;
+        }
+        let bound = self.bound(voter, now);
+        let is_running = self.sample_wait == SampleWait::Running;
+        if !now.has_surely_reached(bound) && (voter.sampler.has_command || is_running) {
+            next_deadline.waits_until(bound);
+        } else if is_running {
+            if now.waited_since(bound) < SAMPLE_WAIT {
+                next_deadline.waits_until(bound.after(SAMPLE_WAIT));
+            }
+        } else if !voter.is_barred(now) {
             next_deadline.waits_until(self.stand_time(voter, now));
         }
     }

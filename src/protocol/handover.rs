@@ -19,7 +19,6 @@ use crate::protocol::node_state::NodeState;
 use crate::protocol::preference;
 use crate::protocol::replication::Replication;
 use crate::protocol::types::{Moment, NodeId};
-use crate::protocol::vote;
 
 /// A planned handover, which waits for another reply of its successor. Nothing has been stopped
 /// yet.
@@ -54,6 +53,12 @@ impl Plan {
         Self { asker: Some(asker), ..Self::unasked(to, reason, now) }
     }
 
+    /// Whether nothing is stopped before there are new samples of the data (R97). A master that
+    /// ends in any case compares only afterwards.
+    pub(crate) fn needs_samples(&self, voter: &NodeState) -> bool {
+        !self.is_forced && !voter.is_leaving && lag_limit(voter, &self.reason).is_some()
+    }
+
     /// Whether it was requested so recently that the next replies may remove the obstacle. Scripts
     /// request a transfer right after the command that makes it possible.
     pub(crate) fn is_young(&self, voter: &NodeState, now: Moment) -> bool {
@@ -74,26 +79,20 @@ pub(crate) struct HandoverCheck<'a> {
 impl HandoverCheck<'_> {
     /// Checks every precondition of R36 for `target`, by replies younger than two heartbeats.
     pub(crate) fn check(&self, target: &NodeId) -> Result<(), HandoverRefusal> {
-        self.check_within(target, self.max_lag())
-    }
-
-    fn max_lag(&self) -> Option<u64> {
-        self.voter.durable().accepted.config.election.max_lag
+        self.check_within(target, self.voter.lag_limit())
     }
 
     /// The same for the successor that `plan` names. Its data has to be as new as this node's, up
     /// to `max_lag`, unless the operator insists (R72).
     fn check_named(&self, target: &NodeId, plan: &Plan) -> Result<(), HandoverRefusal> {
-        let is_asked = plan.reason == StopReason::TransferAsked;
-        let max_lag = match self.max_lag() {
-            _ if plan.is_forced => None,
-            None if is_asked => Some(0),
-            max_lag => max_lag,
-        };
-        self.check_within(target, max_lag)
+        self.check_within(target, lag_limit(self.voter, &plan.reason).filter(|_| !plan.is_forced))
     }
 
-    fn check_within(&self, target: &NodeId, max_lag: Option<u64>) -> Result<(), HandoverRefusal> {
+    pub(crate) fn check_within(
+        &self,
+        target: &NodeId,
+        max_lag: Option<u64>,
+    ) -> Result<(), HandoverRefusal> {
         let voter = self.voter;
         if *target == voter.me {
             return Err(HandoverRefusal::AlreadyMaster);
@@ -124,12 +123,7 @@ impl HandoverCheck<'_> {
         if self.vote_ready(target, |id| self.is_fresh(id)) < members.majority() {
             return Err(HandoverRefusal::TooFewVoters);
         }
-        if let (Some(max_lag), Some(master)) = (max_lag, voter.fitness.freshness)
-            && vote::is_older(presence.freshness, master, max_lag)
-        {
-            let target = presence.freshness;
-            return Err(HandoverRefusal::DataBehind { master, target });
-        }
+        voter.check_successor_data(target, max_lag, self.now)?;
         // This check comes last: a node that fails only here could lead if no other can.
         match Resort::of(member, presence.is_healthy, presence.is_electable) {
             Resort::Ready => Ok(()),
@@ -146,7 +140,14 @@ impl HandoverCheck<'_> {
             Some(id) => self.check_named(id, plan).map(|()| id.clone()),
             None => self.best().ok_or(HandoverRefusal::TooFewVoters),
         };
+        let awaits_samples =
+            plan.needs_samples(self.voter) && !self.voter.is_surveyed(plan.since, self.now);
         match successor {
+            Ok(_) | Err(HandoverRefusal::DataBehind { .. } | HandoverRefusal::TooFewVoters)
+                if awaits_samples =>
+            {
+                None
+            }
             Ok(id) if !self.have_answered(&id, plan.since) => None,
             Err(why) if may_pass(&why) && plan.is_young(self.voter, self.now) => None,
             decided => Some(decided),
@@ -201,6 +202,12 @@ impl HandoverCheck<'_> {
         let answered = self.lease.of(id).map(|support| support.answered);
         answered.is_some_and(|at| self.now.held_since(at) < limit)
     }
+}
+
+/// How far the data of a successor may be behind, in a handover for `reason`. A transfer allows no
+/// lag unless the document does (R72).
+pub(crate) fn lag_limit(voter: &NodeState, reason: &StopReason) -> Option<u64> {
+    voter.lag_limit().or((*reason == StopReason::TransferAsked).then_some(0))
 }
 
 /// Whether the reason for a refusal may disappear within a heartbeat or two.

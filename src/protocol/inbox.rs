@@ -83,6 +83,8 @@ impl Node {
         let timing = self.voter.timing();
         let theirs = presence.position;
         self.voter.hear_outlook(from, presence.outlook.as_deref(), now);
+        self.voter.hear_sample(from, &presence, now);
+        self.voter.hear_last_master(from, &presence, now);
         let late = self.voter.lateness(from, (&presence, is_renewal), now);
         if self.voter.peers.hear(from, &self.voter.me, (presence, is_renewal), now, &timing) {
             self.voter.alarm(Alarm::ClockRate { voter: from.clone() }, now);
@@ -124,6 +126,23 @@ impl Node {
 
     fn on_vote(&mut self, now: Moment, from: &NodeId, asked: &VoteRequest) {
         self.note_relayed_release(asked);
+        let would_grant = self.voter.poll(now, self.lease_left(now)).vote(from, asked).is_ok();
+        if !would_grant || !self.voter.defer_vote(from, asked, now) {
+            self.answer_vote(now, from, asked);
+        }
+    }
+
+    /// Decides the requests whose sample has arrived, or is overdue (R96).
+    pub(crate) fn answer_deferred_votes(&mut self, now: Moment) {
+        for (from, asked) in self.voter.sampler.take_ready_votes() {
+            // If another node has become master meanwhile, its heartbeats end that candidacy.
+            if self.voter.running_promise(now).is_none_or(|promise| promise.holder == from) {
+                self.answer_vote(now, &from, &asked);
+            }
+        }
+    }
+
+    fn answer_vote(&mut self, now: Moment, from: &NodeId, asked: &VoteRequest) {
         let verdict = self.voter.poll(now, self.lease_left(now)).vote(from, asked);
         match &verdict {
             Ok(()) => {
@@ -262,6 +281,9 @@ impl Node {
     // ---- releases ----------------------------------------------------------------------------
 
     fn on_release(&mut self, now: Moment, from: &NodeId, release: &Release) {
+        if !self.voter.has_released(from, release.term) {
+            self.voter.sampler.note_release();
+        }
         self.voter.note_release(from, release.term);
         if let Role::Follower(follower) = &mut self.role {
             let head_start = match &release.successor {

@@ -95,7 +95,8 @@ impl LeaseRenewal {
             position: accepted.position,
             hash: accepted.hash,
             committed: voter.durable().committed.position,
-            is_acting: voter.activity.is_acting(),
+            // A master that waits for samples before its release is not lost.
+            is_acting: voter.activity.is_acting() || voter.sampler.has_survey(),
             presence: PeerState { echo: voter.peers.echo_for(to, now), ..about },
         };
         voter.send(to, Message::Heartbeat(heartbeat));

@@ -5,6 +5,7 @@
 //!  └──── neither within dead_after: steps down, silent for a while (R16)     (R32: irreversible)
 //! ```
 
+mod data_check;
 mod planned_stop;
 
 use core::time::Duration;
@@ -26,6 +27,8 @@ use crate::protocol::promise::DISRUPTION_INTERVAL;
 use crate::protocol::replication::Replication;
 use crate::protocol::transition::{ElectionWin, StandDelay, Transition};
 use crate::protocol::types::{Moment, NodeId, Term};
+
+pub(crate) use data_check::DataCheck;
 
 /// The decision to end this mastership, while its programs are stopping (R37).
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -50,6 +53,7 @@ pub(crate) struct Master {
     /// The planned handover, which waits for a reply of its successor.
     pub(crate) plan: Option<Plan>,
     planned_stop: Option<PlannedStop>,
+    pub(crate) data_check: DataCheck,
 }
 
 impl Master {
@@ -68,6 +72,7 @@ impl Master {
             fresh_after: now,
             plan: None,
             planned_stop: None,
+            data_check: DataCheck::default(),
         };
         master.lease_renewal.send_heartbeats(voter, now);
         master.replication.push_to_all(voter, now);
@@ -188,6 +193,9 @@ impl Master {
             } else if self.is_done(voter) && voter.activity == Activity::Idle {
                 self.leave(voter, StopReason::ActivityEnded, now);
             }
+        }
+        if let Some(transition) = self.check_data(voter, now) {
+            return transition;
         }
         if self.may_release(voter) {
             return self.release(voter, now);

@@ -288,6 +288,9 @@ pub struct Election {
     /// How much older a candidate's data may be than a voter's, in the unit of `position`. `None`
     /// if votes do not depend on the data (R72).
     pub max_lag: Option<u64>,
+    /// How far a candidate's data may be behind the last known position of the lost master. `None`
+    /// if that position does not matter (R98).
+    pub max_lag_on_failover: Option<u64>,
 }
 
 /// The parsed cluster.yaml, as far as the protocol acts on it.

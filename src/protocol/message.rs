@@ -223,6 +223,13 @@ pub enum VoteRefusal {
         /// How fresh this node's data is.
         mine: u64,
     },
+    /// The candidate's data is behind the last known position of the lost master by more than
+    /// `max_lag_on_failover`, or of unknown age (R98).
+    BehindLastMaster {
+        master: NodeId,
+        /// That position.
+        at: u64,
+    },
     /// Two documents have the same position but different bytes: the nodes were created from
     /// different files, or one document is damaged.
     PositionConflict {
@@ -269,6 +276,9 @@ impl fmt::Display for VoteRefusal {
             Self::AlreadyVoted { by } => write!(f, "already voted for {by}"),
             Self::PositionBehind { mine } => write!(f, "document behind mine at {mine}"),
             Self::DataBehind { mine } => write!(f, "data behind mine at {mine}"),
+            Self::BehindLastMaster { master, at } => {
+                write!(f, "data too far behind the last master {master} at {at}")
+            }
             Self::PositionConflict { at } => write!(f, "another document at {at}"),
             Self::Promised { to, remaining } => {
                 write!(f, "promised to {to} for {} ms", remaining.as_millis())

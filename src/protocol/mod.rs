@@ -31,6 +31,7 @@
 //! | document | the replicated cluster.yaml; the *accepted* one forms majorities, all else follows the *committed* one |
 //! | attachment | data that is replicated with the document, but is none of its revisions |
 //! | position | (term, version): the place of a document in history |
+//! | freshness | the position of a node's data, from `position` in node.yaml; a *sample* is one run of that command |
 //! | handover | a planned change of master: stop, release the term, call the successor |
 //! | failback | the handover to a preferred node that has returned |
 //! | incumbent | the last master, as far as a node knows |
@@ -98,9 +99,12 @@ pub(crate) mod vote;
 pub(crate) mod activity;
 pub(crate) mod disk_state;
 pub(crate) mod node_state;
+pub(crate) mod sampling;
+pub(crate) mod lag;
 pub(crate) mod preference;
 pub(crate) mod eligibility;
 pub(crate) mod ranking;
+pub(crate) mod succession;
 pub(crate) mod promise;
 pub(crate) mod failback;
 pub(crate) mod adaptive;

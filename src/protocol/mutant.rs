@@ -141,6 +141,20 @@ rules! {
     SuspendedStays,
     /// R72: votes go to candidates with older data although `max_lag` forbids it.
     DataCheck,
+    /// R96: candidates and voters use the last periodic sample.
+    SampleAfterLoss,
+    /// R96: a voter uses a sample from after its own promise, although others kept the lease alive.
+    SampleAfterPreVote,
+    /// R96: the order of candidates ignores `max_lag`, so a majority can pass over the newest data.
+    RankByLag,
+    /// R97: a handover relies on samples from before the master's programs stopped.
+    SampleAfterStop,
+    /// R98: a node is elected although it is far behind the lost master.
+    LagOnFailover,
+    /// R98: the master's position is not stored when a node falls behind.
+    LagSurvivesRestart,
+    /// R99: samples of different ages are compared as they are.
+    LagOfEqualAge,
     /// R78: an edit brings back the attachment that its node knew.
     EditKeepsAttachment,
     /// R78: a new attachment brings back the document that it was made for.

@@ -17,9 +17,11 @@ use crate::protocol::durable::{Document, Durable};
 use crate::protocol::effects::{Alarm, Effects, Input};
 use crate::protocol::follower::Follower;
 use crate::protocol::forwarded_edit::ForwardedEdit;
+use crate::protocol::lag::LastMaster;
 use crate::protocol::master::Master;
 use crate::protocol::membership::Member;
 use crate::protocol::node_state::NodeState;
+use crate::protocol::outlook::MasterPosition;
 use crate::protocol::pending_handover::PendingHandover;
 use crate::protocol::ranking;
 use crate::protocol::status::{RankedMember, Status, StatusSummary};
@@ -104,6 +106,25 @@ impl Node {
         self
     }
 
+    /// The same node with a `position` command, which answers `Effects::sample`.
+    #[must_use]
+    pub fn with_position_command(mut self) -> Self {
+        self.voter.sampler.has_command = true;
+        self
+    }
+
+    /// The same node with the [`Self::stored_last_master`] of its previous process.
+    #[must_use]
+    pub fn with_last_master(mut self, stored: Option<MasterPosition>) -> Self {
+        self.voter.last_master = LastMaster::restored(stored);
+        self
+    }
+
+    /// The master's position that has to survive a restart. It changes rarely (R98).
+    pub fn stored_last_master(&self) -> Option<&MasterPosition> {
+        self.voter.last_master.stored.as_ref()
+    }
+
     /// Until when this node is held off after a step-down, if it is.
     #[must_use]
     pub fn hold_off(&self) -> Option<Moment> {
@@ -153,8 +174,12 @@ impl Node {
         self.check_expired_lease(now);
         self.voter.adapt_promise(now);
         self.take(now, input);
+        self.watch_data(now);
+        self.answer_deferred_votes(now);
         self.pursue_plan(now);
         self.advance(now);
+        self.watch_data(now);
+        self.share_sample(now);
         if !matches!(self.role, Role::Master(_)) {
             self.beats.send_if_due(&mut self.voter, now);
         }
@@ -195,6 +220,7 @@ impl Node {
                 }
             }
             Input::Condition(fitness) => self.voter.fitness = fitness,
+            Input::Sampled { began } => self.voter.sampled(began),
             Input::Asked { request, client_request } => self.ask(now, request, client_request),
             Input::Leave => self.leave(now),
         }
@@ -207,7 +233,7 @@ impl Node {
         for _ in 0..TURNS_MAX {
             let transition = match &mut self.role {
                 Role::Follower(follower) => {
-                    let is_my_turn = follower.wants_to_stand(&self.voter, now);
+                    let is_my_turn = follower.wants_to_stand(&mut self.voter, now);
                     if is_my_turn { Transition::Stand(None) } else { Transition::Stay }
                 }
                 Role::Candidate(candidate) => candidate.advance(&mut self.voter, now),
@@ -245,6 +271,7 @@ impl Node {
         };
         if let Role::Master(master) = &mut self.role {
             master.abandon_edit(&mut self.voter);
+            self.voter.sampler.end_survey();
         }
         self.role = next;
     }
@@ -286,6 +313,20 @@ impl Node {
             return;
         }
         self.voter.introduce(to, now);
+    }
+
+    fn watch_data(&mut self, now: Moment) {
+        self.voter.watch_samples(matches!(self.role, Role::Master(_)), now);
+        self.voter.watch_last_master(now);
+    }
+
+    /// Other voters may be waiting for a new sample, or have to be asked for theirs (R96, R97).
+    fn share_sample(&mut self, now: Moment) {
+        if self.voter.sampler.take_news() {
+            for to in self.voter.other_voters().map(|it| it.id.clone()).collect::<Vec<_>>() {
+                self.greet(now, &to);
+            }
+        }
     }
 
     // ---- shutdown ----------------------------------------------------------------------------
@@ -346,6 +387,7 @@ impl Node {
         if !matches!(self.role, Role::Master(_)) {
             next_deadline.waits_until(self.beats.deadline(&self.voter, now));
         }
+        self.voter.sampler.add_deadlines(now, &mut next_deadline);
         if let Some(promise) = self.voter.running_promise(now) {
             next_deadline.waits_until(promise.until);
         }

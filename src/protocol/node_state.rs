@@ -14,12 +14,14 @@ use crate::protocol::disk_state::DiskState;
 use crate::protocol::durable::{Document, Durable};
 use crate::protocol::effects::{Alarm, Effects, Event, Fitness, StopReason};
 use crate::protocol::failback::LastMove;
+use crate::protocol::lag::LastMaster;
 use crate::protocol::lease::Promise;
 use crate::protocol::liveness::{Peer, Peers, ReportedPeers};
 use crate::protocol::membership::{Member, Membership};
 use crate::protocol::message::{Envelope, Message, PeerState};
 use crate::protocol::mutant::Rule;
 use crate::protocol::register;
+use crate::protocol::sampling::Sampler;
 use crate::protocol::timing::Timing;
 use crate::protocol::types::{Hash, Moment, NodeId, Nonce, Position, Rng, StorageId, Term, Words};
 use crate::protocol::vote::VoteContext;
@@ -49,6 +51,8 @@ pub(crate) struct NodeState {
     pub(crate) is_leaving: bool,
     /// The last report on the health and freshness of this node.
     pub(crate) fitness: Fitness,
+    pub(crate) sampler: Sampler,
+    pub(crate) last_master: LastMaster,
     /// After a step-down: no candidacy before this, unless no other node can lead.
     pub(crate) hold_off: Option<Moment>,
     /// When an operator last moved mastership.
@@ -97,6 +101,8 @@ impl NodeState {
             failback_to: None,
             is_leaving: false,
             fitness: Fitness::default(),
+            sampler: Sampler::default(),
+            last_master: LastMaster::default(),
             hold_off: None,
             last_move: None,
             fault: None,
@@ -330,7 +336,8 @@ impl NodeState {
             lease_left,
             is_stopping: self.activity != Activity::Idle,
             is_storage_writable: self.disk_state.is_writable(),
-            freshness: self.fitness.freshness,
+            freshness: self.freshness(),
+            last_master: self.last_master.known.as_ref(),
             mutation: &self.disk_state.mutation,
         }
     }
@@ -397,7 +404,7 @@ impl NodeState {
             is_electable: self.is_electable(now),
             is_stopping: self.activity.is_stopping(),
             is_healthy: self.fitness.is_healthy,
-            freshness: self.fitness.freshness,
+            freshness: self.freshness(),
             age: self.age(now),
             follows,
             hears,

@@ -1,10 +1,11 @@
-//! What a node reports about coming changes of master: operators' requests and pending failbacks.
+//! What a node reports about coming changes of master: operators' requests, pending failbacks, and
+//! the data positions that the next election will compare.
 //!
-//! Votes and promises do not depend on it. Releases that do not know it ignore it.
+//! Promises and leases do not depend on it. Releases that do not know it ignore it.
 
 use core::time::Duration;
 
-use crate::protocol::types::{NodeId, Term};
+use crate::protocol::types::{Moment, NodeId, Term};
 
 /// The part of a node's state that concerns the next masterships.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
@@ -17,6 +18,42 @@ pub struct Outlook {
     pub hold_off: Option<Duration>,
     /// The node whose hold-off an operator wants to end.
     pub online: Option<NodeId>,
+    /// From a node with a `position` command: the age of its value.
+    pub sample: Option<SampleReport>,
+    /// From a master that hands over: asks for new samples, and identifies the request (R97).
+    pub survey: Option<Moment>,
+    /// With `max_lag_on_failover`: the last known position of the last master (R98).
+    pub last_master: Option<MasterPosition>,
+}
+
+/// How the position that a node reports relates to the master's writes.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub struct SampleReport {
+    /// Whether the sample began after `survey` arrived, or else after the master was lost.
+    pub state: SampleState,
+    /// The master's survey that is being answered.
+    pub survey: Option<Moment>,
+    /// The master's position as the node knew it when the sample began (R99).
+    pub reference: Option<u64>,
+}
+
+/// Whether a node has a sample that is recent enough (R96).
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub enum SampleState {
+    /// Not yet.
+    Awaited,
+    Taken,
+    /// The run failed or took too long. The node reports its last known value.
+    Missed,
+}
+
+/// The last known position of the data of a master.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+pub struct MasterPosition {
+    pub master: NodeId,
+    /// The term in which it acted.
+    pub term: Term,
+    pub value: u64,
 }
 
 /// A move of mastership by an operator.

@@ -8,7 +8,7 @@ use crate::protocol::activity::Activity;
 use crate::protocol::edit_tracker::EditOrigin;
 use crate::protocol::effects::{ClientReply, ClientRequest, StepDownReason, StopReason};
 use crate::protocol::handover::Plan;
-use crate::protocol::master::Master;
+use crate::protocol::master::{DataCheck, Master};
 use crate::protocol::message::{Handover, HandoverRefusal, HandoverReply, Message};
 use crate::protocol::node::{Node, Role};
 use crate::protocol::node_state::NodeState;
@@ -117,6 +117,10 @@ impl Node {
         if !self.voter.is_able() {
             return Err(HandoverRefusal::NotElectable);
         }
+        let target = self.voter.freshness();
+        if let Some(last) = self.voter.barring(&self.voter.me, target).filter(|_| !is_forced) {
+            return Err(HandoverRefusal::DataBehind { master: last.value, target });
+        }
         self.voter.asked_to_stand = Some(self.client_deadline(now));
         self.voter.is_forced = is_forced;
         Ok(self.voter.me.clone())
@@ -210,6 +214,9 @@ impl Node {
     pub(crate) fn pursue_plan(&mut self, now: Moment) {
         let Role::Master(master) = &mut self.role else { return };
         let Some(plan) = master.plan.take() else { return };
+        if plan.needs_samples(&self.voter) && !master.has_planned_stop() {
+            self.voter.survey(plan.since, now);
+        }
         let Some(begun) = decide(master, &self.voter, &plan, now) else {
             master.plan = Some(plan);
             return;
@@ -221,9 +228,13 @@ impl Node {
             if plan.reason == StopReason::Failback {
                 self.voter.failback_to = Some(successor.clone());
             }
+            master.data_check = DataCheck::of(&plan);
             master.hand_over(&mut self.voter, Some(successor.clone()), plan.reason, now);
         } else if self.voter.is_leaving && !master.has_planned_stop() {
             master.leave(&mut self.voter, StopReason::Leaving, now);
+        }
+        if !master.has_planned_stop() || begun.is_ok() {
+            self.voter.sampler.end_survey();
         }
         match (plan.asker, begun) {
             (Some(EditOrigin::Peer(from, nonce)), begun) => {
@@ -266,7 +277,8 @@ impl Node {
     /// Until when a client waits for a new master.
     fn client_deadline(&self, now: Moment) -> Moment {
         let timing = self.voter.timing();
-        now.after(timing.stop_budget()).after(timing.dead_after() * 2)
+        now.after(timing.stop_budget())
+            .after(timing.dead_after() * 2 + self.voter.sampling_allowance())
     }
 
     /// Another node forwards an operator's request: to the master, or to the requested node if

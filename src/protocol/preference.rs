@@ -45,7 +45,7 @@ pub(crate) fn order<'a>(
 /// The preferred one of two nodes is less.
 fn compare(voter: &NodeState, one: &NodeId, other: &NodeId, now: Moment) -> Ordering {
     let more = |what: &dyn Fn(&NodeId) -> u64| what(other).cmp(&what(one));
-    let fresher = || freshness(voter, other).cmp(&freshness(voter, one));
+    let fresher = || freshness(voter, other, now).cmp(&freshness(voter, one, now));
     let priority = |id: &NodeId| u64::from(priority(voter, id));
     let seniority = |id: &NodeId| age(voter, id, now).as_secs() / SENIORITY_STEP.as_secs();
     let incumbency = |id: &NodeId| u64::from(voter.is_incumbent(id));
@@ -64,12 +64,9 @@ fn priority(voter: &NodeState, id: &NodeId) -> u32 {
     members.find(id).map_or(0, |member| member.priority)
 }
 
-/// How fresh its data is, by its last report. Unknown ranks last.
-fn freshness(voter: &NodeState, id: &NodeId) -> Option<u64> {
-    if *id == voter.me {
-        return voter.fitness.freshness;
-    }
-    voter.peers.get(id)?.presence.freshness
+/// How fresh its data is. Unknown ranks last.
+fn freshness(voter: &NodeState, id: &NodeId, now: Moment) -> Option<u64> {
+    voter.estimated_freshness(voter.members().find(id)?, now)
 }
 
 /// How long its process has been running, as far as this node can tell.

@@ -5,9 +5,11 @@
 use alloc::vec::Vec;
 
 use crate::protocol::membership::{Member, MemberRole};
+use crate::protocol::message::PeerState;
 use crate::protocol::node_state::NodeState;
 use crate::protocol::preference;
-use crate::protocol::status::{Ineligibility, RankedMember};
+use crate::protocol::status::{Ineligibility, LagLimit, RankedMember};
+use crate::protocol::succession;
 use crate::protocol::types::Moment;
 use crate::protocol::vote;
 
@@ -23,17 +25,20 @@ pub(crate) fn of(voter: &NodeState, now: Moment) -> Vec<RankedMember> {
 }
 
 fn ranked_member(voter: &NodeState, member: &Member, now: Moment) -> RankedMember {
-    let is_me = member.id == voter.me;
-    let freshness = voter.freshness_of(member, now);
-    let ineligibility =
-        if is_me { own_hindrance(voter, member, now) } else { ineligibility(voter, member, now) };
-    let is_behind = || is_data_behind(voter, member, freshness, now);
-    let ineligibility = ineligibility.or_else(|| is_behind().then_some(Ineligibility::DataBehind));
+    let exceeds = |limit| succession::excess_lag(voter, member, limit, now).is_some();
+    let ineligibility = written(member)
+        .or_else(|| is_unheard(voter, member, now).then_some(Ineligibility::NotHeard))
+        .or_else(|| is_unable(voter, member, now).then_some(Ineligibility::Unable))
+        .or_else(|| exceeds(LagLimit::OnFailover).then_some(Ineligibility::BehindLastMaster))
+        .or_else(|| is_data_behind(voter, member, now).then_some(Ineligibility::DataBehind))
+        .or_else(|| member.standby.as_ref().map(|_| Ineligibility::Standby))
+        .or_else(|| last_resort(voter, member, now));
     RankedMember {
         id: member.id.clone(),
         ineligibility,
         priority: member.priority,
-        freshness,
+        freshness: voter.freshness_of(member, now),
+        is_lagging: member.may_lead() && exceeds(LagLimit::MaxLag),
         age: preference::age(voter, &member.id, now),
         is_incumbent: voter.is_incumbent(&member.id),
     }
@@ -41,15 +46,17 @@ fn ranked_member(voter: &NodeState, member: &Member, now: Moment) -> RankedMembe
 
 /// Whether another possible master would refuse its vote, because the data is too old (R72). The
 /// present master is not asked: this is about its successor.
-fn is_data_behind(voter: &NodeState, member: &Member, freshness: Option<u64>, now: Moment) -> bool {
+fn is_data_behind(voter: &NodeState, member: &Member, now: Moment) -> bool {
     let Some(max_lag) = voter.durable().committed.config.election.max_lag else { return false };
     if voter.follows(now).as_ref() == Some(&member.id) {
         return false;
     }
+    let freshness = voter.estimated_freshness(member, now);
     let others = voter.members().voters().filter(|other| other.may_lead());
     let others = others.filter(|other| voter.follows(now).as_ref() != Some(&other.id));
     others
-        .filter_map(|other| voter.freshness_of(other, now))
+        .filter(|other| succession::excess_lag(voter, other, LagLimit::OnFailover, now).is_none())
+        .filter_map(|other| voter.estimated_freshness(other, now))
         .any(|other| vote::is_older(freshness, other, max_lag))
 }
 
@@ -57,26 +64,43 @@ fn is_data_behind(voter: &NodeState, member: &Member, freshness: Option<u64>, no
 fn written(member: &Member) -> Option<Ineligibility> {
     match member.role {
         MemberRole::Witness | MemberRole::Observer => Some(Ineligibility::NeverLeads(member.role)),
-        MemberRole::Voter if !member.is_in_sync => Some(Ineligibility::OutOfSync),
-        MemberRole::Voter if member.standby.is_some() => Some(Ineligibility::Standby),
-        MemberRole::Voter => None,
+        MemberRole::Voter => (!member.is_in_sync).then_some(Ineligibility::OutOfSync),
     }
 }
 
-fn own_hindrance(voter: &NodeState, member: &Member, now: Moment) -> Option<Ineligibility> {
-    let unable = (!voter.is_able()).then_some(Ineligibility::Unable);
-    let unhealthy = (!voter.fitness.is_healthy).then_some(Ineligibility::Unhealthy);
-    let held_off = voter.is_held_off(now).then_some(Ineligibility::HeldOff);
-    written(member).or(unable).or(unhealthy).or(held_off)
+fn is_unheard(voter: &NodeState, member: &Member, now: Moment) -> bool {
+    member.id != voter.me && voter.heard(member, now).is_none()
 }
 
-fn ineligibility(voter: &NodeState, member: &Member, now: Moment) -> Option<Ineligibility> {
-    if let Some(ineligibility) = written(member) {
-        return Some(ineligibility);
+/// Whether `member` would not even stand as the last resort. A peer shows that by being neither
+/// electable nor held back, unless it has only just started after a crash.
+pub(crate) fn is_unable(voter: &NodeState, member: &Member, now: Moment) -> bool {
+    if member.id == voter.me {
+        return !voter.is_able();
     }
-    let Some(peer) = voter.heard(member, now) else { return Some(Ineligibility::NotHeard) };
-    if !peer.presence.is_healthy {
-        return Some(Ineligibility::Unhealthy);
+    voter.heard(member, now).is_some_and(|peer| {
+        let PeerState { is_electable, is_healthy, age, .. } = peer.presence;
+        let is_held_off = peer.presence.outlook.as_ref().is_some_and(|it| it.hold_off.is_some());
+        let is_held_back = !is_healthy || member.standby.is_some() || is_held_off;
+        !is_electable && !is_held_back && age > voter.dead_after()
+    })
+}
+
+/// Why `member` would stand only if no other node did, by its own report.
+pub(crate) fn last_resort(
+    voter: &NodeState,
+    member: &Member,
+    now: Moment,
+) -> Option<Ineligibility> {
+    let (is_healthy, is_held_off) = if member.id == voter.me {
+        (voter.fitness.is_healthy, voter.is_held_off(now))
+    } else {
+        let presence = &voter.heard(member, now)?.presence;
+        (presence.is_healthy, !presence.is_electable)
+    };
+    if is_healthy {
+        is_held_off.then_some(Ineligibility::HeldOff)
+    } else {
+        Some(Ineligibility::Unhealthy)
     }
-    (!peer.presence.is_electable).then_some(Ineligibility::HeldOff)
 }

@@ -199,6 +199,8 @@ pub struct Status {
     pub peers: Vec<PeerStatus>,
     /// What would prevent the election of another master if the present one were lost now.
     pub blockers: Vec<FailoverBlocker>,
+    /// Whether the document limits the lag of a successor.
+    pub has_lag_limit: bool,
     /// The preference policy of the committed document.
     pub policy: Policy,
     /// Whether mastership moves automatically, by the committed document.
@@ -239,6 +241,8 @@ pub struct RankedMember {
     pub priority: u32,
     /// How fresh its data is, as it reports.
     pub freshness: Option<u64>,
+    /// Whether it is behind the acting master by more than `max_lag` (R99).
+    pub is_lagging: bool,
     /// How long its process has been running, as far as this node can tell.
     pub age: Duration,
     /// Whether it was the last master, as far as this node knows.
@@ -254,19 +258,30 @@ pub enum Ineligibility {
     OutOfSync,
     /// Its data is older than that of another possible master by more than `max_lag` (R72).
     DataBehind,
+    /// Its data is behind that of the last master by more than `max_lag_on_failover` (R98).
+    BehindLastMaster,
     /// It is on standby, and therefore a last resort.
     Standby,
     /// It was not heard within dead_after.
     NotHeard,
     /// It is unhealthy, and therefore a last resort.
     Unhealthy,
-    /// It reports that it is held off after a step-down, is shutting down, or has a failed disk.
+    /// It is held off after a step-down or a crash, and therefore a last resort.
     HeldOff,
-    /// This node is not a voter with this disk, is shutting down, or has a failed disk.
+    /// It is shutting down, cannot write, has another disk, or does not understand the document.
     Unable,
 }
 
-/// What would prevent a failover now.
+/// The limits on the lag of a successor.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum LagLimit {
+    /// `max_lag`: the freshest node is elected even so, and the difference is lost.
+    MaxLag,
+    /// `max_lag_on_failover`: nobody is elected.
+    OnFailover,
+}
+
+/// What would prevent a failover now, or keep it from ending with a usable master.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum FailoverBlocker {
     /// Without the master, too few voters would remain.
@@ -282,6 +297,19 @@ pub enum FailoverBlocker {
     StorageFailed,
     /// None of the remaining nodes may lead.
     NobodyMayLead,
+    /// Every possible successor is further behind the master, present or lost, than `limit` allows.
+    DataBehind {
+        limit: LagLimit,
+        master: NodeId,
+        /// The successor with the newest data.
+        freshest: NodeId,
+        /// How far that one is behind. `None` if its position is unknown.
+        lag: Option<u64>,
+    },
+    /// There is a limit on the lag, but this master does not know its position.
+    LagUnknown(NodeId),
+    /// Every successor that has the data is unhealthy.
+    OnlyUnhealthy,
     /// Enough voters would remain, but no possible master would be connected to a majority in both
     /// directions.
     Apart {

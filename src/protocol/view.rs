@@ -9,6 +9,7 @@ use crate::protocol::node_state::NodeState;
 use crate::protocol::status::{
     CurrentRole, FailoverBlocker, KnownMaster, PeerStatus, Status, StatusSummary, Suspension,
 };
+use crate::protocol::succession;
 use crate::protocol::types::{Label, Moment, NodeId};
 
 /// The status of `node` at `now`.
@@ -61,6 +62,7 @@ pub(crate) fn of(node: &Node, now: Moment) -> Status {
         revision: durable.committed.revision,
         peers: voter.known_members().iter().map(|member| peer(voter, member, now)).collect(),
         blockers: blockers(node, now),
+        has_lag_limit: voter.lag_limit().is_some(),
         policy: config.election.policy,
         moves_by_itself: config.moves_by_itself(),
         suspension: voter.is_suspended().then(|| suspension(node, now)),
@@ -175,9 +177,7 @@ fn blockers(node: &Node, now: Moment) -> Vec<FailoverBlocker> {
     if own.is_some() && !voter.is_vote_ready(now) && !voter.is_storage_failed() {
         found.push(FailoverBlocker::NotVoteReady(voter.me.clone()));
     }
-    if !others.iter().copied().chain(own).any(Member::may_lead) {
-        found.push(FailoverBlocker::NobodyMayLead);
-    }
+    found.extend(succession::blocker(voter, others.iter().copied().chain(own), master, now));
     let asked = voter.own_vote().map(|own| &own.id).filter(|me| Some(*me) != master);
     let lost = master.into_iter().flat_map(|master| [master].into_iter().chain(asked));
     found.extend(lost.filter_map(|lost| apart(voter, lost, now)));

@@ -10,6 +10,7 @@ use crate::protocol::lease::Promise;
 use crate::protocol::membership::Member;
 use crate::protocol::message::{VoteRefusal, VoteRequest};
 use crate::protocol::mutant::{Mutation, Rule};
+use crate::protocol::outlook::MasterPosition;
 use crate::protocol::register::{self, Relation};
 use crate::protocol::types::{Moment, NodeId};
 
@@ -25,6 +26,7 @@ pub(crate) struct VoteContext<'a> {
     pub(crate) is_storage_writable: bool,
     /// How fresh this node's data is, if that is known.
     pub(crate) freshness: Option<u64>,
+    pub(crate) last_master: Option<&'a MasterPosition>,
     pub(crate) mutation: &'a Mutation,
 }
 
@@ -37,7 +39,7 @@ impl VoteContext<'_> {
         }
         self.check_candidate(from, asked)?;
         self.position(asked)?;
-        self.data(asked)
+        self.data(from, asked)
     }
 
     /// R9. The caller writes the vote to disk before it is sent.
@@ -54,7 +56,7 @@ impl VoteContext<'_> {
             return Err(VoteRefusal::AlreadyVoted { by: by.clone() });
         }
         self.position(asked)?;
-        self.data(asked)
+        self.data(from, asked)
     }
 
     /// R11: whether this node may itself stand for election.
@@ -128,28 +130,55 @@ impl VoteContext<'_> {
         }
     }
 
-    /// R72: with `max_lag` no node becomes master whose data is older than this node's by more than
-    /// that. Data of unknown age is older than any.
-    ///
-    /// A node that can never lead compares nothing: nobody could be elected in its place. After a
-    /// handover the old master has already compared, and the data of this node may have changed
-    /// since.
-    fn data(&self, asked: &VoteRequest) -> Result<(), VoteRefusal> {
-        let config = &self.durable.accepted.config;
-        let own = config.members.find(&self.durable.identity.node);
-        let mine = self.freshness.filter(|_| own.is_some_and(Member::may_lead));
-        let is_judged = asked.is_forced || asked.release.is_some();
-        match (config.election.max_lag, mine) {
-            (Some(max_lag), Some(mine))
-                if !is_judged
-                    && is_older(asked.freshness, mine, max_lag)
+    /// No node becomes master whose data is too far behind that of the lost master (R98), or that
+    /// of this node (R72). Data of unknown age is older than any.
+    fn data(&self, from: &NodeId, asked: &VoteRequest) -> Result<(), VoteRefusal> {
+        if let Some(last) = self.barring(from, asked.freshness).filter(|_| !is_judged(asked)) {
+            let (master, at) = (last.master.clone(), last.value);
+            return Err(VoteRefusal::BehindLastMaster { master, at });
+        }
+        match self.max_lag_for(asked).zip(self.freshness) {
+            Some((max_lag, mine))
+                if is_older(asked.freshness, mine, max_lag)
+                    && self.barring(&self.durable.identity.node, Some(mine)).is_none()
                     && self.keeps(Rule::DataCheck) =>
             {
                 Err(VoteRefusal::DataBehind { mine })
             }
-            (Some(_) | None, Some(_) | None) => Ok(()),
+            Some(_) | None => Ok(()),
         }
     }
+
+    /// The limit for the comparison with this node's data, if there is one. A node that cannot lead
+    /// compares nothing: nobody could be elected in the place of the candidate that it refuses.
+    pub(crate) fn max_lag_for(&self, asked: &VoteRequest) -> Option<u64> {
+        let config = &self.durable.accepted.config;
+        let own = config.members.find(&self.durable.identity.node);
+        config.election.max_lag.filter(|_| own.is_some_and(Member::may_lead) && !is_judged(asked))
+    }
+
+    fn barring(&self, id: &NodeId, value: Option<u64>) -> Option<&MasterPosition> {
+        let limit = self.durable.accepted.config.election.max_lag_on_failover;
+        self.last_master
+            .filter(|last| is_barred(last, limit, id, value) && self.keeps(Rule::LagOnFailover))
+    }
+}
+
+/// Whether an operator has accepted the candidate's data, or the old master did after it had
+/// stopped (R97).
+fn is_judged(asked: &VoteRequest) -> bool {
+    asked.is_forced || asked.release.is_some()
+}
+
+/// Whether `id`, whose data is at `value`, is more than `limit` behind the last master. That master
+/// itself never is, whatever it reports now (R98).
+pub(crate) fn is_barred(
+    last: &MasterPosition,
+    limit: Option<u64>,
+    id: &NodeId,
+    value: Option<u64>,
+) -> bool {
+    last.master != *id && limit.is_some_and(|limit| is_older(value, last.value, limit))
 }
 
 /// Whether data at `theirs` is older than data at `mine` by more than `max_lag`. Data of unknown

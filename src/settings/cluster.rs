@@ -178,8 +178,13 @@ fn cluster_id(table: &Table<'_>) -> Result<ClusterId, ConfigError> {
 fn election(field: Option<Field<'_>>) -> Result<(Election, bool), ConfigError> {
     let Some(field) = field else {
         let failback = failback_of(Policy::LowestId);
-        let election =
-            Election { policy: Policy::LowestId, failback, is_automatic: true, max_lag: None };
+        let election = Election {
+            policy: Policy::LowestId,
+            failback,
+            is_automatic: true,
+            max_lag: None,
+            max_lag_on_failover: None,
+        };
         return Ok((election, false));
     };
     let table = field.table(&known_keys::ELECTION)?;
@@ -189,8 +194,9 @@ fn election(field: Option<Field<'_>>) -> Result<(Election, bool), ConfigError> {
     let switch = |key, default| table.find(key).map_or(Ok(default), |field| field.switch());
     let is_automatic = switch("auto_failover", true)?;
     let needs_freshest = switch("require_freshest", false)?;
-    let max_lag = table.find("max_lag").map(|field| field.whole(0, u64::MAX)).transpose()?;
-    Ok((Election { policy, failback, is_automatic, max_lag }, needs_freshest))
+    let limit = |key| table.find(key).map(|field| field.whole(0, u64::MAX)).transpose();
+    let (max_lag, max_lag_on_failover) = (limit("max_lag")?, limit("max_lag_on_failover")?);
+    Ok((Election { policy, failback, is_automatic, max_lag, max_lag_on_failover }, needs_freshest))
 }
 
 fn policy(field: &Field<'_>) -> Result<Policy, ConfigError> {

@@ -448,12 +448,26 @@ pub struct EventReport {
     /// For `election-failed`: the reason code for each voter that did not grant its vote.
     #[serde(default)]
     pub refusals: BTreeMap<String, String>,
+    /// For `positions-compared`: the data position of each node that could have become master.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub positions: Vec<ComparedReport>,
     /// For `events-lost`: how many events the client was too slow for, with the `seq` of the last
     /// one; in the history, how many could not be written.
     #[serde(default)]
     pub lost: u64,
     /// The event as one sentence.
     pub message: String,
+}
+
+/// The data position of a node in an election or a handover.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct ComparedReport {
+    /// Its name.
+    pub node: String,
+    /// Its position; null if unknown.
+    pub value: Option<u64>,
+    /// Whether it was sampled after the previous master ended; if not, it is the last known value.
+    pub current: bool,
 }
 
 /// A change of master, as a node sees it.

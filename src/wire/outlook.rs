@@ -5,14 +5,19 @@ use std::time::Duration;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::protocol::outlook::{MovedByHand, Outlook, PendingFailback};
-use crate::protocol::types::{NodeId, Term};
+use crate::protocol::outlook::{
+    MasterPosition, MovedByHand, Outlook, PendingFailback, SampleReport, SampleState,
+};
+use crate::protocol::types::{Moment, NodeId, Term};
 use crate::wire::serde_defs::{nanoseconds, serialize_as};
 
 serialize_as!(
     Outlook as OutlookDef,
     MovedByHand as MovedByHandDef,
     PendingFailback as PendingFailbackDef,
+    SampleReport as SampleReportDef,
+    SampleState as SampleStateDef,
+    MasterPosition as MasterPositionDef,
 );
 
 #[derive(Serialize, Deserialize)]
@@ -31,6 +36,38 @@ struct OutlookDef {
     hold_off: Option<Duration>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     online: Option<NodeId>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    sample: Option<SampleReport>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    survey: Option<Moment>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    last_master: Option<MasterPosition>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "SampleReport")]
+struct SampleReportDef {
+    state: SampleState,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    survey: Option<Moment>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    reference: Option<u64>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "SampleState", rename_all = "kebab-case")]
+enum SampleStateDef {
+    Awaited,
+    Taken,
+    Missed,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "MasterPosition")]
+struct MasterPositionDef {
+    master: NodeId,
+    term: Term,
+    value: u64,
 }
 
 #[derive(Serialize, Deserialize)]

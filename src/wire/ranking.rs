@@ -15,6 +15,16 @@ pub struct RankingReport {
     pub nodes: Vec<RankReport>,
     /// The preferred node to which the master will hand over without a request; null if none.
     pub failback: Option<FailbackReport>,
+    /// Whether a successor is known to be within `max_lag` and `max_lag_on_failover` of the master;
+    /// null if neither is set.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub successor_within_lag: Option<bool>,
+    /// The one of the `blockers` that says that `max_lag_on_failover` excludes every successor.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lag_blocker: Option<String>,
+    /// Those of the `blockers` that would not prevent an election, but spoil its result.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub risks: Vec<String>,
 }
 
 /// A handover to the preferred node, without a request.
@@ -43,6 +53,9 @@ pub struct RankReport {
     /// Whether it becomes master only if no other node can: on standby, unhealthy or held off.
     #[serde(default)]
     pub last_resort: bool,
+    /// Whether its data is behind the master's by more than `max_lag`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lagging: bool,
     /// Why it has that rank, or none.
     pub reason: String,
     /// Its priority in the document.

@@ -295,6 +295,11 @@ enum VoteRefusalDef {
     DataBehind {
         mine: u64,
     },
+    /// Earlier releases do not stand under a document with `max_lag_on_failover`.
+    BehindLastMaster {
+        master: NodeId,
+        at: u64,
+    },
     PositionConflict {
         at: Position,
     },

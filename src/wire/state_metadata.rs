@@ -9,6 +9,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::protocol::membership::{Member, MemberRole};
+use crate::protocol::outlook::MasterPosition;
 use crate::protocol::types::{ClusterId, NodeId, Pin, StorageId, Term};
 
 /// The maximum number of former clusters.
@@ -35,6 +36,9 @@ pub struct StateMetadata {
     /// The hold-off after a step-down.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hold_off: Option<HoldOff>,
+    /// With `max_lag_on_failover`: a recent position of the last master (R98).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_master: Option<MasterPosition>,
     /// The highest term that this machine used in a cluster that was abandoned for this one, until
     /// this one has passed it.
     #[serde(default, skip_serializing_if = "Option::is_none")]

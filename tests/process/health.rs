@@ -264,3 +264,82 @@ fn every_node_shows_how_fresh_the_data_of_the_others_is() {
         (is_unknown && seen.is_none()).then_some(())
     });
 }
+
+/// Three nodes led by alpha under `election`, whose positions are in files and start at 1000.
+fn with_positions(election: &str, interval: &str) -> Cluster {
+    let mut cluster = Cluster::founded(3, "never");
+    for node in &cluster.nodes {
+        set_position(node, 1000);
+        let file = node.home.join("position");
+        configure(
+            node,
+            &format!("position: {{command: [/bin/cat, {file:?}], interval: {interval}}}"),
+        );
+    }
+    cluster.start();
+    cluster.settles();
+    cluster.hand_to("alpha");
+    let alpha = cluster.node("alpha");
+    let shown = alpha.ask(&["show"]).stdout;
+    let line = |line| if str::starts_with(line, "election:") { election } else { line };
+    let file = alpha.home.join("edited.yaml");
+    fs::write(&file, shown.lines().map(line).collect::<Vec<_>>().join("\n") + "\n").unwrap();
+    let applied = alpha.ask(&["apply", file.to_str().unwrap()]);
+    assert_eq!(applied.code, 0, "{applied:?}");
+    cluster.settles_on("alpha", &["bravo", "charlie"]);
+    cluster
+}
+
+fn set_position(node: &Node, position: u64) {
+    let draft = node.home.join("position.draft");
+    fs::write(&draft, position.to_string()).unwrap();
+    fs::rename(draft, node.home.join("position")).unwrap();
+}
+
+#[test]
+fn an_election_compares_positions_from_after_the_loss_and_reports_them() {
+    let mut cluster = with_positions("election: {failback: never, max_lag: 0}", "1h");
+    set_position(cluster.node("charlie"), 2000);
+    cluster.crash("alpha");
+    cluster.settles_on("charlie", &["bravo"]);
+    let events = cluster.node("charlie").ask(&["events", "--json"]).stdout;
+    assert!(events.contains(r#"{"node":"charlie","value":2000,"current":true}"#), "{events}");
+    assert!(events.contains("bravo 1000, charlie 2000"), "{events}");
+}
+
+#[test]
+fn a_stale_replica_is_reported_and_only_force_promotes_it_after_a_restart() {
+    let election = "election: {failback: never, max_lag_on_failover: 100}";
+    let mut cluster = with_positions(election, "1s");
+    set_position(cluster.node("alpha"), 5000);
+    for node in &cluster.nodes {
+        eventually("the position is stored", || {
+            let state = fs::read(node.state().join("state")).ok()?;
+            String::from_utf8_lossy(&state).contains(r#""value":5000"#).then_some(())
+        });
+    }
+    eventually("the doctor reports the lag", || {
+        let doctor = cluster.node("alpha").ask(&["doctor"]);
+        (doctor.code == 1 && doctor.stdout.contains("is 4000 behind alpha")).then_some(())
+    });
+    ["alpha", "bravo", "charlie"].into_iter().for_each(|name| cluster.crash(name));
+    for name in ["bravo", "charlie"] {
+        cluster.node(name).start();
+    }
+    cluster.until("both may vote, and say why there is no master", |view| {
+        let is_barred = |report: &StatusReport| {
+            report.quiet_left_ms.is_none()
+                && report.quorum.ok
+                && report.ranking.lag_blocker.is_some()
+        };
+        ["bravo", "charlie"]
+            .iter()
+            .all(|name| report(view, name).is_some_and(is_barred))
+            .then_some(())
+    });
+    let refused = cluster.node("charlie").ask(&["transfer", "bravo"]);
+    assert!(refused.code != 0 && refused.stderr.contains("--force"), "{refused:?}");
+    let forced = cluster.node("charlie").ask(&["transfer", "bravo", "--force"]);
+    assert_eq!(forced.code, 0, "{forced:?}");
+    cluster.settles_on("bravo", &["charlie"]);
+}

@@ -142,6 +142,7 @@ pub(crate) fn settings(document: &Document) -> Settings {
         standby: marked(|member| member.standby.is_some()),
         lagging: marked(|member| !member.is_in_sync),
         max_lag: config.election.max_lag,
+        max_lag_on_failover: config.election.max_lag_on_failover,
         is_suspended: config.is_suspended(),
     };
     Settings { timing: config.timing, failback: config.election.failback, customs }
@@ -178,6 +179,8 @@ pub(crate) struct Customs {
     pub(crate) lagging: u16,
     /// How much older than a voter's the data of a candidate may be.
     pub(crate) max_lag: Option<u64>,
+    /// How far it may be behind that of the lost master.
+    pub(crate) max_lag_on_failover: Option<u64>,
     /// Whether nothing acts on any node.
     pub(crate) is_suspended: bool,
 }
@@ -190,6 +193,7 @@ impl Customs {
         standby: 0,
         lagging: 0,
         max_lag: None,
+        max_lag_on_failover: None,
         is_suspended: false,
     };
 
@@ -257,6 +261,7 @@ pub(crate) fn seated(seats: &[Seat], settings: Settings, number: u64) -> Option<
             failback: settings.failback,
             is_automatic: settings.customs.is_automatic,
             max_lag: settings.customs.max_lag,
+            max_lag_on_failover: settings.customs.max_lag_on_failover,
         },
         members,
         maintenance: settings

@@ -91,6 +91,7 @@ impl World {
             Some(Missing::Rule(rule)) => started.without(rule),
             _ => started,
         }));
+        self.attach_replica(node);
         let accepted = self.machines[node].disk.record().accepted.position;
         self.observe(&Fact::Started { node, accepted });
         self.meet(node);

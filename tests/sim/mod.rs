@@ -24,6 +24,7 @@ pub(crate) mod configs;
 pub(crate) mod clock;
 mod counters;
 mod customs;
+pub(crate) mod data;
 mod delivery;
 mod designs;
 pub(crate) mod editing;

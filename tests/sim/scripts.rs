@@ -5,6 +5,7 @@
 mod attachments;
 mod copies;
 mod crashes;
+mod data;
 mod terms;
 mod voters;
 
@@ -117,7 +118,7 @@ const fn script(rule: Rule, cast: Cast, name: &'static str, scene: fn(Stage)) ->
 }
 
 /// All of them.
-pub(crate) const SCRIPTS: [Script; 32] = [
+pub(crate) const SCRIPTS: &[Script] = &[
     script(
         Rule::CrashReleaseOfLastTerm,
         Cast::Lan,
@@ -143,6 +144,33 @@ pub(crate) const SCRIPTS: [Script; 32] = [
         "hanging_disks",
         crashes::promises_grow_while_disks_hang,
     ),
+    script(
+        Rule::SampleAfterLoss,
+        Cast::Lan,
+        "last_writes",
+        data::the_last_writes_reach_one_replica,
+    ),
+    script(Rule::SampleAfterPreVote, Cast::Lan, "long_lease", data::the_lease_outlasts_a_promise),
+    script(Rule::RankByLag, Cast::All, "newest_data", data::a_majority_lacks_the_newest_data),
+    script(
+        Rule::SampleAfterStop,
+        Cast::Lan,
+        "late_writes",
+        data::the_successor_misses_the_last_writes,
+    ),
+    script(
+        Rule::LagOnFailover,
+        Cast::Witness,
+        "stale_replica",
+        data::all_restart_without_the_master,
+    ),
+    script(
+        Rule::LagSurvivesRestart,
+        Cast::Witness,
+        "stale_replica",
+        data::all_restart_without_the_master,
+    ),
+    script(Rule::LagOfEqualAge, Cast::Lan, "busy_master", data::replicas_keep_up_under_load),
     script(Rule::OneMasterPerTerm, Cast::Lan, "second_master", a_second_master_speaks),
     script(Rule::HighWater, Cast::Default, "shorter_promise", promises_become_shorter),
     script(Rule::HighWaterStays, Cast::Default, "shorter_promise", promises_become_shorter),
@@ -422,7 +450,7 @@ fn a_release_forces_a_vote(mut stage: Stage) {
 
 #[test]
 fn every_scene_holds_when_nothing_is_missing() {
-    for script in &SCRIPTS {
+    for script in SCRIPTS {
         assert_eq!(script.play(None), Ok(()), "{}", script.name);
     }
 }

@@ -8,6 +8,7 @@ use crate::protocol::types::{RequestId, Term};
 use crate::sim::clock::{Clocks, TrueTime};
 use crate::sim::configs;
 use crate::sim::counters::Counters;
+use crate::sim::data::{DataEvent, Database};
 use crate::sim::disk::{self, Disk};
 use crate::sim::draw::Draw;
 use crate::sim::editing::Editing;
@@ -50,6 +51,8 @@ pub(crate) enum Due {
     Open { from: usize, to: usize },
     /// A nap ends.
     Resume { node: usize, nap: u64 },
+    /// The database writes, or a `position` command runs.
+    Data(DataEvent),
     /// A fault strikes.
     Strike { epoch: u64, strike: Strike },
     /// A fault is over.
@@ -118,6 +121,8 @@ pub(crate) struct World {
     pub(crate) editing: Editing,
     /// What operators have, where they found and recover clusters by hand.
     pub(crate) operators: Option<Box<Operators>>,
+    /// The replicated data, where a test has some.
+    pub(crate) database: Option<Database>,
     /// Who writes a transcript, if anybody does.
     pub(crate) listener: Option<Listener>,
     /// How many questions clients asked.
@@ -176,6 +181,7 @@ impl World {
             edits: 0,
             editing,
             operators: None,
+            database: None,
             listener: None,
             requests: 0,
             missing,
@@ -233,6 +239,7 @@ impl World {
                 machine.guard.orphan(self.now, &mut machine.draw);
                 self.look(node);
             }
+            Due::Data(event) => self.data_event(&event),
             Due::Start { node } => self.start(node),
             Due::Join { node } => self.join(node),
             Due::Open { from, to } => self.open(from, to),
@@ -344,6 +351,7 @@ impl World {
             self.observe(&Fact::Told { node, event: &event });
             self.take_aim(node, &event);
         }
+        self.serve_replica(node, effects.sample);
         if effects.left {
             self.trace.note(self.now, format_args!("{} leaves", configs::name(node)));
             self.crash(node);

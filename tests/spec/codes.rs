@@ -37,6 +37,8 @@ fn events() -> Vec<Event> {
         Event::Standing { .. } => Event::Standing { term: TERM },
         Event::ElectionFailed { .. } =>
             Event::ElectionFailed { term: TERM, refusals: Vec::new(), silent: Vec::new() },
+        Event::Compared { .. } =>
+            Event::Compared { term: TERM, positions: Vec::new(), last_master: None },
         Event::Won { .. } => Event::Won { term: TERM },
         Event::Elected { .. } =>
             Event::Elected { term: TERM, election_timing: ElectionTiming::default() },
@@ -128,6 +130,8 @@ fn refusals() -> Vec<VoteRefusal> {
         VoteRefusal::TermJump { .. } => VoteRefusal::TermJump { mine: TERM },
         VoteRefusal::AlreadyVoted { .. } => VoteRefusal::AlreadyVoted { by: by.clone() },
         VoteRefusal::PositionBehind { .. } => VoteRefusal::PositionBehind { mine: AT },
+        VoteRefusal::BehindLastMaster { .. } =>
+            VoteRefusal::BehindLastMaster { master: node("alpha"), at: 7 },
         VoteRefusal::DataBehind { .. } => VoteRefusal::DataBehind { mine: 7 },
         VoteRefusal::PositionConflict { .. } => VoteRefusal::PositionConflict { at: AT },
         VoteRefusal::Promised { .. } => VoteRefusal::Promised { to: to.clone(), remaining: SPAN },

@@ -7,6 +7,7 @@ pub(crate) mod stage;
 mod arithmetic;
 mod bearing;
 mod causes;
+mod data_positions;
 mod disks;
 mod documents;
 mod elections;

@@ -13,6 +13,7 @@ use crate::protocol::timing::Timing;
 use crate::protocol::types::{Moment, Term};
 use crate::sim::clock::TrueTime;
 use crate::sim::configs::{self, Customs, Settings};
+use crate::sim::data::{Database, Replica};
 use crate::sim::disk::{Disk, Health};
 use crate::sim::draw::Draw;
 use crate::sim::guard::Temper;
@@ -296,6 +297,37 @@ impl Stage {
     pub(crate) fn set_freshness(&mut self, node: usize, freshness: u64) {
         let fitness = Fitness { is_healthy: true, freshness: Some(freshness) };
         self.world.feed(node, Input::Condition(fitness));
+    }
+
+    /// The master `a` writes from now on, under these customs, and every node has taken a sample.
+    pub(crate) fn run_database(&mut self, customs: Customs) {
+        self.edit_customs(A, customs);
+        self.database();
+        self.run_for(Duration::from_millis(5_500));
+    }
+
+    /// The database, which is added at the first call.
+    pub(crate) fn database(&mut self) -> &mut Database {
+        if self.world.database.is_none() {
+            self.world.add_database();
+        }
+        self.world.database.as_mut().expect("it was just added")
+    }
+
+    pub(crate) fn replica(&mut self, node: usize) -> &mut Replica {
+        &mut self.database().replicas[node]
+    }
+
+    /// How long the `position` command of each node takes.
+    pub(crate) fn replica_times(&mut self, times: &[Duration]) {
+        for (node, time) in times.iter().enumerate() {
+            self.replica(node).sample_time = *time;
+        }
+    }
+
+    /// A master may lack confirmed writes from now on.
+    pub(crate) fn accept_loss(&mut self) {
+        self.database().is_lossless = false;
     }
 
     /// The work at `node` is in order from now on, or is not.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use quorate::daemon::storage::disk_metadata::DiskMetadata;
 use quorate::daemon::storage::machine_binding::{differences, here, joined};
+use quorate::protocol::outlook::MasterPosition;
 use quorate::protocol::types::{ClusterId, NodeId, Pin, StorageId, Term};
 use quorate::wire::backup::Backup;
 use quorate::wire::record::{self, RecordError};
@@ -29,6 +30,11 @@ fn former(generation: u8, others: &[&str]) -> Former {
 
 fn full() -> StateMetadata {
     StateMetadata {
+        last_master: Some(MasterPosition {
+            master: NodeId::new("alpha").unwrap(),
+            term: Term(7),
+            value: 9,
+        }),
         binding: Binding { machine: Some("aa".into()), product: Some("bb".into()), inode: Some(7) },
         seen: BTreeMap::from([(
             node("bravo"),

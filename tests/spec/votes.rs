@@ -67,6 +67,7 @@ fn poll<'a>(
     tweak: impl Fn(&mut VoteContext<'_>),
 ) -> VoteContext<'a> {
     let mut poll = VoteContext {
+        last_master: None,
         now: NOW,
         durable,
         promise,

@@ -6,7 +6,8 @@ use std::fs;
 use super::source::{Source, all_files, root, rust_files};
 
 const CATALOGUE: &str = "contrib/doc/faults.md";
-/// The faults and the hostile inputs, in the order of the page.
+/// The faults and the hostile inputs, in the order of the page. Rows with higher numbers stand
+/// beside the rows to which they are related.
 const ROWS: [(char, u32); 2] = [('F', 122), ('H', 76)];
 /// What stands in place of a test.
 const EXCUSES: [&str; 2] = ["not yet: ", "cannot be: "];
@@ -15,11 +16,12 @@ const EXCUSES: [&str; 2] = ["not yet: ", "cannot be: "];
 fn every_fault_and_every_hostile_input_has_exactly_one_row() {
     let wanted: Vec<String> = ROWS.iter().flat_map(|(kind, last)| ids(*kind, *last)).collect();
     let found: Vec<String> = catalogue().into_iter().map(|row| row.id).collect();
-    for id in &wanted {
+    for id in wanted.iter().chain(&found) {
         let rows = found.iter().filter(|other| *other == id).count();
         assert_eq!(rows, 1, "{CATALOGUE} has {rows} rows {id}: it must have exactly one");
     }
-    assert_eq!(found, wanted, "{CATALOGUE}: the rows are not in order, or one is unknown");
+    let ordered: Vec<String> = found.into_iter().filter(|id| wanted.contains(id)).collect();
+    assert_eq!(ordered, wanted, "{CATALOGUE}: the rows are not in order");
 }
 
 #[test]

@@ -120,6 +120,12 @@ fn cluster(report: &FactsReport, outlook: &[Consequence]) -> Vec<Finding> {
                       node set NODE address=HOST:PORT";
         found.push(Finding::new(Weight::Problem, codes::NO_MASTER, message, advice));
     }
+    for risk in status.ranking.risks.iter().chain(&status.ranking.lag_blocker) {
+        let message = format!("a failover now is at risk: {risk}");
+        let advice = "repair the replication or the service on the other nodes; quorate explain \
+                      who shows each of them";
+        found.push(Finding::new(Weight::Warning, codes::FAILOVER_RISK, message, advice));
+    }
     let fatal: Vec<&str> =
         outlook.iter().filter(|one| one.is_fatal).map(|one| one.event.as_str()).collect();
     if !fatal.is_empty() && status.quorum.ok {

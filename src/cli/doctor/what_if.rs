@@ -1,5 +1,5 @@
-//! Consequences of each single failure: a node that fails, or a link that is cut. Only the current
-//! connectivity is considered.
+//! Consequences of each single failure: a node that fails, or a link that is cut. They follow from
+//! the current connectivity, and from the health and the data of the possible successors.
 
 use serde::Serialize;
 
@@ -28,10 +28,14 @@ pub struct Consequence {
 struct Model<'a> {
     connectivity: &'a Connectivity,
     voters: Vec<(&'a str, Succession)>,
+    /// The voters that are connected but could not vote, such as those with a full disk.
+    unready: Vec<&'a str>,
     need: usize,
     master: &'a str,
     /// Whether mastership moves without a request.
     is_automatic: bool,
+    /// Whether a limit on the lag excludes every successor.
+    is_lag_fatal: bool,
     failover_ms: u64,
 }
 
@@ -41,6 +45,8 @@ enum Succession {
     Ready,
     /// Only if no other node is ready.
     LastResort,
+    /// It would be elected although its data is behind the master's by more than `max_lag`.
+    Lagging,
     Never,
 }
 
@@ -82,10 +88,12 @@ pub fn consequences(
     let model = Model {
         connectivity,
         voters: voters.iter().map(|(id, role)| (*id, succession(ranking, id, role))).collect(),
+        unready: unready(&report.status),
         need: quorum.need,
         master: &master.id,
         // An older daemon does not report it.
         is_automatic: ranking.automatic || ranking.policy.is_empty(),
+        is_lag_fatal: ranking.lag_blocker.is_some(),
         failover_ms,
     };
     let present = |id: &str| {
@@ -100,8 +108,21 @@ pub fn consequences(
     nodes.chain(links.map(|(one, other)| model.after(Loss::Link(one, other)))).collect()
 }
 
+/// The voters that cannot vote, for a reason that outlasts the quiet period after a start.
+fn unready(status: &StatusReport) -> Vec<&str> {
+    let is_settled = |id: &str| {
+        let node = status.ranking.nodes.iter().find(|node| node.id == id);
+        node.is_some_and(|node| node.age_ms > 2 * status.dead_after_ms)
+    };
+    let peers = status.peers.iter().filter(|peer| peer.vote_ready == Some(false));
+    let is_refusing = status.room.as_ref().is_some_and(|room| room.refusal.is_some());
+    let own = (status.storage_failed || is_refusing).then_some(status.node.as_str());
+    peers.map(|peer| peer.id.as_str()).filter(|id| is_settled(id)).chain(own).collect()
+}
+
 fn succession(ranking: &RankingReport, id: &str, role: &str) -> Succession {
     match ranking.nodes.iter().find(|node| node.id == id) {
+        Some(node) if node.lagging && (node.able || node.last_resort) => Succession::Lagging,
         Some(node) if node.rank.is_some() => Succession::Ready,
         Some(node) if node.last_resort => Succession::LastResort,
         Some(_) => Succession::Never,
@@ -114,7 +135,10 @@ fn succession(ranking: &RankingReport, id: &str, role: &str) -> Succession {
 impl Model<'_> {
     /// How many voters would promise not to vote against `node`, itself included.
     fn support(&self, node: &str, loss: Loss<'_>) -> usize {
-        let others = self.voters.iter().map(|(id, _)| *id).filter(|id| *id != node);
+        // A promise to the present master needs no write, a vote for another node does.
+        let can_help = |id: &&str| node == self.master || !self.unready.contains(id);
+        let others =
+            self.voters.iter().map(|(id, _)| *id).filter(|id| *id != node).filter(can_help);
         let heard = others
             .filter(|other| !loss.cuts(node, other) && self.connectivity.is_both_ways(node, other));
         1 + heard.count()
@@ -154,24 +178,34 @@ impl Model<'_> {
             (!heirs.is_empty()).then(|| heirs.join(" or "))
         };
         let (ready, last_resort) = (heirs(Succession::Ready), heirs(Succession::LastResort));
+        let lagging = heirs(Succession::Lagging);
         if !self.is_automatic {
             let words = "nobody takes over until somebody runs quorate transfer";
-            return ready.or(last_resort).map(|_| words.to_owned());
+            return ready.or(last_resort).or(lagging).map(|_| words.to_owned());
         }
         let last_resort = last_resort
             .map(|heirs| format!("{heirs} takes over as a last resort, later than usual"));
+        let lagging =
+            lagging.map(|heirs| format!("{heirs} takes over, and LOSES more data than max_lag"));
         let after = self.failover_ms;
-        ready.map(|heirs| format!("{heirs} takes over, after about {after} ms")).or(last_resort)
+        ready
+            .map(|heirs| format!("{heirs} takes over, after about {after} ms"))
+            .or(last_resort)
+            .or(lagging)
     }
 
     /// Why there would be no master.
     fn obstacle(&self, loss: Loss<'_>) -> String {
-        let left = self.voters.iter().filter(|(id, _)| !loss.takes(id));
+        let left =
+            self.voters.iter().filter(|(id, _)| !loss.takes(id) && !self.unready.contains(id));
         let most = left.map(|(id, _)| self.support(id, loss)).max().unwrap_or(0);
         match most < self.need {
             true => {
                 let most = names::count(most, "voter");
                 format!("at most {most} connected, {} needed: NO master", self.need)
+            }
+            false if self.is_lag_fatal => {
+                "no successor is within max_lag_on_failover: NO master".to_owned()
             }
             false => "none of the remaining nodes may lead: NO master".to_owned(),
         }

@@ -351,7 +351,9 @@ fn failover(report: &StatusReport, style: Style) -> String {
         ("", true) => style.paint(Tone::Good, "nothing would block it"),
         ("", false) => style.paint(Tone::Good, "nothing blocks an election"),
         (blockers, _) => {
-            style.paint(Tone::Warn, &style.cut(&format!("blocked: {blockers}"), room(style)))
+            let is_risk = report.blockers == report.ranking.risks;
+            let text = format!("{}: {blockers}", if is_risk { "at risk" } else { "blocked" });
+            style.paint(Tone::Warn, &style.cut(&text, room(style)))
         }
     }
 }

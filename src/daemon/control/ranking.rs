@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use crate::daemon::control::report::failback;
+use crate::daemon::control::report::{blocker, failback};
 use crate::protocol::membership::{MemberRole, Policy};
-use crate::protocol::status::{Ineligibility, RankedMember, Status};
+use crate::protocol::status::{FailoverBlocker, Ineligibility, LagLimit, RankedMember, Status};
 use crate::settings::duration;
 use crate::settings::names;
 use crate::wire::ranking::{RankReport, RankingReport};
@@ -25,6 +25,7 @@ pub fn report(status: &Status, ranking: &[RankedMember]) -> RankingReport {
                 ranked_member.ineligibility,
                 Some(Ineligibility::Standby | Ineligibility::Unhealthy | Ineligibility::HeldOff)
             ),
+            lagging: ranked_member.is_lagging,
             reason: match ranked_member.ineligibility {
                 Some(ineligibility) => hindered(ineligibility).to_owned(),
                 None if !can_elect => {
@@ -38,12 +39,43 @@ pub fn report(status: &Status, ranking: &[RankedMember]) -> RankingReport {
             age_ms: u64::try_from(ranked_member.age.as_millis()).unwrap_or(u64::MAX),
         }
     };
+    let is_barred = |it: &&FailoverBlocker| {
+        matches!(it, FailoverBlocker::DataBehind { limit: LagLimit::OnFailover, .. })
+    };
     RankingReport {
         policy: names::of_policy(status.policy).to_owned(),
         automatic: status.moves_by_itself,
         nodes: ranking.iter().enumerate().map(place).collect(),
         failback: status.failback.as_ref().map(failback),
+        successor_within_lag: status.has_lag_limit.then(|| !status.blockers.iter().any(is_lag)),
+        lag_blocker: status.blockers.iter().find(is_barred).map(|it| blocker(it, true)),
+        risks: status
+            .blockers
+            .iter()
+            .filter(|it| is_risk(it))
+            .map(|it| blocker(it, true))
+            .collect(),
     }
+}
+
+/// Whether it means that no successor is known to be within the limits on the lag.
+fn is_lag(blocker: &FailoverBlocker) -> bool {
+    matches!(
+        blocker,
+        FailoverBlocker::DataBehind { .. }
+            | FailoverBlocker::LagUnknown(_)
+            | FailoverBlocker::NobodyMayLead
+    )
+}
+
+/// Whether a master would be elected in spite of it.
+fn is_risk(blocker: &FailoverBlocker) -> bool {
+    matches!(
+        blocker,
+        FailoverBlocker::DataBehind { limit: LagLimit::MaxLag, .. }
+            | FailoverBlocker::LagUnknown(_)
+            | FailoverBlocker::OnlyUnhealthy
+    )
 }
 
 /// The value that the policy compares.
@@ -73,12 +105,18 @@ fn hindered(ineligibility: Ineligibility) -> &'static str {
         }
         Ineligibility::OutOfSync => "its data do not count as complete: no `in_sync: true`",
         Ineligibility::DataBehind => "its data is older than another node's by more than `max_lag`",
+        Ineligibility::BehindLastMaster => {
+            "its data is behind the master's by more than `max_lag_on_failover`"
+        }
         Ineligibility::Standby => "on standby: only if nobody else can",
         Ineligibility::NotHeard => "not heard",
         Ineligibility::Unhealthy => "its work is not in order: only if nobody else can",
         Ineligibility::HeldOff => {
             "holds off: it stepped down (`quorate online` ends that), or stops"
         }
-        Ineligibility::Unable => "cannot: it is being stopped, its disk failed, or is not its disk",
+        Ineligibility::Unable => {
+            "cannot: it is being stopped, its disk failed or is not its disk, or its release is \
+             too old for cluster.yaml"
+        }
     }
 }

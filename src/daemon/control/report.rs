@@ -14,8 +14,8 @@ use crate::protocol::membership::{ClusterConfig, Override};
 use crate::protocol::message::HandoverRefusal;
 use crate::protocol::outlook::PendingFailback;
 use crate::protocol::status::{
-    CurrentRole, FailoverBlocker, KnownMaster, MasterSource, PeerStatus, Predecessor, RankedMember,
-    Status, Suspension, TermEnd,
+    CurrentRole, FailoverBlocker, KnownMaster, LagLimit, MasterSource, PeerStatus, Predecessor,
+    RankedMember, Status, Suspension, TermEnd,
 };
 use crate::protocol::types::NodeId;
 use crate::settings::names;
@@ -415,7 +415,7 @@ fn held(by: &str) -> String {
     format!("mastership moves only on request ({by})")
 }
 
-fn blocker(blocker: &FailoverBlocker, has_master: bool) -> String {
+pub(super) fn blocker(blocker: &FailoverBlocker, has_master: bool) -> String {
     match blocker {
         FailoverBlocker::TooFewVoters { remaining, need } if !has_master => {
             let seen = names::count(*remaining, "voter");
@@ -434,6 +434,22 @@ fn blocker(blocker: &FailoverBlocker, has_master: bool) -> String {
             "this node's storage failed: restart it on a sound disk".to_owned()
         }
         FailoverBlocker::NobodyMayLead => "nobody else may lead".to_owned(),
+        FailoverBlocker::DataBehind { limit, master, freshest, lag } => {
+            let lag = match lag {
+                Some(lag) => format!("{freshest} is {lag} behind {master}"),
+                None => format!("the position of {freshest} is unknown"),
+            };
+            match limit {
+                LagLimit::MaxLag => format!("no successor is within max_lag: {lag}"),
+                LagLimit::OnFailover => {
+                    format!("no successor is within max_lag_on_failover: {lag}")
+                }
+            }
+        }
+        FailoverBlocker::LagUnknown(master) => {
+            format!("the lag of the successors is unknown: {master} reports no position")
+        }
+        FailoverBlocker::OnlyUnhealthy => "only an unhealthy node could take over".to_owned(),
         FailoverBlocker::Apart { without, unheard: Unheard { speaker, listener } } => {
             format!("without {without} nobody could be elected: {listener} does not hear {speaker}")
         }

@@ -24,7 +24,7 @@ const WARNING: &str = "warning";
 const ALARM: &str = "alarm";
 
 /// All checks, the gravest problem first. The first one that finds something decides.
-const CHECKS: [fn(&StatusReport) -> Option<Verdict>; 18] = [
+const CHECKS: &[fn(&StatusReport) -> Option<Verdict>] = &[
     disk,
     identity,
     quorum,
@@ -33,6 +33,7 @@ const CHECKS: [fn(&StatusReport) -> Option<Verdict>; 18] = [
     silent_voters,
     links,
     fitness,
+    successor,
     silent_observers,
     machine,
     obstacle,
@@ -126,6 +127,11 @@ fn election(report: &StatusReport) -> Option<Verdict> {
     }
     if report.master.is_some() {
         return None;
+    }
+    if let Some(why) = &report.ranking.lag_blocker {
+        let remedy =
+            "bring the last master back, or accept the loss: quorate transfer NODE --force";
+        return Some((ALARM, format!("No master: {why}; {remedy}")));
     }
     if moves_by_hand(report) {
         let cause = match maintenance(report) {
@@ -227,6 +233,15 @@ fn fitness(report: &StatusReport) -> Option<Verdict> {
     let sick = report.peers.iter().find(|peer| peer.healthy == Some(false))?;
     let text = format!("{} is unfit to be master: quorate status there says why", sick.id);
     Some((WARNING, text))
+}
+
+/// A failover would lose data, or be refused for that reason.
+fn successor(report: &StatusReport) -> Option<Verdict> {
+    let text = match report.ranking.risks.first() {
+        Some(risk) => format!("Failover is at risk: {risk}"),
+        None => format!("Failover is blocked: {}", report.ranking.lag_blocker.as_ref()?),
+    };
+    Some((WARNING, format!("{text}; check the replication, and quorate explain who")))
 }
 
 fn silent_observers(report: &StatusReport) -> Option<Verdict> {

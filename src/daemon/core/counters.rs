@@ -114,6 +114,7 @@ impl Counters {
                 }
                 Event::ElectionFailed { .. } => self.lock().failed += 1,
                 Event::Standing { .. }
+                | Event::Compared { .. }
                 | Event::Won { .. }
                 | Event::Demoted { .. }
                 | Event::StopConfirmed { .. }

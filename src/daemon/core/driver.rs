@@ -1,6 +1,6 @@
 //! The driver: the node, its only lock, and everything that must change together with it. It
 //! carries out the effects of each step in the order of their fields: orders, persist, mail,
-//! answers, events, left, wake.
+//! answers, events, sample, left, wake.
 //!
 //! Nothing blocks under the lock. Disk, network, clients and log are behind bounded queues that
 //! drop or replace entries instead of waiting (R76).
@@ -10,6 +10,7 @@ mod confirmation;
 mod delivery;
 mod gates;
 pub(crate) mod hold_off;
+mod position;
 mod programs;
 mod publishing;
 mod view;
@@ -41,6 +42,7 @@ use crate::protocol::effects::{
     ActivityOrder, ClientReply, ClientRequest, ClockFault, Effects, Event, Input, StepDownReason,
 };
 use crate::protocol::node::Node;
+use crate::protocol::outlook::MasterPosition;
 use crate::protocol::types::{Hash, Moment, NodeId, RequestId, Term};
 use crate::system::clock::{self, Reading};
 use crate::system::poll::Waker;
@@ -73,6 +75,7 @@ pub struct Driver {
     document_queue: OnceLock<Arc<DocumentQueue>>,
     disk_metadata: OnceLock<Arc<DiskMetadata>>,
     loop_progress: LoopProgress,
+    sample_requests: (Sender<()>, Receiver<()>),
     left: (Sender<()>, Receiver<()>),
 }
 
@@ -89,6 +92,7 @@ struct Core {
     holders: LeaseHolders,
     connected_for: (Hash, Hash, u64),
     hold_off: Option<Moment>,
+    last_master: Option<MasterPosition>,
     /// The term that this node won last, and the term of the document with which it won.
     won: Option<(Term, Term)>,
     acting_listener: Option<programs::ActingListener>,
@@ -113,6 +117,7 @@ impl Driver {
             name: node.durable().identity.node.clone(),
             connected_for: contents(&node),
             hold_off: node.hold_off(),
+            last_master: node.stored_last_master().cloned(),
             node,
             clock_watch: ClockWatch::new(clock::read()),
             due_boot_ns: None,
@@ -143,6 +148,7 @@ impl Driver {
             document_queue: OnceLock::new(),
             disk_metadata: OnceLock::new(),
             loop_progress: LoopProgress::default(),
+            sample_requests: bounded(1),
             left: bounded(1),
         })
     }
@@ -367,7 +373,7 @@ impl Driver {
     /// Carries out the effects in the order of their fields. Returns the input that the orders
     /// caused.
     fn apply_effects(&self, core: &mut Core, now: Moment, effects: Effects) -> Vec<Input> {
-        let Effects { orders, persist, mail, answers, events, left, wake } = effects;
+        let Effects { orders, persist, mail, answers, events, sample, left, wake } = effects;
         let stopped = self.execute(core, now, &orders);
         match core.node.held_lease() {
             Some((term, until)) => self.lease.open(term, until),
@@ -394,6 +400,10 @@ impl Driver {
             listener.waker().wake();
         }
         self.reconnect(core);
+        if sample {
+            self.request_sample();
+        }
+        self.store_last_master(core);
         if left {
             // One slot: a second notification would add nothing.
             self.left.0.try_send(()).ok();

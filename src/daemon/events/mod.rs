@@ -15,12 +15,13 @@ use std::time::Duration;
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, TrySendError, bounded};
 
 use crate::daemon::events::history::History;
-use crate::protocol::effects::{ElectionTiming, Event};
+use crate::protocol::effects::{ComparedPosition, ElectionTiming, Event};
 use crate::protocol::message::VoteRefusal;
+use crate::protocol::outlook::MasterPosition;
 use crate::protocol::types::{NodeId, Term};
 use crate::settings::names;
 use crate::wire::codes;
-use crate::wire::control::{ChangeReport, EventReport, SCHEMA};
+use crate::wire::control::{ChangeReport, ComparedReport, EventReport, SCHEMA};
 
 /// How many events are kept for later readers.
 pub const EVENTS_KEPT: usize = 256;
@@ -92,7 +93,8 @@ pub struct Stamp {
 pub fn severity(event: &Event) -> Severity {
     match event {
         Event::Standing { .. } | Event::ElectionFailed { .. } => Severity::Attempt,
-        Event::Won { .. }
+        Event::Compared { .. }
+        | Event::Won { .. }
         | Event::Elected { .. }
         | Event::Demoted { .. }
         | Event::StopConfirmed { .. }
@@ -118,6 +120,7 @@ fn reason(event: &Event) -> Option<&'static str> {
         Event::MasterChanged { reason, .. } => Some(codes::of_change(reason)),
         Event::Standing { .. }
         | Event::ElectionFailed { .. }
+        | Event::Compared { .. }
         | Event::Won { .. }
         | Event::Elected { .. }
         | Event::StopConfirmed { .. }
@@ -147,12 +150,25 @@ fn refusals(event: &Event) -> BTreeMap<String, String> {
     refusals
 }
 
+fn positions(event: &Event) -> Vec<ComparedReport> {
+    let Event::Compared { positions, .. } = event else { return Vec::new() };
+    let report = |it: &ComparedPosition| ComparedReport {
+        node: it.node.to_string(),
+        value: it.value,
+        current: it.is_current,
+    };
+    positions.iter().map(report).collect()
+}
+
 /// The event as one sentence.
 #[must_use]
 pub fn sentence(event: &Event) -> String {
     match event {
         Event::Standing { term } => format!("asks for votes for term {term}"),
         Event::ElectionFailed { term, refusals, silent } => failure(*term, refusals, silent),
+        Event::Compared { term, positions, last_master } => {
+            comparison(*term, positions, last_master.as_ref())
+        }
         Event::Won { term } => format!("won term {term}; does not act yet"),
         Event::Elected { term, election_timing } => elected(*term, election_timing),
         Event::Demoted { term, reason } => format!("master no longer (term {term}): {reason}"),
@@ -194,6 +210,17 @@ fn elected(term: Term, election_timing: &ElectionTiming) -> String {
     format!(
         "MASTER of term {term} (detect {detect:.1} ms, vote {vote:.1} ms, commit {commit:.1} ms)"
     )
+}
+
+fn comparison(term: Term, positions: &[ComparedPosition], last: Option<&MasterPosition>) -> String {
+    let words = |ComparedPosition { node, value, is_current }: &ComparedPosition| match value {
+        Some(value) if *is_current => format!("{node} {value}"),
+        Some(value) => format!("{node} {value} (last known value, no new sample)"),
+        None => format!("{node} unknown"),
+    };
+    let positions = positions.iter().map(words).collect::<Vec<_>>().join(", ");
+    let last = last.map(|it| format!("; the last master, {}, was at {}", it.master, it.value));
+    format!("data positions compared for term {term}: {positions}{}", last.unwrap_or_default())
 }
 
 fn failure(term: Term, refusals: &[(NodeId, VoteRefusal)], silent: &[NodeId]) -> String {
@@ -311,9 +338,10 @@ impl EventRing {
         };
         let refusals = refusals(event);
         let change = change(event);
+        let positions = positions(event);
         self.pass_on(
             level,
-            EventReport { refusals, change, ..report(daemon_event, node, term, stamp) },
+            EventReport { refusals, change, positions, ..report(daemon_event, node, term, stamp) },
         );
     }
 
@@ -361,6 +389,7 @@ impl EventRing {
             Event::Standing { .. } => self.attempts = self.attempts.saturating_add(1),
             Event::MasterChanged { .. } | Event::Elected { .. } => self.attempts = 0,
             Event::ElectionFailed { .. }
+            | Event::Compared { .. }
             | Event::Won { .. }
             | Event::Demoted { .. }
             | Event::StopConfirmed { .. }
@@ -419,6 +448,7 @@ pub(crate) fn report(
         reason: reason.map(str::to_owned),
         change: None,
         refusals: BTreeMap::new(),
+        positions: Vec::new(),
         lost: 0,
         message,
     }

@@ -4,15 +4,17 @@
 use std::io;
 use std::sync::{Arc, OnceLock};
 
+use crate::daemon::core::driver::Driver;
 use crate::daemon::core::objections::Objections;
 use crate::daemon::events::DaemonEvent;
 use crate::daemon::health::HealthWatch;
 use crate::daemon::health::freshness::Freshness;
 use crate::daemon::health::probe::{Environment, Probe};
 use crate::daemon::health::rise_fall::RiseFall;
+use crate::daemon::input_sink::InputSink;
 use crate::daemon::workload::hardware_watchdog::HardwareWatchdog;
 use crate::daemon::workload::survivors::Survivors;
-use crate::protocol::effects::Fitness;
+use crate::protocol::effects::{Fitness, Input};
 use crate::protocol::types::Moment;
 use crate::settings::node::NodeSettings;
 use crate::supervisor::child_limits::ChildLimits;
@@ -81,7 +83,7 @@ impl NodeHealth {
     }
 
     /// Starts the threads that run the commands in `settings`, with `limits`. `say` is called for
-    /// each change of health.
+    /// each change of health. `driver` requests extra runs of the position command.
     ///
     /// # Errors
     /// The system provides no threads.
@@ -90,6 +92,7 @@ impl NodeHealth {
         settings: &NodeSettings,
         environment: &Environment,
         limits: ChildLimits,
+        driver: &Arc<Driver>,
         say: impl Fn(DaemonEvent) + Send + 'static,
     ) -> io::Result<()> {
         if let (Some(watch), Some(probe)) = (&self.health, &settings.health) {
@@ -100,7 +103,9 @@ impl NodeHealth {
         if let Some(probe) = &settings.position {
             let freshness = Arc::clone(&self.freshness);
             let probe = Probe::of_position(probe, environment.clone()).with(limits);
-            spawn("position", move || freshness.run(probe, &crossbeam_channel::never()))?;
+            let (requests, driver) = (driver.sample_requests(), Arc::clone(driver));
+            let sampled = move |began| driver.deliver(Input::Sampled { began });
+            spawn("position", move || freshness.run(probe, &requests, sampled))?;
         }
         Ok(())
     }

@@ -50,9 +50,13 @@ impl Freshness {
         Self { objections, facts: Mutex::new(facts) }
     }
 
-    /// Runs the command until `stop` closes.
-    pub fn run(&self, mut probe: Probe, stop: &Receiver<()>) {
-        probe.run(stop, |answer| self.judge(answer.and_then(|printed| value(&printed))));
+    /// Runs the command at its interval and for each of the `requests`, until those close. After
+    /// the result is reported, `sampled` gets the time at which the run began.
+    pub fn run(&self, mut probe: Probe, requests: &Receiver<()>, sampled: impl Fn(Moment)) {
+        probe.run(requests, |began, answer| {
+            self.judge(answer.and_then(|printed| value(&printed)));
+            sampled(began);
+        });
     }
 
     /// Processes the result of one run: the value, or why it is unknown.

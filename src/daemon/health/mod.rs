@@ -52,7 +52,7 @@ impl HealthWatch {
 
     /// Runs the command until `stop` closes. `say` is called for each change.
     pub fn run(&self, mut probe: Probe, stop: &Receiver<()>, say: impl Fn(DaemonEvent)) {
-        probe.run(stop, |answer| {
+        probe.run(stop, |_, answer| {
             if let Some(daemon_event) = self.judge(answer.err()) {
                 say(daemon_event);
             }

@@ -84,15 +84,23 @@ impl Probe {
         &self.program
     }
 
-    /// Runs it once per interval until `stop` closes, and passes each result to `hear`.
-    pub fn run(&mut self, stop: &Receiver<()>, mut hear: impl FnMut(Result<Vec<u8>, String>)) {
+    /// Runs it once per interval, and at once for a message on `requests`, until that closes.
+    /// `hear` gets the start and the result of each run.
+    pub fn run(
+        &mut self,
+        requests: &Receiver<()>,
+        mut hear: impl FnMut(Moment, Result<Vec<u8>, String>),
+    ) {
         let mut due = clock::now();
         loop {
-            hear(self.ask());
+            let began = clock::now();
+            hear(began, self.ask());
             due = next(due, clock::now(), self.interval);
             let left = due.boot_ns.saturating_sub(clock::now().boot_ns);
-            if stop.recv_timeout(Duration::from_nanos(left)) != Err(RecvTimeoutError::Timeout) {
-                return;
+            match requests.recv_timeout(Duration::from_nanos(left)) {
+                Ok(()) => due = clock::now(),
+                Err(RecvTimeoutError::Timeout) => {}
+                Err(RecvTimeoutError::Disconnected) => return,
             }
         }
     }

@@ -105,6 +105,12 @@ impl Measured<'_> {
         let is_eligible = own.is_some_and(|own| own.able);
         let help = "Whether it could be elected if there were no master.";
         text.one("quorate_eligible", Gauge, help, truth(is_eligible));
+        let help = "Whether a successor is known to be within max_lag and max_lag_on_failover of \
+                    the master; 1 if neither is set.";
+        let is_within = truth(report.ranking.successor_within_lag != Some(false));
+        text.one("quorate_successor_within_max_lag", Gauge, help, is_within);
+        let help = "Whether anything would prevent a failover, or spoil its result.";
+        text.one("quorate_failover_blocked", Gauge, help, truth(!report.blockers.is_empty()));
         let help = "Whether it leaves the field to others, by cluster.yaml.";
         text.one("quorate_standby", Gauge, help, truth(probe_snapshot.snapshot.place.is_standby));
         let help = "Whether mastership moves only when people move it.";

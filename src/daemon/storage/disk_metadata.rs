@@ -10,6 +10,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crossbeam_channel::{Receiver, Sender, bounded};
 
+use crate::protocol::outlook::MasterPosition;
 use crate::protocol::types::{NodeId, StorageId, Term};
 use crate::wire::state_metadata::{Binding, DiskProgress, Former, HoldOff, StateMetadata};
 
@@ -121,6 +122,15 @@ impl DiskMetadata {
             // One slot is enough: the store thread writes the latest state.
             self.hurry.0.try_send(()).ok();
         }
+    }
+
+    /// Sets or clears the position of the last master; written at once.
+    pub fn set_last_master(&self, last_master: Option<MasterPosition>) {
+        let mut kept = self.lock();
+        kept.marks.last_master = last_master;
+        kept.has_changed = true;
+        // One slot is enough: the store thread writes the latest state.
+        self.hurry.0.try_send(()).ok();
     }
 
     /// Why this disk is silenced.

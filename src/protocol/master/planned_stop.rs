@@ -46,6 +46,7 @@ impl Master {
 
     pub(super) fn may_release(&self, voter: &NodeState) -> bool {
         let is_dead = voter.activity == Activity::Idle;
+        let is_dead = is_dead && self.data_check.is_done;
         self.planned_stop.is_some() && (is_dead || !voter.keeps(Rule::StopBeforeRelease))
     }
 

@@ -228,6 +228,14 @@ pub static ELECTION: Mapping = Mapping {
             "How much older than a voter's the data of a candidate may be, as `position` counts: \
              voters refuse it otherwise.",
         ),
+        key(
+            "max_lag_on_failover",
+            "a whole number",
+            "no limit",
+            "How far the data of a candidate may be behind the last known position of the lost \
+             master. If all are further behind, there is no master until that one returns, or \
+             until `quorate transfer NODE --force`.",
+        ),
     ],
 };
 

@@ -24,6 +24,8 @@ pub const NO_MASTER: &str = "no-master";
 pub const SUSPENDED: &str = "suspended";
 /// One more failure would leave the cluster without a master.
 pub const ONE_FAILURE: &str = "one-failure";
+/// A failover would lose data, or end with an unhealthy master.
+pub const FAILOVER_RISK: &str = "failover-risk";
 /// A clock runs too fast or too slow.
 pub const CLOCK_OFF: &str = "clock-off";
 /// Round trips are long for the configured timing.
@@ -131,6 +133,13 @@ pub const FINDINGS: &[Code] = &[
         ONE_FAILURE,
         "One more failure would leave the cluster without a master.",
         "Restore what is missing. Three fully connected voters tolerate any single failure.",
+    ),
+    code(
+        FAILOVER_RISK,
+        "Every possible successor of the master is unhealthy, or is not known to be within \
+         `max_lag` and `max_lag_on_failover` of it.",
+        "Repair the replication or the service on the other nodes. `max_lag_on_failover` refuses \
+         a failover that would lose too much.",
     ),
     code(
         CLOCK_OFF,

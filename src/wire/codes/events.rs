@@ -17,6 +17,14 @@ pub(super) const EVENTS: &[Code] = &[
         "If it lasts longer than dead_after, look up those codes and check quorate status.",
     ),
     code(
+        "positions-compared",
+        "The data positions that decided an election or a handover. A last known value was not \
+         sampled after the previous master ended: it comes from set-position or from release 0.6, \
+         or the `position` command failed or took more than 2 s.",
+        "Nothing, unless a command failed or was slow: the choice may then have missed newer data. \
+         Make the command answer quickly, also while no primary runs.",
+    ),
+    code(
         "won",
         "This node has the votes of a majority. It does not act as master before its lease is \
          confirmed.",

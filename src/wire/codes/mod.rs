@@ -234,6 +234,7 @@ pub fn of_event(event: &Event) -> &'static str {
     match event {
         Event::Standing { .. } => "standing",
         Event::ElectionFailed { .. } => "election-failed",
+        Event::Compared { .. } => "positions-compared",
         Event::Won { .. } => "won",
         Event::Elected { .. } => "elected",
         Event::Demoted { .. } => "demoted",
@@ -317,6 +318,7 @@ pub fn of_refusal(refusal: &VoteRefusal) -> &'static str {
         VoteRefusal::AlreadyVoted { .. } => "refused-already-voted",
         VoteRefusal::PositionBehind { .. } => "refused-position-behind",
         VoteRefusal::DataBehind { .. } => "refused-data-behind",
+        VoteRefusal::BehindLastMaster { .. } => "refused-behind-last-master",
         VoteRefusal::PositionConflict { .. } => "refused-position-conflict",
         VoteRefusal::Promised { .. } => "refused-promised",
         VoteRefusal::LeaseHolder { .. } => "refused-lease-holder",

@@ -30,6 +30,13 @@ pub(super) const REFUSALS: &[Code] = &[
          --force: what only the newer data holds is lost.",
     ),
     code(
+        "refused-behind-last-master",
+        "The candidate's data is behind the last known position of the lost master by more than \
+         `max_lag_on_failover`, or its position is unknown.",
+        "Bring the lost master back, or run quorate transfer NODE --force: what NODE lacks is \
+         lost.",
+    ),
+    code(
         "refused-position-conflict",
         "The two nodes have different documents with the same position.",
         "See alarm-position-conflict.",

@@ -15,6 +15,7 @@ use super::doctor::facts;
 /// charlie whether each is ready, or a last resort.
 fn after_alpha(ranks: [(bool, bool); 2], change: impl FnOnce(&mut FactsReport)) -> String {
     let rank = |(id, (is_ready, last_resort)): (&str, (bool, bool))| RankReport {
+        lagging: false,
         id: id.into(),
         rank: is_ready.then_some(2),
         able: is_ready,
@@ -26,6 +27,9 @@ fn after_alpha(ranks: [(bool, bool); 2], change: impl FnOnce(&mut FactsReport)) 
     };
     let facts = facts(|report| {
         report.status.ranking = RankingReport {
+            successor_within_lag: None,
+            lag_blocker: None,
+            risks: Vec::new(),
             policy: "lowest-id".into(),
             automatic: true,
             nodes: ["bravo", "charlie"].into_iter().zip(ranks).map(rank).collect(),
@@ -88,4 +92,23 @@ fn the_last_line_says_what_matters_most() {
     };
     assert!(last(&full(&well)).starts_with("only 1024 KiB are free for the state directory; free"));
     assert_eq!(last(&full(&ill)), "charlie is down");
+}
+
+#[test]
+fn the_loss_of_data_is_named_as_a_consequence() {
+    let [ready, never] = [(true, false), (false, false)];
+    let lagging = after_alpha([ready, never], |it| it.status.ranking.nodes[0].lagging = true);
+    assert_eq!(lagging, "alpha fails: bravo takes over, and LOSES more data than max_lag");
+    let barred =
+        after_alpha([never, never], |it| it.status.ranking.lag_blocker = Some(String::new()));
+    assert_eq!(barred, "alpha fails: no successor is within max_lag_on_failover: NO master");
+}
+
+#[test]
+fn a_voter_that_cannot_vote_elects_no_successor() {
+    let outcome = after_alpha([(true, false), (false, false)], |it| {
+        it.status.ranking.nodes[1].age_ms = 60_000;
+        it.status.peers[1].vote_ready = Some(false);
+    });
+    assert_eq!(outcome, "alpha fails: at most 1 voter connected, 2 needed: NO master");
 }

@@ -165,6 +165,7 @@ pub(super) fn elected() -> EventReport {
         reason: None,
         change: None,
         refusals: BTreeMap::new(),
+        positions: Vec::new(),
         lost: 0,
         message: "MASTER of term 12".into(),
     }

@@ -17,6 +17,7 @@ pub(super) fn of(voters: &[&str]) -> StatusReport {
         ..peer(id)
     };
     let rank = |(index, id): (usize, &&str)| RankReport {
+        lagging: false,
         id: (*id).into(),
         rank: u32::try_from(index + 1).ok(),
         able: true,
@@ -30,6 +31,9 @@ pub(super) fn of(voters: &[&str]) -> StatusReport {
         peers: others.map(peer).collect(),
         quorum: QuorumReport { ok: true, have: voters.len(), need: voters.len() / 2 + 1 },
         ranking: RankingReport {
+            successor_within_lag: None,
+            lag_blocker: None,
+            risks: Vec::new(),
             policy: "lowest-id".into(),
             automatic: true,
             nodes: voters.iter().enumerate().map(rank).collect(),

@@ -32,6 +32,7 @@ fn change(term: u64, from: Option<&str>, to: Option<&str>, reason: &str) -> Even
         reason: Some(reason.to_owned()),
         change: Some(Box::new(ChangeReport { from, to, term, silent_ms: None })),
         refusals: std::collections::BTreeMap::new(),
+        positions: Vec::new(),
         lost: 0,
         message: String::new(),
     }

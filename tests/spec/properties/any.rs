@@ -10,7 +10,9 @@ use quorate::protocol::message::{
     HeartbeatAck, HeartbeatReply, Message, Offer, PeerState, Release, Released, VoteRefusal,
     VoteReply, VoteRequest,
 };
-use quorate::protocol::outlook::{MovedByHand, Outlook, PendingFailback};
+use quorate::protocol::outlook::{
+    MasterPosition, MovedByHand, Outlook, PendingFailback, SampleReport, SampleState,
+};
 use quorate::protocol::types::{Hash, Moment, NodeId, Nonce, Position, Rng, StorageId, Term};
 use quorate::wire::codec::hash_of;
 
@@ -213,11 +215,22 @@ impl<'a> Any<'a> {
             delay: self.span(),
             doublings: 3,
         };
+        let survey = Moment { boot_ns: self.number(), raw_ns: self.number() };
+        let sample = SampleReport {
+            state: if self.is_so() { SampleState::Taken } else { SampleState::Missed },
+            survey: self.is_so().then_some(survey),
+            reference: self.is_so().then(|| self.number()),
+        };
+        let last_master =
+            MasterPosition { master: self.name(), term: Term(self.number()), value: self.number() };
         Outlook {
             moved: self.is_so().then_some(moved),
             failback: self.is_so().then_some(failback),
             hold_off: self.is_so().then(|| self.span()),
             online: self.maybe_name(),
+            sample: self.is_so().then_some(sample),
+            survey: self.is_so().then_some(survey),
+            last_master: self.is_so().then_some(last_master),
         }
     }
 

@@ -189,7 +189,9 @@ fn written(config: &ClusterConfig) -> String {
         Failback::Never => "never".to_owned(),
         Failback::After(span) => duration::show(span),
     };
-    let max_lag = election.max_lag.map_or_else(String::new, |lag| format!(", max_lag: {lag}"));
+    let limit = |key, lag: Option<u64>| lag.map_or_else(String::new, |it| format!(", {key}: {it}"));
+    let max_lag = limit("max_lag", election.max_lag)
+        + &limit("max_lag_on_failover", election.max_lag_on_failover);
     let mut text = format!(
         "cluster: \"{name}\"\nid: \"{cluster}\"\ngeneration: {generation}\n\
          timing: {{heartbeat: {heartbeat}, dead_after: {dead_after}, stop: {stop}, \

@@ -331,7 +331,7 @@ impl Bench {
     fn step(&mut self, input: Input) {
         let before = self.node.durable().clone();
         let effects = self.node.step(self.now, input);
-        let Effects { orders, persist, mail, answers, events, left: _, wake } = effects;
+        let Effects { orders, persist, mail, answers, events, sample: _, left: _, wake } = effects;
         for order in orders {
             self.execute(order);
         }

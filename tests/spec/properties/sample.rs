@@ -37,6 +37,7 @@ pub(crate) fn config() -> ClusterConfig {
             failback: Failback::Never,
             is_automatic: true,
             max_lag: None,
+            max_lag_on_failover: None,
         },
         members: Membership::new(vec![member]).unwrap(),
         maintenance: None,

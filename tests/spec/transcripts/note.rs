@@ -133,6 +133,7 @@ pub(super) fn of_event(event: &Event) -> Option<String> {
             let reasons: Vec<String> = refused.chain(silent).collect();
             format!("is not elected in {term:?}: {}", reasons.join(", "))
         }
+        Event::Compared { term, .. } => format!("has compared the data for {term:?}"),
         Event::Won { term } => format!("has won {term:?}"),
         Event::Elected { term, election_timing } => format!(
             "is elected in {term:?}: {} ms to notice, {} ms for votes, {} ms for the lease",

@@ -1,0 +1,82 @@
+//! The last comparison of data positions in a handover (R97).
+//!
+//! A master writes until its programs are dead, so what was compared before says nothing about the
+//! last writes. The release waits for new samples, and for the successor to catch up.
+
+use alloc::vec::Vec;
+
+use super::{Master, PlannedStop};
+use crate::protocol::activity::Activity;
+use crate::protocol::effects::StopReason;
+use crate::protocol::handover::{self, Plan};
+use crate::protocol::mutant::Rule;
+use crate::protocol::node_state::NodeState;
+use crate::protocol::preference;
+use crate::protocol::transition::{StandDelay, Transition};
+use crate::protocol::types::{Moment, NodeId};
+
+/// The progress of the comparison.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
+pub(crate) struct DataCheck {
+    /// Whether no other node may take the successor's place.
+    is_named: bool,
+    stopped_at: Option<Moment>,
+    pub(super) is_done: bool,
+}
+
+impl DataCheck {
+    pub(crate) fn of(plan: &Plan) -> Self {
+        Self { is_named: plan.to.is_some(), stopped_at: None, is_done: plan.is_forced }
+    }
+}
+
+impl Master {
+    /// Once everything has stopped: confirms the successor, replaces it, or calls the handover off.
+    pub(super) fn check_data(&mut self, voter: &mut NodeState, now: Moment) -> Option<Transition> {
+        let PlannedStop { reason, successor, .. } = self.planned_stop.clone()?;
+        let max_lag = handover::lag_limit(voter, &reason);
+        let matters = self.has_acted && (max_lag.is_some() || voter.elects_by_data());
+        self.data_check.is_done |= !matters || !voter.keeps(Rule::SampleAfterStop);
+        if self.data_check.is_done || voter.activity != Activity::Idle {
+            return None;
+        }
+        let since = *self.data_check.stopped_at.get_or_insert(now);
+        voter.survey(since, now);
+        if !voter.is_surveyed(since, now) {
+            return None;
+        }
+        // Without a successor the samples still give the voters this node's final position.
+        let Some(successor) = successor else {
+            self.data_check.is_done = true;
+            return None;
+        };
+        let has_data = |id: &NodeId| voter.check_successor_data(id, max_lag, now).is_ok();
+        let chosen = self.choices(voter, &successor, now).into_iter().find(has_data);
+        if chosen.is_none() && voter.may_catch_up(since, now) {
+            return None;
+        }
+        self.data_check.is_done = true;
+        voter.report_positions(self.term.next().unwrap_or(self.term), now);
+        let is_optional =
+            reason.moves_by_hand() || matches!(reason, StopReason::Failback | StopReason::Standby);
+        if chosen.is_none() && is_optional && voter.is_able() {
+            // Nothing is released, so the promises to this node keep the others from standing.
+            let failed_elections = self.election_win.failed_elections;
+            let stand_delay = StandDelay { floor: now, failed_elections, is_eager: true };
+            voter.hold_off = None;
+            return Some(Transition::Follow(stand_delay));
+        }
+        self.planned_stop.as_mut()?.successor = chosen;
+        None
+    }
+
+    /// The nodes that could take over, the preferred one first.
+    fn choices(&self, voter: &NodeState, successor: &NodeId, now: Moment) -> Vec<NodeId> {
+        let check = self.handover_check(voter, now);
+        let may_replace = !self.data_check.is_named && voter.sampler.has_command;
+        let is_ready = |id: &NodeId| may_replace && check.check_within(id, None).is_ok();
+        let others = preference::order(voter, voter.other_voters(), now);
+        let ready = others.into_iter().map(|member| &member.id).filter(|id| is_ready(id));
+        ready.chain([successor]).cloned().collect()
+    }
+}
