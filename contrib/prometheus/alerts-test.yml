@@ -93,8 +93,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: shop, instance: b}
             exp_annotations:
-              summary: "b: the disk failed"
-              description: It neither votes nor leads until it is restarted on a sound disk.
+              summary: "b: the disk failed, or the node has withdrawn"
+              description: It neither votes nor leads. Run quorate status there to see why, and what to do.
       - eval_time: 3m
         alertname: QuorateStorageFull
         exp_alerts:

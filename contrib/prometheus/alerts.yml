@@ -79,8 +79,8 @@ groups:
         expr: quorate_storage_failed == 1
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }}: the disk failed"
-          description: It neither votes nor leads until it is restarted on a sound disk.
+          summary: "{{ $labels.instance }}: the disk failed, or the node has withdrawn"
+          description: It neither votes nor leads. Run quorate status there to see why, and what to do.
 
       - alert: QuorateStorageFull
         expr: quorate_storage_writable == 0

@@ -3,6 +3,7 @@
 use crate::daemon::events::DaemonEvent;
 use crate::protocol::durable::Document;
 use crate::protocol::effects::Input;
+use crate::protocol::meeting::Standing;
 use crate::protocol::membership::Member;
 use crate::protocol::types::NodeId;
 use crate::protocol::types::Pin;
@@ -17,8 +18,8 @@ pub struct ClusterState {
     pub committed: Document,
     /// The master that it knows.
     pub master: Option<NodeId>,
-    /// Whether it has known any master since it was started.
-    pub has_been_led: bool,
+    /// What decides whether it gives way to a recovery.
+    pub standing: Standing,
 }
 
 impl ClusterState {

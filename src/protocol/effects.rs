@@ -44,6 +44,14 @@ pub enum Input {
         /// The error of the operating system.
         error: Words,
     },
+    /// Another cluster continues in the place of this one, or this disk must not count. The node
+    /// neither stands nor votes, and as master it hands over to nobody (R101).
+    Withdraw {
+        /// Why, and what to do, for people.
+        reason: Words,
+    },
+    /// The reason for `Withdraw` is over (R103).
+    Resume,
     /// Everything that acted in `term` is confirmed dead (R34).
     Stopped {
         /// The term in which it acted.
@@ -377,6 +385,8 @@ pub enum StopReason {
     Leaving,
     /// The disk failed (R4).
     StorageFailed,
+    /// This node has withdrawn from its cluster (R101).
+    Withdrawn,
     /// A write to this node's disk does not complete.
     StalledStorage,
     /// This node's health command fails.
@@ -431,6 +441,7 @@ impl fmt::Display for StopReason {
             Self::StepDownAsked => f.write_str("step-down asked for"),
             Self::Leaving => f.write_str("daemon is stopping"),
             Self::StorageFailed => f.write_str("storage failed"),
+            Self::Withdrawn => f.write_str("this node has withdrawn from its cluster"),
             Self::StalledStorage => f.write_str("the disk does not finish a write"),
             Self::Unhealthy => f.write_str("this node is not healthy"),
             Self::Standby => f.write_str("this node is on standby"),

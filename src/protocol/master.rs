@@ -188,7 +188,9 @@ impl Master {
             self.ready_since = now;
         }
         if self.planned_stop.is_none() {
-            if voter.is_storage_failed() {
+            if voter.withdrawn.is_some() {
+                self.leave(voter, StopReason::Withdrawn, now);
+            } else if voter.is_storage_failed() {
                 self.leave(voter, StopReason::StorageFailed, now);
             } else if self.is_done(voter) && voter.activity == Activity::Idle {
                 self.leave(voter, StopReason::ActivityEnded, now);

@@ -80,6 +80,7 @@ pub mod timing;
 pub mod membership;
 pub mod durable;
 pub mod recovery;
+pub mod meeting;
 pub mod edit;
 pub mod founding;
 pub mod outlook;

@@ -159,6 +159,8 @@ rules! {
     EditKeepsAttachment,
     /// R78: a new attachment brings back the document that it was made for.
     AttachmentKeepsEdit,
+    /// R101: a master that has withdrawn hands over.
+    WithdrawnKeepsTerm,
     /// R79: evidence about an earlier term releases the present one.
     CrashReleaseOfLastTerm,
     /// R79: a release that arrives a second time ends a promise of a later term.

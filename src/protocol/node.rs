@@ -19,6 +19,7 @@ use crate::protocol::follower::Follower;
 use crate::protocol::forwarded_edit::ForwardedEdit;
 use crate::protocol::lag::LastMaster;
 use crate::protocol::master::Master;
+use crate::protocol::meeting::Standing;
 use crate::protocol::membership::Member;
 use crate::protocol::node_state::NodeState;
 use crate::protocol::outlook::MasterPosition;
@@ -168,6 +169,11 @@ impl Node {
         ranking::of(&self.voter, now)
     }
 
+    /// What decides at `now` whether this node gives way to a recovery of its cluster.
+    pub fn standing(&self, now: Moment) -> Standing {
+        Standing::of(&self.voter, &self.cluster_view, now)
+    }
+
     /// Handles one input, and returns the effects. `now` is read after the last operation that
     /// could block (R20).
     pub fn step(&mut self, now: Moment, input: Input) -> Effects {
@@ -211,6 +217,13 @@ impl Node {
             Input::Persisted { sequence } => self.voter.persisted(sequence),
             Input::PersistRefused => self.voter.storage_refused(),
             Input::PersistFailed { error } => self.voter.storage_failed(error, now),
+            Input::Withdraw { reason } => {
+                self.voter.withdrawn = Some(reason);
+                if matches!(self.role, Role::Candidate(_)) {
+                    self.enter_role(Transition::Follow(StandDelay::from(now)), now);
+                }
+            }
+            Input::Resume => self.voter.withdrawn = None,
             Input::Stopped { term } => self.voter.stopped(term),
             Input::CrashCleared { term } => self.voter.release_crashed(term, now),
             Input::Suspicion(clock_fault) => {

@@ -49,6 +49,8 @@ pub(crate) struct NodeState {
     pub(crate) failback_to: Option<NodeId>,
     /// Set when this node is shutting down. It must not stand any more.
     pub(crate) is_leaving: bool,
+    /// Why this node takes no part although its disk works (R101).
+    pub(crate) withdrawn: Option<Words>,
     /// The last report on the health and freshness of this node.
     pub(crate) fitness: Fitness,
     pub(crate) sampler: Sampler,
@@ -100,6 +102,7 @@ impl NodeState {
             has_known_master: false,
             failback_to: None,
             is_leaving: false,
+            withdrawn: None,
             fitness: Fitness::default(),
             sampler: Sampler::default(),
             last_master: LastMaster::default(),
@@ -157,13 +160,20 @@ impl NodeState {
         self.timing().dead_after()
     }
 
+    /// A node that has withdrawn is as silent as one whose disk failed.
     pub(crate) fn is_storage_failed(&self) -> bool {
-        self.disk_state.is_failed()
+        self.disk_state.is_failed() || self.withdrawn.is_some()
+    }
+
+    /// A master that has withdrawn releases nothing: the promises to it keep the other voters from
+    /// electing a successor while they are told why (R101).
+    pub(crate) fn keeps_term_unreleased(&self) -> bool {
+        self.withdrawn.is_some() && self.keeps(Rule::WithdrawnKeepsTerm)
     }
 
     /// Whether this node could record a vote now.
     pub(crate) fn is_storage_writable(&self) -> bool {
-        self.disk_state.is_writable()
+        self.disk_state.is_writable() && self.withdrawn.is_none()
     }
 
     /// This node's entry in its own document, if that lists it as a voter with this disk (R13,
@@ -335,7 +345,7 @@ impl NodeState {
             quiet_left: self.quiet_left(now),
             lease_left,
             is_stopping: self.activity != Activity::Idle,
-            is_storage_writable: self.disk_state.is_writable(),
+            is_storage_writable: self.is_storage_writable(),
             freshness: self.freshness(),
             last_master: self.last_master.known.as_ref(),
             mutation: &self.disk_state.mutation,
@@ -454,7 +464,10 @@ impl NodeState {
     pub(crate) fn storage_failed(&mut self, error: Words, now: Moment) {
         if !self.disk_state.is_failed() && self.keeps(Rule::FailedDisk) {
             self.disk_state.fail();
-            self.alarm(Alarm::StorageFailed { error }, now);
+            // A disk that is silenced on purpose has not failed.
+            if self.withdrawn.as_ref() != Some(&error) {
+                self.alarm(Alarm::StorageFailed { error }, now);
+            }
         }
     }
 

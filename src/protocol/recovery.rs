@@ -37,8 +37,8 @@ impl Recovery {
         self.newest <= self.began
     }
 
-    /// Whether this cluster has to stop if `other` exists: one that has had no master yet stops
-    /// first, otherwise the later one. Both sides reach the same decision.
+    /// Whether this cluster does not rank before `other`: one that has had no master yet ranks
+    /// last, otherwise the one with the higher first term. Both sides see the same numbers.
     #[must_use]
     pub fn ends_beside(&self, other: &Self) -> bool {
         let age = |one: &Self| (one.is_unled(), one.began);
@@ -83,7 +83,13 @@ impl Survivor<'_> {
 pub fn first_term(survivors: &[Survivor<'_>], wall_ms: u64) -> Term {
     let known = survivors.iter().map(|one| one.term.0).max().unwrap_or_default();
     let is_set = wall_ms >= CLOCK_MIN_MS;
-    Term(if is_set && wall_ms > known { wall_ms } else { known.saturating_add(TERM_STEP) })
+    if is_set && wall_ms > known {
+        return Term(wall_ms);
+    }
+    // The clock is behind that of an earlier recovery. It still keeps two recoveries from the same
+    // state apart.
+    let spread = if is_set { wall_ms % TERM_STEP } else { 0 };
+    Term(known.saturating_add(TERM_STEP + spread))
 }
 
 /// The state of the new generation's only voter. It first waits for as long as any old promise can

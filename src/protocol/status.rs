@@ -9,7 +9,7 @@ use core::time::Duration;
 use crate::protocol::effects::{Fitness, StopReason};
 use crate::protocol::membership::{MemberRole, Policy, Unheard};
 use crate::protocol::outlook::PendingFailback;
-use crate::protocol::types::{ClusterId, Label, Moment, NodeId, Position, StorageId, Term};
+use crate::protocol::types::{ClusterId, Label, Moment, NodeId, Position, StorageId, Term, Words};
 
 /// The present role of a node.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -175,8 +175,10 @@ pub struct Status {
     pub promise: Option<(NodeId, Duration)>,
     /// The rest of the quiet period (R12), if it is running.
     pub quiet_left: Option<Duration>,
-    /// Whether the disk failed (R4).
+    /// Whether the disk failed (R4), or this node has withdrawn.
     pub is_storage_failed: bool,
+    /// Why this node has withdrawn (R101).
+    pub withdrawn: Option<Words>,
     /// Health and freshness of this node.
     pub fitness: Fitness,
     /// The rest of the hold-off after a step-down, if there is one.
@@ -295,6 +297,8 @@ pub enum FailoverBlocker {
     NotVoteReady(NodeId),
     /// This node's disk failed.
     StorageFailed,
+    /// This node has withdrawn (R101).
+    Withdrawn,
     /// None of the remaining nodes may lead.
     NobodyMayLead,
     /// Every possible successor is further behind the master, present or lost, than `limit` allows.

@@ -47,6 +47,7 @@ pub(crate) fn of(node: &Node, now: Moment) -> Status {
             .and_then(|p| p.remaining(now).map(|left| (p.holder.clone(), left))),
         quiet_left: voter.quiet_left(now),
         is_storage_failed: voter.is_storage_failed(),
+        withdrawn: voter.withdrawn.clone(),
         fitness: voter.fitness,
         hold_off_left: voter.hold_off_left(now),
         failback: node
@@ -156,7 +157,9 @@ fn peer(voter: &NodeState, member: &Member, now: Moment) -> PeerStatus {
 fn blockers(node: &Node, now: Moment) -> Vec<FailoverBlocker> {
     let voter = &node.voter;
     let mut found = Vec::new();
-    if voter.is_storage_failed() {
+    if voter.withdrawn.is_some() {
+        found.push(FailoverBlocker::Withdrawn);
+    } else if voter.is_storage_failed() {
         found.push(FailoverBlocker::StorageFailed);
     }
     let master = node.cluster_view.master.as_ref().map(|master| &master.id);

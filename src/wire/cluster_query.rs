@@ -9,6 +9,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::protocol::founding::Lineage;
+use crate::protocol::meeting::{Tag, Verdict};
 use crate::protocol::recovery::Recovery;
 use crate::protocol::types::{ClusterId, Hash, NodeId, Position, StorageId, Term};
 use crate::wire::codec::{WireError, hash_of, quoted};
@@ -21,6 +22,8 @@ pub const PROTOCOL: &[u8] = b"quorate-cluster/1";
 const CONTEXT: &[u8] = b"quorate cluster 1";
 /// Prefix of everything hashed to name a disk.
 const DISK_CONTEXT: &[u8] = b"quorate cluster disk 1";
+/// Prefix of everything hashed for a tag.
+const TAG_CONTEXT: &[u8] = b"quorate cluster tag 1";
 
 /// Who asks, and about which cluster.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -40,6 +43,12 @@ pub struct ClusterQuery {
     /// Its own cluster, if that was made by force from the one it asks about.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub successor: Option<Successor>,
+    /// The sender's own cluster, which was recovered by force and has ended (R101, R103).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ended: Option<Tag>,
+    /// The recovery to which the sender's cluster has yielded (R101).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub yielded_to: Option<Tag>,
 }
 
 /// A cluster that a forced recovery made from the one that is asked about.
@@ -56,6 +65,12 @@ pub struct Successor {
     /// Whether the node that says this has ended for another cluster already.
     #[serde(default)]
     pub has_ended: bool,
+    /// Identifies it in every session. Releases before 0.7 send none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tag: Option<Tag>,
+    /// Whether `forced` was removed there, and all its voters wait for a verdict.
+    #[serde(default)]
+    pub is_complete: bool,
 }
 
 impl Successor {
@@ -73,6 +88,19 @@ struct LineageDef {
     position: Position,
     voters: usize,
     hash: Hash,
+}
+
+/// A [`Verdict`] on the wire.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct SentVerdict(#[serde(with = "VerdictDef")] pub Verdict);
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "Verdict", rename_all = "kebab-case")]
+enum VerdictDef {
+    NoMaster,
+    Undecided,
+    Yields,
+    Continues,
 }
 
 /// Answer of the queried member.
@@ -113,12 +141,28 @@ pub struct SameCluster {
     /// The current master, if it knows one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub master: Option<NodeId>,
+    /// Its answer to the recovery that asks. Releases before 0.7 send none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verdict: Option<SentVerdict>,
     /// The clusters that forced recoveries made this one from; for members only.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub formers: Vec<Former>,
     /// Its document.
     #[serde(with = "LineageDef")]
     pub document: Lineage,
+}
+
+impl SameCluster {
+    /// A release before 0.7 never yields: it continues if it has a master.
+    pub fn verdict(&self) -> Verdict {
+        let by_master = if self.master.is_some() { Verdict::Continues } else { Verdict::NoMaster };
+        self.verdict.map_or(by_master, |sent| sent.0)
+    }
+}
+
+/// Identifies a recovered cluster without revealing its id.
+pub fn tag_of(cluster: ClusterId) -> Tag {
+    hash_of(&[TAG_CONTEXT, &cluster.0].concat())
 }
 
 /// Hash that names `cluster` in this session.

@@ -234,8 +234,11 @@ pub struct StatusReport {
     pub quiet_left_ms: Option<u64>,
     /// Rest of the hold-off after a step-down.
     pub hold_off_left_ms: Option<u64>,
-    /// Whether the disk failed: the node takes no part until it is restarted.
+    /// Whether the node takes no part: because its disk failed, unless `withdrawn` says otherwise.
     pub storage_failed: bool,
+    /// Why the node takes no part although its disk works, and what to do.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub withdrawn: Option<String>,
     /// Free space for the state; null until the daemon has checked.
     pub room: Option<RoomReport>,
     /// The quorum, as this node sees it.

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::protocol::meeting::Tag;
 use crate::protocol::membership::{Member, MemberRole};
 use crate::protocol::outlook::MasterPosition;
 use crate::protocol::types::{ClusterId, NodeId, Pin, StorageId, Term};
@@ -33,6 +34,9 @@ pub struct StateMetadata {
     /// The clusters from which earlier recoveries created that one, the latest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub earlier: Vec<Former>,
+    /// The recovery to which this cluster has yielded (R102).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub yielded_to: Option<Tag>,
     /// The hold-off after a step-down.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hold_off: Option<HoldOff>,

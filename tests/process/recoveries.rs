@@ -156,6 +156,128 @@ fn a_recovered_master_ends_when_it_reaches_an_old_majority_with_a_master() {
     assert!(told(cluster.node("bravo")).unwrap().master.is_some());
 }
 
+/// Waits until that node has withdrawn for a reason with these words, and blames no disk.
+fn withdraws(node: &Node, words: &str) {
+    eventually(&format!("{} withdraws", node.name), || {
+        told(node)?.withdrawn.filter(|why| why.contains(words))
+    });
+    let status = node.ask(&["status"]).stdout;
+    assert!(status.contains("takes no part") && !status.contains("disk failed"), "{status}");
+}
+
+/// Of `size` nodes, the first three were a cluster. alpha has recovered it and leads.
+fn recovered_on_alpha(size: usize) -> Cluster {
+    // The logs of both would show what is the limit here: a moment with two masters.
+    let mut cluster = Cluster::founded(size, "never");
+    cluster.node("alpha").ask(&RECOVER).printed();
+    cluster.node("alpha").start();
+    leads(cluster.node("alpha"));
+    cluster
+}
+
+/// The old voters `back` start and elect a master, while the nodes `frozen` cannot answer.
+fn come_back(cluster: &mut Cluster, back: &[&str], frozen: &[&str]) {
+    frozen.iter().for_each(|name| cluster.node(name).signal(Signal::STOP));
+    back.iter().for_each(|name| cluster.node(name).start());
+    eventually("the old voters have a master", || told(cluster.node(back[0]))?.master);
+}
+
+/// F142
+#[test]
+fn old_voters_that_came_back_yield_to_a_completed_recovery_also_after_a_restart() {
+    let mut cluster = recovered_on_alpha(3);
+    let text = cluster.node("alpha").ask(&["show"]).printed();
+    let kept = text.lines().filter(|line| !line.starts_with("forced:"));
+    let file = cluster.place().join("completed.yaml");
+    fs::write(&file, kept.flat_map(|line| [line, "\n"]).collect::<String>()).unwrap();
+    cluster.node("alpha").ask(&["apply", file.to_str().unwrap()]).printed();
+    come_back(&mut cluster, &["bravo", "charlie"], &["alpha"]);
+    cluster.node("alpha").signal(Signal::CONT);
+    ["bravo", "charlie"].iter().for_each(|name| withdraws(cluster.node(name), "has yielded"));
+    leads(cluster.node("alpha"));
+    let state = cluster.node("bravo").state().join("state");
+    eventually("bravo has written it down", || {
+        fs::read_to_string(&state).unwrap().contains("\"yielded_to\":").then_some(())
+    });
+    ["alpha", "bravo"].iter().for_each(|name| cluster.stop(name));
+    cluster.node("bravo").start();
+    withdraws(cluster.node("bravo"), "has yielded");
+}
+
+/// F143: bravo returns when the old cluster is stopped again, so only alpha can tell it.
+#[test]
+fn a_node_whose_cluster_has_ended_tells_a_voter_that_was_away() {
+    let mut cluster = recovered_on_alpha(5);
+    cluster.node("bravo").ask(&["init", "--renew"]).printed();
+    joins(&mut cluster, "bravo");
+    eventually("both vote", || (told(cluster.node("alpha"))?.quorum.have == 2).then_some(()));
+    cluster.stop("bravo");
+    let old: Vec<String> = cluster.nodes[2..].iter().map(|node| node.name.to_string()).collect();
+    let old: Vec<&str> = old.iter().map(String::as_str).collect();
+    come_back(&mut cluster, &old, &["alpha"]);
+    cluster.node("alpha").signal(Signal::CONT);
+    withdraws(cluster.node("alpha"), "its old majority lives");
+    old.iter().for_each(|name| cluster.stop(name));
+    cluster.node("bravo").start();
+    withdraws(cluster.node("bravo"), "has ended for another cluster");
+    cluster.stop("bravo");
+    cluster.node("bravo").fail_to_start().refused(78, &["has ended", "init --renew"]);
+}
+
+/// F144: bravo stays out for the recovery, which then ends for the majority of the others.
+#[test]
+fn an_old_voter_that_stayed_out_takes_part_again_when_the_recovery_has_ended() {
+    let mut cluster = recovered_on_alpha(5);
+    cluster.node("alpha").signal(Signal::STOP);
+    cluster.node("bravo").start();
+    eventually("bravo runs", || told(cluster.node("bravo")));
+    cluster.node("alpha").signal(Signal::CONT);
+    withdraws(cluster.node("bravo"), "recovered by force");
+    let old: Vec<String> = cluster.nodes[2..].iter().map(|node| node.name.to_string()).collect();
+    come_back(&mut cluster, &old.iter().map(String::as_str).collect::<Vec<_>>(), &["alpha"]);
+    cluster.node("alpha").signal(Signal::CONT);
+    withdraws(cluster.node("alpha"), "its old majority lives");
+    eventually("bravo promises again", || {
+        told(cluster.node("bravo")).filter(|it| it.withdrawn.is_none())?.promised_to
+    });
+}
+
+/// F145: alpha is a voter of the first cluster, and of the recovery that bravo recovered again.
+#[test]
+fn a_node_of_a_recovery_that_was_recovered_again_does_not_end_the_later_one() {
+    let mut cluster = recovered_on_alpha(3);
+    cluster.node("bravo").ask(&["init", "--renew"]).printed();
+    joins(&mut cluster, "bravo");
+    let state = cluster.node("bravo").state().join("state");
+    eventually("bravo has written it down", || {
+        fs::read_to_string(&state).unwrap().contains("\"former\":").then_some(())
+    });
+    ["alpha", "bravo"].iter().for_each(|name| cluster.stop(name));
+    cluster.node("bravo").ask(&RECOVER).printed();
+    cluster.node("bravo").start();
+    leads(cluster.node("bravo"));
+    cluster.node("alpha").start();
+    withdraws(cluster.node("alpha"), "recovered by force");
+    assert_eq!(told(cluster.node("bravo")).unwrap().withdrawn, None);
+    leads(cluster.node("bravo"));
+}
+
+/// F146
+#[test]
+fn maintenance_that_stops_everything_survives_a_recovery() {
+    let mut cluster = Cluster::of(3);
+    cluster.settles();
+    cluster.node("alpha").ask(&["maintenance", "on", "--stop"]).printed();
+    ["alpha", "bravo", "charlie"].iter().for_each(|name| cluster.stop(name));
+    cluster.node("alpha").ask(&RECOVER).printed();
+    cluster.node("alpha").start();
+    eventually("alpha is elected, and does not act", || {
+        told(cluster.node("alpha"))?.suspended.filter(|how_far| how_far == "stopped")
+    });
+    cluster.node("alpha").ask(&["maintenance", "off"]).printed();
+    leads(cluster.node("alpha"));
+}
+
 /// F76: the majority only seemed lost, and is silent again when somebody tries once more.
 #[test]
 fn a_recovery_that_ended_for_the_old_majority_is_not_begun_again() {

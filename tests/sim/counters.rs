@@ -65,6 +65,12 @@ pub(crate) enum Count {
     StatesMoved,
     FoundingsRefused,
     SecondFoundingsSilenced,
+    RecoveriesEnded,
+    RivalsEnded,
+    OldNodesStayedOut,
+    OldNodesYielded,
+    /// A limit of the evidence, and so not in `ALL`.
+    ClustersThatNeverMet,
     DisksFilled,
     MachinesCopied,
     DisksRolledBack,
@@ -75,7 +81,7 @@ pub(crate) enum Count {
 
 impl Count {
     /// All of them.
-    pub(crate) const ALL: [Self; 55] = [
+    pub(crate) const ALL: [Self; 59] = [
         Self::ElectionsWon,
         Self::ElectionsFailed,
         Self::Activations,
@@ -125,6 +131,10 @@ impl Count {
         Self::StatesMoved,
         Self::FoundingsRefused,
         Self::SecondFoundingsSilenced,
+        Self::RecoveriesEnded,
+        Self::RivalsEnded,
+        Self::OldNodesStayedOut,
+        Self::OldNodesYielded,
         Self::DisksFilled,
         Self::MachinesCopied,
         Self::DisksRolledBack,

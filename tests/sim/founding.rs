@@ -127,6 +127,8 @@ impl World {
             operators.is_silenced[node] = true;
         }
         self.counters.add(counted);
-        self.feed(node, Input::PersistFailed { error: format!("{counted:?}") });
+        let reason = format!("{counted:?}");
+        self.feed(node, Input::Withdraw { reason: reason.clone() });
+        self.feed(node, Input::PersistFailed { error: reason });
     }
 }

@@ -1,24 +1,23 @@
 //! All generations of one cluster, as a resource sees them that checks fencing tokens, and what
 //! must hold over all of them whatever operators type.
 //! Knows three limits, and only those. Whoever recovers a cluster declares its other machines lost:
-//! if those could elect a master all the same, two generations may act until somebody ends one
-//! (R63). Two clusters that were founded under one id, while their nodes could not reach each
-//! other, are noticed when they meet. And two recoveries at the same moment begin with one term.
+//! if those could elect a master all the same, two generations may act until they meet
+//! (R62). Two clusters that were founded under one id, while their nodes could not reach each
+//! other, are noticed when they meet. And two recoveries at the same time of day begin with one
+//! term.
 
-use core::time::Duration;
 use std::collections::BTreeMap;
 
 use crate::protocol::durable::Durable;
 use crate::protocol::effects::Event;
 use crate::protocol::membership::VOTERS_MAX;
 use crate::protocol::types::{Hash, Term};
-use crate::sim::clock::TrueTime;
 use crate::sim::configs;
 use crate::sim::history::Fact;
 use crate::sim::machine::Machine;
 
 /// First terms count milliseconds, so a few elections bridge the gap between recoveries this close.
-const SIMULTANEOUS: Duration = Duration::from_millis(10);
+const SIMULTANEOUS_MS: u64 = 10;
 
 /// A promise, its sentence, and how it does not hold.
 pub(crate) type Breach = (&'static str, &'static str, String);
@@ -28,8 +27,10 @@ pub(crate) type Breach = (&'static str, &'static str, String);
 struct Generation {
     /// The number of the one that this was recovered from.
     parent: Option<usize>,
-    /// When it was recovered.
-    recovered_at: Option<TrueTime>,
+    /// The time of day on the machine that recovered it, in milliseconds.
+    recovered_at: Option<u64>,
+    /// The term of its first document.
+    first_term: Term,
     /// Whether what was declared lost then could still elect a master of the old one.
     is_beside_majority: bool,
     /// The last term in which a node acted.
@@ -96,12 +97,22 @@ impl Lineage {
         self.generations.iter().filter_map(|generation| generation.last_term).max()
     }
 
-    /// A new generation is made from `parent`. Returns its number.
-    pub(crate) fn fork(&mut self, parent: usize, is_beside_majority: bool, at: TrueTime) -> usize {
-        let (parent, recovered_at) = (Some(parent), Some(at));
+    pub(crate) fn first_term(&self, generation: usize) -> Term {
+        self.generations[generation].first_term
+    }
+
+    /// A new generation is made from `parent`, at that time of day and in that term. Returns its
+    /// number.
+    pub(crate) fn fork(
+        &mut self,
+        parent: usize,
+        is_beside_majority: bool,
+        (wall_ms, first_term): (u64, Term),
+    ) -> usize {
         self.generations.push(Generation {
-            parent,
-            recovered_at,
+            parent: Some(parent),
+            recovered_at: Some(wall_ms),
+            first_term,
             is_beside_majority,
             ..Generation::default()
         });
@@ -218,7 +229,7 @@ impl Lineage {
     fn began_together(&self, one: usize, other: usize) -> bool {
         let [first, second] = [one.min(other), one.max(other)].map(|n| &self.generations[n]);
         let times = first.recovered_at.zip(second.recovered_at).filter(|_| one != other);
-        times.is_some_and(|(first, second)| second.since(first) < SIMULTANEOUS)
+        times.is_some_and(|(first, second)| second.abs_diff(first) < SIMULTANEOUS_MS)
     }
 
     fn is_lost(&self, generation: usize, machine: &Machine) -> Option<Breach> {

@@ -95,6 +95,7 @@ impl World {
         let accepted = self.machines[node].disk.record().accepted.position;
         self.observe(&Fact::Started { node, accepted });
         self.meet(node);
+        self.begin_watch(node);
         self.step(node, Input::Tick);
         for peer in (0..self.plan.size).filter(|peer| *peer != node) {
             self.open_soon(node, peer);

@@ -28,12 +28,20 @@ pub(crate) enum Missing {
     RecoveryTerm,
     /// R63: a new generation does not wait until old promises have run out.
     RecoveryQuiet,
+    /// R62: a recovered cluster does not ask the voters of the former ones.
+    MeetingQuestion,
+    /// R101: a node whose cluster gives way does not tell the other voters.
+    EndNotice,
+    /// R103: a recovery that has ended does not tell the old voters.
+    Resumption,
+    /// R105: a cluster from which this one was recovered counts as a rival.
+    AncestorCheck,
     /// R80: the term of a crashed daemon is released before its last program is dead.
     CrashInspection,
 }
 
 /// What is no rule of the protocol.
-const OTHERS: [Missing; 9] = [
+const OTHERS: [Missing; 13] = [
     Missing::Guard,
     Missing::BootClock,
     Missing::FoundingQuestion,
@@ -42,6 +50,10 @@ const OTHERS: [Missing; 9] = [
     Missing::InstanceCheck,
     Missing::RecoveryTerm,
     Missing::RecoveryQuiet,
+    Missing::MeetingQuestion,
+    Missing::EndNotice,
+    Missing::Resumption,
+    Missing::AncestorCheck,
     Missing::CrashInspection,
 ];
 
@@ -60,6 +72,10 @@ impl Missing {
             Self::CrashInspection => plan.records_crashes,
             Self::FoundingQuestion
             | Self::CopyRefusal
+            | Self::MeetingQuestion
+            | Self::EndNotice
+            | Self::Resumption
+            | Self::AncestorCheck
             | Self::RecoveryTerm
             | Self::RecoveryQuiet => plan.is_operated,
         }

@@ -45,6 +45,10 @@ fn seeds_max(missing: Missing) -> u64 {
         | Missing::CopyRefusal
         | Missing::RollbackCheck
         | Missing::InstanceCheck
+        | Missing::MeetingQuestion
+        | Missing::EndNotice
+        | Missing::Resumption
+        | Missing::AncestorCheck
         | Missing::RecoveryTerm
         | Missing::RecoveryQuiet => RARE_SEEDS_MAX,
         Missing::Rule(_) | Missing::Guard | Missing::CrashInspection => SEEDS_MAX,

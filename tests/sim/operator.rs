@@ -5,6 +5,7 @@
 
 mod copies;
 mod identity;
+mod meeting;
 mod recovery;
 
 pub(crate) use copies::Snapshot;
@@ -24,6 +25,7 @@ use crate::sim::machine::Machine;
 use crate::sim::missing::Missing;
 use crate::sim::operator::copies::Twins;
 use crate::sim::operator::identity::{Checks, Marks};
+use crate::sim::operator::meeting::{Origin, Watch};
 use crate::sim::world::{Due, World};
 
 /// So many founding files are kept.
@@ -133,6 +135,12 @@ pub(crate) struct Operators {
     snapshots: Vec<Vec<Snapshot>>,
     /// Whose disk has forgotten something.
     is_old: Vec<bool>,
+    /// What each generation was recovered from.
+    origins: Vec<Origin>,
+    /// What each machine knows of other clusters.
+    watches: Vec<Watch>,
+    /// Founding files that were written after a recovery, and list none of its machines.
+    unaware_files: Vec<Document>,
 }
 
 impl World {
@@ -170,6 +178,9 @@ impl World {
             twins: None,
             snapshots,
             is_old: vec![false; size],
+            origins: vec![Origin::default()],
+            watches: vec![Watch::default(); size],
+            unaware_files: Vec::new(),
         }));
     }
 
@@ -353,6 +364,18 @@ impl World {
         let identity = Identity { cluster, generation, ..ours };
         self.begin_with(node, Durable::founding(identity, document));
         self.counters.add(Count::MachinesJoined);
+    }
+
+    /// The machine gets that role in the cluster that has a master; an observer joins anew.
+    pub(crate) fn take_in(&mut self, node: usize, role: MemberRole) {
+        if role == MemberRole::Voter {
+            return self.enter(node, Some(role));
+        }
+        self.renew(node);
+        self.join_by_token(node);
+        self.run_for(self.promise());
+        self.join_by_token(node);
+        self.start(node);
     }
 
     /// Somebody edits the line of this node, with the disk that it has now.

@@ -29,6 +29,7 @@ const OPERATED_ONE_IN: u64 = CHURNS_ONE_IN * 2;
 /// the others meet what they are about as often as before.
 const COPIED_LOT: u64 = HARSH_ONE_IN / 2 + 1;
 /// The lots of clusters that monitor: two with fixed voters, and one whose voters change.
+/// Half of the clusters with operators monitor, too.
 const ATTACHING_LOTS: [u64; 3] = [3, 5, CHURNS_ONE_IN];
 
 /// How many voters at first, in equal parts: mostly few, for each costs as much as all before it.
@@ -101,6 +102,10 @@ pub(crate) struct Plan {
     pub(crate) is_operated: bool,
     /// Whether they copy machines and put snapshots back, too.
     pub(crate) has_copies: bool,
+    /// By how many days the time of day on each machine is ahead.
+    pub(crate) days_ahead: Vec<u64>,
+    /// Whether the first daemons have run for an hour when the run begins.
+    pub(crate) is_established: bool,
     /// Whether the master changes the attachment just before most faults.
     pub(crate) attaches: bool,
     /// Whether a daemon can find out what became of the programs of one that crashed.
@@ -157,6 +162,9 @@ impl Plan {
         let beat = timing.dead_after();
         let long_watch = (beat * 15).clamp(Duration::from_secs(10), Duration::from_secs(60));
         let kinds = any_kinds((churns, is_harsh, is_operated), draw);
+        // Only a recovery reads the time of day.
+        let days = if is_operated { draw.pick(&[1, 3]) } else { 0 };
+        let days_ahead = roles.iter().filter(|_| is_operated).map(|_| draw.below(days)).collect();
         Self {
             size: roles.len(),
             stormy: if is_operated {
@@ -189,7 +197,9 @@ impl Plan {
             is_harsh,
             is_operated,
             has_copies,
-            attaches: ATTACHING_LOTS.contains(&lot),
+            days_ahead,
+            is_established: is_operated && draw.one_in(3),
+            attaches: ATTACHING_LOTS.contains(&lot) || is_operated && draw.one_in(2),
             records_crashes: lot % 5 != 4,
         }
     }
@@ -204,6 +214,8 @@ impl Plan {
             is_harsh: false,
             is_operated: false,
             has_copies: false,
+            days_ahead: Vec::new(),
+            is_established: false,
             attaches: false,
             records_crashes: false,
             settings: vec![settings],

@@ -58,6 +58,7 @@ impl World {
             self.run_for(limit);
             self.operators.iter_mut().for_each(|operators| operators.lineage.meet());
             self.run_for(limit);
+            self.judge_meeting();
             self.counters.add(Count::ClustersOperated);
             self.counters.lived = self.now.since(TrueTime::default());
             return;

@@ -6,6 +6,7 @@ mod attachments;
 mod copies;
 mod crashes;
 mod data;
+mod meetings;
 mod terms;
 mod voters;
 
@@ -216,6 +217,30 @@ pub(crate) const SCRIPTS: &[Script] = &[
         cast: Cast::Copied,
         name: "old_snapshot",
         scene: copies::a_snapshot_of_a_voter_is_put_back,
+    },
+    Script {
+        missing: Missing::Rule(Rule::WithdrawnKeepsTerm),
+        cast: Cast::Default,
+        name: "withdrawal",
+        scene: meetings::the_master_withdraws,
+    },
+    Script {
+        missing: Missing::EndNotice,
+        cast: Cast::Copied,
+        name: "old_master_yields",
+        scene: meetings::the_old_master_yields,
+    },
+    Script {
+        missing: Missing::Resumption,
+        cast: Cast::Copied,
+        name: "both_give_way",
+        scene: meetings::both_clusters_give_way,
+    },
+    Script {
+        missing: Missing::AncestorCheck,
+        cast: Cast::Copied,
+        name: "recovered_again",
+        scene: meetings::a_node_of_the_cluster_between_returns,
     },
     Script {
         missing: Missing::InstanceCheck,

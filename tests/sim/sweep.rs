@@ -24,9 +24,12 @@ const ENOUGH: usize = 1_000;
 /// Broken sentences and the seeds that broke them.
 type Breaks = BTreeMap<String, BTreeSet<u64>>;
 
-/// Whether `SIM_COPIES` leaves out this seed: with it, only those run in which machines are copied.
+/// Whether this seed is left out: with `SIM_COPIES` only those run in which machines are copied,
+/// with `SIM_OPERATORS` only those with operators.
 fn is_left_out(seed: u64) -> bool {
-    env::var_os("SIM_COPIES").is_some() && !Plan::draw(&mut Draw::new(seed)).has_copies
+    let plan = || Plan::draw(&mut Draw::new(seed));
+    env::var_os("SIM_COPIES").is_some() && !plan().has_copies
+        || env::var_os("SIM_OPERATORS").is_some() && !plan().is_operated
 }
 
 /// Runs all seeds on all cores; returns what happened and which seeds broke a sentence.
@@ -87,7 +90,7 @@ fn a_thousand_seeds_keep_every_promise() {
         }
         panic!("some seeds broke a sentence; the first:\n{}", report(*first, None));
     }
-    let is_whole = count >= ENOUGH && env::var_os("SIM_COPIES").is_none();
+    let is_whole = count >= ENOUGH && count == seeds.count();
     let missing = if is_whole { counters.missing() } else { Vec::new() };
     assert!(missing.is_empty(), "nothing was proved about what never happened: {missing:?}");
 }

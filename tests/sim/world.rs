@@ -49,6 +49,8 @@ pub(crate) enum Due {
     Join { node: usize },
     /// A session opens.
     Open { from: usize, to: usize },
+    /// The daemon of a recovered cluster looks for other clusters.
+    Watch { node: usize, life: u64 },
     /// A nap ends.
     Resume { node: usize, nap: u64 },
     /// The database writes, or a `position` command runs.
@@ -242,6 +244,7 @@ impl World {
             Due::Data(event) => self.data_event(&event),
             Due::Start { node } => self.start(node),
             Due::Join { node } => self.join(node),
+            Due::Watch { node, life } if self.machines[node].life == life => self.look_around(node),
             Due::Open { from, to } => self.open(from, to),
             Due::Resume { node, nap } if self.machines[node].naps == nap => self.resume(node),
             Due::Strike { epoch, strike } if epoch == self.epoch => self.strike(strike),

@@ -98,6 +98,7 @@ fn stops() -> Vec<StopReason> {
         StopReason::StepDownAsked => StopReason::StepDownAsked,
         StopReason::Leaving => StopReason::Leaving,
         StopReason::StorageFailed => StopReason::StorageFailed,
+        StopReason::Withdrawn => StopReason::Withdrawn,
         StopReason::StalledStorage => StopReason::StalledStorage,
         StopReason::Unhealthy => StopReason::Unhealthy,
         StopReason::Standby => StopReason::Standby,

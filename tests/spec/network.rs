@@ -19,6 +19,7 @@ use quorate::daemon::network::tls::{self, Keys, PinnedKeys};
 use quorate::daemon::network::{ConnectionStatus, Network, NetworkOptions};
 use quorate::protocol::durable::{Document, Identity};
 use quorate::protocol::effects::Input;
+use quorate::protocol::meeting::{Leadership, Standing};
 use quorate::protocol::membership::{Member, MemberRole};
 use quorate::protocol::message::{Envelope, Fetch, Message, Offer};
 use quorate::protocol::types::{ClusterId, NodeId, Position, StorageId, Term};
@@ -65,7 +66,8 @@ impl InputSink for Inbox {
     fn cluster_state(&self) -> Option<ClusterState> {
         let accepted = self.document.lock().unwrap().clone()?;
         let committed = accepted.clone();
-        Some(ClusterState { accepted, committed, master: None, has_been_led: false })
+        let standing = Standing { leadership: Leadership::NeverLed, uptime: Duration::ZERO };
+        Some(ClusterState { accepted, committed, master: None, standing })
     }
 }
 

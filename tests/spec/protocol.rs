@@ -22,6 +22,7 @@ mod health;
 mod hearing;
 mod lagging_data;
 mod leases;
+mod meeting;
 mod members;
 mod policies;
 mod preference;

@@ -47,6 +47,15 @@ fn the_term_of_a_new_generation_is_above_that_of_every_survivor() {
     }
 }
 
+/// Promises: P2
+#[test]
+fn two_recoveries_whose_clocks_are_behind_the_known_term_begin_in_different_terms() {
+    let document = configs::document(3, Settings::plain(Timing::LAN, Failback::Never), 0);
+    let left = Durable { term: Term(1_900_000_000_000), ..configs::founding(0, &document) };
+    let [one, other] = [0, 5_000].map(|ms| first_term(&[survivor(&left)], 1_800_000_000_000 + ms));
+    assert!(one.min(other) > left.term && one.0.abs_diff(other.0) >= 5_000, "{one} and {other}");
+}
+
 /// Promises: P1
 #[test]
 fn of_two_recoveries_exactly_one_ends_the_later_one_or_one_that_had_no_master() {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate::daemon::storage::disk_metadata::DiskMetadata;
 use quorate::daemon::storage::machine_binding::{differences, here, joined};
 use quorate::protocol::outlook::MasterPosition;
-use quorate::protocol::types::{ClusterId, NodeId, Pin, StorageId, Term};
+use quorate::protocol::types::{ClusterId, Hash, NodeId, Pin, StorageId, Term};
 use quorate::wire::backup::Backup;
 use quorate::wire::record::{self, RecordError};
 use quorate::wire::state_metadata::{Binding, DiskProgress, Former, HoldOff, StateMetadata};
@@ -49,6 +49,7 @@ fn full() -> StateMetadata {
             disks: BTreeMap::from([(node("charlie"), StorageId([6; 16]))]),
         }),
         earlier: vec![former(2, &["delta"])],
+        yielded_to: Some(Hash([8; 32])),
         hold_off: Some(HOLD_OFF.clone()),
         used_term: Some(Term(6)),
     }

@@ -92,7 +92,7 @@ fn distance(peer: &PeerReport, timing: &Timing) -> Option<Finding> {
 
 fn disk(report: &FactsReport, timing: Option<&Timing>) -> Option<Finding> {
     let writes = &report.writes;
-    if report.status.storage_failed {
+    if report.status.storage_failed && report.status.withdrawn.is_none() {
         let message = "the disk failed: this node takes no part until its daemon is restarted";
         let advice = "repair the disk, then restart the daemon";
         return Some(Finding::new(Weight::Problem, codes::DISK_BAD, message, advice));

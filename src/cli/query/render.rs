@@ -215,7 +215,9 @@ fn this_node(report: &StatusReport, style: Style) -> String {
         let held = format!("hold-off for {}", span(left));
         parts.push(style.paint(Tone::Warn, &held));
     }
-    if report.storage_failed {
+    if report.withdrawn.is_some() {
+        parts.push(style.paint(Tone::Bad, "takes no part"));
+    } else if report.storage_failed {
         parts.push(style.paint(Tone::Bad, "its disk failed: inactive until restarted"));
     }
     parts.push(format!("up {}", span(report.uptime_ms)));

@@ -87,6 +87,7 @@ pub fn status(status: &Status, around: &StatusInputs) -> StatusReport {
         quiet_left_ms: status.quiet_left.map(milliseconds),
         hold_off_left_ms: status.hold_off_left.map(milliseconds),
         storage_failed: status.is_storage_failed,
+        withdrawn: status.withdrawn.clone(),
         room: around.room.clone(),
         quorum: QuorumReport {
             ok: status.quorum_have >= status.quorum_need,
@@ -328,7 +329,9 @@ pub fn lines(report: &StatusReport) -> Vec<String> {
         report.changes,
         report.uptime_ms,
     )];
-    if report.storage_failed {
+    if let Some(why) = &report.withdrawn {
+        lines.push(format!("status: takes no part: {why}"));
+    } else if report.storage_failed {
         lines.push("status: the storage failed; restart on a sound disk".to_owned());
     }
     lines.extend(report.objections.iter().map(|what| format!("status: not healthy: {what}")));
@@ -433,6 +436,7 @@ pub(super) fn blocker(blocker: &FailoverBlocker, has_master: bool) -> String {
         FailoverBlocker::StorageFailed => {
             "this node's storage failed: restart it on a sound disk".to_owned()
         }
+        FailoverBlocker::Withdrawn => "this node takes no part".to_owned(),
         FailoverBlocker::NobodyMayLead => "nobody else may lead".to_owned(),
         FailoverBlocker::DataBehind { limit, master, freshest, lag } => {
             let lag = match lag {

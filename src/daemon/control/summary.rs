@@ -61,6 +61,12 @@ fn outage(report: &StatusReport) -> &'static str {
 
 fn disk(report: &StatusReport) -> Option<Verdict> {
     let (node, outage) = (&report.node, outage(report));
+    if let Some(why) = &report.withdrawn {
+        // What follows the colon are details, which `quorate status` shows.
+        let cause = why.split(": ").next()?;
+        let page = doc_page!("disaster.md");
+        return Some((ALARM, format!("{outage}{node} takes no part, since {cause}; see {page}")));
+    }
     if report.storage_failed {
         let text = format!(
             "{outage}{node} takes no part, since its disk failed; repair it and restart quorate"

@@ -123,7 +123,7 @@ impl Measured<'_> {
         let help = "Whether a hardware watchdog would reset this machine.";
         text.one("quorate_watchdog_armed", Gauge, help, truth(armed));
         let failed = truth(probe_snapshot.snapshot.summary.is_storage_failed);
-        let help = "Whether its disk failed: it is silent until it is restarted.";
+        let help = "Whether it takes no part: its disk failed, or it has withdrawn.";
         text.one("quorate_storage_failed", Gauge, help, failed);
         let Some(room) = &report.room else { return };
         let help = "Whether its disk takes records; if not, it votes for nobody until it does.";

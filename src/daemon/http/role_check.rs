@@ -187,7 +187,7 @@ impl ProbeSnapshot {
 }
 
 fn storage_failed() -> ProbeAnswer {
-    no("its storage failed: restart it on a sound disk")
+    no("it has withdrawn, or its storage failed: `quorate status` says which")
 }
 
 fn yes(reason: impl Into<Cow<'static, str>>) -> ProbeAnswer {

@@ -14,23 +14,28 @@ use rustls::pki_types::CertificateDer;
 
 use crate::daemon::input_sink::ClusterState;
 use crate::daemon::network::connect::{AddressHistory, ConnectError, ConnectOptions, Dialer};
+use crate::daemon::network::identity_checks::recoveries::Proved;
 use crate::daemon::network::keys::pin_of;
 use crate::daemon::network::outbox::Outbox;
+use crate::daemon::network::recovery_watch::announce_yield;
 use crate::daemon::network::session::cluster_query::Reply;
 use crate::daemon::network::session::{Session, SessionError};
 use crate::daemon::network::state::NetworkState;
 use crate::daemon::network::tls::{self, Keys, PinnedKeys};
 use crate::protocol::durable::{Document, Identity};
 use crate::protocol::founding::Lineage;
+use crate::protocol::meeting::{Claim, Completion, Leadership, Tag, Verdict};
 use crate::protocol::membership::Member;
 use crate::protocol::recovery::Recovery;
 use crate::protocol::types::{ClusterId, NodeId, Position, StorageId, Term};
+use crate::settings::cluster;
 use crate::system::failure::{self, Failure};
 use crate::system::poll::Deadline;
 use crate::system::thread::spawn;
 use crate::wire::cluster_query::{
-    ClusterAnswer, ClusterQuery, SameCluster, Successor, disk_named, named,
+    ClusterAnswer, ClusterQuery, SameCluster, SentVerdict, Successor, disk_named, named, tag_of,
 };
+use crate::wire::hello::FeatureLevel;
 use crate::wire::proof::SessionNumber;
 
 /// How long a member that accepted the connection may take to prove its key and to answer.
@@ -64,6 +69,11 @@ pub(crate) struct Question {
     pub(crate) document: Lineage,
     /// The asking node's own cluster, if that was recovered by force from the one it asks about.
     pub(crate) successor: Option<OwnCluster>,
+    /// All clusters from which that one was recovered.
+    pub(crate) lineage: Vec<ClusterId>,
+    /// As in [`ClusterQuery`].
+    pub(crate) ended: Option<Tag>,
+    pub(crate) yielded_to: Option<Tag>,
 }
 
 /// A recovered cluster, as its own nodes know it.
@@ -72,13 +82,51 @@ pub(crate) struct OwnCluster {
     pub(crate) cluster: ClusterId,
     pub(crate) generation: u64,
     pub(crate) recovery: Recovery,
+    pub(crate) completion: Completion,
 }
 
 impl OwnCluster {
-    fn told(&self, number: &SessionNumber, has_ended: bool) -> Successor {
-        let Self { cluster, generation, recovery: Recovery { began, newest } } = *self;
-        Successor { cluster: named(cluster, number), generation, began, newest, has_ended }
+    /// By the documents alone, before any peer has sent its hello.
+    pub(crate) fn of(accepted: &Document, committed: &Document) -> Self {
+        let recovery = Recovery::of(accepted);
+        let is_complete = !recovery.is_unled() && cluster::forced(&committed.body).is_none();
+        Self {
+            cluster: accepted.config.cluster,
+            generation: accepted.config.generation,
+            recovery,
+            completion: if is_complete { Completion::Complete } else { Completion::Incomplete },
+        }
     }
+
+    /// Of a running node.
+    pub(crate) fn running(shared: &NetworkState, state: &ClusterState) -> Self {
+        let own = Self::of(&state.accepted, &state.committed);
+        let is_mixed = has_older_voter(shared, state);
+        Self { completion: if is_mixed { Completion::Incomplete } else { own.completion }, ..own }
+    }
+
+    pub(crate) fn tag(&self) -> Tag {
+        tag_of(self.cluster)
+    }
+
+    fn told(&self, number: &SessionNumber, has_ended: bool) -> Successor {
+        Successor {
+            cluster: named(self.cluster, number),
+            generation: self.generation,
+            began: self.recovery.began,
+            newest: self.recovery.newest,
+            has_ended,
+            tag: Some(self.tag()),
+            is_complete: self.completion == Completion::Complete,
+        }
+    }
+}
+
+/// Whether a voter runs a release that knows no verdicts. Voters that have not greeted this process
+/// do not count: the lost ones never will, and if one of them ends a recovery, R103 applies.
+fn has_older_voter(shared: &NetworkState, state: &ClusterState) -> bool {
+    let level = |voter: &Member| shared.peer_directory.of(&voter.id).level;
+    state.accepted.config.members.voters().filter_map(level).any(|it| it < FeatureLevel::RECORDS)
 }
 
 impl Question {
@@ -92,6 +140,9 @@ impl Question {
             storage: identity.storage,
             document: Lineage { revision: 1, position, ..Lineage::of(document) },
             successor: None,
+            lineage: Vec::new(),
+            ended: None,
+            yielded_to: None,
         }
     }
 
@@ -110,25 +161,24 @@ impl Question {
     }
 
     /// Asks the node at `address`, whatever its key, whether this node's cluster was recovered by
-    /// force. Returns the generation, if the other side knows this node's disk.
+    /// force. Returns its answer, if the other side knows this node's disk.
     fn ask_whoever(
         &self,
         member: &Member,
         config: Arc<ClientConfig>,
         address: &str,
         listening: &[SocketAddr],
-    ) -> Option<u64> {
+    ) -> Option<ClusterAnswer> {
         let (session, deadline) = called(&config, address, listening).ok()?;
         let proof = disk_named(self.storage, &session.number().ok()?);
         let found = self.converse(member, session, deadline);
-        let Found::Answers(ClusterAnswer::Recovered { generation, yours, .. }) = found else {
-            return None;
-        };
-        (yours == Some(proof)).then_some(generation)
+        let Found::Answers(answer) = found else { return None };
+        matches!(answer, ClusterAnswer::Recovered { yours, .. } if yours == Some(proof))
+            .then_some(answer)
     }
 
     fn converse(&self, member: &Member, mut session: Session, deadline: Deadline) -> Found {
-        let Self { cluster, node, storage, document, successor } = self;
+        let Self { cluster, node, storage, document, successor, lineage, ended, yielded_to } = self;
         let answered = session.number().and_then(|number| {
             let query = ClusterQuery {
                 cluster: named(*cluster, &number),
@@ -137,12 +187,16 @@ impl Question {
                 storage: *storage,
                 document: *document,
                 successor: successor.map(|own| own.told(&number, false)),
+                ended: *ended,
+                yielded_to: *yielded_to,
             };
             let reply = session.ask_for_cluster(&query, deadline)?;
             // A member of our own cluster also knows the former one, but no longer belongs to it.
+            // The same holds for a member of a cluster between the two, which is no rival (R105).
             let is_fellow = match &reply {
                 Reply::Answer(ClusterAnswer::Recovered { successor: Some(theirs), .. }) => {
                     query.successor.is_some_and(|own| own.cluster == theirs.cluster)
+                        || lineage.iter().any(|id| named(*id, &number) == theirs.cluster)
                 }
                 Reply::Answer(_) | Reply::Greeting => false,
             };
@@ -272,55 +326,84 @@ pub(crate) fn receive(
     // The cluster's id is no secret. The storage ids of members are only in its document.
     let lists_us = query.yours == disk_named(shared.hello.storage, &number);
     let Some(state) = shared.delivery.cluster_state() else { return Err(SessionError::Closed) };
-    let own = OwnCluster {
-        cluster: shared.hello.cluster,
-        generation: shared.hello.generation,
-        recovery: Recovery::of(&state.accepted),
-    };
-    let former = shared.identity_checks.former(|id| query.cluster == named(id, &number));
+    let (checks, own) = (&shared.identity_checks, OwnCluster::running(shared, &state));
+    let former = checks.former(|id| query.cluster == named(id, &number));
     let lines = || state.lines_of(pin, query.storage);
     let lists_you = lines().next().is_some();
+    let had_yielded = checks.yielded_to().is_some();
     let answer = if query.cluster == named(shared.hello.cluster, &number) {
+        let by_storage = lists_us.then_some(Proved::StorageId);
+        let proved = if state.has_key(pin) { Some(Proved::MemberKey) } else { by_storage };
+        let verdict = proved.and_then(|proved| evaluate(shared, &state, &query, proved));
+        let has_given_way = matches!(verdict, Some(Verdict::Yields | Verdict::NoMaster));
         ClusterAnswer::Same(SameCluster {
             storage: if lists_us { shared.hello.storage } else { StorageId([0; 16]) },
             lists_you,
             as_observer: lists_you && !lines().any(Member::votes),
-            master: state.master.clone(),
-            formers: if state.has_key(pin) { shared.identity_checks.formers() } else { Vec::new() },
+            master: state.master.clone().filter(|_| !has_given_way),
+            verdict: verdict.map(SentVerdict),
+            formers: if state.has_key(pin) { checks.formers() } else { Vec::new() },
             document: Lineage::of(&state.accepted),
         })
     } else if let Some(former) = &former {
         ClusterAnswer::Recovered {
             generation: own.generation,
             term: own.recovery.newest,
-            successor: Some(own.told(&number, shared.identity_checks.has_ended())),
+            successor: Some(own.told(&number, checks.is_silenced())),
             yours: former.disks.get(&query.node).map(|disk| disk_named(*disk, &number)),
         }
     } else {
         ClusterAnswer::Other
     };
-    let is_same = matches!(answer, ClusterAnswer::Same(_));
     let sent = session.answer_cluster_query(&answer, deadline);
     session.goodbye();
     if let ClusterAnswer::Same(SameCluster { lists_you: false, document, .. }) = answer
         && lists_us
     {
-        shared.identity_checks.hear_of_second_founding(&query, &document);
+        checks.hear_of_second_founding(&query, &document);
     }
-    if let Some(theirs) = &query.successor {
-        if let Some(former) = former.filter(|_| theirs.cluster != named(own.cluster, &number)) {
-            let other = (theirs.generation, &theirs.recovery());
-            shared.identity_checks.meet_other_recovery(
-                (&query.node, pin),
-                &former,
-                other,
-                &own.recovery,
-            );
-        } else if is_same && (lists_us || state.has_key(pin)) {
-            shared.identity_checks.hear_of_recovery(&query.node, theirs.generation);
+    if let (Some(theirs), Some(former)) = (&query.successor, &former) {
+        let is_theirs = |id| theirs.cluster == named(id, &number);
+        // A cluster from which ours was recovered is no rival: its voters are asked (R105).
+        if !is_theirs(own.cluster) && checks.former(is_theirs).is_none() {
+            checks.meet_other_recovery((&query.node, pin), former, theirs, &own);
         }
     }
+    // Voters that missed the notice may have elected a master that the recovery cannot reach.
+    let is_led = query.successor.is_some() && state.standing.leadership == Leadership::Follower;
+    if let Some(tag) = checks.yielded_to().filter(|_| !had_yielded || is_led) {
+        announce_yield(shared, &state.accepted, tag);
+    }
     sent
+}
+
+/// Evaluates what a query about this node's cluster reports. A recovery gets a verdict.
+fn evaluate(
+    shared: &NetworkState,
+    state: &ClusterState,
+    query: &ClusterQuery,
+    proved: Proved,
+) -> Option<Verdict> {
+    let (checks, peer) = (&shared.identity_checks, &query.node);
+    let has_member_key = proved == Proved::MemberKey;
+    match query.ended {
+        Some(tag) if tag != tag_of(shared.hello.cluster) => {
+            checks.hear_of_ended_recovery(peer, tag, proved);
+        }
+        // Only a recovered cluster can end.
+        Some(_) if has_member_key && shared.hello.generation > 1 => checks.hear_of_own_end(peer),
+        Some(_) | None => {}
+    }
+    if let Some(tag) = query.yielded_to.filter(|_| has_member_key) {
+        checks.hear_of_yield(peer, tag);
+    }
+    let theirs = query.successor.as_ref()?;
+    if checks.is_silenced() {
+        return Some(Verdict::NoMaster);
+    }
+    let is_complete = theirs.is_complete && !has_older_voter(shared, state);
+    let claim = Claim { tag: theirs.tag, is_complete, has_member_key };
+    Some(checks.answer_recovery((peer, theirs.generation), state.standing, claim))
 }
 
 /// `peer` proved its key and refused ours. Asks it why, since it may belong to a cluster that was
@@ -341,14 +424,15 @@ pub(crate) fn refused_by(
 /// recovered the cluster by force under a new key. Asks it, as long as this node could take part in
 /// an election.
 pub(crate) fn other_key_of(shared: &NetworkState, peer: &NodeId, address: &str) {
-    let Some(state) = shared.delivery.cluster_state().filter(|state| !state.has_been_led) else {
-        return;
+    let is_unled = |state: &ClusterState| {
+        matches!(state.standing.leadership, Leadership::NeverLed | Leadership::Pending)
     };
+    let Some(state) = shared.delivery.cluster_state().filter(is_unled) else { return };
     let Some((listed, question)) = question_of_voter(shared, &state, peer) else { return };
     let Ok(config) = tls::calling_anybody(&shared.keyring.present_keys()) else { return };
     let listening = shared.listening();
-    if let Some(generation) = question.ask_whoever(listed, config, address, &listening) {
-        shared.identity_checks.hear_of_recovery(peer, generation);
+    if let Some(answer) = question.ask_whoever(listed, config, address, &listening) {
+        shared.identity_checks.hear_of_recovery(peer, &answer, Proved::StorageId);
     }
 }
 
@@ -367,6 +451,9 @@ fn question_of_voter<'a>(
         storage: hello.storage,
         document: Lineage::of(&state.accepted),
         successor: None,
+        lineage: Vec::new(),
+        ended: None,
+        yielded_to: None,
     };
     Some((listed, question))
 }

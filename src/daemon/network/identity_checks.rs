@@ -24,9 +24,11 @@ use crate::daemon::network::duplicate_detector::{ALONE_MIN, DuplicateDetector, H
 use crate::daemon::storage::config_files;
 use crate::daemon::storage::disk_metadata::DiskMetadata;
 use crate::protocol::effects::Input;
+use crate::protocol::meeting::Exclusions;
 use crate::protocol::membership::Member;
 use crate::protocol::types::NodeId;
 use crate::system::poll::Deadline;
+use crate::system::thread::lock;
 use crate::wire::codec::hash_of;
 use crate::wire::codes;
 use crate::wire::hello::Hello;
@@ -44,10 +46,11 @@ pub(crate) struct IdentityChecks {
     /// How many records this node's disk has written.
     written: AtomicU64,
     boot: Option<String>,
-    started: Deadline,
     found: Mutex<Found>,
-    /// Gets a message when a member of a former cluster has called.
-    former_called: (Sender<()>, Receiver<()>),
+    /// The recoveries for which this node stays out. Taken before the core's lock.
+    exclusions: Mutex<Exclusions>,
+    /// Gets a message when a member of a former cluster has called, or this cluster has ended.
+    watch_wakeup: (Sender<()>, Receiver<()>),
 }
 
 #[derive(Default)]
@@ -63,8 +66,6 @@ struct Found {
     rivals: BTreeSet<NodeId>,
     /// Nodes of a cluster with our id that does not list this node.
     founded_apart: BTreeSet<NodeId>,
-    /// Whether this node stays silent until it is restarted, because the cluster was recovered.
-    is_out: bool,
 }
 
 impl IdentityChecks {
@@ -82,16 +83,15 @@ impl IdentityChecks {
             name
         });
         let written = AtomicU64::new(written);
-        let started = Deadline::now();
-        let former_called = bounded(1);
+        let exclusions = Mutex::new(Exclusions::new(disk_metadata.yielded_to()));
         Self {
             disk_metadata,
             delivery,
             written,
             boot,
-            started,
             found: Mutex::default(),
-            former_called,
+            exclusions,
+            watch_wakeup: bounded(1),
         }
     }
 
@@ -115,8 +115,9 @@ impl IdentityChecks {
     /// The hello for `peer`, whose key is proved or required.
     pub(crate) fn hello_to(&self, peer: &NodeId, plain: &Hello) -> Hello {
         let mut formers = self.disk_metadata.formers();
-        // A peer is only told of former clusters to which it belonged.
-        formers.retain(|former| former.keys.contains_key(peer));
+        // A peer is only told of former clusters to which it belonged. A recovery that has ended
+        // keeps nobody out.
+        formers.retain(|former| former.keys.contains_key(peer) && !self.has_ended());
         let hello = Hello {
             sequence: self.written(),
             boot: self.boot.clone(),
@@ -233,15 +234,8 @@ impl IdentityChecks {
             .founded_apart
             .iter()
             .map(|peer| format!("{peer} goes on with a document that does not list this node"));
-        let suspended = self.disk_metadata.suspended().into_iter();
         let rolled_back = found.rolled_back.values().cloned();
-        suspended
-            .chain(rolled_back)
-            .chain(doubled)
-            .chain(by)
-            .chain(recovered)
-            .chain(apart)
-            .collect()
+        rolled_back.chain(doubled).chain(by).chain(recovered).chain(apart).collect()
     }
 
     /// Evaluates what the other side reports about this node.
@@ -287,10 +281,23 @@ impl IdentityChecks {
              forgot what it said since then, and does not vote",
             seen.sequence
         );
+        self.silence(codes::ALARM_ROLLED_BACK, words);
+    }
+
+    /// Silences this disk permanently, and raises that alarm.
+    fn silence(&self, code: &'static str, words: String) {
+        // A concurrent `Resume` must not come after this.
+        let _exclusions = lock(&self.exclusions);
         if self.disk_metadata.suspend(&words) {
-            self.say(codes::ALARM_ROLLED_BACK, Severity::Alarm, words.clone());
-            self.delivery.deliver(Input::PersistFailed { error: words });
+            self.withdraw_until_restart(words.clone());
+            self.say(code, Severity::Alarm, words);
         }
+    }
+
+    /// The node takes no part and writes no more records, for as long as this process runs.
+    fn withdraw_until_restart(&self, reason: String) {
+        self.delivery.deliver(Input::Withdraw { reason: reason.clone() });
+        self.delivery.deliver(Input::PersistFailed { error: reason });
     }
 
     fn check_disk(

@@ -20,7 +20,7 @@
 //! | `call-NAME` | performs one outgoing handshake, then ends | its socket |
 //! | `send-NAME` | sends messages to one voter | its outbox, its socket |
 //! | `compress` | compresses one large patch, then ends | nothing |
-//! | `former` | asks the voters of former clusters | their answers |
+//! | `recovery-watch` | asks the voters of former clusters | their answers |
 //! | `observers` | serves the sessions with all observers | their outboxes and sockets |
 
 mod backoff;
@@ -171,6 +171,7 @@ impl Network {
         let place = sockets.to_string();
         let members = options.members.clone();
         let shared = Arc::new(NetworkState::new(options, delivery, &sockets)?);
+        shared.identity_checks.restore_exclusion();
         let theirs = Arc::clone(&shared);
         let started = spawn("listener", move || listener::run(&theirs, sockets));
         let thread = started.map_err(NetworkError::System)?;

@@ -1,108 +1,125 @@
 //! Asks the voters of the clusters from which this one was recovered by force what became of them:
-//! every second until this cluster has a master, then once a minute, and soon after one of them
-//! called. A recovery beside a living majority, or beside another recovery, therefore ends soon
-//! after the network heals. `identity_checks` evaluates the answers.
+//! every second until this cluster has a master, then every few seconds, and soon after one of them
+//! called. Once this cluster has ended, tells its own voters and the former ones instead (R101,
+//! R103). `identity_checks` evaluates the answers.
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use crate::daemon::network::cluster_query::{Found, OwnCluster, Question, ask_each};
+use crate::daemon::network::identity_checks::recoveries::{ends_for, verdict};
 use crate::daemon::network::state::NetworkState;
 use crate::daemon::network::tls::Keys;
 use crate::protocol::durable::{Document, Identity};
+use crate::protocol::meeting::{ASK_EVERY, DecisionWait, NOTICE_EVERY, Tag, Verdict};
 use crate::protocol::membership::Member;
-use crate::protocol::recovery::Recovery;
 use crate::system::clock::pause;
 use crate::system::failure::Failure;
-use crate::wire::cluster_query::ClusterAnswer;
+use crate::system::poll::Deadline;
+use crate::wire::cluster_query::{ClusterAnswer, tag_of};
 use crate::wire::state_metadata::Former;
 
-/// The interval once the cluster has had a master.
-const EVERY: Duration = Duration::from_secs(60);
-/// The shortest interval while members of a former cluster call this node.
-const LEAST: Duration = Duration::from_secs(5);
-/// The interval before that: the answers must be known before any node acts.
-const UNTIL_LED_EVERY: Duration = Duration::from_secs(1);
-/// The longest duration of one round after that.
-const PATIENCE: Duration = Duration::from_secs(9);
+/// The shortest pause between two rounds. It is the only one before the cluster has had a master,
+/// since the answers must be known before any node acts, and while a decision is awaited.
+const PAUSE_MIN: Duration = Duration::from_secs(1);
+/// The longest duration of one round. A machine that is off must not delay the other answers long.
+const ROUND_MAX: Duration = Duration::from_secs(3);
 
-/// Runs until the network closes, or this disk is silenced permanently.
+/// When the next round is due.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum NextRound {
+    Soon,
+    Later,
+}
+
+/// Runs until the network closes, or this disk is silenced for a reason of its own.
 pub(crate) fn run(shared: &NetworkState) {
-    while !shared.is_closing() && !shared.identity_checks.has_ended() {
-        let is_led = look(shared).unwrap_or_else(|failure| {
+    let checks = &shared.identity_checks;
+    let (started, mut wait) = (Deadline::now(), DecisionWait::default());
+    while !shared.is_closing() && !checks.is_silenced() {
+        let next = look(shared, &mut wait, started).unwrap_or_else(|failure| {
             log::warn!("cannot ask what became of the former cluster: {}", failure.message);
-            true
+            NextRound::Later
         });
-        if is_led {
-            pause(LEAST);
-            shared.identity_checks.wait_for_former(EVERY);
-        } else {
-            pause(UNTIL_LED_EVERY);
+        if next == NextRound::Later {
+            checks.wait_for_news(ASK_EVERY.saturating_sub(PAUSE_MIN));
         }
+        if !checks.is_silenced() {
+            pause(PAUSE_MIN);
+        }
+    }
+    // Nodes that are down or cut off have to hear it, too, whenever they return.
+    while !shared.is_closing() && checks.has_ended() {
+        let Some(state) = shared.delivery.cluster_state() else { return };
+        let (keys, sender) = (shared.keyring.present_keys(), (&identity(shared), &state.accepted));
+        announce_end(&keys, sender, &checks.formers(), &shared.listening());
+        pause(NOTICE_EVERY);
     }
 }
 
-/// One round. Returns whether the cluster has had a master.
-fn look(shared: &NetworkState) -> Result<bool, Failure> {
-    let Some(state) = shared.delivery.cluster_state() else { return Ok(false) };
-    let (hello, document) = (&shared.hello, &state.accepted);
-    if document.config.members.voter(&hello.node, hello.storage).is_none() {
+/// One round.
+fn look(
+    shared: &NetworkState,
+    wait: &mut DecisionWait,
+    started: Deadline,
+) -> Result<NextRound, Failure> {
+    let Some(state) = shared.delivery.cluster_state() else { return Ok(NextRound::Soon) };
+    let (checks, identity, document) = (&shared.identity_checks, identity(shared), &state.accepted);
+    if document.config.members.voter(&identity.node, identity.storage).is_none() {
         // This node takes part in no election. Once it votes, it asks at once.
-        return Ok(false);
+        return Ok(NextRound::Soon);
     }
-    let identity = Identity {
-        cluster: hello.cluster,
-        generation: hello.generation,
-        node: hello.node.clone(),
-        storage: hello.storage,
-    };
-    let recovery = Recovery::of(document);
-    let keys = shared.keyring.present_keys();
-    let formers = shared.identity_checks.formers();
+    let own = OwnCluster::running(shared, &state);
+    let (keys, listening) = (shared.keyring.present_keys(), shared.listening());
+    let mut formers = checks.formers();
     if formers.is_empty() {
-        let others = document.config.members.voters().filter(|one| one.id != hello.node);
-        let others: Vec<Member> = others.cloned().collect();
-        let question = Question::of(&identity, document);
-        for (_, found) in question.ask_all(&keys, &others, &shared.listening(), PATIENCE)? {
+        let (question, others) = (Question::of(&identity, document), others(&identity, document));
+        for (_, found) in question.ask_all(&keys, &others, &listening, ROUND_MAX)? {
             if let Found::Answers(ClusterAnswer::Same(theirs)) = found {
-                shared.identity_checks.learn_formers(theirs.formers);
+                checks.learn_formers(theirs.formers);
             }
         }
         // Former clusters that it just learnt of are asked at once.
-        return Ok(!recovery.is_unled() && shared.identity_checks.formers().is_empty());
+        let is_done = !own.recovery.is_unled() && checks.formers().is_empty();
+        return Ok(if is_done { NextRound::Later } else { NextRound::Soon });
     }
-    let timeout = if recovery.is_unled() { UNTIL_LED_EVERY } else { PATIENCE };
-    let asker = (&identity, document);
-    let found = ask_former_voters(&keys, asker, &formers, &shared.listening(), timeout)?;
-    for (voter, found) in found {
-        shared.identity_checks.weigh_former_voter(&voter.id, &found, &recovery);
+    for Former { keys, addresses, .. } in &mut formers {
+        // A machine that has joined this cluster, and is connected as a member, has nothing to say.
+        let has_joined = |pin| state.has_key(pin);
+        addresses
+            .retain(|id, _| !(keys.get(id).copied().is_some_and(has_joined) && shared.is_here(id)));
     }
-    Ok(!recovery.is_unled())
+    let timeout = if own.recovery.is_unled() { PAUSE_MIN } else { ROUND_MAX };
+    let found =
+        ask_former_voters(&keys, (&identity, document), own, &formers, &listening, timeout)?;
+    // Read again: of two recoveries that get their first masters at once, only one may end.
+    let own = shared.delivery.cluster_state().map_or(own, |now| OwnCluster::running(shared, &now));
+    match ends_for(&found, &own, wait, Deadline::now().since(started)) {
+        Some(words) => checks.end_cluster(words),
+        None => checks.report_rivals(&found),
+    }
+    let is_undecided = found.iter().any(|(_, found)| verdict(found) == Some(Verdict::Undecided));
+    Ok(if own.recovery.is_unled() || is_undecided { NextRound::Soon } else { NextRound::Later })
 }
 
-/// Asks each voter of `formers`, on behalf of the node `identity` with that document.
+/// Asks each voter of `formers`, on behalf of the node `identity` of `own` with that document.
 ///
 /// # Errors
 /// As [`ask_each`].
 pub(crate) fn ask_former_voters(
     keys: &Keys,
     (identity, document): (&Identity, &Document),
+    own: OwnCluster,
     formers: &[Former],
     listening: &[SocketAddr],
     timeout: Duration,
 ) -> Result<Vec<(Member, Found)>, Failure> {
-    let successor = OwnCluster {
-        cluster: identity.cluster,
-        generation: identity.generation,
-        recovery: Recovery::of(document),
+    let question = Question {
+        successor: Some(own),
+        lineage: formers.iter().map(|former| former.cluster).collect(),
+        ..Question::of(identity, document)
     };
-    let question = Question { successor: Some(successor), ..Question::of(identity, document) };
-    let of = |former: &Former| {
-        let question = Question { cluster: former.cluster, ..question.clone() };
-        let others = former.voters().filter(|voter| voter.id != identity.node);
-        others.map(|voter| (question.clone(), voter)).collect::<Vec<_>>()
-    };
-    let mut found = ask_each(keys, formers.iter().flat_map(of).collect(), listening, timeout)?;
+    let mut found = ask_each(keys, for_former_voters(&question, formers), listening, timeout)?;
     // A member of this very cluster whose release cannot tell one recovery from another.
     found.retain(|(voter, found)| {
         let tells_nothing =
@@ -111,4 +128,54 @@ pub(crate) fn ask_former_voters(
         !(tells_nothing && listed.is_some_and(|one| one.pins().any(|pin| pin == voter.pin)))
     });
     Ok(found)
+}
+
+/// Tells the other voters of this cluster, and those of `formers`, that it has ended.
+pub(crate) fn announce_end(
+    keys: &Keys,
+    (identity, document): (&Identity, &Document),
+    formers: &[Former],
+    listening: &[SocketAddr],
+) {
+    let ended = Some(tag_of(identity.cluster));
+    let notice = Question { ended, ..Question::of(identity, document) };
+    let mut told = for_former_voters(&notice, formers);
+    told.extend(others(identity, document).into_iter().map(|voter| (notice.clone(), voter)));
+    if let Err(failure) = ask_each(keys, told, listening, ROUND_MAX) {
+        log::warn!("cannot tell the other voters that this cluster has ended: {}", failure.message);
+    }
+}
+
+/// Tells the other voters of `document` that this cluster has yielded to that recovery. One that
+/// misses it has no master from now on, and stays out when it meets the recovery itself.
+pub(crate) fn announce_yield(shared: &NetworkState, document: &Document, tag: Tag) {
+    let identity = identity(shared);
+    let notice = Question { yielded_to: Some(tag), ..Question::of(&identity, document) };
+    let (keys, others) = (shared.keyring.present_keys(), others(&identity, document));
+    if let Err(failure) = notice.ask_all(&keys, &others, &shared.listening(), ROUND_MAX) {
+        log::warn!("cannot tell the other voters that this cluster yields: {}", failure.message);
+    }
+}
+
+/// `question` for each voter of `formers`, about that voter's cluster.
+fn for_former_voters(question: &Question, formers: &[Former]) -> Vec<(Question, Member)> {
+    let of = |former: &Former| {
+        let about = Question { cluster: former.cluster, ..question.clone() };
+        let others = former.voters().filter(|voter| voter.id != question.node);
+        others.map(|voter| (about.clone(), voter)).collect::<Vec<_>>()
+    };
+    formers.iter().flat_map(of).collect()
+}
+
+fn others(identity: &Identity, document: &Document) -> Vec<Member> {
+    document.config.members.voters().filter(|one| one.id != identity.node).cloned().collect()
+}
+
+fn identity(NetworkState { hello, .. }: &NetworkState) -> Identity {
+    Identity {
+        cluster: hello.cluster,
+        generation: hello.generation,
+        node: hello.node.clone(),
+        storage: hello.storage,
+    }
 }

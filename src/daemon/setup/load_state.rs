@@ -3,12 +3,12 @@
 
 use std::time::Duration;
 
-use crate::daemon::network::cluster_query::{Found, Question};
+use crate::daemon::network::cluster_query::{Found, OwnCluster, Question};
 use crate::daemon::network::identity_checks::recoveries::{
-    OLD_MAJORITY_LIVES, RECOVERED_TWICE, ends_for, is_rival,
+    ends_for, is_end_of_cluster, is_rival, verdict,
 };
 use crate::daemon::network::identity_checks::second_founding::{founded_beside, refusal_by_older};
-use crate::daemon::network::recovery_watch::ask_former_voters;
+use crate::daemon::network::recovery_watch::{announce_end, ask_former_voters};
 use crate::daemon::network::tls::Keys;
 use crate::daemon::setup::first_start::StateOrigin;
 use crate::daemon::setup::identity;
@@ -20,6 +20,7 @@ use crate::daemon::storage::state_dir::StateDir;
 use crate::daemon::storage::state_file::StateFile;
 use crate::protocol::durable::{Durable, Identity};
 use crate::protocol::founding::Lineage;
+use crate::protocol::meeting::{DecisionWait, Verdict};
 use crate::protocol::membership::Member;
 use crate::protocol::recovery::Recovery;
 use crate::protocol::types::{Pin, StorageId, Term};
@@ -67,13 +68,29 @@ pub(crate) fn identities(store: &StateFile) -> Vec<Identity> {
 
 /// As long as this cluster never had a master, its other voters may belong to another one. Asks
 /// those that answer before this node sends anything that counts. A cluster that was recovered by
-/// force asks the voters of the former ones at every start.
+/// force asks the voters of the former ones at every start; if it has ended, it tells them.
 pub(crate) fn ask_other_voters(
     store: &mut StateFile,
     settings: &NodeSettings,
     keys: &Keys,
 ) -> Result<(), Failure> {
-    let Durable { identity, accepted, .. } = &store.last().clone();
+    let outcome = check_suspended(&store.disk_metadata().marks())
+        .and_then(|()| check_other_voters(store, settings, keys));
+    let marks = store.disk_metadata().marks();
+    if ended_for_another(&marks).is_some() {
+        let Durable { identity, accepted, .. } = store.last();
+        let formers: Vec<Former> = marks.formers().cloned().collect();
+        announce_end(keys, (identity, accepted), &formers, &other_voters::listening(settings));
+    }
+    outcome
+}
+
+fn check_other_voters(
+    store: &mut StateFile,
+    settings: &NodeSettings,
+    keys: &Keys,
+) -> Result<(), Failure> {
+    let Durable { identity, accepted, committed, .. } = &store.last().clone();
     if accepted.config.members.voter(&identity.node, identity.storage).is_none() {
         return Ok(());
     }
@@ -82,9 +99,9 @@ pub(crate) fn ask_other_voters(
     let formers = store.disk_metadata().formers();
     if !formers.is_empty() {
         let timeout = if is_new { other_voters::PATIENCE } else { AT_RESTART };
-        let asker = (identity, accepted);
-        let found = ask_former_voters(keys, asker, &formers, &listening, timeout)?;
-        return weigh_former_voters(store, &found);
+        let (asker, own) = ((identity, accepted), OwnCluster::of(accepted, committed));
+        let found = ask_former_voters(keys, asker, own, &formers, &listening, timeout)?;
+        return weigh_former_voters(store, &own, &found);
     }
     if !is_new {
         return Ok(());
@@ -100,14 +117,17 @@ pub(crate) fn ask_other_voters(
 }
 
 /// Ends this cluster, or waits for another one to end.
-fn weigh_former_voters(store: &mut StateFile, found: &[(Member, Found)]) -> Result<(), Failure> {
+fn weigh_former_voters(
+    store: &mut StateFile,
+    own: &OwnCluster,
+    found: &[(Member, Found)],
+) -> Result<(), Failure> {
     let last = store.last().clone();
-    let ours = Recovery::of(&last.accepted);
-    let ends = found.iter().find_map(|(voter, found)| ends_for(&voter.id, found, &ours));
-    if let Some(words) = ends {
+    if let Some(words) = ends_for(found, own, &mut DecisionWait::default(), Duration::ZERO) {
         return stop(store, &words);
     }
-    if found.iter().any(|(_, found)| is_rival(found)) {
+    let may_act = |found| matches!(verdict(found), Some(Verdict::Undecided | Verdict::Yields));
+    if found.iter().any(|(_, found)| is_rival(found) || may_act(found)) {
         let quiet = last.accepted.config.timing.dead_after() * 2;
         let promise_high_water = quiet.max(ALONE_AND_QUIET);
         // A start counts as a write only where there is something new to write (R54).
@@ -136,7 +156,9 @@ fn check_voter(
             }
             Ok(())
         }
-        Found::Answers(ClusterAnswer::Recovered { generation, .. }) => {
+        Found::Answers(ClusterAnswer::Recovered { generation, successor, .. })
+            if successor.as_ref().is_none_or(|theirs| !theirs.has_ended) =>
+        {
             let message = format!(
                 "this cluster was recovered by force without this node, and goes on at {0} as \
                  generation {generation}. To join it, {RENEW}. If this side is to go on, stop {0} \
@@ -171,6 +193,10 @@ pub(crate) fn load_state(
 ) -> Result<StateFile, Failure> {
     let mut store = StateFile::load(directory, parse_config)?;
     let marks = store.disk_metadata().marks();
+    if ended_for_another(&marks).is_some() {
+        // Nothing is written. `ask_other_voters` tells them, and refuses the start.
+        return Ok(store);
+    }
     check_suspended(&marks)?;
     check_identity(store.last(), settings, pin)?;
     let storage = store.last().identity.storage;
@@ -190,8 +216,7 @@ pub(crate) fn check_suspended(marks: &StateMetadata) -> Result<(), Failure> {
 
 /// Why the cluster of a state was ended in favour of another one, if it was.
 pub(crate) fn ended_for_another(marks: &StateMetadata) -> Option<&str> {
-    let is_it = |why: &&str| why.contains(RECOVERED_TWICE) || why.contains(OLD_MAJORITY_LIVES);
-    marks.suspended.as_deref().filter(is_it)
+    marks.suspended.as_deref().filter(|why| is_end_of_cluster(why))
 }
 
 /// Checks that the state is on its own machine and in its own directory; otherwise it may be one of

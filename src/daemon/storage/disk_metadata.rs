@@ -10,6 +10,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crossbeam_channel::{Receiver, Sender, bounded};
 
+use crate::protocol::meeting::Tag;
 use crate::protocol::outlook::MasterPosition;
 use crate::protocol::types::{NodeId, StorageId, Term};
 use crate::wire::state_metadata::{Binding, DiskProgress, Former, HoldOff, StateMetadata};
@@ -131,6 +132,22 @@ impl DiskMetadata {
         kept.has_changed = true;
         // One slot is enough: the store thread writes the latest state.
         self.hurry.0.try_send(()).ok();
+    }
+
+    /// The recovery to which this cluster has yielded.
+    pub fn yielded_to(&self) -> Option<Tag> {
+        self.lock().marks.yielded_to
+    }
+
+    /// Sets or clears it; written at once.
+    pub fn set_yielded_to(&self, tag: Option<Tag>) {
+        let mut kept = self.lock();
+        if kept.marks.yielded_to != tag {
+            kept.marks.yielded_to = tag;
+            kept.has_changed = true;
+            // One slot is enough: the store thread writes the latest state.
+            self.hurry.0.try_send(()).ok();
+        }
     }
 
     /// Why this disk is silenced.

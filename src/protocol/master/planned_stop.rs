@@ -39,6 +39,7 @@ impl Master {
     /// can.
     pub(crate) fn leave(&mut self, voter: &mut NodeState, reason: StopReason, now: Moment) {
         let may_move = reason == StopReason::Leaving || voter.moves_by_itself();
+        let may_move = may_move && !voter.keeps_term_unreleased();
         let handover_check = self.handover_check(voter, now);
         let successor = if may_move { handover_check.last_resort() } else { None };
         self.hand_over(voter, successor, reason, now);
@@ -56,6 +57,9 @@ impl Master {
         let Some(PlannedStop { successor, .. }) = self.planned_stop.take() else {
             return Transition::Stay;
         };
+        if voter.keeps_term_unreleased() {
+            return Transition::Follow(StandDelay::from(now));
+        }
         let release = Release { term: self.term, successor: successor.clone() };
         for to in voter.other_voters().map(|m| m.id.clone()).collect::<Vec<_>>() {
             voter.send(&to, Message::Release(release.clone()));

@@ -282,8 +282,9 @@ pub(super) const ALARMS: &[Code] = &[
     code(
         super::ALARM_RECOVERED_ELSEWHERE,
         "quorate recover was run on a node of this cluster, which continues as a new cluster \
-         without this node. Or this cluster is such a recovery, and ended because the old majority \
-         or an earlier recovery has a master.",
+         without this node; this node stays out unless its master continues or that recovery ends. \
+         Or this cluster is such a recovery, and ended because the old majority or an earlier \
+         recovery has a master.",
         concat!(
             "Decide at once which of the two clusters is right: both may have a master. See ",
             doc_page!("disaster.md"),

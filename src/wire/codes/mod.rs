@@ -281,6 +281,7 @@ pub fn of_stop(reason: &StopReason) -> &'static str {
         StopReason::StepDownAsked => "ended-step-down",
         StopReason::Leaving => "ended-leaving",
         StopReason::StorageFailed => "ended-storage-failed",
+        StopReason::Withdrawn => "ended-withdrawn",
         StopReason::StalledStorage => "ended-stalled-storage",
         StopReason::Unhealthy => "ended-unhealthy",
         StopReason::Standby => "ended-standby",

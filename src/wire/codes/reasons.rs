@@ -29,6 +29,12 @@ pub(super) const ENDS: &[Code] = &[
         "Free up space, or repair the disk; quorate status on that node says which.",
     ),
     code(
+        "ended-withdrawn",
+        "Another cluster continues in the place of this one, or this node's disk was rolled back. \
+         The node handed over to nobody.",
+        "Run quorate status on that node: it says why, and what to do.",
+    ),
+    code(
         "ended-stalled-storage",
         "A write to this node's disk was stuck, and another node was ready to take over.",
         "Check that disk and the system log. The node does not run for election again for a \

@@ -47,6 +47,8 @@ fn nobody_is_silenced_by_a_stranger_who_tells_of_another_founding() {
             storage: StorageId([7; 16]),
             document: Lineage { revision: 1, position, voters: 1, hash: Hash([9; 32]) },
             successor: None,
+            ended: None,
+            yielded_to: None,
         };
         session.say(&framed(Class::Join, &cluster_query::encode(&query))).unwrap();
         let answer = session.hear().expect("it answers").payload;

@@ -13,7 +13,7 @@ use super::{door, founded_with, get, row};
 use crate::spec::schema::{Judge, judged, schema};
 
 /// What has no value here, and why: a field, or all of a definition.
-const ELSEWHERE: [(&str, &str); 40] = [
+const ELSEWHERE: [(&str, &str); 41] = [
     ("Status.promise_reason", "with `timing: auto`"),
     ("Timing.adapt_us", "with `timing: auto`"),
     ("Status.monitoring", "with checks"),
@@ -24,6 +24,7 @@ const ELSEWHERE: [(&str, &str); 40] = [
     ("PublicIncident", "with checks"),
     ("Operator", "with remote operators"),
     ("Status.forced", "after `quorate recover` only"),
+    ("Status.withdrawn", "after two clusters have met"),
     ("Status.suspended", "during `quorate maintenance on --stop`"),
     ("Status.watchdog", "with a hardware watchdog"),
     ("Status.quiet_left_ms", "for a moment after a start"),

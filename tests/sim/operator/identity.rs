@@ -19,6 +19,7 @@ use crate::sim::clock::TrueTime;
 use crate::sim::configs;
 use crate::sim::counters::Count;
 use crate::sim::missing::Missing;
+use crate::sim::operator::meeting::Watch;
 use crate::sim::world::{Due, World};
 
 /// What was heard of a disk is written down with the next record, or after this.
@@ -269,6 +270,7 @@ impl World {
         if let Some(operators) = self.operators.as_mut() {
             operators.checks[node].kept.clear();
             operators.is_old[node] = false;
+            operators.watches[node] = Watch::default();
         }
     }
 

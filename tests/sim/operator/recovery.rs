@@ -17,13 +17,16 @@ use crate::sim::world::World;
 
 /// The time of day when a run begins.
 const STARTED_AT_MS: u64 = 1_800_000_000_000;
+const DAY_MS: u64 = 86_400_000;
 
 impl World {
     /// Often where a cut cable makes the others look dead.
     pub(super) fn recover(&mut self, node: usize) {
         if self.draw.one_in(2) {
             let links = self.links_of(Kind::Isolation, node);
-            let lasts = self.spell();
+            // Sometimes for so long that the recovery has a master before it meets the others.
+            let until_led = Duration::from_secs(4) + self.promise() * 4;
+            let lasts = self.spell() + self.draw.pick(&[Duration::ZERO, until_led]);
             self.cut_for(links, lasts);
         }
         self.crash(node);
@@ -35,6 +38,10 @@ impl World {
                 left.push(backup.clone());
             }
         }
+        self.recover_from(node, &left);
+    }
+
+    pub(super) fn recover_from(&mut self, node: usize, left: &[Durable]) {
         let known: Vec<Survivor<'_>> = left.iter().map(survivor).collect();
         let Some(newest) = known.iter().map(Survivor::rank).max() else { return };
         let best = known.iter().position(|one| one.rank() == newest).expect("it is one of them");
@@ -42,12 +49,15 @@ impl World {
         let is_strange = |one: &Durable| {
             one.identity.generation == newest.0 && one.identity.cluster != best.identity.cluster
         };
-        if left.iter().any(is_strange) || self.is_refused(node, &left) {
+        let has_ended = self.operators.as_ref().is_some_and(|it| it.watches[node].has_ended);
+        if has_ended || left.iter().any(is_strange) || self.is_refused(node, left) {
             self.counters.add(Count::RecoveriesRefused);
             return;
         }
         let Some(storage) = self.new_storage() else { return };
         let first = self.new_generation(node, storage, best, &known);
+        let states: Vec<&Durable> = [best].into_iter().chain(left).collect();
+        self.note_origin(node, &states, first.accepted.revision);
         self.begin_with(node, first);
         self.counters.add(Count::GenerationsRecovered);
     }
@@ -77,12 +87,14 @@ impl World {
     ) -> Durable {
         let old = configs::cluster_number(best.identity.cluster);
         let is_beside_majority = self.could_elect(old, node) || self.is_led(old, node);
-        let operators = self.operators.as_mut().expect("somebody types");
-        let cluster = configs::cluster(operators.lineage.fork(old, is_beside_majority, self.now));
+        let wall_ms = self.wall_ms(node);
         let term = match self.missing {
             Some(Missing::RecoveryTerm) => known.iter().map(|one| one.term).max(),
-            _ => Some(recovery::first_term(known, self.wall_ms())),
+            _ => Some(recovery::first_term(known, wall_ms)),
         };
+        let term = term.unwrap_or_default();
+        let lineage = &mut self.operators.as_mut().expect("somebody types").lineage;
+        let cluster = configs::cluster(lineage.fork(old, is_beside_majority, (wall_ms, term)));
         let me = self.machines[node].id.clone();
         let mut seats = vec![Seat { role: None, disk: 0 }; self.plan.size];
         let role = Some(MemberRole::Voter);
@@ -94,10 +106,7 @@ impl World {
         let generation = best.identity.generation + 1;
         let identity = Identity { cluster, generation, node: me, storage };
         let document = Document {
-            position: Position {
-                term: term.unwrap_or_default(),
-                version: best.accepted.position.version + 1,
-            },
+            position: Position { term, version: best.accepted.position.version + 1 },
             revision: best.accepted.revision + 1,
             ..configs::of_cluster(document, cluster, generation)
         };
@@ -121,14 +130,37 @@ impl World {
         let listed = file.config.members.voters().filter_map(|voter| self.at_address(&voter.id));
         let founded = listed.map(|there| &self.machines[there]).filter(|one| !one.is_away);
         let can_ask = { founded }.any(|one| generation_at(one) > 0);
-        if let Some(operators) = self.operators.as_mut().filter(|_| !can_ask) {
+        if let Some(operators) =
+            self.operators.as_mut().filter(|it| !can_ask && it.origins.len() > 1)
+        {
+            operators.unaware_files.push(file.clone());
+        }
+    }
+
+    /// Once a majority of such a file has states, the first generation can have a master again.
+    pub(super) fn note_founders(&mut self) {
+        let is_founded = |voter: &&Member| {
+            self.machines.iter().any(|machine| {
+                let has_disk = machine.disk.record().identity.storage == voter.storage;
+                has_disk && !machine.is_away && !machine.is_gone && generation_at(machine) == 0
+            })
+        };
+        let has_majority = |file: &Document| {
+            let members = &file.config.members;
+            members.voters().filter(is_founded).count() >= members.majority()
+        };
+        let mut files = self.operators.iter().flat_map(|operators| &operators.unaware_files);
+        if files.any(has_majority)
+            && let Some(operators) = self.operators.as_mut()
+        {
             operators.lineage.revive_first();
         }
     }
 
-    /// What the clocks on the wall show.
-    fn wall_ms(&self) -> u64 {
-        STARTED_AT_MS + self.now.0 / 1_000_000
+    /// The time of day on that machine.
+    fn wall_ms(&self, node: usize) -> u64 {
+        let days_ahead = self.plan.days_ahead.get(node).copied().unwrap_or_default();
+        STARTED_AT_MS + days_ahead * DAY_MS + self.now.0 / 1_000_000
     }
 
     /// Whether the machines of this generation could elect a master without `node`, by any document

@@ -38,6 +38,7 @@ pub(super) fn follower() -> StatusReport {
         quiet_left_ms: None,
         hold_off_left_ms: None,
         storage_failed: false,
+        withdrawn: None,
         room: None,
         quorum: QuorumReport { ok: true, have: 3, need: 2 },
         accepted: AT,

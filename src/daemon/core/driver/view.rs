@@ -66,17 +66,19 @@ impl Driver {
 
     /// All current identity problems, for people.
     pub fn doubts(&self) -> Vec<String> {
-        self.network.get().map(|network| network.doubts()).unwrap_or_default()
+        let found = self.network.get().map(|network| network.doubts()).unwrap_or_default();
+        self.status().withdrawn.into_iter().chain(found).collect()
     }
 
     /// What other nodes may ask. Takes the lock briefly.
     pub(super) fn state_of_cluster(&self) -> ClusterState {
         let core = self.lock();
-        let status = core.status(clock::now());
-        let (master, has_been_led) = (status.master.map(|master| master.id), status.changes > 0);
+        let now = clock::now();
+        let master = core.status(now).master.map(|master| master.id);
+        let standing = core.node.standing(now);
         let durable = core.node.durable();
         let [accepted, committed] = [&durable.accepted, &durable.committed].map(Document::clone);
-        ClusterState { accepted, committed, master, has_been_led }
+        ClusterState { accepted, committed, master, standing }
     }
 
     /// Everything. Takes the lock briefly.

@@ -1,59 +1,108 @@
 //! Conflicts of a cluster that was recovered by force, either with the rest of the old cluster or
-//! with another recovery of it. Silences this node if its side has to end, and reports it.
-//! [`crate::protocol::recovery`] decides which side ends, and does so identically on both.
+//! with another recovery of it. Withdraws this node if its side has to give way, and reports it.
+//! [`crate::protocol::meeting`] decides which side that is.
 
 use std::fmt::Display;
 use std::time::Duration;
 
 use super::IdentityChecks;
 use crate::daemon::events::Severity;
-use crate::daemon::network::cluster_query::Found;
+use crate::daemon::network::cluster_query::{Found, OwnCluster};
+use crate::daemon::storage::RENEW;
 use crate::protocol::effects::Input;
-use crate::protocol::recovery::Recovery;
-use crate::protocol::types::{ClusterId, NodeId, Pin, Term};
-use crate::system::poll::Deadline;
-use crate::wire::cluster_query::{ClusterAnswer, SameCluster};
+use crate::protocol::meeting::{
+    Claim, DecisionWait, Exclusions, Standing, Tag, Verdict, ends_beside_rival,
+};
+use crate::protocol::membership::Member;
+use crate::protocol::types::{ClusterId, NodeId, Pin};
+use crate::system::thread::lock;
+use crate::wire::cluster_query::{ClusterAnswer, SameCluster, Successor, tag_of};
 use crate::wire::codes;
 use crate::wire::hello::HelloError;
 use crate::wire::state_metadata::Former;
 
-/// Part of the reason why a recovered cluster ended: another recovery has a master.
-pub(crate) const RECOVERED_TWICE: &str = "recovered twice";
-pub(crate) const OLD_MAJORITY_LIVES: &str = "its old majority lives";
+/// Parts of the reasons why a recovered cluster ended. State files contain them.
+const RECOVERED_TWICE: &str = "recovered twice";
+const OLD_MAJORITY_LIVES: &str = "its old majority lives";
+const ENDED_AT_PEER: &str = "has ended for another cluster";
 
-/// Why the recovered cluster `ours` has to end, given the answer of a voter of a former cluster;
-/// none if it continues.
-pub(crate) fn ends_for(voter: &NodeId, found: &Found, ours: &Recovery) -> Option<String> {
-    let Found::Answers(answer) = found else { return None };
-    match answer {
-        ClusterAnswer::Recovered { successor: Some(theirs), .. }
-            if theirs.has_ended || !ours.ends_beside(&theirs.recovery()) =>
-        {
-            None
-        }
-        // Without a successor, it is a release that never ends its own cluster.
-        ClusterAnswer::Recovered { generation, term, successor, .. } => {
-            let began = successor.as_ref().map_or(*term, |theirs| theirs.began);
-            Some(recovered_twice(voter, *generation, began))
-        }
-        ClusterAnswer::Same(SameCluster { master: Some(master), .. }) => Some(format!(
-            "this cluster was recovered by force, and {OLD_MAJORITY_LIVES}: {voter} follows \
-             {master}"
-        )),
-        ClusterAnswer::Same(_) | ClusterAnswer::Other => None,
-    }
+/// Whether a disk was silenced with these words because its cluster ended in favour of another.
+pub(crate) fn is_end_of_cluster(why: &str) -> bool {
+    [RECOVERED_TWICE, OLD_MAJORITY_LIVES, ENDED_AT_PEER].iter().any(|part| why.contains(part))
 }
 
-/// Whether that voter belongs to another recovery, which has to end in favour of ours.
+/// Why the recovered cluster `ours` has to end, given one round of answers from the voters of
+/// former clusters; none if it continues. `now` is the time since `wait` was created.
+pub(crate) fn ends_for(
+    found: &[(Member, Found)],
+    ours: &OwnCluster,
+    wait: &mut DecisionWait,
+    now: Duration,
+) -> Option<String> {
+    let verdicts: Vec<Verdict> = found.iter().filter_map(|(_, found)| verdict(found)).collect();
+    let decisive = wait.ends_for(&verdicts, ours.completion, now);
+    found.iter().find_map(|(voter, found)| match found {
+        Found::Answers(ClusterAnswer::Recovered { successor: Some(theirs), .. }) => {
+            ends_for_rival(&voter.id, ours, theirs)
+        }
+        // Without a successor, it is a release that never ends its own cluster.
+        Found::Answers(ClusterAnswer::Recovered { generation, term, .. }) => {
+            Some(recovered_twice(&voter.id, *generation, term))
+        }
+        Found::Answers(ClusterAnswer::Same(theirs)) if Some(theirs.verdict()) == decisive => {
+            let SameCluster { master, .. } = theirs;
+            let state =
+                master.as_ref().map_or("continues".to_owned(), |it| format!("follows {it}"));
+            Some(format!(
+                "this cluster was recovered by force, and {OLD_MAJORITY_LIVES}: {} {state}",
+                voter.id
+            ))
+        }
+        Found::Answers(_)
+        | Found::Older { .. }
+        | Found::OtherKey
+        | Found::Silent(_)
+        | Found::Unclear(_) => None,
+    })
+}
+
+/// The verdict of a voter that still belongs to a former cluster.
+pub(crate) fn verdict(found: &Found) -> Option<Verdict> {
+    let Found::Answers(ClusterAnswer::Same(theirs)) = found else { return None };
+    Some(theirs.verdict())
+}
+
+/// Whether that voter belongs to another recovery that has not ended.
 pub(crate) fn is_rival(found: &Found) -> bool {
     let Found::Answers(ClusterAnswer::Recovered { successor, .. }) = found else { return false };
     successor.as_ref().is_some_and(|theirs| !theirs.has_ended)
 }
 
-fn recovered_twice(other: &NodeId, generation: u64, began: Term) -> String {
+fn ends_for_rival(other: &NodeId, ours: &OwnCluster, theirs: &Successor) -> Option<String> {
+    let ends = ends_beside_rival((ours.recovery, ours.tag()), (theirs.recovery(), theirs.tag));
+    (ends && !theirs.has_ended).then(|| recovered_twice(other, theirs.generation, &theirs.began))
+}
+
+fn recovered_twice(other: &NodeId, generation: u64, began: &dyn Display) -> String {
     format!(
         "this cluster was {RECOVERED_TWICE}: {other} goes on as generation {generation} since term \
          {began}, and this node would be a second master beside it"
+    )
+}
+
+fn stays_out(peer: &NodeId) -> String {
+    format!(
+        "this cluster was recovered by force without this node: {peer} goes on there. If that is \
+         right, stop this daemon, and {RENEW}. If this side is to go on, stop {peer} first, then \
+         restart this daemon"
+    )
+}
+
+fn has_yielded() -> String {
+    format!(
+        "this cluster has yielded to a completed recovery of it: its voters were given up as lost, \
+         and came back. To join the recovered cluster, stop this daemon, and {RENEW}. To continue \
+         from this side instead, stop all nodes of both, and run `quorate recover` here"
     )
 }
 
@@ -72,15 +121,19 @@ impl IdentityChecks {
     /// have a master again.
     pub(crate) fn left_at_hello(&self, peer: &NodeId) {
         if self.disk_metadata.formers().iter().any(|former| former.keys.contains_key(peer)) {
-            // One slot is enough: all voters are asked.
-            self.former_called.0.try_send(()).ok();
+            self.wake_watch();
         }
     }
 
-    /// Waits until that happens, at most `timeout`.
-    pub(crate) fn wait_for_former(&self, timeout: Duration) {
+    fn wake_watch(&self) {
+        // One slot is enough: a round goes to all voters.
+        self.watch_wakeup.0.try_send(()).ok();
+    }
+
+    /// Waits until a member of a former cluster calls, or this cluster ends; at most `timeout`.
+    pub(crate) fn wait_for_news(&self, timeout: Duration) {
         // This object also holds the sender, so only the timeout ends the wait otherwise.
-        self.former_called.1.recv_timeout(timeout).ok();
+        self.watch_wakeup.1.recv_timeout(timeout).ok();
     }
 
     /// Stores the former clusters that another member of our cluster reported.
@@ -88,21 +141,107 @@ impl IdentityChecks {
         self.disk_metadata.learn_formers(formers);
     }
 
-    /// Whether this disk is silenced permanently.
-    pub(crate) fn has_ended(&self) -> bool {
+    /// Whether this disk is silenced permanently, for any reason.
+    pub(crate) fn is_silenced(&self) -> bool {
         self.disk_metadata.suspended().is_some()
+    }
+
+    /// Whether the reason is that this recovered cluster has ended in favour of another.
+    pub(crate) fn has_ended(&self) -> bool {
+        self.disk_metadata.suspended().is_some_and(|why| is_end_of_cluster(&why))
+    }
+
+    // ---- as a node of the old cluster --------------------------------------------------------
+
+    /// A cluster that has yielded stays out after a restart, too. Must be called before the node
+    /// can vote or stand.
+    pub(crate) fn restore_exclusion(&self) {
+        if self.yielded_to().is_some() {
+            self.say(codes::ALARM_RECOVERED_ELSEWHERE, Severity::Alarm, has_yielded());
+            self.delivery.deliver(Input::Withdraw { reason: has_yielded() });
+        }
+    }
+
+    /// The recovery to which this cluster has yielded.
+    pub(crate) fn yielded_to(&self) -> Option<Tag> {
+        self.disk_metadata.yielded_to()
     }
 
     /// A hello was refused: perhaps because our cluster was recovered by force elsewhere.
     pub(crate) fn turned_away(&self, peer: &NodeId, error: &HelloError) {
-        if let HelloError::Recovered { .. } = error {
-            self.was_recovered(peer, error);
+        if let HelloError::Recovered { theirs, .. } = error {
+            self.report_recovery(peer, error);
+            self.stay_out(peer, Some(tag_of(*theirs)), Proved::MemberKey);
         }
     }
 
-    /// `peer` reported that our cluster was recovered by force.
-    pub(crate) fn hear_of_recovery(&self, peer: &NodeId, generation: u64) {
-        self.was_recovered(
+    /// `peer` answered that our cluster was recovered by force.
+    pub(crate) fn hear_of_recovery(&self, peer: &NodeId, answer: &ClusterAnswer, proved: Proved) {
+        let ClusterAnswer::Recovered { generation, successor, .. } = answer else { return };
+        if successor.as_ref().is_none_or(|theirs| !theirs.has_ended) {
+            self.report_generation(peer, *generation);
+            self.stay_out(peer, successor.as_ref().and_then(|theirs| theirs.tag), proved);
+        }
+    }
+
+    /// Without a question there is no verdict, so only a node without a master is affected.
+    fn stay_out(&self, peer: &NodeId, tag: Option<Tag>, proved: Proved) {
+        let Some(state) = self.delivery.cluster_state() else { return };
+        let claim = Claim { tag, is_complete: false, has_member_key: proved == Proved::MemberKey };
+        self.change_exclusions(peer, |exclusions| exclusions.meet(state.standing, claim));
+    }
+
+    /// `peer` asks on behalf of that generation whether our cluster continues.
+    pub(crate) fn answer_recovery(
+        &self,
+        (peer, generation): (&NodeId, u64),
+        ours: Standing,
+        claim: Claim,
+    ) -> Verdict {
+        self.report_generation(peer, generation);
+        self.change_exclusions(peer, |exclusions| exclusions.meet(ours, claim))
+    }
+
+    /// The member `peer` reports that our cluster has yielded.
+    pub(crate) fn hear_of_yield(&self, peer: &NodeId, tag: Tag) {
+        self.change_exclusions(peer, |exclusions| exclusions.peer_yielded(tag));
+    }
+
+    /// `peer` reports that a recovery of our cluster has ended.
+    pub(crate) fn hear_of_ended_recovery(&self, peer: &NodeId, tag: Tag, proved: Proved) {
+        self.change_exclusions(peer, |exclusions| match proved {
+            Proved::MemberKey => exclusions.recovery_ended(tag),
+            Proved::StorageId => exclusions.stranger_ended(tag),
+        });
+    }
+
+    /// Applies a change, and passes its consequences to the state file and the node. The lock is
+    /// held throughout, so that both see concurrent changes in one order.
+    fn change_exclusions<T>(&self, peer: &NodeId, change: impl FnOnce(&mut Exclusions) -> T) -> T {
+        let mut exclusions = lock(&self.exclusions);
+        let state = |it: &Exclusions| (it.is_out(), it.yielded_to());
+        let before = state(&exclusions);
+        let outcome = change(&mut exclusions);
+        let (is_out, yielded_to) = state(&exclusions);
+        if (is_out, yielded_to) == before || self.is_silenced() {
+            return outcome;
+        }
+        self.disk_metadata.set_yielded_to(yielded_to);
+        if is_out {
+            let reason = if yielded_to.is_some() { has_yielded() } else { stays_out(peer) };
+            self.delivery.deliver(Input::Withdraw { reason: reason.clone() });
+            self.say(codes::ALARM_RECOVERED_ELSEWHERE, Severity::Alarm, reason);
+        } else {
+            self.delivery.deliver(Input::Resume);
+            let words =
+                format!("{peer} reports that the recovery has ended: this node takes part again");
+            self.say(codes::ALARM_RECOVERED_ELSEWHERE, Severity::Warning, words);
+        }
+        outcome
+    }
+
+    fn report_generation(&self, peer: &NodeId, generation: u64) {
+        self.report_recovery(
             peer,
             &format_args!(
                 "this cluster was recovered by force without this node, and goes on there as \
@@ -111,46 +250,25 @@ impl IdentityChecks {
         );
     }
 
-    fn was_recovered(&self, peer: &NodeId, how: &dyn Display) {
+    fn report_recovery(&self, peer: &NodeId, how: &dyn Display) {
         if self.lock().recovered.insert(peer.clone()) {
             let words = format!("{peer}: {how}");
             self.say(codes::ALARM_RECOVERED_ELSEWHERE, Severity::Alarm, words);
         }
-        self.stay_out(peer);
     }
 
-    /// A node that returns after its cluster was recovered without it takes part in no election:
-    /// together with other returning nodes it could create a second master. A node that follows a
-    /// master continues, since then the majority was alive, and the recovery was a mistake.
-    fn stay_out(&self, peer: &NodeId) {
-        let Some(state) = self.delivery.cluster_state() else { return };
-        let dead_after = state.committed.config.timing.dead_after();
-        // By then a living master has been heard, and no node stands before a whole promise is
-        // over.
-        let is_settled = Deadline::now().since(self.started) >= dead_after / 4;
-        if state.has_been_led || !is_settled || self.lock().is_out {
-            return;
-        }
-        self.lock().is_out = true;
-        let error = format!(
-            "this cluster was recovered by force while this node was away, and {peer} goes on \
-             there; this node neither stands nor votes. If that is right, stop this daemon, and \
-             {}. If this side is to go on, stop {peer} first, then restart this daemon",
-            crate::daemon::storage::RENEW
-        );
-        self.delivery.deliver(Input::PersistFailed { error });
-    }
+    // ---- as a node of a recovered cluster ----------------------------------------------------
 
-    /// Evaluates the answer of a voter of a former cluster; `ours` is this recovery of it.
-    pub(crate) fn weigh_former_voter(&self, voter: &NodeId, found: &Found, ours: &Recovery) {
-        if let Some(words) = ends_for(voter, found, ours) {
-            self.end_for_another(words);
-        } else if is_rival(found) && self.lock().rivals.insert(voter.clone()) {
-            let words = format!(
-                "{voter} recovered this cluster, too, and goes on beside it; that side is the \
-                 later one, and ends when it learns of this one"
-            );
-            self.say(codes::ALARM_RECOVERED_ELSEWHERE, Severity::Alarm, words);
+    /// Reports, once for each, the voters of other recoveries that have to end in favour of ours.
+    pub(crate) fn report_rivals(&self, found: &[(Member, Found)]) {
+        for (Member { id, .. }, _) in found.iter().filter(|(_, found)| is_rival(found)) {
+            if self.lock().rivals.insert(id.clone()) {
+                let words = format!(
+                    "{id} recovered this cluster, too, and goes on beside it; that side is the \
+                     later one, and ends when it learns of this one"
+                );
+                self.say(codes::ALARM_RECOVERED_ELSEWHERE, Severity::Alarm, words);
+            }
         }
     }
 
@@ -160,20 +278,37 @@ impl IdentityChecks {
         &self,
         (other, pin): (&NodeId, Pin),
         former: &Former,
-        (generation, theirs): (u64, &Recovery),
-        ours: &Recovery,
+        theirs: &Successor,
+        ours: &OwnCluster,
     ) {
         // Only a member's key can end a cluster permanently.
-        if former.keys.values().any(|known| *known == pin) && ours.ends_beside(theirs) {
-            self.end_for_another(recovered_twice(other, generation, theirs.began));
+        let is_member = former.keys.values().any(|known| *known == pin);
+        if let Some(words) = ends_for_rival(other, ours, theirs).filter(|_| is_member) {
+            self.end_cluster(words);
         }
     }
 
-    /// Silences this disk permanently, because another cluster continues.
-    fn end_for_another(&self, words: String) {
-        if self.disk_metadata.suspend(&words) {
-            self.say(codes::ALARM_RECOVERED_ELSEWHERE, Severity::Alarm, words.clone());
-            self.delivery.deliver(Input::PersistFailed { error: words });
-        }
+    /// The member `peer` reports that our cluster has ended.
+    pub(crate) fn hear_of_own_end(&self, peer: &NodeId) {
+        self.end_cluster(format!(
+            "this cluster was recovered by force, and {ENDED_AT_PEER}: `quorate status` on {peer} \
+             says for which"
+        ));
     }
+
+    /// Silences this disk permanently, because another cluster continues. The watch then tells the
+    /// other voters.
+    pub(crate) fn end_cluster(&self, words: String) {
+        self.silence(codes::ALARM_RECOVERED_ELSEWHERE, words);
+        self.wake_watch();
+    }
+}
+
+/// What a node of a recovered cluster has proved to a node of the old one.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Proved {
+    /// The key of a member of the old cluster.
+    MemberKey,
+    /// Only that it knows this node's storage id, which the old cluster.yaml contains.
+    StorageId,
 }

@@ -5,9 +5,9 @@
 use std::fmt::Display;
 
 use super::IdentityChecks;
+use super::recoveries::Proved;
 use crate::daemon::events::Severity;
 use crate::daemon::network::cluster_query::Found;
-use crate::protocol::effects::Input;
 use crate::protocol::founding::Lineage;
 use crate::protocol::membership::Member;
 use crate::protocol::types::{NodeId, Term};
@@ -32,14 +32,13 @@ impl IdentityChecks {
                     self.tell_of_second_founding(&listed.id);
                 }
             }
-            Found::Answers(ClusterAnswer::Recovered { generation, .. }) => {
-                self.hear_of_recovery(&listed.id, *generation);
+            Found::Answers(answer @ ClusterAnswer::Recovered { .. }) => {
+                self.hear_of_recovery(&listed.id, answer, Proved::MemberKey);
             }
             // It cannot tell to which cluster it belongs. As long as ours never had a master, the
             // other one may be the cluster that continues; a restart asks again.
             Found::Older { takes_our_key: false } if ours.position.term == Term(0) => {
-                let error = refusal_by_older(&listed.id);
-                self.delivery.deliver(Input::PersistFailed { error });
+                self.withdraw_until_restart(refusal_by_older(&listed.id));
             }
             Found::Answers(_)
             | Found::Older { .. }
@@ -58,11 +57,7 @@ impl IdentityChecks {
 
     /// Silences this disk permanently, because the cluster of `other` continues.
     fn stop_for(&self, other: &NodeId, ours: &Lineage, theirs: &Lineage) {
-        let words = founded_beside(other, ours, theirs);
-        if self.disk_metadata.suspend(&words) {
-            self.say(codes::ALARM_FOUNDED_TWICE, Severity::Alarm, words.clone());
-            self.delivery.deliver(Input::PersistFailed { error: words });
-        }
+        self.silence(codes::ALARM_FOUNDED_TWICE, founded_beside(other, ours, theirs));
     }
 
     fn tell_of_second_founding(&self, peer: &NodeId) {

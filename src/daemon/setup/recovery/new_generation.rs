@@ -43,7 +43,8 @@ pub(super) fn next(
     let mut is_kept = true;
     for line in body.lines() {
         if let Some(key) = top_key(line) {
-            is_kept = !OLD_KEYS.contains(&key);
+            // Work on a shared resource relies on `stop: true` until somebody ends it (R77).
+            is_kept = !OLD_KEYS.contains(&key) || key == "maintenance" && old.is_suspended();
             if key == "id" {
                 let Generation { cluster, number, term, forced, .. } = new;
                 write!(
@@ -73,7 +74,7 @@ pub(super) fn next(
         && made.timing == old.timing
         && made.election == old.election
         && (made.cluster, made.generation) == (new.cluster, new.number)
-        && made.maintenance.is_none()
+        && made.maintenance == old.maintenance.clone().filter(|entry| entry.stops)
         && made.members.all().eq([new.only]);
     if is_right { Ok(text) } else { Err("not all of it stands in lines of its own".to_owned()) }
 }

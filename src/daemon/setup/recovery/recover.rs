@@ -306,6 +306,13 @@ fn begin(
     let formers = former_clusters::all(best, survivors, &only.id);
     let marks = StateMetadata { binding, ..StateMetadata::default() }.with_formers(formers);
     let mut notes = Vec::new();
+    if old.accepted.config.is_suspended() {
+        let note = "maintenance with `stop: true` is still on: nothing runs as master before \
+                    `quorate maintenance off`";
+        notes.push(note.to_owned());
+    } else if old.accepted.config.maintenance.is_some() {
+        notes.push("maintenance was on, and is off in the new generation".to_owned());
+    }
     if directory.has(STATE_FILE) {
         let kept = set_aside(&directory)?;
         notes.push(format!("the old state is kept as {}", directory.path().join(kept).display()));

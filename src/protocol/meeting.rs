@@ -1,0 +1,228 @@
+//! Decides which cluster continues when a recovered one meets the old one, or another recovery
+//! (R62, R101-R105). No rule compares the clocks of two machines.
+//!
+//! The voters of a recovered cluster ask the old voters, and each old voter gives a [`Verdict`]:
+//!
+//! | old voter | recovery | old voter does | verdict |
+//! |---|---|---|---|
+//! | has no master | any | stays out until it is restarted | `NoMaster` |
+//! | follows a master | any | nothing | `Undecided` |
+//! | is master; all daemons are new | complete, proves a member's key | yields, durably | `Yields` |
+//! | is master; all daemons are new | complete, proves no key | waits for a voter that does | `Undecided` |
+//! | is master | otherwise | nothing | `Continues` |
+//!
+//! Two clusters share no majority, so they cannot agree on one outcome: after a crash or a lost
+//! message, one old master may yield and another continue. The two outcomes are therefore unequal.
+//! A recovered cluster ends permanently. An old one only stays out, and resumes when it learns that
+//! the recovery has ended. Whatever was decided, one cluster remains.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use core::time::Duration;
+
+use crate::protocol::cluster_view::ClusterView;
+use crate::protocol::node_state::NodeState;
+use crate::protocol::preference;
+use crate::protocol::recovery::Recovery;
+use crate::protocol::types::{Hash, Moment};
+
+/// An old cluster with a daemon that has run for this long did not merely come back.
+pub const ESTABLISHED_AFTER: Duration = Duration::from_secs(3600);
+/// How long a complete recovery waits for an old master to yield.
+pub const DECISION_WITHIN: Duration = Duration::from_secs(10);
+/// The longest pause between two questions of a recovered cluster.
+pub const ASK_EVERY: Duration = Duration::from_secs(5);
+/// The pause between two notices of a node whose cluster has ended.
+pub const NOTICE_EVERY: Duration = Duration::from_secs(2);
+/// The maximum number of recoveries that a node remembers.
+const RECOVERIES_MAX: usize = 32;
+
+/// Identifies a recovered cluster without revealing its id.
+pub type Tag = Hash;
+
+/// Who leads a node's cluster, as that node sees it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Leadership {
+    /// The node itself.
+    Master,
+    /// Another node.
+    Follower,
+    /// No master is known, but one may be heard or elected in a moment.
+    Pending,
+    /// No master has been known since the daemon started.
+    NeverLed,
+    /// The master was lost, and no other was elected.
+    Lost,
+}
+
+/// What the decision needs to know of a node of the old cluster.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Standing {
+    pub leadership: Leadership,
+    /// The longest uptime among this daemon and those of the voters that it hears.
+    pub uptime: Duration,
+}
+
+impl Standing {
+    pub(crate) fn of(voter: &NodeState, view: &ClusterView, now: Moment) -> Self {
+        let (unled_for, dead_after) = (now.held_since(view.since), voter.dead_after());
+        let leadership = match &view.master {
+            Some(master) if master.id == voter.me => Leadership::Master,
+            Some(_) => Leadership::Follower,
+            // By then a living master has been heard, and no node stands before a whole promise is
+            // over.
+            None if view.changes == 0 && unled_for >= dead_after / 4 => Leadership::NeverLed,
+            None if unled_for >= dead_after * 2 => Leadership::Lost,
+            None => Leadership::Pending,
+        };
+        let heard = voter.other_voters().filter(|other| voter.heard(other, now).is_some());
+        let ages = heard.map(|other| preference::age(voter, &other.id, now));
+        Self { leadership, uptime: ages.fold(voter.age(now), Duration::max) }
+    }
+}
+
+/// What a node of the old cluster learns of a recovery.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Claim {
+    /// None from a release before 0.7.
+    pub tag: Option<Tag>,
+    /// Whether `forced` was removed there, and no voter on either side runs a release before 0.7.
+    /// Such a release ends the recovery at the sight of an old master, and understands no notice.
+    pub is_complete: bool,
+    /// Whether the sender proved the key of a member of the old cluster.
+    pub has_member_key: bool,
+}
+
+/// An old voter's answer to a recovery.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Verdict {
+    /// It knows no master.
+    NoMaster,
+    /// The old cluster has a master, which may still yield.
+    Undecided,
+    /// The old cluster gives way.
+    Yields,
+    /// The old cluster continues.
+    Continues,
+}
+
+/// The recoveries for which a node of the old cluster stays out.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Exclusions {
+    /// The recovery to which the cluster has yielded. Only this survives a restart.
+    yielded_to: Option<Tag>,
+    /// Those met without a master, and whether a member's key was proved.
+    met: BTreeMap<Option<Tag>, bool>,
+    /// Those that have ended. Their last nodes exclude nobody.
+    ended: BTreeSet<Tag>,
+}
+
+impl Exclusions {
+    /// At the start of a daemon, from its state file.
+    pub fn new(yielded_to: Option<Tag>) -> Self {
+        Self { yielded_to, ..Self::default() }
+    }
+
+    pub fn yielded_to(&self) -> Option<Tag> {
+        self.yielded_to
+    }
+
+    /// Whether the node must neither stand nor vote.
+    pub fn is_out(&self) -> bool {
+        self.yielded_to.is_some() || !self.met.is_empty()
+    }
+
+    /// The node meets a recovery of its cluster (R102, R104).
+    pub fn meet(&mut self, ours: Standing, claim: Claim) -> Verdict {
+        if claim.tag.is_some_and(|tag| self.ended.contains(&tag)) {
+            return Verdict::Continues;
+        }
+        if self.yielded_to.is_some() {
+            return Verdict::Yields;
+        }
+        let may_yield = claim.is_complete && ours.uptime < ESTABLISHED_AFTER;
+        match ours.leadership {
+            Leadership::Master if !self.is_out() => match claim.tag.filter(|_| may_yield) {
+                Some(tag) if claim.has_member_key => {
+                    self.yielded_to = Some(tag);
+                    Verdict::Yields
+                }
+                Some(_) => Verdict::Undecided,
+                None => Verdict::Continues,
+            },
+            Leadership::Follower => Verdict::Undecided,
+            Leadership::Master | Leadership::Pending => Verdict::NoMaster,
+            // A copy of cluster.yaml must not suffice to stop a cluster that has worked.
+            Leadership::Lost if !claim.has_member_key => Verdict::NoMaster,
+            Leadership::Lost | Leadership::NeverLed => {
+                let has_room = self.met.len() < RECOVERIES_MAX || self.met.contains_key(&claim.tag);
+                *self.met.entry(claim.tag.filter(|_| has_room)).or_default() |=
+                    claim.has_member_key;
+                Verdict::NoMaster
+            }
+        }
+    }
+
+    /// A member reports that the cluster has yielded to that recovery (R101).
+    pub fn peer_yielded(&mut self, tag: Tag) {
+        if !self.ended.contains(&tag) {
+            self.yielded_to.get_or_insert(tag);
+        }
+    }
+
+    /// The holder of a member's key reports that this recovery has ended (R103).
+    pub fn recovery_ended(&mut self, tag: Tag) {
+        self.met.remove(&Some(tag));
+        self.yielded_to.take_if(|yielded_to| *yielded_to == tag);
+        if self.ended.len() >= RECOVERIES_MAX && !self.ended.contains(&tag) {
+            self.ended.pop_first();
+        }
+        self.ended.insert(tag);
+    }
+
+    /// A node without such a key reports the same. It only undoes what needed no key.
+    pub fn stranger_ended(&mut self, tag: Tag) {
+        self.met.retain(|met, has_member_key| *met != Some(tag) || *has_member_key);
+    }
+}
+
+/// How long a voter of a recovered cluster has been waiting for the decision of an old master.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct DecisionWait {
+    since: Option<Duration>,
+}
+
+impl DecisionWait {
+    /// Evaluates one round of answers at the uptime `now`. Returns the verdict for which the
+    /// recovered cluster has to end, if there is one (R62, R102).
+    pub fn ends_for(
+        &mut self,
+        verdicts: &[Verdict],
+        ours: Completion,
+        now: Duration,
+    ) -> Option<Verdict> {
+        if verdicts.contains(&Verdict::Continues) {
+            return Some(Verdict::Continues);
+        }
+        if !verdicts.contains(&Verdict::Undecided) {
+            self.since = None;
+            return None;
+        }
+        let waited = now.saturating_sub(*self.since.get_or_insert(now));
+        (ours == Completion::Incomplete || waited >= DECISION_WITHIN).then_some(Verdict::Undecided)
+    }
+}
+
+/// Whether a recovered cluster claims to be complete.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Completion {
+    Incomplete,
+    /// `forced` was removed, and no voter is known to run a release before 0.7.
+    Complete,
+}
+
+/// Whether the recovery `ours` ends beside `theirs`, which has not ended (R105). If both began in
+/// the same term, the tags decide; a release without a tag ends by itself then.
+pub fn ends_beside_rival(ours: (Recovery, Tag), theirs: (Recovery, Option<Tag>)) -> bool {
+    let is_tie = theirs.0.ends_beside(&ours.0);
+    ours.0.ends_beside(&theirs.0) && (!is_tie || theirs.1.is_some_and(|tag| ours.1 > tag))
+}
