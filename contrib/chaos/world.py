@@ -12,6 +12,8 @@ import lab
 from platforms import WATCHDOG
 from watch import boot_ns
 
+# What a daemon that is told to stop ends with, if its hook `backup` has not succeeded.
+NOT_UNDONE = 75
 # A daemon may end in two ways without being killed: told to, or since its disk is full at a start.
 DISK_FAILED = 74
 ABORT_WORDS = re.compile(r"panicked|this daemon aborts")
@@ -30,6 +32,8 @@ class World:
         self.down, self.leaving, self.frozen, self.full = set(), {}, set(), set()
         # What runs under mastership, if anything does, and its faults.
         self.children, self.faults = None, {}
+        # What the hooks hold under --resource.
+        self.resource = None
         # What guards the hooks of every node, if there are any.
         self.guards = None
         # Whose daemons may have met a full disk while they started.
@@ -77,7 +81,8 @@ class World:
             self.frozen.discard(node.name)
             told = self.leaving.pop(node.name, None)
             # One that was only just starting does not catch signals yet.
-            if told and ended in (0, -signal.SIGTERM):
+            may_be_held = ended == NOT_UNDONE and (self.guards or self.resource)
+            if told and (ended in (0, -signal.SIGTERM) or may_be_held):
                 if told == "again":
                     self.start(node)
             elif ended == WATCHDOG and node.name in self.was_frozen:
@@ -204,6 +209,8 @@ class World:
             self.children.heal()
         if self.guards:
             self.guards.heal()
+        if self.resource:
+            self.resource.heal()
         self.cuts.clear()
         self.losses.clear()
         self.apply()

@@ -6,7 +6,8 @@
 x-node: &node
   image: localhost/quorate:latest
   restart: unless-stopped
-  stop_grace_period: 15s
+  # A master waits for its programs and hooks.
+  stop_grace_period: 10m
   read_only: true
   tmpfs: [/run, /tmp]
   cap_drop: [ALL]

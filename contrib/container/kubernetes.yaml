@@ -30,6 +30,8 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
+      # A master waits for its programs and hooks.
+      terminationGracePeriodSeconds: 600
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:

@@ -58,20 +58,35 @@ pub(crate) fn is_held_off(report: &StatusReport, node: &str) -> bool {
 pub(crate) fn hand_over(
     socket: &ResolvedPath,
     request: &Request,
+    console: &mut Console<'_>,
 ) -> Result<HandoverReport, CommandError> {
-    let report = request_handover(socket, request)?;
+    let report = request_handover(socket, request, console)?;
     check_outcome(&report).map(|()| report)
 }
 
-/// Requests a handover, and returns the daemon's report.
+/// Requests a handover, and returns the daemon's report. While the master is stopping, it prints
+/// what that waits for.
 pub(crate) fn request_handover(
     socket: &ResolvedPath,
     request: &Request,
+    console: &mut Console<'_>,
 ) -> Result<HandoverReport, CommandError> {
     let mut client = Client::connect(socket, ANSWER_LIMIT)?;
-    client.set_read_timeout(Some(HANDOVER_LIMIT))?;
     let failure = |error: ClientError| unknown_outcome(error, "check quorate status");
     client.send(request).map_err(failure)?;
+    let (mut waited, mut shown) = (Stopwatch::start(), None);
+    while !client.has_answer(PROGRESS_EVERY).map_err(failure)?
+        && !waited.left_of(HANDOVER_LIMIT).is_zero()
+    {
+        // A daemon that fails is noticed on the first connection.
+        let status = client::status(socket, ANSWER_LIMIT).ok();
+        let Some(words) = status.and_then(|status| status.stopping) else { continue };
+        waited = Stopwatch::start();
+        if shown.as_ref() != Some(&words) {
+            console.note(&words);
+            shown = Some(words);
+        }
+    }
     let Response::Handover(report) = client.receive().map_err(failure)? else {
         return Err(failure(client.unexpected_reply()));
     };
@@ -106,9 +121,10 @@ pub(crate) fn unknown_outcome(error: ClientError, how: &str) -> CommandError {
 
 /// The exit code for the outcome of a handover.
 pub(crate) fn handover_exit(report: &HandoverReport) -> Exit {
+    let needs_force = [codes::HANDOVER_DATA_BEHIND, codes::HANDOVER_NOT_UNDONE];
     match report.outcome.as_str() {
         "handed-over" | "stepped-down" | "unchanged" => Exit::Done,
-        "refused" if report.reason.as_deref() == Some(codes::HANDOVER_DATA_BEHIND) => {
+        "refused" if report.reason.as_deref().is_some_and(|it| needs_force.contains(&it)) => {
             Exit::NeedsForce
         }
         "refused" => Exit::No,
@@ -116,7 +132,10 @@ pub(crate) fn handover_exit(report: &HandoverReport) -> Exit {
     }
 }
 
-/// Time limit for a handover: hooks and programs need their time to stop.
+/// Time between two checks of what a handover is waiting for.
+const PROGRESS_EVERY: Duration = Duration::from_secs(1);
+
+/// Time limit for a handover, apart from the time in which the master is stopping.
 pub(crate) const HANDOVER_LIMIT: Duration = Duration::from_secs(60);
 
 /// Time limit for a node to confirm that its hold-off has ended.

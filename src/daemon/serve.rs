@@ -19,7 +19,7 @@ use crate::daemon::events::logger as lines;
 use crate::daemon::events::{DaemonEvent, Severity};
 use crate::daemon::health::fitness::NodeHealth;
 use crate::daemon::health::probe;
-use crate::daemon::hooks::config::{HookConfig, lock_file};
+use crate::daemon::hooks::config::{HookConfig, first_report, lock_file};
 use crate::daemon::hooks::start::PreparedHooks;
 use crate::daemon::http::HttpListeners;
 use crate::daemon::input_sink::InputSink;
@@ -62,7 +62,7 @@ use crate::wire::codes;
 
 mod leave;
 
-use leave::{leave, stop};
+use leave::{check_undone, leave, stop};
 
 /// How long the last messages may take to be sent when the daemon stops.
 const FLUSH_WITHIN: Duration = Duration::from_secs(1);
@@ -145,7 +145,7 @@ fn run(paths: &Paths) -> Result<(), Failure> {
     tell_supervisor(&parts)?;
     let last = wait(&mut parts, paths, settings, limits);
     stop(&parts, if last.is_ok() { FLUSH_WITHIN } else { Duration::ZERO });
-    last
+    last.and_then(|()| check_undone(&parts))
 }
 
 /// Starts the parts in order: no messages are received before the state is verified on disk,
@@ -161,7 +161,7 @@ fn start(
     let durable = store.last().clone();
     let seed = u64::from_ne_bytes(identity::random()?);
     let node = Node::new(load_state::first_record(&durable, origin), clock::now(), seed);
-    let node = hold_off::resumed(node, store.disk_metadata());
+    let node = hold_off::resumed(node, store.disk_metadata()).with_undo(first_report(settings));
     let node = node.with_last_master(store.disk_metadata().marks().last_master);
     let node = if settings.position.is_some() { node.with_position_command() } else { node };
     let members = node.known_members();

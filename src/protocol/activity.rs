@@ -67,6 +67,15 @@ impl NodeState {
         }
     }
 
+    /// The same for a planned end in which programs and hooks get their own time (R83). The master
+    /// gives the orders, since they depend on its lease.
+    pub(crate) fn begin_to_drain(&mut self, reason: StopReason, now: Moment) {
+        if let Activity::Acting { term, .. } = self.activity {
+            self.activity = Activity::Stopping { term, kill: now, is_overdue: false };
+            self.event(Event::Demoted { term, reason });
+        }
+    }
+
     /// Everything that acted in `term` is dead. If it had not been told to stop, mastership ends
     /// too.
     pub(crate) fn stopped(&mut self, term: Term) {

@@ -55,6 +55,13 @@ pub enum Alarm {
         /// The term in which they acted.
         term: Term,
     },
+    /// A former master could not undo what it had set up (R84).
+    NotUndone {
+        /// That node, which may be this one.
+        node: NodeId,
+        /// The term in which it acted.
+        term: Term,
+    },
     /// A fault of this master that would have moved mastership, if it did not move by hand only.
     StaysMaster {
         /// The fault.
@@ -77,6 +84,7 @@ impl Alarm {
             Self::Suspicion(ClockFault::WallClockJump(_)) => (7, None),
             Self::Suspicion(ClockFault::ClocksDisagree) => (8, None),
             Self::StopOverdue { .. } => (9, None),
+            Self::NotUndone { node, .. } => (30, Some(node)),
             Self::StaysMaster { .. } => (10, None),
         }
     }
@@ -130,6 +138,11 @@ impl fmt::Display for Alarm {
             Self::StopOverdue { term } => {
                 write!(f, "what ran as master of term {term} is not confirmed dead in time")
             }
+            Self::NotUndone { node, term } => write!(
+                f,
+                "hook backup on {node} has not undone term {term}: an address, a mount or a \
+                 service may still be there. Check the log of {node}, and remove it by hand"
+            ),
             Self::StaysMaster { fault } => write!(
                 f,
                 "{fault}, and this node stays master: mastership now moves only on request \

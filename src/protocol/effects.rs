@@ -10,12 +10,14 @@ use crate::protocol::durable::{Document, Durable};
 use crate::protocol::message::{Envelope, HandoverRefusal, Message, VoteRefusal};
 use crate::protocol::outlook::MasterPosition;
 use crate::protocol::types::{Moment, NodeId, Position, RequestId, Term, Words};
+use crate::protocol::undo::UndoReport;
 
 pub use crate::protocol::alarm::Alarm;
 pub use crate::protocol::edit::{EditOutcome, Rejection};
 
 /// An input of the node.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[expect(clippy::large_enum_variant, reason = "most inputs are messages, and none is stored")]
 pub enum Input {
     /// Time has passed: the `wake` time of the last effects has come.
     Tick,
@@ -57,6 +59,11 @@ pub enum Input {
         /// The term in which it acted.
         term: Term,
     },
+    /// The state of the hooks has changed. Whether a term is undone is reported before `Stopped`.
+    Undo(UndoReport),
+    /// The longest time that anything which acts now may take to stop in a planned end, from the
+    /// beginning of that end (R83).
+    StopTime(Duration),
     /// An earlier process of this node acted in `term` and did not release it. It is dead, and so
     /// is everything that it ran (R80).
     CrashCleared {
@@ -216,6 +223,16 @@ pub enum ActivityOrder {
         /// When to kill.
         kill: Moment,
     },
+    /// Stop now, each program and hook within its own time limit (R83). The order is repeated
+    /// whenever the lease changes, until `Input::Stopped` confirms it.
+    Drain {
+        /// The fencing token.
+        term: Term,
+        /// When to kill whatever still runs, unless the lease is renewed.
+        kill: Moment,
+        /// When to kill even if it is: the end is due to a fault.
+        limit: Option<Moment>,
+    },
 }
 
 /// The reply to a `ClientRequest`.
@@ -230,7 +247,7 @@ pub enum ClientReply {
     },
     /// Mastership was given up. No successor was seen yet.
     SteppedDown,
-    /// The handover was refused. Nothing was stopped.
+    /// The handover was refused or called off. Mastership stays where it was.
     HandoverRefused(HandoverRefusal),
     /// The old master stopped, but no new one was seen in time. Ask for the master again.
     HandoverUnknown,
@@ -337,6 +354,11 @@ pub enum Event {
         to: Option<NodeId>,
         /// Why.
         reason: StopReason,
+    },
+    /// This node has stopped for a handover, but keeps mastership: it stands for a new term (R85).
+    HandoverCalledOff {
+        /// Why.
+        why: HandoverRefusal,
     },
     /// An alarm, which a person has to look at.
     Alarm(Alarm),

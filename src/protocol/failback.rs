@@ -18,6 +18,18 @@ use crate::protocol::types::{Moment, NodeId, Term};
 /// How long a fault is reported after it last occurred. Longer than any pause between retries.
 const FAULT_REMEMBERED: Duration = Duration::from_secs(300);
 
+/// The pause after a handover was called off. Each attempt restarts what runs as master, so the
+/// pause doubles, up to `BACKOFF_MAX`.
+const BACKOFF_MIN: Duration = Duration::from_secs(60);
+const BACKOFF_MAX: Duration = Duration::from_secs(3600);
+
+/// The pause in which a master does not plan a failback, or a handover for standby (R85).
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub(crate) struct HandoverBackoff {
+    since: Moment,
+    length: Duration,
+}
+
 /// When an operator last moved mastership, by this node's clocks.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct LastMove {
@@ -60,6 +72,7 @@ fn returning(
         }
         None => return None,
     };
+    let left = left.max(voter.backoff_left(now));
     let doublings = voter.short_terms.get(&member.id).copied().unwrap_or(0);
     Some(PendingFailback { to: member.id.clone(), left, delay, doublings })
 }
@@ -68,6 +81,18 @@ impl NodeState {
     /// An operator moves mastership now. The next master leads in `term` or a later one.
     pub(crate) fn note_move(&mut self, term: Term, now: Moment) {
         self.last_move = Some(LastMove { term, at: now });
+    }
+
+    /// A handover was called off because this node could not undo its term.
+    pub(crate) fn back_off(&mut self, now: Moment) {
+        let length = self.handover_backoff.map_or(BACKOFF_MIN, |it| BACKOFF_MAX.min(it.length * 2));
+        self.handover_backoff = Some(HandoverBackoff { since: now, length });
+    }
+
+    /// How much longer this node plans no failback, and no handover for standby.
+    pub(crate) fn backoff_left(&self, now: Moment) -> Duration {
+        let left = |it: HandoverBackoff| it.length.saturating_sub(now.waited_since(it.since));
+        self.handover_backoff.map_or(Duration::ZERO, left)
     }
 
     /// Whether an operator ended the mastership of `term`.

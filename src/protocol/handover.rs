@@ -228,6 +228,8 @@ fn may_pass(why: &HandoverRefusal) -> bool {
         | HandoverRefusal::EditPending
         | HandoverRefusal::Underway
         | HandoverRefusal::ByHandOnly
+        | HandoverRefusal::NotUndone
+        | HandoverRefusal::SuccessorLost
         | HandoverRefusal::Suspended => false,
     }
 }

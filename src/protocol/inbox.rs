@@ -17,6 +17,7 @@ use crate::protocol::node::{Node, Role};
 use crate::protocol::register::Relation;
 use crate::protocol::transition::{StandDelay, Transition};
 use crate::protocol::types::{Moment, NodeId};
+use crate::protocol::undo::ReleasedTerm;
 
 impl Node {
     pub(crate) fn receive(&mut self, now: Moment, from: &NodeId, message: Message) {
@@ -85,6 +86,7 @@ impl Node {
         self.voter.hear_outlook(from, presence.outlook.as_deref(), now);
         self.voter.hear_sample(from, &presence, now);
         self.voter.hear_last_master(from, &presence, now);
+        self.voter.hear_undo(from, presence.undo, now);
         let late = self.voter.lateness(from, (&presence, is_renewal), now);
         if self.voter.peers.hear(from, &self.voter.me, (presence, is_renewal), now, &timing) {
             self.voter.alarm(Alarm::ClockRate { voter: from.clone() }, now);
@@ -125,7 +127,7 @@ impl Node {
     }
 
     fn on_vote(&mut self, now: Moment, from: &NodeId, asked: &VoteRequest) {
-        self.note_relayed_release(asked);
+        self.note_relayed_release(now, asked);
         let would_grant = self.voter.poll(now, self.lease_left(now)).vote(from, asked).is_ok();
         if !would_grant || !self.voter.defer_vote(from, asked, now) {
             self.answer_vote(now, from, asked);
@@ -188,10 +190,11 @@ impl Node {
 
     /// A successor forwards the release on which its candidacy is based. It is valid only for a
     /// term before that of the candidacy, in which this node took part.
-    fn note_relayed_release(&mut self, asked: &VoteRequest) {
-        let Some(Released { holder, term }) = &asked.release else { return };
+    fn note_relayed_release(&mut self, now: Moment, asked: &VoteRequest) {
+        let Some(Released { holder, term, is_undone }) = &asked.release else { return };
         if self.voter.knows(holder) && *term < asked.term && *term <= self.voter.term() {
-            self.voter.note_release(holder, *term);
+            let released = ReleasedTerm { term: *term, is_undone: *is_undone };
+            self.voter.hear_release(holder, released, now);
         }
     }
 
@@ -284,7 +287,7 @@ impl Node {
         if !self.voter.has_released(from, release.term) {
             self.voter.sampler.note_release();
         }
-        self.voter.note_release(from, release.term);
+        self.voter.hear_release(from, release.released(), now);
         if let Role::Follower(follower) = &mut self.role {
             let head_start = match &release.successor {
                 Some(_) => self.voter.timing().head_start(),
@@ -297,7 +300,7 @@ impl Node {
     /// The old master asks this node to lead next (R37, R39).
     fn on_timeout_now(&mut self, now: Moment, from: &NodeId, release: &Release) {
         let term = release.term;
-        self.voter.note_release(from, term);
+        self.voter.hear_release(from, release.released(), now);
         let is_present = term == self.voter.term()
             && self.voter.master_of.as_ref() == Some(&(term, from.clone()));
         let is_valid = (is_present || !self.voter.keeps(Rule::TimeoutNowTerm))
@@ -310,7 +313,7 @@ impl Node {
             return;
         }
         self.timeout_now_of = Some(term);
-        let release = Released { holder: from.clone(), term };
+        let release = Released { holder: from.clone(), term, is_undone: release.is_undone };
         self.enter_role(Transition::Stand(Some(release)), now);
     }
 }

@@ -96,7 +96,7 @@ impl LeaseRenewal {
             hash: accepted.hash,
             committed: voter.durable().committed.position,
             // A master that waits for samples before its release is not lost.
-            is_acting: voter.activity.is_acting() || voter.sampler.has_survey(),
+            is_acting: voter.activity != Activity::Idle || voter.sampler.has_survey(),
             presence: PeerState { echo: voter.peers.echo_for(to, now), ..about },
         };
         voter.send(to, Message::Heartbeat(heartbeat));
@@ -214,11 +214,13 @@ impl LeaseRenewal {
 
     /// When to kill what is told to stop now: after its stop time, but within the lease.
     pub(crate) fn stop_limit(&self, voter: &NodeState, now: Moment) -> Moment {
+        now.after(voter.timing().stop()).earliest(self.last_kill(voter, now))
+    }
+
+    /// The latest time at which killing may begin under the present lease (R31).
+    pub(crate) fn last_kill(&self, voter: &NodeState, now: Moment) -> Moment {
         let timing = voter.timing();
-        let timeout = now.after(timing.stop());
-        let Some(end) = self.lease_end(voter) else { return now };
-        let last = end.before(timing.kill() + timing.margin());
-        timeout.earliest(last)
+        self.lease_end(voter).map_or(now, |end| end.before(timing.kill() + timing.margin()))
     }
 
     pub(crate) fn add_deadlines(&self, voter: &NodeState, next_deadline: &mut NextDeadline) {

@@ -29,13 +29,7 @@ use crate::protocol::transition::{ElectionWin, StandDelay, Transition};
 use crate::protocol::types::{Moment, NodeId, Term};
 
 pub(crate) use data_check::DataCheck;
-
-/// The decision to end this mastership, while its programs are stopping (R37).
-#[derive(Clone, PartialEq, Eq, Hash, Debug)]
-pub(crate) struct PlannedStop {
-    pub(crate) reason: StopReason,
-    pub(crate) successor: Option<NodeId>,
-}
+use planned_stop::PlannedStop;
 
 /// The winner of a term, whether it acts already or not.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -199,8 +193,8 @@ impl Master {
         if let Some(transition) = self.check_data(voter, now) {
             return transition;
         }
-        if self.may_release(voter) {
-            return self.release(voter, now);
+        if let Some(transition) = self.finish(voter, now) {
+            return transition;
         }
         // A process that cannot be killed would delay the release for ever, and every node would
         // wait for it. So the promises are no longer renewed, and another node takes over as after
@@ -234,7 +228,8 @@ impl Master {
             }
             voter.extend_acting(until);
         }
-        if self.may_release(voter) { self.release(voter, now) } else { Transition::Stay }
+        self.drain(voter, now);
+        self.finish(voter, now).unwrap_or(Transition::Stay)
     }
 
     /// Handles the end of a lease, or a lease that never came (R16, R31).
@@ -257,7 +252,7 @@ impl Master {
         }
         if voter.activity.is_stopping() && is_over {
             // The chosen successor goes first, although there was no time for a release.
-            let has_heir = self.planned_stop.as_ref().is_some_and(|it| it.successor.is_some());
+            let has_heir = self.planned_stop.as_ref().is_some_and(PlannedStop::has_successor);
             let floor = if has_heir { now.after(voter.dead_after()) } else { now };
             return Some(Transition::Follow(StandDelay::from(floor)));
         }
@@ -388,52 +383,36 @@ impl Master {
         if self.planned_stop.is_some() || !self.gives_way(voter, from, term, now) {
             return Transition::Stay;
         }
-        let timeout = StandDelay {
-            floor: now,
-            failed_elections: self.election_win.failed_elections,
-            is_eager: true,
-        };
         if voter.activity == Activity::Idle {
             voter.disk_state.adopt_term(term);
-        } else {
-            voter.pending_term = Some(term);
-            let reason = StopReason::HigherTerm { voter: from.clone(), term };
-            let kill = self.lease_renewal.stop_limit(voter, now);
-            voter.stop_acting(reason, kill, now);
+            return self.stand_again(now);
         }
-        Transition::Follow(timeout)
+        voter.pending_term = Some(term);
+        let reason = StopReason::HigherTerm { voter: from.clone(), term };
+        self.stop_for_next_term(voter, reason, now).unwrap_or(Transition::Stay)
     }
 
     /// The document names a term that was used elsewhere, and resources may refuse all fencing
     /// tokens up to it. This mastership ends, and the same node stands at once for a higher term.
-    fn begin_above_named(&self, voter: &mut NodeState, now: Moment) -> Option<Transition> {
+    fn begin_above_named(&mut self, voter: &mut NodeState, now: Moment) -> Option<Transition> {
         let named = voter.durable().committed.config.term;
         let is_above = self.term > named || !voter.keeps(Rule::TermAboveNamed);
         if is_above || self.planned_stop.is_some() || !self.is_settled() {
             return None;
         }
         let reason = StopReason::HigherTerm { voter: voter.me.clone(), term: named };
-        let kill = self.lease_renewal.stop_limit(voter, now);
-        voter.stop_acting(reason, kill, now);
-        Some(Transition::Follow(StandDelay {
-            floor: now,
-            failed_elections: self.election_win.failed_elections,
-            is_eager: true,
-        }))
+        self.stop_for_next_term(voter, reason, now)
     }
 
     /// Maintenance stops everything (R77). This mastership ends, and the same node stands at once
     /// for a term in which it decides about edits without acting. Until everything here is dead,
     /// the promises to this node keep the others from standing.
-    fn suspend(&self, voter: &mut NodeState, now: Moment) -> Option<Transition> {
+    fn suspend(&mut self, voter: &mut NodeState, now: Moment) -> Option<Transition> {
         let is_due = voter.is_suspended() && voter.keeps(Rule::SuspendedStays);
         if !is_due || !voter.activity.is_acting() || self.planned_stop.is_some() {
             return None;
         }
-        let kill = self.lease_renewal.stop_limit(voter, now);
-        voter.stop_acting(StopReason::Suspended, kill, now);
-        let failed_elections = self.election_win.failed_elections;
-        Some(Transition::Follow(StandDelay { floor: now, failed_elections, is_eager: true }))
+        self.stop_for_next_term(voter, StopReason::Suspended, now)
     }
 
     pub(crate) fn add_deadlines(&self, voter: &NodeState, next_deadline: &mut NextDeadline) {

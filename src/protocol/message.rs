@@ -25,6 +25,7 @@ use crate::protocol::durable::Document;
 use crate::protocol::edit::{Edit, EditReply};
 use crate::protocol::outlook::Outlook;
 use crate::protocol::types::{Hash, Moment, NodeId, Nonce, Position, StorageId, Term};
+use crate::protocol::undo::{ReleasedTerm, UndoReport};
 
 /// A message and its recipient.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -75,6 +76,8 @@ pub struct PeerState {
     /// Whether something that it ran as master is not confirmed dead. Earlier releases do not send
     /// this.
     pub is_stopping: bool,
+    /// Whether it has undone its last mastership (R84). Releases before 0.7 do not send this.
+    pub undo: Option<UndoReport>,
     /// Whether it is healthy (R69).
     pub is_healthy: bool,
     /// How fresh its data is. Higher is fresher.
@@ -121,7 +124,8 @@ pub struct Heartbeat {
     pub hash: Hash,
     /// The newest committed position.
     pub committed: Position,
-    /// Whether the sender acts as master. False if it has only won the election so far.
+    /// Whether the sender acts as master, or is still stopping before a handover. False if it has
+    /// only won the election so far.
     pub is_acting: bool,
     /// The sender's state.
     pub presence: PeerState,
@@ -341,6 +345,14 @@ pub struct Release {
     pub term: Term,
     /// The node that is asked to lead next. All others keep their normal delay.
     pub successor: Option<NodeId>,
+    /// Whether the effects of the term are undone too (R84).
+    pub is_undone: bool,
+}
+
+impl Release {
+    pub(crate) fn released(&self) -> ReleasedTerm {
+        ReleasedTerm { term: self.term, is_undone: self.is_undone }
+    }
 }
 
 /// A release, as forwarded by the successor (R37).
@@ -350,6 +362,8 @@ pub struct Released {
     pub holder: NodeId,
     /// The released term.
     pub term: Term,
+    /// As in the release.
+    pub is_undone: bool,
 }
 
 /// An operator's request to move mastership, forwarded to the master.
@@ -373,7 +387,7 @@ pub struct HandoverReply {
     pub begun: Result<NodeId, HandoverRefusal>,
 }
 
-/// Why a handover did not begin. Nothing was stopped (R36).
+/// Why a handover did not begin, so that nothing was stopped (R36), or why it was called off.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub enum HandoverRefusal {
     /// The node asked is not the acting master.
@@ -415,6 +429,12 @@ pub enum HandoverRefusal {
     ByHandOnly,
     /// Nothing acts on any node, because of maintenance. Never sent to another node.
     Suspended,
+    /// Called off: the master could not undo its term, and the target has no `fence` hook (R85).
+    /// Never sent to a release before 0.7.
+    NotUndone,
+    /// Called off: after the master had stopped, the target could not take over any more (R86).
+    /// Never sent to a release before 0.7.
+    SuccessorLost,
 }
 
 impl fmt::Display for HandoverRefusal {
@@ -454,6 +474,13 @@ impl fmt::Display for HandoverRefusal {
             Self::Suspended => {
                 "maintenance stops everything, so no node acts as master: quorate maintenance off \
                  ends it"
+            }
+            Self::NotUndone => {
+                "hook backup failed on the master, and the target has no fence hook that would \
+                 remove what is left"
+            }
+            Self::SuccessorLost => {
+                "the target could no longer take over when the master had stopped"
             }
             Self::SeesNoMajority => "the target hears no majority of the voters",
             Self::TooFewVoters => "fewer than a majority are ready to vote for the target",

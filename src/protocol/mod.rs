@@ -24,7 +24,7 @@
 //! | witness | a voter that never leads |
 //! | observer | a member that receives the document and does not vote |
 //! | term | a number that rises with each election, as in Raft; also the fencing token |
-//! | master | the winner of a term; it *acts* from `ActivityOrder::Start` to `ActivityOrder::Stop` |
+//! | master | the winner of a term; it *acts* from `ActivityOrder::Start` to `ActivityOrder::Stop` or `Drain` |
 //! | promise | a voter's assurance to vote for no other node for a certain time |
 //! | lease | the time in which a master may act; it rests on the promises of a majority |
 //! | quiet period | the time after a start in which a node does not vote, because old promises may still run |
@@ -84,6 +84,7 @@ pub mod meeting;
 pub mod edit;
 pub mod founding;
 pub mod outlook;
+pub mod undo;
 pub mod message;
 pub mod alarm;
 pub mod effects;
@@ -107,6 +108,7 @@ pub(crate) mod eligibility;
 pub(crate) mod ranking;
 pub(crate) mod succession;
 pub(crate) mod promise;
+mod undo_tracking;
 pub(crate) mod failback;
 pub(crate) mod adaptive;
 pub(crate) mod beats;

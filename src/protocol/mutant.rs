@@ -131,6 +131,18 @@ rules! {
     FinalRelease,
     /// R39: a `TimeoutNow` is valid in any term.
     TimeoutNowTerm,
+    /// R83: a planned end kills after the stop time, although the lease is renewed.
+    PlannedEndWaits,
+    /// R83: programs and hooks get their own time limits, whether the lease lasts or not.
+    DrainWithinLease,
+    /// R83: an end for a fault waits as long as any other.
+    FaultEndsSoon,
+    /// R84: a term counts as undone once its processes are dead.
+    UndoReported,
+    /// R85: a handover goes ahead although the term is not undone and nobody fences.
+    CallOffNotUndone,
+    /// R86: the successor is not checked again after a long stop.
+    SuccessorRecheck,
     /// R45: one edit adds or removes two voters.
     OneVoterAtATime,
     /// R46: a node becomes a voter although it and some other voter do not hear each other.

@@ -28,6 +28,7 @@ use crate::protocol::ranking;
 use crate::protocol::status::{RankedMember, Status, StatusSummary};
 use crate::protocol::transition::{StandDelay, Transition};
 use crate::protocol::types::{Moment, NodeId, Term};
+use crate::protocol::undo::UndoReport;
 use crate::protocol::view;
 
 pub use crate::protocol::mutant::Rule;
@@ -124,6 +125,12 @@ impl Node {
     /// The master's position that has to survive a restart. It changes rarely (R98).
     pub fn stored_last_master(&self) -> Option<&MasterPosition> {
         self.voter.last_master.stored.as_ref()
+    }
+
+    /// The same node with hooks, whose state is part of its very first message.
+    pub fn with_undo(mut self, report: UndoReport) -> Self {
+        self.voter.undo = report;
+        self
     }
 
     /// Until when this node is held off after a step-down, if it is.
@@ -225,6 +232,8 @@ impl Node {
             }
             Input::Resume => self.voter.withdrawn = None,
             Input::Stopped { term } => self.voter.stopped(term),
+            Input::Undo(report) => self.voter.set_undo(report, now),
+            Input::StopTime(stop_time) => self.voter.stop_time = stop_time,
             Input::CrashCleared { term } => self.voter.release_crashed(term, now),
             Input::Suspicion(clock_fault) => {
                 self.voter.alarm(Alarm::Suspicion(clock_fault), now);
@@ -318,6 +327,17 @@ impl Node {
         (promise.term == self.committed().position.term).then(|| promise.holder.clone())
     }
 
+    /// The master that is stopping under a lease which it still renews, if there is one (R83).
+    pub(crate) fn stopping_master(&self, now: Moment) -> Option<&NodeId> {
+        let voter = &self.voter;
+        if let Role::Master(master) = &self.role {
+            let is_in_time = master.has_planned_stop() && !voter.activity.is_overdue();
+            return is_in_time.then_some(&voter.me);
+        }
+        let master = &voter.running_promise(now)?.holder;
+        voter.peers.get(master)?.presence.is_stopping.then_some(master)
+    }
+
     // ---- state reports -----------------------------------------------------------------------
 
     fn greet(&mut self, now: Moment, to: &NodeId) {
@@ -375,7 +395,12 @@ impl Node {
 
     /// Whether this node holds nothing any more, and its vote is no longer needed.
     fn check_left(&mut self, now: Moment) {
-        let Some(leave_by) = self.leave_by else { return };
+        let Some(mut leave_by) = self.leave_by else { return };
+        if self.stopping_master(now) == Some(&self.voter.me) {
+            // The wait for the successor begins when the stop is complete.
+            leave_by = leave_by.latest(now.after(self.voter.dead_after() / 2));
+            self.leave_by = Some(leave_by);
+        }
         let is_free =
             !matches!(self.role, Role::Master(_)) && self.voter.activity == Activity::Idle;
         let is_replaced = self.cluster_view.master.as_ref().is_some_and(|m| m.id != self.voter.me);

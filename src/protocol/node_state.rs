@@ -13,7 +13,7 @@ use crate::protocol::adaptive::AdaptivePromise;
 use crate::protocol::disk_state::DiskState;
 use crate::protocol::durable::{Document, Durable};
 use crate::protocol::effects::{Alarm, Effects, Event, Fitness, StopReason};
-use crate::protocol::failback::LastMove;
+use crate::protocol::failback::{HandoverBackoff, LastMove};
 use crate::protocol::lag::LastMaster;
 use crate::protocol::lease::Promise;
 use crate::protocol::liveness::{Peer, Peers, ReportedPeers};
@@ -24,6 +24,7 @@ use crate::protocol::register;
 use crate::protocol::sampling::Sampler;
 use crate::protocol::timing::Timing;
 use crate::protocol::types::{Hash, Moment, NodeId, Nonce, Position, Rng, StorageId, Term, Words};
+use crate::protocol::undo::{ReleasedTerm, UndoReport};
 use crate::protocol::vote::VoteContext;
 
 /// The minimum interval between alarms of the same kind about the same node.
@@ -37,6 +38,12 @@ pub(crate) struct NodeState {
     pub(crate) peers: Peers,
     pub(crate) rng: Rng,
     pub(crate) activity: Activity,
+    /// The last report of the hooks.
+    pub(crate) undo: UndoReport,
+    /// How long what acts may take to stop in a planned end (R83).
+    pub(crate) stop_time: Duration,
+    /// Set after a handover that the master had planned itself was called off (R85).
+    pub(crate) handover_backoff: Option<HandoverBackoff>,
     pub(crate) effects: Effects,
     pub(crate) disk_state: DiskState,
     /// The last node that was recognized as master of a term (R10).
@@ -73,7 +80,7 @@ pub(crate) struct NodeState {
     /// The term of a crashed process that this one has released (R79).
     pub(crate) crashed_in: Option<Term>,
     pub(crate) adaptive: Option<AdaptivePromise>,
-    pub(crate) releases: BTreeMap<NodeId, Term>,
+    pub(crate) releases: BTreeMap<NodeId, ReleasedTerm>,
     /// When an alarm of each kind was last raised about each node.
     alarmed: BTreeMap<(u8, Option<NodeId>), Moment>,
     pub(crate) disruptions: BTreeMap<NodeId, Moment>,
@@ -95,6 +102,9 @@ impl NodeState {
             peers: Peers::default(),
             rng: Rng::new(seed),
             activity: Activity::Idle,
+            undo: UndoReport::default(),
+            stop_time: Duration::ZERO,
+            handover_backoff: None,
             effects: Effects::default(),
             disk_state: DiskState::new(durable, now),
             master_of: None,
@@ -413,6 +423,7 @@ impl NodeState {
             is_vote_ready: self.is_vote_ready(now),
             is_electable: self.is_electable(now),
             is_stopping: self.activity.is_stopping(),
+            undo: Some(self.undo),
             is_healthy: self.fitness.is_healthy,
             freshness: self.freshness(),
             age: self.age(now),

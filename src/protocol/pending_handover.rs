@@ -6,7 +6,7 @@ use core::time::Duration;
 
 use crate::protocol::activity::Activity;
 use crate::protocol::edit_tracker::EditOrigin;
-use crate::protocol::effects::{ClientReply, ClientRequest, StepDownReason, StopReason};
+use crate::protocol::effects::{ClientReply, ClientRequest, Event, StepDownReason, StopReason};
 use crate::protocol::handover::Plan;
 use crate::protocol::master::{DataCheck, Master};
 use crate::protocol::message::{Handover, HandoverRefusal, HandoverReply, Message};
@@ -79,6 +79,9 @@ impl Node {
         }
         if self.is_led_without_acting(now) {
             return self.answer(request, ClientReply::HandoverRefused(HandoverRefusal::Suspended));
+        }
+        if self.stopping_master(now).is_some() {
+            return self.answer(request, ClientReply::HandoverRefused(HandoverRefusal::Underway));
         }
         let master = self.cluster_view.master.as_ref().map(|master| master.id.clone());
         if to.is_some() && to == master {
@@ -229,7 +232,7 @@ impl Node {
                 self.voter.failback_to = Some(successor.clone());
             }
             master.data_check = DataCheck::of(&plan);
-            master.hand_over(&mut self.voter, Some(successor.clone()), plan.reason, now);
+            master.hand_over(&mut self.voter, plan.clone(), Some(successor.clone()), now);
         } else if self.voter.is_leaving && !master.has_planned_stop() {
             master.leave(&mut self.voter, StopReason::Leaving, now);
         }
@@ -246,7 +249,7 @@ impl Node {
         }
     }
 
-    /// Tells the waiting client why nothing was stopped.
+    /// Tells the waiting client why mastership stays where it is.
     fn refuse_handover(&mut self, why: HandoverRefusal) {
         let Some(PendingHandover { request, to, .. }) = self.pending_handover.take() else {
             return;
@@ -308,9 +311,26 @@ impl Node {
         }
     }
 
-    /// Replies to the waiting client once a later master is seen, or the time is up.
+    /// Whether `request` is a handover whose reply is still to come.
+    pub fn is_handing_over(&self, request: RequestId) -> bool {
+        self.pending_handover.as_ref().is_some_and(|pending| pending.request == request)
+    }
+
+    /// Replies to the waiting client once a later master is seen, the handover is called off, or
+    /// the time is up. The time does not run while the master is stopping (R83).
     pub(crate) fn check_pending_handover(&mut self, now: Moment) {
-        let Some(pending_handover) = &self.pending_handover else { return };
+        if self.pending_handover.is_none() {
+            return;
+        }
+        let called_off = self.voter.effects.events.iter().find_map(|event| {
+            if let Event::HandoverCalledOff { why } = event { Some(why.clone()) } else { None }
+        });
+        if let Some(why) = called_off {
+            return self.refuse_handover(why);
+        }
+        let postponed = self.stopping_master(now).map(|_| self.client_deadline(now));
+        let Some(pending_handover) = &mut self.pending_handover else { return };
+        pending_handover.deadline = postponed.unwrap_or(pending_handover.deadline);
         let seen =
             self.cluster_view.master.as_ref().filter(|master| master.term > pending_handover.above);
         let answer = match seen {

@@ -8,6 +8,7 @@ use crate::protocol::membership::Failback;
 use crate::protocol::mutant::Rule;
 use crate::protocol::node_state::NodeState;
 use crate::protocol::types::{Moment, NodeId, Term};
+use crate::protocol::undo::ReleasedTerm;
 
 /// The minimum interval between step-downs of an acting master because of the same voter (R17).
 pub(crate) const DISRUPTION_INTERVAL: Duration = Duration::from_secs(60);
@@ -19,14 +20,17 @@ const COOLDOWN_DOUBLINGS_MAX: u32 = 4;
 impl NodeState {
     /// Whether `holder` has released `term` or a later one (R38).
     pub(crate) fn has_released(&self, holder: &NodeId, term: Term) -> bool {
-        self.releases.get(holder).is_some_and(|released| term <= *released)
+        self.releases.get(holder).is_some_and(|released| term <= released.term)
             && self.keeps(Rule::FinalRelease)
     }
 
-    /// `holder` has released `term`. A promise to it for that or an earlier term ends (R37).
-    pub(crate) fn note_release(&mut self, holder: &NodeId, term: Term) {
-        let released = self.releases.entry(holder.clone()).or_insert(term);
-        *released = term.max(*released);
+    /// `holder` has released a term. A promise to it for that or an earlier term ends (R37).
+    pub(crate) fn note_release(&mut self, holder: &NodeId, released: ReleasedTerm) {
+        let term = released.term;
+        let last = self.releases.entry(holder.clone()).or_insert(released);
+        if term > last.term {
+            *last = released;
+        }
         let is_meant = |p: &Promise| p.term <= term || !self.keeps(Rule::ReleaseOfOneTerm);
         if self.promise.as_ref().is_some_and(|p| p.holder == *holder && is_meant(p)) {
             self.promise = None;

@@ -316,7 +316,7 @@ impl NodeState {
     /// candidate that reports no samples may be of 0.6 and not wait, so for it the end of this
     /// node's own promise has to do.
     pub(crate) fn defer_vote(&mut self, from: &NodeId, asked: &VoteRequest, now: Moment) -> bool {
-        let is_released = self.releases.values().any(|term| *term >= asked.position.term);
+        let is_released = self.releases.values().any(|last| last.term >= asked.position.term);
         let has_lease_ended = is_released
             || self.sample_report_of(from).is_none()
             || !self.keeps(Rule::SampleAfterPreVote);

@@ -10,6 +10,7 @@ use crate::protocol::effects::{Fitness, StopReason};
 use crate::protocol::membership::{MemberRole, Policy, Unheard};
 use crate::protocol::outlook::PendingFailback;
 use crate::protocol::types::{ClusterId, Label, Moment, NodeId, Position, StorageId, Term, Words};
+use crate::protocol::undo::{ReleasedTerm, UndoState};
 
 /// The present role of a node.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -102,6 +103,10 @@ pub struct PeerStatus {
     pub term: Option<Term>,
     /// Whether it can vote now.
     pub is_vote_ready: Option<bool>,
+    /// Whether it has undone its last mastership. `None` if it is not heard, or older than 0.7.
+    pub undo: Option<UndoState>,
+    /// Its last release that this process received, whether it is still heard or not.
+    pub release: Option<ReleasedTerm>,
     /// Whether it is healthy.
     pub is_healthy: Option<bool>,
     /// How fresh its data is, as it reports.
@@ -179,6 +184,12 @@ pub struct Status {
     pub is_storage_failed: bool,
     /// Why this node has withdrawn (R101).
     pub withdrawn: Option<Words>,
+    /// Whether this node has undone its last mastership (R84).
+    pub undo: UndoState,
+    /// The nodes that could not undo a term, this one included.
+    pub not_undone: Vec<NodeId>,
+    /// The master that is stopping its programs and hooks, and still renews its lease (R83).
+    pub stopping_master: Option<NodeId>,
     /// Health and freshness of this node.
     pub fitness: Fitness,
     /// The rest of the hold-off after a step-down, if there is one.

@@ -48,6 +48,9 @@ pub(crate) fn of(node: &Node, now: Moment) -> Status {
         quiet_left: voter.quiet_left(now),
         is_storage_failed: voter.is_storage_failed(),
         withdrawn: voter.withdrawn.clone(),
+        undo: voter.undo.state,
+        not_undone: voter.not_undone(now),
+        stopping_master: node.stopping_master(now).cloned(),
         fitness: voter.fitness,
         hold_off_left: voter.hold_off_left(now),
         failback: node
@@ -142,6 +145,8 @@ fn peer(voter: &NodeState, member: &Member, now: Moment) -> PeerStatus {
         position: presence.map(|presence| presence.position),
         term: presence.map(|presence| presence.term),
         is_vote_ready: heard.map(|peer| peer.presence.is_vote_ready),
+        undo: heard.and_then(|peer| peer.presence.undo).map(|report| report.state),
+        release: voter.releases.get(&member.id).copied(),
         is_healthy: heard.map(|peer| peer.presence.is_healthy),
         freshness: heard.and_then(|peer| peer.presence.freshness),
         hold_off_left: heard.and_then(|peer| peer.hold_off_left(now)),

@@ -155,6 +155,14 @@ impl RunSupervisorHandle {
         self.tell(&RunCommand::Stop { kill: kill.into() });
     }
 
+    /// Moves the kill deadline after `stop`. If the supervisor does not accept that now, it keeps
+    /// the earlier one.
+    pub fn postpone(&mut self, kill: Moment) {
+        if self.line.send(&RunCommand::Postpone { kill: kill.into() }) {
+            self.kill = kill;
+        }
+    }
+
     /// Kills CMD and all of its processes now.
     pub fn kill(&self) {
         self.tell(&RunCommand::Kill);

@@ -36,6 +36,11 @@ pub(crate) enum RunCommand {
         /// When CMD is killed.
         kill: MomentReport,
     },
+    /// After `Stop`: the lease was renewed, and CMD is killed at another time.
+    Postpone {
+        /// When CMD is killed, unless its grace ends earlier.
+        kill: MomentReport,
+    },
     /// Kill CMD now.
     Kill,
     /// Forward this signal to CMD.

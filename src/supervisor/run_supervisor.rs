@@ -236,6 +236,7 @@ impl<'a> RunSupervisor<'a> {
         match *order {
             RunCommand::Extend { until, kill } => self.schedule.extend(until.into(), kill.into()),
             RunCommand::Stop { kill } => self.schedule.stop(now, kill.into()),
+            RunCommand::Postpone { kill } => self.schedule.postpone(kill.into()),
             RunCommand::Begin { .. } => self.schedule.end(now),
             RunCommand::Kill => self.schedule.kill(),
             RunCommand::Signal { number } => {

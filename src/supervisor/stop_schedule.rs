@@ -32,6 +32,8 @@ pub struct StopSchedule {
     until: Moment,
     kill: Moment,
     grace: Option<Duration>,
+    /// When `grace` ends, once stopping has begun.
+    grace_end: Option<Moment>,
 }
 
 impl StopSchedule {
@@ -39,7 +41,7 @@ impl StopSchedule {
     /// asked to end.
     #[must_use]
     pub fn new(until: Moment, kill: Moment, grace: Option<Duration>) -> Self {
-        Self { phase: Phase::Running, until, kill, grace }
+        Self { phase: Phase::Running, until, kill, grace, grace_end: None }
     }
 
     /// Whether anything may be started at `now`: power that may have ended has ended (R21).
@@ -73,6 +75,14 @@ impl StopSchedule {
     pub fn stop(&mut self, now: Moment, kill: Moment) {
         self.kill = self.kill.earliest(kill);
         self.begin_to_end(now);
+    }
+
+    /// Moves the kill deadline of a program that is ending while the lease is renewed (R83), within
+    /// its grace. Killing that has begun goes on.
+    pub fn postpone(&mut self, kill: Moment) {
+        if matches!(self.phase, Phase::Due | Phase::Asked) {
+            self.kill = self.grace_end.map_or(kill, |end| end.earliest(kill));
+        }
     }
 
     /// The rest has to end: the main program has ended, or no more extensions can come.
@@ -118,9 +128,8 @@ impl StopSchedule {
     fn begin_to_end(&mut self, now: Moment) {
         if self.phase == Phase::Running {
             self.phase = Phase::Due;
-            if let Some(grace) = self.grace {
-                self.kill = self.kill.earliest(now.after(grace));
-            }
+            self.grace_end = self.grace.map(|grace| now.after(grace));
+            self.postpone(self.kill);
         }
     }
 }

@@ -24,8 +24,8 @@ pub const SCHEMA: u32 = 1;
 /// The largest request or answer, in bytes (H44).
 pub const CONTROL_FRAME_MAX: usize = 1 << 20;
 
-/// A request from a local program. Unknown fields are refused. serde does so only for variants with
-/// braces: `Kept` has none, so that a later release can add fields to it.
+/// A request from a local program. Unknown fields are refused, except in `Kept`, so that a later
+/// release can add fields to it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(tag = "ask", rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Request {
@@ -164,7 +164,7 @@ pub enum Response {
     NotMaster,
     /// To `Request::Hold`: this node acts as master, so the program may run.
     Granted(Box<GrantReport>),
-    /// After `Granted`: the program may run on.
+    /// After `Granted`: the program may run on. After `Stop`: it is killed at another time.
     Extended(SpanReport),
     /// After `Granted`: the program must stop. Answered by `Request::Gone`.
     Stop {
@@ -281,6 +281,12 @@ pub struct StatusReport {
     /// While `quorate maintenance on --stop` is in force: `stopping`, then `stopped` once nothing
     /// runs as master on any node; else null.
     pub suspended: Option<String>,
+    /// While the master is stopping before a handover: what it waits for, for people.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stopping: Option<String>,
+    /// Former masters whose `backup` hook failed, so that they may still hold a resource.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub not_undone: Vec<String>,
     /// Observers that wait for their promotion.
     #[serde(default)]
     pub newcomers: Vec<NewcomerReport>,

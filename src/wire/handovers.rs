@@ -47,6 +47,8 @@ enum HandoverRefusalDef {
     Underway,
     ByHandOnly,
     Suspended,
+    NotUndone,
+    SuccessorLost,
 }
 
 #[derive(Serialize, Deserialize)]

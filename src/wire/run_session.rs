@@ -9,6 +9,7 @@
 //!    │◄──── granted {term, until, kill, …} │  this node acts as master
 //!    │◄────── extended {term, until, kill} │  repeatedly; only the latest counts
 //!    │◄──────────────── stop {term, kill} │  stop now; what is left is killed at `kill`
+//!    │◄────── extended {term, until, kill} │  in a planned end, with `grace_ms`: a new `kill`
 //!    │── gone {term} ─────────────────────►│  all its processes have ended
 //! ```
 //!
@@ -94,4 +95,7 @@ pub struct KeptRun {
     /// The program's name, if it runs with `--restart`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restarted: Option<String>,
+    /// How long the program may take to stop in a planned end (R83).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub grace_ms: Option<u64>,
 }

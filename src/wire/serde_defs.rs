@@ -17,6 +17,7 @@ use crate::protocol::outlook::Outlook;
 use crate::protocol::types::{
     ClusterId, Hash, Moment, NodeId, Nonce, Pin, Position, StorageId, Term,
 };
+use crate::protocol::undo::{UndoReport, UndoState};
 use crate::wire::outlook::shared_outlook;
 
 /// Most names in one list.
@@ -139,6 +140,8 @@ serialize_as!(
     Fetch as FetchDef,
     Release as ReleaseDef,
     Released as ReleasedDef,
+    UndoReport as UndoReportDef,
+    UndoState as UndoStateDef,
 );
 
 #[derive(Serialize, Deserialize)]
@@ -184,6 +187,8 @@ struct PeerStateDef {
     is_electable: bool,
     #[serde(default, rename = "stopping", skip_serializing_if = "is_false")]
     is_stopping: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    undo: Option<UndoReport>,
     #[serde(rename = "healthy", default = "healthy_by_default")]
     is_healthy: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -201,6 +206,32 @@ struct PeerStateDef {
     echo: Option<Echo>,
     #[serde(default, with = "shared_outlook", skip_serializing_if = "Option::is_none")]
     outlook: Option<Arc<Outlook>>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "UndoReport")]
+struct UndoReportDef {
+    state: UndoState,
+    #[serde(default, rename = "fence", skip_serializing_if = "is_false")]
+    has_fence: bool,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "UndoState", rename_all = "kebab-case")]
+enum UndoStateDef {
+    Done,
+    Pending(Term),
+    Failed(Term),
+}
+
+/// Releases before 0.7 do not say whether a released term is undone.
+fn undone_by_default() -> bool {
+    true
+}
+
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde asks for this signature")]
+fn is_true(value: &bool) -> bool {
+    *value
 }
 
 /// The first release does not report health: its nodes count as healthy.
@@ -346,6 +377,8 @@ struct ReleaseDef {
     term: Term,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     successor: Option<NodeId>,
+    #[serde(default = "undone_by_default", rename = "undone", skip_serializing_if = "is_true")]
+    is_undone: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -353,6 +386,8 @@ struct ReleaseDef {
 struct ReleasedDef {
     holder: NodeId,
     term: Term,
+    #[serde(default = "undone_by_default", rename = "undone", skip_serializing_if = "is_true")]
+    is_undone: bool,
 }
 
 /// An optional list of names.

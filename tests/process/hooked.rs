@@ -31,6 +31,7 @@ stray() {
 }
 case $(cat "$me.mode" 2> /dev/null) in
 slow) sleep 3 ;;
+slower) sleep 5 ;;
 fails) echo "not today"; exit 3 ;;
 leaves) stray "$place" ;;
 freezes) stray "$place/frost" ;;

@@ -60,6 +60,7 @@ mod orders;
 mod overlap;
 mod documents;
 mod partitions;
+mod planned_ends;
 mod pid_namespace;
 mod player;
 mod probes;

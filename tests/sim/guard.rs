@@ -3,10 +3,11 @@
 
 use core::time::Duration;
 
-use crate::protocol::effects::ActivityOrder;
+use crate::protocol::effects::{ActivityOrder, Input};
 use crate::protocol::mutant::Rule;
 use crate::protocol::timing::Timing;
 use crate::protocol::types::{Moment, Term};
+use crate::protocol::undo::{UndoReport, UndoState};
 use crate::sim::clock::{Clocks, TrueTime};
 use crate::sim::draw::Draw;
 use crate::sim::missing::Missing;
@@ -20,6 +21,16 @@ pub(crate) enum Temper {
     Moody,
     /// They die at the last allowed moment.
     Stubborn,
+}
+
+/// Hooks that set up a resource which outlives their processes, and take time to remove it.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub(crate) struct Hooks {
+    /// The shortest and the longest time that undoing takes.
+    pub(crate) takes: (Duration, Duration),
+    /// How often it fails, in per cent.
+    pub(crate) fails: u64,
+    pub(crate) has_fence: bool,
 }
 
 /// How far the end of the children has come.
@@ -50,6 +61,9 @@ pub(crate) struct Children {
 #[derive(Clone, Debug)]
 pub(crate) struct Guard {
     children: Option<Children>,
+    hooks: Option<Hooks>,
+    /// The term for which this machine holds the resource.
+    holds: Option<Term>,
     temper: Temper,
     missing: Option<Missing>,
     /// Counts changes, so that an outdated appointment is recognised.
@@ -70,7 +84,37 @@ impl Children {
 impl Guard {
     /// Nothing runs.
     pub(crate) fn new(temper: Temper, missing: Option<Missing>) -> Self {
-        Self { children: None, temper, missing, generation: 0 }
+        Self { children: None, hooks: None, holds: None, temper, missing, generation: 0 }
+    }
+
+    pub(crate) fn set_hooks(&mut self, hooks: Hooks) {
+        self.hooks = Some(hooks);
+    }
+
+    /// Hook `master` runs, if there are hooks and this machine acts.
+    pub(crate) fn take_resource(&mut self) {
+        self.holds = self.hooks.and(self.working()).or(self.holds);
+    }
+
+    /// Undoing is quick and succeeds from now on, and what is under way ends.
+    pub(crate) fn repair_hooks(&mut self, now: TrueTime) {
+        let Some(hooks) = &mut self.hooks else { return };
+        (hooks.takes, hooks.fails) = ((Duration::ZERO, Duration::from_millis(1)), 0);
+        if let Some(Children { stage: Stage::Told { leaves }, .. }) = &mut self.children {
+            *leaves = now.min(*leaves);
+        }
+    }
+
+    /// The term for which this machine holds the resource, whether anything runs or not.
+    pub(crate) fn holds(&self) -> Option<Term> {
+        self.holds
+    }
+
+    /// What the daemon tells its node about the hooks, if there are any.
+    pub(crate) fn reports(&self) -> Vec<Input> {
+        let Some(Hooks { takes, has_fence, .. }) = self.hooks else { return Vec::new() };
+        let state = self.holds.map_or(UndoState::Done, UndoState::Failed);
+        vec![Input::Undo(UndoReport { state, has_fence }), Input::StopTime(takes.1 * 2)]
     }
 
     /// Whatever runs takes to being stopped in this way from now on.
@@ -125,6 +169,7 @@ impl Guard {
                 let limit = kill.after(timing.kill());
                 let stage = Stage::Working;
                 self.children = Some(Children { term, until, kill, limit, timing, stage });
+                self.take_resource();
             }
             (ActivityOrder::Extend { term, until, kill }, Some(children))
                 if children.term == term && matches!(children.stage, Stage::Working) =>
@@ -138,10 +183,18 @@ impl Guard {
                 children.kill = children.kill.earliest(kill);
                 self.tell(now, draw);
             }
+            (ActivityOrder::Drain { term, kill, limit }, Some(children))
+                if children.term == term && !matches!(children.stage, Stage::Killed { .. }) =>
+            {
+                children.kill = limit.map_or(kill, |limit| limit.earliest(kill));
+                children.limit = children.kill.after(timing.kill());
+                self.tell(now, draw);
+            }
             // Stopping is never reversed, and what is dead stays dead (R32).
             (
                 ActivityOrder::Start { .. }
                 | ActivityOrder::Extend { .. }
+                | ActivityOrder::Drain { .. }
                 | ActivityOrder::Stop { .. },
                 _,
             ) => {}
@@ -154,7 +207,10 @@ impl Guard {
             && matches!(children.stage, Stage::Working)
         {
             let timeout = children.timing.stop();
-            let leaves = now.after(temper.takes(timeout, draw));
+            let leaves = now.after(match self.hooks {
+                Some(Hooks { takes: (least, most), .. }) => draw.between(least, most),
+                None => temper.takes(timeout, draw),
+            });
             children.stage = Stage::Told { leaves };
         }
     }
@@ -173,6 +229,7 @@ impl Guard {
     /// The power goes: nothing runs any more. Says what did.
     pub(crate) fn lose_power(&mut self) -> Option<Term> {
         self.generation += 1;
+        self.holds = None;
         self.children.take().map(|children| children.term)
     }
 
@@ -193,6 +250,10 @@ impl Guard {
             Stage::Told { leaves } => now >= leaves,
             Stage::Killed { gone } => now >= gone,
         };
+        let has_ended_itself = is_gone && matches!(children.stage, Stage::Told { .. });
+        if self.hooks.is_some_and(|hooks| has_ended_itself && !draw.percent(hooks.fails)) {
+            self.holds = None;
+        }
         (is_gone || has_come(self, children.limit)).then(|| {
             self.children = None;
             children.term

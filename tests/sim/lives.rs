@@ -96,6 +96,7 @@ impl World {
         self.observe(&Fact::Started { node, accepted });
         self.meet(node);
         self.begin_watch(node);
+        self.report_hooks(node);
         self.step(node, Input::Tick);
         for peer in (0..self.plan.size).filter(|peer| *peer != node) {
             self.open_soon(node, peer);
@@ -182,9 +183,12 @@ impl World {
                 self.observe(&Fact::Began { node, term, accepted });
             }
             // Nothing to stop: the guard says so at once.
-            ActivityOrder::Stop { term, .. } if was_idle => self.confirm_stopped(node, term),
+            ActivityOrder::Stop { term, .. } | ActivityOrder::Drain { term, .. } if was_idle => {
+                self.confirm_stopped(node, term)
+            }
             ActivityOrder::Start { .. }
             | ActivityOrder::Extend { .. }
+            | ActivityOrder::Drain { .. }
             | ActivityOrder::Stop { .. } => {}
         }
         self.look(node);
@@ -209,6 +213,21 @@ impl World {
             self.trace.note(self.now, format_args!("{} is rid of {term:?}", configs::name(node)));
             self.observe(&Fact::Died { term });
             self.confirm_stopped(node, term);
+        }
+    }
+
+    /// The daemon tells its node what it knows of the hooks.
+    pub(crate) fn report_hooks(&mut self, node: usize) {
+        for input in self.machines[node].guard.reports() {
+            self.feed(node, input);
+        }
+    }
+
+    /// Hooks are quick and succeed from now on.
+    pub(crate) fn repair_hooks(&mut self) {
+        for node in (0..self.plan.size).filter(|_| self.plan.hooks.is_some()).collect::<Vec<_>>() {
+            self.machines[node].guard.repair_hooks(self.now);
+            self.look(node);
         }
     }
 

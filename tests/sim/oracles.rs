@@ -13,8 +13,8 @@ use crate::sim::verdicts::{
     failed_disks_are_silent, handovers_lead_to_the_next, living_children_bind,
     masters_know_what_was_committed, masters_may_lead, one_content_per_position, one_vote_per_term,
     one_winner_per_term, refusals_move_no_term, refused_edits_stay_out, released_for_ever,
-    released_when_dead, said_after_written, terms_of_acting_rise, votes_go_to_newer_documents,
-    votes_keep_promises, winners_have_votes_on_disk,
+    released_when_dead, releases_name_holders, said_after_written, terms_of_acting_rise,
+    votes_go_to_newer_documents, votes_keep_promises, winners_have_votes_on_disk,
 };
 
 /// A sentence that must hold after every event.
@@ -41,7 +41,7 @@ const fn oracle(
 }
 
 /// How many oracles there are.
-const COUNT: usize = 25;
+const COUNT: usize = 26;
 
 /// All of them.
 static ORACLES: [Oracle; COUNT] = [
@@ -138,6 +138,12 @@ static ORACLES: [Oracle; COUNT] = [
     ),
     oracle(&[Vote], "P9", "a handover leads from one term to the next", handovers_lead_to_the_next),
     oracle(&[Release], "P9", "a term is released after its children are dead", released_when_dead),
+    oracle(
+        &[Release],
+        "P9",
+        "a node that still holds the resource says so in its release",
+        releases_name_holders,
+    ),
     oracle(
         &[Began, Heartbeat, HeartbeatAck],
         "P9",

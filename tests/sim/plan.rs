@@ -10,7 +10,7 @@ use crate::protocol::timing::Timing;
 use crate::sim::configs::Settings;
 use crate::sim::draw::Draw;
 use crate::sim::faults::Kind;
-use crate::sim::guard::Temper;
+use crate::sim::guard::{Hooks, Temper};
 use crate::sim::network::Weather;
 
 /// The one bound on clock rates; every document of a run names it.
@@ -128,6 +128,8 @@ pub(crate) struct Plan {
     pub(crate) oversleep: Duration,
     /// How children take to being stopped.
     pub(crate) temper: Temper,
+    /// Hooks that are slow or fail while faults strike.
+    pub(crate) hooks: Option<Hooks>,
     /// What comes after the faults.
     pub(crate) ending: Ending,
     /// How long the calm is watched.
@@ -183,6 +185,7 @@ impl Plan {
             disk: (Duration::from_micros(50), any_slowness(timing, draw)),
             oversleep: Duration::from_micros(draw.pick(&[1, 100, 2_000])),
             temper: draw.pick(&[Temper::Meek, Temper::Moody, Temper::Stubborn, Temper::Stubborn]),
+            hooks: any_hooks(beat, draw.clone().fork()).filter(|_| is_brief && !is_operated),
             ending: match roles.len() {
                 _ if is_brief => Ending::Brief,
                 0..3 => Ending::AllWell,
@@ -227,6 +230,7 @@ impl Plan {
             disk: (Duration::from_micros(300), Duration::from_micros(500)),
             oversleep: Duration::from_nanos(1),
             temper: Temper::Meek,
+            hooks: None,
             ending: Ending::AllWell,
             watch: Duration::ZERO,
         }
@@ -381,4 +385,13 @@ fn any_weather(timing: Timing, draw: &mut Draw) -> Weather {
 fn any_slowness(timing: Timing, draw: &mut Draw) -> Duration {
     let beat = timing.dead_after();
     draw.pick(&[Duration::from_millis(1), Duration::from_millis(10), beat / 20, beat / 5])
+}
+
+/// Hooks for one run in four. `draw` is a copy, so that this draw changes no other run.
+fn any_hooks(dead_after: Duration, mut draw: Draw) -> Option<Hooks> {
+    draw.one_in(4).then(|| Hooks {
+        takes: (Duration::ZERO, dead_after * draw.pick(&[1, 3])),
+        fails: draw.pick(&[0, 30, 100]),
+        has_fence: draw.one_in(2),
+    })
 }

@@ -48,6 +48,7 @@ impl World {
         }
         self.run_for(self.plan.stormy);
         self.calm_down();
+        self.repair_hooks();
         if self.operators.is_some() {
             // Now everybody hears everybody: what operators left behind shows.
             for (from, to) in (0..self.plan.size).flat_map(|a| (0..a).flat_map(move |b| both(a, b)))

@@ -7,6 +7,7 @@ mod copies;
 mod crashes;
 mod data;
 mod meetings;
+mod hooks;
 mod terms;
 mod voters;
 
@@ -174,6 +175,27 @@ pub(crate) const SCRIPTS: &[Script] = &[
     script(Rule::LagOfEqualAge, Cast::Lan, "busy_master", data::replicas_keep_up_under_load),
     script(Rule::OneMasterPerTerm, Cast::Lan, "second_master", a_second_master_speaks),
     script(Rule::HighWater, Cast::Default, "shorter_promise", promises_become_shorter),
+    script(Rule::PlannedEndWaits, Cast::Lan, "slow_hook", hooks::a_slow_hook_is_waited_for),
+    script(
+        Rule::DrainWithinLease,
+        Cast::Lan,
+        "cut_off_undoing",
+        hooks::the_lease_ends_during_a_slow_hook,
+    ),
+    script(Rule::FaultEndsSoon, Cast::Lan, "sick_and_slow", hooks::a_sick_master_has_a_slow_hook),
+    script(
+        Rule::UndoReported,
+        Cast::Lan,
+        "leaves_not_undone",
+        hooks::a_leaving_master_fails_to_undo,
+    ),
+    script(Rule::CallOffNotUndone, Cast::Lan, "failed_undo", hooks::a_transfer_fails_to_undo),
+    script(
+        Rule::SuccessorRecheck,
+        Cast::Lan,
+        "successor_dies",
+        hooks::the_successor_dies_during_a_slow_hook,
+    ),
     script(Rule::HighWaterStays, Cast::Default, "shorter_promise", promises_become_shorter),
     script(Rule::FetchWhenBehind, Cast::Witness, "witness_knows", only_a_witness_knows),
     script(Rule::DisruptionLimit, Cast::Lan, "higher_terms", a_voter_claims_higher_terms),
@@ -292,7 +314,7 @@ fn an_old_timeout_now_comes_late(mut stage: Stage) {
     stage.run_for(SECOND);
     stage.crash(B);
     stage.await_that("c is free", |stage| stage.status(C).promise.is_none());
-    let release = Release { term, successor: Some(configs::name(C)) };
+    let release = Release { term, successor: Some(configs::name(C)), is_undone: true };
     stage.tell(C, A, Message::TimeoutNow(release));
     stage.run_for(SECOND);
 }
@@ -307,6 +329,7 @@ fn presence(stage: &Stage, node: usize) -> PeerState {
         is_vote_ready: true,
         is_electable: true,
         is_stopping: false,
+        undo: None,
         is_healthy: true,
         freshness: None,
         age: Duration::ZERO,
@@ -467,7 +490,7 @@ fn another_document_asks(mut stage: Stage) {
 /// R37: b follows a; c asks for b's vote with a release of somebody else.
 fn a_release_forces_a_vote(mut stage: Stage) {
     let term = stage.term(A);
-    let release = Released { holder: configs::name(C), term: Term(term.0 - 1) };
+    let release = Released { holder: configs::name(C), term: Term(term.0 - 1), is_undone: true };
     let vote = vote_request(&stage, C, after(term, 1), Some(release));
     stage.tell(B, C, vote);
     stage.run_for(TICK);

@@ -334,6 +334,17 @@ pub(crate) fn released_when_dead(view: &View<'_>, fact: &Fact<'_>) -> Option<Str
     Some(format!("{:?} released while children of {living:?} live", release.term))
 }
 
+pub(crate) fn releases_name_holders(view: &View<'_>, fact: &Fact<'_>) -> Option<String> {
+    let Fact::Said {
+        node, message: Message::Release(release) | Message::TimeoutNow(release), ..
+    } = fact
+    else {
+        return None;
+    };
+    let held = view.machines[*node].guard.holds().filter(|_| release.is_undone)?;
+    Some(format!("{} still holds the resource of {held:?}", configs::name(*node)))
+}
+
 pub(crate) fn released_for_ever(view: &View<'_>, fact: &Fact<'_>) -> Option<String> {
     let (node, term) = match fact {
         Fact::Said { node, message: Message::Heartbeat(beat), .. } => (*node, beat.term),

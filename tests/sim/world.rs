@@ -155,7 +155,8 @@ impl World {
                 let rate = draw.pick(&[-DRIFT_EDGE_PPM, DRIFT_EDGE_PPM]);
                 clocks.set_rates(now, rate, rate);
             }
-            let guard = Guard::new(plan.temper, missing);
+            let mut guard = Guard::new(plan.temper, missing);
+            plan.hooks.into_iter().for_each(|hooks| guard.set_hooks(hooks));
             let mut machine = Machine::new(configs::name(index), clocks, disk, guard, draw.fork());
             machine.is_away = index >= founders;
             machine
@@ -233,6 +234,7 @@ impl World {
                 self.look(node);
             }
             Due::Stopped { node, life, term } if self.machines[node].life == life => {
+                self.report_hooks(node);
                 self.feed(node, Input::Stopped { term });
                 self.clear_crash(node);
             }

@@ -62,6 +62,8 @@ fn events() -> Vec<Event> {
         Event::DocumentCommitted { .. } => Event::DocumentCommitted { position, revision: 3 },
         Event::HandoverBegun { .. } =>
             Event::HandoverBegun { to: None, reason: StopReason::Leaving },
+        Event::HandoverCalledOff { .. } =>
+            Event::HandoverCalledOff { why: HandoverRefusal::NotUndone },
         Event::Alarm(_) => Event::Alarm(Alarm::StopOverdue { term: TERM }),
     )
 }
@@ -83,6 +85,7 @@ fn alarms() -> Vec<Alarm> {
         Alarm::Suspicion(ClockFault::ClocksDisagree) =>
             Alarm::Suspicion(ClockFault::ClocksDisagree),
         Alarm::StopOverdue { .. } => Alarm::StopOverdue { term: TERM },
+        Alarm::NotUndone { .. } => Alarm::NotUndone { node: peer.clone(), term: TERM },
         Alarm::StaysMaster { .. } => Alarm::StaysMaster { fault: StopReason::HookFailed },
     )
 }
@@ -165,6 +168,8 @@ fn handovers() -> Vec<HandoverRefusal> {
         HandoverRefusal::EditPending => HandoverRefusal::EditPending,
         HandoverRefusal::Underway => HandoverRefusal::Underway,
         HandoverRefusal::ByHandOnly => HandoverRefusal::ByHandOnly,
+        HandoverRefusal::NotUndone => HandoverRefusal::NotUndone,
+        HandoverRefusal::SuccessorLost => HandoverRefusal::SuccessorLost,
         HandoverRefusal::Suspended => HandoverRefusal::Suspended,
     )
 }

@@ -255,7 +255,7 @@ fn a_second_timeout_now_of_the_same_term_moves_nothing() {
     stage.ask(A, transfer_to(B));
     stage.await_master(B);
     let after = stage.term(B);
-    let again = Release { term, successor: Some(configs::name(C)) };
+    let again = Release { term, successor: Some(configs::name(C)), is_undone: true };
     stage.tell(C, A, Message::TimeoutNow(again));
     stage.assert_only_acting(B, Duration::from_secs(5));
     assert_eq!(stage.term(B), after);
@@ -361,6 +361,7 @@ fn a_promise_that_arrives_after_the_release_makes_nobody_master_again() {
             is_vote_ready: true,
             is_electable: true,
             is_stopping: false,
+            undo: None,
             is_healthy: true,
             freshness: None,
             age: Duration::ZERO,

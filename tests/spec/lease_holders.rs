@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use quorate::daemon::core::lease_holders::MastershipPhase;
 use quorate::daemon::core::lease_holders::{
-    ActivationGate, HOLDERS_MAX, HolderId, LeaseHolders, LeaseSpan, LeaseUpdate, Mailbox,
+    ActivationGate, HOLDERS_MAX, HolderId, LeaseHolders, LeaseSpan, LeaseUpdate, Mailbox, StopTime,
 };
+use quorate::protocol::timing::Timing;
 use quorate::protocol::types::{Moment, Term};
 
 const KILL_TIME: Duration = Duration::from_millis(100);
@@ -214,4 +215,47 @@ fn once_told_to_end_nothing_goes_on_in_that_term() {
     assert_eq!(holders.confirm(at(900)), None);
     holders.gone(one, Term(7));
     assert_eq!(holders.confirm(at(900)), Some(Term(7)));
+}
+
+/// R83
+#[test]
+fn in_a_planned_end_each_holder_gets_its_own_time_and_hooks_follow_slow_programs() {
+    let (term, timing, second) = (Term(1), Timing::DEFAULT, Duration::from_secs(1));
+    let at = |seconds| Moment::default().after(second * seconds);
+    let mut holders = LeaseHolders::default();
+    let times = [None, Some(StopTime::Program(second * 60)), Some(StopTime::Hooks(second * 30))];
+    let [plain, slow, hooks] = times.map(|stop_time| {
+        let mailbox = Arc::new(Mailbox::new().unwrap());
+        let id = holders.join(&mailbox, at(0), timing.kill()).unwrap();
+        holders.set_stop_time(id, stop_time);
+        (id, mailbox)
+    });
+    holders.start(LeaseSpan { term, until: at(3), kill: at(4) });
+    assert!(matches!(hooks.1.take(), Some(LeaseUpdate::Granted(_))));
+    assert_eq!(holders.stop_time(), second * 90);
+    holders.drain(term, (at(4), None), &timing, at(1));
+    assert_eq!(plain.1.take(), Some(LeaseUpdate::Stop { term, kill: at(1).after(timing.stop()) }));
+    holders.gone(plain.0, term);
+    holders.drain(term, (at(63), None), &timing, at(60));
+    assert_eq!(slow.1.take(), Some(LeaseUpdate::Drain { term, kill: at(61) }));
+    assert!(matches!(hooks.1.take(), Some(LeaseUpdate::Extended(_))));
+    holders.gone(slow.0, term);
+    assert_eq!(holders.confirm(at(60)), None);
+    assert_eq!(hooks.1.take(), Some(LeaseUpdate::Drain { term, kill: at(63) }));
+    holders.gone(hooks.0, term);
+    assert_eq!(holders.confirm(at(61)), Some(term));
+}
+
+/// R88
+#[test]
+fn the_watchdog_follows_the_lease_during_a_planned_end() {
+    let (term, timing) = (Term(1), Timing::DEFAULT);
+    let at = |seconds| Moment::default().after(Duration::from_secs(seconds));
+    let mut holders = LeaseHolders::default();
+    holders.start(LeaseSpan { term, until: at(3), kill: at(4) });
+    for kill in [at(4), at(9)] {
+        holders.drain(term, (kill, Some(at(6))), &timing, at(1));
+        let limit = kill.after(timing.kill());
+        assert_eq!(holders.task(timing.kill()), MastershipPhase::Stopping { limit });
+    }
 }

@@ -20,6 +20,7 @@ fn beat(term: u64) -> Message {
         is_vote_ready: true,
         is_electable: true,
         is_stopping: false,
+        undo: None,
         is_healthy: true,
         freshness: None,
         age: Duration::ZERO,
@@ -37,7 +38,7 @@ fn fetch(version: u64) -> Message {
 }
 
 fn release(term: u64) -> Message {
-    Message::Release(Release { term: Term(term), successor: None })
+    Message::Release(Release { term: Term(term), successor: None, is_undone: true })
 }
 
 fn all(outbox: &Outbox) -> Vec<Message> {

@@ -31,5 +31,6 @@ mod shapes;
 mod sleep;
 mod strangers;
 mod suspension;
+pub(crate) mod undoing;
 mod transcripts;
 mod votes;

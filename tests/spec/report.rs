@@ -32,6 +32,7 @@ fn report_of_a_newcomer() -> StatusReport {
         doubts: Vec::new(),
         needs_restart: Vec::new(),
         forced: None,
+        waits_for: None,
         uncontained: 0,
         monitoring: None,
         room: None,

@@ -16,7 +16,7 @@ use crate::sim::configs::{self, Customs, Settings};
 use crate::sim::data::{Database, Replica};
 use crate::sim::disk::{Disk, Health};
 use crate::sim::draw::Draw;
-use crate::sim::guard::Temper;
+use crate::sim::guard::{Hooks, Temper};
 use crate::sim::machine::Nap;
 use crate::sim::missing::Missing;
 use crate::sim::operator::Snapshot;
@@ -202,6 +202,22 @@ impl Stage {
     /// What runs at `node` from now on ends at the last allowed moment.
     pub(crate) fn work_stubbornly(&mut self, node: usize) {
         self.world.machines[node].guard.set_temper(Temper::Stubborn);
+    }
+
+    /// Every node has these hooks from now on, and the master holds the resource.
+    pub(crate) fn set_hooks(&mut self, hooks: Hooks) {
+        for node in 0..self.world.plan.size {
+            self.world.machines[node].guard.set_hooks(hooks);
+            self.world.report_hooks(node);
+            self.world.machines[node].guard.take_resource();
+        }
+        self.run_for(Duration::from_secs(1));
+    }
+
+    /// The nodes that hold the resource of the hooks.
+    pub(crate) fn holders(&self) -> Vec<usize> {
+        let holds = |node: &usize| self.world.machines[*node].guard.holds().is_some();
+        (0..self.world.plan.size).filter(holds).collect()
     }
 
     pub(crate) fn pause(&mut self, node: usize) {

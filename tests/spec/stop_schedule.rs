@@ -109,3 +109,18 @@ fn a_grace_shortens_the_asking_and_never_lengthens_it() {
     let mut hold = StopSchedule::new(at(1_000), at(1_500), Some(Duration::from_secs(60)));
     assert_eq!((hold.turn(at(1_000)), hold.turn(at(1_500))), (Act::Ask, Act::Kill));
 }
+
+/// R83
+#[test]
+fn a_renewed_lease_postpones_the_kill_but_not_beyond_the_grace() {
+    let at = |seconds| Moment::default().after(Duration::from_secs(seconds));
+    let mut schedule = StopSchedule::new(at(3), at(4), Some(Duration::from_secs(10)));
+    schedule.stop(at(1), at(4));
+    assert_eq!(schedule.turn(at(1)), Act::Ask);
+    schedule.postpone(at(8));
+    assert_eq!(schedule.turn(at(7)), Act::Rest);
+    schedule.postpone(at(20));
+    assert_eq!(schedule.turn(at(11)), Act::Kill);
+    schedule.postpone(at(30));
+    assert_eq!(schedule.turn(at(11)), Act::Kill);
+}

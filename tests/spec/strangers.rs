@@ -20,6 +20,7 @@ fn presence(of: usize, term: Term) -> PeerState {
         is_vote_ready: true,
         is_electable: true,
         is_stopping: false,
+        undo: None,
         is_healthy: true,
         freshness: None,
         age: Duration::ZERO,
@@ -78,8 +79,12 @@ fn nothing_a_peer_makes_up_moves_the_mastership() {
             Message::AppendAck(ack.clone()),
             Message::Fetch(Fetch { have: AHEAD }),
             Message::Offer(Offer { document: document.clone() }),
-            Message::Release(Release { term: Term(u64::MAX), successor: None }),
-            Message::TimeoutNow(Release { term: Term(1), successor: Some(configs::name(to)) }),
+            Message::Release(Release { term: Term(u64::MAX), successor: None, is_undone: true }),
+            Message::TimeoutNow(Release {
+                term: Term(1),
+                successor: Some(configs::name(to)),
+                is_undone: true,
+            }),
         ] {
             stage.tell(to, B, message);
         }
@@ -149,7 +154,7 @@ fn a_made_up_release_silences_nobody() {
         hash: None,
         storage: configs::storage(B),
         nonce: Nonce(7),
-        release: Some(Released { holder: configs::name(A), term: Term(u64::MAX) }),
+        release: Some(Released { holder: configs::name(A), term: Term(u64::MAX), is_undone: true }),
         freshness: None,
         is_forced: false,
     };

@@ -7,13 +7,14 @@ use std::fs;
 use super::source::{Source, code_of, root, rust_files};
 
 /// Protocol files that only describe; they use nothing but each other.
-const DATA: [&str; 11] = [
+const DATA: [&str; 12] = [
     "types",
     "timing",
     "membership",
     "quorum",
     "edit",
     "outlook",
+    "undo",
     "message",
     "durable",
     "alarm",

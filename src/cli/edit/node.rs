@@ -335,7 +335,7 @@ impl Next {
         } else {
             Request::Transfer { to: Some(to) }
         };
-        let report = hand_over(socket, &request)?;
+        let report = hand_over(socket, &request, console)?;
         console.note(&report.message);
         Ok(StepCounter { done: 1 })
     }

@@ -89,7 +89,7 @@ pub fn step_down(
     console: &mut Console<'_>,
 ) -> Outcome {
     let hold_off_ms = u64::try_from(hold_off.as_millis()).unwrap_or(u64::MAX);
-    let report = request_handover(socket, &Request::StepDown { hold_off_ms })?;
+    let report = request_handover(socket, &Request::StepDown { hold_off_ms }, console)?;
     tell_handover(check_outcome(&report), &report, format, console)
 }
 
@@ -128,7 +128,7 @@ fn transfer_by(
     format: Format,
     console: &mut Console<'_>,
 ) -> Outcome {
-    let report = request_handover(socket, request)?;
+    let report = request_handover(socket, request, console)?;
     let end = match (wanted, &report.master) {
         (Some(wanted), Some(master)) if wanted != *master => {
             let message = format!("{wanted} could not take over; {master} did");

@@ -23,6 +23,7 @@ use crate::supervisor::kill_backoff::KillBackoff;
 use crate::supervisor::process_tree::Left;
 use crate::supervisor::{self, exec};
 use crate::wire::control::{Request, Response};
+use crate::wire::json::milliseconds;
 use crate::wire::run_session::{KeptRun, SpanReport};
 
 /// How long a start is retried if the machine is too busy for it.
@@ -192,7 +193,10 @@ impl<'a> MasterRun<'a> {
         };
         let name = self.run_spec.cmd.first().and_then(|program| Path::new(program).file_name());
         let name = name.filter(|_| ending == Ending::Restart);
-        let kept = Request::Kept(KeptRun { restarted: name.map(|it| it.display().to_string()) });
+        let kept = Request::Kept(KeptRun {
+            restarted: name.map(|it| it.display().to_string()),
+            grace_ms: self.run_spec.grace.map(milliseconds),
+        });
         // A closed connection is noticed where messages are received.
         if let Some(trouble) = client.as_mut().and_then(|client| client.send(&kept).err()) {
             log::debug!("{trouble}");
@@ -282,7 +286,9 @@ impl<'a> MasterRun<'a> {
     ) {
         match heard {
             RunEvent::Daemon(Response::Extended(span)) if span.term == self.span.term => {
-                if !self.is_lost {
+                if self.is_lost {
+                    supervisor.into_iter().for_each(|it| it.postpone(span.kill.into()));
+                } else {
                     self.span = span;
                     supervisor.into_iter().for_each(|supervisor| supervisor.extend(&span));
                 }

@@ -164,6 +164,7 @@ impl Control {
             forced: cluster::forced(&committed.body),
             room: self.doctor_facts.writing.volume().report(),
             needs_restart: needs_restart.clone(),
+            waits_for: self.driver.waits_for(),
             uncontained: self.fitness.survivors().uncontained().len(),
             monitoring: self.monitor().view().as_ref().map(crate::daemon::monitor::report::status),
         };

@@ -56,6 +56,8 @@ pub struct StatusInputs {
     pub forced: Option<String>,
     /// The free space of the state directory's file system.
     pub room: Option<RoomReport>,
+    /// What a planned end of this node's mastership is waiting for.
+    pub waits_for: Option<String>,
     /// The number of programs under mastership that have no control group.
     pub uncontained: usize,
     /// The states of the checks.
@@ -116,6 +118,11 @@ pub fn status(status: &Status, around: &StatusInputs) -> StatusReport {
         watchdog: around.fitness.watchdog.clone(),
         overrides: around.overrides.clone(),
         suspended: status.suspension.map(|how_far| suspension(how_far).to_owned()),
+        stopping: status.stopping_master.as_ref().map(|master| match &around.waits_for {
+            Some(what) => format!("{master} is stopping, and waits for {what}"),
+            None => format!("{master} is stopping its programs and hooks"),
+        }),
+        not_undone: status.not_undone.iter().map(ToString::to_string).collect(),
         newcomers: around.newcomers.clone(),
         doubts: around.doubts.clone(),
         needs_restart: around.needs_restart.iter().map(ToString::to_string).collect(),
@@ -218,6 +225,12 @@ pub fn handover(answer: Option<&ClientReply>) -> HandoverReport {
                 ..report("unchanged", format!("nothing was changed: {why}"))
             }
         }
+        Some(ClientReply::HandoverRefused(
+            why @ (HandoverRefusal::NotUndone | HandoverRefusal::SuccessorLost),
+        )) => HandoverReport {
+            reason: Some(codes::of_handover(why).to_owned()),
+            ..report("refused", format!("called off, and the master starts again: {why}"))
+        },
         Some(ClientReply::HandoverRefused(why)) => HandoverReport {
             reason: Some(codes::of_handover(why).to_owned()),
             ..report("refused", format!("nothing was changed: {why}"))
@@ -260,6 +273,12 @@ pub fn advised(
             HandoverReport { message, ..report }
         }
         ("refused", Some(to), _) if reason.as_deref() == Some(codes::HANDOVER_DATA_BEHIND) => {
+            let message =
+                format!("{message}; `quorate transfer {to} --force` hands over all the same");
+            HandoverReport { message, ..report }
+        }
+        ("refused", to, _) if reason.as_deref() == Some(codes::HANDOVER_NOT_UNDONE) => {
+            let to = to.map_or("NODE", NodeId::as_str);
             let message =
                 format!("{message}; `quorate transfer {to} --force` hands over all the same");
             HandoverReport { message, ..report }

@@ -28,6 +28,8 @@ const CHECKS: &[fn(&StatusReport) -> Option<Verdict>] = &[
     disk,
     identity,
     quorum,
+    not_undone,
+    stopping,
     election,
     programs,
     silent_voters,
@@ -85,6 +87,21 @@ fn identity(report: &StatusReport) -> Option<Verdict> {
     let problem = report.doubts.first()?.split(": ").next()?;
     let subject = if report.master.is_some() { "Identity" } else { "No master" };
     Some((ALARM, format!("{subject}: {problem}; see {}", doc_page!("disaster.md"))))
+}
+
+fn not_undone(report: &StatusReport) -> Option<Verdict> {
+    let node = report.not_undone.first()?;
+    let text = format!(
+        "{}{node} may still hold what it set up as master, since its hook backup failed; check \
+         its log",
+        outage(report)
+    );
+    Some((ALARM, text))
+}
+
+fn stopping(report: &StatusReport) -> Option<Verdict> {
+    let words = report.stopping.as_ref().filter(|_| report.suspended.is_none())?;
+    Some((NOTICE, words.clone()))
 }
 
 /// A monitored target is no fault of the cluster, so this is only a notice.

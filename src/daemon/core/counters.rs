@@ -122,6 +122,7 @@ impl Counters {
                 | Event::PeerChanged { .. }
                 | Event::HearingChanged { .. }
                 | Event::DocumentCommitted { .. }
+                | Event::HandoverCalledOff { .. }
                 | Event::HandoverBegun { .. } => {}
             }
         }

@@ -90,6 +90,8 @@ struct Core {
     event_ring: EventRing,
     started_boot_ns: u64,
     holders: LeaseHolders,
+    /// The holders' stop time, as the node knows it.
+    stop_time: Duration,
     connected_for: (Hash, Hash, u64),
     hold_off: Option<Moment>,
     last_master: Option<MasterPosition>,
@@ -126,6 +128,7 @@ impl Driver {
             event_ring: EventRing::default(),
             started_boot_ns: clock::now().boot_ns,
             holders: LeaseHolders::default(),
+            stop_time: Duration::ZERO,
             won: None,
             acting_listener: None,
             commit_listener: None,
@@ -226,9 +229,13 @@ impl Driver {
     pub fn outcome_of(&self, client_request: ClientRequest) -> Option<ClientReply> {
         let dead_after = self.committed().config.timing.dead_after();
         let (request, answer) = self.ask(client_request);
-        let answer = answer.recv_timeout(dead_after * 2 + ANSWER_EXTRA);
+        let mut outcome = answer.recv_timeout(dead_after * 2 + ANSWER_EXTRA).ok();
+        // A handover takes as long as stopping does, and the node ends the wait itself (R83).
+        while outcome.is_none() && self.lock().node.is_handing_over(request) {
+            outcome = answer.recv_timeout(ANSWER_EXTRA).ok();
+        }
         self.forget(request);
-        answer.ok()
+        outcome.or_else(|| answer.try_recv().ok())
     }
 
     /// Sends a request of the daemon itself, and ignores the reply.
@@ -352,6 +359,10 @@ impl Driver {
         if let Some(stopped) = self.confirm(&mut core) {
             self.step(&mut core, stopped);
         }
+        let stop_time = core.holders.stop_time();
+        if std::mem::replace(&mut core.stop_time, stop_time) != stop_time {
+            self.step(&mut core, Input::StopTime(stop_time));
+        }
         let heard = confirmation::HeardCommit::of(&input, reading.moment);
         self.step(&mut core, input);
         self.note_confirmation(&core, heard);
@@ -444,6 +455,13 @@ impl Driver {
                     self.acting.close();
                     let kill_time = core.node.committed().config.timing.kill();
                     core.holders.stop(term, kill, kill_time);
+                    stopped.extend(self.confirm(core));
+                }
+                ActivityOrder::Drain { term, kill, limit } => {
+                    self.acting.close();
+                    let timing = core.node.committed().config.timing;
+                    log.inspect(|log| log.extend(now, term, kill.before(timing.stop())));
+                    core.holders.drain(term, (kill, limit), &timing, now);
                     stopped.extend(self.confirm(core));
                 }
             }

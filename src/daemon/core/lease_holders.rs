@@ -12,6 +12,7 @@ use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use crate::protocol::timing::Timing;
 use crate::protocol::types::{Moment, Term};
 use crate::system::poll::Waker;
 
@@ -43,6 +44,24 @@ pub enum LeaseUpdate {
         /// When it is killed.
         kill: Moment,
     },
+    /// It has to end, and a later message may move `kill` (R83). Only for holders that have asked
+    /// for more time than `timing.stop`.
+    Drain {
+        /// The term that ends.
+        term: Term,
+        /// When it is killed.
+        kill: Moment,
+    },
+}
+
+/// How long a holder may take to stop in a planned end (R83).
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum StopTime {
+    /// A program with `--grace`.
+    Program(Duration),
+    /// The `backup` hook with all its retries. It begins when such programs have ended, since it
+    /// may remove what they use.
+    Hooks(Duration),
 }
 
 /// The latest message to one holder, and the waker that announces it.
@@ -135,6 +154,18 @@ struct LeaseHolder {
     /// The term in which it may act, and the last kill deadline that it was given.
     acts: Option<(Term, Moment)>,
     link: HolderLink,
+    stop_time: Option<StopTime>,
+    /// In a planned end: its time from the beginning of that end, and the last message to it.
+    draining: Option<(Duration, Option<LeaseUpdate>)>,
+}
+
+/// A planned end in which holders get their own time.
+#[derive(Clone, Copy, Debug)]
+struct Drain {
+    began: Moment,
+    limit: Option<Moment>,
+    /// `timing.stop`.
+    stop: Duration,
 }
 
 /// The term whose end has to be confirmed.
@@ -143,6 +174,7 @@ struct Stopping {
     term: Term,
     kill: Moment,
     kill_time: Duration,
+    drain: Option<Drain>,
 }
 
 /// All holders.
@@ -251,7 +283,8 @@ impl LeaseHolders {
         }
         self.joined += 1;
         let id = HolderId(self.joined);
-        self.holders.insert(id, LeaseHolder { mailbox: Arc::clone(mailbox), acts: None, link });
+        let (mailbox, acts, stop_time, draining) = (Arc::clone(mailbox), None, None, None);
+        self.holders.insert(id, LeaseHolder { mailbox, acts, link, stop_time, draining });
         Some(id)
     }
 
@@ -290,10 +323,105 @@ impl LeaseHolders {
     pub fn stop(&mut self, term: Term, kill: Moment, kill_time: Duration) {
         let known = self.span.take().map_or(kill, |span| span.kill);
         self.held_by.clear();
-        self.stopping = Some(Stopping { term, kill: known.earliest(kill), kill_time });
+        self.stopping = Some(Stopping { term, kill: known.earliest(kill), kill_time, drain: None });
         for holder in self.holders.values().filter(|holder| holder.acts.is_some()) {
             holder.mailbox.put(LeaseUpdate::Stop { term, kill });
         }
+    }
+
+    /// Sets how long a holder may take in later planned ends; `timing.stop` if none.
+    pub fn set_stop_time(&mut self, id: HolderId, stop_time: Option<StopTime>) {
+        if let Some(holder) = self.holders.get_mut(&id) {
+            holder.stop_time = stop_time;
+        }
+    }
+
+    /// The longest time that a holder which acts may take in a planned end, from its beginning.
+    pub fn stop_time(&self) -> Duration {
+        let of =
+            |holder: &LeaseHolder| holder.draining.map_or_else(|| self.needs(holder), |it| it.0);
+        self.acting().map(of).max().unwrap_or_default()
+    }
+
+    fn acting(&self) -> impl Iterator<Item = &LeaseHolder> {
+        self.holders.values().filter(|holder| holder.acts.is_some())
+    }
+
+    /// The time that `holder` would need if a planned end began now.
+    fn needs(&self, holder: &LeaseHolder) -> Duration {
+        match holder.stop_time {
+            None => Duration::ZERO,
+            Some(StopTime::Program(grace)) => grace,
+            Some(StopTime::Hooks(own)) => own.saturating_add(
+                self.acting().filter_map(LeaseHolder::grace).max().unwrap_or_default(),
+            ),
+        }
+    }
+
+    /// All holders have to end, each within its own time, but by `kill` and by `limit`. Called
+    /// again whenever `kill` changes.
+    pub fn drain(
+        &mut self,
+        term: Term,
+        (kill, limit): (Moment, Option<Moment>),
+        timing: &Timing,
+        now: Moment,
+    ) {
+        let stop = timing.stop();
+        let drain = self.stopping.and_then(|stopping| stopping.drain);
+        if drain.is_none() {
+            self.span = None;
+            self.held_by.clear();
+            let needs: Vec<Duration> = self.holders.values().map(|it| self.needs(it)).collect();
+            for (holder, needs) in self.holders.values_mut().zip(needs) {
+                holder.draining = holder.acts.map(|_| (needs, None));
+            }
+        }
+        let drain = drain.or(Some(Drain { began: now, limit, stop }));
+        self.stopping = Some(Stopping { term, kill, kill_time: timing.kill(), drain });
+        self.update_draining();
+    }
+
+    /// Tells each holder in a planned end what has changed for it.
+    fn update_draining(&mut self) {
+        let Some(Stopping { term, kill, drain: Some(drain), .. }) = self.stopping else { return };
+        let Drain { began, limit, stop } = drain;
+        let kill = limit.map_or(kill, |limit| limit.earliest(kill));
+        // After a fault there is no time for one after the other.
+        let do_hooks_wait = limit.is_none() && self.slow_programs(stop) > 0;
+        for holder in self.holders.values_mut() {
+            let (Some((_, last_kill)), Some((needs, told))) =
+                (&mut holder.acts, &mut holder.draining)
+            else {
+                continue;
+            };
+            let kill = kill.earliest(began.after(stop.max(*needs)));
+            let update = match (holder.stop_time, *told) {
+                (_, Some(LeaseUpdate::Stop { .. })) => continue,
+                _ if *needs <= stop => LeaseUpdate::Stop { term, kill },
+                _ if holder.link != HolderLink::Talks => continue,
+                (Some(StopTime::Hooks(_)), _) if do_hooks_wait => {
+                    LeaseUpdate::Extended(LeaseSpan { term, until: kill.before(stop), kill })
+                }
+                _ => LeaseUpdate::Drain { term, kill },
+            };
+            if told.replace(update) != Some(update) {
+                *last_kill = last_kill.latest(kill);
+                holder.mailbox.put(update);
+            }
+        }
+    }
+
+    /// The number of programs that act, and may take longer than `stop`.
+    fn slow_programs(&self, stop: Duration) -> usize {
+        self.acting().filter_map(LeaseHolder::grace).filter(|grace| *grace > stop).count()
+    }
+
+    /// What a planned end is waiting for, and for how long at most.
+    pub fn waits_for(&self) -> Option<StopTime> {
+        self.stopping?.drain?;
+        let program = self.acting().filter_map(LeaseHolder::grace).max().map(StopTime::Program);
+        program.or_else(|| self.acting().find_map(|holder| holder.stop_time))
     }
 
     /// A holder reports that nothing of it is alive. It gets no grant before the next term.
@@ -301,7 +429,7 @@ impl LeaseHolders {
         if let Some(holder) = self.holders.get_mut(&id)
             && holder.acts.is_some_and(|(acts_in, _)| acts_in == term)
         {
-            holder.acts = None;
+            (holder.acts, holder.draining) = (None, None);
         }
     }
 
@@ -331,6 +459,7 @@ impl LeaseHolders {
     pub fn confirm(&mut self, now: Moment) -> Option<Term> {
         let Stopping { term, kill_time, .. } = self.stopping?;
         self.remove_dead(now, kill_time);
+        self.update_draining();
         let is_empty = self.holders.values().all(|holder| holder.acts.is_none());
         is_empty.then(|| {
             self.stopping = None;
@@ -357,6 +486,10 @@ impl LeaseHolders {
 }
 
 impl LeaseHolder {
+    fn grace(&self) -> Option<Duration> {
+        if let Some(StopTime::Program(grace)) = self.stop_time { Some(grace) } else { None }
+    }
+
     fn grant(&mut self, span: LeaseSpan) {
         if self.link == HolderLink::Talks {
             self.acts = Some((span.term, span.kill));
@@ -384,7 +517,8 @@ pub enum MastershipPhase {
         /// When nothing under this mastership may be alive any more.
         limit: Moment,
     },
-    /// Everything was told to end, and is not yet confirmed dead.
+    /// Everything was told to end, and is not yet confirmed dead. In a planned end `limit` moves
+    /// with the lease (R88).
     Stopping {
         /// When nothing under this mastership may be alive any more.
         limit: Moment,

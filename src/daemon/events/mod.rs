@@ -106,6 +106,7 @@ pub fn severity(event: &Event) -> Severity {
         | Event::HandoverBegun { .. } => Severity::Info,
         Event::QuorumChanged { has_quorum: false, .. }
         | Event::PeerChanged { is_heard: false, .. }
+        | Event::HandoverCalledOff { .. }
         | Event::HearingChanged { hears_us: false, .. } => Severity::Warning,
         Event::Alarm(_) => Severity::Alarm,
     }
@@ -117,6 +118,7 @@ fn reason(event: &Event) -> Option<&'static str> {
         Event::Demoted { reason, .. } | Event::HandoverBegun { reason, .. } => {
             Some(codes::of_stop(reason))
         }
+        Event::HandoverCalledOff { why } => Some(codes::of_handover(why)),
         Event::MasterChanged { reason, .. } => Some(codes::of_change(reason)),
         Event::Standing { .. }
         | Event::ElectionFailed { .. }
@@ -199,6 +201,7 @@ pub fn sentence(event: &Event) -> String {
             format!("document committed at {position}, revision {revision}")
         }
         Event::HandoverBegun { to: Some(to), reason } => format!("hands over to {to}: {reason}"),
+        Event::HandoverCalledOff { why } => format!("handover called off: {why}"),
         Event::HandoverBegun { to: None, reason } => format!("gives mastership up: {reason}"),
         Event::Alarm(alarm) => alarm.to_string(),
     }
@@ -398,6 +401,7 @@ impl EventRing {
             | Event::HearingChanged { .. }
             | Event::DocumentCommitted { .. }
             | Event::HandoverBegun { .. }
+            | Event::HandoverCalledOff { .. }
             | Event::Alarm(_) => {}
         }
         let is_first_attempt = severity == Severity::Attempt && self.attempts <= 1;

@@ -8,7 +8,10 @@ use std::time::Duration;
 
 use crate::daemon::core::lease_holders::Mailbox;
 use crate::daemon::hooks::scheduler::HookPolicy;
+use crate::protocol::types::Term;
+use crate::protocol::undo::{UndoReport, UndoState};
 use crate::settings::hooks::Hooks;
+use crate::settings::node::NodeSettings;
 use crate::supervisor::child_limits::ChildLimits;
 
 /// The current hooks, and the mailbox of the thread that runs them.
@@ -18,6 +21,7 @@ pub struct HookConfig {
     mailbox: Arc<Mailbox>,
     limits: ChildLimits,
     gates_fence: AtomicBool,
+    is_undoing: AtomicBool,
 }
 
 impl HookConfig {
@@ -25,7 +29,13 @@ impl HookConfig {
     #[must_use]
     pub fn new(hooks: Hooks, mailbox: Arc<Mailbox>, limits: ChildLimits) -> Self {
         let gates_fence = AtomicBool::new(false);
-        Self { newest: Mutex::new(Arc::new(hooks)), mailbox, limits, gates_fence }
+        Self {
+            newest: Mutex::new(Arc::new(hooks)),
+            mailbox,
+            limits,
+            gates_fence,
+            is_undoing: AtomicBool::new(true),
+        }
     }
 
     /// Replaces the hooks, from the next run on.
@@ -57,6 +67,15 @@ impl HookConfig {
         self.gates_fence.store(true, SeqCst);
     }
 
+    /// Whether `backup` is running, or about to run for the first time.
+    pub(crate) fn is_undoing(&self) -> bool {
+        self.is_undoing.load(SeqCst)
+    }
+
+    pub(crate) fn set_undoing(&self, is_undoing: bool) {
+        self.is_undoing.store(is_undoing, SeqCst);
+    }
+
     /// Receives changes of mastership.
     pub(crate) fn mailbox(&self) -> &Arc<Mailbox> {
         &self.mailbox
@@ -75,6 +94,14 @@ pub fn policy(hooks: &Hooks, kill_time: Duration) -> HookPolicy {
         on_fail: hooks.on_fail,
         kill_time,
     }
+}
+
+/// What a node reports until its hooks run: nothing is known to be undone (R84).
+pub(crate) fn first_report(settings: &NodeSettings) -> UndoReport {
+    let Some(hooks) = &settings.hooks else { return UndoReport::default() };
+    let must_undo = policy(hooks, Duration::ZERO).must_undo();
+    let state = if must_undo { UndoState::Pending(Term::default()) } else { UndoState::Done };
+    UndoReport { state, has_fence: hooks.fence.is_some() }
 }
 
 /// The lock file that allows one hook supervisor per state directory.

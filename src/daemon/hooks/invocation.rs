@@ -80,16 +80,28 @@ impl InvocationBuilder {
     ) -> Result<Option<HookSpec>, String> {
         let Some(own) = hooks.command(trigger.hook) else { return Ok(None) };
         trusted_path::check(Path::new(&own[0])).map_err(|unsound| unsound.to_string())?;
+        Ok(Some(self.spec_of(own, id, trigger, hooks, status)))
+    }
+
+    /// The same for the command `own`, which was checked before. It accesses no file.
+    pub(crate) fn spec_of(
+        &self,
+        own: &[String],
+        id: u64,
+        trigger: HookTrigger<'_>,
+        hooks: &Hooks,
+        status: &Status,
+    ) -> HookSpec {
         let hook_context = self.hook_context(trigger, status);
         let words = hook_context.words(own, hooks.argv);
-        Ok(Some(HookSpec {
+        HookSpec {
             id,
             cmd: words.iter().map(|word| word.to_string_lossy().into_owned()).collect(),
             environment: hook_context.environment(),
             stdin: String::from_utf8_lossy(&hook_context.stdin()).into_owned(),
             timeout_ms: milliseconds(hooks.timeout),
             spares_others: trigger.hook == HookName::Check,
-        }))
+        }
     }
 
     fn hook_context(&self, trigger: HookTrigger<'_>, status: &Status) -> HookContext {

@@ -9,18 +9,20 @@ use std::time::Duration;
 use log::Level;
 
 use crate::daemon::core::driver::Driver;
-use crate::daemon::core::lease_holders::{HolderId, LeaseSpan, LeaseUpdate};
+use crate::daemon::core::lease_holders::{HolderId, LeaseSpan, LeaseUpdate, StopTime};
 use crate::daemon::core::objections::{ObjectionSource, Objections};
 use crate::daemon::events::logger::repeated;
-use crate::daemon::hooks::applied_state::AppliedState;
+use crate::daemon::hooks::applied_state::{self, AppliedState};
 use crate::daemon::hooks::config::{HookConfig, lock_file, policy};
 use crate::daemon::hooks::descendants::Descendants;
 use crate::daemon::hooks::invocation::{HookTrigger, InvocationBuilder, hook_of};
 use crate::daemon::hooks::outcome;
 use crate::daemon::hooks::scheduler::{HookScheduler, SchedulerAction, SchedulerInput, State};
+use crate::daemon::input_sink::InputSink;
 use crate::daemon::workload::survivors::Survivors;
-use crate::protocol::effects::{ClientRequest, StepDownReason};
+use crate::protocol::effects::{ClientRequest, Input, StepDownReason};
 use crate::protocol::types::{Moment, Term};
+use crate::protocol::undo::UndoReport;
 use crate::settings::hooks::{HookName, Hooks};
 use crate::supervisor::channel::ChannelMessage;
 use crate::supervisor::hooks::handle::HookSupervisorHandle;
@@ -87,6 +89,11 @@ pub struct RoleHooks {
     strangers: ProcessTree,
     backoff: KillBackoff,
     span: Option<LeaseSpan>,
+    /// The `backup` command that was checked when this mastership began. Undoing it needs no disk
+    /// access on this thread (R87).
+    checked_backup: Option<Vec<String>>,
+    /// What the node knows of these hooks.
+    reported: Option<UndoReport>,
     next_beat: Moment,
     missed: u32,
     /// Whether the last supervisor ever became ready: one that did not is not replaced at once.
@@ -109,8 +116,8 @@ impl RoleHooks {
     ) -> std::io::Result<Option<Self>> {
         let Surroundings { driver, hook_config, state_dir, socket, survivors, is_late } = around;
         let objections = Arc::clone(survivors.objections());
-        let record = AppliedState::of(&state_dir);
-        let (role, seq) = record.read();
+        let (role, seq, last_term) = applied_state::read(&state_dir);
+        let record = AppliedState::start(&state_dir)?;
         let strangers = ProcessTree::of_strangers()?;
         driver.wake_at_events(hook_config.mailbox());
         let Some(holder) = driver.join(hook_config.mailbox()) else { return Ok(None) };
@@ -125,13 +132,15 @@ impl RoleHooks {
             lock: lock_file(&state_dir),
             record,
             descendants: Descendants::new(survivors, holder),
-            scheduler: HookScheduler::new(policy, seq),
+            scheduler: HookScheduler::new(policy, seq, last_term),
             hook_config,
             invocation_builder: InvocationBuilder::new(&socket, role),
             supervisor: Guard::Here(supervisor),
             strangers,
             backoff: KillBackoff::default(),
             span: None,
+            checked_backup: None,
+            reported: None,
             next_beat: clock::now(),
             missed: 0,
             was_ready: false,
@@ -148,6 +157,9 @@ impl RoleHooks {
             self.beat();
             self.mend();
             let wake = self.run_due_actions();
+            let is_starting =
+                matches!(self.supervisor, Guard::Here(_)) && !self.was_ready && !self.is_locked_out;
+            self.hook_config.set_undoing(is_starting || self.scheduler.runs_backup());
             let wakes = wake.into_iter().chain(self.descendants.observe());
             self.wait(wakes.reduce(Moment::earliest));
         }
@@ -157,7 +169,10 @@ impl RoleHooks {
     fn collect_changes(&mut self) {
         let now = clock::now();
         let hooks = self.hook_config.read();
-        self.scheduler.set_policy(policy(&hooks, self.driver.kill_time()));
+        let policy = policy(&hooks, self.driver.kill_time());
+        self.scheduler.set_policy(policy);
+        let undo_time = policy.has_backup.then(|| policy.undo_time(hooks.timeout));
+        self.driver.set_stop_time(self.holder, undo_time.map(StopTime::Hooks));
         while let Some(lease_update) = self.hook_config.mailbox().take() {
             self.lease_update(now, lease_update);
         }
@@ -181,7 +196,12 @@ impl RoleHooks {
                 }
             }
             LeaseUpdate::Stop { term, kill } => {
+                self.span = Some(LeaseSpan { term, until: now, kill });
                 self.scheduler.on_input(now, SchedulerInput::Stop { term, kill });
+            }
+            LeaseUpdate::Drain { term, kill } => {
+                self.span = Some(LeaseSpan { term, until: now, kill });
+                self.scheduler.on_input(now, SchedulerInput::Drain { term, kill });
             }
         }
     }
@@ -318,6 +338,7 @@ impl RoleHooks {
     fn run_due_actions(&mut self) -> Option<Moment> {
         loop {
             let verdict = self.scheduler.turn(clock::now());
+            self.report_undo();
             match verdict {
                 SchedulerAction::Rest { wake } => return wake,
                 SchedulerAction::Arm { term, undo } => self.arm(term, undo),
@@ -330,11 +351,14 @@ impl RoleHooks {
                     let undo = self.undo_spec();
                     self.order(&HookCommand::Stop { kill: kill.into(), undo });
                 }
+                SchedulerAction::Postpone { kill } => {
+                    self.order(&HookCommand::Postpone { kill: kill.into() });
+                }
                 SchedulerAction::Abandon => {
                     self.lose("it did not end in time what acted as master")
                 }
                 SchedulerAction::Confirm { term } => {
-                    self.span = None;
+                    (self.span, self.checked_backup) = (None, None);
                     self.driver.gone(self.holder, term);
                     self.descendants.forget();
                 }
@@ -357,12 +381,21 @@ impl RoleHooks {
                     self.driver.report_event(outcome::alarm(codes::HOOK_GAVE_UP, message));
                 }
                 SchedulerAction::UndoneLate => {
-                    let message = "hook backup did not undo mastership in time: it runs again, and \
-                                   this node stands last until it succeeds";
+                    let message = "hook backup did not undo mastership in time: while this daemon \
+                                   runs it is repeated, and this node stands last meanwhile";
                     self.driver
                         .report_event(outcome::alarm(codes::UNDONE_LATE, message.to_owned()));
                 }
             }
+        }
+    }
+
+    /// Tells the node whether its last term is undone, before any action that depends on it.
+    fn report_undo(&mut self) {
+        let has_fence = self.hook_config.gates_fence() && self.hook_config.read().fence.is_some();
+        let report = UndoReport { state: self.scheduler.undo_state(), has_fence };
+        if self.reported.replace(report) != Some(report) {
+            self.driver.deliver(Input::Undo(report));
         }
     }
 
@@ -377,12 +410,22 @@ impl RoleHooks {
     }
 
     /// The run that undoes mastership, with the current facts.
-    fn undo_spec(&self) -> Option<HookSpec> {
+    fn undo_spec(&mut self) -> Option<HookSpec> {
         let (id, seq) = self.scheduler.undo()?;
-        self.spec(id, HookName::Backup, State::Backup, seq).unwrap_or_else(|why| {
+        let hooks = self.hook_config.read();
+        if let Some(own) =
+            self.checked_backup.as_ref().filter(|it| Some(*it) == hooks.backup.as_ref())
+        {
+            let trigger = self.trigger(HookName::Backup, State::Backup, seq);
+            let status = self.driver.status();
+            return Some(self.invocation_builder.spec_of(own, id, trigger, &hooks, &status));
+        }
+        let spec = self.spec(id, HookName::Backup, State::Backup, seq).unwrap_or_else(|why| {
             log::error!("hook backup cannot undo mastership: {why}");
             None
-        })
+        })?;
+        self.checked_backup.clone_from(&hooks.backup);
+        Some(spec)
     }
 
     fn spec(
@@ -392,16 +435,19 @@ impl RoleHooks {
         state: State,
         seq: u64,
     ) -> Result<Option<HookSpec>, String> {
-        let status = self.driver.status();
+        let hooks: Arc<Hooks> = self.hook_config.read();
+        let trigger = self.trigger(hook, state, seq);
+        self.invocation_builder.spec(id, trigger, &hooks, &self.driver.status())
+    }
+
+    /// A hook never gets the term of another master, which would pass for its token (R87).
+    fn trigger(&self, hook: HookName, state: State, seq: u64) -> HookTrigger<'static> {
         let role = hook_of(state).1;
         let term = match state {
             State::Master(term) => term,
-            State::Backup | State::NoQuorum => self.span.map_or(status.term, |span| span.term),
+            State::Backup | State::NoQuorum => self.scheduler.last_term(),
         };
-        let trigger =
-            HookTrigger { hook, event: hook.word(), role, term, seq, reason: None, lost: None };
-        let hooks: Arc<Hooks> = self.hook_config.read();
-        self.invocation_builder.spec(id, trigger, &hooks, &status)
+        HookTrigger { hook, event: hook.word(), role, term, seq, reason: None, lost: None }
     }
 
     fn start(&mut self, id: u64, hook: HookName, state: State, seq: u64) {
@@ -436,10 +482,7 @@ impl RoleHooks {
 
     fn note(&mut self, state: Option<State>, seq: u64) {
         self.invocation_builder.is_now(state.map(|state| hook_of(state).1));
-        if let Err(error) = self.record.write(state, seq) {
-            let cost = "which costs nothing but the count";
-            repeated(Level::Warn, format!("hooks.json is not written, {cost}: {error}"));
-        }
+        self.record.put(state, seq, self.scheduler.last_term());
     }
 
     fn wait(&mut self, wake: Option<Moment>) {

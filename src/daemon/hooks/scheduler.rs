@@ -15,6 +15,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use crate::protocol::types::{Moment, Term};
+use crate::protocol::undo::UndoState;
 use crate::settings::hooks::{HookName, OnFail};
 use crate::supervisor::hooks::messages::HookExit;
 
@@ -45,6 +46,14 @@ pub enum SchedulerInput {
     },
     /// This node has to stop acting in `term`.
     Stop {
+        /// The term.
+        term: Term,
+        /// When all living processes are killed.
+        kill: Moment,
+    },
+    /// The same in a planned end: `kill` moves while the lease is renewed, and a `backup` that
+    /// fails is retried before the end is confirmed (R83).
+    Drain {
         /// The term.
         term: Term,
         /// When all living processes are killed.
@@ -106,6 +115,11 @@ pub enum SchedulerAction {
         /// When all living processes are killed.
         kill: Moment,
     },
+    /// Tell the supervisor, after `Stop`, that it has until `kill`.
+    Postpone {
+        /// When all living processes are killed.
+        kill: Moment,
+    },
     /// Kill the supervisor: it did not end in time what acts.
     Abandon,
     /// Confirm that nothing acts in `term` any more.
@@ -155,16 +169,22 @@ struct Grant {
     stop: Option<Moment>,
     /// Whether nothing more is started in this mastership.
     is_over: bool,
+    /// Whether it ends by `Drain`.
+    is_planned: bool,
 }
 
 /// A supervisor that acts for mastership, or did when it was lost.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 struct Armed {
     undo: Option<u64>,
     is_undone: bool,
-    is_told_to_stop: bool,
-    /// Whether the supervisor that was armed is gone.
+    /// The last kill deadline that it was given since it was told to stop.
+    told_kill: Option<Moment>,
+    /// Whether the supervisor that was armed is gone, or has to be armed again for a retry.
     is_lost: bool,
+    /// How often `undo` has failed in a planned end, and when it may run again.
+    failed: u32,
+    retry_at: Option<Moment>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -172,6 +192,19 @@ struct Run {
     id: u64,
     state: State,
     is_check: bool,
+}
+
+/// What is left of the last mastership of this node.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Remains {
+    Nothing,
+    /// Possibly everything: `backup` has not ended yet.
+    Pending,
+    /// `backup` failed, or was cut short.
+    Failed,
+    /// `backup` failed in a planned end. If that is called off, `master` runs over what is left
+    /// (R85).
+    Resumable,
 }
 
 /// Attempts to reach the latest wanted state.
@@ -192,6 +225,9 @@ pub struct HookScheduler {
     run: Option<Run>,
     tries: Option<Tries>,
     applied: Option<State>,
+    /// The last term in which hooks acted on this machine, or zero.
+    last_term: Term,
+    remains: Remains,
     upkeep: Upkeep,
     has_quorum: bool,
     ids: u64,
@@ -201,9 +237,10 @@ pub struct HookScheduler {
 }
 
 impl HookScheduler {
-    /// Starts with an unknown state of this machine; `seq` is the last recorded one.
+    /// Starts with an unknown state of this machine; `seq` and `last_term` are the last recorded
+    /// ones.
     #[must_use]
-    pub fn new(policy: HookPolicy, seq: u64) -> Self {
+    pub fn new(policy: HookPolicy, seq: u64, last_term: Term) -> Self {
         Self {
             policy,
             supervisor: Guard::Absent,
@@ -212,6 +249,8 @@ impl HookScheduler {
             run: None,
             tries: None,
             applied: None,
+            last_term,
+            remains: Remains::Pending,
             upkeep: Upkeep::default(),
             has_quorum: true,
             ids: 0,
@@ -230,6 +269,26 @@ impl HookScheduler {
     #[must_use]
     pub fn applied(&self) -> Option<State> {
         self.applied
+    }
+
+    /// The term that `backup` undoes: the last one in which hooks acted here, or zero (R87).
+    pub fn last_term(&self) -> Term {
+        self.last_term
+    }
+
+    /// Whether that term is undone (R84).
+    pub fn undo_state(&self) -> UndoState {
+        match self.remains {
+            _ if !self.policy.must_undo() => UndoState::Done,
+            Remains::Nothing => UndoState::Done,
+            Remains::Pending => UndoState::Pending(self.last_term),
+            Remains::Failed | Remains::Resumable => UndoState::Failed(self.last_term),
+        }
+    }
+
+    /// Whether `backup` is running outside of a mastership.
+    pub fn runs_backup(&self) -> bool {
+        self.run.is_some_and(|run| run.state == State::Backup)
     }
 
     /// Whether the supervisor has anything to do; its silence is then a fault.
@@ -267,18 +326,25 @@ impl HookScheduler {
             SchedulerInput::Broken => self.lose_guard(),
             SchedulerInput::Swept => self.supervisor = Guard::Absent,
             SchedulerInput::Granted { term } if known.is_none_or(|known| known < term) => {
-                self.grant = Some(Grant { term, stop: None, is_over: false });
+                self.grant = Some(Grant { term, stop: None, is_over: false, is_planned: false });
             }
             // A stop is confirmed even if its grant was never seen here.
             SchedulerInput::Stop { term, kill } if known.is_none_or(|known| known <= term) => {
                 let known = self.grant.filter(|grant| grant.term == term);
                 let old = known.and_then(|grant| grant.stop);
                 let kill = old.map_or(kill, |old| old.earliest(kill));
-                self.grant = Some(Grant { term, stop: Some(kill), is_over: true });
+                self.grant =
+                    Some(Grant { term, stop: Some(kill), is_over: true, is_planned: false });
             }
-            SchedulerInput::Granted { .. } | SchedulerInput::Stop { .. } => {}
+            SchedulerInput::Drain { term, kill } if known.is_none_or(|known| known <= term) => {
+                self.grant =
+                    Some(Grant { term, stop: Some(kill), is_over: true, is_planned: true });
+            }
+            SchedulerInput::Granted { .. }
+            | SchedulerInput::Stop { .. }
+            | SchedulerInput::Drain { .. } => {}
             SchedulerInput::Ended { id, end } => self.ended(now, id, end),
-            SchedulerInput::Gone => self.gone(),
+            SchedulerInput::Gone => self.gone(now),
             SchedulerInput::Quorum(has_quorum) => self.has_quorum = has_quorum,
         }
     }
@@ -288,7 +354,8 @@ impl HookScheduler {
         if let Some(due) = self.due.pop_front() {
             return due;
         }
-        let is_ready = self.supervisor == Guard::Ready && self.applied.is_some();
+        let is_ready =
+            self.supervisor == Guard::Ready && (self.applied.is_some() || self.resumes());
         if self.told_ready != Some(is_ready) {
             self.told_ready = Some(is_ready);
             return SchedulerAction::Condition { is_ready };
@@ -301,6 +368,7 @@ impl HookScheduler {
 
     /// The next action until nothing of `term` is alive.
     fn stop(&mut self, now: Moment, term: Term, kill: Moment) -> SchedulerAction {
+        let is_planned = self.is_planned();
         let Some(armed) = &mut self.armed else {
             self.grant = None;
             return SchedulerAction::Confirm { term };
@@ -315,14 +383,25 @@ impl HookScheduler {
             Guard::Broken => SchedulerAction::Rest { wake: None },
             Guard::Absent if !is_hopeless => SchedulerAction::Rest { wake: Some(kill) },
             Guard::Ready if armed.is_lost && !is_hopeless => {
+                if let Some(at) = armed.retry_at.filter(|at| !now.has_surely_reached(*at)) {
+                    return SchedulerAction::Rest { wake: Some(at.earliest(kill)) };
+                }
                 armed.is_lost = false;
                 SchedulerAction::Arm { term, undo: armed.undo }
             }
             Guard::Absent => self.give_up_undo(now),
             Guard::Ready if armed.is_lost => self.give_up_undo(now),
-            Guard::Ready if !armed.is_told_to_stop => {
-                armed.is_told_to_stop = true;
+            Guard::Ready if armed.told_kill.is_none() => {
+                armed.told_kill = Some(kill);
+                if is_planned {
+                    // `Stop` alone never extends the deadline that the supervisor knows.
+                    self.due.push_back(SchedulerAction::Postpone { kill });
+                }
                 SchedulerAction::Stop { kill }
+            }
+            Guard::Ready if is_planned && armed.told_kill != Some(kill) => {
+                armed.told_kill = Some(kill);
+                SchedulerAction::Postpone { kill }
             }
             Guard::Ready if now.may_have_reached(end) => SchedulerAction::Abandon,
             Guard::Ready => SchedulerAction::Rest { wake: Some(end) },
@@ -332,7 +411,25 @@ impl HookScheduler {
     /// Lets mastership end: nothing of it is alive, although nothing was undone.
     fn give_up_undo(&mut self, now: Moment) -> SchedulerAction {
         let is_late = self.armed.take().is_some_and(|armed| self.needs_undo(armed));
-        if is_late { SchedulerAction::UndoneLate } else { self.turn(now) }
+        if !is_late {
+            return self.turn(now);
+        }
+        self.fail_undo();
+        SchedulerAction::UndoneLate
+    }
+
+    fn fail_undo(&mut self) {
+        self.remains = if self.is_planned() { Remains::Resumable } else { Remains::Failed };
+    }
+
+    fn is_planned(&self) -> bool {
+        self.grant.is_some_and(|grant| grant.is_planned)
+    }
+
+    /// Whether this node leads again after a planned end in which `backup` failed.
+    fn resumes(&self) -> bool {
+        let is_granted = self.grant.is_some_and(|grant| !grant.is_over);
+        is_granted && (self.remains == Remains::Resumable || self.is_armed())
     }
 
     fn needs_undo(&self, armed: Armed) -> bool {
@@ -353,8 +450,8 @@ impl HookScheduler {
             && (self.policy.has_master || self.policy.has_backup)
         {
             let undo = self.policy.has_backup.then(|| self.next_id());
-            self.armed =
-                Some(Armed { undo, is_undone: false, is_told_to_stop: false, is_lost: false });
+            self.armed = Some(Armed { undo, ..Armed::default() });
+            (self.last_term, self.remains) = (term, Remains::Pending);
             return SchedulerAction::Arm { term, undo };
         }
         if self.tries.is_none_or(|tries| tries.state != wanted) {
@@ -377,7 +474,7 @@ impl HookScheduler {
     fn wanted(&self) -> State {
         match (self.applied, self.grant) {
             // Leftovers are removed first, whatever else is wanted.
-            (None, _) if self.armed.is_none() => State::Backup,
+            (None, _) if self.armed.is_none() && !self.resumes() => State::Backup,
             (_, Some(grant)) => State::Master(grant.term),
             (_, None) if !self.has_quorum && self.policy.has_no_quorum => State::NoQuorum,
             (_, None) => State::Backup,
@@ -394,6 +491,9 @@ impl HookScheduler {
 
     fn apply(&mut self, state: State) {
         self.upkeep.restored();
+        if state == State::Backup {
+            self.remains = Remains::Nothing;
+        }
         (self.applied, self.tries) = (Some(state), None);
         self.due.push_back(SchedulerAction::Record { state: Some(state), seq: self.seq });
     }
@@ -424,6 +524,9 @@ impl HookScheduler {
     fn failed(&mut self, now: Moment, state: State) {
         if state == State::Backup {
             self.doubt();
+            if self.remains != Remains::Resumable {
+                self.remains = Remains::Failed;
+            }
         }
         let before = self.tries.filter(|tries| tries.state == state).map_or(0, |one| one.failed);
         let failed = before.saturating_add(1);
@@ -445,15 +548,27 @@ impl HookScheduler {
     }
 
     /// The supervisor ended what it was armed for, when told to or by its clocks.
-    fn gone(&mut self) {
+    fn gone(&mut self, now: Moment) {
         let Some(armed) = self.armed.take_if(|armed| !armed.is_lost) else { return };
         (self.run, self.tries) = (None, None);
         self.end_upkeep();
+        let failed = armed.failed.saturating_add(1);
+        let retry_at = Some(now.after(pause(failed)));
+        let has_failed = armed.undo.is_some() && !armed.is_undone;
+        if has_failed && self.is_planned() && failed <= self.policy.retries {
+            self.armed = Some(Armed { told_kill: None, is_lost: true, failed, retry_at, ..armed });
+            return self.doubt();
+        }
         self.seq += 1;
         if armed.is_undone || !self.needs_undo(armed) {
             self.apply(State::Backup);
         } else {
             self.doubt();
+            self.fail_undo();
+            if self.is_planned() {
+                self.tries = Some(Tries { state: State::Backup, failed, next: retry_at });
+                self.due.push_back(SchedulerAction::GiveUp { state: State::Backup });
+            }
             self.due.push_back(SchedulerAction::UndoneLate);
         }
         self.end_grant();
@@ -470,7 +585,7 @@ impl HookScheduler {
             self.doubt();
         }
         if let Some(armed) = &mut self.armed {
-            (armed.is_lost, armed.is_told_to_stop, armed.is_undone) = (true, false, false);
+            (armed.is_lost, armed.told_kill, armed.is_undone) = (true, None, false);
             self.end_grant();
         }
     }

@@ -11,7 +11,9 @@ use std::time::Duration;
 use log::Level;
 
 use crate::daemon::core::driver::Driver;
-use crate::daemon::core::lease_holders::{HolderId, KillDeadline, LeaseSpan, LeaseUpdate, Mailbox};
+use crate::daemon::core::lease_holders::{
+    HolderId, KillDeadline, LeaseSpan, LeaseUpdate, Mailbox, StopTime,
+};
 use crate::daemon::events::logger::repeated;
 use crate::daemon::workload::connection::{Limited, send};
 use crate::daemon::workload::reaper::{self, Reaper, TrackedRun};
@@ -162,8 +164,9 @@ impl MasterSession {
         stream: &UnixStream,
         lease_update: LeaseUpdate,
     ) -> Result<(), ControlFrameError> {
+        let response = self.spelled(lease_update);
         self.due = match lease_update {
-            LeaseUpdate::Stop { kill, .. } => {
+            LeaseUpdate::Stop { kill, .. } | LeaseUpdate::Drain { kill, .. } => {
                 self.driver.due(self.id).map(|due| KillDeadline { kill, ..due })
             }
             LeaseUpdate::Granted(span) => {
@@ -176,7 +179,7 @@ impl MasterSession {
             }
             LeaseUpdate::Extended(_) => None,
         };
-        send(stream, &self.spelled(lease_update))
+        send(stream, &response)
     }
 
     /// Updates the record for the next daemon.
@@ -319,6 +322,8 @@ impl MasterSession {
                 Ok(true)
             }
             Ok(Request::Kept(run)) => {
+                let grace = run.grace_ms.map(Duration::from_millis);
+                self.driver.set_stop_time(self.id, grace.map(StopTime::Program));
                 self.survivors.programs().set(self.id, run.restarted.as_deref());
                 self.tracked_run.iter_mut().for_each(TrackedRun::find_supervisor);
                 self.record();
@@ -366,7 +371,12 @@ impl MasterSession {
         match lease_update {
             LeaseUpdate::Granted(span) => Response::Granted(Box::new(self.grant(span))),
             LeaseUpdate::Extended(span) => Response::Extended(spelled(span)),
-            LeaseUpdate::Stop { term, kill } => Response::Stop { term: term.0, kill: kill.into() },
+            LeaseUpdate::Drain { term, kill } if self.due.is_some() => {
+                Response::Extended(spelled(LeaseSpan { term, until: clock::now(), kill }))
+            }
+            LeaseUpdate::Stop { term, kill } | LeaseUpdate::Drain { term, kill } => {
+                Response::Stop { term: term.0, kill: kill.into() }
+            }
         }
     }
 

@@ -7,12 +7,11 @@ use alloc::vec::Vec;
 
 use super::{Master, PlannedStop};
 use crate::protocol::activity::Activity;
-use crate::protocol::effects::StopReason;
 use crate::protocol::handover::{self, Plan};
 use crate::protocol::mutant::Rule;
 use crate::protocol::node_state::NodeState;
 use crate::protocol::preference;
-use crate::protocol::transition::{StandDelay, Transition};
+use crate::protocol::transition::Transition;
 use crate::protocol::types::{Moment, NodeId};
 
 /// The progress of the comparison.
@@ -33,9 +32,11 @@ impl DataCheck {
 impl Master {
     /// Once everything has stopped: confirms the successor, replaces it, or calls the handover off.
     pub(super) fn check_data(&mut self, voter: &mut NodeState, now: Moment) -> Option<Transition> {
-        let PlannedStop { reason, successor, .. } = self.planned_stop.clone()?;
+        let stop = self.planned_stop.clone()?;
+        let PlannedStop { reason, successor, .. } = stop.clone();
         let max_lag = handover::lag_limit(voter, &reason);
         let matters = self.has_acted && (max_lag.is_some() || voter.elects_by_data());
+        let matters = matters && !stop.is_for_next_term(voter);
         self.data_check.is_done |= !matters || !voter.keeps(Rule::SampleAfterStop);
         if self.data_check.is_done || voter.activity != Activity::Idle {
             return None;
@@ -57,14 +58,11 @@ impl Master {
         }
         self.data_check.is_done = true;
         voter.report_positions(self.term.next().unwrap_or(self.term), now);
-        let is_optional =
-            reason.moves_by_hand() || matches!(reason, StopReason::Failback | StopReason::Standby);
-        if chosen.is_none() && is_optional && voter.is_able() {
-            // Nothing is released, so the promises to this node keep the others from standing.
-            let failed_elections = self.election_win.failed_elections;
-            let stand_delay = StandDelay { floor: now, failed_elections, is_eager: true };
-            voter.hold_off = None;
-            return Some(Transition::Follow(stand_delay));
+        if let Err(why) = voter.check_successor_data(&successor, max_lag, now)
+            && chosen.is_none()
+            && stop.may_be_called_off(voter)
+        {
+            return Some(self.call_off(voter, stop, why, now));
         }
         self.planned_stop.as_mut()?.successor = chosen;
         None

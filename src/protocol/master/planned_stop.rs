@@ -1,66 +1,286 @@
-//! The planned end of a mastership: to whom it is handed over, when it is released, and which
-//! reasons the master itself has for it.
+//! The planned end of a mastership: how long stopping may take, to whom mastership is handed over,
+//! when it is released or kept, and which reasons the master itself has for ending it.
+//!
+//! ```text
+//! acting ──► stopping, lease renewed (R83) ──► stopped ──► released
+//!               │ lease in danger                 │ not undone (R85), or no successor left (R86)
+//!               ▼                                 ▼
+//!            killed in time (R31)              called off: stands for the next term
+//! ```
 
 use alloc::vec::Vec;
+use core::time::Duration;
 
-use super::{Master, PlannedStop};
+use super::Master;
 use crate::protocol::activity::Activity;
-use crate::protocol::effects::{Event, StopReason};
+use crate::protocol::edit_tracker::EditOrigin;
+use crate::protocol::effects::{ActivityOrder, Event, StopReason};
 use crate::protocol::failback;
 use crate::protocol::handover::Plan;
-use crate::protocol::message::{Message, Release};
+use crate::protocol::message::{HandoverRefusal, HandoverReply, Message, Release};
 use crate::protocol::mutant::Rule;
 use crate::protocol::node_state::NodeState;
 use crate::protocol::outlook::PendingFailback;
 use crate::protocol::transition::{StandDelay, Transition};
 use crate::protocol::types::{Moment, NodeId};
 
+/// How long an end for a fault waits for programs and hooks, unless `timing.stop` is longer.
+const FAULT_STOP_MAX: Duration = Duration::from_secs(5);
+
+/// The decision to end this mastership, while its programs are stopping (R37).
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+pub(super) struct PlannedStop {
+    pub(super) reason: StopReason,
+    pub(super) successor: Option<NodeId>,
+    /// Whether no other successor will do.
+    is_named: bool,
+    /// Whether an operator wants this successor in any case.
+    is_forced: bool,
+    /// Who is told if it is called off.
+    asker: Option<EditOrigin>,
+    began: Moment,
+    /// When everything was confirmed dead.
+    stopped_at: Option<Moment>,
+    /// The kill deadline of the last `Drain` order, if programs and hooks get their own time.
+    drained_until: Option<Moment>,
+}
+
+/// What the reason for an end allows.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum EndKind {
+    /// Mastership moves by choice: stopping takes its time, and the end can be called off.
+    Optional,
+    /// The daemon shuts down: stopping takes its time.
+    Shutdown,
+    /// This node continues in a later term: stopping takes its time, and nothing is released.
+    NextTerm,
+    /// This node cannot do the work: stopping takes `FAULT_STOP_MAX` at most.
+    Fault,
+    /// Nothing supervises what acts, or another master may act: stopping takes `timing.stop`.
+    Emergency,
+}
+
+impl EndKind {
+    fn of(reason: &StopReason) -> Self {
+        match reason {
+            StopReason::TransferAsked
+            | StopReason::StepDownAsked
+            | StopReason::Failback
+            | StopReason::Standby => Self::Optional,
+            StopReason::Leaving => Self::Shutdown,
+            StopReason::Suspended | StopReason::HigherTerm { .. } => Self::NextTerm,
+            StopReason::Unhealthy
+            | StopReason::StorageFailed
+            | StopReason::StalledStorage
+            | StopReason::HookFailed
+            | StopReason::ProgramFailed => Self::Fault,
+            StopReason::GuardLost
+            | StopReason::Withdrawn
+            | StopReason::ActivityEnded
+            | StopReason::LeaseRanOut
+            | StopReason::NeverActivated
+            | StopReason::Superseded { .. } => Self::Emergency,
+        }
+    }
+}
+
+impl PlannedStop {
+    fn new(plan: Plan, successor: Option<NodeId>, now: Moment) -> Self {
+        let Plan { to, reason, is_forced, asker, .. } = plan;
+        let (is_named, began) = (to.is_some(), now);
+        let (stopped_at, drained_until) = (None, None);
+        Self { reason, successor, is_named, is_forced, asker, began, stopped_at, drained_until }
+    }
+
+    pub(super) fn has_successor(&self) -> bool {
+        self.successor.is_some()
+    }
+
+    /// Whether this node stands again afterwards, and releases nothing.
+    pub(super) fn is_for_next_term(&self, voter: &NodeState) -> bool {
+        self.kind() == EndKind::NextTerm && !voter.is_leaving
+    }
+
+    pub(super) fn may_be_called_off(&self, voter: &NodeState) -> bool {
+        self.kind() == EndKind::Optional && voter.is_able()
+    }
+
+    fn kind(&self) -> EndKind {
+        EndKind::of(&self.reason)
+    }
+
+    /// Whether anything that acts needs more time than `timing.stop`, and may have it.
+    fn is_slow(&self, voter: &NodeState) -> bool {
+        voter.activity.is_acting()
+            && voter.stop_time > voter.timing().stop()
+            && self.kind() != EndKind::Emergency
+            && voter.keeps(Rule::PlannedEndWaits)
+    }
+}
+
 impl Master {
-    /// Decides to end this mastership, in favour of `successor` if there is one (R37). The decision
-    /// is final (R32).
+    /// Ends this mastership by `plan`, in favour of `successor` if there is one (R37). This node
+    /// never acts in this term again (R32).
     pub(crate) fn hand_over(
         &mut self,
         voter: &mut NodeState,
+        plan: Plan,
         successor: Option<NodeId>,
-        reason: StopReason,
         now: Moment,
     ) {
-        voter.event(Event::HandoverBegun { to: successor.clone(), reason: reason.clone() });
-        if reason.moves_by_hand() {
+        voter.event(Event::HandoverBegun { to: successor.clone(), reason: plan.reason.clone() });
+        if plan.reason.moves_by_hand() {
             voter.note_move(self.term.next().unwrap_or(self.term), now);
         }
-        self.planned_stop = Some(PlannedStop { reason: reason.clone(), successor });
-        let kill = self.lease_renewal.stop_limit(voter, now);
-        voter.stop_acting(reason, kill, now);
+        self.begin_to_stop(voter, PlannedStop::new(plan, successor, now), now);
     }
 
     /// Ends this mastership, in favour of the best successor if there is one. If mastership moves
     /// by hand only, a fault does not move it: this node alone becomes master again, as soon as it
     /// can.
     pub(crate) fn leave(&mut self, voter: &mut NodeState, reason: StopReason, now: Moment) {
-        let may_move = reason == StopReason::Leaving || voter.moves_by_itself();
+        let successor = self.last_resort(voter, &reason, now);
+        self.hand_over(voter, Plan::unasked(None, reason, now), successor, now);
+    }
+
+    fn last_resort(&self, voter: &NodeState, reason: &StopReason, now: Moment) -> Option<NodeId> {
+        let may_move = *reason == StopReason::Leaving || voter.moves_by_itself();
         let may_move = may_move && !voter.keeps_term_unreleased();
-        let handover_check = self.handover_check(voter, now);
-        let successor = if may_move { handover_check.last_resort() } else { None };
-        self.hand_over(voter, successor, reason, now);
+        if may_move { self.handover_check(voter, now).last_resort() } else { None }
     }
 
-    pub(super) fn may_release(&self, voter: &NodeState) -> bool {
-        let is_dead = voter.activity == Activity::Idle;
-        let is_dead = is_dead && self.data_check.is_done;
-        self.planned_stop.is_some() && (is_dead || !voter.keeps(Rule::StopBeforeRelease))
+    /// Stops, to stand for a later term. The promises to this node keep the others from standing.
+    /// None if stopping takes so long that they have to be renewed meanwhile.
+    pub(super) fn stop_for_next_term(
+        &mut self,
+        voter: &mut NodeState,
+        reason: StopReason,
+        now: Moment,
+    ) -> Option<Transition> {
+        let stop = PlannedStop::new(Plan::unasked(None, reason, now), None, now);
+        let is_slow = stop.is_slow(voter);
+        self.begin_to_stop(voter, stop, now);
+        (!is_slow).then(|| self.stand_again(now))
     }
 
-    /// Everything that acted is dead: the term is released for good (R38), and the successor may
-    /// stand.
-    pub(super) fn release(&mut self, voter: &mut NodeState, now: Moment) -> Transition {
-        let Some(PlannedStop { successor, .. }) = self.planned_stop.take() else {
-            return Transition::Stay;
-        };
-        if voter.keeps_term_unreleased() {
-            return Transition::Follow(StandDelay::from(now));
+    pub(super) fn stand_again(&self, now: Moment) -> Transition {
+        let failed_elections = self.election_win.failed_elections;
+        Transition::Follow(StandDelay { floor: now, failed_elections, is_eager: true })
+    }
+
+    fn begin_to_stop(&mut self, voter: &mut NodeState, mut stop: PlannedStop, now: Moment) {
+        if stop.is_slow(voter) {
+            stop.drained_until = Some(Moment::default());
+            voter.begin_to_drain(stop.reason.clone(), now);
+        } else {
+            let kill = self.lease_renewal.stop_limit(voter, now);
+            voter.stop_acting(stop.reason.clone(), kill, now);
         }
-        let release = Release { term: self.term, successor: successor.clone() };
+        self.planned_stop = Some(stop);
+        self.drain(voter, now);
+    }
+
+    /// Lets what is stopping go on for as long as the lease and its own limits allow (R83).
+    pub(super) fn drain(&mut self, voter: &mut NodeState, now: Moment) {
+        let Activity::Stopping { term, is_overdue: false, .. } = voter.activity else { return };
+        let Some(stop) = &mut self.planned_stop else { return };
+        let Some(ordered) = stop.drained_until else { return };
+        let after = |span: Duration| stop.began.after(span.max(voter.timing().stop()));
+        let is_limited = stop.kind() == EndKind::Fault && voter.keeps(Rule::FaultEndsSoon);
+        let limit = is_limited.then(|| after(FAULT_STOP_MAX));
+        let needed = after(voter.stop_time);
+        let needed = limit.map_or(needed, |limit| limit.earliest(needed));
+        let kill = if voter.keeps(Rule::DrainWithinLease) {
+            self.lease_renewal.last_kill(voter, now)
+        } else {
+            needed
+        };
+        voter.activity =
+            Activity::Stopping { term, kill: kill.earliest(needed), is_overdue: false };
+        if kill != ordered {
+            stop.drained_until = Some(kill);
+            voter.effects.orders.push(ActivityOrder::Drain { term, kill, limit });
+        }
+    }
+
+    /// Completes a planned end once everything that acted is dead. None until then.
+    pub(super) fn finish(&mut self, voter: &mut NodeState, now: Moment) -> Option<Transition> {
+        let is_dead = voter.activity == Activity::Idle && self.data_check.is_done;
+        let is_dead = is_dead || !voter.keeps(Rule::StopBeforeRelease);
+        self.planned_stop.as_mut().filter(|_| is_dead)?.stopped_at.get_or_insert(now);
+        let stop = self.planned_stop.take()?;
+        if voter.keeps_term_unreleased() {
+            return Some(Transition::Follow(StandDelay::from(now)));
+        }
+        if stop.is_for_next_term(voter) {
+            return Some(self.stand_again(now));
+        }
+        let may_call_off = stop.may_be_called_off(voter);
+        let successor = self.successor_now(voter, &stop, now);
+        let is_safe = |successor: &NodeId| {
+            let is_covered = voter.is_undone() || voter.is_fenced_by(successor) || stop.is_forced;
+            is_covered || !voter.keeps(Rule::CallOffNotUndone)
+        };
+        Some(match successor {
+            None if may_call_off => self.call_off(voter, stop, HandoverRefusal::SuccessorLost, now),
+            Some(id) if may_call_off && !is_safe(&id) => {
+                self.call_off(voter, stop, HandoverRefusal::NotUndone, now)
+            }
+            successor => self.release(voter, successor, now),
+        })
+    }
+
+    /// The successor after the stop. If that took longer than a reply does, the replies on which
+    /// the choice was based are outdated, and it is made again (R86).
+    fn successor_now(&self, voter: &NodeState, stop: &PlannedStop, now: Moment) -> Option<NodeId> {
+        let took = stop.stopped_at.unwrap_or(now).waited_since(stop.began);
+        let is_outdated = took > voter.timing().reply_time() && voter.keeps(Rule::SuccessorRecheck);
+        let handover_check = self.handover_check(voter, now);
+        match &stop.successor {
+            chosen if !is_outdated => chosen.clone(),
+            Some(chosen) if handover_check.check_within(chosen, None).is_ok() => {
+                Some(chosen.clone())
+            }
+            _ if voter.is_leaving => handover_check.last_resort(),
+            _ if stop.kind() != EndKind::Optional => self.last_resort(voter, &stop.reason, now),
+            _ if stop.is_named => None,
+            _ => handover_check.best(),
+        }
+    }
+
+    /// Keeps mastership here, in the next term. Nothing is released, so no other node can stand.
+    pub(super) fn call_off(
+        &self,
+        voter: &mut NodeState,
+        stop: PlannedStop,
+        why: HandoverRefusal,
+        now: Moment,
+    ) -> Transition {
+        voter.hold_off = None;
+        if why == HandoverRefusal::NotUndone && !stop.reason.moves_by_hand() {
+            voter.back_off(now);
+        }
+        if let Some(EditOrigin::Peer(asker, nonce)) = stop.asker
+            // Earlier releases cannot decode the reason. They see this node lead again.
+            && voter.peers.get(&asker).is_some_and(|peer| peer.presence.undo.is_some())
+        {
+            let reply = HandoverReply { nonce, begun: Err(why.clone()) };
+            voter.send(&asker, Message::HandoverReply(reply));
+        }
+        voter.event(Event::HandoverCalledOff { why });
+        self.stand_again(now)
+    }
+
+    /// Releases the term for good (R38), and lets the successor stand.
+    fn release(
+        &mut self,
+        voter: &mut NodeState,
+        successor: Option<NodeId>,
+        now: Moment,
+    ) -> Transition {
+        let is_undone = voter.is_undone();
+        let release = Release { term: self.term, successor: successor.clone(), is_undone };
+        let released = release.released();
         for to in voter.other_voters().map(|m| m.id.clone()).collect::<Vec<_>>() {
             voter.send(&to, Message::Release(release.clone()));
         }
@@ -72,7 +292,8 @@ impl Master {
             return Transition::Stay;
         }
         let me = voter.me.clone();
-        voter.note_release(&me, self.term);
+        voter.hear_release(&me, released, now);
+        voter.handover_backoff = None;
         // The successor goes first (R40).
         let voters = u32::try_from(voter.members().voters().count()).unwrap_or(u32::MAX);
         let pause = voter.timing().stagger().saturating_mul(voters.saturating_add(1));
@@ -86,7 +307,7 @@ impl Master {
     /// master continues if no other node can write either (R4).
     pub(super) fn consider_fitness(&self, voter: &NodeState, now: Moment) -> Option<Plan> {
         let may_move = voter.moves_by_itself();
-        let reason = if voter.is_on_standby() {
+        let reason = if voter.is_on_standby() && voter.backoff_left(now).is_zero() {
             StopReason::Standby
         } else if !voter.is_storage_writable() && may_move {
             StopReason::StorageFailed

@@ -167,7 +167,8 @@ pub static TIMING: Mapping = Mapping {
             "stop",
             "a duration that leaves three heartbeats of a lease to act",
             "`500ms`, or the preset's",
-            "How long hooks and programs may take to stop before they are killed.",
+            "How long hooks and programs may take to stop when the lease runs out, and programs \
+             without --grace at any time.",
         ),
         key(
             "drift",

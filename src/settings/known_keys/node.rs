@@ -351,8 +351,8 @@ pub static HOOKS: Mapping = Mapping {
             "backup",
             COMMAND,
             NOTHING,
-            "Run when it has stopped being master, within the time that `stop` in cluster.yaml \
-             allows, and once at start.",
+            "Run when it has stopped being master, and once at start. When the lease runs out, it \
+             has only the time of `stop` in cluster.yaml.",
         ),
         key("no_quorum", COMMAND, NOTHING, "Run when it is not master and has no quorum."),
         key(

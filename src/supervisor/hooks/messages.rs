@@ -9,6 +9,7 @@
 //!   │◄─────────────── line …, ended {id} │
 //!   │── extend {until, kill} … beat ────►│  ◄── beat, while anything runs or is armed
 //!   │── stop {kill} ────────────────────►│  kills what runs, runs `undo`, until `kill`
+//!   │── postpone {kill} … ──────────────►│  in a planned end, while the lease is renewed
 //!   │◄────────────── ended {undo}, gone  │  nothing is alive any more
 //! ```
 
@@ -59,6 +60,11 @@ pub enum HookCommand {
         kill: MomentReport,
         /// The program that runs until then, if it replaces the earlier one.
         undo: Option<HookSpec>,
+    },
+    /// After `Stop`: the lease was renewed (R83).
+    Postpone {
+        /// When everything that is alive is killed.
+        kill: MomentReport,
     },
     /// Run this program. What it leaves behind is killed when it ends, unless it succeeded while
     /// armed, or spares others.

@@ -420,12 +420,17 @@ impl<'a> HookSupervisor<'a> {
                 grant.undo = undo.filter(|_| grant.undo.is_some()).or(grant.undo.take());
                 grant.schedule.stop(now, kill);
             }
+            (HookCommand::Postpone { kill }, Some(grant)) if !grant.schedule.is_running() => {
+                grant.kill = kill.into();
+                grant.schedule.postpone(grant.kill);
+            }
             (HookCommand::Run(spec), _) => self.run_if_permitted(&spec, now),
             // These commands came too late and have no effect any more.
             (
                 HookCommand::Arm { .. }
                 | HookCommand::Extend { .. }
                 | HookCommand::Stop { .. }
+                | HookCommand::Postpone { .. }
                 | HookCommand::Beat,
                 _,
             ) => {}

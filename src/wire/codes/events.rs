@@ -78,9 +78,9 @@ pub(super) const EVENTS: &[Code] = &[
     ),
     code(
         "hook-undone-late",
-        "Mastership had to end before the backup hook had finished; what still ran was killed.",
-        "Make the backup hook faster, or raise `stop` in cluster.yaml. It is repeated until it \
-         succeeds.",
+        "Mastership ended before the backup hook had succeeded; what still ran was killed.",
+        "Check why the hook failed. If it was cut short, make it faster, or raise `stop` in \
+         cluster.yaml. It is repeated until it succeeds.",
     ),
     code(
         "guard-lost",
@@ -145,6 +145,11 @@ pub(super) const EVENTS: &[Code] = &[
         "handover-begun",
         "This node is handing mastership over to another node that is ready for it.",
         NOTHING,
+    ),
+    code(
+        "handover-called-off",
+        "This node had stopped for a handover, but keeps mastership in a new term.",
+        "Run quorate explain with the reason of the event.",
     ),
     code(
         super::HEALTH_CHANGED,
@@ -364,6 +369,12 @@ pub(super) const ALARMS: &[Code] = &[
         "alarm-stop-overdue",
         "What ran as master is not confirmed dead, although its time is over.",
         "Find its processes on this node, and kill them.",
+    ),
+    code(
+        "alarm-not-undone",
+        "The backup hook of a former master failed: what it set up may still be there.",
+        "Check the log of that node, and remove the address, mount or service by hand. The hook is \
+         repeated until it succeeds.",
     ),
     code(
         "alarm-stays-master",

@@ -225,6 +225,9 @@ pub const KEY_CHANGED: &str = "key-changed";
 /// The named successor has older data than the master: `--force` hands over all the same.
 pub const HANDOVER_DATA_BEHIND: &str = "handover-data-behind";
 
+/// The master could not undo its term: `--force` hands over all the same.
+pub const HANDOVER_NOT_UNDONE: &str = "handover-not-undone";
+
 /// Stands in the place of a refusal for a voter that did not answer.
 pub const NO_ANSWER: &str = "no-answer";
 
@@ -248,6 +251,7 @@ pub fn of_event(event: &Event) -> &'static str {
         Event::HearingChanged { hears_us: false, .. } => "peer-one-way",
         Event::DocumentCommitted { .. } => "document-committed",
         Event::HandoverBegun { .. } => "handover-begun",
+        Event::HandoverCalledOff { .. } => "handover-called-off",
         Event::Alarm(alarm) => of_alarm(alarm),
     }
 }
@@ -266,6 +270,7 @@ pub fn of_alarm(alarm: &Alarm) -> &'static str {
         Alarm::Suspicion(ClockFault::WallClockJump(_)) => "alarm-wall-clock-jump",
         Alarm::Suspicion(ClockFault::ClocksDisagree) => "alarm-clocks-disagree",
         Alarm::StopOverdue { .. } => "alarm-stop-overdue",
+        Alarm::NotUndone { .. } => "alarm-not-undone",
         Alarm::StaysMaster { .. } => "alarm-stays-master",
     }
 }
@@ -351,6 +356,8 @@ pub fn of_handover(refusal: &HandoverRefusal) -> &'static str {
         HandoverRefusal::EditPending => "handover-edit-pending",
         HandoverRefusal::Underway => "handover-underway",
         HandoverRefusal::ByHandOnly => "handover-by-hand-only",
+        HandoverRefusal::NotUndone => HANDOVER_NOT_UNDONE,
+        HandoverRefusal::SuccessorLost => "handover-successor-lost",
         HandoverRefusal::Suspended => "handover-suspended",
     }
 }

@@ -118,6 +118,19 @@ pub(super) const HANDOVERS: &[Code] = &[
         "Wait until it has caught up, or name another node. --force hands over all the same.",
     ),
     code(
+        super::HANDOVER_NOT_UNDONE,
+        "The master's backup hook failed, and the target has no fence hook, so the handover was \
+         called off.",
+        "Repair the hook. quorate transfer NODE --force hands over all the same, and may leave the \
+         resource on two nodes.",
+    ),
+    code(
+        "handover-successor-lost",
+        "The target could no longer take over when the master had stopped, so the handover was \
+         called off.",
+        "Check that node, then try again.",
+    ),
+    code(
         "handover-sees-no-majority",
         "The target is connected to too few voters to be master.",
         "Check that node's links, or name another node.",

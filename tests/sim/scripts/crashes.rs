@@ -36,7 +36,7 @@ pub(super) fn a_release_comes_twice(mut stage: Stage) {
     stage.isolate(A);
     stage.run_for(TICK);
     for voter in [B, C] {
-        stage.tell(voter, A, Message::Release(Release { term, successor: None }));
+        stage.tell(voter, A, Message::Release(Release { term, successor: None, is_undone: true }));
     }
     stage.run_for(SECOND);
 }

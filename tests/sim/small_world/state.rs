@@ -419,11 +419,12 @@ impl Small {
                 machine.recorded = Some((term, machine.life));
                 self.observe(&Fact::Began { node, term, accepted });
             }
-            ActivityOrder::Stop { term, .. } if was_idle => {
+            ActivityOrder::Stop { term, .. } | ActivityOrder::Drain { term, .. } if was_idle => {
                 self.queue.push_back(Due::Stopped { node, term });
             }
             ActivityOrder::Start { .. }
             | ActivityOrder::Extend { .. }
+            | ActivityOrder::Drain { .. }
             | ActivityOrder::Stop { .. } => {}
         }
         self.look(node);

@@ -61,6 +61,8 @@ pub(super) fn follower() -> StatusReport {
         needs_restart: Vec::new(),
         suspended: None,
         forced: None,
+        stopping: None,
+        not_undone: Vec::new(),
         uncontained: 0,
         missing_programs: Vec::new(),
         monitoring: None,

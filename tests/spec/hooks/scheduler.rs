@@ -5,6 +5,7 @@ use std::time::Duration;
 use quorate::daemon::hooks::scheduler::upkeep::CHECK_EVERY;
 use quorate::daemon::hooks::scheduler::{HookPolicy, SchedulerInput, State};
 use quorate::protocol::types::{Rng, Term};
+use quorate::protocol::undo::UndoState;
 use quorate::settings::hooks::OnFail;
 use quorate::supervisor::hooks::messages::HookExit;
 
@@ -51,6 +52,46 @@ fn a_stop_is_confirmed_only_when_the_guard_says_that_nothing_lives() {
     assert_eq!(theatre.said, ["stop", "confirm"]);
     assert_eq!(theatre.begun, [State::Master(term)], "the guard ran backup");
     assert_eq!(theatre.applied(), Some(State::Backup));
+}
+
+/// R83, R84
+#[test]
+fn a_planned_end_retries_backup_and_is_confirmed_when_that_has_succeeded() {
+    let mut theatre = Theatre::ready(ALL);
+    let term = theatre.is_granted();
+    theatre.ends(OK);
+    theatre.drains_for(SECOND * 10);
+    theatre.undoes(FAILED);
+    theatre.drains_for(SECOND);
+    assert_eq!((theatre.acts_in(), theatre.undo_state()), (Some(term), UndoState::Pending(term)));
+    theatre.undoes(OK);
+    assert_eq!((theatre.acts_in(), theatre.undo_state()), (None, UndoState::Done));
+}
+
+/// R85
+#[test]
+fn after_a_planned_end_that_was_not_undone_master_runs_again_in_the_next_term() {
+    let mut theatre = Theatre::ready(HookPolicy { retries: 0, ..ALL });
+    let term = theatre.is_granted();
+    theatre.ends(OK);
+    theatre.is_drained();
+    theatre.undoes(FAILED);
+    assert_eq!((theatre.acts_in(), theatre.undo_state()), (None, UndoState::Failed(term)));
+    let next = theatre.is_granted();
+    assert_eq!(theatre.begun, [State::Master(term), State::Master(next)]);
+    assert_eq!(theatre.is_ready, Some(true));
+}
+
+/// R84
+#[test]
+fn a_node_that_has_just_started_is_not_undone_before_backup_has_succeeded() {
+    let mut theatre = Theatre::new(ALL);
+    assert_eq!(theatre.undo_state(), UndoState::Pending(Term(0)));
+    theatre.ends(FAILED);
+    theatre.passes(SECOND);
+    assert_eq!(theatre.undo_state(), UndoState::Failed(Term(0)));
+    theatre.ends(OK);
+    assert_eq!(theatre.undo_state(), UndoState::Done);
 }
 
 #[test]

@@ -7,6 +7,7 @@ use quorate::daemon::hooks::scheduler::{
     HookPolicy, HookScheduler, SchedulerAction, SchedulerInput, State,
 };
 use quorate::protocol::types::{Moment, Term};
+use quorate::protocol::undo::UndoState;
 use quorate::settings::hooks::OnFail;
 use quorate::supervisor::hooks::messages::HookExit;
 
@@ -49,7 +50,7 @@ impl Theatre {
     /// A node that has just started, with a guard.
     pub(super) fn new(policy: HookPolicy) -> Self {
         let mut theatre = Self {
-            scheduler: HookScheduler::new(policy, 0),
+            scheduler: HookScheduler::new(policy, 0, Term(0)),
             now: Moment::default(),
             begun: Vec::new(),
             is_ready: None,
@@ -112,6 +113,25 @@ impl Theatre {
         let term = self.granted.expect("it acts");
         self.stopped = term;
         self.hear(SchedulerInput::Stop { term, kill: self.now.after(STOP) });
+    }
+
+    /// Its acting ends by plan, and the lease lasts for another `STOP`.
+    pub(super) fn is_drained(&mut self) {
+        let term = self.granted.expect("it acts");
+        self.stopped = term;
+        self.hear(SchedulerInput::Drain { term, kill: self.now.after(STOP) });
+    }
+
+    /// Time passes in a planned end whose lease is renewed.
+    pub(super) fn drains_for(&mut self, span: Duration) {
+        for _ in 0..span.as_millis() / 100 {
+            self.is_drained();
+            self.passes(Duration::from_millis(100));
+        }
+    }
+
+    pub(super) fn undo_state(&self) -> UndoState {
+        self.scheduler.undo_state()
     }
 
     /// What runs ends so.
@@ -193,6 +213,7 @@ impl Theatre {
                 assert!(!kill.has_surely_reached(self.now.after(STOP * 2)));
                 self.said.push("stop");
             }
+            SchedulerAction::Postpone { .. } => self.said.push("postpone"),
             SchedulerAction::Abandon => {
                 assert!(self.armed.is_some(), "only what acts is ended by force");
                 self.said.push("abandon");

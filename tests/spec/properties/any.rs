@@ -14,6 +14,7 @@ use quorate::protocol::outlook::{
     MasterPosition, MovedByHand, Outlook, PendingFailback, SampleReport, SampleState,
 };
 use quorate::protocol::types::{Hash, Moment, NodeId, Nonce, Position, Rng, StorageId, Term};
+use quorate::protocol::undo::{UndoReport, UndoState};
 use quorate::wire::codec::hash_of;
 
 use super::sample::{document, id, identity};
@@ -186,6 +187,16 @@ impl<'a> Any<'a> {
         if self.is_so() { chosen } else { chosen.restamped(self.position()) }
     }
 
+    fn undo(&mut self) -> UndoReport {
+        let term = Term(self.number());
+        let state = match self.pick(3) {
+            0 => UndoState::Done,
+            1 => UndoState::Pending(term),
+            _ => UndoState::Failed(term),
+        };
+        UndoReport { state, has_fence: self.is_so() }
+    }
+
     pub(crate) fn presence(&mut self) -> PeerState {
         let echo = Echo { reading: self.moment(), held: self.span() };
         PeerState {
@@ -195,6 +206,7 @@ impl<'a> Any<'a> {
             is_vote_ready: self.is_so(),
             is_electable: self.is_so(),
             is_stopping: self.is_so(),
+            undo: self.is_so().then(|| self.undo()),
             is_healthy: self.is_so(),
             freshness: self.is_so().then(|| self.number()),
             age: self.span(),
@@ -258,7 +270,8 @@ impl<'a> Any<'a> {
     }
 
     fn vote_request(&mut self) -> VoteRequest {
-        let released = Released { holder: self.name(), term: Term(self.number()) };
+        let released =
+            Released { holder: self.name(), term: Term(self.number()), is_undone: self.is_so() };
         VoteRequest {
             term: Term(self.number()),
             position: self.position(),
@@ -363,7 +376,7 @@ impl<'a> Any<'a> {
     }
 
     fn release(&mut self) -> Release {
-        Release { term: Term(self.number()), successor: self.maybe_name() }
+        Release { term: Term(self.number()), successor: self.maybe_name(), is_undone: self.is_so() }
     }
 
     pub(crate) fn message(&mut self) -> Message {

@@ -264,6 +264,7 @@ impl Bench {
             is_vote_ready: true,
             is_electable: true,
             is_stopping: false,
+            undo: None,
             is_healthy: true,
             freshness: None,
             age: Duration::ZERO,
@@ -362,7 +363,7 @@ impl Bench {
                 (self.acting, self.last_started) = (Some(term), Some(term));
             }
             ActivityOrder::Extend { term, .. } => assert_eq!(self.acting, Some(term)),
-            ActivityOrder::Stop { term, .. } => {
+            ActivityOrder::Stop { term, .. } | ActivityOrder::Drain { term, .. } => {
                 assert!(self.acting == Some(term) || self.stopping.contains(&term));
                 if self.acting.take().is_some() {
                     self.stopping.push(term);

@@ -165,6 +165,7 @@ pub(super) fn of_event(event: &Event) -> Option<String> {
         Event::HandoverBegun { to: None, reason } => {
             format!("begins to hand over to nobody in particular: {reason}")
         }
+        Event::HandoverCalledOff { why } => format!("calls the handover off: {why}"),
         Event::Alarm(alarm) => format!("ALARM {alarm}"),
     })
 }

@@ -214,7 +214,7 @@ impl Scene {
             ActivityOrder::Start { term, until, .. } => {
                 format!("orders its guard: act in {term:?} until {} ms", ms(until))
             }
-            ActivityOrder::Stop { term, kill } => {
+            ActivityOrder::Stop { term, kill } | ActivityOrder::Drain { term, kill, .. } => {
                 format!("orders its guard: stop {term:?} now, kill at {} ms", ms(kill))
             }
             ActivityOrder::Extend { until, .. } => {

@@ -59,7 +59,7 @@ pub(super) const RUN: CommandSpec = CommandSpec {
     flags: &[
         option("wait", "TIME", "how long to wait for mastership (default: no limit)"),
         switch("no-wait", "exit with 75 at once if this node is not master"),
-        option("grace", "TIME", "kill CMD this long after SIGTERM, if not before"),
+        option("grace", "TIME", "how long CMD may take to end after SIGTERM"),
         switch("restart", "restart CMD when it ends or mastership returns"),
         option("while", "ROLE", "role of this node: master (default) or backup"),
         option("contain", "WHEN", "control group: auto (default) or require"),
@@ -78,6 +78,7 @@ pub(super) const RUN: CommandSpec = CommandSpec {
             all its processes. If none can be created, there is a warning, and the daemon\n\
             finds the remaining processes if both processes of this run are killed at\n\
             once; with --contain=require nothing is run.\n\
+            In a transfer, failback or shutdown the master keeps its lease for --grace.\n\
             With --restart the pauses grow from 0.1 s to 30 s. After five failures in a\n\
             row, each within 10 s of the start, mastership is handed over, and this node\n\
             does not run for election for a minute, later for up to ten. With --while\n\

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::Driver;
-use crate::daemon::core::lease_holders::{HolderId, KillDeadline, Mailbox};
+use crate::daemon::core::lease_holders::{HolderId, KillDeadline, Mailbox, StopTime};
 use crate::protocol::effects::Input;
 use crate::protocol::types::Term;
+use crate::settings::duration;
 use crate::system::clock;
 
 pub(super) type ActingListener = Box<dyn Fn(Term) + Send>;
@@ -33,6 +34,20 @@ impl Driver {
     /// How long killing may take.
     pub fn kill_time(&self) -> Duration {
         self.lock().node.committed().config.timing.kill()
+    }
+
+    /// Sets how long a holder may take to stop in a planned end (R83).
+    pub fn set_stop_time(&self, id: HolderId, stop_time: Option<StopTime>) {
+        self.lock().holders.set_stop_time(id, stop_time);
+    }
+
+    /// What a planned end of this node's mastership is waiting for, for people.
+    pub fn waits_for(&self) -> Option<String> {
+        let (what, limit) = match self.lock().holders.waits_for()? {
+            StopTime::Program(grace) => ("a program of `quorate run`", grace),
+            StopTime::Hooks(limit) => ("hook backup", limit),
+        };
+        Some(format!("{what} (at most {})", duration::show(limit)))
     }
 
     /// A program reports that nothing of it that acted in `term` is alive.

@@ -47,3 +47,18 @@ pub struct HookPolicy {
     /// How long killing may take.
     pub kill_time: Duration,
 }
+
+impl HookPolicy {
+    /// Whether a mastership counts as undone only once `backup` has succeeded.
+    pub fn must_undo(&self) -> bool {
+        self.has_backup && self.on_fail != OnFail::Ignore
+    }
+
+    /// How long `backup` may take with all its retries and the pauses between them, if one run
+    /// takes `timeout` at most.
+    pub fn undo_time(&self, timeout: Duration) -> Duration {
+        // Each run also has to be started, and what it leaves behind to be killed.
+        let runs = (timeout + Duration::from_secs(1)) * (self.retries + 1);
+        runs + (1..=self.retries).map(super::pause).sum::<Duration>()
+    }
+}

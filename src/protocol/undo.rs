@@ -1,0 +1,45 @@
+//! Whether the effects of a mastership are undone (R84).
+//!
+//! *Stopped* means that no process of a term is alive. *Undone* means that what those processes set
+//! up, such as an address or a mount, is gone too. Votes depend on the first only. The second
+//! decides whether a handover may go ahead, and whether the next master has to fence this node.
+
+use crate::protocol::types::Term;
+
+/// What a node may still hold of its last mastership. The term is zero if it is not known.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
+pub enum UndoState {
+    /// Nothing.
+    #[default]
+    Done,
+    /// It acts in that term, or the first attempts to undo it have not ended.
+    Pending(Term),
+    /// Undoing that term failed, or was cut short.
+    Failed(Term),
+}
+
+impl UndoState {
+    /// The term that could not be undone. A node that never was master has none.
+    pub(crate) fn failed_term(self) -> Option<Term> {
+        match self {
+            Self::Failed(term) => Some(term).filter(|term| *term != Term::default()),
+            Self::Done | Self::Pending(_) => None,
+        }
+    }
+}
+
+/// What a node reports about its hooks.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
+pub struct UndoReport {
+    pub state: UndoState,
+    /// Whether it fences a former master that is not undone before it acts itself.
+    pub has_fence: bool,
+}
+
+/// A term that its master has released.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub struct ReleasedTerm {
+    pub term: Term,
+    /// Whether it was undone by then. Releases before 0.7 always claim so.
+    pub is_undone: bool,
+}

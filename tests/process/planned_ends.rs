@@ -1,0 +1,83 @@
+//! Planned ends with real daemons, in which programs and hooks are slow or fail (R83 to R88).
+
+use std::fs;
+
+use rustix::fs::{CWD, Mode, mkfifoat};
+use rustix::process::{Signal, kill_process};
+
+use super::hooked::Hooked;
+use super::looks::eventually;
+
+/// A cluster whose master has run its hook and could hand over; that master, and its term.
+fn led(more: &str) -> (Hooked, String, u64) {
+    let hooked = Hooked::of(3, more);
+    let (master, term) = hooked.cluster.settles();
+    hooked.waits_for(0, &master, "master", "end");
+    (hooked, master, term)
+}
+
+/// F123
+#[test]
+fn a_daemon_that_is_told_to_stop_waits_for_a_backup_that_outlasts_the_stop_time() {
+    let (mut hooked, master, term) = led("");
+    hooked.let_it(&master, "backup", "slower");
+    let seen = hooked.deeds().len();
+    assert_eq!(hooked.cluster.node(&master).end(Signal::TERM), 0);
+    let next = hooked.succeeds(seen, &master);
+    let undone = hooked.waits_for(seen, &master, "backup", "end");
+    assert!(undone < next);
+    assert_eq!(hooked.deeds()[undone].term, term);
+}
+
+/// F124
+#[test]
+fn a_transfer_whose_backup_fails_is_called_off_unless_it_is_forced() {
+    let (mut hooked, master, term) = led("  retries: 1");
+    let other = if master == "alpha" { "bravo" } else { "alpha" };
+    hooked.let_it(&master, "backup", "fails");
+    let seen = hooked.deeds().len();
+    let refused = eventually("the transfer begins", || {
+        let answer = hooked.cluster.node(other).ask(&["transfer", other]);
+        answer.stderr.contains("called off").then_some(answer)
+    });
+    assert!(refused.stderr.contains("--force"), "{}", refused.stderr);
+    let again = hooked.waits_for(seen, &master, "master", "end");
+    let deeds = hooked.deeds();
+    assert!(deeds[again].term > term);
+    assert!(deeds[seen..].iter().all(|deed| deed.node == master), "{deeds:?}");
+
+    hooked.gives_up(&master, &["transfer", other, "--force"]);
+    let next = hooked.waits_for(again, other, "master", "begin");
+    let late = hooked.waits_for(next, &master, "backup", "begin");
+    assert_eq!(hooked.deeds()[late].term, deeds[again].term, "not the next master's token");
+}
+
+/// F124
+#[test]
+fn a_daemon_whose_backup_fails_hands_over_with_an_alarm_everywhere_and_does_not_exit_with_0() {
+    let (mut hooked, master, _) = led("  retries: 0");
+    hooked.let_it(&master, "backup", "fails");
+    let seen = hooked.deeds().len();
+    assert_eq!(hooked.cluster.node(&master).end(Signal::TERM), 75);
+    hooked.succeeds(seen, &master);
+    for node in hooked.cluster.nodes.iter().filter(|node| node.name != master) {
+        eventually("the alarm", || {
+            node.ask(&["events", "--json"]).stdout.contains("alarm-not-undone").then_some(())
+        });
+    }
+}
+
+/// F125. A FIFO that nobody reads stands for the disk.
+#[test]
+fn a_write_of_hooks_json_that_hangs_does_not_delay_backup() {
+    let (mut hooked, master, _) = led("");
+    let state = hooked.cluster.node(&master).state();
+    eventually("the master's record is written", || {
+        fs::read_to_string(state.join("hooks.json")).ok()?.contains("\"master\"").then_some(())
+    });
+    mkfifoat(CWD, state.join("hooks.json.unfinished"), Mode::RWXU).unwrap();
+    let seen = hooked.deeds().len();
+    kill_process(hooked.guard_of(&master), Signal::KILL).unwrap();
+    hooked.succeeds(seen, &master);
+    hooked.never_interleaved();
+}
