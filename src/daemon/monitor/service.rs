@@ -157,7 +157,11 @@ impl Monitor {
 
     /// Cluster time, and this machine's monotonic time (M14).
     pub fn now(&self) -> Now {
-        self.clock().read(machine_time())
+        let mut clock = self.clock();
+        let machine = machine_time();
+        let now = clock.read(machine);
+        self.probe_context.correct_clock(machine.wall, now.wall);
+        now
     }
 
     /// Whether this node knows enough clocks to judge by cluster time.

@@ -4,6 +4,8 @@ use std::io::{self, Write};
 use std::net::TcpStream;
 use std::thread;
 
+use quorate::monitor::time::WallTime;
+
 use super::nginx::Nginx;
 use super::{node, probe_on, request, server};
 use crate::process::command::must;
@@ -26,6 +28,17 @@ fn a_certificate_needs_a_trusted_issuer_the_right_name_and_time_left() {
     probe_on(&machine, &nginx.fill("tls: @tls")).error("install the package ca-certificates");
     machine.bundles.push(nginx.home.path().join("ca"));
     probe_on(&machine, &nginx.fill("tls: @tls")).up("");
+}
+
+#[test]
+fn a_certificate_is_judged_by_cluster_time() {
+    let Some(nginx) = Nginx::start() else { return };
+    let mut machine = node("");
+    machine.bundles = vec![nginx.home.path().join("ca")];
+    machine.correct_clock(WallTime(0), WallTime(100 * 365 * 86_400_000));
+    for keys in ["tls: @tls", "tls: @tls, insecure: true"] {
+        probe_on(&machine, &nginx.fill(keys)).down("expired at 2081-02-03");
+    }
 }
 
 #[test]

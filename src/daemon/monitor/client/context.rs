@@ -3,6 +3,7 @@
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -12,11 +13,13 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 
 use super::ClientError;
+use crate::monitor::time::WallTime;
 use crate::settings::monitoring::CommandPolicy;
 use crate::settings::monitoring::secret::Secret;
 use crate::settings::node::NodeSettings;
 use crate::supervisor::child_limits::ChildLimits;
 use crate::supervisor::oneshot::UnreapedGroup;
+use crate::system::clock;
 use crate::system::poll::Deadline;
 
 /// Largest file that the document may name: enough for a bundle of certificates.
@@ -43,6 +46,8 @@ pub struct ProbeContext {
     /// Commands that were killed, and have not ended yet.
     pub(super) unreaped: Mutex<Vec<(Vec<String>, UnreapedGroup)>>,
     roots: Mutex<Option<(Deadline, Arc<RootCertStore>)>>,
+    /// Cluster time minus this machine's time of day, in milliseconds.
+    clock_correction_ms: AtomicI64,
 }
 
 impl ProbeContext {
@@ -57,7 +62,19 @@ impl ProbeContext {
             limits,
             unreaped: Mutex::default(),
             roots: Mutex::default(),
+            clock_correction_ms: AtomicI64::new(0),
         }
+    }
+
+    /// Cluster time, by which certificates are judged and messages are dated (M14).
+    pub fn now(&self) -> WallTime {
+        let machine_ms = clock::read().wall_ns / 1_000_000;
+        WallTime(machine_ms.saturating_add_signed(self.clock_correction_ms.load(Relaxed)))
+    }
+
+    /// It is `cluster` time when this machine's clock shows `machine`.
+    pub fn correct_clock(&self, machine: WallTime, cluster: WallTime) {
+        self.clock_correction_ms.store(cluster.0.wrapping_sub(machine.0).cast_signed(), Relaxed);
     }
 
     /// The value of a secret; of a file, without a byte-order mark and the last line end.

@@ -1,6 +1,7 @@
 //! TLS 1.2 and 1.3 with servers that are not quorate: whom to trust, and errors in plain words.
 
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor, verify_server_name};
@@ -23,7 +24,9 @@ pub(super) fn connection(
     let unusable = |error: Error| ClientError::local(format!("cannot set up TLS: {error}"));
     let provider = rustls::crypto::ring::default_provider();
     let algorithms = provider.signature_verification_algorithms;
-    let verifier = ServerVerifier { trust: trust(client)?, algorithms, chain: OnceLock::new() };
+    let now = UnixTime::since_unix_epoch(Duration::from_millis(client.context.now().0));
+    let verifier =
+        ServerVerifier { trust: trust(client)?, now, algorithms, chain: OnceLock::new() };
     let verifier = Arc::new(verifier);
     let builder = ClientConfig::builder_with_provider(provider.into())
         .with_safe_default_protocol_versions()
@@ -76,6 +79,8 @@ fn trust(Client { context, transport, .. }: Client<'_>) -> Result<Trust, ClientE
 #[derive(Debug)]
 pub(super) struct ServerVerifier {
     trust: Trust,
+    /// Cluster time: this machine's clock may be wrong (M14).
+    now: UnixTime,
     algorithms: WebPkiSupportedAlgorithms,
     chain: OnceLock<Vec<Vec<u8>>>,
 }
@@ -106,12 +111,13 @@ impl ServerCertVerifier for ServerVerifier {
         others: &[CertificateDer<'_>],
         name: &ServerName<'_>,
         _ocsp: &[u8],
-        now: UnixTime,
+        _machine_time: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         self.chain.get_or_init(|| [own].into_iter().chain(others).map(|it| it.to_vec()).collect());
         match &self.trust {
             Trust::Roots(roots) => {
                 let (own, algorithms) = (ParsedCertificate::try_from(own)?, self.algorithms.all);
+                let now = self.now;
                 verify_server_cert_signed_by_trust_anchor(&own, roots, others, now, algorithms)?;
                 verify_server_name(&own, name)?;
             }

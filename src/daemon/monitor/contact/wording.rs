@@ -55,7 +55,7 @@ impl<'a> Wording<'a> {
             message.notices.iter().map(|notice| (notice.incident.number, notice)).collect();
         let mut latest: Vec<_> = last.into_values().collect();
         latest.sort_by_cached_key(|it| (VERBS.iter().position(|own| *own == verb(it)), name(it)));
-        let now = WallTime(clock::read().wall_ns / 1_000_000);
+        let now = context.probes.now();
         Self { contact, message, context, now, latest }
     }
 

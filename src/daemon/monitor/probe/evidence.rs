@@ -7,8 +7,8 @@ use crate::daemon::monitor::client::redact::redact;
 use crate::daemon::monitor::client::stream::ConnectionTrace;
 use crate::daemon::monitor::client::{ClientError, certificate};
 use crate::monitor::observation::{DETAIL_BYTES_MAX, Measurement, shortened};
+use crate::monitor::time::WallTime;
 use crate::settings::monitoring::Probe;
-use crate::system::clock;
 
 /// How much of an answer is quoted.
 const QUOTE_BYTES_MAX: usize = 600;
@@ -106,12 +106,16 @@ impl<'a> Evidence<'a> {
 
     /// Applies `expires_in` to the server's own certificate. The others that it sends may belong
     /// to a chain that clients no longer use.
-    pub(super) fn judge_expiry(&self, trace: &ConnectionTrace) -> Result<(), ClientError> {
+    pub(super) fn judge_expiry(
+        &self,
+        trace: &ConnectionTrace,
+        now: WallTime,
+    ) -> Result<(), ClientError> {
         let (Some(least), Some(_)) = (self.probe.expires_in, trace.version) else { return Ok(()) };
         let unreadable = || ClientError::remote("the certificate has no valid expiry date");
         let expiry = *trace.expiries.first().ok_or_else(unreadable)?;
         let date = certificate::date(expiry);
-        Err(ClientError::remote(match expiry.checked_sub(clock::read().wall_ns / 1_000_000_000) {
+        Err(ClientError::remote(match expiry.checked_sub(now.0 / 1000) {
             Some(left_s) if left_s >= least.as_secs() => return Ok(()),
             Some(..172_800) => format!("the certificate expires soon, at {date}"),
             Some(left_s) => {

@@ -137,7 +137,7 @@ fn exchange(
     evidence.measure("probe_http_uncompressed_body_length", response.body.len() as f64);
     evidence.measure("probe_http_version", if response.minor_version == 0 { 1.0 } else { 1.1 });
     evidence.transcript.push(format!("< HTTP/1.{} {}", response.minor_version, response.status));
-    evidence.judge_expiry(&trace)?;
+    evidence.judge_expiry(&trace, client.context.now())?;
     Ok(response)
 }
 

@@ -16,7 +16,7 @@ pub(super) fn probe(client: Client<'_>, to: &TcpProbe, evidence: &mut Evidence<'
     let secured = secure(&mut stream, to, evidence);
     evidence.connection(&stream.trace);
     secured?;
-    evidence.judge_expiry(&stream.trace)?;
+    evidence.judge_expiry(&stream.trace, client.context.now())?;
     if let Some(text) = send {
         evidence.hide_words(&text);
         evidence.transcript.push(format!("> {} bytes", text.len()));
