@@ -118,7 +118,12 @@ impl MonitorLoop<'_> {
             self.mastership.iter_mut().for_each(|it| it.reconfigure(&before, &self.committed));
         }
         if !Arc::ptr_eq(&before, &self.committed) {
-            let events = events::of_change(&before.shown.record, &self.committed.shown.record);
+            // With the same names in both, a rename is no event.
+            let (mut old, config) = (Arc::clone(&before.shown.record), self.committed.config());
+            if !old.follows(config) {
+                Arc::make_mut(&mut old).follow_edits(config, self.monitor.now().wall);
+            }
+            let events = events::of_change(&old, &self.committed.shown.record);
             events.into_iter().for_each(|event| driver.report_event(event));
             sending::follow(self.monitor, &before, &self.committed);
             self.prober.hurry_dissent(&before, &self.committed, self.monitor.now());

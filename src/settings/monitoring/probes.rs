@@ -19,7 +19,7 @@ pub(super) const REDIRECTS_MAX: u64 = 10;
 /// `expires_in` of a `tls` check that has none.
 const EXPIRES_IN_DEFAULT: Duration = Duration::from_secs(14 * 86_400);
 
-const ANY: &str = "name group public paused notify needs";
+const ANY: &str = "name was group public paused notify needs";
 const PROBED: &str = "every timeout confirm fails rises on each alert_partly expect";
 const NETWORK: &str = "family resolvers";
 const TLS: &str = "sni ca pin insecure client_cert client_key expires_in";
