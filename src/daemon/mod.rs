@@ -64,6 +64,7 @@
 //! |---|---|---|
 //! | `monitor` | starts probes; on the master, judges and commits | a result, the next probe |
 //! | `uptime` | counts the verdicts for the uptime history | 1 s |
+//! | `quorum` | alerts while this node has no master, and passes that on to the next one | 1 s |
 //! | `uptime-sync` | fills gaps in that history from other nodes, and writes it | a gap, 15 min |
 //! | `probe` | runs one probe, at most 256 at a time | its target, at most `timeout` |
 //! | `alert` | sends one message, one at a time for each contact | the provider |

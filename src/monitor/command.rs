@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 use crate::monitor::beats::Beats;
 use crate::monitor::config::{CheckMode, MonitorConfig, Name};
 use crate::monitor::observation::{REASON_BYTES_MAX, one_line};
-use crate::monitor::outcome;
-use crate::monitor::record::{Note, Record, Silence, Subject, SubjectState};
+use crate::monitor::record::{Incident, Note, Record, Silence, Subject, SubjectState};
 use crate::monitor::time::Now;
+use crate::monitor::{outcome, quorum};
 
 /// How many notes are kept.
 pub const NOTES_MAX: usize = 30;
@@ -31,16 +31,16 @@ pub enum MonitorCommand {
         /// Why it failed, if it did.
         failure: Option<String>,
     },
-    /// Stop reminders and escalation for the open incidents of a check or a contact (N5).
+    /// Stop reminders and escalation for the open incidents of a check, voter or contact (N5).
     Acknowledge {
-        /// The check or contact.
+        /// The check, voter or contact.
         name: Name,
         /// Who asks.
         by: String,
     },
     /// Send nothing about a check for a while (N5).
     Silence {
-        /// The check; none for all checks.
+        /// The check or voter; none for everything.
         check: Option<Name>,
         /// For how long, in milliseconds. Zero ends the silence; without a check, all silences.
         for_ms: u64,
@@ -58,6 +58,8 @@ pub enum MonitorCommand {
     RemoveNote(u64),
     /// A test message has reached this contact.
     ContactWorks(Name),
+    /// A voter has a master again, and passes on what it has reported without one (M10).
+    AdoptOutage(Box<Incident>),
 }
 
 /// Why a command changes nothing.
@@ -95,11 +97,16 @@ impl MonitorCommand {
             Self::Beat { check, .. } if matches!(find(check)?.mode, CheckMode::Beat(_)) => Ok(()),
             Self::Beat { check, .. } => Err(CommandRefusal::NotABeat(check.clone())),
             Self::Acknowledge { name, .. } if config.contacts.contains_key(name) => Ok(()),
+            Self::Acknowledge { name, .. } | Self::Silence { check: Some(name), .. }
+                if config.can_silence(name) =>
+            {
+                Ok(())
+            }
             Self::Acknowledge { name, .. } => find(name).map(drop),
             Self::Silence { check, .. } | Self::AddNote { check, .. } => {
                 check.iter().try_for_each(|name| find(name).map(drop))
             }
-            Self::RemoveNote(_) | Self::ContactWorks(_) => Ok(()),
+            Self::RemoveNote(_) | Self::ContactWorks(_) | Self::AdoptOutage(_) => Ok(()),
         }
     }
 
@@ -118,9 +125,8 @@ impl MonitorCommand {
                 beats.arrive((&check, state), failure.as_deref().map(line), moment);
             }
             Self::Acknowledge { name, by } => {
-                let is_meant = |it: &Subject| it.check() == Some(&name) || it.is_contact(&name);
                 let open = record.incidents.iter_mut().filter(|it| it.ended.is_none());
-                let mut open = open.filter(|incident| is_meant(&incident.subject)).peekable();
+                let mut open = open.filter(|incident| incident.subject.is_named(&name)).peekable();
                 open.peek().ok_or_else(|| CommandRefusal::NoIncident(name.clone()))?;
                 for incident in open {
                     incident.acknowledged.get_or_insert((line(&by), now));
@@ -141,6 +147,7 @@ impl MonitorCommand {
             }
             Self::RemoveNote(number) => record.notes.retain(|note| note.number != number),
             Self::ContactWorks(contact) => outcome::note_test(record, &contact, now),
+            Self::AdoptOutage(incident) => quorum::adopt(record, *incident, now),
         }
         Ok(())
     }

@@ -29,9 +29,23 @@ pub struct MonitorConfig {
     pub watch: WatchPolicy,
 }
 
+impl MonitorConfig {
+    /// Whether there is anything to judge and record.
+    pub fn keeps_record(&self) -> bool {
+        !self.checks.is_empty() || self.watch.covers_cluster()
+    }
+
+    /// Whether a silence may name it: a check or a voter.
+    pub fn can_silence(&self, name: &Name) -> bool {
+        self.checks.contains_key(name) || self.watch.voters.contains(name)
+    }
+}
+
 /// What the monitor reports about itself, and after how long (M8-M11). `None` turns a report off.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct WatchPolicy {
+    /// The voters and witnesses.
+    pub voters: Vec<Name>,
     /// The contacts for nodes, failovers and the quorum.
     pub notify: Vec<Name>,
     /// How long a voter may be silent.
@@ -47,6 +61,7 @@ pub struct WatchPolicy {
 
 impl WatchPolicy {
     pub const OFF: Self = Self {
+        voters: Vec::new(),
         notify: Vec::new(),
         nodes: None,
         quorum: None,
@@ -59,6 +74,12 @@ impl WatchPolicy {
     pub fn new(notify: Vec<Name>) -> Self {
         let [nodes, quorum] = [30, 120].map(|seconds| Some(Duration::from_secs(seconds)));
         Self { notify, nodes, quorum, checks: Some(3), ..Self::OFF }
+    }
+
+    /// Whether anything is reported about nodes, failovers or the quorum.
+    pub fn covers_cluster(&self) -> bool {
+        !self.notify.is_empty()
+            && (self.nodes.is_some() || self.quorum.is_some() || self.reports_failovers)
     }
 }
 

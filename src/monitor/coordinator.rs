@@ -13,7 +13,9 @@ use crate::monitor::message::{ContactMessage, Receipt};
 use crate::monitor::mutant::{MonitorRule, keeps};
 use crate::monitor::record::{Record, SendAttempt};
 use crate::monitor::reports::ReportTable;
+use crate::monitor::roster::Roster;
 use crate::monitor::time::{LocalTime, Now};
+use crate::monitor::voters::VoterTracker;
 use crate::monitor::{delivery, notify, outcome};
 
 /// A master whose changes have not been committed for this long cannot alert.
@@ -31,6 +33,7 @@ pub struct Coordinator {
     /// Since when proposals have not been committed.
     waiting_since: Option<LocalTime>,
     tracker: IncidentTracker,
+    voter_tracker: VoterTracker,
     dispatcher: Dispatcher,
     voters: Vec<Name>,
     /// Whether there are contacts, and all of them are failing.
@@ -56,6 +59,7 @@ impl Coordinator {
             tracker: IncidentTracker::new(now),
             voters: Vec::new(),
             is_mute: false,
+            voter_tracker: VoterTracker::new(now),
             next_heartbeat: now.local,
         }
     }
@@ -64,6 +68,11 @@ impl Coordinator {
     #[must_use]
     pub fn term(&self) -> u64 {
         self.term
+    }
+
+    /// Takes what this node knows of the voters, for the next steps.
+    pub fn observe(&mut self, roster: &Roster) {
+        self.voter_tracker.roster.clone_from(roster);
     }
 
     /// Sets the nodes that may be asked to send (N8).
@@ -94,17 +103,19 @@ impl Coordinator {
         let record = &mut self.draft;
         record.limit_times(now.wall);
         let exists = |check: &Option<Name>| check.iter().all(|it| config.checks.contains_key(it));
-        record.silences.retain(|silence| now.wall < silence.until && exists(&silence.check));
+        let is_known = |name: &Option<Name>| name.iter().all(|it| config.can_silence(it));
+        record.silences.retain(|silence| now.wall < silence.until && is_known(&silence.check));
         record.notes.retain(|note| exists(&note.check));
         delivery::follow_config(record, config);
-        self.tracker.judge(record, (config, reports), now);
+        self.voter_tracker.judge(record, config, windows, now);
+        self.tracker.judge(record, (config, reports), (&self.voter_tracker.roster, windows), now);
         notify::add_recipients(record, config, windows, now.wall);
         self.dispatcher.follow_voters(&self.voters, reports, now);
         self.dispatcher.step(record, (config, windows), now);
         let mut active = config.contacts.iter().filter(|(_, it)| !it.is_paused).peekable();
         self.is_mute = active.peek().is_some() && active.all(|(name, _)| record.is_failing(name));
         notify::prune(record, config);
-        if config.checks.is_empty() && record.incidents.is_empty() {
+        if !config.keeps_record() && record.incidents.is_empty() {
             *record = Record::default();
         }
     }
@@ -126,6 +137,7 @@ impl Coordinator {
         now: Now,
     ) -> Result<(), CommandRefusal> {
         command.validate(config)?;
+        self.voter_tracker.note_vacancy(&mut self.draft, config, now);
         self.follow_edits(config, now);
         command.apply(&mut self.draft, &mut self.tracker.beats, now)
     }

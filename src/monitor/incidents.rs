@@ -1,7 +1,7 @@
 //! From verdicts to incidents: when one begins and when it ends, with dependencies and flapping
 //! (M4, M5).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::slice;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,9 +10,12 @@ use crate::monitor::beats::Beats;
 use crate::monitor::config::{CheckMode, CheckPolicy, MonitorConfig, Name};
 use crate::monitor::identity::{Renames, rename_keys};
 use crate::monitor::mutant::{MonitorRule, keeps};
+use crate::monitor::notify;
 use crate::monitor::record::{CheckState, Incident, OPEN_MAX, Record, Subject, SubjectState};
 use crate::monitor::reports::{NodeReport, ReportTable};
+use crate::monitor::roster::Roster;
 use crate::monitor::time::{LocalTime, Now, WallTime};
+use crate::monitor::unwatched::{self, UnseenTargets};
 use crate::monitor::verdict::{CheckVerdict, Evidence};
 
 /// More changes than this within [`FLAP_INTERVALS`] are flapping (M5).
@@ -28,16 +31,23 @@ pub(super) struct IncidentTracker {
     took_over: LocalTime,
     /// When this master last decided that a subject went down, came up, or is unreachable.
     decided: BTreeMap<Subject, LocalTime>,
+    unseen: UnseenTargets,
     pub(super) beats: Beats,
 }
 
 impl IncidentTracker {
     pub(super) fn new(now: Now) -> Self {
-        Self { took_over: now.local, decided: BTreeMap::new(), beats: Beats::new(now) }
+        Self {
+            took_over: now.local,
+            decided: BTreeMap::new(),
+            unseen: UnseenTargets::default(),
+            beats: Beats::new(now),
+        }
     }
 
     pub(super) fn rename(&mut self, renames: &Renames) {
         rename_keys(&mut self.decided, |old| Some(renames.of(old)).filter(|new| new != old));
+        self.unseen.rename(renames);
         self.beats.rename(renames);
     }
 
@@ -46,6 +56,7 @@ impl IncidentTracker {
         &mut self,
         record: &mut Record,
         (config, reports): (&MonitorConfig, &ReportTable),
+        (roster, windows): (&Roster, &BTreeSet<Name>),
         now: Now,
     ) {
         self.withdraw(record, config, now.wall);
@@ -62,9 +73,32 @@ impl IncidentTracker {
         checks.sort_unstable_by_key(|(name, check)| (check.needs.len(), *name));
         for (name, check) in checks {
             for subject in Subject::all_of(name, check) {
-                let found = open.binary_search_by(|(other, _)| other.cmp(&subject));
-                let incident = found.ok().map(|found| open[found].1);
+                let find = |subject: &Subject| {
+                    let found = open.binary_search_by(|(other, _)| other.cmp(subject));
+                    found.ok().map(|found| open[found].1)
+                };
+                let incident = find(&subject);
                 let failures = self.decide(record, &evidence, (&subject, check, incident), now);
+                let node = subject.node().cloned();
+                let monitoring = Subject::Unwatched(name.clone(), node.clone());
+                match (find(&monitoring), unwatched::is_unwatched(record, &subject)) {
+                    (Some(index), false) => record.incidents[index].ended = Some(now.wall),
+                    (None, true) if room > 0 => {
+                        let is_silenced =
+                            |node: &Name| notify::is_name_silenced(record, node, windows, now.wall);
+                        let (known, judged) = ((&*record, &evidence, roster), (&subject, check));
+                        let is_explained = is_blocked(record, check, &node)
+                            || unwatched::are_nodes_away(known, judged, is_silenced, now);
+                        let reason =
+                            self.unseen.overdue((record, &evidence), judged, is_explained, now);
+                        if let Some(reason) = reason {
+                            room -= 1;
+                            let since = record.states[&subject].since;
+                            begin(record, monitoring, reason, now.wall).since = since;
+                        }
+                    }
+                    (Some(_), true) | (None, _) => {}
+                }
                 let state = &record.states[&subject];
                 if let Some(index) = incident {
                     continue_incident(&mut record.incidents[index], state, check, now.wall);
@@ -94,6 +128,7 @@ impl IncidentTracker {
         if check.is_paused != (state.state == CheckState::Paused) {
             *state = new(first);
         }
+        let mut is_unseen = false;
         let (verdict, failures, is_seen_down) = match check.mode {
             _ if check.is_paused => return Vec::new(),
             CheckMode::Beat(limit) => {
@@ -105,6 +140,7 @@ impl IncidentTracker {
                 let decided = self.decided.get(subject).copied().unwrap_or(self.took_over);
                 let witnesses = incident.map_or(&[][..], |index| &record.incidents[index].seen_by);
                 let (tally, failures) = evidence.tally((name, check), nodes, (decided, witnesses));
+                is_unseen = self.unseen.count((subject, check), &tally, now.local);
                 let verdict = if state.is_failing {
                     tally.verdict_if_down(check)
                 } else {
@@ -123,6 +159,16 @@ impl IncidentTracker {
             CheckVerdict::Down => (CheckState::Down, true),
             CheckVerdict::Unknown => (CheckState::Unknown, state.is_failing),
             CheckVerdict::Undecided => (state.state, state.is_failing),
+        };
+        let shown = match shown {
+            CheckState::Partly if is_unseen && is_failing => CheckState::Down,
+            CheckState::Up | CheckState::Partly if is_unseen => CheckState::Unknown,
+            CheckState::Up
+            | CheckState::Partly
+            | CheckState::Down
+            | CheckState::Unreachable
+            | CheckState::Paused
+            | CheckState::Unknown => shown,
         };
         if is_failing != state.is_failing || is_blocked && !is_failing {
             self.decided.insert(subject.clone(), now.local);
@@ -143,7 +189,10 @@ impl IncidentTracker {
     fn withdraw(&mut self, record: &mut Record, config: &MonitorConfig, now: WallTime) {
         let is_paused = |subject: &Subject| match subject {
             Subject::Contact(name) => config.contacts.get(name).map(|it| it.is_paused),
-            Subject::Node(_) => config.watch.nodes.map(|_| false),
+            Subject::Node(name) => (config.watch.nodes.is_some()
+                && config.watch.voters.contains(name))
+            .then_some(false),
+            Subject::Unwatched(..) if config.watch.checks.is_none() => None,
             Subject::Failover | Subject::Quorum(_) => Some(false),
             Subject::Check(name, node) | Subject::Unwatched(name, node) => {
                 let check = config.checks.get(name)?;
@@ -156,6 +205,7 @@ impl IncidentTracker {
         if self.decided.len() > record.states.len() {
             self.decided.retain(|subject, _| record.states.contains_key(subject));
         }
+        self.unseen.retain(|subject| is_paused(subject) == Some(false));
         self.beats.retain(|name| config.checks.contains_key(name));
         for incident in &mut record.incidents {
             if incident.ended.is_none() && is_paused(&incident.subject) != Some(false) {

@@ -17,7 +17,7 @@
 //! | check | an entry of `checks` in cluster.yaml |
 //! | probe | one attempt of one node to reach the target of a check |
 //! | observation | what a node reports about a check, once it has confirmed it |
-//! | subject | what can be down: a check, a check on one node, or a contact |
+//! | subject | what can be down: a check, a contact, a voter, the quorum, a check's monitoring |
 //! | incident | one outage of one subject |
 //! | contact | a recipient of messages |
 //! | notice | what a contact is told about one incident: down, still down, or up |
@@ -38,9 +38,13 @@ pub mod schedule;
 pub mod reports;
 pub mod clock;
 pub mod currency;
+pub mod roster;
+pub mod quorum;
 // on the master
 pub mod verdict;
 mod incidents;
+mod unwatched;
+pub mod voters;
 mod beats;
 mod notify;
 pub mod delivery;

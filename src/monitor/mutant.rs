@@ -34,6 +34,38 @@ pub enum MonitorRule {
     TakeOver,
     /// M7: only probes that began after the last decision can reverse it.
     FreshReports,
+    /// M8: a voter that stays silent is an incident.
+    SilentVoter,
+    /// M8: a voter that was stopped gets the time of a reboot.
+    CleanStop,
+    /// M8, M10: after a boot, the other machines get that time too.
+    Boot,
+    /// M8: a voter on standby, or during maintenance, is no incident.
+    Standby,
+    /// M8: a change of master is reported on request.
+    Failovers,
+    /// M9: the monitor reports nothing about itself until all voters are upgraded.
+    UpgradeFirst,
+    /// M9: it goes on doing so while the release of a voter is not known.
+    UpgradeIsRecorded,
+    /// M10: voters without a master say so.
+    NoQuorum,
+    /// M10: the voters of one side share their alert.
+    OncePerSide,
+    /// M10: an alert is remembered across restarts.
+    QuorumMemory,
+    /// M10: an alert from before the last master does not stand for a later outage.
+    StaleAlert,
+    /// M10: a side that has lost a voter with its alert sends a new one.
+    SideChanges,
+    /// M10: a master records for how long there was none.
+    Vacancies,
+    /// M11: a check that stays without a verdict is an incident.
+    UnwatchedCheck,
+    /// M11: it is none if a dependency or a silent voter explains it.
+    OneCause,
+    /// M12: a target that no node sees up is not shown as up.
+    UnseenIsNotUp,
     /// M13: a record that the master has not confirmed lately is not shown.
     OldIsUnknown,
     /// M13: only seconds whose record the master has confirmed count as uptime.

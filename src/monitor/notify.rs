@@ -21,8 +21,18 @@ pub(super) fn is_silenced(
     windows: &BTreeSet<Name>,
     now: WallTime,
 ) -> bool {
-    let is_covered = |name: &str| windows.contains(name) || record.silence_of(name, now).is_some();
-    incident.subject.silence_name().is_some_and(is_covered) && keeps(MonitorRule::Silences)
+    incident.subject.silence_name().is_some_and(|name| is_name_silenced(record, name, windows, now))
+}
+
+/// Whether a silence or a maintenance window covers the check or voter of that name.
+pub(super) fn is_name_silenced(
+    record: &Record,
+    name: &str,
+    windows: &BTreeSet<Name>,
+    now: WallTime,
+) -> bool {
+    (windows.contains(name) || record.silence_of(name, now).is_some())
+        && keeps(MonitorRule::Silences)
 }
 
 /// Adds the contacts whose time has come to each open incident. From then on they get its beginning
@@ -136,7 +146,7 @@ fn is_acknowledged(incident: &Incident) -> bool {
 /// undelivered ones if there are too many. Those are counted as given up.
 pub(super) fn prune(record: &mut Record, config: &MonitorConfig) {
     let Record { incidents, contacts, .. } = record;
-    let kept_max = if config.checks.is_empty() { 0 } else { ENDED_KEPT };
+    let kept_max = if config.keeps_record() { ENDED_KEPT } else { 0 };
     if incidents.len() <= kept_max {
         return;
     }

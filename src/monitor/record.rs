@@ -14,6 +14,7 @@ use crate::monitor::config::{CheckMode, CheckPolicy, MonitorConfig, Name};
 use crate::monitor::identity::{ByEntry, EntryIdentity, FirstNames};
 use crate::monitor::message::SendFailure;
 use crate::monitor::time::WallTime;
+use crate::monitor::voters::WatchRecord;
 
 /// Most open incidents. A further one is opened when there is room.
 pub const OPEN_MAX: usize = 1000;
@@ -47,6 +48,8 @@ pub struct Record {
     pub notes: Vec<Note>,
     /// The nodes whose own network is down (M3).
     pub isolated: Vec<Name>,
+    #[serde(skip_serializing_if = "WatchRecord::is_empty")]
+    pub watch: WatchRecord,
 }
 
 /// What can be down.
@@ -84,6 +87,14 @@ impl Subject {
         }
     }
 
+    /// The node of its check, if each has a state of its own.
+    pub fn node(&self) -> Option<&Name> {
+        match self {
+            Self::Check(_, node) | Self::Unwatched(_, node) => node.as_ref(),
+            Self::Contact(_) | Self::Node(_) | Self::Failover | Self::Quorum(_) => None,
+        }
+    }
+
     /// The contacts that cluster.yaml names for it; none for a contact, which concerns the others.
     pub fn contacts<'a>(&self, config: &'a MonitorConfig) -> Option<&'a [Name]> {
         match self {
@@ -102,6 +113,11 @@ impl Subject {
             Self::Failover | Self::Quorum(_) => Some(WHOLE_CLUSTER),
             Self::Contact(_) => None,
         }
+    }
+
+    /// Whether `quorate ack NAME` means it.
+    pub fn is_named(&self, name: &Name) -> bool {
+        self.silence_name() == Some(name) || self.is_contact(name)
     }
 
     /// Whether it is the contact of that name.
@@ -495,7 +511,7 @@ pub struct FailureStreak {
 /// A time without messages about a check (N5).
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Silence {
-    /// The check; none for all checks.
+    /// The check or voter; none for everything.
     pub check: Option<Name>,
     /// When it ends.
     pub until: WallTime,
@@ -599,6 +615,7 @@ impl Record {
             visit(&mut state.since);
             state.changes.iter_mut().chain(&mut state.beat).for_each(&mut visit);
         }
+        self.watch.times_mut().for_each(&mut visit);
         for incident in &mut self.incidents {
             visit(&mut incident.since);
             incident.ended.iter_mut().for_each(&mut visit);

@@ -39,7 +39,7 @@ milliseconds! {
     WallTime
 }
 milliseconds! {
-    /// Milliseconds on one machine's monotonic clock. For schedules and the age of reports.
+    /// Milliseconds since one machine booted; monotonic. For schedules and the age of reports.
     LocalTime
 }
 
@@ -50,6 +50,23 @@ pub struct Now {
     pub wall: WallTime,
     /// The monotonic clock.
     pub local: LocalTime,
+}
+
+impl Now {
+    /// The time of day at `earlier`.
+    pub(super) fn wall_at(self, earlier: LocalTime) -> WallTime {
+        self.wall.before(self.local.since(earlier))
+    }
+
+    /// The time since this machine booted.
+    pub(super) fn uptime(self) -> Duration {
+        self.local.since(LocalTime(0))
+    }
+}
+
+/// `span` in whole seconds, such as `2m 5s`.
+pub(super) fn in_words(span: Duration) -> String {
+    humantime::format_duration(Duration::from_secs(span.as_secs().max(1))).to_string()
 }
 
 /// `span` in whole milliseconds.

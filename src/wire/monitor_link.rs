@@ -10,6 +10,7 @@ use crate::monitor::config::Name;
 use crate::monitor::dispatch::PermitRequest;
 use crate::monitor::message::Receipt;
 use crate::monitor::observation::ProbeResult;
+use crate::monitor::quorum::QuorumAlert;
 use crate::monitor::reports::ObservationBatch;
 use crate::protocol::types::{Position, Term};
 use crate::wire::codec::{WireError, quoted};
@@ -40,6 +41,10 @@ pub enum LinkRequest {
     Forward(MonitorCommand),
     /// The bytes are a question for the uptime history.
     History,
+    /// Its daemon was told to stop, and is about to exit.
+    Stopping,
+    /// It has no master, and this alert about that.
+    Quorum(QuorumAlert),
     /// For the master of `term`: may the caller write to a provider, for this attempt or for an
     /// errand (N9)?
     Permit { term: Term, attempt: Option<PermitRequest> },
@@ -73,6 +78,10 @@ pub enum LinkAnswer {
     Permit { for_ms: u64 },
     /// The errand has succeeded.
     Done,
+    /// The stop is noted.
+    Noted,
+    /// The alert that the receiver has now.
+    Quorum(Option<QuorumAlert>),
     /// It cannot be done, for this reason.
     Refused(String),
     /// It cannot be done now, for this reason.

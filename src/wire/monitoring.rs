@@ -276,10 +276,13 @@ pub struct ActionReport {
 pub struct MonitoringReport {
     /// The number of checks in each state, in words, such as `1 down, 12 up`.
     pub states: String,
-    /// The number of checks that are down and of contacts that fail; 0 without a master.
+    /// The number of checks that are down, failing contacts and silent voters; 0 without a master.
     pub down: usize,
-    /// The first five of them: `CHECK`, `CHECK on NODE` or `contact CONTACT`.
+    /// The first five of them: `CHECK`, `CHECK on NODE`, `contact CONTACT` or `node NODE`.
     pub down_names: Vec<String>,
+    /// Why an outage could go unnoticed or unreported now, if it could.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub blind_spot: Option<String>,
 }
 
 /// Something that keeps a node from probing or alerting.

@@ -36,17 +36,24 @@ struct ShopState {
 impl Shop {
     /// Starts to serve, and adds check and contact to the cluster of `node`.
     pub(super) fn watched_by(node: &Node) -> Self {
+        Self::told_by(node, |url| {
+            format!("checks:\n  - {{name: läden, http: \"{url}/\", every: 1s, confirm: 200ms}}\n")
+        })
+    }
+
+    /// Starts to serve, and adds the contact and what `lines` makes of the shop's URL.
+    pub(super) fn told_by(node: &Node, lines: impl FnOnce(&str) -> String) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         let shop = Self { url, state: Arc::default() };
         let state = Arc::clone(&shop.state);
         spawn("shop", move || listener.incoming().flatten().for_each(|it| _ = serve(it, &state)))
             .unwrap();
-        let url = &shop.url;
+        let (url, lines) = (&shop.url, lines(&shop.url));
         edit(node, |text| {
             format!(
-                "{text}checks:\n  - {{name: läden, http: \"{url}/\", every: 1s, confirm: 200ms}}\n\
-                 contacts:\n  - {{name: hook, webhook: \"{url}/hook\"}}\nnotify: [hook]\n"
+                "{text}{lines}contacts:\n  - {{name: hook, webhook: \"{url}/hook\"}}\n\
+                 notify: [hook]\n"
             )
         });
         shop

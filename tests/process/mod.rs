@@ -85,6 +85,7 @@ mod runs_many;
 mod runs_ready;
 mod runs_uncontained;
 mod screen;
+mod self_watch;
 mod service_files;
 mod stalls;
 mod storage;

@@ -49,7 +49,10 @@ fn effect(socket: &ResolvedPath, command: &MonitorCommand) -> Result<String, Com
         }
         MonitorCommand::Silence { check, for_ms, .. } => {
             let until = clock::wall_seconds(core::time::Duration::from_millis(*for_ms));
-            format!("no alerts about {} until {until}", check.as_deref().unwrap_or("any check"))
+            format!(
+                "no alerts about {} until {until}",
+                check.as_deref().unwrap_or("any check or node")
+            )
         }
         MonitorCommand::AddNote { check, .. } => {
             let settings = monitoring::parse(&committed(socket)?.body).map_err(invalid)?;
@@ -68,7 +71,9 @@ fn effect(socket: &ResolvedPath, command: &MonitorCommand) -> Result<String, Com
                 format!("there is no note {number}: nothing to do; quorate incidents lists them")
             }
         }
-        MonitorCommand::Beat { .. } | MonitorCommand::ContactWorks(_) => "recorded".into(),
+        MonitorCommand::Beat { .. }
+        | MonitorCommand::ContactWorks(_)
+        | MonitorCommand::AdoptOutage(_) => "recorded".into(),
     })
 }
 

@@ -94,6 +94,9 @@ impl Control {
                 monitor.try_contact(&contact, rehearsal).map_err(CommandError::Refused)?;
                 String::new()
             }
+            MonitorRequest::Record(MonitorCommand::AdoptOutage(_)) => {
+                return Err(CommandError::Refused("only voters report a lost quorum".into()));
+            }
             MonitorRequest::Record(command) => {
                 let verdict = view.map(|view| command.validate(&view.settings.config));
                 if let Some(Err(CommandRefusal::NoSuchCheck(name))) = verdict {

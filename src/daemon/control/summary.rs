@@ -106,7 +106,11 @@ fn stopping(report: &StatusReport) -> Option<Verdict> {
 
 /// A monitored target is no fault of the cluster, so this is only a notice.
 fn targets(report: &StatusReport) -> Option<Verdict> {
-    let monitoring = report.monitoring.as_ref().filter(|it| it.down > 0)?;
+    let monitoring = report.monitoring.as_ref()?;
+    if monitoring.down == 0 {
+        let blind_spot = monitoring.blind_spot.as_ref()?;
+        return Some((NOTICE, format!("Monitoring: {blind_spot}; see quorate doctor")));
+    }
     let down: Vec<&str> = monitoring.down_names.iter().map(String::as_str).collect();
     let (down, verb) =
         (abridged(&down, monitoring.down), if down.len() == 1 { "is" } else { "are" });

@@ -13,6 +13,7 @@ use crate::daemon::monitor::mastership::MonitorMastership;
 use crate::daemon::monitor::prober::Prober;
 use crate::daemon::monitor::recorder::Recorder;
 use crate::daemon::monitor::report_links::{RECEIPTS_KEPT, ReportLinks};
+use crate::daemon::monitor::self_watch::ClusterSampler;
 use crate::daemon::monitor::sending;
 use crate::daemon::monitor::service::Monitor;
 use crate::monitor::command::MonitorCommand;
@@ -74,8 +75,9 @@ pub(super) fn run(monitor: &Arc<Monitor>) {
         receipts: VecDeque::new(),
     };
     state.configure();
-    let mut first = None;
+    let (mut first, mut sampler) = (None, ClusterSampler::default());
     loop {
+        sampler.advance(monitor);
         state.follow();
         let document = &state.committed.document;
         let is_idle = state.committed.settings.is_none() && !has_incident_record(document);

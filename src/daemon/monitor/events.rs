@@ -7,7 +7,7 @@ use log::Level;
 use crate::daemon::events::logger::repeated;
 use crate::daemon::events::{DaemonEvent, Severity};
 use crate::monitor::message::{ContactMessage, NoticeOutcome, SendOutcome};
-use crate::monitor::record::{AddressFailure, ContactState, Incident, Record};
+use crate::monitor::record::{AddressFailure, ContactState, Incident, Record, Subject};
 use crate::settings::duration;
 use crate::system::clock;
 use crate::wire::codes::monitoring as codes;
@@ -16,10 +16,16 @@ use crate::wire::codes::monitoring as codes;
 /// of the history.
 const OF_ONE_KIND_MAX: usize = 10;
 
+/// The codes for the beginning and the end of an incident, and a noun for its subjects.
+type IncidentCodes = (&'static str, &'static str, &'static str);
+const OF_CHECKS: IncidentCodes = (codes::CHECK_DOWN, codes::CHECK_UP, "checks");
+const OF_MONITORING: IncidentCodes = (codes::CHECK_UNWATCHED, codes::CHECK_WATCHED, "probes");
+const OF_VOTERS: IncidentCodes = (codes::VOTER_DOWN, codes::VOTER_UP, "voters");
+
 /// What has happened between two records.
 pub(super) fn of_change(old: &Record, new: &Record) -> Vec<DaemonEvent> {
     let (mut begun, mut ended, mut events) = (Vec::new(), Vec::new(), Vec::new());
-    for incident in new.incidents.iter().filter(|it| it.subject.check().is_some()) {
+    for incident in new.incidents.iter().filter(|it| codes_of(&it.subject).is_some()) {
         let before = old.incident(incident.number);
         if before.is_none() {
             begun.push(incident);
@@ -34,9 +40,22 @@ pub(super) fn of_change(old: &Record, new: &Record) -> Vec<DaemonEvent> {
             events.push(info(codes::CHECK_ACKNOWLEDGED, message));
         }
     }
-    let begun = sentences(&begun, beginning, "are down").map(|it| warning(codes::CHECK_DOWN, it));
-    let ended = sentences(&ended, ending, "are up again").map(|it| info(codes::CHECK_UP, it));
-    let mut events: Vec<_> = begun.chain(events).chain(ended).collect();
+    let (mut first, mut last) = (Vec::new(), Vec::new());
+    for kind @ &(down, up, noun) in [&OF_CHECKS, &OF_MONITORING, &OF_VOTERS] {
+        let [begun, ended] = [&begun, &ended].map(|all| {
+            all.iter()
+                .copied()
+                .filter(|it| codes_of(&it.subject) == Some(*kind))
+                .collect::<Vec<_>>()
+        });
+        first.extend(
+            sentences(&begun, beginning, &format!("{noun} are down")).map(|it| warning(down, it)),
+        );
+        last.extend(
+            sentences(&ended, ending, &format!("{noun} are up again")).map(|it| info(up, it)),
+        );
+    }
+    let mut events = [first, events, last].concat();
     for silence in new.silences.iter().filter(|silence| !old.silences.contains(silence)) {
         let what = silence.check.as_deref().unwrap_or("all checks");
         let until = clock::wall_text_of_seconds(silence.until.0.min(u64::MAX / 1_000_000));
@@ -55,6 +74,16 @@ pub(super) fn of_change(old: &Record, new: &Record) -> Vec<DaemonEvent> {
         events.extend(of_contact(before.unwrap_or(&ContactState::default()), state));
     }
     events
+}
+
+/// None where delivery or the election has events of its own.
+fn codes_of(subject: &Subject) -> Option<IncidentCodes> {
+    match subject {
+        Subject::Check(..) => Some(OF_CHECKS),
+        Subject::Unwatched(..) => Some(OF_MONITORING),
+        Subject::Node(_) => Some(OF_VOTERS),
+        Subject::Contact(_) | Subject::Failover | Subject::Quorum(_) => None,
+    }
 }
 
 fn of_contact(old: &ContactState, new: &ContactState) -> Vec<DaemonEvent> {
@@ -88,7 +117,7 @@ fn sentences(
 ) -> impl Iterator<Item = String> {
     let shown = if incidents.len() > OF_ONE_KIND_MAX { OF_ONE_KIND_MAX - 1 } else { usize::MAX };
     let rest = incidents.len().checked_sub(shown);
-    let rest = rest.map(|count| format!("{count} more checks {verb}: see `quorate incidents`"));
+    let rest = rest.map(|count| format!("{count} more {verb}: see `quorate incidents`"));
     incidents.iter().take(shown).map(move |incident| sentence(incident)).chain(rest)
 }
 
@@ -119,6 +148,11 @@ pub(super) fn log_delivery(message: &ContactMessage, outcome: &SendOutcome) {
     if let Some(failure) = outcome.failure() {
         repeated(Level::Info, format!("not sent to {}: {}", message.contact, failure.reason));
     }
+}
+
+/// This node has no master, and has told `contact` so (M10).
+pub(super) fn quorum_reported(contact: &str) -> DaemonEvent {
+    warning(codes::QUORUM_REPORTED, format!("told {contact} that this node has no master"))
 }
 
 /// A probe could not run (M6).

@@ -115,6 +115,7 @@ impl MonitorMastership {
         client: Sender<LinkAnswer>,
     ) {
         if self.clients.len() < COMMANDS_MAX {
+            self.coordinator.observe(&self.monitor.watch.roster());
             match self.coordinator.command(committed.config(), command, self.monitor.now()) {
                 Ok(()) => self.clients.push(client),
                 Err(refusal) => answer(vec![client], &LinkAnswer::Refused(refusal.to_string())),
@@ -147,6 +148,7 @@ impl MonitorMastership {
         let windows = windows.unwrap_or_default();
         let voters = committed.document.config.members.voters();
         self.coordinator.set_voters(voters.map(|it| it.id.as_str().into()).collect());
+        self.coordinator.observe(&monitor.watch.roster());
         self.coordinator.step(committed.config(), &monitor.reports(), &windows, now);
         self.may_step =
             now.local.after(commit_pause(&self.monitor.driver, &committed.document) / 4);

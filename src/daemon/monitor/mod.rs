@@ -2,7 +2,7 @@
 //! record, and messages to contacts. [`crate::monitor`] makes every decision.
 //!
 //! Probes, reports and messages share no thread, socket or lock with the election. Without checks
-//! none of these threads exists.
+//! and contacts none of these threads exists.
 
 mod service;
 mod committed;
@@ -12,6 +12,7 @@ mod report_links;
 mod mastership;
 mod sending;
 mod errands;
+mod self_watch;
 mod requests;
 mod events;
 mod recorder;

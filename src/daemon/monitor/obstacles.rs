@@ -4,8 +4,9 @@ use crate::daemon::monitor::MonitorView;
 use crate::daemon::monitor::probe::ProbeContext;
 use crate::daemon::monitor::report::{current, time};
 use crate::daemon::monitor::windows::Windows;
+use crate::monitor::config::{MonitorConfig, Name};
 use crate::monitor::observation::ProbeOutcome;
-use crate::monitor::record::FailureStreak;
+use crate::monitor::record::{CheckState, FailureStreak, Subject};
 use crate::settings::monitoring::secret::Secret;
 use crate::settings::monitoring::{Monitoring, review};
 use crate::settings::names;
@@ -48,6 +49,12 @@ pub fn of_cluster(view: &MonitorView) -> Vec<ObstacleReport> {
         add(&mut found, codes::NO_ALERTS, message.to_owned());
         return found;
     }
+    if let Some(message) = without_verdict(view) {
+        add(&mut found, codes::NO_VERDICT, message);
+    }
+    if let Some(message) = unwatched_nodes(view) {
+        add(&mut found, codes::NODES_UNWATCHED, message);
+    }
     for node in &view.record.isolated {
         let message = format!("{node} reaches none of the targets that other nodes reach");
         add(&mut found, codes::PROBES_ISOLATED, message);
@@ -84,6 +91,65 @@ pub fn of_cluster(view: &MonitorView) -> Vec<ObstacleReport> {
         }
     }
     found
+}
+
+/// Why an outage could go unnoticed or unreported, for the status of a cluster that has a master.
+pub(super) fn blind_spot(view: &MonitorView) -> Option<String> {
+    view.master.as_ref()?;
+    without_verdict(view)
+        .or_else(|| review::without_contacts(&view.settings))
+        .or_else(|| failing_contacts(view))
+        .or_else(|| unwatched_nodes(view))
+}
+
+/// Names the probed checks that are `unknown`, unless a node has yet to probe them once.
+fn without_verdict(view: &MonitorView) -> Option<String> {
+    let mut unknown = Vec::new();
+    for (name, policy) in view.settings.config.checks.iter().filter(|it| !it.1.nodes.is_empty()) {
+        let is_unknown = |subject: &Subject| {
+            let is_awaited = |node: &Name| {
+                view.reports.is_heard(node, view.now.local)
+                    && view.reports.of(name).iter().all(|report| report.node != *node)
+            };
+            let known =
+                view.record.states.get(subject).filter(|it| it.state == CheckState::Unknown);
+            known.is_some_and(|known| {
+                view.now.wall.since(known.since) > policy.validity()
+                    || !policy.nodes.iter().any(is_awaited)
+            })
+        };
+        unknown.extend(Subject::all_of(name, policy).filter(is_unknown).map(|it| it.to_string()));
+    }
+    let unknown: Vec<_> = unknown.iter().map(String::as_str).collect();
+    let listed = || names::abridged(&unknown, unknown.len());
+    (!unknown.is_empty()).then(|| format!("no node can judge {}", listed()))
+}
+
+/// Names the contacts whose last message has failed.
+fn failing_contacts(view: &MonitorView) -> Option<String> {
+    let is_active =
+        |name: &Name| view.settings.config.contacts.get(name).is_some_and(|it| !it.is_paused);
+    let failing =
+        view.record.contacts.iter().filter(|it| it.failures.is_some() && is_active(&it.name));
+    let failing: Vec<_> = failing.map(|it| &*it.name).collect();
+    let listed = || names::abridged(&failing, failing.len());
+    (!failing.is_empty()).then(|| format!("messages to {} fail", listed()))
+}
+
+/// Why nobody would be told of a lost voter, unless cluster.yaml asks for that.
+fn unwatched_nodes(view: &MonitorView) -> Option<String> {
+    let MonitorConfig { contacts, watch, .. } = &view.settings.config;
+    let is_active = |name: &Name| contacts.get(name).is_some_and(|it| !it.is_paused);
+    let why = if watch.nodes.is_none() || watch.voters.len() < 2 || contacts.is_empty() {
+        return None;
+    } else if !watch.notify.iter().any(is_active) {
+        "there is no default contact, or it is paused"
+    } else if !view.record.watch.is_active {
+        "that begins once the master has seen all voters with release 0.7 or later"
+    } else {
+        return None;
+    };
+    Some(format!("no contact is alerted about a lost node: {why}"))
 }
 
 /// One obstacle for each reason, however many checks and nodes it affects.

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use crate::daemon::monitor::MonitorView;
 use crate::daemon::monitor::history::UptimeHistory;
+use crate::daemon::monitor::{MonitorView, obstacles};
 use crate::monitor::config::{CheckMode, CheckPolicy, Name};
 use crate::monitor::observation::{Observation, ProbeOutcome, ProbeResult};
 use crate::monitor::record::{CheckState, Incident, NoticeKind, Recipient, Subject};
@@ -146,7 +146,7 @@ pub fn uptimes(
         let uptime = history.uptime(&view.history_of(&subject), from, until);
         UptimeReport {
             name: check.name.to_string(),
-            node: text(node_of(&subject)),
+            node: text(subject.node()),
             uptime_ppm: uptime.up_ppm(),
             up_ms: uptime.up_s * 1000,
             down_ms: uptime.down_s * 1000,
@@ -172,6 +172,7 @@ pub fn status(view: &MonitorView) -> MonitoringReport {
         states: count_states(&states),
         down: down.len(),
         down_names: down.iter().take(DOWN_NAMES_MAX).map(Subject::to_string).collect(),
+        blind_spot: obstacles::blind_spot(view),
     }
 }
 
@@ -250,7 +251,7 @@ fn row(
     let uptime = |days: u32| history.uptime(&kept_as, now.before(DAY * days), now).up_ppm();
     let mut row = CheckReport {
         name: check.name.to_string(),
-        node: text(node_of(subject)),
+        node: text(subject.node()),
         kind: check.kind().to_owned(),
         target: check.target(),
         group: text(check.group.as_ref()),
@@ -313,13 +314,6 @@ fn newest(view: &MonitorView, all: &[Incident], ended_max: usize) -> Vec<Inciden
     let open = all.iter().rev().filter(|it| it.ended.is_none());
     let ended = all.iter().rev().filter(|it| it.ended.is_some()).take(ended_max);
     open.chain(ended).map(|it| incident(view, it)).collect()
-}
-
-fn node_of(subject: &Subject) -> Option<&Name> {
-    match subject {
-        Subject::Check(_, node) | Subject::Unwatched(_, node) => node.as_ref(),
-        Subject::Contact(_) | Subject::Node(_) | Subject::Failover | Subject::Quorum(_) => None,
-    }
 }
 
 fn text(name: Option<&Name>) -> Option<String> {

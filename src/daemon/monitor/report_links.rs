@@ -60,8 +60,9 @@ impl ReportLinks {
         for node in checks.values().flat_map(|check| check.nodes.iter()) {
             probing.extend(Some(&**node).filter(|node| !probing.contains(node)));
         }
-        let takes_part =
-            |it: &&Member| it.votes() && !checks.is_empty() || probing.contains(&it.id.as_str());
+        let takes_part = |it: &&Member| {
+            it.votes() && committed.config().keeps_record() || probing.contains(&it.id.as_str())
+        };
         let all = committed.document.config.members.all().filter(takes_part);
         let (me, mut peers): (Vec<_>, Vec<_>) =
             all.partition(|member| member.id == *self.monitor.driver.name());

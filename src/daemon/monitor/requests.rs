@@ -65,8 +65,10 @@ impl Monitor {
         let (shown, none) = (self.shown(), MonitorConfig::default());
         let config = shown.settings.as_ref().map_or(&none, |(settings, _)| &settings.config);
         command.validate(config).map_err(|it| CommandError::Refused(it.to_string()))?;
-        if config.checks.is_empty() {
-            return Err(CommandError::Refused("cluster.yaml has no checks".into()));
+        if !config.keeps_record() {
+            return Err(CommandError::Refused(
+                "cluster.yaml has no checks or watched nodes".into(),
+            ));
         }
         let deadline = Deadline::after(COMMAND_LIMIT);
         loop {
@@ -306,6 +308,11 @@ impl Monitor {
                 let answer = self.ask_master(&LinkRequest::Command(command), ANSWER_LIMIT);
                 answer.map_or_else(LinkAnswer::Unavailable, |(answer, _)| answer)
             }
+            LinkRequest::Stopping => {
+                self.watch.roster().note_stop(peer.as_str(), self.now().local);
+                LinkAnswer::Noted
+            }
+            LinkRequest::Quorum(theirs) => LinkAnswer::Quorum(self.compare_alert(theirs)),
             LinkRequest::History => {
                 return Some((LinkAnswer::History, self.history().answer(bytes, self.now().wall)));
             }

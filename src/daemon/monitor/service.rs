@@ -13,6 +13,7 @@ use crate::daemon::monitor::event_loop::{self, LoopInput};
 use crate::daemon::monitor::history::UptimeHistory;
 use crate::daemon::monitor::probe::ProbeContext;
 use crate::daemon::monitor::relay::RelayedState;
+use crate::daemon::monitor::self_watch::WatchState;
 use crate::daemon::monitor::windows::Windows;
 use crate::monitor::clock::{ClockSample, ClusterClock};
 use crate::monitor::config::Name;
@@ -39,6 +40,7 @@ pub struct Monitor {
     pub(super) node: Name,
     probe_context: Arc<ProbeContext>,
     history: UptimeHistory,
+    pub(super) watch: WatchState,
     /// The driver takes this lock under its own, so it is held only to copy.
     latest: Mutex<LatestDocument>,
     latest_changed: Condvar,
@@ -112,6 +114,7 @@ impl Monitor {
             node: driver.name().as_str().into(),
             probe_context: Arc::new(probe_context),
             history: UptimeHistory::new(state_dir),
+            watch: WatchState::load(driver.name().as_str().into(), state_dir),
             latest: Mutex::new(LatestDocument { document: driver.committed(), has_thread: false }),
             latest_changed: Condvar::new(),
             decoded: Mutex::default(),

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use tz::TimeZone;
 
 use crate::monitor::config::Name;
+use crate::monitor::record::WHOLE_CLUSTER;
 use crate::monitor::time::WallTime;
 use crate::settings::monitoring::Monitoring;
 use crate::settings::monitoring::silences::{Window, WindowTime};
@@ -16,7 +17,8 @@ const DAY_S: i64 = 86_400;
 pub struct Windows {
     /// Those whose zone this machine has. The others silence nothing.
     windows: Vec<(Window, TimeZone)>,
-    checks: Vec<Name>,
+    /// What a window without `checks` covers.
+    everything: Vec<Name>,
     problems: Vec<String>,
 }
 
@@ -24,8 +26,9 @@ impl Windows {
     /// Reads the time zones that `settings` names.
     #[must_use]
     pub fn new(settings: &Monitoring) -> Self {
-        let checks = settings.config.checks.keys().cloned().collect();
-        let mut it = Self { checks, ..Self::default() };
+        let names = settings.config.checks.keys().chain(&settings.config.watch.voters);
+        let everything = names.cloned().chain([WHOLE_CLUSTER.into()]).collect();
+        let mut it = Self { everything, ..Self::default() };
         for window in &settings.silences {
             match zone_of(window) {
                 Ok(zone) => it.windows.push((window.clone(), zone)),
@@ -36,13 +39,13 @@ impl Windows {
         it
     }
 
-    /// The checks that are in a window at `now`.
+    /// The checks and voters that are in a window at `now`.
     #[must_use]
     pub fn active(&self, now: WallTime) -> BTreeSet<Name> {
         let mut active = BTreeSet::new();
         for (window, zone) in &self.windows {
             if occurrence(&window.time, zone, now).is_some_and(|(from, _)| from <= now) {
-                active.extend(window.checks.as_ref().unwrap_or(&self.checks).iter().cloned());
+                active.extend(window.checks.as_ref().unwrap_or(&self.everything).iter().cloned());
             }
         }
         active

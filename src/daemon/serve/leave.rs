@@ -108,6 +108,9 @@ pub(super) fn stop(parts: &Parts, flush: Duration) {
     if parts.reset.as_ref().is_some_and(|reset| !reset.rest(flush)) {
         log::warn!("the hardware watchdog stays armed: it resets this machine unless it is petted");
     }
+    if !flush.is_zero() {
+        parts.control.monitor().announce_stop();
+    }
     parts.network.stop(flush);
     if !flush.is_zero() {
         parts.control.monitor().save_history(LEAVE_EXTRA);

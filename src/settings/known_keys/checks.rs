@@ -140,6 +140,12 @@ pub static CHECKS: Mapping = Mapping {
         key("proxy", "a URL", NOTHING, "An HTTP proxy for `http`, `tcp` and `tls`."),
         key("warning", "`up` or `down`", "`down`", "What exit code 1 of a `command` means."),
         key(
+            "unknown",
+            "`unknown` or `down`",
+            "`unknown`",
+            "What UNKNOWN (3) of a `command` means.",
+        ),
+        key(
             "grace",
             "a duration",
             "a tenth of the period, between 1s and 5m",
@@ -207,7 +213,41 @@ pub static SILENCES: Mapping = Mapping {
         key("daily", "times and zone: `\"23:30-00:15 UTC\"`", NOTHING, "A window on every day."),
         key("from", "a time", NOTHING, "The beginning of a single window."),
         key("until", "a time", NOTHING, "Its end."),
-        key("checks", "a list of checks", "all checks", "The checks that do not alert meanwhile."),
+        key(
+            "checks",
+            "a list of checks",
+            "all checks and nodes",
+            "The checks that do not alert meanwhile.",
+        ),
+    ],
+};
+
+/// `watch` of cluster.yaml.
+pub static WATCH: Mapping = Mapping {
+    place: "watch",
+    about: "`off` turns one report off. monitoring.md describes them.",
+    keys: &[
+        key("nodes", "1s to 24h, or `off`", "`30s`", "How long a voter may be silent."),
+        key("quorum", "1s to 24h, or `off`", "`2m`", "How long a voter may be without a master."),
+        key(
+            "reboot",
+            "1s to 24h",
+            "`10m`",
+            "The least wait for a voter that was stopped, and for the others after a boot.",
+        ),
+        key(
+            "checks",
+            "1 to 100, or `off`",
+            "`3`",
+            "For how many of its intervals a check may have no verdict.",
+        ),
+        key("failovers", SWITCH, "`false`", "Reports each change of master."),
+        key(
+            "notify",
+            "a list of contacts",
+            "the default contacts",
+            "Who is told about nodes, failovers and the quorum.",
+        ),
     ],
 };
 

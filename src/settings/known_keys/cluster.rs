@@ -40,6 +40,7 @@ pub(super) static FILE: File = File {
         &contacts::ALERTMANAGER,
         &contacts::HEARTBEAT,
         &checks::SILENCES,
+        &checks::WATCH,
         &checks::PUBLIC,
     ],
 };
@@ -112,8 +113,19 @@ pub static CLUSTER: Mapping = Mapping {
             "An external service that the master reports to, and that alerts when it stops.",
         )
         .secret(Secrecy::UnguessableUrlPath),
-        key("notify", "a list of contacts", "`[]`", "The default contacts of all checks."),
+        key(
+            "notify",
+            "a list of contacts",
+            "`[]`",
+            "The default contacts of all checks and nodes.",
+        ),
         key("silences", "a list of mappings, at most 200", "`[]`", "Maintenance windows."),
+        key(
+            "watch",
+            "`true`, `false`, or a mapping",
+            "`true`",
+            "Alerts about silent voters, a lost quorum, and checks that no node can probe.",
+        ),
         key("public", "a mapping", "see its keys", "The public status page."),
         key(
             "operators",

@@ -53,7 +53,7 @@ impl Check {
 struct Scope<'a> {
     members: Vec<&'a str>,
     voters: Arc<[Name]>,
-    contacts: Vec<&'a str>,
+    config: &'a MonitorConfig,
     notify: Vec<Name>,
     /// Whether `on` may name nodes that are not members: `quorate recover` removes all but one.
     is_recovered: bool,
@@ -65,14 +65,14 @@ pub(super) fn read(
     members: &Membership,
     config: &mut MonitorConfig,
 ) -> Result<Vec<Arc<Check>>, ConfigError> {
-    let mut scope = Scope {
+    let contacts = config.clone();
+    let scope = Scope {
         members: members.all().map(|member| member.id.as_str()).collect(),
         voters: members.voters().map(|member| member.id.as_str().into()).collect(),
-        contacts: config.contacts.keys().map(|name| &**name).collect(),
-        notify: Vec::new(),
+        config: &contacts,
+        notify: top.tolerate(notify(top, config, &[]))?,
         is_recovered: top.find("forced").is_some(),
     };
-    scope.notify = top.tolerate(notify(top, &scope))?;
     let (mut checks, mut dependents) = (Vec::new(), Vec::new());
     for item in top.list("checks", CHECKS_MAX)? {
         let Some((table, check, policy)) = item.if_understood(|| entry(&item, &scope))? else {
@@ -111,7 +111,7 @@ fn entry<'a>(
         Some(period) => beat(&table, &period)?,
         None => schedule(&table, scope)?,
     };
-    policy.notify = table.tolerate(notify(&table, scope))?;
+    policy.notify = table.tolerate(notify(&table, scope.config, &scope.notify))?;
     policy.is_paused |= table.is_on("paused")?;
     let check = Check {
         name,
@@ -186,18 +186,23 @@ fn nodes(on: &Field<'_>, scope: &Scope<'_>) -> Result<Arc<[Name]>, ConfigError> 
     Ok(scope.members.iter().filter(|name| named.contains(name)).map(|&name| name.into()).collect())
 }
 
-/// The contacts of a check. A list with only `+name` and `-name` changes the default.
-fn notify(table: &Table<'_>, scope: &Scope<'_>) -> Result<Vec<Name>, ConfigError> {
-    let Some(field) = table.find("notify") else { return Ok(scope.notify.clone()) };
+/// The contacts of `table`. A list with only `+name` and `-name` changes the default.
+pub(super) fn notify(
+    table: &Table<'_>,
+    config: &MonitorConfig,
+    default: &[Name],
+) -> Result<Vec<Name>, ConfigError> {
+    let Some(field) = table.find("notify") else { return Ok(default.to_vec()) };
+    let known: Vec<&str> = config.contacts.keys().map(|name| &**name).collect();
     let items = field.one_or_more();
-    let is_plain = |item: &Field<'_>| item.as_text().is_some_and(|it| scope.contacts.contains(&it));
+    let is_plain = |item: &Field<'_>| item.as_text().is_some_and(|it| known.contains(&it));
     let replaces = items.is_empty() || items.iter().any(is_plain);
-    let mut contacts = if replaces { Vec::new() } else { scope.notify.clone() };
+    let mut contacts = if replaces { Vec::new() } else { default.to_vec() };
     for item in &items {
         let text = item.text()?;
         let name = text.strip_prefix(['+', '-']).filter(|_| !is_plain(item)).unwrap_or(text);
-        if !scope.contacts.contains(&name) {
-            return Err(unknown(item, "contact", name, &scope.contacts));
+        if !known.contains(&name) {
+            return Err(unknown(item, "contact", name, &known));
         }
         if replaces && name != text {
             return Err(item.problem("`notify` has names with and without a sign").hint(

@@ -8,6 +8,7 @@ pub mod expect;
 pub mod transport;
 pub mod url;
 pub mod silences;
+mod watch;
 pub mod review;
 pub mod secret;
 pub mod contacts;
@@ -38,8 +39,8 @@ pub const DOCUMENT_BYTES_MAX: usize = 384 << 10;
 const RECOVERY_BYTES_MAX: usize = 1024;
 
 /// The top-level keys that this module reads.
-pub(super) const KEYS: [&str; 6] =
-    ["checks", "contacts", "heartbeat", "notify", "silences", "public"];
+pub(super) const KEYS: [&str; 7] =
+    ["checks", "contacts", "heartbeat", "notify", "silences", "public", "watch"];
 
 /// All that a document says about monitoring.
 #[derive(Clone, PartialEq, Debug)]
@@ -105,6 +106,7 @@ pub(super) fn read(
         contacts.push(Arc::new(contact));
     }
     let checks = table.tolerate(checks::read(table, members, &mut config))?;
+    config.watch = table.tolerate(watch::read(table, members, &config))?;
     let silences = table.tolerate(silences::read(table, &config))?;
     let heartbeat = table.tolerate(contacts::heartbeat(table))?;
     let title = table.tolerate(table.optional("public", title))?.flatten();

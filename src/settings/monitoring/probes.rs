@@ -30,7 +30,7 @@ const KINDS: [(&str, &[&str]); 7] = [
     ("tcp", &[PROBED, NETWORK, TLS, "proxy send tls starttls"]),
     ("ping", &[PROBED, NETWORK]),
     ("dns", &[PROBED, NETWORK]),
-    ("command", &[PROBED, "warning"]),
+    ("command", &[PROBED, "warning unknown"]),
     ("beat", &["grace token"]),
     ("tls", &[PROBED, NETWORK, TLS, "proxy starttls"]),
 ];
@@ -86,6 +86,8 @@ pub struct CommandProbe {
     pub words: Vec<String>,
     /// Whether WARNING counts as up.
     pub tolerates_warning: bool,
+    /// Whether UNKNOWN counts as down.
+    pub is_unknown_down: bool,
 }
 
 /// The request of an `http` check.
@@ -199,7 +201,9 @@ pub(super) fn read(table: &Table<'_>) -> Result<Option<Probe>, ConfigError> {
         "command" => {
             let warning = table.optional("warning", |field| field.word(&["up", "down"]))?;
             let tolerates_warning = warning == Some("up");
-            ProbeTarget::Command(CommandProbe { words: command(&field)?, tolerates_warning })
+            let unknown = table.optional("unknown", |field| field.word(&["unknown", "down"]))?;
+            let (words, is_unknown_down) = (command(&field)?, unknown == Some("down"));
+            ProbeTarget::Command(CommandProbe { words, tolerates_warning, is_unknown_down })
         }
         _ => return Ok(None),
     };

@@ -77,8 +77,8 @@ pub fn secret_files(body: &str, settings: &Monitoring, node: &str) -> Vec<(Strin
             add_files(entry, &format!("check {name}"), &mut found);
         }
     }
-    // Only a master sends messages.
-    if cluster.members.all().any(|member| member.id.as_str() == node && member.may_lead()) {
+    // Any voter may have to send.
+    if cluster.members.voters().any(|member| member.id.as_str() == node) {
         for (name, entry) in entries::named(&tree, "contacts") {
             if config.contacts.get(name).is_some_and(|it| !it.is_paused) {
                 add_files(entry, &format!("contact {name}"), &mut found);

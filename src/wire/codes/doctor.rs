@@ -46,6 +46,10 @@ pub const NEEDS_RESTART: &str = "needs-restart";
 pub const NO_ALERTS: &str = "no-alerts";
 /// A check has no contact, or only paused ones: its incidents alert nobody.
 pub const NO_CONTACT: &str = "no-contact";
+/// There are contacts, but none would be told that a voter is gone.
+pub const NODES_UNWATCHED: &str = "nodes-unwatched";
+/// No node can judge a check, so an outage of its target would go unnoticed.
+pub const NO_VERDICT: &str = "no-verdict";
 /// The latest attempt to deliver a message to a contact failed.
 pub const CONTACT_BROKEN: &str = "contact-broken";
 /// Notices for a contact were given up: it rejected them, or failed for too long.
@@ -248,6 +252,16 @@ pub const FINDINGS: &[Code] = &[
         NO_CONTACT,
         "A check has no contact, or only paused ones: its incidents alert nobody.",
         "Set `notify` in cluster.yaml, or use quorate contact add with --default.",
+    ),
+    code(
+        NODES_UNWATCHED,
+        "There are contacts, but none would be told that a voter is gone.",
+        "Set `notify` in cluster.yaml and upgrade all voters, or set `watch: {nodes: off}`.",
+    ),
+    code(
+        NO_VERDICT,
+        "No node can judge a check, so an outage of its target would go unnoticed.",
+        "quorate check NAME --now shows the result of each node.",
     ),
     code(
         CONTACT_BROKEN,

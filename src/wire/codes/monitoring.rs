@@ -10,6 +10,16 @@ pub const CHECK_UP: &str = "check-up";
 pub const CHECK_ACKNOWLEDGED: &str = "check-acknowledged";
 /// An operator has silenced a check, or all checks, for a while.
 pub const CHECK_SILENCED: &str = "check-silenced";
+/// An incident has begun: no node has been able to judge a check for some intervals.
+pub const CHECK_UNWATCHED: &str = "check-unwatched";
+/// An incident has ended: a check is judged again, or was removed or paused.
+pub const CHECK_WATCHED: &str = "check-watched";
+/// An incident has begun: a voter stays silent.
+pub const VOTER_DOWN: &str = "voter-down";
+/// An incident has ended: a voter responds again, or is no longer watched.
+pub const VOTER_UP: &str = "voter-up";
+/// This node has no master, and has told a contact so.
+pub const QUORUM_REPORTED: &str = "quorum-reported";
 /// This node cannot run a probe, and so has no vote on that check.
 pub const PROBE_UNUSABLE: &str = "probe-unusable";
 /// A node reaches none of its targets, although the others do. It has no vote on checks.
@@ -45,6 +55,31 @@ pub(super) const EVENTS: &[Code] = &[
         CHECK_SILENCED,
         "An operator has silenced a check, or all checks, for a while.",
         "Nothing. When the silence ends, contacts are told what has changed.",
+    ),
+    code(
+        CHECK_UNWATCHED,
+        "An incident has begun: no node has been able to judge a check for some intervals.",
+        "`quorate check NAME --now` shows why. Its target may be down.",
+    ),
+    code(
+        CHECK_WATCHED,
+        "An incident has ended: a check is judged again, or was removed or paused.",
+        "Nothing; `quorate incidents` lists it.",
+    ),
+    code(
+        VOTER_DOWN,
+        "An incident has begun: a voter stays silent.",
+        "Start that node, or remove it if it is gone for good. `quorate ack NODE` stops reminders.",
+    ),
+    code(
+        VOTER_UP,
+        "An incident has ended: a voter responds again, or is no longer watched.",
+        "Nothing; `quorate incidents` lists it.",
+    ),
+    code(
+        QUORUM_REPORTED,
+        "This node has no master, and has told a contact so.",
+        "`quorate status` says which voters are missing. The next master sends the recovery.",
     ),
     code(
         PROBE_UNUSABLE,

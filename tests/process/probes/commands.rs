@@ -10,12 +10,13 @@ use crate::process::cluster::{Cluster, loopback_addresses};
 
 const PLUGINS: &str = "/usr/lib/nagios/plugins";
 /// The end of a check, its outcome, and a part of its reason.
-const CASES: [(&str, &str, &str); 11] = [
+const CASES: [(&str, &str, &str); 12] = [
     ("@/check_disk, -w, '0%', -p, /], on: each", "up", "DISK OK"),
     ("@/check_dummy, '1', low]", "down", "WARNING: low"),
     ("@/check_dummy, '1', low], warning: up", "up", "WARNING: low"),
     ("@/check_dummy, '2', full], warning: up", "down", "CRITICAL: full"),
     ("@/check_dummy, '3', odd]", "error", "UNKNOWN: odd"),
+    ("@/check_dummy, '3', gone], unknown: down", "down", "UNKNOWN: gone"),
     ("@/check_dummy, '0'], expect: fine", "down", "lacks \"fine\""),
     ("@/check_missing]", "error", "install it"),
     ("@/negate, /bin/false]", "error", "could run code"),

@@ -12,6 +12,8 @@ mod replica;
 mod sending;
 mod stability;
 mod stability_oracles;
+pub(crate) mod watching;
+mod watching_faults;
 pub(crate) mod world;
 
 use std::env;
@@ -73,6 +75,42 @@ fn random_faults_alone_show_that_the_rules_of_stability_are_needed() {
         MonitorRule::BeatsStartAnew,
     ];
     let sweep = || (1..3001).for_each(|seed| _ = stability::run_seed(seed));
+    let survivors: Vec<_> = rules.into_iter().filter(|rule| !misses(*rule, sweep)).collect();
+    assert_eq!(survivors, []);
+}
+
+#[test]
+fn every_seed_reports_lost_voters_lost_quorums_and_unwatched_checks() {
+    let (seeds, mut totals, mut broken) = (seeds(), [0; 3], Vec::new());
+    for seed in seeds.clone() {
+        match catch_unwind(|| watching_faults::run_seed(seed)) {
+            Ok(counts) => totals.iter_mut().zip(counts).for_each(|(sum, count)| *sum += count),
+            Err(_) => broken.push(seed),
+        }
+    }
+    let [voters, quorums, checks] = totals;
+    println!(
+        "seeds {seeds:?}: {voters} lost voters, {quorums} lost quorums, {checks} unwatched checks"
+    );
+    assert!(broken.is_empty(), "{} seeds broke the invariant: {broken:?}", broken.len());
+    assert!(!totals.contains(&0) || seeds.count() < 100, "everything happens");
+}
+
+#[test]
+fn random_faults_alone_show_that_the_rules_of_watching_are_needed() {
+    let rules = [
+        MonitorRule::SilentVoter,
+        MonitorRule::CleanStop,
+        MonitorRule::Standby,
+        MonitorRule::UpgradeFirst,
+        MonitorRule::UpgradeIsRecorded,
+        MonitorRule::NoQuorum,
+        MonitorRule::OncePerSide,
+        MonitorRule::QuorumMemory,
+        MonitorRule::UnwatchedCheck,
+        MonitorRule::UnseenIsNotUp,
+    ];
+    let sweep = || SEEDS.for_each(|seed| _ = watching_faults::run_seed(seed));
     let survivors: Vec<_> = rules.into_iter().filter(|rule| !misses(*rule, sweep)).collect();
     assert_eq!(survivors, []);
 }

@@ -264,7 +264,8 @@ impl World {
     }
 
     fn probe(&mut self, node: usize) {
-        let (now, is_gateway_down) = (self.now(node), self.targets[0].is_down);
+        let (now, is_gateway_down) =
+            (self.now(node), self.targets.first().is_some_and(|it| it.is_down));
         let machine = &mut self.machines[node];
         let checks = self.config.checks.values().zip(&mut self.targets);
         for ((check, target), schedule) in checks.zip(&mut machine.schedules) {

@@ -6,6 +6,7 @@ mod identity;
 mod messages;
 mod times;
 mod verdicts;
+mod watching;
 
 use crate::monitor::config::{CheckPolicy, ContactPolicy, MonitorConfig};
 use crate::monitor::mutant::MonitorRule;

@@ -166,7 +166,7 @@ fn a_silence_follows_the_clocks_of_its_zone() {
         let (windows, from, until) = (windows(keys), utc(from), utc(until));
         assert_eq!(windows.next("a", utc(now)), Some((from, until)), "{keys} at {now}");
         let counts = [WallTime(from.0 - 1), from, until].map(|at| windows.active(at).len());
-        assert_eq!(counts, [0, 2, 0]);
+        assert_eq!(counts, [0, 6, 0], "two checks, three voters and the cluster");
     }
     let (one, now) = (windows("daily: 00:00-24:00, checks: [b]"), utc("01-01 00:00"));
     assert_eq!((one.active(now), one.next("a", now)), (["b".into()].into(), None));

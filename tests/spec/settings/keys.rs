@@ -82,7 +82,7 @@ fn beside(mapping: &Mapping, key: &str) -> Vec<(&'static str, String)> {
         ("checks", _) if mapping.has("name") => {
             let (kind, target) = match key {
                 "tcp" | "send" | "starttls" => ("tcp", "a:1"),
-                "command" | "warning" => ("command", "[/bin/true]"),
+                "command" | "warning" | "unknown" => ("command", "[/bin/true]"),
                 "beat" | "grace" | "token" => ("beat", "1h"),
                 "ping" | "tls" | "dns" => return vec![("name", "a".to_owned())],
                 _ => ("http", "http://a"),

@@ -129,8 +129,8 @@ pub(super) const INCIDENTS: CommandSpec = CommandSpec {
 pub(super) const ACK: CommandSpec = CommandSpec {
     operand: Operand::One("CHECK|CONTACT"),
     flags: &[JSON],
-    about: "Applies to the incidents of a check, or of a failing contact, that are open\n\
-            now. Contacts that were alerted still get the recovery.",
+    about: "Applies to the open incidents of a check, of a failing contact, or of a voter.\n\
+            Contacts that were alerted still get the recovery.",
     exits: RECORDING,
     ..spec("ack", Monitor, "stop reminders and escalation for an incident")
 };
@@ -140,11 +140,11 @@ pub(super) const SILENCE: CommandSpec = CommandSpec {
     flags: &[
         option("for", "TIME", "how long, from now"),
         switch("end", "end the silence; with --all, every silence"),
-        switch("all", "all checks, in place of CHECK"),
+        switch("all", "all checks and nodes, in place of CHECK"),
         JSON,
     ],
     about: "Probes continue. What is still down at the end is reported then. For recurring\n\
-            maintenance windows, use `silences` in cluster.yaml.",
+            maintenance windows, use `silences` in cluster.yaml. CHECK may also be a voter.",
     exits: RECORDING,
     ..spec("silence", Monitor, "send no alerts about a check for a while")
 };

@@ -211,6 +211,17 @@ impl<'a> Wording<'a> {
 
     fn sentence(&self, notice: &Notice) -> String {
         let (name, lasted, incident) = (name(notice), self.duration(notice), &notice.incident);
+        match &incident.subject {
+            Subject::Failover => return "the master has changed".into(),
+            Subject::Quorum(node) if notice.kind == NoticeKind::Up => {
+                return format!("{node} has a quorum again after {lasted}");
+            }
+            Subject::Quorum(node) => return format!("{node} has no quorum (unconfirmed)"),
+            Subject::Check(..)
+            | Subject::Contact(_)
+            | Subject::Node(_)
+            | Subject::Unwatched(..) => {}
+        }
         match notice.kind {
             NoticeKind::Up if incident.is_withdrawn => {
                 format!("{name} was paused or removed after being down for {lasted}")
@@ -241,9 +252,14 @@ impl<'a> Wording<'a> {
     /// One notice by itself.
     fn details(&self, notice: &Notice) -> String {
         let incident = &notice.incident;
+        let (of_end, noun) = match incident.subject {
+            Subject::Check(..) | Subject::Contact(_) => ("Reason was", "Check"),
+            Subject::Node(_) | Subject::Unwatched(..) => ("Reason was", "Subject"),
+            Subject::Failover | Subject::Quorum(_) => ("Result", "Subject"),
+        };
         let facts = [
-            (if notice.kind == NoticeKind::Up { "Reason was" } else { "Reason" }, reason(notice)),
-            ("Check", name(notice)),
+            (if notice.kind == NoticeKind::Up { of_end } else { "Reason" }, reason(notice)),
+            (noun, name(notice)),
             ("Target", self.target(notice)),
             ("Seen by", incident.seen_by.join(", ")),
             ("Began", time(incident.since)),
@@ -377,7 +393,13 @@ fn name(notice: &Notice) -> String {
 
 /// The name of the check without its node, for programs.
 pub(super) fn check_name(subject: &Subject) -> String {
-    subject.check().map_or_else(|| subject.to_string(), |name| name.to_string())
+    match subject {
+        Subject::Check(name, _) => name.to_string(),
+        Subject::Unwatched(name, _) => Subject::Unwatched(name.clone(), None).to_string(),
+        Subject::Contact(_) | Subject::Node(_) | Subject::Failover | Subject::Quorum(_) => {
+            subject.to_string()
+        }
+    }
 }
 
 pub(super) fn reason(notice: &Notice) -> String {

@@ -35,6 +35,7 @@ pub(super) fn probe(
         End::Code(code @ (0 | 1)) if code == 0 || plugin.tolerates_warning => {
             evidence.judge_answer().map(|()| or_code(code))
         }
+        End::Code(3) if plugin.is_unknown_down => Err(ClientError::remote(or_code(3))),
         // UNKNOWN, and a shell's or the dynamic linker's codes for what it cannot start.
         End::Code(code @ (3 | 126 | 127)) => {
             Err(ClientError::local(after(format!("the command has no result (exit code {code})"))))

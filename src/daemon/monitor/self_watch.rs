@@ -1,0 +1,363 @@
+//! Watches the cluster itself: samples the voters for the roster, announces a clean stop (M8), and
+//! sends the alert of a side without a master (M10).
+
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::thread::JoinHandle;
+use std::time::Duration;
+use std::{fs, io};
+
+use crossbeam_channel::{RecvTimeoutError, bounded};
+use log::Level;
+
+use crate::daemon::core::driver::Driver;
+use crate::daemon::events::logger::repeated;
+use crate::daemon::monitor::contact::{self, SendContext, SendPurpose};
+use crate::daemon::monitor::service::Monitor;
+use crate::daemon::monitor::{CommandError, events};
+use crate::monitor::command::MonitorCommand;
+use crate::monitor::config::Name;
+use crate::monitor::message::{ContactMessage, SendFailure, SendFailureKind};
+use crate::monitor::quorum::{self, QuorumAlert, QuorumInputs, QuorumMemory, QuorumWatch};
+use crate::monitor::roster::{ClusterSample, Roster, VoterLink, VoterSample};
+use crate::monitor::time::LocalTime;
+use crate::protocol::membership::Member;
+use crate::protocol::status::PeerStatus;
+use crate::protocol::types::NodeId;
+use crate::system::atomic_file;
+use crate::system::clock::pause;
+use crate::system::poll::Deadline;
+use crate::system::thread::{lock, spawn};
+use crate::wire::hello::FeatureLevel;
+use crate::wire::monitor_link::{LinkAnswer, LinkRequest};
+
+/// The file in the state directory. It exists only while a master has yet to learn of an alert.
+const FILE: &str = "quorum-alert.json";
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(400);
+const ROUND_INTERVAL: Duration = Duration::from_secs(1);
+/// How long a peer may take to answer, and the disk to write. Neither may delay an alert.
+const WAIT_MAX: Duration = Duration::from_secs(1);
+/// How often the alert is sent to receivers that forget it.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The state that the threads of monitoring share. `roster` is locked first.
+pub(super) struct WatchState {
+    roster: Mutex<Roster>,
+    quorum: Mutex<QuorumWatch>,
+    file: PathBuf,
+}
+
+impl WatchState {
+    pub(super) fn load(node: Name, state_dir: &Path) -> Self {
+        let file = state_dir.join(FILE);
+        let memory = match fs::read(&file) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(QuorumMemory::default()),
+            read => read.and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)),
+        };
+        let memory = memory.unwrap_or_else(|error| {
+            let file = file.display();
+            log::warn!("cannot read {file}: {error}; an alert about the quorum may be repeated");
+            QuorumMemory::default()
+        });
+        let quorum = Mutex::new(QuorumWatch::restore(memory));
+        Self { roster: Mutex::new(Roster::new(node)), quorum, file }
+    }
+
+    pub(super) fn roster(&self) -> MutexGuard<'_, Roster> {
+        lock(&self.roster)
+    }
+
+    fn memory(&self) -> QuorumMemory {
+        lock(&self.quorum).memory().clone()
+    }
+}
+
+/// The part of the `monitor` thread.
+#[derive(Default)]
+pub(super) struct ClusterSampler {
+    next: LocalTime,
+    alerter: Option<JoinHandle<()>>,
+}
+
+impl ClusterSampler {
+    pub(super) fn advance(&mut self, monitor: &Arc<Monitor>) {
+        let local = monitor.now().local;
+        if local < self.next {
+            return;
+        }
+        self.next = local.after(SAMPLE_INTERVAL);
+        let sample = sample(&monitor.driver);
+        monitor.watch.roster().observe(sample, local);
+        let has_work = monitor.decide_quorum(|watch, inputs| {
+            watch.advance(inputs);
+            *watch.memory() != QuorumMemory::default()
+        });
+        if has_work && self.alerter.as_ref().is_none_or(JoinHandle::is_finished) {
+            let alerter = QuorumAlerter::new(monitor);
+            let complain = |error: &io::Error| {
+                repeated(Level::Error, format!("no thread to report the lost quorum: {error}"));
+            };
+            self.alerter = spawn("quorum", move || alerter.run()).inspect_err(complain).ok();
+        }
+    }
+}
+
+fn sample(driver: &Driver) -> ClusterSample {
+    let (status, config) = (driver.status(), driver.committed().config);
+    let name = |id: &NodeId| Name::from(id.as_str());
+    let voter = |member: &Member| {
+        let peer = status.peers.iter().find(|peer| peer.id == member.id);
+        let hears_it = |other: &PeerStatus| other.is_heard && other.hears.contains(&member.id);
+        let link = match peer {
+            Some(peer) if peer.is_heard => VoterLink::Direct,
+            _ if status.peers.iter().any(hears_it) => VoterLink::ThroughPeer,
+            _ => VoterLink::Silent,
+        };
+        let by_peer = (link == VoterLink::ThroughPeer).then(|| status.timing.dead_after());
+        VoterSample {
+            name: name(&member.id),
+            link,
+            silent_for: peer.and_then(|peer| peer.last_heard).into_iter().chain(by_peer).min(),
+            is_excused: member.standby.is_some() || config.maintenance.is_some(),
+        }
+    };
+    let master = status.master.as_ref().map(|master| &master.id);
+    let snapshot = driver.snapshot();
+    let judge = master.or(snapshot.lease_holder.as_ref());
+    let level = judge.filter(|judge| **judge == status.node).and_then(|_| driver.voters_level());
+    ClusterSample {
+        voters: config.members.voters().filter(|it| it.id != status.node).map(voter).collect(),
+        master: master.map(name),
+        judge: judge.map(name),
+        is_upgraded: level.map(|level| level >= FeatureLevel::RECORDS),
+    }
+}
+
+impl Monitor {
+    /// Before this daemon exits: tells the voters that it was stopped, and has not failed (M8).
+    pub fn announce_stop(self: &Arc<Self>) {
+        let committed = self.committed();
+        let watch = &committed.config().watch;
+        if !committed.config().keeps_record()
+            || watch.nodes.is_none()
+            || !watch.voters.contains(&self.node)
+        {
+            return;
+        }
+        let (done, all_done) = bounded::<()>(0);
+        let peers: Vec<_> = self.watch.roster().peers().cloned().collect();
+        for peer in peers {
+            let (monitor, done) = (Arc::clone(self), done.clone());
+            let started = spawn("stopping", move || {
+                if let Err(why) = monitor.ask(&peer, (&LinkRequest::Stopping, &[]), WAIT_MAX) {
+                    log::debug!("the stop was not announced: {why}");
+                }
+                drop(done);
+            });
+            if let Err(error) = started {
+                log::warn!("no thread to announce the stop: {error}");
+            }
+        }
+        drop(done);
+        if all_done.recv_timeout(WAIT_MAX) == Err(RecvTimeoutError::Timeout) {
+            log::info!("not all voters know of this stop: they may report it as a failure");
+        }
+    }
+
+    /// Takes the alert of a peer, and returns this node's.
+    pub(super) fn compare_alert(&self, theirs: QuorumAlert) -> Option<QuorumAlert> {
+        self.decide_quorum(|watch, inputs| {
+            watch.merge(theirs, inputs);
+            watch.memory().open.clone()
+        })
+    }
+
+    fn decide_quorum<T>(&self, decide: impl FnOnce(&mut QuorumWatch, &QuorumInputs<'_>) -> T) -> T {
+        let (committed, now) = (self.committed(), self.now());
+        let roster = &*self.watch.roster();
+        let mut watch = lock(&self.watch.quorum);
+        let windows = committed.settings.as_ref().filter(|_| watch.memory().open.is_some());
+        let windows = &windows.map(|(_, windows)| windows.active(now.wall)).unwrap_or_default();
+        let (config, record) = (committed.config(), &*committed.record);
+        decide(&mut watch, &QuorumInputs { config, record, windows, roster, now })
+    }
+
+    fn send_without_lease(&self, message: &ContactMessage) -> Option<SendFailure> {
+        let committed = self.committed();
+        let found = committed.monitoring().and_then(|it| Some((it, it.contact(&message.contact)?)));
+        let Some((settings, contact)) = found else {
+            return Some(temporary("it was removed".into()));
+        };
+        let (node, probes, purpose) = (&*self.node, &*self.probe_context(), SendPurpose::Alert);
+        let context =
+            SendContext { settings, node, probes, may_send: &|| true, purpose, reach_within: None };
+        let outcome = contact::send(contact, message, &context);
+        outcome.failure().filter(|_| outcome.delivered(1) == 0).cloned()
+    }
+}
+
+/// The `quorum` thread. It runs while this node has an alert that no master has adopted.
+struct QuorumAlerter {
+    monitor: Arc<Monitor>,
+    /// What the file is known to contain.
+    stored: Option<QuorumMemory>,
+    /// A write that has not ended in time.
+    writer: Option<JoinHandle<()>>,
+    /// The alert as each peer has last seen it.
+    shared: Vec<(Name, QuorumAlert)>,
+    next_refresh: Deadline,
+}
+
+impl QuorumAlerter {
+    fn new(monitor: &Arc<Monitor>) -> Self {
+        let (monitor, next_refresh) = (Arc::clone(monitor), Deadline::after(REFRESH_INTERVAL));
+        Self { monitor, stored: None, writer: None, shared: Vec::new(), next_refresh }
+    }
+
+    fn run(mut self) {
+        while self.stored != Some(QuorumMemory::default()) {
+            self.share();
+            let messages = self.monitor.decide_quorum(QuorumWatch::begin_attempts);
+            self.store();
+            for (message, failure) in self.send(messages) {
+                let contact = &message.contact;
+                match &failure {
+                    None => self.monitor.driver.report_event(events::quorum_reported(contact)),
+                    Some(SendFailure { reason, .. }) => {
+                        repeated(
+                            Level::Warn,
+                            format!("{contact} was not told of the lost quorum: {reason}"),
+                        );
+                    }
+                }
+                let now = self.monitor.now();
+                lock(&self.monitor.watch.quorum).sent(&message, failure.as_ref(), now);
+            }
+            self.store();
+            self.share();
+            self.refresh();
+            self.hand_over();
+            self.store();
+            pause(ROUND_INTERVAL);
+        }
+    }
+
+    /// Compares the open alert with each peer that has not seen it as it is.
+    fn share(&mut self) {
+        let peers: Vec<_> = self.monitor.watch.roster().peers().cloned().collect();
+        self.shared.retain(|(peer, _)| peers.contains(peer));
+        for peer in peers {
+            let Some(own) = self.monitor.watch.memory().open else { return };
+            if self.shared.iter().any(|(known, alert)| *known == peer && *alert == own) {
+                continue;
+            }
+            match self.monitor.ask(&peer, (&LinkRequest::Quorum(own.clone()), &[]), WAIT_MAX) {
+                Ok((LinkAnswer::Quorum(Some(theirs)), _)) => {
+                    drop(self.monitor.compare_alert(theirs))
+                }
+                // It has no alert, or its release knows none.
+                Ok(_) => {}
+                Err(why) => {
+                    repeated(
+                        Level::Info,
+                        format!("the alert about the quorum is not shared: {why}"),
+                    );
+                    continue;
+                }
+            }
+            self.shared.retain(|(known, _)| *known != peer);
+            self.shared.push((peer, own));
+        }
+    }
+
+    /// Writes the memory if it has changed, on a thread of its own: the disk may have failed.
+    fn store(&mut self) {
+        let memory = self.monitor.watch.memory();
+        let is_writing = self.writer.as_ref().is_some_and(|writer| !writer.is_finished());
+        if is_writing || self.stored.as_ref() == Some(&memory) {
+            return;
+        }
+        let ((result, written), file) = (bounded(1), &self.monitor.watch.file);
+        let (path, content) = (file.clone(), memory.clone());
+        // One slot: this fails only if the wait below is over.
+        let started = spawn("quorum-file", move || drop(result.try_send(write(&path, &content))));
+        let outcome = started.and_then(|writer| {
+            let outcome = written.recv_timeout(WAIT_MAX);
+            self.writer = outcome.is_err().then_some(writer);
+            outcome.unwrap_or(Err(io::ErrorKind::TimedOut.into()))
+        });
+        if let Err(error) = &outcome {
+            let effect = "after a restart, an alert about the quorum may be repeated";
+            repeated(Level::Warn, format!("cannot write {}: {error}; {effect}", file.display()));
+        }
+        self.stored = outcome.is_ok().then_some(memory);
+    }
+
+    /// Sends all messages at once, and waits for their outcomes.
+    fn send(&self, messages: Vec<ContactMessage>) -> Vec<(ContactMessage, Option<SendFailure>)> {
+        let start = |message: &ContactMessage| {
+            let (monitor, message) = (Arc::clone(&self.monitor), message.clone());
+            spawn("alert", move || monitor.send_without_lease(&message))
+        };
+        let threads: Vec<_> = messages.iter().map(start).collect();
+        let failures = threads.into_iter().map(|thread| match thread {
+            Ok(thread) => thread.join().expect("a thread that panics ends the process"),
+            Err(error) => Some(temporary(format!("no thread to send it: {error}"))),
+        });
+        messages.into_iter().zip(failures).collect()
+    }
+
+    fn refresh(&mut self) {
+        if !self.next_refresh.has_passed() {
+            return;
+        }
+        self.next_refresh = Deadline::after(REFRESH_INTERVAL);
+        let committed = self.monitor.committed();
+        let Some(QuorumAlert { incident, .. }) = self.monitor.watch.memory().open else { return };
+        let contacts = committed.monitoring().into_iter().flat_map(|settings| &settings.contacts);
+        let told = contacts.filter(|contact| {
+            contact.needs_refresh()
+                && incident.recipient(&contact.name).is_some_and(|it| it.told.is_some())
+        });
+        for (message, failure) in
+            self.send(told.map(|it| quorum::message(&incident, &it.name)).collect())
+        {
+            if let Some(SendFailure { reason, .. }) = failure {
+                repeated(
+                    Level::Warn,
+                    format!("alerts were not refreshed: {}: {reason}", message.contact),
+                );
+            }
+        }
+    }
+
+    fn hand_over(&self) {
+        let memory = self.monitor.watch.memory();
+        for incident in memory.ended.into_iter().filter(|_| self.monitor.watch.roster().has_judge())
+        {
+            let number = incident.number;
+            match self.monitor.command(MonitorCommand::AdoptOutage(Box::new(incident))) {
+                Ok(()) => {}
+                Err(CommandError::Refused(why)) => {
+                    log::warn!("the return of the quorum is not reported: {why}");
+                }
+                Err(CommandError::Unavailable(_)) => return,
+            }
+            lock(&self.monitor.watch.quorum).forget(number);
+        }
+    }
+}
+
+fn write(file: &Path, memory: &QuorumMemory) -> io::Result<()> {
+    if *memory != QuorumMemory::default() {
+        return atomic_file::replace(file, &serde_json::to_vec(memory)?, 0o600);
+    }
+    match fs::remove_file(file) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        removed => removed.and_then(|()| atomic_file::sync(atomic_file::folder_of(file))),
+    }
+}
+
+fn temporary(reason: String) -> SendFailure {
+    SendFailure { kind: SendFailureKind::Temporary, reason, retry_after_ms: None }
+}

@@ -1,0 +1,239 @@
+//! A cluster that watches itself: rosters, clean stops, and the sides of a split with their alerts,
+//! around a [`World`].
+
+use std::collections::BTreeSet;
+use std::ops::{Deref, DerefMut};
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::world::{self, World};
+use crate::monitor::command::MonitorCommand;
+use crate::monitor::config::{MonitorConfig, Name, WatchPolicy};
+use crate::monitor::message::{ContactMessage, SendFailure, SendFailureKind};
+use crate::monitor::quorum::{QuorumInputs, QuorumMemory, QuorumWatch};
+use crate::monitor::record::{Incident, NoticeKind, Record};
+use crate::monitor::roster::{ClusterSample, Roster, VoterLink, VoterSample};
+
+#[derive(Default)]
+pub(crate) struct Watcher {
+    /// Voters hear each other if they are on the same side. Side 0 is that of the master.
+    pub(crate) side: usize,
+    pub(crate) is_standby: bool,
+    /// It runs a release that knows no incidents about nodes.
+    pub(crate) is_outdated: bool,
+    /// Without a master, it reaches no provider.
+    pub(crate) is_mute: bool,
+    /// The voters whose release this process knows.
+    greeted: BTreeSet<usize>,
+    roster: Roster,
+    quorum: QuorumWatch,
+    disk: QuorumMemory,
+    /// The committed record, as of its last contact with a master.
+    record: Arc<Record>,
+}
+
+/// A notice that has reached the first contact.
+#[derive(Clone, Debug)]
+pub(crate) struct Told {
+    pub(crate) second: u64,
+    /// The node that sent it without being master.
+    pub(crate) by: Option<usize>,
+    pub(crate) kind: NoticeKind,
+    pub(crate) is_repetition: bool,
+    pub(crate) incident: Incident,
+}
+
+pub(crate) struct WatchedWorld {
+    world: World,
+    pub(crate) watchers: Vec<Watcher>,
+    pub(crate) told: Vec<Told>,
+    arrivals_seen: usize,
+}
+
+impl Deref for WatchedWorld {
+    type Target = World;
+
+    fn deref(&self) -> &World {
+        &self.world
+    }
+}
+
+impl DerefMut for WatchedWorld {
+    fn deref_mut(&mut self) -> &mut World {
+        &mut self.world
+    }
+}
+
+pub(crate) fn node_name(node: usize) -> Name {
+    format!("n{node}").into()
+}
+
+/// One default contact, and the default delays.
+pub(crate) fn config(nodes: usize, checks: usize) -> MonitorConfig {
+    let voters = (0..nodes).map(node_name).collect();
+    let watch = WatchPolicy { voters, ..WatchPolicy::new(vec![world::contact_name(0)]) };
+    MonitorConfig { watch, ..world::config(nodes, checks, 1) }
+}
+
+impl WatchedWorld {
+    pub(crate) fn new(config: MonitorConfig) -> Self {
+        let nodes = config.watch.voters.len();
+        let watcher = |node| Watcher { roster: Roster::new(node_name(node)), ..Watcher::default() };
+        let (world, watchers) = (World::new(nodes, config), (0..nodes).map(watcher).collect());
+        Self { world, watchers, told: Vec::new(), arrivals_seen: 0 }
+    }
+
+    pub(crate) fn master_node(&self) -> Option<usize> {
+        self.master.as_ref().map(|master| master.node)
+    }
+
+    /// The running voters that `node` hears, and itself; none if it does not run.
+    pub(crate) fn side_of(&self, node: usize) -> Vec<usize> {
+        let is_beside = |other: &usize| {
+            self.watchers[*other].side == self.watchers[node].side
+                && !self.machines[*other].is_stopped
+                && !self.machines[node].is_stopped
+        };
+        (0..self.watchers.len()).filter(is_beside).collect()
+    }
+
+    /// Starts a daemon that knows only what is on its disk.
+    pub(crate) fn start(&mut self, node: usize) {
+        self.world.restart(node);
+        let watcher = &mut self.watchers[node];
+        watcher.greeted.clear();
+        watcher.roster = Roster::new(node_name(node));
+        watcher.quorum = QuorumWatch::restore(watcher.disk.clone());
+    }
+
+    pub(crate) fn crash(&mut self, node: usize) {
+        self.start(node);
+        self.machines[node].is_stopped = true;
+    }
+
+    pub(crate) fn stop(&mut self, node: usize) {
+        for peer in self.side_of(node) {
+            let now = self.now(peer).local;
+            self.watchers[peer].roster.note_stop(&node_name(node), now);
+        }
+        self.crash(node);
+    }
+
+    /// Only side 0 can have a master, so no other may be a majority.
+    pub(crate) fn move_to(&mut self, node: usize, side: usize) {
+        self.watchers[node].side = side;
+        self.machines[node].is_cut_off = side != 0;
+    }
+
+    pub(crate) fn run_for(&mut self, seconds: u64) {
+        for _ in 0..seconds {
+            self.elect_if_possible();
+            let nodes = 0..self.watchers.len();
+            let running: Vec<_> = nodes.filter(|it| !self.machines[*it].is_stopped).collect();
+            running.iter().for_each(|node| self.observe(*node));
+            running.iter().for_each(|node| self.alert(*node));
+            if let Some(master) = &mut self.world.master {
+                master.coordinator.observe(&self.watchers[master.node].roster);
+            }
+            self.world.run_for(1);
+            let arrivals = self.world.arrivals[self.arrivals_seen..].iter();
+            let messages: Vec<_> = arrivals.map(|arrival| arrival.message.clone()).collect();
+            self.arrivals_seen += messages.len();
+            messages.iter().for_each(|message| self.note(None, message));
+        }
+    }
+
+    fn elect_if_possible(&mut self) {
+        let nodes = self.watchers.len();
+        let connected: Vec<_> = (0..nodes).filter(|it| self.machines[*it].is_connected()).collect();
+        let has_quorum = connected.len() * 2 > nodes;
+        if self.master_node().is_some_and(|node| !has_quorum || !connected.contains(&node)) {
+            self.end_mastership();
+        }
+        if self.master.is_none() && has_quorum {
+            self.elect(connected[0]);
+        }
+    }
+
+    fn observe(&mut self, node: usize) {
+        let (side, nodes) = (self.side_of(node), 0..self.watchers.len());
+        self.watchers[node].greeted.extend(&side);
+        let voter = |other: usize| VoterSample {
+            name: node_name(other),
+            link: if side.contains(&other) { VoterLink::Direct } else { VoterLink::Silent },
+            silent_for: side.contains(&other).then_some(Duration::ZERO),
+            is_excused: self.watchers[other].is_standby,
+        };
+        let master = self.master_node().filter(|master| side.contains(master)).map(node_name);
+        let record = master.as_ref().map(|_| Arc::clone(&self.committed));
+        let knows_all = self.watchers[node].greeted.len() == nodes.len();
+        let sample = ClusterSample {
+            voters: nodes.filter(|other| *other != node).map(voter).collect(),
+            judge: master.clone(),
+            master,
+            is_upgraded: knows_all.then(|| self.watchers.iter().all(|it| !it.is_outdated)),
+        };
+        let now = self.now(node).local;
+        let watcher = &mut self.watchers[node];
+        watcher.roster.observe(sample, now);
+        record.into_iter().for_each(|record| watcher.record = record);
+    }
+
+    fn decide<T>(
+        &mut self,
+        node: usize,
+        decide: impl FnOnce(&mut QuorumWatch, &QuorumInputs<'_>) -> T,
+    ) -> T {
+        let (World { config, windows, .. }, now) = (&self.world, self.world.now(node));
+        let Watcher { roster, quorum, disk, record, .. } = &mut self.watchers[node];
+        let result = decide(quorum, &QuorumInputs { config, record, windows, roster, now });
+        disk.clone_from(quorum.memory());
+        result
+    }
+
+    /// One round of the daemon's `quorum` thread.
+    fn alert(&mut self, node: usize) {
+        self.decide(node, QuorumWatch::advance);
+        self.share(node);
+        for message in self.decide(node, QuorumWatch::begin_attempts) {
+            let failure = self.watchers[node].is_mute.then(|| SendFailure {
+                kind: SendFailureKind::Temporary,
+                reason: "no route".into(),
+                retry_after_ms: None,
+            });
+            if failure.is_none() {
+                self.note(Some(node), &message);
+            }
+            self.decide(node, |watch, inputs| watch.sent(&message, failure.as_ref(), inputs.now));
+        }
+        self.share(node);
+        let has_master = self.master_node().is_some_and(|it| self.side_of(node).contains(&it));
+        for incident in self.watchers[node].disk.ended.clone().into_iter().filter(|_| has_master) {
+            let mut told = incident.recipients.iter().filter(|it| it.told.is_some());
+            let known = self.committed.incident(incident.number);
+            if known.is_some_and(|known| told.all(|it| known.recipient(&it.contact).is_some())) {
+                self.decide(node, |watch, _| watch.forget(incident.number));
+            } else if let Some(master) = &mut self.world.master {
+                master.coordinator.observe(&self.watchers[master.node].roster);
+                self.command(MonitorCommand::AdoptOutage(Box::new(incident)));
+            }
+        }
+    }
+
+    fn share(&mut self, node: usize) {
+        for peer in self.side_of(node).into_iter().filter(|peer| *peer != node) {
+            for (from, to) in [(node, peer), (peer, node)] {
+                let Some(alert) = self.watchers[from].disk.open.clone() else { break };
+                self.decide(to, |watch, inputs| watch.merge(alert, inputs));
+            }
+        }
+    }
+
+    fn note(&mut self, by: Option<usize>, message: &ContactMessage) {
+        let (second, is_repetition) = (self.second, message.is_repetition);
+        for notice in message.notices.iter().filter(|_| message.contact == world::contact_name(0)) {
+            let (kind, incident) = (notice.kind, notice.incident.clone());
+            self.told.push(Told { second, by, kind, is_repetition, incident });
+        }
+    }
+}

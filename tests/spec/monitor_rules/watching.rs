@@ -1,0 +1,325 @@
+//! The monitor watches itself: voters, the quorum, and checks without a verdict (M8-M12).
+
+use std::time::Duration;
+
+use super::{NOTHING, check, contact, shows};
+use crate::monitor::command::MonitorCommand;
+use crate::monitor::config::{CheckMode, MonitorConfig, WatchPolicy};
+use crate::monitor::mutant::MonitorRule;
+use crate::monitor::record::{CheckState, Subject};
+use crate::sim::monitor::watching::{WatchedWorld, config, node_name};
+use crate::sim::monitor::world::check_name;
+
+fn settled(config: MonitorConfig) -> WatchedWorld {
+    let mut world = WatchedWorld::new(config);
+    world.run_for(10);
+    world
+}
+
+impl WatchedWorld {
+    /// What the contact is told within that many seconds from now.
+    fn news(&mut self, seconds: u64) -> Vec<String> {
+        let before = self.told.len();
+        self.run_for(seconds);
+        let told = self.told[before..].iter();
+        told.map(|it| format!("{} {}", it.incident.subject, it.kind.word())).collect()
+    }
+
+    fn last_reason(&self) -> &str {
+        &self.told.last().unwrap().incident.reason
+    }
+
+    fn silence(&mut self, node: Option<usize>, seconds: u64) {
+        let (check, for_ms) = (node.map(node_name), seconds * 1000);
+        self.command(MonitorCommand::Silence { check, for_ms, by: "root".into() });
+        self.run_for(3);
+    }
+}
+
+#[test]
+fn a_voter_that_is_silent_for_30_seconds_is_an_incident_even_without_checks() {
+    shows(&[MonitorRule::SilentVoter], || {
+        let mut world = settled(config(3, 0));
+        world.crash(2);
+        assert_eq!(world.news(25), NOTHING);
+        world.start(2);
+        world.run_for(5);
+        world.crash(0);
+        assert_eq!(world.news(28), NOTHING);
+        assert_eq!(world.news(600), ["node n0 down"]);
+        let reason =
+            "no response for 30s; 2 of 3 voters are left: one more failure stops the cluster";
+        assert_eq!(world.last_reason(), reason);
+        world.start(0);
+        assert_eq!(world.news(10), ["node n0 up"]);
+    });
+}
+
+#[test]
+fn a_clean_stop_gets_the_time_of_a_reboot_from_every_later_master() {
+    shows(&[MonitorRule::CleanStop], || {
+        let mut world = settled(config(3, 0));
+        world.stop(2);
+        world.run_for(20);
+        (0..2).for_each(|node| world.start(node));
+        assert_eq!(world.news(570), NOTHING);
+        assert_eq!(world.news(20), ["node n2 down"]);
+        world.start(2);
+        world.run_for(10);
+        world.crash(2);
+        assert_eq!(world.news(40), ["node n2 down"]);
+    });
+}
+
+#[test]
+fn after_a_boot_the_other_machines_get_the_time_of_a_reboot() {
+    shows(&[MonitorRule::Boot], || {
+        let mut config = config(3, 0);
+        // The machine of n0 has been up for 1,000 s.
+        config.watch.reboot = Duration::from_secs(1600);
+        let mut world = settled(config);
+        (0..3).for_each(|node| world.crash(node));
+        world.start(0);
+        assert_eq!(world.news(300), NOTHING);
+        world.start(1);
+        assert_eq!(world.news(280), NOTHING);
+        assert_eq!(world.news(20), ["node n2 down"]);
+    });
+}
+
+#[test]
+fn standby_and_silences_hold_the_alert_about_a_voter_back() {
+    shows(&[MonitorRule::Standby, MonitorRule::Silences], || {
+        let mut world = settled(config(5, 0));
+        world.watchers[3].is_standby = true;
+        world.silence(Some(4), 200);
+        (3..5).for_each(|node| world.crash(node));
+        assert_eq!(world.news(190), NOTHING);
+        assert_eq!(world.news(20), ["node n4 down"]);
+        world.watchers[3].is_standby = false;
+        assert_eq!(world.news(5), ["node n3 down"]);
+    });
+}
+
+#[test]
+fn an_acknowledged_voter_is_not_repeated_and_a_removed_one_is_withdrawn() {
+    shows(&[MonitorRule::Acknowledgement], || {
+        let mut config = config(3, 0);
+        contact(&mut config, 0).repeat = Some(Duration::from_secs(60));
+        let mut world = settled(config);
+        world.crash(2);
+        assert_eq!(world.news(110), ["node n2 down", "node n2 still-down"]);
+        world.command(MonitorCommand::Acknowledge { name: node_name(2), by: "root".into() });
+        assert_eq!(world.news(200), NOTHING);
+        world.config.watch.nodes = None;
+        assert_eq!(world.news(5), ["node n2 up"]);
+        assert!(world.told[2].incident.is_withdrawn);
+    });
+}
+
+#[test]
+fn a_change_of_master_is_reported_on_request() {
+    shows(&[MonitorRule::Failovers], || {
+        let mut world = settled(config(3, 0));
+        world.crash(0);
+        assert_eq!(world.news(10), NOTHING);
+        world.start(0);
+        world.config.watch.reports_failovers = true;
+        assert_eq!(world.news(10), NOTHING);
+        world.crash(1);
+        assert_eq!(world.news(10), ["master down", "master up"]);
+        assert_eq!(world.last_reason(), "n0 has taken over from n1, which does not respond");
+    });
+}
+
+#[test]
+fn nothing_is_reported_or_recorded_if_watching_is_turned_off() {
+    let mut config = config(3, 0);
+    config.watch = WatchPolicy { voters: config.watch.voters, ..WatchPolicy::OFF };
+    let mut world = settled(config);
+    for node in 0..2 {
+        world.crash(node);
+        assert_eq!(world.news(300), NOTHING);
+    }
+    assert_eq!(*world.committed, Default::default());
+}
+
+#[test]
+fn watching_begins_when_all_voters_are_upgraded_and_goes_on_while_one_is_away() {
+    shows(&[MonitorRule::UpgradeFirst, MonitorRule::UpgradeIsRecorded], || {
+        let mut world = WatchedWorld::new(config(3, 0));
+        world.watchers[2].is_outdated = true;
+        world.run_for(10);
+        world.crash(2);
+        assert_eq!(world.news(100), NOTHING);
+        world.watchers[2].is_outdated = false;
+        world.start(2);
+        world.run_for(10);
+        world.crash(2);
+        (0..2).for_each(|node| world.start(node));
+        assert_eq!(world.news(40), ["node n2 down"]);
+    });
+}
+
+#[test]
+fn one_of_two_reports_the_lost_quorum_once_and_then_how_long_nothing_was_watched() {
+    shows(&[MonitorRule::NoQuorum, MonitorRule::QuorumMemory, MonitorRule::Vacancies], || {
+        let mut world = settled(config(2, 0));
+        world.crash(0);
+        assert_eq!(world.news(115), NOTHING);
+        assert_eq!(world.news(85), ["quorum at n1 down"]);
+        assert!(world.last_reason().starts_with("unconfirmed: no response from n0"));
+        world.start(1);
+        assert_eq!(world.news(399), NOTHING);
+        world.start(0);
+        assert_eq!(world.news(20), ["quorum at n1 up"]);
+        assert_eq!(world.last_reason(), "nothing was watched for 10m");
+        assert_eq!(world.told[0].incident.key("c"), world.told[1].incident.key("c"));
+    });
+}
+
+#[test]
+fn each_side_of_a_split_reports_once_even_if_its_first_voter_cannot_send() {
+    shows(&[MonitorRule::OncePerSide], || {
+        let mut world = settled(config(4, 0));
+        (2..4).for_each(|node| world.move_to(node, 1));
+        world.watchers[2].is_mute = true;
+        assert_eq!(world.news(600), ["quorum at n0 down", "quorum at n2 down"]);
+        assert_eq!(world.told[1].by, Some(3));
+        (2..4).for_each(|node| world.move_to(node, 0));
+        assert_eq!(world.news(60).len(), 2);
+    });
+}
+
+#[test]
+fn a_voter_that_was_cut_off_says_that_the_others_kept_watching() {
+    let mut world = settled(config(3, 0));
+    world.move_to(2, 1);
+    assert_eq!(world.news(200), ["node n2 down", "quorum at n2 down"]);
+    world.move_to(2, 0);
+    assert_eq!(world.news(20), ["node n2 up", "quorum at n2 up"]);
+    assert_eq!(world.last_reason(), "the other nodes had a quorum, and kept watching");
+    world.watchers[2].is_mute = true;
+    world.move_to(2, 1);
+    world.run_for(200);
+    world.move_to(2, 0);
+    assert_eq!(world.news(20), ["node n2 up"]);
+}
+
+#[test]
+fn a_time_without_a_master_that_nobody_could_report_is_reported_once_afterwards() {
+    let mut world = settled(config(3, 0));
+    for node in 0..3 {
+        world.move_to(node, node);
+        world.watchers[node].is_mute = true;
+    }
+    assert_eq!(world.news(299), NOTHING);
+    (0..3).for_each(|node| world.move_to(node, 0));
+    assert_eq!(world.news(20), ["quorum at n2 down", "quorum at n2 up"]);
+    assert_eq!(world.last_reason(), "nothing was watched for 5m");
+}
+
+#[test]
+fn the_alert_of_a_voter_that_missed_the_last_master_does_not_stand_for_a_later_outage() {
+    shows(&[MonitorRule::StaleAlert], || {
+        let mut world = settled(config(5, 0));
+        world.move_to(0, 1);
+        assert_eq!(world.news(200), ["node n0 down", "quorum at n0 down"]);
+        world.move_to(1, 1);
+        (2..5).for_each(|node| world.crash(node));
+        assert_eq!(world.news(400), ["quorum at n1 down"]);
+    });
+}
+
+#[test]
+fn a_voter_that_is_left_behind_by_its_side_sends_an_alert_of_its_own() {
+    shows(&[MonitorRule::SideChanges], || {
+        let mut world = settled(config(5, 0));
+        (2..5).for_each(|node| world.crash(node));
+        assert_eq!(world.news(200), ["quorum at n0 down"]);
+        world.move_to(1, 1);
+        (2..5).for_each(|node| world.start(node));
+        assert_eq!(world.news(20), ["quorum at n0 up"]);
+        [0, 2, 3, 4].into_iter().for_each(|node| world.crash(node));
+        assert_eq!(world.news(400), ["quorum at n1 down"]);
+    });
+}
+
+#[test]
+fn a_silence_of_the_missing_voter_or_of_everything_holds_the_alert_about_the_quorum_back() {
+    shows(&[MonitorRule::Silences], || {
+        for silenced in [Some(1), None] {
+            let mut world = settled(config(2, 0));
+            world.silence(silenced, 300);
+            world.crash(1);
+            assert_eq!(world.news(290), NOTHING);
+            assert_eq!(world.news(20), ["quorum at n0 down"]);
+        }
+    });
+}
+
+#[test]
+fn a_check_that_nobody_can_probe_is_reported_once_through_a_failover() {
+    shows(&[MonitorRule::UnwatchedCheck], || {
+        let mut world = settled(config(3, 1));
+        world.machines.iter_mut().for_each(|machine| machine.cannot_probe = true);
+        assert_eq!(world.news(10), NOTHING);
+        assert_eq!(world.news(20), ["monitoring of t0000 down"]);
+        assert_eq!(world.last_reason(), "n0 cannot probe it: no socket");
+        world.start(0);
+        assert_eq!(world.news(100), NOTHING);
+        world.machines[1].cannot_probe = false;
+        assert_eq!(world.news(20), ["monitoring of t0000 up"]);
+    });
+}
+
+#[test]
+fn the_checks_of_a_lost_voter_are_no_further_incidents() {
+    shows(&[MonitorRule::OneCause], || {
+        let mut config = config(3, 2);
+        check(&mut config, 0).mode = CheckMode::EachNode;
+        check(&mut config, 1).nodes = [node_name(2)].into();
+        let mut world = settled(config);
+        world.crash(2);
+        assert_eq!(world.news(100), ["node n2 down"]);
+        world.start(2);
+        assert_eq!(world.news(100), ["node n2 up"]);
+        world.watchers[2].is_standby = true;
+        world.crash(2);
+        assert_eq!(world.news(100), ["monitoring of t0001 down"]);
+    });
+}
+
+#[test]
+fn a_target_that_no_node_sees_up_is_unknown_and_not_partly_up() {
+    shows(&[MonitorRule::UnseenIsNotUp], || {
+        let mut world = settled(config(3, 1));
+        world.machines[1..].iter_mut().for_each(|machine| machine.cannot_probe = true);
+        world.targets[0].is_down = true;
+        assert_eq!(world.news(40), ["monitoring of t0000 down"]);
+        assert_eq!(world.state(0), CheckState::Unknown);
+        assert!(world.last_reason().starts_with("only n0 sees it down: 500"));
+    });
+}
+
+#[test]
+fn the_new_subjects_are_stored_as_names_that_no_check_or_contact_can_have() {
+    let (node, name) = (node_name(0), check_name(0));
+    for subject in [
+        Subject::Node(node.clone()),
+        Subject::Quorum(node.clone()),
+        Subject::Failover,
+        Subject::Unwatched(name.clone(), None),
+        Subject::Unwatched(name, Some(node.clone())),
+    ] {
+        let namesake = subject.to_string();
+        let others = [
+            Subject::Check(namesake.as_str().into(), None),
+            Subject::Check(namesake.as_str().into(), Some(node.clone())),
+            Subject::Contact(namesake.into()),
+        ];
+        for it in others.into_iter().chain([subject]) {
+            assert_eq!(Subject::from(String::from(it.clone())), it);
+        }
+    }
+}
