@@ -67,6 +67,21 @@ tests:
                 electing; `quorate doctor` says where to look.
       - {eval_time: 5m, alertname: QuorateNoMaster, exp_alerts: []}
 
+  - name: A lost master that is not fenced is one alert for the cluster
+    interval: 1m
+    input_series:
+      - {series: 'quorate_unfenced_nodes{job="shop", instance="a"}', values: "1x20"}
+      - {series: 'quorate_unfenced_nodes{job="shop", instance="b"}', values: "1x20"}
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: QuorateNotFenced
+        exp_alerts:
+          - exp_labels: {severity: critical, job: shop}
+            exp_annotations:
+              summary: "shop: a lost master is not fenced"
+              description: >-
+                The hook `fence` keeps failing. `quorate doctor` names the node and says what to do.
+
   - name: What is wrong with one node names that node
     interval: 1m
     input_series:

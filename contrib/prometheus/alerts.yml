@@ -41,6 +41,15 @@ groups:
           description: >-
             Alone it follows nobody and is never elected. If all nodes say so, too many are down.
 
+      - alert: QuorateNotFenced
+        expr: max by (job) (quorate_unfenced_nodes) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }}: a lost master is not fenced"
+          description: >-
+            The hook `fence` keeps failing. `quorate doctor` names the node and says what to do.
+
       - alert: QuorateNodeDown
         expr: up{job=~".*quorate.*"} == 0
         for: 2m

@@ -139,6 +139,9 @@ pub fn perform(command: &Command, paths: &Paths, console: &mut Console<'_>) -> O
             query::commands::submit(socket, &Request::SetPosition { position: *position })
         }
         Command::ForgetPrograms => query::commands::submit(socket, &Request::ForgetPrograms {}),
+        Command::FenceConfirm(node) => {
+            query::commands::submit(socket, &Request::ConfirmFenced { node: node.to_string() })
+        }
         Command::HookTest(name, trial) => hook::test(*name, *trial, paths, console),
         Command::Events(stay, format) => query::events::events(socket, *stay, *format, console),
         Command::History { count, scope: scope @ (Scope::Documents | Scope::Patches), format } => {

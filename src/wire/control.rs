@@ -83,6 +83,11 @@ pub enum Request {
         /// The whole new cluster.yaml.
         body: String,
     },
+    /// Confirm that a node which has to be fenced holds nothing. Answered by `Response::Taken`.
+    ConfirmFenced {
+        /// Its name.
+        node: String,
+    },
     /// Set how fresh this node's data is. Answered by `Response::Taken`.
     SetPosition {
         /// The freshness; higher is fresher.
@@ -299,6 +304,10 @@ pub struct StatusReport {
     pub needs_restart: Vec<String>,
     /// The note that `quorate recover` left in the document, until an edit removes it; else null.
     pub forced: Option<String>,
+    /// Former masters, and nodes that may have been one, for which the `fence` hook has not
+    /// succeeded yet.
+    #[serde(default)]
+    pub unfenced: Vec<String>,
     /// Number of programs under this node's mastership that have no control group; `quorate doctor`
     /// names them.
     #[serde(default)]

@@ -15,6 +15,7 @@ pub mod patch;
 pub mod environment;
 pub mod prometheus;
 pub mod facts;
+pub mod fence_record;
 pub mod frame;
 pub mod hello;
 pub mod history;

@@ -4,7 +4,7 @@
 use std::fs::OpenOptions;
 use std::io::Write;
 
-use super::cluster::report;
+use super::cluster::{Cluster, report};
 use super::hooked::{Deed, Hooked};
 use super::looks::eventually;
 
@@ -81,6 +81,76 @@ fn a_lost_master_that_comes_back_and_follows_needs_no_fence_any_more() {
     assert!(
         !hooked.deeds().iter().skip(seen).any(|deed| deed.what == "fence" && deed.step == "end")
     );
+}
+
+/// The node that waits for its `fence` hook in a term after `term`, and that term.
+fn waiting_after(hooked: &Hooked, term: u64, lost: &str) -> (String, u64) {
+    hooked.cluster.until("a winner waits for its hook", |view| {
+        let mut reports = view.values().flatten();
+        let winner = reports.find(|it| it.role == "winner" && it.term > term)?;
+        (winner.unfenced == [lost]).then(|| (winner.node.clone(), winner.term))
+    })
+}
+
+fn has_acted(hooked: &Hooked, seen: usize) -> bool {
+    hooked.deeds().iter().skip(seen).any(|deed| deed.what == "master")
+}
+
+/// R95
+#[test]
+fn a_fence_outlives_restarts_and_failovers_until_an_operator_confirms_it() {
+    let (mut hooked, lost) = fenced();
+    let seen = hooked.deeds().len();
+    held_after(&mut hooked, &lost);
+    let (mut held, mut term) = waiting_after(&hooked, 0, &lost);
+    for end in [Cluster::stop, Cluster::crash] {
+        end(&mut hooked.cluster, &held);
+        hooked.cluster.node(&held).start();
+        (held, term) = waiting_after(&hooked, term, &lost);
+    }
+    let other = ["alpha", "bravo", "charlie"].into_iter().find(|it| *it != lost && *it != held);
+    let other = hooked.cluster.node(other.unwrap());
+    eventually("a follower's doctor names it", || {
+        other.ask(&["doctor", "--json"]).stdout.contains("not-fenced").then_some(())
+    });
+    assert_eq!(other.ask(&["fence-confirm", &lost]).code, 1);
+    assert_eq!(hooked.cluster.node(&held).ask(&["fence-confirm", &held]).code, 1);
+    assert!(!has_acted(&hooked, seen), "{:?}", hooked.deeds());
+    hooked.cluster.node(&held).ask(&["fence-confirm", &lost]).printed();
+    hooked.waits_for(seen, &held, "master", "end");
+    let events = hooked.cluster.node(&held).ask(&["events"]).printed();
+    assert!(events.contains("fence-waived"), "{events}");
+}
+
+/// R95
+#[test]
+fn a_transfer_confirms_the_fence_unless_it_is_refused_and_a_step_down_does_not() {
+    let (mut hooked, lost) = fenced();
+    let seen = hooked.deeds().len();
+    held_after(&mut hooked, &lost);
+    let (first, term) = waiting_after(&hooked, 0, &lost);
+    assert_eq!(hooked.cluster.node(&first).ask(&["transfer", &lost]).code, 1);
+    hooked.cluster.node(&first).ask(&["step-down", "--for", "1s"]);
+    let (second, _) = waiting_after(&hooked, term, &lost);
+    assert!(!has_acted(&hooked, seen), "{:?}", hooked.deeds());
+    let waiting = hooked.cluster.node(&second);
+    eventually("it hands over", || (waiting.ask(&["transfer"]).code == 0).then_some(()));
+    hooked.succeeds(seen, &second);
+}
+
+/// R95
+#[test]
+fn a_master_whose_backup_hook_fails_is_fenced_although_it_released_and_follows() {
+    let (mut hooked, first) = fenced();
+    let seen = hooked.deeds().len();
+    hooked.let_it(&first, "backup", "fails");
+    hooked.gives_up(&first, &["transfer"]);
+    let acts = hooked.succeeds(seen, &first);
+    let second = hooked.deeds()[acts].node.clone();
+    assert!(hooked.waits_for(seen, &second, "fence", "end") < acts, "{:?}", hooked.deeds());
+    let told = hooked.told(&second, "fence", "env");
+    assert!(told.contains(&format!("QUORATE_PREV_MASTER={first}\n")), "{told}");
+    hooked.cluster.crash(&first);
 }
 
 /// alpha was down while mastership went from bravo to charlie; then charlie is lost, and bravo

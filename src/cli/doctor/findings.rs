@@ -120,6 +120,15 @@ fn cluster(report: &FactsReport, outlook: &[Consequence]) -> Vec<Finding> {
                       node set NODE address=HOST:PORT";
         found.push(Finding::new(Weight::Problem, codes::NO_MASTER, message, advice));
     }
+    for node in &status.unfenced {
+        let message =
+            format!("the hook fence has not succeeded for {node}, which may have been master");
+        let advice = format!(
+            "quorate events on the master shows why. If {node} is off for certain, run quorate \
+             fence-confirm {node} there"
+        );
+        found.push(Finding::new(Weight::Problem, codes::NOT_FENCED, message, advice));
+    }
     for risk in status.ranking.risks.iter().chain(&status.ranking.lag_blocker) {
         let message = format!("a failover now is at risk: {risk}");
         let advice = "repair the replication or the service on the other nodes; quorate explain \

@@ -91,6 +91,8 @@ pub enum Command {
     SetPosition(u64),
     /// Expect only the programs that run on the master now.
     ForgetPrograms,
+    /// Confirm that this node needs no fencing.
+    FenceConfirm(NodeId),
     /// Show how a hook would be run, and run it.
     HookTest(HookName, HookTest),
     /// Print events.

@@ -300,6 +300,7 @@ fn command_of(mut typed: Typed) -> Result<Command, UsageError> {
         "step-down" => operands::step_down(&mut typed)?,
         "transfer" => transfer(&mut typed)?,
         "forget-programs" => Command::ForgetPrograms,
+        "fence-confirm" => fence_confirm(&mut typed)?,
         "set-position" => Command::SetPosition(operands::position(&mut typed)?),
         "hook test" => operands::hook_test(&mut typed)?,
         "events" => Command::Events(stay(&typed)?, typed.format()),
@@ -400,6 +401,11 @@ fn fence_check(typed: &mut Typed) -> Result<Command, UsageError> {
             Err(typed.wrong("FILE is missing: the file that stores the highest term".to_owned()))
         }
     }
+}
+
+fn fence_confirm(typed: &mut Typed) -> Result<Command, UsageError> {
+    let missing = "NODE is missing: quorate status shows which nodes have to be fenced";
+    node(typed)?.map(Command::FenceConfirm).ok_or_else(|| typed.wrong(missing.to_owned()))
 }
 
 fn transfer(typed: &mut Typed) -> Result<Command, UsageError> {

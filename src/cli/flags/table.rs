@@ -305,7 +305,9 @@ pub static COMMANDS: &[CommandSpec] = &[
     CommandSpec {
         operand: Operand::Optional("NODE"),
         flags: &[switch("force", "even if the data of NODE is older than the master's"), JSON],
-        about: "Without NODE, the best other node is chosen. Nothing is stopped unless that\n\
+        about: "While the master waits for its `fence` hook, a transfer also confirms that the\n\
+                lost nodes are out, as fence-confirm does.\n\
+                Without NODE, the best other node is chosen. Nothing is stopped unless that\n\
                 node can take over at once. If `position` says that the data of NODE is older\n\
                 than the master's, --force is needed: what NODE lacks is lost.",
         exits: &[
@@ -321,6 +323,19 @@ pub static COMMANDS: &[CommandSpec] = &[
         flags: &[option("for", "TIME", "how long not to run for election (default 60s)"), JSON],
         exits: HANDOVER,
         ..spec("step-down", CommandGroup::Control, "give up this node's mastership")
+    },
+    CommandSpec {
+        operand: Operand::One("NODE"),
+        about: "Takes the place of a successful `fence` hook for NODE, so that the next master\n\
+                may act. Make sure first that NODE is off, or cut off from the resources. Run\n\
+                it on the node that quorate status shows as master, or name that with --host.",
+        exits: &[
+            (1, "refused: NODE does not have to be fenced, or this is not the master"),
+            (69, "the daemon cannot be reached"),
+            (75, "the daemon did not answer: check status"),
+            (77, "permission denied, or untrusted control socket"),
+        ],
+        ..spec("fence-confirm", CommandGroup::Control, "confirm that a lost master is out")
     },
     CommandSpec {
         operand: Operand::One("N"),

@@ -154,7 +154,8 @@ fn tell_handover(
     end.map(|()| Exit::Done)
 }
 
-/// Sends a request that is accepted without output: `set-position`, `forget-programs`.
+/// Sends a request that is accepted without output: `set-position`, `forget-programs`,
+/// `fence-confirm`.
 ///
 /// # Errors
 /// node.yaml has a command for it, or the daemon failed.

@@ -158,6 +158,10 @@ fn facts(report: &StatusReport, style: Style) -> Vec<String> {
     for doubt in &report.doubts {
         lines.push(label("identity", style.paint(Tone::Bad, &folded(doubt))));
     }
+    if !report.unfenced.is_empty() {
+        let text = folded(&format!("not done yet for {}", report.unfenced.join(", ")));
+        lines.push(label("fence", style.paint(Tone::Bad, &text)));
+    }
     if !report.needs_restart.is_empty() {
         let text = folded(&waiting_for_restart(report));
         lines.push(label("node.yaml", style.paint(Tone::Warn, &text)));

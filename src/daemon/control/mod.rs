@@ -165,6 +165,7 @@ impl Control {
             room: self.doctor_facts.writing.volume().report(),
             needs_restart: needs_restart.clone(),
             waits_for: self.driver.waits_for(),
+            unfenced: self.unfenced(),
             uncontained: self.fitness.survivors().uncontained().len(),
             monitoring: self.monitor().view().as_ref().map(crate::daemon::monitor::report::status),
         };
@@ -247,6 +248,9 @@ impl Control {
                 Ok(Request::Monitor { request }) => {
                     self.serve_monitoring(stream, self.byline(stream, remote), request)?
                 }
+                Ok(Request::ConfirmFenced { node }) => {
+                    send(stream, &self.confirm_fenced(self.byline(stream, remote), &node))?;
+                }
                 Ok(Request::History {}) => self.tell_history(stream)?,
                 Ok(Request::Documents {}) => self.tell_documents(stream, remote)?,
                 Ok(Request::Edit { revision, body }) => {
@@ -320,6 +324,7 @@ impl Control {
             | Request::Documents {}
             | Request::Hold { .. }
             | Request::Monitor { .. }
+            | Request::ConfirmFenced { .. }
             | Request::Edit { .. } => {
                 unreachable!("these need the stream they came by")
             }
@@ -355,6 +360,19 @@ impl Control {
             }
             Err(why) => refusal(&why),
         }
+    }
+
+    fn confirm_fenced(&self, byline: Option<Byline>, node: &str) -> Response {
+        let author = byline.as_ref().map_or("an operator", Byline::author);
+        match named(node).and_then(|node| self.driver.confirm_fenced(&node, author)) {
+            Ok(()) => Response::Taken,
+            Err(why) => refusal(&why),
+        }
+    }
+
+    fn unfenced(&self) -> Vec<String> {
+        let record = self.driver.fence_record().unwrap_or_default();
+        record.unfenced().map(ToString::to_string).collect()
     }
 
     /// The author of an edit. If the system does not report the user, the edit is valid without.

@@ -22,6 +22,7 @@ pub fn needed(request: &Request, committed: &Document) -> Option<Permission> {
         | Request::History {} => Some(Permission::Read),
         Request::ForgetPrograms {}
         | Request::Transfer { .. }
+        | Request::ConfirmFenced { .. }
         | Request::StepDown { .. }
         | Request::Online { .. } => Some(Permission::Operate),
         Request::Edit { body, .. } if changes_only_overrides(committed, body) => {

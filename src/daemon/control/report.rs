@@ -58,6 +58,8 @@ pub struct StatusInputs {
     pub room: Option<RoomReport>,
     /// What a planned end of this node's mastership is waiting for.
     pub waits_for: Option<String>,
+    /// The nodes that have to be fenced.
+    pub unfenced: Vec<String>,
     /// The number of programs under mastership that have no control group.
     pub uncontained: usize,
     /// The states of the checks.
@@ -127,6 +129,7 @@ pub fn status(status: &Status, around: &StatusInputs) -> StatusReport {
         doubts: around.doubts.clone(),
         needs_restart: around.needs_restart.iter().map(ToString::to_string).collect(),
         forced: around.forced.clone(),
+        unfenced: around.unfenced.clone(),
         uncontained: around.uncontained,
         missing_programs: Vec::new(),
         monitoring: around.monitoring.clone(),

@@ -28,6 +28,7 @@ const CHECKS: &[fn(&StatusReport) -> Option<Verdict>] = &[
     disk,
     identity,
     quorum,
+    fence,
     not_undone,
     stopping,
     election,
@@ -144,6 +145,18 @@ fn quorum(report: &StatusReport) -> Option<Verdict> {
         (_, wanted) => format!("bring {wanted} of them back"),
     };
     Some((ALARM, format!("{outage}{}; {remedy}", absence(&missing))))
+}
+
+/// A former master has not been fenced.
+fn fence(report: &StatusReport) -> Option<Verdict> {
+    let unfenced: Vec<&str> = report.unfenced.iter().map(String::as_str).collect();
+    let first = unfenced.first()?;
+    let text = format!(
+        "The hook fence has not succeeded for {}; repair it, or switch {first} off and run quorate \
+         fence-confirm {first}",
+        listed(&unfenced)
+    );
+    Some((ALARM, text))
 }
 
 /// There is no master although enough voters are heard.

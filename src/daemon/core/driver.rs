@@ -8,6 +8,7 @@
 mod attachments;
 mod confirmation;
 mod delivery;
+mod fence_record;
 mod gates;
 pub(crate) mod hold_off;
 mod position;
@@ -72,6 +73,8 @@ pub struct Driver {
     listener: OnceLock<Arc<Mailbox>>,
     watchdog_waker: OnceLock<Arc<Waker>>,
     fence_waker: OnceLock<Arc<Waker>>,
+    /// Held while the fence record is changed; never taken under the core's lock.
+    fence_writer: Mutex<()>,
     document_queue: OnceLock<Arc<DocumentQueue>>,
     disk_metadata: OnceLock<Arc<DiskMetadata>>,
     loop_progress: LoopProgress,
@@ -97,6 +100,7 @@ struct Core {
     last_master: Option<MasterPosition>,
     /// The term that this node won last, and the term of the document with which it won.
     won: Option<(Term, Term)>,
+    fence: fence_record::FenceState,
     acting_listener: Option<programs::ActingListener>,
     commit_listener: Option<attachments::CommitListener>,
 }
@@ -130,6 +134,7 @@ impl Driver {
             holders: LeaseHolders::default(),
             stop_time: Duration::ZERO,
             won: None,
+            fence: fence_record::FenceState::default(),
             acting_listener: None,
             commit_listener: None,
         };
@@ -148,6 +153,7 @@ impl Driver {
             listener: OnceLock::new(),
             watchdog_waker: OnceLock::new(),
             fence_waker: OnceLock::new(),
+            fence_writer: Mutex::new(()),
             document_queue: OnceLock::new(),
             disk_metadata: OnceLock::new(),
             loop_progress: LoopProgress::default(),
@@ -220,7 +226,8 @@ impl Driver {
         let mut core = self.lock();
         let request = core.next_request();
         core.waiting.insert(request, sender);
-        self.take(core, Input::Asked { request, client_request });
+        let input = core.unless_deferred(Input::Asked { request, client_request });
+        self.take(core, input);
         (request, receiver)
     }
 

@@ -1,7 +1,8 @@
 //! The `fence` hook: while a former master may still act, nothing acts here until the hook has
-//! succeeded (R66). It does not run for a node that gave mastership up or follows this one, since
-//! nothing acts there.
+//! succeeded (R66). The replicated record says for whom it runs, and gets this node's name before
+//! anything acts here (R95).
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -16,16 +17,18 @@ use crate::daemon::events::EventStream;
 use crate::daemon::events::logger::repeated;
 use crate::daemon::hooks::config::HookConfig;
 use crate::daemon::hooks::context::HookRole;
-use crate::daemon::hooks::fence_target::{FenceTarget, Target};
+use crate::daemon::hooks::fence_target::{FenceTarget, FenceWinner, Target};
 use crate::daemon::hooks::invocation::{HookTrigger, InvocationBuilder};
 use crate::daemon::hooks::outcome::{self, HookOutcome};
 use crate::daemon::hooks::runner::HookRunner;
 use crate::protocol::types::{NodeId, Term};
+use crate::protocol::undo::UndoState;
 use crate::settings::hooks::{HookName, OnFail};
 use crate::supervisor::hooks::messages::HookExit;
 use crate::system::clock;
 use crate::system::poll::{Deadline, Waker, wait_for_waker};
 use crate::wire::codes;
+use crate::wire::fence_record::FenceRecord;
 use crate::wire::history::EventLog;
 
 /// How often to check whether the former master follows this node now.
@@ -92,6 +95,7 @@ impl Fence {
         loop {
             if let Some(term) = self.driver.held_by(ActivationGate::Fence) {
                 self.fence_others(term);
+                self.driver.resume_transfer();
             }
             match self.news.next(IDLE, clock::wall_text) {
                 Ok(event) => self.fence_target.on_event(&event),
@@ -110,64 +114,134 @@ impl Fence {
         self.driver.held_by(ActivationGate::Fence) == Some(term)
     }
 
-    /// Runs the hook until no other node acts, or this mastership is over.
+    /// Runs the hook until no other node holds anything, or this mastership is over.
     fn fence_others(&mut self, term: Term) {
         let timeout = Deadline::after(self.driver.committed().config.timing.dead_after());
-        let mut failed = 0_u32;
         // Events from before this node won count as known.
         self.catch_up();
         let Some(inherited) = self.driver.inherited_term(term) else { return };
         self.fence_target.succeed(term, inherited);
+        let winner = &self.winner(term, inherited);
+        let (mut failed, mut next_run) = (0_u32, Deadline::now());
         while self.is_held(term) {
             self.catch_up();
             let hooks = self.hook_config.read();
-            let target = self.suspect();
-            if target == Target::Nobody || hooks.fence.is_none() {
+            let record = self.present(winner, self.driver.fence_record());
+            let is_ignored = failed > hooks.retries && hooks.on_fail == OnFail::Ignore;
+            if hooks.fence.is_none() {
                 return self.open(term);
-            }
-            // A peer that is connected will soon report whether it follows this node. If all nodes
-            // start at once, the others get the time to connect.
-            let is_guess = self.fence_target.target() == Target::Unknown;
-            let may_come = is_guess || self.is_heard(&target);
-            if failed == 0 && may_come && !timeout.has_passed() {
-                self.rest(LOOK_EVERY);
-                continue;
-            }
-            match self.perform(term, &target) {
-                Ok(None) => return,
-                Ok(Some(HookExit::Code(0))) => return self.open(term),
-                Ok(Some(_)) => {}
-                Err(why) => {
-                    repeated(Level::Error, format!("hook fence could not be run: {why}"));
+            } else if self.driver.has_deferred_transfer() {
+                self.transfer(winner, &record);
+            } else if record.is_clear() || is_ignored {
+                if self.commit(winner, |record| record.holder = Some(winner.node.clone())) {
+                    return self.open(term);
                 }
+            } else if failed == 0 && self.may_report(&record, timeout, hooks.timeout) {
+                self.rest(LOOK_EVERY);
+            } else if !next_run.has_passed() {
+                self.rest(LOOK_EVERY * 10);
+            } else if self.commit(winner, |_| {}) && self.has_failed_run(winner, &record) {
+                let doubled = 1_u32.checked_shl(failed).unwrap_or(u32::MAX);
+                next_run = Deadline::after(PAUSE_MIN.saturating_mul(doubled).min(PAUSE_MAX));
+                if failed == hooks.retries {
+                    self.give_up(hooks.on_fail);
+                }
+                failed = failed.saturating_add(1);
             }
-            failed = failed.saturating_add(1);
-            if failed == hooks.retries.saturating_add(1) {
-                self.give_up(term, hooks.on_fail);
-            }
-            self.pause(term, failed);
         }
     }
 
-    /// Pauses longer each time, but only until the former master follows this node.
-    fn pause(&self, term: Term, failed: u32) {
-        let doubled = 1_u32.checked_shl(failed.saturating_sub(1)).unwrap_or(u32::MAX);
-        let until = Deadline::after(PAUSE_MIN.saturating_mul(doubled).min(PAUSE_MAX));
-        while self.is_held(term) && self.suspect() != Target::Nobody && !until.has_passed() {
+    /// The record of this term, without the nodes that have just reported themselves undone.
+    fn present(&self, winner: &FenceWinner, stored: Option<FenceRecord>) -> FenceRecord {
+        let mut record = match stored {
+            Some(record) if record.term == winner.term => record,
+            earlier => self.fence_target.take_over(earlier, winner),
+        };
+        let followers = self.driver.followers(winner.term);
+        // Before the first master there is nothing to undo, whatever `backup` does at a start.
+        let is_undone = |it: &UndoState| *it == UndoState::Done || winner.inherited == Term(0);
+        record.clear(|node| followers.get(node).is_some_and(is_undone));
+        record
+    }
+
+    /// Commits the present record with `change`. Pauses and returns false if that failed.
+    fn commit(&self, winner: &FenceWinner, change: impl Fn(&mut FenceRecord)) -> bool {
+        let outcome = self.driver.update_fence_record(winner.term, |stored| {
+            let mut record = self.present(winner, stored);
+            change(&mut record);
+            record
+        });
+        if let (Err(why), true) = (&outcome, self.is_held(winner.term)) {
+            repeated(Level::Warn, format!("cannot record who has to be fenced: {why}"));
             self.rest(LOOK_EVERY * 10);
         }
+        outcome.is_ok()
     }
 
-    fn give_up(&mut self, term: Term, on_fail: OnFail) {
+    /// Whether waiting may spare a run. A peer that is connected will report by `timeout` whether
+    /// it follows this node. If all nodes start at once, the others get that time to connect. A
+    /// peer that is running `backup` gets `hook_timeout` more; one where that failed gets none.
+    fn may_report(&self, record: &FenceRecord, timeout: Deadline, hook_timeout: Duration) -> bool {
+        let peers = self.driver.status().peers;
+        let may_connect = self.fence_target.target() == Target::Unknown;
+        let mut unfenced = peers.iter().filter(|peer| record.unfenced().any(|id| *id == peer.id));
+        unfenced.any(|peer| match peer.undo {
+            Some(UndoState::Pending(_)) => !timeout.plus(hook_timeout).has_passed(),
+            Some(UndoState::Failed(term)) if term != Term(0) => false,
+            Some(UndoState::Done | UndoState::Failed(_)) | None => {
+                (peer.is_heard || may_connect) && !timeout.has_passed()
+            }
+        })
+    }
+
+    /// Runs the hook once for each lost master, and once for all suspects together. Returns whether
+    /// a run failed.
+    fn has_failed_run(&mut self, winner: &FenceWinner, record: &FenceRecord) -> bool {
+        let groups = record.lost.iter().map(|node| vec![node.clone()]);
+        let groups = groups.chain([record.suspects.iter().cloned().collect()]);
+        let mut has_failed = false;
+        for nodes in groups.filter(|nodes| !nodes.is_empty()) {
+            match self.perform(winner.term, &nodes) {
+                Ok(Some(HookExit::Code(0))) => {
+                    self.commit(winner, |record| record.clear(|node| nodes.contains(node)));
+                }
+                Ok(Some(_)) => has_failed = true,
+                Ok(None) => {}
+                Err(why) => {
+                    repeated(Level::Error, format!("hook fence could not be run: {why}"));
+                    has_failed = true;
+                }
+            }
+        }
+        has_failed
+    }
+
+    /// An operator moves mastership away, and confirms with that that the lost nodes are out. The
+    /// record is cleared first, because a master that hands over commits nothing. For the same
+    /// reason it can only be restored if the transfer is refused.
+    fn transfer(&self, winner: &FenceWinner, before: &FenceRecord) {
+        let is_cleared = self.commit(winner, |record| record.clear(|_| true));
+        self.driver.resume_transfer();
+        while self.is_held(winner.term) && !self.commit(winner, |it| it.clone_from(before)) {}
+        if is_cleared && self.driver.fence_record().is_some_and(|record| record.is_clear()) {
+            for node in before.unfenced() {
+                self.driver.report_fence_waived(&format!(
+                    "{node} counts as fenced: an operator ran `quorate transfer` while this node \
+                     waited for the hook fence"
+                ));
+            }
+        }
+    }
+
+    fn give_up(&self, on_fail: OnFail) {
         let words = match on_fail {
             OnFail::Ignore => "this node acts all the same, as `on_fail` says",
-            OnFail::Retry | OnFail::StepDown => "nothing acts here before it succeeds",
+            OnFail::Retry | OnFail::StepDown => {
+                "nothing acts before it succeeds, or `quorate fence-confirm NODE` is run"
+            }
         };
         let message = format!("hook fence failed as often as it may: {words}");
         self.driver.report_event(outcome::alarm(codes::HOOK_GAVE_UP, message));
-        if on_fail == OnFail::Ignore {
-            self.open(term);
-        }
     }
 
     fn open(&mut self, term: Term) {
@@ -182,52 +256,39 @@ impl Fence {
         }
     }
 
-    /// The node to fence, excluding those that follow this node. If only one does not, it can only
-    /// be that one.
-    fn suspect(&self) -> Target {
-        let status = self.driver.status();
-        let me = self.driver.name();
-        let follows = |id: &str| {
-            let peer = status.peers.iter().find(|peer| peer.id.as_str() == id);
-            peer.is_some_and(|peer| peer.is_heard && peer.follows.as_ref() == Some(me))
-        };
-        match self.fence_target.target() {
-            Target::Node(name) if follows(&name) => Target::Nobody,
-            Target::Unknown => {
-                let mut others = self.others();
-                others.retain(|id| !follows(id.as_str()));
-                match others.as_slice() {
-                    [] => Target::Nobody,
-                    [only] => Target::Node(only.to_string()),
-                    [_, _, ..] => Target::Unknown,
-                }
+    fn winner(&self, term: Term, inherited: Term) -> FenceWinner {
+        let (node, document) = (self.driver.name().clone(), self.driver.committed());
+        let rivals = document.config.members.all().filter(|it| it.may_lead() && it.id != node);
+        let rivals = rivals.map(|member| member.id.clone()).collect();
+        let (mut releases, mut not_undone) = (BTreeMap::new(), BTreeMap::new());
+        for peer in self.driver.status().peers {
+            releases.extend(peer.release.map(|release| (peer.id.clone(), release)));
+            if let Some(UndoState::Failed(term)) = peer.undo {
+                not_undone.insert(peer.id, term);
             }
-            target @ (Target::Nobody | Target::Node(_)) => target,
         }
+        FenceWinner { node, term, inherited, rivals, releases, not_undone }
     }
 
-    /// All other nodes that may be master.
-    fn others(&self) -> Vec<NodeId> {
-        let document = self.driver.committed();
-        let all = document.config.members.all();
-        let others = all.filter(|member| member.may_lead() && member.id != *self.driver.name());
-        others.map(|member| member.id.clone()).collect()
-    }
-
-    fn is_heard(&self, target: &Target) -> bool {
-        let Target::Node(name) = target else { return false };
-        let peers = self.driver.status().peers;
-        peers.iter().any(|peer| peer.id.as_str() == name && peer.is_heard)
-    }
-
-    /// Runs the hook once; none if that was no longer wanted.
-    fn perform(&mut self, term: Term, target: &Target) -> Result<Option<HookExit>, String> {
+    /// Runs the hook once, with the name of the node if there is only one; none if that was no
+    /// longer wanted.
+    fn perform(&mut self, term: Term, nodes: &[NodeId]) -> Result<Option<HookExit>, String> {
+        let driver = Arc::clone(&self.driver);
+        let is_wanted = || {
+            let is_listed = |it: FenceRecord| it.unfenced().any(|node| nodes.contains(node));
+            driver.held_by(ActivationGate::Fence) == Some(term)
+                && !driver.has_deferred_transfer()
+                && driver.fence_record().is_some_and(is_listed)
+        };
+        if !is_wanted() {
+            return Ok(None);
+        }
         let hooks = self.hook_config.read();
         let status = self.driver.status();
         self.seq += 1;
-        self.invocation_builder.is_after(match target {
-            Target::Node(name) => Some(name.clone()),
-            Target::Nobody | Target::Unknown => None,
+        self.invocation_builder.is_after(match nodes {
+            [only] => Some(only.to_string()),
+            [] | [_, _, ..] => None,
         });
         let trigger = HookTrigger {
             hook: HookName::Fence,
@@ -239,10 +300,9 @@ impl Fence {
             lost: None,
         };
         let Some(spec) = self.invocation_builder.spec(self.seq, trigger, &hooks, &status)? else {
-            return Ok(Some(HookExit::Code(0)));
+            // A reload has just removed the hook.
+            return Ok(None);
         };
-        let driver = Arc::clone(&self.driver);
-        let is_wanted = || driver.held_by(ActivationGate::Fence) == Some(term);
         let ran = self.hook_runner.perform(HookName::Fence, &spec, is_wanted);
         let ran: Option<HookOutcome> = ran.map_err(|error| error.to_string())?;
         if let Some(ran) = &ran {

@@ -146,6 +146,8 @@ impl Measured<'_> {
         text.one("quorate_voters_heard", Gauge, "Voters it hears, itself included.", &heard);
         let needed = count(report.quorum.need);
         text.one("quorate_voters_needed", Gauge, "Voters that make a majority.", &needed);
+        let help = "Nodes for which the fence hook still has to succeed.";
+        text.one("quorate_unfenced_nodes", Gauge, help, &count(report.unfenced.len()));
         let observers = count(members.all().filter(|member| !member.votes()).count());
         text.one("quorate_observers", Gauge, "Observers in cluster.yaml.", &observers);
         let missing = count(report.missing_programs.len());

@@ -6,6 +6,7 @@ use crossbeam_channel::RecvTimeoutError;
 
 use crate::daemon::core::driver::Driver;
 use crate::daemon::membership::address_change::AddressChanges;
+use crate::daemon::membership::fence_upkeep;
 use crate::daemon::membership::override_expiry::ExpiredOverrides;
 use crate::daemon::membership::promotion::Promotions;
 use crate::daemon::membership::revocations::Revocations;
@@ -27,6 +28,7 @@ pub(crate) fn run(driver: &Driver, connected: &ConnectedPrograms) {
         let pause = promotions
             .look(driver, &document, decides)
             .min(addresses.look(driver, &document, decides))
+            .min(fence_upkeep::look(driver))
             .min(overrides.look(driver, &document, decides))
             .min(revocations.look(driver, &document, decides))
             .min(programs.look(driver, connected));

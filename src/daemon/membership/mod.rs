@@ -6,6 +6,7 @@ pub mod admission;
 pub mod author;
 pub mod revocations;
 pub(crate) mod automatic_edits;
+mod fence_upkeep;
 pub(crate) mod propose;
 pub(crate) mod join_service;
 pub(crate) mod joining_members;

@@ -346,6 +346,7 @@ impl MasterSession {
                 | Request::Online { .. }
                 | Request::Edit { .. }
                 | Request::Locate { .. }
+                | Request::ConfirmFenced { .. }
                 | Request::SetPosition { .. }
                 | Request::History {}
                 | Request::Events { .. }

@@ -20,6 +20,8 @@ pub const OTHER_ADDRESS: &str = "other-address";
 pub const NO_QUORUM: &str = "no-quorum";
 /// No master.
 pub const NO_MASTER: &str = "no-master";
+/// A former master has not been fenced.
+pub const NOT_FENCED: &str = "not-fenced";
 /// Maintenance stops everything that runs as master.
 pub const SUSPENDED: &str = "suspended";
 /// One more failure would leave the cluster without a master.
@@ -121,6 +123,12 @@ pub const FINDINGS: &[Code] = &[
         NO_QUORUM,
         "This node receives messages from too few voters for a quorum.",
         "Restore the nodes and links that other findings name.",
+    ),
+    code(
+        NOT_FENCED,
+        "The hook `fence` has not succeeded for a node that may still hold what a master holds.",
+        "Repair the hook, or bring the node back. If it is off for certain, run quorate \
+         fence-confirm NODE on the master.",
     ),
     code(
         SUSPENDED,

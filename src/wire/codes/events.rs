@@ -60,6 +60,11 @@ pub(super) const EVENTS: &[Code] = &[
         "Make it faster, or raise `timeout` under `hooks` in node.yaml.",
     ),
     code(
+        "fence-waived",
+        "An operator confirmed that a lost master is out, so the hook `fence` does not run for it.",
+        "Nothing, if that node is off or cut off from the resources. Otherwise switch it off now.",
+    ),
+    code(
         "hook-gave-up",
         "A hook failed again on its last retry; the action in `on_fail` follows.",
         concat!(

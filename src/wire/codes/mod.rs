@@ -92,6 +92,8 @@ pub const HOOK_FAILED: &str = "hook-failed";
 pub const HOOK_TIMED_OUT: &str = "hook-timed-out";
 /// A hook used up its retries.
 pub const HOOK_GAVE_UP: &str = "hook-gave-up";
+/// An operator confirmed that a node needs no fencing.
+pub const FENCE_WAIVED: &str = "fence-waived";
 /// What the master hook had set up is gone.
 pub const HOOK_CHECK_FAILED: &str = "hook-check-failed";
 /// The backup hook had not finished when mastership had to end.
@@ -159,6 +161,7 @@ pub const OWN_EVENTS: &[&str] = &[
     HOOK_FAILED,
     HOOK_TIMED_OUT,
     HOOK_GAVE_UP,
+    FENCE_WAIVED,
     HOOK_CHECK_FAILED,
     UNDONE_LATE,
     GUARD_LOST,

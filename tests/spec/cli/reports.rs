@@ -63,6 +63,7 @@ pub(super) fn follower() -> StatusReport {
         forced: None,
         stopping: None,
         not_undone: Vec::new(),
+        unfenced: Vec::new(),
         uncontained: 0,
         missing_programs: Vec::new(),
         monitoring: None,

@@ -120,6 +120,7 @@ fn a_field_that_may_be_null_may_be_missing_and_few_others_have_a_default() {
         ("status.promise_ms", json!(0)),
         ("status.ranking", ranking),
         ("status.uncontained", json!(0)),
+        ("status.unfenced", json!([])),
     ];
     assert_eq!(defaults, wanted.map(|(name, value)| (name.to_owned(), value)).into());
     let hold = again::<Request>(r#"{"ask":"hold"}"#).unwrap();

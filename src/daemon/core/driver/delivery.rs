@@ -16,7 +16,9 @@ impl InputSink for Driver {
             // The evidence must not be lost if this daemon is killed right after the release.
             log.flush(Duration::from_secs(1));
         }
-        self.take(self.lock(), input);
+        let mut core = self.lock();
+        let input = core.unless_deferred(input);
+        self.take(core, input);
     }
 
     fn report_event(&self, daemon_event: DaemonEvent) {
