@@ -52,6 +52,8 @@ pub(crate) struct Candidate {
     began: Moment,
     deadline: Moment,
     detect: Duration,
+    /// Whether it stands only to hold the lease (N9).
+    is_caretaker: bool,
 }
 
 impl Candidate {
@@ -80,7 +82,9 @@ impl Candidate {
         let deadline = now.after(voter.timing().round_limit());
         let (tally, rivals, refusals) = Default::default();
         let stage = CampaignPhase::Asking;
+        let is_caretaker = release.is_none() && voter.would_be_caretaker(now);
         let mut candidate = Self {
+            is_caretaker,
             stage,
             term,
             nonce,
@@ -128,7 +132,8 @@ impl Candidate {
             nonce: self.nonce,
             release: self.release.clone(),
             freshness: voter.freshness(),
-            is_forced: voter.is_forced && voter.is_summoned(self.began),
+            // The data of a caretaker does not matter.
+            is_forced: self.is_caretaker || voter.is_forced && voter.is_summoned(self.began),
         }
     }
 
@@ -263,6 +268,7 @@ impl Candidate {
             term,
             failed_elections: self.failed_elections,
             detect: self.detect,
+            is_caretaker: self.is_caretaker,
             vote,
         })
     }

@@ -142,6 +142,12 @@ impl DiskState {
         self.held.retain(|held| held.term == term);
     }
 
+    pub(crate) fn note_incumbent(&mut self, id: Option<&NodeId>) {
+        if self.durable.incumbent.as_ref() != id {
+            self.change(|durable| durable.incumbent = id.cloned());
+        }
+    }
+
     /// Enters a later term without voting in it.
     pub(crate) fn adopt_term(&mut self, term: Term) {
         if term > self.durable.term {

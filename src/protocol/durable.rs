@@ -130,6 +130,8 @@ pub struct Durable {
     pub term: Term,
     /// The candidate that has this node's vote in `term`. It never changes within a term (P3).
     pub vote: Option<NodeId>,
+    /// The last master, while mastership moves by hand only and there is monitoring (N9).
+    pub incumbent: Option<NodeId>,
     /// The newest document that this node accepted. Its voters form the majorities (R42).
     pub accepted: Document,
     /// The newest document known to be committed. Everything else follows it (R42).
@@ -147,6 +149,7 @@ impl Durable {
             sequence: 1,
             term: document.position.term,
             vote: None,
+            incumbent: None,
             accepted: document.clone(),
             committed: document,
             promise_high_water: Duration::ZERO,

@@ -6,6 +6,7 @@ use core::cmp::Ordering;
 use core::time::Duration;
 
 use crate::protocol::activity::Activity;
+use crate::protocol::durable::{Document, Durable};
 use crate::protocol::membership::Member;
 use crate::protocol::mutant::Rule;
 use crate::protocol::node_state::NodeState;
@@ -126,10 +127,28 @@ impl NodeState {
     /// Whether `id` was the last master, as far as this node knows. After a restart a node knows
     /// only for whom it voted in its term. A master voted for itself.
     pub(crate) fn is_incumbent(&self, id: &NodeId) -> bool {
-        match &self.master_of {
-            Some((_, master)) => master == id,
-            None => self.durable().vote.as_ref() == Some(id),
+        match (&self.durable().incumbent, &self.master_of) {
+            (Some(master), _) | (None, Some((_, master))) => master == id,
+            (None, None) => self.durable().vote.as_ref() == Some(id),
         }
+    }
+
+    /// Keeps the name of the last master on disk, if a caretaker could follow it (N9).
+    pub(crate) fn note_incumbent(&mut self, id: &NodeId) {
+        let Durable { accepted, committed, .. } = self.durable();
+        let is_needed = |it: &Document| it.config.is_monitoring && !it.config.moves_by_itself();
+        let id = (is_needed(accepted) || is_needed(committed)).then_some(id);
+        self.disk_state.note_incumbent(id);
+    }
+
+    /// The last master, if it is on disk and is another node. On a master: it is caretaker for it.
+    pub(crate) fn other_incumbent(&self) -> Option<&NodeId> {
+        self.durable().incumbent.as_ref().filter(|id| **id != self.me)
+    }
+
+    /// Whether this node may stand only to hold the lease for monitoring (N9).
+    pub(crate) fn would_be_caretaker(&self, now: Moment) -> bool {
+        self.other_incumbent().is_some() && !self.may_stand_unasked() && !self.is_summoned(now)
     }
 
     /// Whether this node may stand without being asked to. If mastership moves by hand only, just

@@ -6,7 +6,9 @@ use crate::protocol::activity::Activity;
 use crate::protocol::deadline::NextDeadline;
 use crate::protocol::effects::Alarm;
 use crate::protocol::membership::Member;
-use crate::protocol::message::{Heartbeat, HeartbeatAck, HeartbeatReply, Message, VoteRefusal};
+use crate::protocol::message::{
+    Handover, Heartbeat, HeartbeatAck, HeartbeatReply, Message, VoteRefusal,
+};
 use crate::protocol::mutant::Rule;
 use crate::protocol::node_state::NodeState;
 use crate::protocol::preference;
@@ -85,7 +87,9 @@ impl Follower {
 
     fn may_stand(&self, voter: &NodeState, now: Moment) -> bool {
         voter.may_lead()
-            && (voter.may_stand_unasked() || voter.is_summoned(now))
+            && (voter.may_stand_unasked()
+                || voter.is_summoned(now)
+                || voter.would_be_caretaker(now))
             && (voter.activity == Activity::Idle || !voter.keeps(Rule::OwnChildrenBind))
             && voter.is_storage_writable()
             && !voter.is_leaving
@@ -120,6 +124,11 @@ impl Follower {
         }
         if let SampleWait::Ended(at) = self.sample_wait {
             base = base.latest(at);
+        }
+        if let Some(incumbent) = voter.other_incumbent().filter(|_| voter.would_be_caretaker(now)) {
+            // The incumbent goes first, even as the last resort.
+            let is_heard = voter.peers.heard(incumbent, now, voter.dead_after()).is_some();
+            base = base.after(voter.dead_after() * if is_heard { 4 } else { 1 });
         }
         let mut rank = voter.rank(now);
         if voter.is_held_back(now) && self.stand_delay.failed_elections == 0 {
@@ -260,6 +269,14 @@ fn follow(voter: &mut NodeState, from: &NodeId, beat: &Heartbeat, now: Moment) {
         voter.disk_state.enter_term(beat.term, Some(from));
     }
     voter.master_of = Some((beat.term, from.clone()));
+    voter.note_incumbent(beat.caretaker_for.as_ref().unwrap_or(from));
+    if beat.caretaker_for.is_some()
+        && voter.is_summoned(now)
+        && voter.durable().accepted.position == beat.position
+    {
+        let (nonce, to) = (voter.nonce(), Some(voter.me.clone()));
+        voter.send(from, Message::Handover(Handover { nonce, to, is_forced: Some(false) }));
+    }
     let length =
         if voter.keeps(Rule::LeaseNamedByHeartbeat) { beat.promise } else { voter.dead_after() };
     // A promise that has to grow must not wait for the disk (R82).

@@ -98,6 +98,7 @@ impl LeaseRenewal {
             // A master that waits for samples before its release is not lost.
             is_acting: voter.activity != Activity::Idle || voter.sampler.has_survey(),
             presence: PeerState { echo: voter.peers.echo_for(to, now), ..about },
+            caretaker_for: voter.other_incumbent().cloned(),
         };
         voter.send(to, Message::Heartbeat(heartbeat));
     }

@@ -5,6 +5,7 @@
 //!  └──── neither within dead_after: steps down, silent for a while (R16)     (R32: irreversible)
 //! ```
 
+mod caretaker;
 mod data_check;
 mod planned_stop;
 
@@ -47,6 +48,8 @@ pub(crate) struct Master {
     /// The planned handover, which waits for a reply of its successor.
     pub(crate) plan: Option<Plan>,
     planned_stop: Option<PlannedStop>,
+    /// Whether an operator has named a master while this node is caretaker.
+    pub(crate) is_asked_to_release: bool,
     pub(crate) data_check: DataCheck,
 }
 
@@ -55,6 +58,9 @@ impl Master {
     pub(crate) fn begin(voter: &mut NodeState, election_win: ElectionWin, now: Moment) -> Self {
         let term = election_win.term;
         voter.master_of = Some((term, voter.me.clone()));
+        if !election_win.is_caretaker {
+            voter.note_incumbent(&voter.me.clone());
+        }
         let mut master = Self {
             term,
             election_win,
@@ -66,6 +72,7 @@ impl Master {
             fresh_after: now,
             plan: None,
             planned_stop: None,
+            is_asked_to_release: false,
             data_check: DataCheck::default(),
         };
         master.lease_renewal.send_heartbeats(voter, now);
@@ -91,7 +98,7 @@ impl Master {
     pub(crate) fn held_until(&self, voter: &NodeState) -> Option<Moment> {
         match voter.activity {
             Activity::Acting { until, .. } => Some(until),
-            Activity::Idle if voter.is_suspended() && self.replication.is_established() => {
+            Activity::Idle if is_passive(voter) && self.replication.is_established() => {
                 self.lease_renewal.acting_until(voter).filter(|_| !self.has_planned_stop())
             }
             Activity::Idle | Activity::Stopping { .. } => None,
@@ -178,7 +185,10 @@ impl Master {
         if let Some(transition) = self.check_expired_lease(voter, now) {
             return transition;
         }
-        if voter.is_suspended() && self.lease_left(voter, now).is_some() {
+        if let Some(transition) = self.end_caretaking(voter, now) {
+            return transition;
+        }
+        if is_passive(voter) && self.lease_left(voter, now).is_some() {
             self.ready_since = now;
         }
         if self.planned_stop.is_none() {
@@ -286,6 +296,7 @@ impl Master {
             && is_long
             && is_fresh
             && !self.is_done(voter)
+            && voter.other_incumbent().is_none()
             && !(voter.is_suspended() && voter.keeps(Rule::SuspendedStays))
             && self.planned_stop.is_none()
             && !voter.is_leaving
@@ -421,4 +432,9 @@ impl Master {
             next_deadline.waits_until(self.ready_since.after(voter.dead_after()));
         }
     }
+}
+
+/// Whether the master of this node is meant to hold the lease without acting (R77, N9).
+fn is_passive(voter: &NodeState) -> bool {
+    voter.is_suspended() || voter.other_incumbent().is_some()
 }

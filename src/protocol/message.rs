@@ -127,6 +127,8 @@ pub struct Heartbeat {
     /// Whether the sender acts as master, or is still stopping before a handover. False if it has
     /// only won the election so far.
     pub is_acting: bool,
+    /// The last master, if the sender only holds the lease in its absence (N9).
+    pub caretaker_for: Option<NodeId>,
     /// The sender's state.
     pub presence: PeerState,
 }

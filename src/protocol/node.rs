@@ -323,8 +323,11 @@ impl Node {
         if self.held_lease().is_some_and(|(_, until)| !now.may_have_reached(until)) {
             return Some(self.voter.me.clone());
         }
-        let promise = self.voter.running_promise(now).filter(|_| self.voter.is_suspended())?;
-        (promise.term == self.committed().position.term).then(|| promise.holder.clone())
+        let promise = self.voter.running_promise(now)?;
+        let is_caretaker =
+            self.durable().incumbent.as_ref().is_some_and(|it| *it != promise.holder);
+        let is_settled = promise.term == self.committed().position.term;
+        (is_settled && (is_caretaker || self.voter.is_suspended())).then(|| promise.holder.clone())
     }
 
     /// The master that is stopping under a lease which it still renews, if there is one (R83).

@@ -114,7 +114,8 @@ impl Node {
         now: Moment,
         is_forced: bool,
     ) -> Result<NodeId, HandoverRefusal> {
-        if matches!(self.role, Role::Master(_)) || self.voter.activity != Activity::Idle {
+        let is_winner = matches!(self.role, Role::Master(_)) && !self.is_caretaker();
+        if is_winner || self.voter.activity != Activity::Idle {
             return Err(HandoverRefusal::Underway);
         }
         if !self.voter.is_able() {
@@ -178,6 +179,10 @@ impl Node {
         self.voter.is_suspended() && is_led
     }
 
+    fn is_caretaker(&self) -> bool {
+        matches!(self.role, Role::Master(_)) && self.voter.other_incumbent().is_some()
+    }
+
     fn is_acting(&self) -> bool {
         self.voter.activity.is_acting()
     }
@@ -202,6 +207,9 @@ impl Node {
 
     /// This node is shutting down. It plans a handover, and stops even if no node can take over.
     pub(crate) fn plan_to_leave(&mut self, now: Moment) {
+        if self.is_caretaker() {
+            return;
+        }
         let Role::Master(master) = &mut self.role else { return };
         let plan = Plan::unasked(None, StopReason::Leaving, now);
         match decide(master, &self.voter, &plan, now) {
@@ -287,6 +295,14 @@ impl Node {
     /// Another node forwards an operator's request: to the master, or to the requested node if
     /// there is no master.
     pub(crate) fn on_handover(&mut self, now: Moment, from: &NodeId, asked: &Handover) {
+        // A node that an operator has named waits only for the promises to this caretaker.
+        if self.is_caretaker()
+            && asked.to.as_ref() == Some(from)
+            && let Role::Master(master) = &mut self.role
+        {
+            master.is_asked_to_release = true;
+            return;
+        }
         let is_for_me = asked.to.as_ref() == Some(&self.voter.me);
         let begun = if is_for_me && !self.is_acting() && self.cluster_view.master.is_none() {
             self.stand_for_client(now, asked.is_forced == Some(true))

@@ -44,6 +44,8 @@ pub(crate) struct ElectionWin {
     pub(crate) failed_elections: u32,
     /// From the last sign of life of the old master to standing.
     pub(crate) detect: Duration,
+    /// Whether it stood only to hold the lease (N9).
+    pub(crate) is_caretaker: bool,
     /// From standing to a majority of votes.
     pub(crate) vote: Duration,
 }

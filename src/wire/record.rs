@@ -173,6 +173,8 @@ struct Content {
     term: Term,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     vote: Option<NodeId>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    incumbent: Option<NodeId>,
     accepted: Stored,
     committed: Stored,
     #[serde(rename = "promise_high_water_ns", with = "nanoseconds")]
@@ -227,6 +229,7 @@ impl Content {
             sequence: durable.sequence,
             term: durable.term,
             vote: durable.vote.clone(),
+            incumbent: durable.incumbent.clone(),
             accepted: Stored::of(accepted),
             committed: store(committed),
             promise_high_water: durable.promise_high_water,
@@ -249,6 +252,7 @@ impl Content {
             sequence: self.sequence,
             term: self.term,
             vote: self.vote,
+            incumbent: self.incumbent,
             accepted,
             committed,
             promise_high_water: self.promise_high_water,

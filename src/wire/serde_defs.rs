@@ -251,6 +251,8 @@ struct HeartbeatDef {
     committed: Position,
     #[serde(rename = "acting")]
     is_acting: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    caretaker_for: Option<NodeId>,
     presence: PeerState,
 }
 

@@ -192,6 +192,22 @@ fn an_outage_is_reported_while_maintenance_stops_everything() {
 }
 
 #[test]
+fn an_outage_is_reported_after_the_loss_of_the_master_during_maintenance() {
+    let mut cluster = Cluster::of(3);
+    let (master, _) = cluster.settles();
+    let shop = Shop::watched_by(&cluster.nodes[0]);
+    cluster.nodes[0].ask(&["maintenance", "on"]).printed();
+    for name in ["alpha", "bravo", "charlie"].into_iter().filter(|name| *name != master) {
+        eventually("it knows the last master", || stored(cluster.node(name))?.incumbent);
+    }
+    cluster.crash(&master);
+    shop.set_down(true);
+    shop.is_told(&["down"]);
+    cluster.node(&master).start();
+    assert_eq!(cluster.settles().0, master);
+}
+
+#[test]
 fn an_open_incident_survives_a_recovery_and_a_join() {
     let mut cluster = Cluster::of(2);
     cluster.settles();

@@ -375,6 +375,7 @@ fn a_second_master_speaks(mut stage: Stage) {
         committed: accepted.position,
         is_acting: true,
         presence: presence(&stage, C),
+        caretaker_for: None,
     };
     stage.tell(B, C, Message::Heartbeat(heartbeat));
     let (holder, _) = stage.status(B).promise.expect("b follows a master");

@@ -31,6 +31,7 @@ mod shapes;
 mod sleep;
 mod strangers;
 mod suspension;
+mod caretaker;
 pub(crate) mod undoing;
 mod transcripts;
 mod votes;

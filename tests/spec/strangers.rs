@@ -43,6 +43,7 @@ fn heartbeat(of: usize, term: Term) -> Heartbeat {
         committed: AHEAD,
         is_acting: true,
         presence: presence(of, term),
+        caretaker_for: None,
     }
 }
 

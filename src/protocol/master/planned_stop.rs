@@ -272,7 +272,7 @@ impl Master {
     }
 
     /// Releases the term for good (R38), and lets the successor stand.
-    fn release(
+    pub(super) fn release(
         &mut self,
         voter: &mut NodeState,
         successor: Option<NodeId>,

@@ -125,6 +125,7 @@ impl Actor {
             committed: self.document.position,
             is_acting: true,
             presence: PeerState { term, ..self.presence() },
+            caretaker_for: None,
         }
     }
 

@@ -307,6 +307,7 @@ impl<'a> Any<'a> {
             committed: self.position(),
             is_acting: self.is_so(),
             presence: self.presence(),
+            caretaker_for: None,
         }
     }
 
@@ -426,6 +427,7 @@ impl<'a> Any<'a> {
             accepted,
             committed,
             promise_high_water: self.span(),
+            incumbent: None,
         }
     }
 }
