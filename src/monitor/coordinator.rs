@@ -213,6 +213,11 @@ impl Coordinator {
         !attempts.any(|(.., attempt)| attempt.id.0 == self.term)
     }
 
+    /// The end takes long, so attempts begin again.
+    pub fn resume(&mut self) {
+        self.dispatcher.is_draining = false;
+    }
+
     /// Whether the dead man's switch has to be told now that the cluster is watching. A master that
     /// cannot commit, or has no contact that works, cannot alert, and lets the switch fire (N6).
     pub fn take_heartbeat(&mut self, interval: Duration, now: Now) -> bool {

@@ -33,12 +33,14 @@ pub(crate) struct LeaseRenewal {
     sent: VecDeque<Sent>,
     sequence: u64,
     next_beat: Moment,
+    /// Whether everything has stopped, and the release waits for a commit.
+    pub(crate) is_releasing: bool,
 }
 
 impl LeaseRenewal {
     pub(crate) fn new(term: Term, now: Moment) -> Self {
         let (lease, sent) = Default::default();
-        Self { term, lease, sent, sequence: 0, next_beat: now }
+        Self { term, lease, sent, sequence: 0, next_beat: now, is_releasing: false }
     }
 
     pub(crate) fn is_due(&self, now: Moment) -> bool {
@@ -95,8 +97,10 @@ impl LeaseRenewal {
             position: accepted.position,
             hash: accepted.hash,
             committed: voter.durable().committed.position,
-            // A master that waits for samples before its release is not lost.
-            is_acting: voter.activity != Activity::Idle || voter.sampler.has_survey(),
+            // A master that waits for samples or a commit before its release is not lost.
+            is_acting: voter.activity != Activity::Idle
+                || voter.sampler.has_survey()
+                || self.is_releasing,
             presence: PeerState { echo: voter.peers.echo_for(to, now), ..about },
             caretaker_for: voter.other_incumbent().cloned(),
         };

@@ -101,6 +101,11 @@ impl Master {
             Activity::Idle if is_passive(voter) && self.replication.is_established() => {
                 self.lease_renewal.acting_until(voter).filter(|_| !self.has_planned_stop())
             }
+            Activity::Stopping { is_overdue: false, .. }
+                if self.planned_stop.as_ref().is_some_and(PlannedStop::is_draining) =>
+            {
+                self.lease_renewal.acting_until(voter)
+            }
             Activity::Idle | Activity::Stopping { .. } => None,
         }
     }
@@ -146,6 +151,7 @@ impl Master {
                 return self.replication.edit_tracker.decide(voter, asker, outcome);
             }
         }
+        self.planned_stop.iter_mut().for_each(|stop| stop.has_attached = true);
         self.replication.replace(voter, asker);
         self.lease_renewal.send_heartbeats(voter, now);
         self.replication.push_to_all(voter, now);

@@ -6,7 +6,7 @@ use crate::protocol::effects::{ClientReply, ClientRequest};
 use crate::protocol::membership::Failback;
 use crate::protocol::message::HandoverRefusal;
 use crate::protocol::undo::{ReleasedTerm, UndoState};
-use crate::sim::configs::name;
+use crate::sim::configs::{attach, name};
 use crate::sim::guard::Hooks;
 use crate::spec::stage::{A, B, C, Stage};
 
@@ -47,6 +47,28 @@ fn a_transfer_waits_for_a_stop_of_two_minutes_and_every_node_knows_why() {
     let done = ClientReply::HandedOver { to: name(B), term: stage.term(B) };
     assert!(stage.world.answers.contains(&(request, done)));
     assert_eq!(stage.holders(), [B]);
+}
+
+#[test]
+fn attachments_are_committed_until_the_end_of_a_long_stop_and_reach_the_successor() {
+    let mut stage = with(slow(SECOND * 3));
+    let (term, version) = (stage.term(A), stage.disk(A).accepted.position.version);
+    stage.world.ask(C, transfer_to_b());
+    while stage.status(A).stopping_master.is_none() {
+        stage.run_for(Duration::from_millis(1));
+    }
+    let mut count = 0;
+    while stage.status(A).stopping_master.is_some() {
+        count += 1;
+        let document = attach(&stage.disk(A).accepted, Some(&count.to_string().into()));
+        stage.world.ask(A, ClientRequest::Attach { document });
+        stage.run_for(Duration::from_millis(1));
+    }
+    let last = stage.disk(A).accepted.clone();
+    assert!(last.position.version > version + 10, "{:?}", last.position);
+    stage.await_master(B);
+    assert_eq!(Some(stage.term(B)), term.next());
+    assert_eq!(stage.disk(B).committed.attached(), last.attached());
 }
 
 #[test]

@@ -40,6 +40,8 @@ const COMMIT_PAUSE_MAX: Duration = Duration::from_secs(5);
 const COMMIT_POLL: Duration = Duration::from_millis(20);
 /// How often open incidents are sent to receivers that forget them.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
+/// How long a daemon that was told to stop holds new messages back for its successor.
+const DRAIN_FOR: Duration = Duration::from_secs(5);
 /// Most commands that wait for a commit.
 const COMMANDS_MAX: usize = 1024;
 
@@ -56,6 +58,8 @@ pub(super) struct MonitorMastership {
     /// The clients whose commands are only in the draft.
     clients: Vec<Sender<LinkAnswer>>,
     draining: Option<Sender<()>>,
+    /// When attempts begin again, if the daemon is still stopping its programs then.
+    resume_at: Option<LocalTime>,
     errands: Errands,
 }
 
@@ -77,6 +81,7 @@ impl MonitorMastership {
             proposal: None,
             clients: Vec::new(),
             draining: None,
+            resume_at: None,
             errands: Errands::default(),
         }
     }
@@ -124,7 +129,7 @@ impl MonitorMastership {
         }
     }
 
-    /// Begins no further attempt, and drops `waiter` once none is under way.
+    /// Begins no attempt for a while, and drops `waiter` once none is under way.
     pub(super) fn drain(&mut self, waiter: Sender<()>) {
         self.draining = Some(waiter);
     }
@@ -132,7 +137,14 @@ impl MonitorMastership {
     /// Does what is due. Returns when to call it again.
     pub(super) fn advance(&mut self, committed: &CommittedState, now: Now) -> LocalTime {
         let has_ended = self.collect_proposal(committed, now);
+        if self.draining.is_some() && self.resume_at.is_none() {
+            self.resume_at = Some(now.local.after(DRAIN_FOR));
+        }
         self.draining.take_if(|_| self.coordinator.drain());
+        if self.resume_at.take_if(|at| now.local >= *at).is_some() {
+            self.draining = None;
+            self.coordinator.resume();
+        }
         if !has_ended && self.proposal.is_none() && now.local >= self.next_step {
             self.step(committed, now);
         }

@@ -43,6 +43,10 @@ pub(super) struct PlannedStop {
     stopped_at: Option<Moment>,
     /// The kill deadline of the last `Drain` order, if programs and hooks get their own time.
     drained_until: Option<Moment>,
+    /// Whether an attachment was accepted meanwhile (N9).
+    pub(super) has_attached: bool,
+    /// Whether it took so long that heartbeats were held back.
+    was_overdue: bool,
 }
 
 /// What the reason for an end allows.
@@ -89,7 +93,23 @@ impl PlannedStop {
         let Plan { to, reason, is_forced, asker, .. } = plan;
         let (is_named, began) = (to.is_some(), now);
         let (stopped_at, drained_until) = (None, None);
-        Self { reason, successor, is_named, is_forced, asker, began, stopped_at, drained_until }
+        Self {
+            reason,
+            successor,
+            is_named,
+            is_forced,
+            asker,
+            began,
+            stopped_at,
+            drained_until,
+            has_attached: false,
+            was_overdue: false,
+        }
+    }
+
+    /// Whether programs and hooks get their own time, under a lease that is renewed (R83).
+    pub(super) fn is_draining(&self) -> bool {
+        self.drained_until.is_some()
     }
 
     pub(super) fn has_successor(&self) -> bool {
@@ -205,10 +225,12 @@ impl Master {
 
     /// Completes a planned end once everything that acted is dead. None until then.
     pub(super) fn finish(&mut self, voter: &mut NodeState, now: Moment) -> Option<Transition> {
+        self.planned_stop.as_mut()?.was_overdue |= voter.activity.is_overdue();
         let is_dead = voter.activity == Activity::Idle && self.data_check.is_done;
         let is_dead = is_dead || !voter.keeps(Rule::StopBeforeRelease);
         self.planned_stop.as_mut().filter(|_| is_dead)?.stopped_at.get_or_insert(now);
-        let stop = self.planned_stop.take()?;
+        self.lease_renewal.is_releasing = self.awaits_attachment(voter, now);
+        let stop = self.planned_stop.take_if(|_| !self.lease_renewal.is_releasing)?;
         if voter.keeps_term_unreleased() {
             return Some(Transition::Follow(StandDelay::from(now)));
         }
@@ -230,14 +252,24 @@ impl Master {
         })
     }
 
+    /// Whether the last attachment is still on its way: the successor cannot win without it.
+    fn awaits_attachment(&self, voter: &NodeState, now: Moment) -> bool {
+        self.planned_stop.as_ref().filter(|stop| stop.has_attached).is_some_and(|stop| {
+            let has_arrived = stop.successor.iter().all(|id| self.replication.is_held_by(id));
+            let waited = now.waited_since(stop.stopped_at.unwrap_or(now));
+            !has_arrived && waited < voter.timing().reply_time() * 2
+        })
+    }
+
     /// The successor after the stop. If that took longer than a reply does, the replies on which
-    /// the choice was based are outdated, and it is made again (R86).
+    /// the choice was based are outdated, and it is made again (R86). Without heartbeats
+    /// there are no newer replies, and the choice stands.
     fn successor_now(&self, voter: &NodeState, stop: &PlannedStop, now: Moment) -> Option<NodeId> {
         let took = stop.stopped_at.unwrap_or(now).waited_since(stop.began);
         let is_outdated = took > voter.timing().reply_time() && voter.keeps(Rule::SuccessorRecheck);
         let handover_check = self.handover_check(voter, now);
         match &stop.successor {
-            chosen if !is_outdated => chosen.clone(),
+            chosen if !is_outdated || stop.was_overdue => chosen.clone(),
             Some(chosen) if handover_check.check_within(chosen, None).is_ok() => {
                 Some(chosen.clone())
             }
