@@ -20,6 +20,7 @@ use crate::protocol::types::Pin;
 
 /// How much of a key's fingerprint identifies it among the revoked ones.
 const FINGERPRINT_DIGITS: usize = 16;
+const STORAGE_DIGITS: usize = 8;
 
 /// The credentials of one document.
 #[derive(Debug)]
@@ -112,7 +113,11 @@ impl Credentials {
         };
         let key = set("key", format!("SHA256:{}", member.pin));
         let edits = vec![key, set("storage", member.storage.to_string()), next_key];
-        Readmission { what: format!("a former key of node {id}"), is_permission: false, edits }
+        Readmission {
+            what: format!("a former key or disk of node {id}"),
+            is_permission: false,
+            edits,
+        }
     }
 
     /// Gives the operator `old` the key and permission that it has here, or removes it.
@@ -141,7 +146,9 @@ pub fn describe(found: &[Readmission]) -> String {
 }
 
 fn node_ids(member: &Member) -> impl Iterator<Item = String> {
-    member.pins().map(|pin| id(pin, "node"))
+    // With another disk it is a new member, such as after `init --renew`: no older text has that.
+    let right = format!("node {}", &member.storage.to_string()[..STORAGE_DIGITS]);
+    member.pins().map(move |pin| id(pin, &right))
 }
 
 fn operator_ids(operator: &Operator) -> impl Iterator<Item = String> {

@@ -175,7 +175,8 @@ fn a_master_that_the_winner_never_saw_is_fenced_by_name() {
     }
     let next = eventually("a winner fences, or acts", || {
         let deeds = hooked.deeds();
-        let is_it = |deed: &&Deed| ["fence", "master"].contains(&deed.what.as_str());
+        // The hook that charlie started before its crash may write its line late.
+        let is_it = |it: &&Deed| it.node != "charlie" && ["fence", "master"].contains(&&*it.what);
         deeds.iter().skip(seen).find(is_it).cloned()
     });
     assert_eq!(next.what, "fence", "{} acts, and nobody fenced charlie", next.node);

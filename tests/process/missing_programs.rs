@@ -20,7 +20,9 @@ fn every_node_reports_a_master_without_the_usual_program_until_that_is_forgotten
     });
     let mut is_reported = |node: &str| {
         let doctor = stage.cluster.node(node).ask(&["doctor"]);
-        doctor.code == 1 && doctor.stdout.contains("does not run on the master bravo")
+        let status = stage.cluster.node(node).ask(&["status"]);
+        let names_it = |text: &String| text.contains("does not run on the master bravo");
+        doctor.code == 1 && names_it(&doctor.stdout) && names_it(&status.stdout)
     };
     eventually("a follower reports it", || is_reported("charlie").then_some(()));
     assert!(is_reported("bravo"));

@@ -2,6 +2,8 @@
 
 use std::fs;
 
+use quorate::wire::codec::hash_of;
+
 use super::cluster::report;
 use super::led::Led;
 
@@ -12,7 +14,9 @@ const PACKET_BYTES: u32 = 1_000;
 fn edited(led: &mut Led) -> (String, i32) {
     let before = led.cluster.node("alpha").ask(&["show"]).printed();
     let file = led.cluster.place().join("large.yaml");
-    let text = format!("{before}{}", "# too much for a narrow link\n".repeat(700));
+    // No two lines are alike, so that the patch is large too.
+    let lines = (0..300_u32).map(|number| format!("# {}\n", hash_of(&number.to_be_bytes())));
+    let text = before + &lines.collect::<String>();
     fs::write(&file, &text).unwrap();
     let words = ["apply", file.to_str().unwrap(), "--wait", "3s"];
     let code = led.cluster.node("alpha").ask(&words).code;

@@ -46,8 +46,7 @@ fn going_back_undoes_an_edit_and_leaves_out_what_was_revoked_since() {
     let before = body(&mut cluster, "alpha");
 
     let back = cluster.node("alpha").ask(&["apply", "--revision", &good["revision"].to_string()]);
-    let left_out =
-        ["operator anna", "admin of operator ci", invite, "charlie", "key of node alpha"];
+    let left_out = ["operator anna", "admin of operator ci", invite, "charlie", "of node alpha"];
     assert!(back.code == 0 && left_out.iter().all(|it| back.stderr.contains(it)), "{back:?}");
     assert_eq!(body(&mut cluster, "alpha"), before.replace("# typo\n", ""));
 }

@@ -282,11 +282,11 @@ fn maintenance_stops_everything(mut stage: Stage) {
     assert!(stage.acting().is_none(), "P1 nobody acts while maintenance stops everything");
 }
 
-/// R72: the preferred node has the older data, and asks first.
+/// R72: the preferred node has the older data, and asks first because the other is unhealthy.
 fn older_data_ask_first(mut stage: Stage) {
     stage.edit_customs(A, Customs { max_lag: Some(1), ..Customs::PLAIN });
     stage.set_freshness(B, 5);
-    stage.set_freshness(C, 7);
+    stage.set_fitness(C, false, 7);
     stage.run_for(SECOND);
     stage.crash(A);
     stage.await_that("another acts", |stage| stage.acting().is_some_and(|node| node != A));

@@ -35,6 +35,7 @@ fn report_of_a_newcomer() -> StatusReport {
         waits_for: None,
         unfenced: Vec::new(),
         uncontained: 0,
+        missing_programs: Vec::new(),
         monitoring: None,
         room: None,
     };

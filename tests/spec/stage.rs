@@ -311,7 +311,11 @@ impl Stage {
 
     /// The data of `node` are this fresh from now on.
     pub(crate) fn set_freshness(&mut self, node: usize, freshness: u64) {
-        let fitness = Fitness { is_healthy: true, freshness: Some(freshness) };
+        self.set_fitness(node, true, freshness);
+    }
+
+    pub(crate) fn set_fitness(&mut self, node: usize, is_healthy: bool, freshness: u64) {
+        let fitness = Fitness { is_healthy, freshness: Some(freshness) };
         self.world.feed(node, Input::Condition(fitness));
     }
 

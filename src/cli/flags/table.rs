@@ -217,7 +217,8 @@ pub static COMMANDS: &[CommandSpec] = &[
         ],
         about: "Prints who was master and when, as this node saw it, the newest last: why each\n\
                 mastership ended, and when there was no master or this daemon was not running.\n\
-                `quorate explain` explains the reasons; ~ means at most that long. The history\n\
+                `quorate explain` explains the reasons. ~ marks a duration whose start or end\n\
+                this node did not see: a master crashed, or this daemon did. The history\n\
                 is in history.log and history.log.1 in the state directory, 256 KiB each, and\n\
                 is read from there if the daemon is not running.\n\
                 With --documents, it prints the revisions of cluster.yaml that this node has\n\

@@ -151,7 +151,9 @@ impl Control {
         let connections = self.driver.connections();
         let removal = joining_members::removal(&self.driver.accepted(), &status.node);
         let needs_restart = self.needs_restart.lock().unwrap_or_else(PoisonError::into_inner);
+        let missing = status.master.as_ref().map(|it| usual_programs::missing(&committed, it.term));
         let around = StatusInputs {
+            missing_programs: missing.unwrap_or_default(),
             core_age: self.driver.loop_progress().age(now.boot_ns),
             uptime: now.waited_since(self.started),
             fitness: self.fitness.report(now),
@@ -169,11 +171,7 @@ impl Control {
             uncontained: self.fitness.survivors().uncontained().len(),
             monitoring: self.monitor().view().as_ref().map(crate::daemon::monitor::report::status),
         };
-        let missing = status.master.as_ref().map(|it| usual_programs::missing(&committed, it.term));
-        StatusReport {
-            missing_programs: missing.unwrap_or_default(),
-            ..report::status(&status, &around)
-        }
+        report::status(&status, &around)
     }
 
     /// Monitoring on this node.

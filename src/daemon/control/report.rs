@@ -62,6 +62,8 @@ pub struct StatusInputs {
     pub unfenced: Vec<String>,
     /// The number of programs under mastership that have no control group.
     pub uncontained: usize,
+    /// The usual programs that the master lacks.
+    pub missing_programs: Vec<String>,
     /// The states of the checks.
     pub monitoring: Option<MonitoringReport>,
 }
@@ -131,7 +133,7 @@ pub fn status(status: &Status, around: &StatusInputs) -> StatusReport {
         forced: around.forced.clone(),
         unfenced: around.unfenced.clone(),
         uncontained: around.uncontained,
-        missing_programs: Vec::new(),
+        missing_programs: around.missing_programs.clone(),
         monitoring: around.monitoring.clone(),
         pid: std::process::id(),
         uptime_ms: milliseconds(around.uptime),

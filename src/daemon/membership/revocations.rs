@@ -18,7 +18,7 @@ use crate::wire::hello::FeatureLevel;
 
 const RECORD: &str = "revoked";
 /// The oldest ids are forgotten beyond this number.
-const REVOKED_MAX: usize = 400;
+const REVOKED_MAX: usize = 300;
 const RETRY_AFTER: Duration = Duration::from_secs(2);
 
 /// The ids of the revoked credentials, oldest first: see [`Credentials::ids`].

@@ -13,7 +13,16 @@ use super::{door, founded_with, get, row};
 use crate::spec::schema::{Judge, judged, schema};
 
 /// What has no value here, and why: a field, or all of a definition.
-const ELSEWHERE: [(&str, &str); 41] = [
+const ELSEWHERE: &[(&str, &str)] = &[
+    ("Change.silent_ms", "after a master fell silent: the tests of the history read it"),
+    ("Document.revoked", "after a revocation"),
+    ("Rank.lagging", "with `max_lag`"),
+    ("Ranking.lag_blocker", "with `max_lag`"),
+    ("Ranking.risks", "while only lagging or unhealthy successors are left"),
+    ("Ranking.successor_within_lag", "with `max_lag`"),
+    ("Status.missing_programs", "while the master lacks a program"),
+    ("Status.not_undone", "after the hook `backup` has failed"),
+    ("Status.stopping", "while the master is stopping"),
     ("Status.promise_reason", "with `timing: auto`"),
     ("Timing.adapt_us", "with `timing: auto`"),
     ("Status.monitoring", "with checks"),
@@ -180,7 +189,7 @@ fn what_every_program_reads_is_described_and_every_field_has_a_value_somewhere()
     assert!(judge.seen.len() > 150, "{}", judge.seen.len());
     let owners: BTreeMap<&str, ()> =
         all.iter().map(|field| (field.split('.').next().unwrap(), ())).collect();
-    for (known, _) in ELSEWHERE {
+    for &(known, _) in ELSEWHERE {
         assert!(all.contains(known) || owners.contains_key(known), "there is no {known}");
     }
 }
