@@ -108,6 +108,9 @@ impl QuorumWatch {
     /// Opens the alert when its time has come, and ends it when there is a master.
     pub fn advance(&mut self, inputs: &QuorumInputs<'_>) {
         let QuorumInputs { config, record, roster, now, .. } = *inputs;
+        if roster.is_removed {
+            return self.withdraw(inputs);
+        }
         if let Some(judged) = roster.judged_since() {
             return self.end(now.wall_at(judged), now.wall);
         }
@@ -145,6 +148,40 @@ impl QuorumWatch {
             let (uncertain, holders) = (BTreeSet::new(), [roster.node.clone()].into());
             self.replace(QuorumAlert { incident, uncertain, holders }, Some(now.local));
         }
+    }
+
+    /// No master adopts the alerts of a removed node, so it keeps only the recoveries that it owes.
+    fn withdraw(&mut self, &QuorumInputs { config, record, roster, now, .. }: &QuorumInputs<'_>) {
+        self.end(now.wall, now.wall);
+        let wants_recovery = |name: &Name| {
+            config.contacts.get(name).is_some_and(|it| it.wants_recovery && !it.is_paused)
+        };
+        self.memory.ended.retain_mut(|incident| {
+            incident.is_withdrawn = true;
+            incident.reason = "this node was removed from the cluster".into();
+            incident.recipients.retain(|it| it.told.is_some() && wants_recovery(&it.contact));
+            incident.subject == Subject::Quorum(roster.node.clone())
+                && !incident.recipients.is_empty()
+                && !is_adopted(record, incident)
+        });
+    }
+
+    /// The recoveries that a removed node has to send now.
+    fn withdrawals(&self, now: LocalTime) -> Vec<ContactMessage> {
+        let mut messages = Vec::new();
+        for incident in self.memory.ended.iter().filter(|it| it.is_withdrawn) {
+            for name in incident.recipients.iter().map(|it| &it.contact) {
+                let attempts = self.attempts.get(name);
+                if attempts.is_none_or(|it| now >= it.not_before) {
+                    let incident = incident.clone();
+                    let notice = Notice { kind: NoticeKind::Up, reminders: 0, incident };
+                    let is_repetition = attempts.is_some_and(|it| it.unanswered > 0);
+                    let message = ContactMessage::new(name.clone(), vec![notice]);
+                    messages.push(ContactMessage { is_repetition, ..message });
+                }
+            }
+        }
+        messages
     }
 
     fn retire_if_apart(&mut self, roster: &Roster, delay: Duration, now: Now) {
@@ -200,6 +237,9 @@ impl QuorumWatch {
     /// each before the next call.
     pub fn begin_attempts(&mut self, inputs: &QuorumInputs<'_>) -> Vec<ContactMessage> {
         let QuorumInputs { config, roster, now, .. } = *inputs;
+        if roster.is_removed {
+            return self.withdrawals(now.local);
+        }
         let is_turn = self.turn.is_some_and(|turn| now.local >= turn) && !roster.has_judge();
         let may_send = is_turn && config.watch.quorum.is_some() && !is_silenced(inputs);
         let Some(alert) = self.memory.open.as_mut().filter(|_| may_send) else { return Vec::new() };
@@ -229,26 +269,26 @@ impl QuorumWatch {
 
     /// Takes the outcome of a message of [`Self::begin_attempts`].
     pub fn sent(&mut self, message: &ContactMessage, failure: Option<&SendFailure>, now: Now) {
-        let is_about = |alert: &&mut QuorumAlert| {
-            message.notices.iter().any(|it| it.incident.number == alert.incident.number)
-        };
-        let Some(alert) = self.memory.open.as_mut().filter(is_about) else { return };
         let contact = &message.contact;
-        let Some(failure) = failure else {
-            self.attempts.remove(contact);
-            return alert.mark_told(contact, now.wall);
+        let is_about = |incident: &Incident, kind: NoticeKind| {
+            message
+                .notices
+                .iter()
+                .any(|it| it.incident.number == incident.number && it.kind == kind)
         };
-        let attempts = self.attempts.entry(contact.clone()).or_default();
-        let pause = PAUSE_MIN.saturating_mul(2_u32.saturating_pow(attempts.failed)).min(PAUSE_MAX);
-        let asked = Duration::from_millis(failure.retry_after_ms.unwrap_or(0));
-        attempts.not_before = now.local.after(pause.max(asked));
-        attempts.failed = attempts.failed.saturating_add(1);
-        if failure.kind == SendFailureKind::Unanswered {
-            attempts.unanswered += 1;
-            if attempts.unanswered >= UNANSWERED_MAX {
-                alert.mark_told(contact, now.wall);
+        if let Some(ended) = self.memory.ended.iter_mut().find(|it| is_about(it, NoticeKind::Up)) {
+            if is_delivered(&mut self.attempts, contact, failure, now) {
+                ended.recipients.retain(|it| it.contact != *contact);
             }
-        } else if !message.is_repetition {
+            return;
+        }
+        let open = self.memory.open.as_mut().filter(|it| is_about(&it.incident, NoticeKind::Down));
+        let Some(alert) = open else { return };
+        if is_delivered(&mut self.attempts, contact, failure, now) {
+            alert.mark_told(contact, now.wall);
+        } else if failure.is_some_and(|it| it.kind != SendFailureKind::Unanswered)
+            && !message.is_repetition
+        {
             alert.uncertain.remove(contact);
         }
     }
@@ -275,6 +315,27 @@ impl QuorumWatch {
         all.drain(..all.len().saturating_sub(ENDED_MAX - 1));
         all.push(alert.incident);
     }
+}
+
+/// Counts an attempt. Returns whether its message needs no further one.
+fn is_delivered(
+    all: &mut BTreeMap<Name, Attempts>,
+    contact: &Name,
+    failure: Option<&SendFailure>,
+    now: Now,
+) -> bool {
+    let Some(failure) = failure else {
+        all.remove(contact);
+        return true;
+    };
+    let attempts = all.entry(contact.clone()).or_default();
+    let pause = PAUSE_MIN.saturating_mul(2_u32.saturating_pow(attempts.failed)).min(PAUSE_MAX);
+    let asked = Duration::from_millis(failure.retry_after_ms.unwrap_or(0));
+    attempts.not_before = now.local.after(pause.max(asked));
+    attempts.failed = attempts.failed.saturating_add(1);
+    let is_unanswered = failure.kind == SendFailureKind::Unanswered;
+    attempts.unanswered += u32::from(is_unanswered);
+    is_unanswered && attempts.unanswered >= UNANSWERED_MAX
 }
 
 /// The alert for one contact.

@@ -103,9 +103,10 @@ pub(super) fn are_nodes_away(
         && check.notify.iter().all(|contact| config.watch.notify.contains(contact));
     nodes_of(subject, check).iter().all(|node| {
         roster.voter(node).filter(|voter| voter.is_silent()).is_some_and(|voter| {
-            let is_planned = voter.is_excused || is_silenced(node);
-            voters::is_rebooting(&record.watch, config, voter, now)
-                || if is_planned { check.mode == CheckMode::EachNode } else { are_told }
+            let is_planned = voter.is_excused
+                || is_silenced(node)
+                || voters::is_rebooting(&record.watch, config, voter, now);
+            if is_planned { check.mode == CheckMode::EachNode } else { are_told }
         })
     })
 }

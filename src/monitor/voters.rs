@@ -82,7 +82,8 @@ impl VoterTracker {
             let is_heard = self.roster.voter(name).is_some_and(|it| !it.is_silent());
             open.ended = (is_heard || *name == self.roster.node).then_some(now.wall);
         }
-        for voter in &self.roster.voters {
+        // The roster may be older than the document.
+        for voter in self.roster.voters.iter().filter(|it| config.watch.voters.contains(&it.name)) {
             self.judge_voter(record, config, voter, now);
         }
         self.report_failover(record, config, windows, now);

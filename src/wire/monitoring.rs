@@ -283,6 +283,9 @@ pub struct MonitoringReport {
     /// Why an outage could go unnoticed or unreported now, if it could.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub blind_spot: Option<String>,
+    /// The node that judges the checks and sends the alerts, also while nothing runs as master.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sender: Option<String>,
 }
 
 /// Something that keeps a node from probing or alerting.

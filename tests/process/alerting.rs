@@ -203,6 +203,11 @@ fn an_outage_is_reported_after_the_loss_of_the_master_during_maintenance() {
     cluster.crash(&master);
     shop.set_down(true);
     shop.is_told(&["down"]);
+    let other = cluster.nodes.iter().find(|node| node.name != master).unwrap();
+    eventually("the status names the outage and the caretaker", || {
+        let status = other.ask(&["status"]).stdout;
+        (status.contains("down: läden") && status.contains(" sends the alerts")).then_some(())
+    });
     cluster.node(&master).start();
     assert_eq!(cluster.settles().0, master);
 }

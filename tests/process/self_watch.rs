@@ -65,6 +65,27 @@ fn one_of_two_reports_the_lost_quorum_once_across_its_restart() {
 }
 
 #[test]
+fn a_voter_that_was_removed_while_it_was_away_withdraws_its_alert() {
+    let (mut cluster, shop) = watched(3, "watch: {quorum: 8s, nodes: off, reboot: 1s}\n");
+    ["alpha", "bravo"].iter().for_each(|name| cluster.crash(name));
+    let down = shop.is_told(&["down"]).remove(0);
+    assert_eq!(text(&down, "check"), "quorum at charlie");
+    let file = cluster.node("charlie").state().join("quorum-alert.json");
+    let is_stored = || fs::read_to_string(&file).ok()?.contains("\"told\":\"down\"").then_some(());
+    eventually("the delivery is on disk", is_stored);
+    cluster.crash("charlie");
+    ["alpha", "bravo"].iter().for_each(|name| cluster.node(name).start());
+    cluster.node("alpha").await_start();
+    eventually("there is a master", || {
+        (cluster.node("alpha").ask(&["master"]).code == 0).then_some(())
+    });
+    cluster.node("alpha").ask(&["node", "remove", "charlie"]).printed();
+    cluster.node("charlie").start();
+    eventually("the file is removed", || (!file.exists()).then_some(()));
+    shop.is_told(&["down", "up"]);
+}
+
+#[test]
 fn a_check_that_cannot_be_probed_is_reported_and_status_and_doctor_name_it() {
     let check = "checks: [{name: disk, command: [/nowhere/check_disk], every: 1s}]\n";
     let (cluster, shop) = watched(1, check);

@@ -142,7 +142,10 @@ fn a_voter_of_the_build_before_carries_an_incident_to_the_next_master() {
     cluster.node("charlie").program = QUORATE.into();
     cluster.node("charlie").start();
     shop.set_down(false);
+    // Only alpha saw the outage begin, and its absence would delay the recovery (M3).
+    cluster.node("alpha").start();
     shop.is_told(&["down", "up"]);
+    eventually("bravo has sent the end", || cluster.node("bravo").log().find("läden up"));
 }
 
 /// What build f9d3130 stored: alpha and bravo, whose key was changed, the witness charlie, eleven

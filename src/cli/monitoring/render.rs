@@ -139,8 +139,7 @@ impl Printable for UptimesReport {
 /// The warning that comes first if no master confirms the record.
 fn staleness(master: Option<&str>, style: Style) -> String {
     const WARNING: &str = "No master is known here, or its commits do not arrive: the current \
-                           states are unknown. Without a master no alert is sent. See quorate \
-                           status.";
+                           states are unknown. See quorate status.";
     match master {
         Some(_) => String::new(),
         None => style.paint(Tone::Bad, line(WARNING, style).trim_end()) + "\n",

@@ -192,12 +192,18 @@ fn facts(report: &StatusReport, style: Style) -> Vec<String> {
 fn checks(report: &StatusReport, style: Style) -> Option<String> {
     let monitoring = report.monitoring.as_ref()?;
     let down: Vec<&str> = monitoring.down_names.iter().map(String::as_str).collect();
-    let problem = match (&report.master, monitoring.down) {
-        (None, _) => "without a master no alert is sent".to_owned(),
-        (Some(_), 0) => return Some(monitoring.states.clone()),
-        (Some(_), total) => format!("down: {}", sanitized(&names::abridged(&down, total))),
-    };
-    Some(style.paint(Tone::Bad, &folded(&[monitoring.states.clone(), problem], room(style))))
+    let mut parts = vec![monitoring.states.clone()];
+    if monitoring.down > 0 {
+        parts.push(format!("down: {}", sanitized(&names::abridged(&down, monitoring.down))));
+    }
+    match (&report.master, &monitoring.sender) {
+        (None, None) => parts.push("without a master no check is judged".to_owned()),
+        (None, Some(sender)) => parts.push(format!("{} sends the alerts", sanitized(sender))),
+        (Some(_), _) => {}
+    }
+    let text = folded(&parts, room(style));
+    let is_judged = report.master.is_some() || monitoring.sender.is_some();
+    Some(if is_judged && monitoring.down == 0 { text } else { style.paint(Tone::Bad, &text) })
 }
 
 /// The role of this node, and what limits it.

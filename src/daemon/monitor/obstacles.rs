@@ -45,7 +45,7 @@ pub fn of_cluster(view: &MonitorView) -> Vec<ObstacleReport> {
     add_probe_errors(view, &mut found);
     if view.master.is_none() {
         let message = "this node gets no verdicts from a master; without a master, no check is \
-                       judged and no alert is sent";
+                       judged and no outage is reported";
         add(&mut found, codes::NO_ALERTS, message.to_owned());
         return found;
     }

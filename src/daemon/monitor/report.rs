@@ -173,6 +173,7 @@ pub fn status(view: &MonitorView) -> MonitoringReport {
         down: down.len(),
         down_names: down.iter().take(DOWN_NAMES_MAX).map(Subject::to_string).collect(),
         blind_spot: obstacles::blind_spot(view),
+        sender: text(view.master.as_ref()),
     }
 }
 

@@ -130,6 +130,8 @@ fn sample(driver: &Driver) -> ClusterSample {
         master: master.map(name),
         judge: judge.map(name),
         is_upgraded: level.map(|level| level >= FeatureLevel::RECORDS),
+        is_removed: driver.accepted().config.members.find(&status.node).is_none()
+            || driver.network().is_some_and(|network| network.is_removed()),
     }
 }
 
@@ -222,6 +224,9 @@ impl QuorumAlerter {
             for (message, failure) in self.send(messages) {
                 let contact = &message.contact;
                 match &failure {
+                    None if message.notices.iter().all(|it| it.incident.is_withdrawn) => {
+                        log::info!("{contact} was told that this node was removed");
+                    }
                     None => self.monitor.driver.report_event(events::quorum_reported(contact)),
                     Some(SendFailure { reason, .. }) => {
                         repeated(

@@ -66,6 +66,8 @@ struct Found {
     rivals: BTreeSet<NodeId>,
     /// Nodes of a cluster with our id that does not list this node.
     founded_apart: BTreeSet<NodeId>,
+    /// Voters with a later revision that does not list this node.
+    removed_by: BTreeSet<NodeId>,
 }
 
 impl IdentityChecks {
@@ -245,6 +247,7 @@ impl IdentityChecks {
             // It belongs to our cluster again.
             found.recovered.remove(peer);
             found.founded_apart.remove(peer);
+            found.removed_by.remove(peer);
             if theirs.doubled {
                 found.doubled_by.insert(peer.clone())
             } else {

@@ -229,6 +229,11 @@ impl Network {
         self.shared.identity_checks.in_words()
     }
 
+    /// Whether a voter has refused this node, because a later revision does not list it.
+    pub fn is_removed(&self) -> bool {
+        self.shared.identity_checks.is_removed()
+    }
+
     /// The state of each peer's connections, and what it reported about itself.
     #[must_use]
     pub fn connections(&self) -> BTreeMap<NodeId, ConnectionStatus> {

@@ -75,7 +75,7 @@ pub static CONTACT: Mapping = Mapping {
         key(
             "failing_contacts",
             SWITCH,
-            "`true` for a default contact; any other is told only if none of those works",
+            "a default contact is told; any other only if none of those works",
             "Whether it is told that another contact fails.",
         ),
         key("paused", SWITCH, "`false`", "With `true` it gets nothing."),

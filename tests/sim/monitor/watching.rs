@@ -23,6 +23,8 @@ pub(crate) struct Watcher {
     pub(crate) is_outdated: bool,
     /// Without a master, it reaches no provider.
     pub(crate) is_mute: bool,
+    /// Whether it has learned of its removal.
+    pub(crate) is_removed: bool,
     /// The voters whose release this process knows.
     greeted: BTreeSet<usize>,
     roster: Roster,
@@ -172,6 +174,7 @@ impl WatchedWorld {
             judge: master.clone(),
             master,
             is_upgraded: knows_all.then(|| self.watchers.iter().all(|it| !it.is_outdated)),
+            is_removed: self.watchers[node].is_removed,
         };
         let now = self.now(node).local;
         let watcher = &mut self.watchers[node];

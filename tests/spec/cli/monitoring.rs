@@ -149,8 +149,12 @@ fn the_status_does_not_begin_with_all_is_well_while_a_check_is_down() {
     let mut status = super::summary::of(&["alpha", "bravo", "charlie"]);
     assert_eq!(summary(&status).text, "All is well");
     let down_names = ["a", "b", "c", "d", "e"].map(str::to_owned).into();
-    status.monitoring =
-        Some(MonitoringReport { states: "7 down".into(), down: 7, down_names, blind_spot: None });
+    status.monitoring = Some(MonitoringReport {
+        states: "7 down".into(),
+        down: 7,
+        down_names,
+        ..Default::default()
+    });
     assert_eq!(summary(&status).text, "a, b, c, d, e and 2 more are down; see quorate incidents");
 }
 

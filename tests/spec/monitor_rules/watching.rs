@@ -118,6 +118,30 @@ fn an_acknowledged_voter_is_not_repeated_and_a_removed_one_is_withdrawn() {
 }
 
 #[test]
+fn a_removed_voter_that_the_roster_still_lists_is_no_further_incident() {
+    let mut world = settled(config(3, 0));
+    world.crash(2);
+    assert_eq!(world.news(60), ["node n2 down"]);
+    world.config.watch.voters.retain(|name| *name != node_name(2));
+    assert_eq!(world.news(10), ["node n2 up"]);
+    assert_eq!(world.committed.incidents.len(), 1);
+}
+
+#[test]
+fn a_voter_that_learns_of_its_removal_withdraws_its_alert_and_sends_no_other() {
+    let mut world = settled(config(3, 0));
+    world.move_to(2, 1);
+    assert_eq!(world.news(200), ["node n2 down", "quorum at n2 down"]);
+    (world.watchers[2].is_removed, world.watchers[2].is_mute) = (true, true);
+    assert_eq!(world.news(20), NOTHING);
+    world.start(2);
+    (world.watchers[2].is_removed, world.watchers[2].is_mute) = (true, false);
+    assert_eq!(world.news(900), ["quorum at n2 up"]);
+    assert!(world.told[2].incident.is_withdrawn);
+    assert_eq!(world.told[1].incident.key("c"), world.told[2].incident.key("c"));
+}
+
+#[test]
 fn a_change_of_master_is_reported_on_request() {
     shows(&[MonitorRule::Failovers], || {
         let mut world = settled(config(3, 0));
@@ -286,6 +310,11 @@ fn the_checks_of_a_lost_voter_are_no_further_incidents() {
         assert_eq!(world.news(100), ["node n2 up"]);
         world.watchers[2].is_standby = true;
         world.crash(2);
+        assert_eq!(world.news(100), ["monitoring of t0001 down"]);
+        world.start(2);
+        world.watchers[2].is_standby = false;
+        assert_eq!(world.news(100), ["monitoring of t0001 up"]);
+        world.stop(2);
         assert_eq!(world.news(100), ["monitoring of t0001 down"]);
     });
 }

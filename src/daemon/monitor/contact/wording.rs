@@ -213,6 +213,9 @@ impl<'a> Wording<'a> {
         let (name, lasted, incident) = (name(notice), self.duration(notice), &notice.incident);
         match &incident.subject {
             Subject::Failover => return "the master has changed".into(),
+            Subject::Quorum(node) if notice.kind == NoticeKind::Up && incident.is_withdrawn => {
+                return format!("{node} was removed after {lasted} without a quorum");
+            }
             Subject::Quorum(node) if notice.kind == NoticeKind::Up => {
                 return format!("{node} has a quorum again after {lasted}");
             }

@@ -26,6 +26,9 @@ impl IdentityChecks {
             Found::Answers(ClusterAnswer::Same(theirs))
                 if !theirs.lists_you && theirs.storage == listed.storage =>
             {
+                if theirs.document.revision > ours.revision {
+                    self.lock().removed_by.insert(listed.id.clone());
+                }
                 if ours.stops_for_voter(&theirs.document) {
                     self.stop_for(&listed.id, ours, &theirs.document);
                 } else {
@@ -46,6 +49,10 @@ impl IdentityChecks {
             | Found::Silent(_)
             | Found::Unclear(_) => {}
         }
+    }
+
+    pub(crate) fn is_removed(&self) -> bool {
+        !self.lock().removed_by.is_empty()
     }
 
     /// A node that our document, which is `ours`, does not list belongs to a cluster with our id.
