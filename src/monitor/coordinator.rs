@@ -80,7 +80,7 @@ impl Coordinator {
         self.voters = voters;
     }
 
-    /// The master, and then the other voters that it heard at the last step.
+    /// The master, and then the other voters that it or a peer heard at the last step.
     pub fn senders(&self) -> &[Name] {
         self.dispatcher.senders()
     }
@@ -110,7 +110,7 @@ impl Coordinator {
         self.voter_tracker.judge(record, config, windows, now);
         self.tracker.judge(record, (config, reports), (&self.voter_tracker.roster, windows), now);
         notify::add_recipients(record, config, windows, now.wall);
-        self.dispatcher.follow_voters(&self.voters, reports, now);
+        self.dispatcher.follow_voters(&self.voters, (reports, &self.voter_tracker.roster), now);
         self.dispatcher.step(record, (config, windows), now);
         let mut active = config.contacts.iter().filter(|(_, it)| !it.is_paused).peekable();
         self.is_mute = active.peek().is_some() && active.all(|(name, _)| record.is_failing(name));

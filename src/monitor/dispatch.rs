@@ -17,6 +17,7 @@ use crate::monitor::notify;
 use crate::monitor::outcome::Recording;
 use crate::monitor::record::{AttemptId, ContactState, OpenMessage, Record, SendAttempt};
 use crate::monitor::reports::ReportTable;
+use crate::monitor::roster::Roster;
 use crate::monitor::time::{LocalTime, Now, as_ms};
 
 /// The longest permit. It ends well before its attempt counts as lost.
@@ -63,7 +64,7 @@ struct Assignment {
 pub(super) struct Dispatcher {
     term: u64,
     took_over: LocalTime,
-    /// The master, and then the other voters that it hears.
+    /// The master, the other voters that it hears, and then those that only its peers hear.
     senders: Vec<Name>,
     count: u64,
     assignments: BTreeMap<AttemptId, Assignment>,
@@ -88,11 +89,19 @@ impl Dispatcher {
         &self.senders
     }
 
-    pub(super) fn follow_voters(&mut self, voters: &[Name], reports: &ReportTable, now: Now) {
+    pub(super) fn follow_voters(
+        &mut self,
+        voters: &[Name],
+        (reports, roster): (&ReportTable, &Roster),
+        now: Now,
+    ) {
         self.senders.truncate(1);
         let master = self.senders[0].clone();
-        let others = voters.iter().filter(|it| **it != master && reports.is_heard(it, now.local));
-        self.senders.extend(others.filter(|_| keeps(MonitorRule::AnyVoterSends)).cloned());
+        let others = voters.iter().filter(|it| **it != master && keeps(MonitorRule::AnyVoterSends));
+        let (direct, rest): (Vec<_>, Vec<_>) =
+            others.partition(|it| reports.is_heard(it, now.local));
+        let relayed = rest.into_iter().filter(|it| roster.is_behind_peer(it));
+        self.senders.extend(direct.into_iter().chain(relayed).cloned());
     }
 
     /// Ends the attempts that are lost, and begins those that are due.

@@ -143,6 +143,11 @@ impl Roster {
         self.voters.iter().filter(|it| it.link == VoterLink::Direct).map(|it| &it.name)
     }
 
+    /// Whether only other nodes hear that voter.
+    pub fn is_behind_peer(&self, name: &str) -> bool {
+        self.voter(name).is_some_and(|it| it.link == VoterLink::ThroughPeer)
+    }
+
     pub(super) fn voter(&self, name: &str) -> Option<&KnownVoter> {
         self.voters.iter().find(|it| *it.name == *name)
     }

@@ -147,7 +147,8 @@ impl VoterTracker {
                 Some(_) => format!("its daemon was stopped {span} ago"),
                 None => format!("no response for {span}"),
             };
-            let reason = format!("{what}; {}", self.consequence());
+            let vacancy = if self.roster.master.is_none() { "; no node is master" } else { "" };
+            let reason = format!("{what}{vacancy}; {}", self.consequence());
             let incident = incidents::begin(record, subject, reason.into(), now.wall);
             (incident.since, incident.seen_by) = (since, vec![self.roster.node.clone()]);
         }

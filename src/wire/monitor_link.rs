@@ -50,6 +50,10 @@ pub enum LinkRequest {
     Permit { term: Term, attempt: Option<PermitRequest> },
     /// From the master of `term`: do this under its lease (N8).
     Errand { term: Term, errand: Errand, reach_within_ms: Option<u64> },
+    /// Pass this on to a node that the caller cannot reach, and return its answer (N8).
+    Via { to: Name, request: Box<LinkRequest> },
+    /// From a voter: `node` has asked it to pass this on.
+    PassedOn { node: Name, request: Box<LinkRequest> },
 }
 
 /// A request to a provider that the record does not announce.
@@ -78,7 +82,7 @@ pub enum LinkAnswer {
     Permit { for_ms: u64 },
     /// The errand has succeeded.
     Done,
-    /// The stop is noted.
+    /// The stop, or a receipt that was passed on, is noted.
     Noted,
     /// The alert that the receiver has now.
     Quorum(Option<QuorumAlert>),

@@ -154,7 +154,25 @@ fn a_message_whose_master_died_before_the_answer_comes_again_with_its_id_and_a_m
 
 #[test]
 fn a_master_without_the_secret_file_has_another_voter_send_alerts_and_heartbeats() {
-    let mut cluster = Cluster::of(3);
+    only_one_follower_can_send(Cluster::of(3), |_, _, _| {});
+}
+
+#[test]
+fn a_voter_that_is_cut_from_the_master_sends_by_way_of_a_peer() {
+    let (cluster, relay) = super::latency::behind_a_relay();
+    only_one_follower_can_send(cluster, |cluster, master, sender| {
+        let index = |name: &str| cluster.nodes.iter().position(|it| it.name == name).unwrap();
+        let hour = std::time::Duration::from_secs(3600);
+        for (from, to) in [(master, sender), (sender, master)] {
+            relay.delay(index(from), index(to), hour..hour * 2);
+        }
+        let log = || cluster.nodes[index(master)].log();
+        eventually("the link is cut", || log().find(&format!("{sender} fell silent")));
+    });
+}
+
+/// `fault` gets the names of the master and of that follower.
+fn only_one_follower_can_send(mut cluster: Cluster, fault: impl FnOnce(&Cluster, &str, &str)) {
     let (master, term) = cluster.settles();
     let shop = Shop::watched_by(&cluster.nodes[0]);
     let switch = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -171,13 +189,14 @@ fn a_master_without_the_secret_file_has_another_voter_send_alerts_and_heartbeats
         text.replace(&format!("\"{hook}\""), &file("hook"))
             + &format!("heartbeat: {}\n", file("switch").replace("}}", "}, every: 10s}"))
     });
+    fault(&cluster, &master, other);
     shop.set_down(true);
     assert_eq!(shop.is_told(&["down"])[0].1["repetition"], false);
     eventually("the other voter has sent it", || cluster.node(other).log().find("sent to hook"));
     shop.set_down(false);
     shop.is_told(&["down", "up"]);
     eventually("the heartbeat is requested", || switch.accept().ok());
-    assert_eq!(cluster.settles(), (master, term));
+    assert_eq!(cluster.agrees(), (master, term));
 }
 
 #[test]

@@ -7,7 +7,7 @@ use super::cluster::{Cluster, acting, loopback_addresses, report};
 use super::relay::Relay;
 
 /// Three nodes that reach each other through a relay.
-fn behind_a_relay() -> (Cluster, Relay) {
+pub(super) fn behind_a_relay() -> (Cluster, Relay) {
     let listens = loopback_addresses(3);
     let relay = Relay::to(&listens);
     let mut cluster = Cluster::prepared(&relay.doors(), &vec![Vec::new(); 3], "never", |nodes| {

@@ -48,6 +48,20 @@ fn a_crashed_master_is_reported_without_any_check_and_a_stopped_voter_is_not() {
 }
 
 #[test]
+fn a_master_that_was_lost_during_maintenance_is_reported_once_that_has_expired() {
+    let (mut cluster, shop) = watched(3, "watch: {nodes: 1s}\n");
+    let (master, _) = cluster.settles();
+    cluster.nodes[0].ask(&["maintenance", "on", "--for", "10s"]).printed();
+    for node in cluster.nodes.iter().filter(|node| node.name != master) {
+        eventually("it knows the last master", || stored(node)?.incumbent);
+    }
+    cluster.crash(&master);
+    let down = shop.is_told(&["down"]).remove(0);
+    assert_eq!(text(&down, "check"), format!("node {master}"));
+    assert!(text(&down, "reason").contains("; no node is master; "), "{down:?}");
+}
+
+#[test]
 fn one_of_two_reports_the_lost_quorum_once_across_its_restart() {
     let (mut cluster, shop) = watched(2, "watch: {quorum: 3s, nodes: off, reboot: 1s}\n");
     cluster.crash("bravo");

@@ -46,6 +46,10 @@ impl ShownState {
         Self { position, revision, settings, record }
     }
 
+    pub(super) fn monitoring(&self) -> Option<&Arc<Monitoring>> {
+        self.settings.as_ref().map(|(settings, _)| settings)
+    }
+
     /// The later document of a peer. `body` is only read if its revision differs.
     pub(super) fn succeeded_by(
         &self,

@@ -18,7 +18,7 @@ use crate::system::thread::{lock, spawn};
 use crate::wire::monitor_link::{Errand, LinkAnswer, LinkRequest};
 
 /// How long the master waits for another voter to do an errand.
-const ANSWER_LIMIT: Duration = Duration::from_secs(15);
+pub(super) const ANSWER_LIMIT: Duration = Duration::from_secs(15);
 /// Most threads for one errand. Further ones would hang as these do.
 const RUNNING_MAX: usize = 4;
 
@@ -62,7 +62,7 @@ impl Errands {
                     errand: errand.clone(),
                     reach_within_ms: limit.map(as_ms),
                 };
-                match monitor.ask(node, (&request, &[]), ANSWER_LIMIT) {
+                match ask(&monitor, node, &request) {
                     Ok((LinkAnswer::Done, _)) => return lock(&failed).retain(|it| it != node),
                     other => reasons.push(format!("{node}: {}", failure_of(other))),
                 }
@@ -73,4 +73,23 @@ impl Errands {
             repeated(Level::Warn, format!("no thread for `heartbeat` or a refresh: {error}"));
         }
     }
+}
+
+/// Asks a voter: by way of the others, if only they hear it.
+fn ask(
+    monitor: &Monitor,
+    node: &Name,
+    request: &LinkRequest,
+) -> Result<(LinkAnswer, Vec<u8>), String> {
+    let roster = monitor.watch.roster();
+    let peers: Vec<_> = roster.peers().filter(|_| roster.is_behind_peer(node)).cloned().collect();
+    drop(roster);
+    let mut answer = None;
+    for peer in peers {
+        let last = answer.insert(monitor.ask_via((&peer, node), request, ANSWER_LIMIT));
+        if matches!(last, Ok((LinkAnswer::Done, _))) {
+            break;
+        }
+    }
+    answer.unwrap_or_else(|| monitor.ask(node, (request, &[]), ANSWER_LIMIT))
 }

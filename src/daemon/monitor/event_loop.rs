@@ -127,7 +127,9 @@ impl MonitorLoop<'_> {
             }
             let events = events::of_change(&old, &self.committed.shown.record);
             events.into_iter().for_each(|event| driver.report_event(event));
-            sending::follow(self.monitor, &before, &self.committed);
+            if let Some(master) = &driver.snapshot().lease_holder {
+                sending::follow(self.monitor, master, &before.shown, &self.committed.shown);
+            }
             self.prober.hurry_dissent(&before, &self.committed, self.monitor.now());
         }
         let acting = acting.filter(|term| *term == self.committed.document.position.term);

@@ -1,6 +1,6 @@
 //! The record through a peer (M13). A node that the master does not confirm, because their link is
-//! cut or its disk has failed, asks a voter for that voter's copy once a second. The copy is only
-//! shown and counted: nothing is stored, probed or decided by it.
+//! cut or its disk has failed, asks a voter for that voter's copy once a second. The copy is shown
+//! and counted, and its messages are sent (N8); nothing is stored, probed or decided by it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,11 +8,12 @@ use std::time::Duration;
 use crossbeam_channel::{Receiver, RecvTimeoutError};
 
 use crate::daemon::monitor::committed::ShownState;
+use crate::daemon::monitor::sending;
 use crate::daemon::monitor::service::Monitor;
 use crate::monitor::config::Name;
 use crate::monitor::currency::Confirmation;
 use crate::monitor::time::as_ms;
-use crate::protocol::types::Position;
+use crate::protocol::types::{NodeId, Position};
 use crate::system::thread::lock;
 use crate::wire::monitor_link::{LinkAnswer, LinkRequest, RecordCopy};
 
@@ -29,7 +30,7 @@ pub(super) struct RelayedState {
 }
 
 /// Fetches copies while they are needed, until `stopped` is closed.
-pub(super) fn run(monitor: &Monitor, stopped: &Receiver<()>) {
+pub(super) fn run(monitor: &Arc<Monitor>, stopped: &Receiver<()>) {
     while stopped.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) {
         let snapshot = monitor.driver.snapshot();
         let now = monitor.now().local;
@@ -46,7 +47,10 @@ pub(super) fn run(monitor: &Monitor, stopped: &Receiver<()>) {
                 fetch(monitor, peer).map_err(|why| log::debug!("no record from {peer}: {why}")).ok()
             });
             if let Some(copy) = copy {
+                let (before, state) = (monitor.shown(), Arc::clone(&copy.state));
+                let master = NodeId::new(&copy.confirmation.master);
                 *lock(&monitor.relayed) = Some(copy);
+                master.iter().for_each(|it| sending::follow(monitor, it, &before, &state));
             }
         }
     }

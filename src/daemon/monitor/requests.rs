@@ -10,7 +10,7 @@ use crossbeam_channel::{RecvTimeoutError, bounded};
 use crate::daemon::monitor::contact::{self, SendContext, SendPurpose};
 use crate::daemon::monitor::event_loop::LoopInput;
 use crate::daemon::monitor::service::Monitor;
-use crate::daemon::monitor::{probe, relay};
+use crate::daemon::monitor::{errands, probe, relay};
 use crate::daemon::network::session::Session;
 use crate::monitor::command::{CommandRefusal, MonitorCommand};
 use crate::monitor::config::{MonitorConfig, Name};
@@ -231,7 +231,7 @@ impl Monitor {
     }
 
     /// The peer through which this node reaches the master, if it needs one.
-    fn relaying_peer(&self) -> Option<Name> {
+    pub(super) fn relaying_peer(&self) -> Option<Name> {
         let now = self.now().local;
         let is_direct = self.own_confirmation(now).is_some_and(|own| !own.is_overdue(now));
         let relayed = lock(&self.relayed);
@@ -308,6 +308,8 @@ impl Monitor {
                 let answer = self.ask_master(&LinkRequest::Command(command), ANSWER_LIMIT);
                 answer.map_or_else(LinkAnswer::Unavailable, |(answer, _)| answer)
             }
+            LinkRequest::Via { to, request } => self.pass_on(peer, &to, request),
+            LinkRequest::PassedOn { node, request } => self.answer_passed_on(peer, &node, *request),
             LinkRequest::Stopping => {
                 self.watch.roster().note_stop(peer.as_str(), self.now().local);
                 LinkAnswer::Noted
@@ -318,6 +320,36 @@ impl Monitor {
             }
         };
         Some((answer, Vec::new()))
+    }
+
+    /// Asks `node` by way of `peer`.
+    pub(super) fn ask_via(
+        &self,
+        (peer, node): (&str, &str),
+        request: &LinkRequest,
+        limit: Duration,
+    ) -> Result<(LinkAnswer, Vec<u8>), String> {
+        let request = LinkRequest::Via { to: node.into(), request: Box::new(request.clone()) };
+        self.ask(peer, (&request, &[]), limit)
+    }
+
+    fn pass_on(&self, from: &NodeId, to: &str, request: Box<LinkRequest>) -> LinkAnswer {
+        let request = LinkRequest::PassedOn { node: from.as_str().into(), request };
+        let answer = self.ask(to, (&request, &[]), errands::ANSWER_LIMIT);
+        answer.map_or_else(LinkAnswer::Unavailable, |(answer, _)| answer)
+    }
+
+    /// Only a voter may speak for another node, and only about sending.
+    fn answer_passed_on(&self, peer: &NodeId, node: &str, request: LinkRequest) -> LinkAnswer {
+        let is_voter = self.other_voters().iter().any(|it| **it == *peer.as_str());
+        let is_about_sending = matches!(
+            request,
+            LinkRequest::Permit { .. } | LinkRequest::Receipt(_) | LinkRequest::Errand { .. }
+        );
+        match NodeId::new(node).filter(|_| is_voter && is_about_sending) {
+            Some(node) => self.answer(&node, request, &[]).map_or(LinkAnswer::Noted, |it| it.0),
+            None => LinkAnswer::Refused(format!("{peer} may not pass that on")),
+        }
     }
 
     /// The monitoring of the cluster.yaml `body`, if that has a probe of this name.

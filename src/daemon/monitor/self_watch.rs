@@ -20,8 +20,8 @@ use crate::monitor::config::Name;
 use crate::monitor::message::{ContactMessage, SendFailure, SendFailureKind};
 use crate::monitor::quorum::{self, QuorumAlert, QuorumInputs, QuorumMemory, QuorumWatch};
 use crate::monitor::roster::{ClusterSample, Roster, VoterLink, VoterSample};
-use crate::monitor::time::LocalTime;
-use crate::protocol::membership::Member;
+use crate::monitor::time::{LocalTime, WallTime};
+use crate::protocol::membership::{Member, Override};
 use crate::protocol::status::PeerStatus;
 use crate::protocol::types::NodeId;
 use crate::system::atomic_file;
@@ -86,7 +86,7 @@ impl ClusterSampler {
             return;
         }
         self.next = local.after(SAMPLE_INTERVAL);
-        let sample = sample(&monitor.driver);
+        let sample = sample(&monitor.driver, monitor.now().wall);
         monitor.watch.roster().observe(sample, local);
         let has_work = monitor.decide_quorum(|watch, inputs| {
             watch.advance(inputs);
@@ -102,9 +102,11 @@ impl ClusterSampler {
     }
 }
 
-fn sample(driver: &Driver) -> ClusterSample {
+fn sample(driver: &Driver, now: WallTime) -> ClusterSample {
     let (status, config) = (driver.status(), driver.committed().config);
     let name = |id: &NodeId| Name::from(id.as_str());
+    // Only a master removes an entry that has expired, and there may be none.
+    let applies = |entry: &Override| entry.until.is_none_or(|until| now.0 < until);
     let voter = |member: &Member| {
         let peer = status.peers.iter().find(|peer| peer.id == member.id);
         let hears_it = |other: &PeerStatus| other.is_heard && other.hears.contains(&member.id);
@@ -118,7 +120,7 @@ fn sample(driver: &Driver) -> ClusterSample {
             name: name(&member.id),
             link,
             silent_for: peer.and_then(|peer| peer.last_heard).into_iter().chain(by_peer).min(),
-            is_excused: member.standby.is_some() || config.maintenance.is_some(),
+            is_excused: member.standby.iter().chain(&config.maintenance).any(applies),
         }
     };
     let master = status.master.as_ref().map(|master| &master.id);

@@ -10,7 +10,7 @@ use crossbeam_channel::{RecvTimeoutError, bounded};
 use log::Level;
 
 use crate::daemon::events::logger::repeated;
-use crate::daemon::monitor::committed::CommittedState;
+use crate::daemon::monitor::committed::ShownState;
 use crate::daemon::monitor::contact::{self, SendContext, SendPurpose};
 use crate::daemon::monitor::event_loop::LoopInput;
 use crate::daemon::monitor::events;
@@ -59,6 +59,22 @@ impl Permit {
         is_running() || (0..PERMIT_TRIES).any(|_| self.renew(monitor) && is_running())
     }
 
+    /// The voter through which this node reaches the master, if it needs one.
+    fn peer(&self, monitor: &Monitor) -> Option<Name> {
+        let master = self.master.as_ref()?;
+        monitor.relaying_peer().filter(|peer| **peer != *master.as_str())
+    }
+
+    /// Brings a receipt to a master that gets no reports of this node.
+    fn pass_on(&self, monitor: &Monitor, receipt: Receipt) {
+        let Some((peer, master)) = self.peer(monitor).zip(self.master.as_ref()) else { return };
+        let request = LinkRequest::Receipt(receipt);
+        let ask = || monitor.ask_via((&peer, master.as_str()), &request, PERMIT_MAX);
+        if !(0..PERMIT_TRIES).any(|_| matches!(ask(), Ok((LinkAnswer::Noted, _)))) {
+            log::warn!("{master} has not learned the outcome of a message, and may repeat it");
+        }
+    }
+
     fn renew(&self, monitor: &Monitor) -> bool {
         self.ask(monitor, self.attempt.map(PermitRequest::Renew))
     }
@@ -66,16 +82,15 @@ impl Permit {
     /// Returns whether the master has granted it.
     fn ask(&self, monitor: &Monitor, attempt: Option<PermitRequest>) -> bool {
         let Some(master) = &self.master else { return true };
-        let request = monitor_link::encode(&LinkRequest::Permit { term: self.term, attempt }, &[]);
-        let answer = monitor.connect(master).and_then(|mut session| {
-            // The master answers after this, so its lease lasts at least as long from now on.
-            let asked = monitor.now().local;
-            let sent = session.send_bytes(&request);
-            let frame = sent.and_then(|()| session.receive_bytes(Deadline::after(PERMIT_MAX)));
-            let frame = frame.map_err(|error| error.to_string())?;
-            let (answer, _) = monitor_link::decode(&frame).map_err(|error| error.to_string())?;
-            Ok((asked, answer))
-        });
+        let request = LinkRequest::Permit { term: self.term, attempt };
+        let answer = match self.peer(monitor) {
+            Some(peer) => {
+                let asked = monitor.now().local;
+                let answer = monitor.ask_via((&peer, master.as_str()), &request, PERMIT_MAX);
+                answer.map(|(answer, _)| (asked, answer))
+            }
+            None => ask_directly(monitor, master, &request),
+        };
         match answer {
             Ok((asked, LinkAnswer::Permit { for_ms })) => {
                 // A quarter is kept back for clocks that run at different rates.
@@ -93,16 +108,35 @@ impl Permit {
     }
 }
 
-/// Begins the attempts that `committed` assigns to this node for another, and `before` did not.
-pub(super) fn follow(monitor: &Arc<Monitor>, before: &CommittedState, committed: &CommittedState) {
-    let Some(master) = monitor.driver.snapshot().lease_holder.clone() else { return };
-    let (record, term) = (&committed.record, committed.document.position.term);
+/// The master's answer, and a time before it was given.
+fn ask_directly(
+    monitor: &Monitor,
+    master: &NodeId,
+    request: &LinkRequest,
+) -> Result<(LocalTime, LinkAnswer), String> {
+    let mut session = monitor.connect(master)?;
+    let asked = monitor.now().local;
+    let sent = session.send_bytes(&monitor_link::encode(request, &[]));
+    let frame = sent.and_then(|()| session.receive_bytes(Deadline::after(PERMIT_MAX)));
+    let frame = frame.map_err(|error| error.to_string())?;
+    let (answer, _) = monitor_link::decode(&frame).map_err(|error| error.to_string())?;
+    Ok((asked, answer))
+}
+
+/// Begins the attempts that `committed` assigns to this node for `master`, and `before` did not.
+pub(super) fn follow(
+    monitor: &Arc<Monitor>,
+    master: &NodeId,
+    before: &ShownState,
+    committed: &ShownState,
+) {
+    let (record, term) = (&committed.record, committed.position.term);
     for (state, open, attempt) in record.attempts() {
-        let is_own = attempt.sender == monitor.node && master != *monitor.driver.name();
+        let is_own = attempt.sender == monitor.node && master != monitor.driver.name();
         let is_new = || before.record.attempts().all(|(.., known)| known.id != attempt.id);
         if is_own && attempt.id.0 == term.0 && is_new() {
             let message = delivery::message(record, (state, open), monitor.now().wall);
-            begin(monitor, committed, &master, (attempt, message));
+            begin(monitor, committed, master, (attempt, message));
         }
     }
 }
@@ -110,7 +144,7 @@ pub(super) fn follow(monitor: &Arc<Monitor>, before: &CommittedState, committed:
 /// Makes a committed attempt under the lease of `master`, and publishes its receipt.
 pub(super) fn begin(
     monitor: &Arc<Monitor>,
-    committed: &CommittedState,
+    committed: &ShownState,
     master: &NodeId,
     (attempt, message): (&SendAttempt, ContactMessage),
 ) {
@@ -122,7 +156,9 @@ pub(super) fn begin(
             // Without the claim there is no receipt: an earlier process may have sent it.
             if permit.ask(&monitor, Some(PermitRequest::Claim(id))) {
                 let outcome = supervise(&monitor, &permit, settings, message, reach_within);
-                monitor.deliver(LoopInput::Sent(Receipt { attempt: id, outcome }));
+                let receipt = Receipt { attempt: id, outcome };
+                monitor.deliver(LoopInput::Sent(receipt.clone()));
+                permit.pass_on(&monitor, receipt);
             }
         });
         started.map_err(|error| format!("no thread to send it: {error}"))
@@ -234,9 +270,10 @@ impl Monitor {
         errand: &Errand,
         reach_within: Option<Duration>,
     ) -> Result<(), String> {
-        let committed = self.committed();
-        let is_master = self.driver.snapshot().lease_holder.as_ref() == Some(master);
-        if !is_master || committed.document.position.term != term {
+        let committed = self.shown();
+        let is_master = self.driver.snapshot().lease_holder.as_ref() == Some(master)
+            || self.relaying_peer().is_some();
+        if !is_master || committed.position.term != term {
             return Err(format!("{} does not follow {master}", self.node));
         }
         let settings = committed.monitoring().ok_or("cluster.yaml has no monitoring")?;
@@ -253,14 +290,14 @@ impl Monitor {
     }
 
     fn refresh(&self, sending: &Sending<'_>, contact: &Name) -> Result<(), String> {
-        let Some(message) = delivery::refresh(&self.committed().record, contact, self.now().wall)
+        let Some(message) = delivery::refresh(&self.shown().record, contact, self.now().wall)
         else {
             return Ok(());
         };
         // It must not overtake the end of an incident, which any voter may be sending.
         let may_send = &|| {
             let is_permitted = (sending.may_send)();
-            let record = Arc::clone(&self.committed().record);
+            let record = Arc::clone(&self.shown().record);
             let mut open = message.notices.iter().filter(|it| it.kind != NoticeKind::Up);
             is_permitted
                 && open.all(|it| {
