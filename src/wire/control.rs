@@ -374,8 +374,8 @@ pub struct DocumentReport {
     pub author: Option<String>,
     /// Wall-clock time of the edit, as in events; null if unknown.
     pub time: Option<String>,
-    /// Credentials that the cluster has revoked: the start of a key's fingerprint, and a permission,
-    /// or `node` with the start of its storage id.
+    /// Credentials that the cluster has revoked: the start of a key's fingerprint, and a
+    /// permission, or `node` with the start of its storage id.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub revoked: Vec<String>,
     /// The text of cluster.yaml.
