@@ -121,7 +121,8 @@ pub(crate) fn unknown_outcome(error: ClientError, how: &str) -> CommandError {
 
 /// The exit code for the outcome of a handover.
 pub(crate) fn handover_exit(report: &HandoverReport) -> Exit {
-    let needs_force = [codes::HANDOVER_DATA_BEHIND, codes::HANDOVER_NOT_UNDONE];
+    let needs_force =
+        [codes::HANDOVER_DATA_BEHIND, codes::HANDOVER_FELL_BEHIND, codes::HANDOVER_NOT_UNDONE];
     match report.outcome.as_str() {
         "handed-over" | "stepped-down" | "unchanged" => Exit::Done,
         "refused" if report.reason.as_deref().is_some_and(|it| needs_force.contains(&it)) => {

@@ -64,6 +64,8 @@ pub enum Input {
     /// The longest time that anything which acts now may take to stop in a planned end, from the
     /// beginning of that end (R83).
     StopTime(Duration),
+    /// Whether this master waits for its `fence` hook, which its successor then needs too (R95).
+    AwaitsFence(bool),
     /// An earlier process of this node acted in `term` and did not release it. It is dead, and so
     /// is everything that it ran (R80).
     CrashCleared {

@@ -79,7 +79,14 @@ pub(crate) struct HandoverCheck<'a> {
 impl HandoverCheck<'_> {
     /// Checks every precondition of R36 for `target`, by replies younger than two heartbeats.
     pub(crate) fn check(&self, target: &NodeId) -> Result<(), HandoverRefusal> {
-        self.check_within(target, self.voter.lag_limit())
+        self.check_within(target, self.voter.lag_limit())?;
+        self.check_fence(target)
+    }
+
+    /// A node without a `fence` hook would act beside a former master that is not fenced (R95).
+    pub(crate) fn check_fence(&self, target: &NodeId) -> Result<(), HandoverRefusal> {
+        let is_covered = !self.voter.awaits_fence || self.voter.is_fenced_by(target);
+        if is_covered { Ok(()) } else { Err(HandoverRefusal::NoFence) }
     }
 
     /// The same for the successor that `plan` names. Its data has to be as new as this node's, up
@@ -138,7 +145,10 @@ impl HandoverCheck<'_> {
     pub(crate) fn decide(&self, plan: &Plan) -> Option<Result<NodeId, HandoverRefusal>> {
         let successor = match &plan.to {
             Some(id) => self.check_named(id, plan).map(|()| id.clone()),
-            None => self.best().ok_or(HandoverRefusal::TooFewVoters),
+            None => self.best().ok_or_else(|| {
+                let lacks_hook = self.first(|outcome| *outcome == Err(HandoverRefusal::NoFence));
+                lacks_hook.map_or(HandoverRefusal::TooFewVoters, |_| HandoverRefusal::NoFence)
+            }),
         };
         let awaits_samples =
             plan.needs_samples(self.voter) && !self.voter.is_surveyed(plan.since, self.now);
@@ -172,8 +182,12 @@ impl HandoverCheck<'_> {
     /// The same, or else a node that is held back, in the order of [`Resort`]. For a master that
     /// ends in any case (R69).
     pub(crate) fn last_resort(&self) -> Option<NodeId> {
-        let resorts =
-            [HandoverRefusal::Standby, HandoverRefusal::Unhealthy, HandoverRefusal::HeldOff];
+        let resorts = [
+            HandoverRefusal::Standby,
+            HandoverRefusal::Unhealthy,
+            HandoverRefusal::HeldOff,
+            HandoverRefusal::NoFence,
+        ];
         let resort = |why: &HandoverRefusal| self.first(|outcome| outcome.as_ref() == Err(why));
         self.best().or_else(|| resorts.iter().find_map(resort))
     }
@@ -218,6 +232,7 @@ fn may_pass(why: &HandoverRefusal) -> bool {
         | HandoverRefusal::HeldOff
         | HandoverRefusal::DataBehind { .. }
         | HandoverRefusal::SeesNoMajority
+        | HandoverRefusal::NoFence
         | HandoverRefusal::TooFewVoters => true,
         HandoverRefusal::NotMaster
         | HandoverRefusal::NotElectable
@@ -230,6 +245,7 @@ fn may_pass(why: &HandoverRefusal) -> bool {
         | HandoverRefusal::ByHandOnly
         | HandoverRefusal::NotUndone
         | HandoverRefusal::SuccessorLost
+        | HandoverRefusal::FellBehind { .. }
         | HandoverRefusal::Suspended => false,
     }
 }

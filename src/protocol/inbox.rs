@@ -86,7 +86,7 @@ impl Node {
         self.voter.hear_outlook(from, presence.outlook.as_deref(), now);
         self.voter.hear_sample(from, &presence, now);
         self.voter.hear_last_master(from, &presence, now);
-        self.voter.hear_undo(from, presence.undo, now);
+        self.voter.hear_undo(from, &presence, now);
         let late = self.voter.lateness(from, (&presence, is_renewal), now);
         if self.voter.peers.hear(from, &self.voter.me, (presence, is_renewal), now, &timing) {
             self.voter.alarm(Alarm::ClockRate { voter: from.clone() }, now);

@@ -437,18 +437,26 @@ pub enum HandoverRefusal {
     /// Called off: after the master had stopped, the target could not take over any more (R86).
     /// Never sent to a release before 0.7.
     SuccessorLost,
+    /// Called off: `DataBehind`, found only after the master had stopped (R97). Never sent to a
+    /// release before 0.7.
+    FellBehind { master: u64, target: Option<u64> },
+    /// A former master is not fenced yet, and the target has no `fence` hook (R95). Nodes report
+    /// this to each other as `NotReady`, which every release knows.
+    NoFence,
 }
 
 impl fmt::Display for HandoverRefusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::DataBehind { master, target: Some(target) } => {
+            Self::DataBehind { master, target: Some(target) }
+            | Self::FellBehind { master, target: Some(target) } => {
                 return write!(
                     f,
                     "the target's data is older: it is at {target}, the master's at {master}"
                 );
             }
-            Self::DataBehind { master, target: None } => {
+            Self::DataBehind { master, target: None }
+            | Self::FellBehind { master, target: None } => {
                 return write!(
                     f,
                     "the age of the target's data is not known; the master's is at {master}"
@@ -479,7 +487,11 @@ impl fmt::Display for HandoverRefusal {
             }
             Self::NotUndone => {
                 "hook backup failed on the master, and the target has no fence hook that would \
-                 remove what is left"
+                 remove what is left, or runs a release before 0.7"
+            }
+            Self::NoFence => {
+                "a former master is not fenced yet, and no node that could take over has a fence \
+                 hook and release 0.7 or later: repair the hook, or see quorate fence-confirm"
             }
             Self::SuccessorLost => {
                 "the target could no longer take over when the master had stopped"

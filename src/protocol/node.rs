@@ -234,6 +234,7 @@ impl Node {
             Input::Stopped { term } => self.voter.stopped(term),
             Input::Undo(report) => self.voter.set_undo(report, now),
             Input::StopTime(stop_time) => self.voter.stop_time = stop_time,
+            Input::AwaitsFence(awaits) => self.voter.awaits_fence = awaits,
             Input::CrashCleared { term } => self.voter.release_crashed(term, now),
             Input::Suspicion(clock_fault) => {
                 self.voter.alarm(Alarm::Suspicion(clock_fault), now);

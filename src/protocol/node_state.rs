@@ -42,6 +42,11 @@ pub(crate) struct NodeState {
     pub(crate) undo: UndoReport,
     /// How long what acts may take to stop in a planned end (R83).
     pub(crate) stop_time: Duration,
+    /// Whether a former master was not fenced yet when this node last led (R95).
+    pub(crate) awaits_fence: bool,
+    /// The peers that were seen stopping a term, and have not reported it undone since (R84); and
+    /// whether the alarm was raised.
+    pub(crate) unfinished_stops: BTreeMap<NodeId, (Term, bool)>,
     /// Set after a handover that the master had planned itself was called off (R85).
     pub(crate) handover_backoff: Option<HandoverBackoff>,
     pub(crate) effects: Effects,
@@ -104,6 +109,8 @@ impl NodeState {
             activity: Activity::Idle,
             undo: UndoReport::default(),
             stop_time: Duration::ZERO,
+            awaits_fence: false,
+            unfinished_stops: BTreeMap::new(),
             handover_backoff: None,
             effects: Effects::default(),
             disk_state: DiskState::new(durable, now),

@@ -186,6 +186,8 @@ pub struct Status {
     pub withdrawn: Option<Words>,
     /// Whether this node has undone its last mastership (R84).
     pub undo: UndoState,
+    /// Whether this node has a `fence` hook.
+    pub has_fence: bool,
     /// The nodes that could not undo a term, this one included.
     pub not_undone: Vec<NodeId>,
     /// The master that is stopping its programs and hooks, and still renews its lease (R83).

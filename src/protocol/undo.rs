@@ -26,6 +26,14 @@ impl UndoState {
             Self::Done | Self::Pending(_) => None,
         }
     }
+
+    /// The term that is not undone, whether or not an attempt has failed.
+    pub fn open_term(self) -> Option<Term> {
+        match self {
+            Self::Pending(term) | Self::Failed(term) => Some(term).filter(|it| *it != Term(0)),
+            Self::Done => None,
+        }
+    }
 }
 
 /// What a node reports about its hooks.

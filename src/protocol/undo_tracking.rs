@@ -3,9 +3,10 @@
 use alloc::vec::Vec;
 
 use crate::protocol::effects::Alarm;
+use crate::protocol::message::PeerState;
 use crate::protocol::mutant::Rule;
 use crate::protocol::node_state::NodeState;
-use crate::protocol::types::{Moment, NodeId};
+use crate::protocol::types::{Moment, NodeId, Term};
 use crate::protocol::undo::{ReleasedTerm, UndoReport, UndoState};
 
 impl NodeState {
@@ -17,7 +18,9 @@ impl NodeState {
     /// The hooks of this node report their state.
     pub(crate) fn set_undo(&mut self, report: UndoReport, now: Moment) {
         self.undo = report;
-        self.hear_undo(&self.me.clone(), Some(report), now);
+        if let Some(term) = report.state.failed_term() {
+            self.alarm(Alarm::NotUndone { node: self.me.clone(), term }, now);
+        }
     }
 
     /// Whether `id` would fence this node before it acts.
@@ -38,14 +41,38 @@ impl NodeState {
                 is_unclean && was_left && !self.undo.has_fence
             }
         };
+        let is_left = |id: &NodeId| is_left(id) || self.overtaken_stop(id, now).is_some();
         let own = has_failed(self.undo).then(|| self.me.clone());
         own.into_iter().chain(self.peer_names().into_iter().filter(is_left)).collect()
     }
 
-    /// Raises an alarm while `id` reports that it could not undo a term.
-    pub(crate) fn hear_undo(&mut self, id: &NodeId, report: Option<UndoReport>, now: Moment) {
-        if let Some(term) = report.and_then(|report| report.state.failed_term()) {
-            self.alarm(Alarm::NotUndone { node: id.clone(), term }, now);
+    /// The term that `id` was still undoing when another node began to act without fencing it.
+    fn overtaken_stop(&self, id: &NodeId, now: Moment) -> Option<Term> {
+        let (term, _) = *self.unfinished_stops.get(id)?;
+        let is_undone = self.releases.get(id).is_some_and(|it| it.is_undone && it.term >= term);
+        let promise = self.running_promise(now);
+        let other_acts = self.activity.is_acting()
+            || promise.is_some_and(|it| it.is_acting && it.term > term && it.holder != *id);
+        (other_acts && !is_undone && !self.undo.has_fence && self.knows(id)).then_some(term)
+    }
+
+    /// Raises an alarm while `id` reports that it could not undo a term, and once for each stop that
+    /// was cut short.
+    pub(crate) fn hear_undo(&mut self, id: &NodeId, presence: &PeerState, now: Moment) {
+        let state = presence.undo.map(|report| report.state).unwrap_or_default();
+        match state.open_term() {
+            Some(term) if presence.is_stopping => {
+                self.unfinished_stops.insert(id.clone(), (term, false));
+            }
+            open => self.unfinished_stops.retain(|node, it| node != id || open == Some(it.0)),
+        }
+        let failed = state.failed_term().map(|term| (id.clone(), term));
+        let overtaken = |node: &NodeId| Some((node.clone(), self.overtaken_stop(node, now)?));
+        let new = self.unfinished_stops.iter().filter(|(_, (_, is_raised))| !is_raised);
+        let left: Vec<_> = new.filter_map(|(node, _)| overtaken(node)).collect();
+        self.unfinished_stops.extend(left.iter().map(|(node, term)| (node.clone(), (*term, true))));
+        for (node, term) in left.into_iter().chain(failed) {
+            self.alarm(Alarm::NotUndone { node, term }, now);
         }
     }
 

@@ -49,6 +49,7 @@ pub(crate) fn of(node: &Node, now: Moment) -> Status {
         is_storage_failed: voter.is_storage_failed(),
         withdrawn: voter.withdrawn.clone(),
         undo: voter.undo.state,
+        has_fence: voter.undo.has_fence,
         not_undone: voter.not_undone(now),
         stopping_master: node.stopping_master(now).cloned(),
         fitness: voter.fitness,

@@ -38,3 +38,15 @@ impl FenceRecord {
         self.suspects.retain(|node| !is_out(node));
     }
 }
+
+pub const NOT_UNDONE_RECORD: &str = "not_undone";
+
+/// The former masters whose `backup` has not succeeded (R84). A master without a `fence` hook keeps
+/// this record, so that every node goes on reporting them.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct NotUndoneRecord {
+    pub nodes: BTreeSet<NodeId>,
+    /// Silent nodes that an operator has confirmed, whatever they reported last.
+    pub confirmed: BTreeSet<NodeId>,
+}

@@ -49,6 +49,13 @@ enum HandoverRefusalDef {
     Suspended,
     NotUndone,
     SuccessorLost,
+    FellBehind {
+        master: u64,
+        #[serde(default)]
+        target: Option<u64>,
+    },
+    #[serde(rename = "not-ready", skip_deserializing)]
+    NoFence,
 }
 
 #[derive(Serialize, Deserialize)]

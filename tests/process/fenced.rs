@@ -5,6 +5,7 @@ use std::fs::OpenOptions;
 use std::io::Write;
 
 use super::cluster::{Cluster, report};
+use super::command::Running;
 use super::hooked::{Deed, Hooked};
 use super::looks::eventually;
 
@@ -184,4 +185,23 @@ fn a_master_that_the_winner_never_saw_is_fenced_by_name() {
         let told = hooked.told(&next.node, "fence", "env");
         told.contains("QUORATE_PREV_MASTER=charlie\n").then_some(())
     });
+}
+
+/// R77
+#[test]
+fn maintenance_with_stop_is_complete_only_once_a_lost_master_is_fenced_or_confirmed() {
+    let (mut hooked, lost) = fenced();
+    held_after(&mut hooked, &lost);
+    let (held, term) = waiting_after(&hooked, 0, &lost);
+    let log = tempfile::tempfile().unwrap();
+    let line = hooked.cluster.node(&held).line(&["maintenance", "on", "--stop"]);
+    let mut stop = Running::start(&[], line, log);
+    let (winner, _) = waiting_after(&hooked, term, &lost);
+    hooked.waits_for(hooked.deeds().len(), &winner, "fence", "begin");
+    assert!(!stop.has_ended());
+    hooked.cluster.node(&winner).ask(&["fence-confirm", &lost]).printed();
+    assert_eq!(stop.wait(), 0);
+    let seen = hooked.deeds().len();
+    assert_eq!(hooked.cluster.node(&held).ask(&["maintenance", "off"]).code, 0);
+    hooked.succeeds(seen, &lost);
 }

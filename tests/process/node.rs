@@ -70,7 +70,7 @@ impl Node {
         outcome
     }
 
-    fn line(&self, words: &[&str]) -> Vec<OsString> {
+    pub(super) fn line(&self, words: &[&str]) -> Vec<OsString> {
         let mut line: Vec<OsString> = vec![self.program.clone().into()];
         line.extend(words.iter().map(OsString::from));
         line.extend(["--config".into(), self.home.join("node.yaml").into()]);

@@ -81,3 +81,58 @@ fn a_write_of_hooks_json_that_hangs_does_not_delay_backup() {
     hooked.succeeds(seen, &master);
     hooked.never_interleaved();
 }
+
+/// R77
+#[test]
+fn maintenance_with_stop_fails_while_backup_fails() {
+    let (mut hooked, master, _) = led("  retries: 0");
+    let other = if master == "alpha" { "bravo" } else { "alpha" };
+    hooked.let_it(&master, "backup", "fails");
+    let stop = ["maintenance", "on", "--stop"];
+    let answer = hooked.cluster.node(other).ask(&stop);
+    let is_named = answer.stderr.contains(&format!("but {master} may still hold"));
+    assert!(answer.code == 75 && is_named, "{answer:?}");
+    hooked.let_it(&master, "backup", "plain");
+    eventually("it is undone", || (hooked.cluster.node(other).ask(&stop).code == 0).then_some(()));
+}
+
+/// R84
+#[test]
+fn a_node_that_is_not_undone_is_named_after_restarts_until_an_operator_confirms_it() {
+    let (mut hooked, first, _) = led("  retries: 0");
+    let names = ["alpha", "bravo", "charlie"].into_iter().filter(|name| *name != first);
+    let others: Vec<&str> = names.collect();
+    hooked.let_it(&first, "backup", "fails");
+    let moved = eventually("the transfer", || {
+        let answer = hooked.cluster.node(&first).ask(&["transfer", others[0], "--force"]);
+        (answer.code == 0).then_some(answer)
+    });
+    assert!(moved.stdout.contains(&format!("warning: {first} may still hold")), "{moved:?}");
+    hooked.cluster.crash(&first);
+    let is_named = |hooked: &mut Hooked, node: &str| {
+        hooked.cluster.node(node).ask(&["doctor", "--json"]).stdout.contains("\"not-undone\"")
+    };
+    let state = hooked.cluster.node(others[1]).state();
+    eventually("the record is on disk", || {
+        let mut files = fs::read_dir(&state).unwrap().flatten();
+        let has_record = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).contains("not_undone");
+        files.any(|file| fs::read(file.path()).is_ok_and(has_record)).then_some(())
+    });
+    for node in &others {
+        hooked.cluster.crash(node);
+    }
+    for node in &others {
+        hooked.cluster.node(node).start();
+    }
+    for node in &others {
+        eventually("it is named", || is_named(&mut hooked, node).then_some(()));
+    }
+    eventually("the master takes the confirmation", || {
+        let confirms =
+            |node: &&str| hooked.cluster.node(node).ask(&["fence-confirm", &first]).code == 0;
+        others.iter().any(confirms).then_some(())
+    });
+    for node in &others {
+        eventually("it is not named", || (!is_named(&mut hooked, node)).then_some(()));
+    }
+}

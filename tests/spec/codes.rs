@@ -170,6 +170,10 @@ fn handovers() -> Vec<HandoverRefusal> {
         HandoverRefusal::ByHandOnly => HandoverRefusal::ByHandOnly,
         HandoverRefusal::NotUndone => HandoverRefusal::NotUndone,
         HandoverRefusal::SuccessorLost => HandoverRefusal::SuccessorLost,
+        HandoverRefusal::FellBehind { .. } => {
+            HandoverRefusal::FellBehind { master: 7, target: None }
+        },
+        HandoverRefusal::NoFence => HandoverRefusal::NoFence,
         HandoverRefusal::Suspended => HandoverRefusal::Suspended,
     )
 }

@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use crate::protocol::effects::{ClientReply, ClientRequest};
+use crate::protocol::effects::{ClientReply, ClientRequest, Input, StepDownReason};
 use crate::protocol::membership::Failback;
 use crate::protocol::message::HandoverRefusal;
 use crate::protocol::undo::{ReleasedTerm, UndoState};
@@ -131,4 +131,44 @@ fn a_failback_that_is_called_off_is_tried_again_after_one_minute_and_then_after_
         stage.run_for(SECOND * seconds);
         assert_eq!((stage.holders(), stage.term(B).0), (vec![B], first + attempts));
     }
+}
+
+#[test]
+fn a_master_that_is_lost_while_it_stops_is_named_once_another_acts() {
+    let mut stage = with(slow(SECOND * 60));
+    stage.client_request(A, transfer_to_b());
+    stage.run_for(SECOND);
+    assert_eq!(stage.status(C).not_undone, []);
+    stage.crash(A);
+    stage.await_master(B);
+    stage.run_for(SECOND);
+    for node in [B, C] {
+        assert_eq!(stage.status(node).not_undone, [name(A)]);
+    }
+}
+
+#[test]
+fn a_master_that_waits_for_fence_steps_down_only_to_a_node_with_that_hook() {
+    for has_fence in [false, true] {
+        let mut stage = with(Hooks { has_fence, ..slow(SECOND) });
+        stage.run_for(SECOND);
+        stage.world.feed(A, Input::AwaitsFence(true));
+        let reason = StepDownReason::Operator;
+        let answer = stage.ask(A, ClientRequest::StepDown { hold_off: SECOND, reason });
+        assert_eq!(answer == ClientReply::HandoverRefused(HandoverRefusal::NoFence), !has_fence);
+        assert_eq!(stage.acting(), Some(if has_fence { B } else { A }));
+    }
+}
+
+#[test]
+fn a_transfer_whose_target_falls_behind_during_the_stop_is_reported_as_called_off() {
+    let mut stage = with(slow(SECOND * 3));
+    [A, B, C].into_iter().for_each(|node| stage.set_freshness(node, 7));
+    stage.run_for(SECOND);
+    let request = stage.world.ask(C, transfer_to_b());
+    stage.run_for(SECOND);
+    stage.set_freshness(A, 9);
+    stage.run_for(SECOND * 10);
+    let why = HandoverRefusal::FellBehind { master: 9, target: Some(7) };
+    assert!(stage.world.answers.contains(&(request, ClientReply::HandoverRefused(why))));
 }

@@ -120,6 +120,14 @@ fn cluster(report: &FactsReport, outlook: &[Consequence]) -> Vec<Finding> {
                       node set NODE address=HOST:PORT";
         found.push(Finding::new(Weight::Problem, codes::NO_MASTER, message, advice));
     }
+    for node in &status.not_undone {
+        let message = format!("the hook backup has not succeeded on {node}, which was master");
+        let advice = format!(
+            "check its log, and remove what is left. If {node} is down and holds nothing, run \
+             quorate fence-confirm {node} on the master"
+        );
+        found.push(Finding::new(Weight::Problem, codes::NOT_UNDONE, message, advice));
+    }
     for node in &status.unfenced {
         let message =
             format!("the hook fence has not succeeded for {node}, which may have been master");

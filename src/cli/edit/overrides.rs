@@ -16,10 +16,13 @@ use crate::settings::paths::ResolvedPath;
 use crate::settings::users::{self, name_of};
 use crate::settings::yaml_edit::YamlValue;
 use crate::system::clock::{self, Stopwatch, pause};
+use crate::wire::control::StatusReport;
 
 /// Time between two checks whether everything has stopped.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
-/// How long hooks and programs may take to stop, in addition to an election.
+/// How long an obstacle has to last before it is reported.
+const REPORT_AFTER: Duration = Duration::from_secs(1);
+/// How long to wait while no master is stopping, in addition to an election.
 const STOPPED_WITHIN: Duration = Duration::from_secs(60);
 
 /// The entry for an override that begins now: of `node`, or the cluster's maintenance. `None` if
@@ -82,10 +85,11 @@ fn user() -> String {
     named.map_or_else(|| number.to_string(), str::to_owned)
 }
 
-/// Waits until nothing runs as master on any node, as `maintenance on --stop` wants it.
+/// Waits until nothing runs as master on any node and nothing of it is left, as `maintenance on
+/// --stop` wants it. The time does not run while the master is stopping (R83).
 pub(super) fn await_stop(socket: &ResolvedPath, console: &mut Console<'_>) -> Outcome {
-    let asked = Stopwatch::start();
-    let mut has_begun = false;
+    let (mut waited, mut unchanged) = (Stopwatch::start(), Stopwatch::start());
+    let (mut has_begun, mut last, mut is_shown) = (false, String::new(), false);
     loop {
         let status = client::status(socket, ANSWER_LIMIT)?;
         match status.suspended.as_deref() {
@@ -101,18 +105,44 @@ pub(super) fn await_stop(socket: &ResolvedPath, console: &mut Console<'_>) -> Ou
             // This node does not know of the commit yet.
             None => {}
         }
+        let obstacle = obstacle(&status);
+        if obstacle != last {
+            (last, unchanged, is_shown) = (obstacle, Stopwatch::start(), false);
+        }
+        if status.stopping.is_some() {
+            waited = Stopwatch::start();
+        }
+        let is_lasting = unchanged.left_of(REPORT_AFTER).is_zero();
+        let has_failed = is_lasting && status.stopping.is_none() && !status.not_undone.is_empty();
         let limit = STOPPED_WITHIN + Duration::from_millis(status.dead_after_ms) * 2;
-        if asked.left_of(limit).is_zero() {
-            let running = match &status.master {
-                Some(master) => format!("{} still acts as master", master.id),
-                None => "not every node has confirmed that".to_owned(),
-            };
+        if has_failed || waited.left_of(limit).is_zero() {
             let message = format!(
-                "cluster.yaml stops everything, but {running}: check quorate status on each node, \
-                 and the release of its daemon. Do not touch the shared resource yet"
+                "cluster.yaml stops everything, but {last}. Do not touch the shared resource yet: \
+                 check quorate status on each node, then repeat this command"
             );
             return Err(CommandError::new(Exit::TryAgain, message));
         }
+        if is_lasting && !std::mem::replace(&mut is_shown, true) {
+            console.note(&format!("waiting: {last}"));
+        }
         pause(LOOK_EVERY);
+    }
+}
+
+/// Why the stop is not complete.
+fn obstacle(status: &StatusReport) -> String {
+    if let Some(stopping) = &status.stopping {
+        stopping.clone()
+    } else if let Some(node) = status.not_undone.first() {
+        format!("{node} may still hold what it set up, since its hook backup has not succeeded")
+    } else if let Some(node) = status.unfenced.first() {
+        format!(
+            "the hook fence has not succeeded for {node} (if it is off for certain, run quorate \
+             fence-confirm {node})"
+        )
+    } else if let Some(master) = &status.master {
+        format!("{} still acts as master (check the release of its daemon)", master.id)
+    } else {
+        "not every node has confirmed that it has stopped".to_owned()
     }
 }

@@ -305,18 +305,20 @@ pub static COMMANDS: &[CommandSpec] = &[
     },
     CommandSpec {
         operand: Operand::Optional("NODE"),
-        flags: &[switch("force", "even if the data of NODE is older than the master's"), JSON],
+        flags: &[switch("force", "even if NODE has older data, or the hook `backup` fails"), JSON],
         about: "While the master waits for its `fence` hook, a transfer also confirms that the\n\
                 lost nodes are out, as fence-confirm does.\n\
                 Without NODE, the best other node is chosen. Nothing is stopped unless that\n\
                 node can take over at once. If `position` says that the data of NODE is older\n\
-                than the master's, --force is needed: what NODE lacks is lost.",
+                than the master's, --force is needed: what NODE lacks is lost. It is also needed\n\
+                if `backup` fails on the master and NODE has no `fence` hook: a resource may\n\
+                then be on both machines.",
         exits: &[
             (1, "refused, or another node took over; see the message"),
             (69, "the daemon cannot be reached"),
             (75, "the daemon is too busy, or unknown outcome: check status"),
             (77, "permission denied, or untrusted control socket"),
-            (107, "the data of NODE is older than the master's: see --force"),
+            (107, "NODE has older data, or the hook `backup` failed: see --force"),
         ],
         ..spec("transfer", CommandGroup::Control, "hand mastership to another node")
     },

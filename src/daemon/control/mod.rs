@@ -147,7 +147,8 @@ impl Control {
     #[must_use]
     pub fn status(&self) -> StatusReport {
         let now = clock::now();
-        let View { status, ranking, committed } = self.driver.view();
+        let View { mut status, ranking, committed } = self.driver.view();
+        status.not_undone = self.driver.not_undone(&status).into_iter().collect();
         let connections = self.driver.connections();
         let removal = joining_members::removal(&self.driver.accepted(), &status.node);
         let needs_restart = self.needs_restart.lock().unwrap_or_else(PoisonError::into_inner);
@@ -167,7 +168,7 @@ impl Control {
             room: self.doctor_facts.writing.volume().report(),
             needs_restart: needs_restart.clone(),
             waits_for: self.driver.waits_for(),
-            unfenced: self.unfenced(),
+            unfenced: self.driver.unfenced(&status).iter().map(ToString::to_string).collect(),
             uncontained: self.fitness.survivors().uncontained().len(),
             monitoring: self.monitor().view().as_ref().map(crate::daemon::monitor::report::status),
         };
@@ -368,11 +369,6 @@ impl Control {
         }
     }
 
-    fn unfenced(&self) -> Vec<String> {
-        let record = self.driver.fence_record().unwrap_or_default();
-        record.unfenced().map(ToString::to_string).collect()
-    }
-
     /// The author of an edit. If the system does not report the user, the edit is valid without.
     fn byline(&self, stream: &UnixStream, remote: Option<&RemoteCaller>) -> Option<Byline> {
         match remote {
@@ -391,7 +387,8 @@ impl Control {
             };
         document.byline = byline;
         let answer = self.driver.propose(revision, &mut document);
-        Response::Edit(report::edit(answer.as_ref()))
+        let report = report::edit(answer.as_ref());
+        Response::Edit(report::edit_advised(report, || self.status().stopping))
     }
 
     fn hand_over(&self, client_request: ClientRequest) -> Response {
@@ -405,6 +402,7 @@ impl Control {
         };
         let report = report::handover(self.driver.outcome_of(client_request).as_ref());
         let next = self.driver.status().failback;
+        let report = report::with_warning(report, &self.status());
         Response::Handover(report::advised(report, to.as_ref(), next.as_ref()))
     }
 

@@ -8,7 +8,7 @@ use crate::daemon::documents::position_report;
 use crate::daemon::health::fitness::FitnessReport;
 use crate::daemon::network::ConnectionStatus;
 use crate::daemon::network::peer_info::PeerInfo;
-use crate::protocol::effects::{ClientReply, EditOutcome};
+use crate::protocol::effects::{ClientReply, EditOutcome, Rejection};
 use crate::protocol::membership::Unheard;
 use crate::protocol::membership::{ClusterConfig, Override};
 use crate::protocol::message::HandoverRefusal;
@@ -121,7 +121,7 @@ pub fn status(status: &Status, around: &StatusInputs) -> StatusReport {
         freshness: around.fitness.freshness.clone(),
         watchdog: around.fitness.watchdog.clone(),
         overrides: around.overrides.clone(),
-        suspended: status.suspension.map(|how_far| suspension(how_far).to_owned()),
+        suspended: suspension(status, around).map(str::to_owned),
         stopping: status.stopping_master.as_ref().map(|master| match &around.waits_for {
             Some(what) => format!("{master} is stopping, and waits for {what}"),
             None => format!("{master} is stopping its programs and hooks"),
@@ -177,11 +177,14 @@ pub fn failback(next: &PendingFailback) -> FailbackReport {
     }
 }
 
-fn suspension(how_far: Suspension) -> &'static str {
-    match how_far {
-        Suspension::Stopping => "stopping",
-        Suspension::Complete => "stopped",
-    }
+/// A stop is complete only if no node may still hold what a master holds (R77).
+fn suspension(status: &Status, around: &StatusInputs) -> Option<&'static str> {
+    let mut states = status.peers.iter().filter_map(|peer| peer.undo).chain([status.undo]);
+    let is_undone = states.all(|state| state.open_term().is_none()) && status.not_undone.is_empty();
+    Some(match status.suspension? {
+        Suspension::Complete if is_undone && around.unfenced.is_empty() => "stopped",
+        Suspension::Complete | Suspension::Stopping => "stopping",
+    })
 }
 
 /// Temporary settings, maintenance first.
@@ -231,7 +234,9 @@ pub fn handover(answer: Option<&ClientReply>) -> HandoverReport {
             }
         }
         Some(ClientReply::HandoverRefused(
-            why @ (HandoverRefusal::NotUndone | HandoverRefusal::SuccessorLost),
+            why @ (HandoverRefusal::NotUndone
+            | HandoverRefusal::SuccessorLost
+            | HandoverRefusal::FellBehind { .. }),
         )) => HandoverReport {
             reason: Some(codes::of_handover(why).to_owned()),
             ..report("refused", format!("called off, and the master starts again: {why}"))
@@ -245,6 +250,20 @@ pub fn handover(answer: Option<&ClientReply>) -> HandoverReport {
             "it is not known yet who leads: ask `quorate status` before you try again".to_owned(),
         ),
     }
+}
+
+/// The same with a warning if mastership has moved, and another node may still hold a resource.
+pub fn with_warning(mut report: HandoverReport, status: &StatusReport) -> HandoverReport {
+    let mut left = status.not_undone.iter().chain(&status.unfenced);
+    let node = left.find(|node| report.master.as_ref() != Some(*node));
+    if let Some(node) = node.filter(|_| report.master.is_some()) {
+        report.message = format!(
+            "{}; warning: {node} may still hold what it set up as master, and a master with a \
+             fence hook acts only when that has succeeded: see quorate status",
+            report.message
+        );
+    }
+    report
 }
 
 /// The same with advice for the operator: `to` was requested, and `next` gets mastership by itself.
@@ -282,7 +301,12 @@ pub fn advised(
                 format!("{message}; `quorate transfer {to} --force` hands over all the same");
             HandoverReport { message, ..report }
         }
-        ("refused", to, _) if reason.as_deref() == Some(codes::HANDOVER_NOT_UNDONE) => {
+        ("refused", to, _)
+            if matches!(
+                reason.as_deref(),
+                Some(codes::HANDOVER_NOT_UNDONE | codes::HANDOVER_FELL_BEHIND)
+            ) =>
+        {
             let to = to.map_or("NODE", NodeId::as_str);
             let message =
                 format!("{message}; `quorate transfer {to} --force` hands over all the same");
@@ -332,6 +356,20 @@ pub fn edit(answer: Option<&ClientReply>) -> EditReport {
                 .to_owned(),
         ),
     }
+}
+
+/// The same with the true reason, if there is a master that is `stopping`.
+pub fn edit_advised(mut report: EditReport, stopping: impl Fn() -> Option<String>) -> EditReport {
+    let no_master = codes::of_rejection(&Rejection::NotMaster { master: None });
+    if report.reason.as_deref() == Some(no_master)
+        && let Some(stopping) = stopping()
+    {
+        report.message = format!(
+            "nothing was changed: {stopping}, and accepts no edit meanwhile. Try again when it has \
+             stopped"
+        );
+    }
+    report
 }
 
 /// The status as a few lines for the log.

@@ -93,8 +93,8 @@ fn identity(report: &StatusReport) -> Option<Verdict> {
 fn not_undone(report: &StatusReport) -> Option<Verdict> {
     let node = report.not_undone.first()?;
     let text = format!(
-        "{}{node} may still hold what it set up as master, since its hook backup failed; check \
-         its log",
+        "{}{node} may still hold what it set up as master, since its hook backup has not \
+         succeeded; check its log",
         outage(report)
     );
     Some((ALARM, text))

@@ -370,6 +370,9 @@ impl Driver {
         if std::mem::replace(&mut core.stop_time, stop_time) != stop_time {
             self.step(&mut core, Input::StopTime(stop_time));
         }
+        if let Some(input) = core.fence_news() {
+            self.step(&mut core, input);
+        }
         let heard = confirmation::HeardCommit::of(&input, reading.moment);
         self.step(&mut core, input);
         self.note_confirmation(&core, heard);

@@ -1,6 +1,6 @@
 //! The `fence` hook: while a former master may still act, nothing acts here until the hook has
 //! succeeded (R66). The replicated record says for whom it runs, and gets this node's name before
-//! anything acts here (R95).
+//! anything acts here (R95). It also runs while maintenance stops everything (R77).
 
 use std::collections::BTreeMap;
 use std::io;
@@ -92,12 +92,23 @@ impl Fence {
     /// Runs the thread, until no event can come any more. Each new mastership causes an event,
     /// which wakes this loop.
     pub(super) fn run(mut self) {
+        let mut last_suspended = None;
         loop {
             if let Some(term) = self.driver.held_by(ActivationGate::Fence) {
                 self.fence_others(term);
                 self.driver.resume_transfer();
+            } else if let Some(term) =
+                self.driver.suspended_term().filter(|term| last_suspended != Some(*term))
+            {
+                self.fence_others(term);
+                self.driver.resume_transfer();
+                last_suspended = Some(term);
+                continue;
             }
-            match self.news.next(IDLE, clock::wall_text) {
+            // No event announces a master that does not act.
+            let is_suspended = self.driver.committed().config.is_suspended();
+            let pause = if is_suspended { LOOK_EVERY * 10 } else { IDLE };
+            match self.news.next(pause, clock::wall_text) {
                 Ok(event) => self.fence_target.on_event(&event),
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,
@@ -111,7 +122,7 @@ impl Fence {
     }
 
     fn is_held(&self, term: Term) -> bool {
-        self.driver.held_by(ActivationGate::Fence) == Some(term)
+        is_held(&self.driver, term)
     }
 
     /// Runs the hook until no other node holds anything, or this mastership is over.
@@ -128,13 +139,15 @@ impl Fence {
             let hooks = self.hook_config.read();
             let record = self.present(winner, self.driver.fence_record());
             let is_ignored = failed > hooks.retries && hooks.on_fail == OnFail::Ignore;
-            if hooks.fence.is_none() {
+            let has_hook = hooks.fence.is_some();
+            // A record of this term has to name its master, even if the hook was removed since.
+            if !has_hook && self.driver.fence_record().is_none_or(|it| it.term != term) {
                 return self.open(term);
             } else if self.driver.has_deferred_transfer() {
                 self.transfer(winner, &record);
-            } else if record.is_clear() || is_ignored {
-                if self.commit(winner, |record| record.holder = Some(winner.node.clone())) {
-                    return self.open(term);
+            } else if record.is_clear() || is_ignored || !has_hook {
+                if self.conclude(winner) {
+                    return;
                 }
             } else if failed == 0 && self.may_report(&record, timeout, hooks.timeout) {
                 self.rest(LOOK_EVERY);
@@ -149,6 +162,20 @@ impl Fence {
                 failed = failed.saturating_add(1);
             }
         }
+    }
+
+    /// Commits whether this node may hold something, and lets it act unless maintenance stops
+    /// everything. Returns false if that has to be tried again.
+    fn conclude(&mut self, winner: &FenceWinner) -> bool {
+        if self.driver.held_by(ActivationGate::Fence) != Some(winner.term) {
+            let holds = self.driver.status().undo.open_term().is_some();
+            return self.commit(winner, |it| it.holder = holds.then(|| winner.node.clone()));
+        }
+        let is_recorded = self.commit(winner, |record| record.holder = Some(winner.node.clone()));
+        if is_recorded {
+            self.open(winner.term);
+        }
+        is_recorded
     }
 
     /// The record of this term, without the nodes that have just reported themselves undone.
@@ -276,7 +303,7 @@ impl Fence {
         let driver = Arc::clone(&self.driver);
         let is_wanted = || {
             let is_listed = |it: FenceRecord| it.unfenced().any(|node| nodes.contains(node));
-            driver.held_by(ActivationGate::Fence) == Some(term)
+            is_held(&driver, term)
                 && !driver.has_deferred_transfer()
                 && driver.fence_record().is_some_and(is_listed)
         };
@@ -310,4 +337,9 @@ impl Fence {
         }
         Ok(ran.map(|ran| ran.end))
     }
+}
+
+/// Whether this node leads `term`, and nothing acts here yet.
+fn is_held(driver: &Driver, term: Term) -> bool {
+    driver.suspended_term() == Some(term) || driver.held_by(ActivationGate::Fence) == Some(term)
 }

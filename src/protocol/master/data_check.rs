@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 use super::{Master, PlannedStop};
 use crate::protocol::activity::Activity;
 use crate::protocol::handover::{self, Plan};
+use crate::protocol::message::HandoverRefusal;
 use crate::protocol::mutant::Rule;
 use crate::protocol::node_state::NodeState;
 use crate::protocol::preference;
@@ -62,6 +63,11 @@ impl Master {
             && chosen.is_none()
             && stop.may_be_called_off(voter)
         {
+            let why = if let HandoverRefusal::DataBehind { master, target } = why {
+                HandoverRefusal::FellBehind { master, target }
+            } else {
+                why
+            };
             return Some(self.call_off(voter, stop, why, now));
         }
         self.planned_stop.as_mut()?.successor = chosen;
@@ -72,7 +78,9 @@ impl Master {
     fn choices(&self, voter: &NodeState, successor: &NodeId, now: Moment) -> Vec<NodeId> {
         let check = self.handover_check(voter, now);
         let may_replace = !self.data_check.is_named && voter.sampler.has_command;
-        let is_ready = |id: &NodeId| may_replace && check.check_within(id, None).is_ok();
+        let is_ready = |id: &NodeId| {
+            may_replace && check.check_within(id, None).and(check.check_fence(id)).is_ok()
+        };
         let others = preference::order(voter, voter.other_voters(), now);
         let ready = others.into_iter().map(|member| &member.id).filter(|id| is_ready(id));
         ready.chain([successor]).cloned().collect()

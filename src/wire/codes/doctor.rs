@@ -22,6 +22,8 @@ pub const NO_QUORUM: &str = "no-quorum";
 pub const NO_MASTER: &str = "no-master";
 /// A former master has not been fenced.
 pub const NOT_FENCED: &str = "not-fenced";
+/// A former master has not undone its term.
+pub const NOT_UNDONE: &str = "not-undone";
 /// Maintenance stops everything that runs as master.
 pub const SUSPENDED: &str = "suspended";
 /// One more failure would leave the cluster without a master.
@@ -129,6 +131,12 @@ pub const FINDINGS: &[Code] = &[
         "The hook `fence` has not succeeded for a node that may still hold what a master holds.",
         "Repair the hook, or bring the node back. If it is off for certain, run quorate \
          fence-confirm NODE on the master.",
+    ),
+    code(
+        NOT_UNDONE,
+        "The hook `backup` has not succeeded on a former master, which may still hold a resource.",
+        "Repair the hook, and start the daemon there. If the node is down and holds nothing, run \
+         quorate fence-confirm NODE on the master.",
     ),
     code(
         SUSPENDED,

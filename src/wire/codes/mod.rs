@@ -233,6 +233,9 @@ pub const KEY_CHANGED: &str = "key-changed";
 /// The named successor has older data than the master: `--force` hands over all the same.
 pub const HANDOVER_DATA_BEHIND: &str = "handover-data-behind";
 
+/// The same, found only after the master had stopped.
+pub const HANDOVER_FELL_BEHIND: &str = "handover-fell-behind";
+
 /// The master could not undo its term: `--force` hands over all the same.
 pub const HANDOVER_NOT_UNDONE: &str = "handover-not-undone";
 
@@ -366,6 +369,8 @@ pub fn of_handover(refusal: &HandoverRefusal) -> &'static str {
         HandoverRefusal::ByHandOnly => "handover-by-hand-only",
         HandoverRefusal::NotUndone => HANDOVER_NOT_UNDONE,
         HandoverRefusal::SuccessorLost => "handover-successor-lost",
+        HandoverRefusal::FellBehind { .. } => HANDOVER_FELL_BEHIND,
+        HandoverRefusal::NoFence => "handover-no-fence",
         HandoverRefusal::Suspended => "handover-suspended",
     }
 }

@@ -118,9 +118,20 @@ pub(super) const HANDOVERS: &[Code] = &[
         "Wait until it has caught up, or name another node. --force hands over all the same.",
     ),
     code(
-        super::HANDOVER_NOT_UNDONE,
-        "The master's backup hook failed, and the target has no fence hook, so the handover was \
+        super::HANDOVER_FELL_BEHIND,
+        "The target's data was older than the master's when that had stopped, so the handover was \
          called off.",
+        "Check the replication, or name another node. --force hands over all the same.",
+    ),
+    code(
+        "handover-no-fence",
+        "A former master is not fenced yet, and no node that could take over has a fence hook.",
+        "Repair the hook, or switch that node off and run quorate fence-confirm NODE.",
+    ),
+    code(
+        super::HANDOVER_NOT_UNDONE,
+        "The master's backup hook failed, and the target has no fence hook or runs a release \
+         before 0.7, so the handover was called off.",
         "Repair the hook. quorate transfer NODE --force hands over all the same, and may leave the \
          resource on two nodes.",
     ),

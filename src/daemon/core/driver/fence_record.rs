@@ -1,17 +1,19 @@
-//! The record of who has to be fenced (R95), and the operator's ways to remove a node from it.
+//! The records of who has to be fenced (R95) and who is not undone (R84), and the operator's ways
+//! to remove a node from them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Core, Driver, RecordUpdateError};
 use crate::daemon::core::lease_holders::ActivationGate;
 use crate::daemon::events::{DaemonEvent, Severity};
 use crate::protocol::effects::{ClientRequest, Input};
 use crate::protocol::message::Message;
-use crate::protocol::status::PeerStatus;
+use crate::protocol::status::{CurrentRole, PeerStatus, Status, Suspension};
 use crate::protocol::types::{NodeId, Term};
 use crate::protocol::undo::UndoState;
+use crate::system::clock;
 use crate::system::thread::lock;
-use crate::wire::fence_record::{FENCE_RECORD, FenceRecord};
+use crate::wire::fence_record::{FENCE_RECORD, FenceRecord, NOT_UNDONE_RECORD, NotUndoneRecord};
 use crate::wire::hello::FeatureLevel;
 use crate::wire::{attachment, codes};
 
@@ -22,6 +24,8 @@ pub(super) struct FenceState {
     local: Option<FenceRecord>,
     /// An operator's transfer, which waits until its effect on the record is committed.
     transfer: Option<Input>,
+    /// The last `Input::AwaitsFence`.
+    is_awaited: bool,
 }
 
 impl Driver {
@@ -29,6 +33,42 @@ impl Driver {
     pub fn fence_record(&self) -> Option<FenceRecord> {
         let local = self.lock().local_fence_record();
         local.or_else(|| self.record(FENCE_RECORD))
+    }
+
+    /// The term that this node leads without acting, because maintenance stops everything (R77).
+    pub fn suspended_term(&self) -> Option<Term> {
+        self.lock().suspended_term()
+    }
+
+    /// The nodes that have to be fenced. Under a master that does not act, that includes a silent
+    /// last master from the start, so that nobody takes it for stopped before it is recorded.
+    pub fn unfenced(&self, status: &Status) -> BTreeSet<NodeId> {
+        let record = self.fence_record().unwrap_or_default();
+        let is_lost = |peer: &&PeerStatus| {
+            status.suspension == Some(Suspension::Complete)
+                && record.holder.as_ref() == Some(&peer.id)
+                && !peer.is_heard
+                && !peer.release.is_some_and(|it| it.is_undone && it.term >= record.term)
+        };
+        let lost = status.peers.iter().filter(is_lost).map(|peer| &peer.id);
+        record.unfenced().chain(lost).cloned().collect()
+    }
+
+    /// The nodes that are not undone, by their own reports or by the committed record.
+    pub fn not_undone(&self, status: &Status) -> BTreeSet<NodeId> {
+        let record: NotUndoneRecord = self.record(NOT_UNDONE_RECORD).unwrap_or_default();
+        let is_left = |node: &NodeId| {
+            let mut peers = status.peers.iter().filter(|peer| peer.id == *node);
+            let is_master = status.master.as_ref().is_some_and(|master| master.id == *node);
+            let is_own = *node == status.node && status.undo != UndoState::Done;
+            !is_master && (is_own || peers.any(|peer| peer.undo != Some(UndoState::Done)))
+        };
+        let is_reported = |node: &&NodeId| {
+            let is_heard = status.peers.iter().any(|peer| peer.id == **node && peer.is_heard);
+            is_heard || **node == status.node || !record.confirmed.contains(*node)
+        };
+        let reported = status.not_undone.iter().filter(is_reported).cloned();
+        record.nodes.iter().filter(|node| is_left(node)).cloned().chain(reported).collect()
     }
 
     /// Whether this master's record still has to be committed.
@@ -53,7 +93,7 @@ impl Driver {
         let outcome =
             (is_supported || self.record::<FenceRecord>(FENCE_RECORD).is_some()).then(|| {
                 self.update_record(FENCE_RECORD, |stored| {
-                    let is_master = self.lock().holders.may_go_on(term);
+                    let is_master = self.lock().leads(term);
                     is_master.then(|| change(local.clone().or(stored)))
                 })
             });
@@ -88,16 +128,23 @@ impl Driver {
     /// Why nothing was changed, or may not have been, for people.
     pub fn confirm_fenced(&self, node: &NodeId, author: &str) -> Result<(), String> {
         let status = self.status();
-        if !self.fence_record().is_some_and(|record| record.unfenced().any(|one| one == node)) {
+        let is_unfenced = self.unfenced(&status).contains(node);
+        if !is_unfenced && !self.not_undone(&status).contains(node) {
             return Err(format!(
                 "{node} does not have to be fenced, as far as {} knows: see quorate status",
                 self.name
             ));
         }
-        if !self.lock().holders.may_go_on(status.term) {
-            let master = status.master.filter(|master| master.id != self.name);
+        let reports = |peer: &PeerStatus| peer.id == *node && peer.is_heard;
+        if !is_unfenced && (*node == self.name || status.peers.iter().any(reports)) {
+            return Err(format!(
+                "{node} reports itself that its hook backup has not succeeded: repair that hook"
+            ));
+        }
+        if !self.lock().leads(status.term) {
+            let master = self.lock().node.lease_holder(clock::now()).filter(|id| *id != self.name);
             return Err(match master {
-                Some(master) => format!("only the master can record this: run it on {}", master.id),
+                Some(master) => format!("only the master can record this: run it on {master}"),
                 None => "only a master can record this, and none acts or waits for `fence` now: \
                          see quorate status"
                     .to_owned(),
@@ -106,9 +153,23 @@ impl Driver {
         let without = |record: Option<FenceRecord>| {
             let mut record = record.unwrap_or_default();
             record.clear(|one| one == node);
+            record.holder.take_if(|holder| holder == node);
             record
         };
-        self.update_fence_record(status.term, without)
+        let confirm = |record: Option<NotUndoneRecord>| {
+            let mut record = record.unwrap_or_default();
+            record.nodes.remove(node);
+            record.confirmed.insert(node.clone());
+            Some(record)
+        };
+        let mut outcome = Ok(());
+        if self.not_undone(&status).contains(node) {
+            outcome = self.update_record(NOT_UNDONE_RECORD, confirm);
+        }
+        if is_unfenced {
+            outcome = outcome.and_then(|()| self.update_fence_record(status.term, without));
+        }
+        outcome
             .map_err(|error| format!("the confirmation may not be recorded: {error}; try again"))?;
         if self.fence_record().is_some_and(|record| record.unfenced().any(|one| one == node)) {
             return Err("mastership ended before this was recorded: try again".to_owned());
@@ -138,7 +199,31 @@ impl Driver {
 
 impl Core {
     fn local_fence_record(&self) -> Option<FenceRecord> {
-        self.fence.local.clone().filter(|record| self.holders.may_go_on(record.term))
+        self.fence.local.clone().filter(|record| self.leads(record.term))
+    }
+
+    fn leads(&self, term: Term) -> bool {
+        self.holders.may_go_on(term) || self.suspended_term() == Some(term)
+    }
+
+    fn suspended_term(&self) -> Option<Term> {
+        let (term, _) = self.node.held_lease()?;
+        let is_suspended = self.node.committed().config.is_suspended()
+            && self.node.summary(clock::now()).current_role == CurrentRole::Winner;
+        is_suspended.then_some(term)
+    }
+
+    /// Tells the node when this master begins or ceases to wait for `fence`. The last value stays
+    /// while the master hands over.
+    pub(super) fn fence_news(&mut self) -> Option<Input> {
+        let (term, _) = self.node.held_lease().filter(|(term, _)| self.holders.may_go_on(*term))?;
+        let is_awaited = self.holders.held_by(ActivationGate::Fence).is_some() && {
+            let stored = || attachment::named(self.node.committed(), FENCE_RECORD).ok().flatten();
+            let record: Option<FenceRecord> = self.local_fence_record().or_else(stored);
+            record.is_none_or(|record| record.term != term || !record.is_clear())
+        };
+        let has_changed = std::mem::replace(&mut self.fence.is_awaited, is_awaited) != is_awaited;
+        has_changed.then_some(Input::AwaitsFence(is_awaited))
     }
 
     /// Returns `input`, unless it is a transfer away from a winner that waits for `fence`. With
