@@ -56,8 +56,8 @@ impl NodeState {
         (other_acts && !is_undone && !self.undo.has_fence && self.knows(id)).then_some(term)
     }
 
-    /// Raises an alarm while `id` reports that it could not undo a term, and once for each stop that
-    /// was cut short.
+    /// Raises an alarm while `id` reports that it could not undo a term, and once for each stop
+    /// that was cut short.
     pub(crate) fn hear_undo(&mut self, id: &NodeId, presence: &PeerState, now: Moment) {
         let state = presence.undo.map(|report| report.state).unwrap_or_default();
         match state.open_term() {

@@ -289,7 +289,7 @@ pub struct StatusReport {
     /// While the master is stopping before a handover: what it waits for, for people.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stopping: Option<String>,
-    /// Former masters whose `backup` hook has not succeeded, so that they may still hold a resource.
+    /// Former masters whose `backup` hook has not succeeded: they may still hold a resource.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_undone: Vec<String>,
     /// Observers that wait for their promotion.

@@ -115,7 +115,7 @@ fn a_node_that_is_not_undone_is_named_after_restarts_until_an_operator_confirms_
     let state = hooked.cluster.node(others[1]).state();
     eventually("the record is on disk", || {
         let mut files = fs::read_dir(&state).unwrap().flatten();
-        let has_record = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).contains("not_undone");
+        let has_record = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).contains("NamedRecords");
         files.any(|file| fs::read(file.path()).is_ok_and(has_record)).then_some(())
     });
     for node in &others {

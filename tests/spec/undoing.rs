@@ -5,7 +5,7 @@ use core::time::Duration;
 use crate::protocol::effects::{ClientReply, ClientRequest, Input, StepDownReason};
 use crate::protocol::membership::Failback;
 use crate::protocol::message::HandoverRefusal;
-use crate::protocol::undo::{ReleasedTerm, UndoState};
+use crate::protocol::undo::{ReleasedTerm, UndoReport, UndoState};
 use crate::sim::configs::{attach, name};
 use crate::sim::guard::Hooks;
 use crate::spec::stage::{A, B, C, Stage};
@@ -136,6 +136,8 @@ fn a_failback_that_is_called_off_is_tried_again_after_one_minute_and_then_after_
 #[test]
 fn a_master_that_is_lost_while_it_stops_is_named_once_another_acts() {
     let mut stage = with(slow(SECOND * 60));
+    let state = UndoState::Pending(stage.term(A));
+    stage.world.feed(A, Input::Undo(UndoReport { state, has_fence: false }));
     stage.client_request(A, transfer_to_b());
     stage.run_for(SECOND);
     assert_eq!(stage.status(C).not_undone, []);
@@ -165,10 +167,11 @@ fn a_transfer_whose_target_falls_behind_during_the_stop_is_reported_as_called_of
     let mut stage = with(slow(SECOND * 3));
     [A, B, C].into_iter().for_each(|node| stage.set_freshness(node, 7));
     stage.run_for(SECOND);
-    let request = stage.world.ask(C, transfer_to_b());
+    let request = stage.world.ask(A, transfer_to_b());
     stage.run_for(SECOND);
     stage.set_freshness(A, 9);
     stage.run_for(SECOND * 10);
     let why = HandoverRefusal::FellBehind { master: 9, target: Some(7) };
-    assert!(stage.world.answers.contains(&(request, ClientReply::HandoverRefused(why))));
+    let answers = &stage.world.answers;
+    assert!(answers.contains(&(request, ClientReply::HandoverRefused(why))), "{answers:?}");
 }
