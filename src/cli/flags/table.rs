@@ -305,7 +305,7 @@ pub static COMMANDS: &[CommandSpec] = &[
     },
     CommandSpec {
         operand: Operand::Optional("NODE"),
-        flags: &[switch("force", "even if NODE has older data, or the hook `backup` fails"), JSON],
+        flags: &[switch("force", "even if NODE has older data, or `backup` fails"), JSON],
         about: "While the master waits for its `fence` hook, a transfer also confirms that the\n\
                 lost nodes are out, as fence-confirm does.\n\
                 Without NODE, the best other node is chosen. Nothing is stopped unless that\n\
@@ -318,7 +318,7 @@ pub static COMMANDS: &[CommandSpec] = &[
             (69, "the daemon cannot be reached"),
             (75, "the daemon is too busy, or unknown outcome: check status"),
             (77, "permission denied, or untrusted control socket"),
-            (107, "NODE has older data, or the hook `backup` failed: see --force"),
+            (107, "NODE has older data, or `backup` failed: see --force"),
         ],
         ..spec("transfer", CommandGroup::Control, "hand mastership to another node")
     },
