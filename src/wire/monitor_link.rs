@@ -68,6 +68,7 @@ pub enum Errand {
 /// The answer to a question.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
+#[expect(clippy::large_enum_variant, reason = "answers are rare, and never stored")]
 pub enum LinkAnswer {
     /// The document at this position has the effect of the command.
     Recorded(Position),

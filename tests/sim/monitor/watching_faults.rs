@@ -141,7 +141,7 @@ impl Run {
             }
             self.follow();
             self.check_new_incidents();
-            for told in self.world.told[self.told_seen..].to_vec() {
+            while let Some(told) = self.world.told.get(self.told_seen).cloned() {
                 self.check_notice(&told);
                 self.told_seen += 1;
             }
