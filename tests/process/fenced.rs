@@ -134,9 +134,26 @@ fn a_transfer_confirms_the_fence_unless_it_is_refused_and_a_step_down_does_not()
     hooked.cluster.node(&first).ask(&["step-down", "--for", "1s"]);
     let (second, _) = waiting_after(&hooked, term, &lost);
     assert!(!has_acted(&hooked, seen), "{:?}", hooked.deeds());
+    let runs_before = runs(&hooked);
+    eventually("its hook has failed", || (runs(&hooked) >= runs_before + 2).then_some(()));
     let waiting = hooked.cluster.node(&second);
     eventually("it hands over", || (waiting.ask(&["transfer"]).code == 0).then_some(()));
     hooked.succeeds(seen, &second);
+}
+
+/// R95
+#[test]
+fn a_transfer_during_the_first_run_of_the_hook_confirms_nothing() {
+    let (mut hooked, lost) = fenced();
+    let seen = hooked.deeds().len();
+    for node in ["alpha", "bravo", "charlie"] {
+        hooked.let_it(node, "fence", "hangs");
+    }
+    hooked.cluster.crash(&lost);
+    let (first, term) = waiting_after(&hooked, 0, &lost);
+    hooked.cluster.node(&first).ask(&["transfer"]);
+    waiting_after(&hooked, term, &lost);
+    assert!(!has_acted(&hooked, seen), "{:?}", hooked.deeds());
 }
 
 /// R95

@@ -143,6 +143,9 @@ impl Fence {
             // A record of this term has to name its master, even if the hook was removed since.
             if !has_hook && self.driver.fence_record().is_none_or(|it| it.term != term) {
                 return self.open(term);
+            } else if self.driver.has_deferred_transfer() && failed == 0 {
+                // It may have been typed before the loss: only a failed hook asks for a decision.
+                self.driver.resume_transfer();
             } else if self.driver.has_deferred_transfer() {
                 self.transfer(winner, &record);
             } else if record.is_clear() || is_ignored || !has_hook {
