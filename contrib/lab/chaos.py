@@ -203,7 +203,7 @@ class Chaos:
             self.faults["blind"] += 1
             self.pause(REPORTED_WITHIN + 5, REPORTED_WITHIN + 30)
             self.token.write_text(token)
-            self.absences["blind"].append((start, time.time()))
+            self.absences["monitoring of blind"].append((start, time.time()))
 
     def read_pages(self, node: Any) -> None:
         opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
