@@ -103,7 +103,6 @@ fn conclude(outcome: Outcome, console: &mut Console<'_>) -> u8 {
 ///
 /// # Errors
 /// Why it failed, with the exit code and a message.
-#[expect(clippy::too_many_lines, reason = "one arm for each command")]
 pub fn perform(command: &Command, paths: &Paths, console: &mut Console<'_>) -> Outcome {
     let socket = &paths.socket;
     match command {

@@ -1,5 +1,5 @@
 //! Delivery to one contact: which notices go into the next message, and when (N2, N4, N10).
-//! [`super::outcome`] records what became of them.
+//! `outcome` records what became of them.
 //!
 //! ```text
 //! due ──► message ──► attempt (committed) ──► delivered (committed)

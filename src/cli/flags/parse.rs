@@ -258,7 +258,6 @@ impl Typed {
 }
 
 /// Builds the command from the sorted words.
-#[expect(clippy::too_many_lines, reason = "one arm for each command")]
 fn command_of(mut typed: Typed) -> Result<Command, UsageError> {
     if typed.has("help") {
         let group = typed.group.map(|group| group.name);
