@@ -15,6 +15,7 @@ use crate::protocol::effects::StopReason;
 use crate::protocol::eligibility::Resort;
 use crate::protocol::lease::Lease;
 use crate::protocol::message::HandoverRefusal;
+use crate::protocol::mutant::Rule;
 use crate::protocol::node_state::NodeState;
 use crate::protocol::preference;
 use crate::protocol::replication::Replication;
@@ -86,6 +87,7 @@ impl HandoverCheck<'_> {
     /// A node without a `fence` hook would act beside a former master that is not fenced (R95).
     pub(crate) fn check_fence(&self, target: &NodeId) -> Result<(), HandoverRefusal> {
         let is_covered = !self.voter.awaits_fence || self.voter.is_fenced_by(target);
+        let is_covered = is_covered || !self.voter.keeps(Rule::SuccessorFences);
         if is_covered { Ok(()) } else { Err(HandoverRefusal::NoFence) }
     }
 

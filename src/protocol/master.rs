@@ -302,7 +302,7 @@ impl Master {
             && is_long
             && is_fresh
             && !self.is_done(voter)
-            && voter.other_incumbent().is_none()
+            && (voter.other_incumbent().is_none() || !voter.keeps(Rule::CaretakerIdle))
             && !(voter.is_suspended() && voter.keeps(Rule::SuspendedStays))
             && self.planned_stop.is_none()
             && !voter.is_leaving

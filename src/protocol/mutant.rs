@@ -143,6 +143,12 @@ rules! {
     CallOffNotUndone,
     /// R86: the successor is not checked again after a long stop.
     SuccessorRecheck,
+    /// R95: a master that waits for `fence` steps down to a node without that hook.
+    SuccessorFences,
+    /// N9: the release does not wait for the last attachment.
+    AttachmentArrives,
+    /// N9: a caretaker acts.
+    CaretakerIdle,
     /// R45: one edit adds or removes two voters.
     OneVoterAtATime,
     /// R46: a node becomes a voter although it and some other voter do not hear each other.

@@ -189,6 +189,19 @@ pub(crate) const SCRIPTS: &[Script] = &[
         "leaves_not_undone",
         hooks::a_leaving_master_fails_to_undo,
     ),
+    script(
+        Rule::SuccessorFences,
+        Cast::Lan,
+        "fence_pending",
+        hooks::a_master_steps_down_before_its_fence,
+    ),
+    script(
+        Rule::AttachmentArrives,
+        Cast::Lan,
+        "attach_in_stop",
+        crate::spec::undoing::attach_during_a_long_stop,
+    ),
+    script(Rule::CaretakerIdle, Cast::Lan, "caretaker", a_caretaker_replaces_a_lost_master),
     script(Rule::CallOffNotUndone, Cast::Lan, "failed_undo", hooks::a_transfer_fails_to_undo),
     script(
         Rule::SuccessorRecheck,
@@ -280,6 +293,20 @@ fn maintenance_stops_everything(mut stage: Stage) {
     stage.crash(A);
     stage.run_for(SECOND * 2);
     assert!(stage.acting().is_none(), "P1 nobody acts while maintenance stops everything");
+}
+
+/// N9: a cluster with monitoring and without automatic failover loses its master.
+fn a_caretaker_replaces_a_lost_master(mut stage: Stage) {
+    let committed = stage.disk(A).committed.clone();
+    let customs = Customs { is_automatic: false, ..Customs::PLAIN };
+    let settings = configs::Settings { customs, ..configs::settings(&committed) };
+    let mut document = configs::document(3, settings, 1);
+    std::sync::Arc::make_mut(&mut document.config).is_monitoring = true;
+    stage.ask(A, ClientRequest::Propose { revision: committed.revision, document });
+    stage.run_for(SECOND);
+    stage.crash(A);
+    stage.run_for(SECOND * 10);
+    assert!(stage.acting().is_none(), "P1 a caretaker never acts");
 }
 
 /// R72: the preferred node has the older data, and asks first because the other is unhealthy.

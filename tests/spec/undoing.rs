@@ -51,7 +51,13 @@ fn a_transfer_waits_for_a_stop_of_two_minutes_and_every_node_knows_why() {
 
 #[test]
 fn attachments_are_committed_until_the_end_of_a_long_stop_and_reach_the_successor() {
-    let mut stage = with(slow(SECOND * 3));
+    attach_during_a_long_stop(Stage::led_by_a(3));
+}
+
+/// N9: the master commits one attachment after another while it stops for a transfer.
+pub(crate) fn attach_during_a_long_stop(mut stage: Stage) {
+    stage.run_for(SECOND);
+    stage.set_hooks(slow(SECOND * 3));
     let (term, version) = (stage.term(A), stage.disk(A).accepted.position.version);
     stage.world.ask(C, transfer_to_b());
     while stage.status(A).stopping_master.is_none() {
@@ -67,7 +73,7 @@ fn attachments_are_committed_until_the_end_of_a_long_stop_and_reach_the_successo
     let last = stage.disk(A).accepted.clone();
     assert!(last.position.version > version + 10, "{:?}", last.position);
     stage.await_master(B);
-    assert_eq!(Some(stage.term(B)), term.next());
+    assert_eq!(Some(stage.term(B)), term.next(), "P9 the successor wins the next term");
     assert_eq!(stage.disk(B).committed.attached(), last.attached());
 }
 

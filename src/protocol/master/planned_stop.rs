@@ -229,7 +229,8 @@ impl Master {
         let is_dead = voter.activity == Activity::Idle && self.data_check.is_done;
         let is_dead = is_dead || !voter.keeps(Rule::StopBeforeRelease);
         self.planned_stop.as_mut().filter(|_| is_dead)?.stopped_at.get_or_insert(now);
-        self.lease_renewal.is_releasing = self.awaits_attachment(voter, now);
+        self.lease_renewal.is_releasing =
+            self.awaits_attachment(voter, now) && voter.keeps(Rule::AttachmentArrives);
         let stop = self.planned_stop.take_if(|_| !self.lease_renewal.is_releasing)?;
         if voter.keeps_term_unreleased() {
             return Some(Transition::Follow(StandDelay::from(now)));

@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use super::{SECOND, TICK};
-use crate::protocol::effects::{ClientReply, ClientRequest};
+use crate::protocol::effects::{ClientReply, ClientRequest, Input, StepDownReason};
 use crate::protocol::message::HandoverRefusal;
 use crate::sim::configs;
 use crate::spec::stage::{A, B, C, Stage};
@@ -62,4 +62,13 @@ pub(super) fn the_successor_dies_during_a_slow_hook(mut stage: Stage) {
     let called_off = (request, ClientReply::HandoverRefused(HandoverRefusal::SuccessorLost));
     let is_kept = stage.world.answers.contains(&called_off) && stage.acting() == Some(A);
     assert!(is_kept, "P9 mastership is not handed to a node that is gone");
+}
+
+/// R95: the master waits for `fence`, no other node has that hook, and an operator steps it down.
+pub(super) fn a_master_steps_down_before_its_fence(mut stage: Stage) {
+    stage.set_hooks(slow(SECOND));
+    stage.run_for(SECOND);
+    stage.world.feed(A, Input::AwaitsFence(true));
+    stage.ask(A, ClientRequest::StepDown { hold_off: SECOND, reason: StepDownReason::Operator });
+    assert!(stage.acting() == Some(A), "P9 a pending fence passes only to a node that can run it");
 }
