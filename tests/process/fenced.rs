@@ -109,6 +109,8 @@ fn a_fence_outlives_restarts_and_failovers_until_an_operator_confirms_it() {
         hooked.cluster.node(&held).start();
         (held, term) = waiting_after(&hooked, term, &lost);
     }
+    let is_run = |it: &Deed| it.what == "fence" && it.term == term;
+    eventually("the last winner runs its hook", || hooked.deeds().iter().any(is_run).then_some(()));
     let other = ["alpha", "bravo", "charlie"].into_iter().find(|it| *it != lost && *it != held);
     let other = hooked.cluster.node(other.unwrap());
     eventually("a follower's doctor names it", || {
