@@ -87,9 +87,23 @@ pub enum RunnerMessage {
     Position { began: MomentReport, value: Result<u64, String> },
 }
 
+/// Where the runner is in its life.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum RunnerPhase {
+    /// It has not asked for the lease yet.
+    Starting,
+    /// Also the phase of a runner of 0.9, which reports none.
+    #[default]
+    Ready,
+    /// It was told to exit.
+    Leaving,
+}
+
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct RunnerReport {
+    pub phase: RunnerPhase,
     pub services: BTreeMap<String, LocalService>,
     /// Why the runner cannot take over, apart from the obstacles of its services.
     pub obstacle: Option<String>,

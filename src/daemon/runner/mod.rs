@@ -60,7 +60,9 @@ use crate::system::timer::{BootTimer, ring_at};
 use crate::system::{clock, trusted_path};
 use crate::wire::environment;
 use crate::wire::run_session::RunWhile;
-use crate::wire::services::{RunnerMessage, RunnerOrder, RunnerReport, RunnerUndo, Situation};
+use crate::wire::services::{
+    RunnerMessage, RunnerOrder, RunnerPhase, RunnerReport, RunnerUndo, Situation,
+};
 use addresses::{Addresses, Lifetime};
 use examination::InForce;
 use files::{Applied, Definitions, FileJob, FilePlaces, FileResult, FileThread};
@@ -436,7 +438,13 @@ impl Runner {
         let services =
             self.services.iter_mut().map(|(name, it)| (name.clone(), it.report(&self.addresses)));
         let position = self.position.as_ref().map(|it| it.0.clone());
+        let phase = match (self.steps.is_terminating, &self.link.hold) {
+            (true, _) => RunnerPhase::Leaving,
+            (false, None) => RunnerPhase::Starting,
+            (false, Some(_)) => RunnerPhase::Ready,
+        };
         RunnerReport {
+            phase,
             services: services.collect_tree(),
             obstacle,
             undo,
