@@ -83,6 +83,11 @@ impl AssignedAddress {
         Self { ip, length, index, flags: 0 }
     }
 
+    /// Whether `other` is this address on this interface.
+    pub fn is_same(&self, other: &Self) -> bool {
+        (self.ip, self.index) == (other.ip, other.index)
+    }
+
     pub fn is_permanent(&self) -> bool {
         self.flags & IFA_F_PERMANENT != 0
     }
@@ -212,14 +217,20 @@ impl InterfaceEvents {
         self.0.notifications().is_none_or(|all| all.iter().any(has_carrier))
     }
 
-    /// Whether anything has changed since the last call, apart from additions and renewals of the
-    /// addresses that `is_expected` accepts.
-    pub fn has_changes(&mut self, is_expected: impl Fn(IpAddr) -> bool) -> bool {
+    /// The addresses that were removed since the last call. None if nothing has changed, apart from
+    /// additions and renewals of the addresses that `is_expected` accepts.
+    pub fn changes(
+        &mut self,
+        is_expected: impl Fn(IpAddr) -> bool,
+    ) -> Option<Vec<AssignedAddress>> {
         let is_change = |message: &Message| {
             message.message_type() != RTM_NEWADDR
                 || AssignedAddress::parse(message.payload()).is_none_or(|it| !is_expected(it.ip))
         };
-        self.0.notifications().is_none_or(|all| all.iter().any(is_change))
+        let Some(all) = self.0.notifications() else { return Some(Vec::new()) };
+        let removals = all.iter().filter(|it| it.message_type() == RTM_DELADDR);
+        let removed = removals.filter_map(|it| AssignedAddress::parse(it.payload()));
+        all.iter().any(is_change).then(|| removed.collect())
     }
 }
 

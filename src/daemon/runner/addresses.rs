@@ -9,6 +9,7 @@
 //!    │◄── 2 s ─────────►│◄── 1 s ───────────►│◄─── the rest ────────►│
 //! ```
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::IpAddr;
 use std::os::fd::{AsFd, BorrowedFd};
@@ -88,6 +89,8 @@ struct Entry {
     /// The index of its interface, or why there is none.
     place: Result<u32, String>,
     held: Option<Held>,
+    /// Whether it has gone while it was wanted, and has not been added again.
+    is_lost: bool,
     /// Why the last change failed, and when it is repeated.
     error: Option<(String, Moment)>,
 }
@@ -113,6 +116,7 @@ pub(super) struct Addresses {
     /// Addresses of other machines, each with its owner.
     reserved: Vec<(IpAddr, String)>,
     entries: Vec<Entry>,
+    losses: BTreeMap<String, u64>,
 }
 
 impl Addresses {
@@ -131,6 +135,7 @@ impl Addresses {
             is_stale: false,
             reserved,
             entries,
+            losses: BTreeMap::new(),
         })
     }
 
@@ -197,6 +202,7 @@ impl Addresses {
                     refusal: None,
                     place: Ok(0),
                     held: None,
+                    is_lost: false,
                     error: None,
                 }),
             }
@@ -232,6 +238,12 @@ impl Addresses {
     pub(super) fn are_settled(&self, name: &str) -> bool {
         let is_present = |entry: &Entry| entry.held.as_ref().is_some_and(|held| held.is_present);
         self.of(name).all(|entry| is_present(entry) || self.obstacle_of(entry).is_some())
+    }
+
+    /// How often an address of the service `name` has gone while it was held, and was added again.
+    /// What a step had built on that address, such as a route, may have gone with it.
+    pub(super) fn losses(&self, name: &str) -> u64 {
+        self.losses.get(name).copied().unwrap_or(0)
     }
 
     /// The first address of the service `name` with its interface, or why it cannot be added.
@@ -284,13 +296,17 @@ impl Addresses {
     pub(super) fn read_events(&mut self) {
         let entries = &self.entries;
         let is_held = |ip| entries.iter().any(|it| it.address.ip == ip && it.held.is_some());
-        if self.events.has_changes(is_held) {
-            self.refresh();
+        let Some(removed) = self.events.changes(is_held) else { return };
+        // A renewal adds a missing address without saying so. Only the notification tells.
+        for held in self.entries.iter_mut().filter_map(|it| it.held.as_mut()) {
+            held.is_present &= !removed.iter().any(|it| it.is_same(&held.assigned));
         }
+        self.refresh();
     }
 
     /// Removes, adds, renews and announces what is due. Only addresses in `recorded` are added.
     pub(super) fn advance(&mut self, lifetime: Lifetime, recorded: &[RecordedAddress]) {
+        self.read_events();
         if self.is_stale {
             self.refresh();
         }
@@ -357,8 +373,8 @@ impl Addresses {
         for entry in &mut self.entries {
             entry.error.iter_mut().for_each(|error| error.1 = clock::now());
             let Some(held) = &mut entry.held else { continue };
-            let AssignedAddress { ip, index, .. } = held.assigned;
-            held.is_present = self.view.addresses.iter().any(|it| (it.ip, it.index) == (ip, index));
+            let index = held.assigned.index;
+            held.is_present &= self.view.addresses.iter().any(|it| it.is_same(&held.assigned));
             // The carrier is back, or the interface has another hardware address.
             let state = |view: &NetworkView| {
                 view.numbered(index).map(|it| (it.fault(), it.ethernet_address()))
@@ -494,14 +510,14 @@ impl Addresses {
             let outcome = assigned.map_or(Ok(()), |assigned| self.remove(&assigned));
             let entry = &mut self.entries[index];
             match outcome {
-                Ok(()) => (entry.held, entry.error) = (None, None),
+                Ok(()) => (entry.held, entry.error, entry.is_lost) = (None, None, true),
                 Err(error) => entry.fail(format!("cannot remove {ip}: {error}"), now),
             }
         }
         let before = self.entries.len();
         self.entries.retain(|entry| entry.is_configured || entry.held.is_some());
         let idle = self.entries.iter_mut().filter(|it| !it.is_wanted && it.held.is_none());
-        idle.for_each(|entry| entry.error = None);
+        idle.for_each(|entry| (entry.error, entry.is_lost) = (None, false));
         if self.entries.len() != before {
             self.place_all();
         }
@@ -539,6 +555,10 @@ impl Addresses {
             return entry.fail(format!("cannot add {}: {error}", assigned.ip), now);
         }
         entry.error = None;
+        if std::mem::take(&mut entry.is_lost) || is_new && entry.held.is_some() {
+            log::warn!("service {}: {} had gone, and was added again", entry.service, assigned.ip);
+            *self.losses.entry(entry.service.clone()).or_default() += 1;
+        }
         match &mut entry.held {
             Some(held) if !is_new => held.expires = expires,
             held => {
