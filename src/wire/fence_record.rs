@@ -22,4 +22,6 @@ pub struct NotUndoneRecord {
     /// The masters whose hooks have acted, each with its last term, until that is known to be
     /// undone. They count only while maintenance stops everything (R77).
     pub holders: BTreeMap<NodeId, Term>,
+    /// The number of the last confirmation for each node.
+    pub confirmations: BTreeMap<NodeId, u64>,
 }

@@ -157,6 +157,8 @@ pub enum Notice<'a> {
     Activity,
     /// The node has reported events.
     Events,
+    /// What the record of holders says about this node has changed, or has to change.
+    Holders,
 }
 
 type Subscriber = Box<dyn Fn(Notice<'_>) + Send>;

@@ -28,6 +28,9 @@ impl FenceUpkeep {
     /// Removes the nodes that have reported themselves undone, and commits a record that had to
     /// wait for an upgrade of the voters. Returns when to look again.
     pub(super) fn look(&mut self, driver: &Driver, document: &Document) -> Duration {
+        if let Some(term) = driver.acting().term_at(clock::now()) {
+            driver.record_for_services(term);
+        }
         let (status, fence) = (driver.status(), self.fence.read(document, FENCE_RECORD));
         // A master without the hook leaves the name of its predecessor in the record.
         let is_outdated = !status.has_fence && fence.holder.is_some() && fence.term < status.term;

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::{Core, Driver, RecordUpdateError};
+use super::{Core, Driver, Notice, RecordUpdateError};
 use crate::compact::collect::CollectTree;
 use crate::daemon::core::lease_holders::ActivationGate;
 use crate::daemon::events::DaemonEvent;
@@ -38,9 +38,47 @@ pub(super) struct FenceState {
     pub(super) has_gate: bool,
     /// The last term for which that gate was opened.
     pub(super) opened: Option<Term>,
+    /// Whether the services would set up something that outlives the lease.
+    services_need_cleanup: bool,
+    /// The last term for which this node has recorded itself.
+    recorded: Option<Term>,
 }
 
 impl Driver {
+    /// The number of the last committed confirmation that this node holds nothing, or zero. Each is
+    /// greater than all earlier ones. [`Notice::Holders`] announces a change.
+    pub fn confirmation(&self) -> u64 {
+        let record: NotUndoneRecord = self.record(NOT_UNDONE_RECORD).unwrap_or_default();
+        record.confirmations.get(&self.name).copied().unwrap_or_default()
+    }
+
+    /// Sets whether the services would set up something that outlives the lease. As master, this
+    /// node then records itself as a holder.
+    pub fn set_services_need_cleanup(&self, need_cleanup: bool) {
+        let mut core = self.lock();
+        if std::mem::replace(&mut core.fence.services_need_cleanup, need_cleanup) != need_cleanup {
+            core.notify(Notice::Holders);
+        }
+    }
+
+    /// Whether this master may set up something that outlives its lease: the record names it for
+    /// its term, or cannot be kept. [`Notice::Holders`] announces that this has become true.
+    pub fn is_recorded_holder(&self) -> bool {
+        let core = self.lock();
+        core.fence.recorded.is_some_and(|term| core.holders.may_go_on(term))
+    }
+
+    /// Records this node for `term` if its services wait for that.
+    pub fn record_for_services(&self, term: Term) {
+        let is_needed = self.lock().fence.services_need_cleanup;
+        if is_needed && !self.is_recorded_holder() {
+            self.record_holder(term);
+            let mut core = self.lock();
+            core.fence.recorded = Some(term);
+            core.notify(Notice::Holders);
+        }
+    }
+
     /// The committed record, or that of this master if it could not be committed.
     pub fn fence_record(&self) -> Option<FenceRecord> {
         let local = self.lock().local_fence_record();
@@ -210,6 +248,8 @@ impl Driver {
             record.nodes.remove(node);
             record.holders.remove(node);
             record.confirmed.insert(node.clone());
+            let number = record.confirmations.entry(node.clone()).or_default();
+            *number = status.term.0.max(*number + 1);
             Some(record)
         };
         let mut outcome = Ok(());
@@ -225,6 +265,7 @@ impl Driver {
         if self.fence_record().is_some_and(|record| record.unfenced().any(|one| one == node)) {
             return Err("mastership ended before this was recorded: try again".to_owned());
         }
+        self.lock().notify(Notice::Holders);
         self.report_fence_waived(&format!("{node} counts as fenced: {author} confirmed it"));
         Ok(())
     }
