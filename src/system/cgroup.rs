@@ -155,6 +155,11 @@ fn door_of(group: &Path) -> PathBuf {
 }
 
 impl Cgroup {
+    /// The group with this directory, which may be that of another program.
+    pub fn at(path: &Path) -> Self {
+        Self { path: path.to_owned() }
+    }
+
     /// The group that a process with the id `maker` may create in the group of the process `at`.
     pub fn of_maker(maker: i32, at: i32) -> Option<Self> {
         Some(Self { path: place_of(&at.to_string()).ok()?.join(format!("{NAME}{maker}")) })
@@ -234,7 +239,7 @@ impl Cgroup {
     }
 
     /// The processes in the group and in the groups below it.
-    fn members(&self) -> io::Result<Vec<i32>> {
+    pub fn members(&self) -> io::Result<Vec<i32>> {
         let mut found = Vec::new();
         let mut places = vec![self.path.clone()];
         while let Some(place) = places.pop() {

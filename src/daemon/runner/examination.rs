@@ -1,7 +1,7 @@
 //! What would keep a service from running on this machine, found without running its programs.
 //! `service add` and `service test` print it, and the runner holds back a change that has it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::IpAddr;
 use std::path::Path;
@@ -84,6 +84,7 @@ pub(super) fn examine(
     held: &[IpAddr],
 ) -> Vec<Examined> {
     let (mut found, mut held) = (Vec::new(), held.to_vec());
+    let units = units_of(service.run.iter().chain(&service.backup));
     for other in all.iter().filter(|it| it.name != service.name) {
         let mut note_shared = |word: String| {
             let why = format!("{word} belongs to the service {}: remove it from one", other.name);
@@ -96,10 +97,21 @@ pub(super) fn examine(
             }
         }
         // Stopping one service would stop the unit of both.
-        for name in service.run.iter().chain(&service.backup).filter_map(Step::unit) {
-            if other.run.iter().chain(&other.backup).any(|it| it.unit() == Some(name)) {
-                note_shared(name.to_owned());
-            }
+        if !units.is_empty() {
+            let others = units_of(other.run.iter().chain(&other.backup));
+            units.intersection(&others).cloned().for_each(note_shared);
+        }
+    }
+    // A follower stops the parts of `run`, unless both lists name the same unit.
+    let is_in_backup = |name: &str| service.backup.iter().any(|it| it.unit() == Some(name));
+    if service.backup.iter().any(|it| it.unit().is_some()) {
+        let of_master =
+            units_of(service.run.iter().filter(|it| !it.unit().is_some_and(is_in_backup)));
+        for name in of_master.into_iter().filter(|it| is_in_backup(it)) {
+            let why = format!(
+                "{name} is in `backup`, and a part of a unit in `run`: name the parts in `run`"
+            );
+            found.push((name, TrialResult::Error(why)));
         }
     }
     match examine_addresses(service, members, &held) {
@@ -112,7 +124,9 @@ pub(super) fn examine(
     let mut programs: Vec<(&[String], &Option<String>)> = Vec::new();
     for step in service.run.iter().chain(&service.backup) {
         match step {
-            Step::Unit { name, .. } => found.push((name.clone(), examine_unit(name))),
+            Step::Unit { name, .. } => {
+                found.extend(examine_unit(name).into_iter().map(|it| (name.clone(), it)));
+            }
             Step::Command { command, user } => programs.push((command, user)),
             Step::Script(it) => programs.extend(
                 [&it.start, &it.stop, &it.check]
@@ -171,13 +185,24 @@ fn examine_addresses(
     Ok(found)
 }
 
-fn examine_unit(name: &str) -> TrialResult {
+fn examine_unit(name: &str) -> Vec<TrialResult> {
     let init = Init::running().ok_or_else(|| format!("unit {name}: {}", helper::NO_INIT));
-    match init.and_then(|init| Unit { init, name }.unsuitability()) {
-        Ok(None) => TrialResult::Fine(format!("unit {name}")),
-        Ok(Some(warning)) => TrialResult::Warning(warning),
-        Err(why) => TrialResult::Error(why),
+    match init.and_then(|init| Unit { init, name }.examine()) {
+        Ok(warnings) if warnings.is_empty() => vec![TrialResult::Fine(format!("unit {name}"))],
+        Ok(warnings) => warnings.into_iter().map(TrialResult::Warning).collect(),
+        Err(why) => vec![TrialResult::Error(why)],
     }
+}
+
+/// The units of these steps, and their parts. `examine_unit` reports an init that does not answer.
+fn units_of<'a>(steps: impl IntoIterator<Item = &'a Step>) -> BTreeSet<String> {
+    let mut units = BTreeSet::new();
+    for name in steps.into_iter().filter_map(Step::unit) {
+        let parts = Init::running().and_then(|init| Unit { init, name }.parts().ok());
+        let parts = parts.iter().flatten().map(|it| it.strip_suffix(".service").unwrap_or(it));
+        units.extend(parts.chain([name]).map(str::to_owned));
+    }
+    units
 }
 
 fn examine_program(program: &str, user: Option<&str>) -> TrialResult {
