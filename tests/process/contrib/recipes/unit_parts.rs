@@ -34,7 +34,7 @@ fn extend(machine: &Machine, name: &str, text: &str) {
 }
 
 fn add(machine: &Machine, name: &str) -> Outcome {
-    machine.write("etc/quorate/node.yaml", "name: alpha\n");
+    machine.write("etc/quorate/node.yaml", "id: alpha\n");
     machine.run(&format!("quorate service add shop run.unit={name} --dry-run"))
 }
 
