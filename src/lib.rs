@@ -21,12 +21,13 @@
 //! | [`compact`] | **sorts** and collects without a copy of the algorithm for each type | nothing |
 //! | [`protocol`] | **decides** who is master: no clock, disk, socket, thread or random source | nothing |
 //! | [`monitor`] | **judges** monitored targets, and decides which alerts are due; as pure as `protocol` | `compact` |
+//! | [`runner`] | **decides** which steps of services start and stop; as pure as `protocol` | `protocol` |
 //! | [`system`] | **wraps** the operating system, one file for each interface of the kernel | `compact`, `protocol` |
-//! | [`wire`] | **encodes** messages, the state file, control requests and reports | `compact`, `protocol`, `monitor` |
-//! | [`settings`] | **parses** node.yaml and cluster.yaml | `compact`, `protocol`, `monitor`, `system::installation` |
+//! | [`wire`] | **encodes** messages, the state file, control requests and reports | `compact`, `protocol`, `monitor`, `runner` |
+//! | [`settings`] | **parses** node.yaml and cluster.yaml | `compact`, `protocol`, `monitor`, `runner`, `system::installation` |
 //! | [`supervisor`] | **runs** programs that need mastership, and kills them in time | `compact`, `protocol::types`, `system`, `wire` |
-//! | [`daemon`] | **does** what the protocol decides: network, disk, programs, HTTP | `compact`, `protocol`, `monitor`, `system`, `wire`, `settings`, `supervisor` |
-//! | [`cli`] | **asks** a daemon and prints its answer | `compact`, `protocol`, `monitor`, `system`, `wire`, `settings`, `supervisor`, `daemon::serve`, `daemon::setup`, `daemon::storage::state_file::last_write`, `daemon::hooks::context`, `daemon::network::operator_client`, `daemon::runner` |
+//! | [`daemon`] | **does** what the protocol decides: network, disk, programs, HTTP | `compact`, `protocol`, `monitor`, `runner`, `system`, `wire`, `settings`, `supervisor` |
+//! | [`cli`] | **asks** a daemon and prints its answer | `compact`, `protocol`, `monitor`, `runner`, `system`, `wire`, `settings`, `supervisor`, `daemon::serve`, `daemon::setup`, `daemon::storage::state_file::last_write`, `daemon::hooks::context`, `daemon::network::operator_client`, `daemon::runner` |
 //!
 //! `tests/tidy/imports.rs` reads this table and checks every import against it. It also checks
 //! that no folders import each other in a cycle.
@@ -41,7 +42,7 @@
 //! | `documents` | cluster.yaml as a file, its archive, and edits by hand |
 //! | `membership` | edits that the daemon makes itself: joins, promotions, new addresses |
 //! | `workload` | `quorate run`: the lease of each run, and killing what remains of it |
-//! | `runner` | the service runner, a process of its own: addresses and steps of service files |
+//! | `runner` | the service runner, a process of its own: executes what [`runner`] decides |
 //! | `services` | the daemon's side of that runner, and the comparison of services between nodes |
 //! | `hooks` | programs that run when the role changes |
 //! | `health` | programs that say whether this node is fit to lead |
@@ -61,6 +62,7 @@ extern crate alloc;
 pub mod compact;
 pub mod protocol;
 pub mod monitor;
+pub mod runner;
 pub mod system;
 pub mod wire;
 pub mod settings;

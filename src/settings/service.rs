@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use ring::digest::{SHA256, digest};
-use serde::{Deserialize, Serialize};
 
 use super::decode::unix_line_ends;
 use super::error::ConfigError;
@@ -22,6 +21,8 @@ use super::yaml_edit::YamlValue;
 use super::{assignment, spelling};
 
 use crate::compact::sort::CompactSort;
+use crate::runner::definition::START_TIMEOUT;
+pub use crate::runner::definition::{ScriptStep, Step};
 
 pub const SERVICES_MAX: usize = 64;
 pub const NAME_RULE: &str = "the name of a service has 1 to 40 characters of a-z 0-9 - _, and \
@@ -33,7 +34,6 @@ const STEPS_MAX: usize = 16;
 const PROBES_MAX: usize = 8;
 /// `IFNAMSIZ`, without the final zero.
 const INTERFACE_BYTES_MAX: usize = 15;
-const START_TIMEOUT: Duration = seconds(90);
 const ADDRESS_FORM: &str = "ADDRESS[/LENGTH] [dev INTERFACE] [label LABEL]";
 
 pub(super) static FILE: File = File {
@@ -199,24 +199,6 @@ pub struct ServiceAddress {
     pub label: Option<String>,
 }
 
-/// The runner's record stores steps, so later releases have to read this form.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Step {
-    Script(ScriptStep),
-    Unit { name: String, timeout: Duration },
-    Command { command: Vec<String>, user: Option<String> },
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct ScriptStep {
-    pub start: Option<Vec<String>>,
-    pub stop: Option<Vec<String>>,
-    pub check: Option<Vec<String>>,
-    pub user: Option<String>,
-    pub timeout: Duration,
-}
-
 #[derive(Clone, PartialEq, Debug)]
 pub struct ServiceProbe {
     pub test: ServiceTest,
@@ -245,43 +227,6 @@ impl Service {
     pub fn of_addresses(addresses: Vec<ServiceAddress>) -> Self {
         let defaults = parse("", "interface: lo", "").expect("this is a valid service");
         Self { addresses, interfaces: Vec::new(), ..defaults }
-    }
-}
-
-impl Step {
-    /// Whether killing its processes does not undo it.
-    pub fn has_stop(&self) -> bool {
-        match self {
-            Self::Script(script) => script.stop.is_some(),
-            Self::Unit { .. } => true,
-            Self::Command { .. } => false,
-        }
-    }
-
-    /// The name of its unit, without the suffix that systemd takes for granted.
-    pub fn unit(&self) -> Option<&str> {
-        let Self::Unit { name, .. } = self else { return None };
-        Some(name.strip_suffix(".service").unwrap_or(name))
-    }
-
-    /// How long its start may take.
-    pub fn timeout(&self) -> Duration {
-        match self {
-            Self::Script(ScriptStep { timeout, .. }) | Self::Unit { timeout, .. } => *timeout,
-            Self::Command { .. } => START_TIMEOUT,
-        }
-    }
-}
-
-/// Without arguments, which may be secret.
-impl fmt::Display for Step {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let command = match self {
-            Self::Unit { name, .. } => return write!(f, "unit {name}"),
-            Self::Command { command, .. } => Some(command),
-            Self::Script(script) => script.start.as_ref().or(script.stop.as_ref()),
-        };
-        command.map_or(Ok(()), |command| command[0].escape_debug().fmt(f))
     }
 }
 

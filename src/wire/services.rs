@@ -14,6 +14,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub use crate::runner::messages::{
+    HAS_MISTAKE, LocalService, RunnerPhase, RunnerReport, RunnerUndo, ServiceState, Situation,
+};
 use crate::wire::run_session::MomentReport;
 
 /// How many addresses of a service the record keeps for each node.
@@ -47,145 +50,12 @@ pub enum RunnerOrder {
     Restart(String),
 }
 
-/// What the runner has to know, apart from the lease.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Situation {
-    pub node: String,
-    pub cluster: String,
-    pub cluster_id: String,
-    /// The address of each member.
-    pub members: BTreeMap<String, String>,
-    /// The term and the name of the master that this node follows.
-    pub follows: Option<(u64, String)>,
-    /// The services that cluster.yaml lists as stopped.
-    pub stopped: BTreeSet<String>,
-    /// How long a lease lasts beyond its kill deadline; none if leases are too short for the
-    /// lifetime of an address.
-    pub lease_tail_ms: Option<u64>,
-    /// Counts the requests to read the files.
-    pub reloads: u64,
-    /// What the election knows of the runner's last report.
-    pub undo: RunnerUndo,
-}
-
-/// What services may still hold of a mastership (R84).
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum RunnerUndo {
-    #[default]
-    Done,
-    Pending(u64),
-    Failed(u64),
-}
-
 /// A message of the runner to the daemon.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum RunnerMessage {
     Report(RunnerReport),
     Position { began: MomentReport, value: Result<u64, String> },
-}
-
-/// Where the runner is in its life.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum RunnerPhase {
-    /// It has not asked for the lease yet.
-    Starting,
-    /// Also the phase of a runner of 0.9, which reports none.
-    #[default]
-    Ready,
-    /// It was told to exit.
-    Leaving,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
-pub struct RunnerReport {
-    pub phase: RunnerPhase,
-    pub services: BTreeMap<String, LocalService>,
-    /// Why the runner cannot take over, apart from the obstacles of its services.
-    pub obstacle: Option<String>,
-    pub undo: RunnerUndo,
-    /// The service that has a `position`.
-    pub position: Option<String>,
-    /// The last request to read the files that has had its effect.
-    pub reloads: Option<u64>,
-}
-
-/// One service on one node.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
-pub struct LocalService {
-    /// Identifies the definition in force; none if there is no valid one.
-    pub digest: Option<String>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub addresses: Vec<String>,
-    pub state: ServiceState,
-    /// Since when it has that state, in milliseconds since 1970.
-    pub since_ms: u64,
-    /// Why it does not work in its present role.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub failure: Option<String>,
-    /// Why it makes the node unfit to be master.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub obstacle: Option<String>,
-    /// What is wrong with its file.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub mistake: Option<String>,
-    /// Whether it has a step that only its own `stop` can undo.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub has_stop_step: bool,
-    /// Whether it has addresses without a lifetime.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub is_permanent: bool,
-}
-
-impl LocalService {
-    /// False for a file that was added with a mistake: the node runs as it did without that.
-    pub fn counts(&self) -> bool {
-        self.digest.is_some() || self.obstacle.is_some()
-    }
-}
-
-/// Why a node without a valid definition cannot run the service.
-pub const HAS_MISTAKE: &str = "its file has a mistake";
-
-/// The state of a service.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "kebab-case")]
-pub enum ServiceState {
-    /// Its steps are being started, or its checks have not passed yet.
-    Starting,
-    /// It has its addresses, its steps are started, and its checks pass.
-    Running,
-    /// It does not work on the master.
-    Failed,
-    /// Its steps are being stopped.
-    Stopping,
-    /// `quorate service stop` has stopped it.
-    Stopped,
-    /// Its `backup` steps run on this node.
-    Backup,
-    /// Nothing of it runs.
-    #[default]
-    #[serde(other)]
-    Idle,
-}
-
-impl ServiceState {
-    pub fn word(self) -> &'static str {
-        match self {
-            Self::Starting => "starting",
-            Self::Running => "running",
-            Self::Failed => "failed",
-            Self::Stopping => "stopping",
-            Self::Stopped => "stopped",
-            Self::Backup => "backup",
-            Self::Idle => "idle",
-        }
-    }
 }
 
 /// What one node has reported to the master.

@@ -9,75 +9,34 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crossbeam_channel::{Receiver, Sender, bounded};
-use serde::{Deserialize, Serialize};
 
-use crate::daemon::runner::addresses::RecordedAddress;
 use crate::daemon::runner::examination::{self, InForce};
-use crate::daemon::runner::step::AppliedStep;
+use crate::daemon::runner::record_file::{Applied, RecordFile};
 use crate::daemon::runner::unit;
 use crate::daemon::storage::config_files;
 use crate::settings::service::{self, NAME_RULE, SERVICES_MAX, Service, Step};
-use crate::system::clock;
 use crate::system::interfaces::Interfaces;
 use crate::system::poll::Waker;
 use crate::system::thread::spawn;
 use crate::system::{atomic_file, trusted_path};
 
-/// The record, in the runner's directory. It exists only while it lists anything.
-pub const RECORD_FILE: &str = "applied.json";
 /// Set by the shipped systemd unit of the runner, to its name.
 const UNIT_VARIABLE: &str = "QUORATE_RUNNER_UNIT";
-
-/// What may have been applied to this machine. Entries are written before they are applied.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
-pub(super) struct Applied {
-    /// Addresses do not survive a reboot; what a step has done may.
-    pub(super) boot: String,
-    pub(super) addresses: Vec<RecordedAddress>,
-    pub(super) steps: Vec<AppliedStep>,
-}
-
-impl Applied {
-    pub(super) fn read(directory: &Path) -> io::Result<Self> {
-        let mut applied: Self = match fs::read(directory.join(RECORD_FILE)) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Self::default(),
-            bytes => serde_json::from_slice(&bytes?)?,
-        };
-        if std::mem::replace(&mut applied.boot, boot()) != applied.boot {
-            applied.addresses.clear();
-        }
-        Ok(applied)
-    }
-
-    fn write(&self, directory: &Path) -> io::Result<()> {
-        let path = directory.join(RECORD_FILE);
-        if !self.addresses.is_empty() || !self.steps.is_empty() {
-            return atomic_file::replace(&path, &serde_json::to_vec(self)?, atomic_file::SECRET);
-        }
-        fs::remove_file(path)
-            .or_else(|it| if it.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(it) })
-    }
-}
-
-pub(super) fn boot() -> String {
-    clock::boot_id().unwrap_or_default()
-}
 
 /// Each service by name, or what is wrong with its file.
 pub(super) type Definitions = BTreeMap<String, Result<Service, String>>;
 
 #[derive(Debug)]
 pub(super) enum FileJob {
-    /// With the number of the request. At the first one, nothing is in force.
-    Load(u64, Option<InForce>),
+    /// At the first one, nothing is in force.
+    Load(Option<InForce>),
     Store(Applied),
 }
 
 #[derive(Debug)]
 pub(super) enum FileResult {
-    Loaded { request: u64, definitions: Result<Definitions, String>, gateways: Vec<IpAddr> },
-    Stored(Applied, io::Result<()>),
+    Loaded { definitions: Result<Definitions, String>, gateways: Vec<IpAddr> },
+    Stored(Applied, Result<(), String>),
 }
 
 /// Where the files are.
@@ -93,39 +52,38 @@ pub(super) struct FilePlaces {
 pub(super) struct FileThread {
     jobs: Sender<FileJob>,
     results: Receiver<FileResult>,
-    pub(super) is_busy: bool,
 }
 
 impl FileThread {
     pub(super) fn start(places: FilePlaces, waker: Arc<Waker>) -> io::Result<Self> {
         let ((jobs, queue), (done, results)) = (bounded(1), bounded(1));
         spawn("files", move || {
+            let mut record = RecordFile::new(places.state.clone());
             for job in queue {
-                if done.send(perform(job, &places)).is_ok() {
+                if done.send(perform(job, &places, &mut record)).is_ok() {
                     waker.wake();
                 }
             }
         })?;
-        Ok(Self { jobs, results, is_busy: false })
+        Ok(Self { jobs, results })
     }
 
-    pub(super) fn submit(&mut self, job: FileJob) {
-        self.is_busy = true;
+    pub(super) fn submit(&self, job: FileJob) {
         self.jobs.try_send(job).expect("the thread is idle, and never ends");
     }
 
-    pub(super) fn result(&mut self) -> Option<FileResult> {
-        self.results.try_recv().ok().inspect(|_| self.is_busy = false)
+    pub(super) fn result(&self) -> Option<FileResult> {
+        self.results.try_recv().ok()
     }
 }
 
-fn perform(job: FileJob, places: &FilePlaces) -> FileResult {
+fn perform(job: FileJob, places: &FilePlaces, record: &mut RecordFile) -> FileResult {
     match job {
         FileJob::Store(applied) => {
-            let outcome = applied.write(&places.state);
+            let outcome = record.write(&applied);
             FileResult::Stored(applied, outcome)
         }
-        FileJob::Load(request, in_force) => {
+        FileJob::Load(in_force) => {
             let mut definitions = load(&places.services, places.node_has_position);
             if let (Ok(definitions), Some(in_force)) = (&mut definitions, &in_force) {
                 examination::hold_back(definitions, in_force, &places.services);
@@ -135,7 +93,7 @@ fn perform(job: FileJob, places: &FilePlaces) -> FileResult {
             {
                 log::warn!("at shutdown, units may stop before their turn: {why}");
             }
-            FileResult::Loaded { request, definitions, gateways: gateways() }
+            FileResult::Loaded { definitions, gateways: gateways() }
         }
     }
 }

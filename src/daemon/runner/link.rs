@@ -1,4 +1,4 @@
-//! The runner's two connections to the daemon, and the lease as they report it. See
+//! The runner's two connections to the daemon. See
 //! [`crate::wire::services`] and [`crate::wire::run_session`].
 
 use std::io;
@@ -10,65 +10,29 @@ use log::Level;
 use serde::Serialize;
 
 use crate::daemon::events::logger::repeated;
-use crate::daemon::runner::step::Limits;
 use crate::protocol::types::Moment;
+use crate::runner::effects::{DaemonOrder, Input};
+use crate::runner::lease::Limits;
 use crate::supervisor::handle::is_by_our_clocks;
 use crate::system::clock;
 use crate::wire::control::{Request, Response};
 use crate::wire::control_frame::{self, ControlFrameError};
 use crate::wire::json::milliseconds;
 use crate::wire::run_session::{KeptRun, RunWhile, SpanReport};
-use crate::wire::services::{RunnerMessage, RunnerOrder, RunnerReport, ServiceRequest};
+use crate::wire::services::{RunnerMessage, RunnerOrder, ServiceRequest};
 
 /// A frame that has begun must be complete within this time. The runner does nothing meanwhile.
 const FRAME_WITHIN: Duration = Duration::from_millis(100);
 const RETRY_MIN: Duration = Duration::from_millis(10);
 const RETRY_MAX: Duration = Duration::from_millis(250);
 
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Lease {
-    pub(super) term: u64,
-    pub(super) limits: Limits,
-    /// The latest kill deadline that it has ever had.
-    pub(super) latest_kill: Moment,
-    pub(super) is_ending: bool,
-    /// `timing.stop`.
-    stop_time: Duration,
-}
-
-impl Lease {
-    fn new(span: SpanReport) -> Self {
-        let limits = Limits { until: span.until.into(), kill: span.kill.into() };
-        let stop_time = limits.kill.waited_since(limits.until);
-        Self { term: span.term, limits, latest_kill: limits.kill, is_ending: false, stop_time }
-    }
-
-    fn extend(&mut self, span: SpanReport) {
-        let latest_kill = self.latest_kill.latest(span.kill.into());
-        if self.is_ending {
-            self.end_at(span.kill.into());
-        } else {
-            *self = Self::new(span);
-        }
-        self.latest_kill = latest_kill;
-    }
-
-    /// Steps stop in order for as long as `timing.stop` remains for stopping them by force. After
-    /// a fault that is no time at all.
-    fn end_at(&mut self, kill: Moment) {
-        (self.is_ending, self.limits) = (true, Limits { until: kill.before(self.stop_time), kill });
-    }
-}
-
 #[derive(Debug)]
 pub(super) struct DaemonLink {
     socket: PathBuf,
     pub(super) orders: Option<UnixStream>,
     pub(super) hold: Option<UnixStream>,
-    pub(super) lease: Option<Lease>,
-    reported: Option<RunnerReport>,
-    /// The time for a planned stop that the daemon knows of.
-    announced_grace: Option<Option<Duration>>,
+    /// Set from the loss of the connections until the state machine is told.
+    is_lost: bool,
     lost_at: Moment,
     pub(super) next_attempt: Option<Moment>,
 }
@@ -76,25 +40,14 @@ pub(super) struct DaemonLink {
 impl DaemonLink {
     pub(super) fn new(socket: PathBuf) -> Self {
         let now = clock::now();
-        let (orders, hold, lease, reported, announced_grace) = (None, None, None, None, None);
-        Self {
-            socket,
-            orders,
-            hold,
-            lease,
-            reported,
-            announced_grace,
-            lost_at: now,
-            next_attempt: Some(now),
-        }
+        let (orders, hold) = (None, None);
+        Self { socket, orders, hold, is_lost: false, lost_at: now, next_attempt: Some(now) }
     }
 
-    /// Connects if it is time. That waits until the last lease is over: the next daemon takes the
-    /// return of its client as proof of that (R80).
+    /// Connects if it is time. The caller waits until the last lease is over: the next daemon takes
+    /// the return of its client as proof of that (R80).
     pub(super) fn connect(&mut self, now: Moment) {
-        if self.lease.is_some()
-            || self.next_attempt.take_if(|at| now.may_have_reached(*at)).is_none()
-        {
+        if self.next_attempt.take_if(|at| now.may_have_reached(*at)).is_none() {
             return;
         }
         match self.open(&Request::Service { request: ServiceRequest::Attach }) {
@@ -109,13 +62,27 @@ impl DaemonLink {
         }
     }
 
-    /// Asks for the lease from now on.
-    pub(super) fn begin_to_hold(&mut self) {
-        if self.orders.is_some() && self.hold.is_none() {
-            match self.open(&Request::Hold { gathers: true, role: RunWhile::Master }) {
-                Ok(stream) => self.hold = Some(stream),
-                Err(error) => self.disconnect(&error),
+    /// Whether the connections were lost since the last call.
+    pub(super) fn take_loss(&mut self) -> bool {
+        std::mem::take(&mut self.is_lost)
+    }
+
+    pub(super) fn execute(&mut self, order: DaemonOrder) {
+        match order {
+            DaemonOrder::EndLease { term } => self.send_on_hold(&Request::Gone { term }),
+            DaemonOrder::Hold if self.orders.is_none() => {}
+            DaemonOrder::Hold => {
+                match self.open(&Request::Hold { gathers: true, role: RunWhile::Master }) {
+                    Ok(stream) => self.hold = Some(stream),
+                    Err(error) => self.disconnect(&error),
+                }
             }
+            DaemonOrder::AnnounceGrace(grace) => {
+                let grace_ms = grace.map(milliseconds);
+                let kept = KeptRun { grace_ms, is_service_runner: true, ..KeptRun::default() };
+                self.send_on_hold(&Request::Kept(kept));
+            }
+            DaemonOrder::Report(report) => self.send(&RunnerMessage::Report(report)),
         }
     }
 
@@ -138,57 +105,27 @@ impl DaemonLink {
         None
     }
 
-    pub(super) fn receive_lease(&mut self) {
-        let Some(stream) = &mut self.hold else { return };
-        match (control_frame::read(stream), &mut self.lease) {
-            (Ok(Response::Granted(grant)), _) if !is_by_our_clocks(&grant) => {
+    /// Reads one message about the lease.
+    pub(super) fn receive_lease(&mut self) -> Option<Input> {
+        let limits = |span: SpanReport| Limits { until: span.until.into(), kill: span.kill.into() };
+        match control_frame::read(self.hold.as_mut()?) {
+            Ok(Response::Granted(grant)) if !is_by_our_clocks(&grant) => {
                 self.disconnect(&"it has other clocks than the service runner (a time namespace?)");
             }
-            (Ok(Response::Granted(grant)), lease) => *lease = Some(Lease::new(grant.span)),
-            (Ok(Response::Extended(span)), Some(lease)) if lease.term == span.term => {
-                lease.extend(span)
+            Ok(Response::Granted(grant)) => {
+                return Some(Input::Granted { term: grant.span.term, limits: limits(grant.span) });
             }
-            (Ok(Response::Stop { term, kill }), Some(lease)) if lease.term == term => {
-                lease.end_at(lease.limits.kill.earliest(kill.into()));
+            Ok(Response::Extended(span)) => {
+                return Some(Input::Extended { term: span.term, limits: limits(span) });
             }
-            // Nothing was started in that term.
-            (Ok(Response::Stop { term, .. }), _) => self.send_on_hold(&Request::Gone { term }),
-            (Ok(Response::Error(refusal)), _) => self.disconnect(&refusal.message),
-            (Ok(_), _) => {}
-            (Err(error), _) => self.disconnect(&error),
+            Ok(Response::Stop { term, kill }) => {
+                return Some(Input::Stop { term, kill: kill.into() });
+            }
+            Ok(Response::Error(refusal)) => self.disconnect(&refusal.message),
+            Ok(_) => {}
+            Err(error) => self.disconnect(&error),
         }
-    }
-
-    /// Tells the daemon how long a planned stop may take; none if no service has steps.
-    pub(super) fn announce_grace(&mut self, grace: Option<Duration>) {
-        if self.hold.is_some() && self.announced_grace.replace(grace) != Some(grace) {
-            let kept = KeptRun {
-                restarted: None,
-                grace_ms: grace.map(milliseconds),
-                is_service_runner: true,
-            };
-            self.send_on_hold(&Request::Kept(kept));
-        }
-    }
-
-    /// Has the daemon look at the runner's processes soon, as it does whenever the time is
-    /// announced.
-    pub(super) fn note_new_supervisor(&mut self) {
-        self.announced_grace = None;
-    }
-
-    /// Confirms that nothing of the lease is left.
-    pub(super) fn end_lease(&mut self) {
-        if let Some(Lease { term, .. }) = self.lease.take() {
-            self.send_on_hold(&Request::Gone { term });
-        }
-    }
-
-    pub(super) fn report(&mut self, report: RunnerReport) {
-        if self.orders.is_some() && self.reported.as_ref() != Some(&report) {
-            self.reported = Some(report.clone());
-            self.send(&RunnerMessage::Report(report));
-        }
+        None
     }
 
     pub(super) fn send(&mut self, message: &RunnerMessage) {
@@ -206,11 +143,7 @@ impl DaemonLink {
     fn disconnect(&mut self, why: &dyn std::fmt::Display) {
         repeated(Level::Warn, format!("the service runner has lost the daemon: {why}"));
         let now = clock::now();
-        (self.orders, self.hold, self.reported, self.announced_grace) = (None, None, None, None);
-        // Steps get their stop time, not the rest of the lease: the next daemon waits for them.
-        self.lease
-            .iter_mut()
-            .for_each(|it| it.end_at(it.limits.kill.earliest(now.after(it.stop_time))));
+        (self.orders, self.hold, self.is_lost) = (None, None, true);
         if now.waited_since(self.lost_at) > RETRY_MAX * 20 {
             self.lost_at = now;
         }

@@ -3,20 +3,20 @@
 //! holds the lease as `quorate run` does, and takes nothing from the daemon that it would execute.
 //!
 //! ```text
-//! daemon ◄── link ──► runner ──┬── addresses ── netlink
-//!                       │      ├── service ── sequence ── step ── supervisor ── helper ── program, init
-//!                     files    └── probes
+//! daemon ◄── link ──► runner ── host ──┬── addresses ── netlink
+//!                     │    │           ├── step ── supervisor ── helper ── program, init
+//!          state machine   files       └── probes
 //! ```
 //!
-//! One thread does everything that has a deadline. Each round reads what has happened, brings every
-//! service one step closer to what is wanted, and then records and reports the result.
+//! [`crate::runner`] makes every decision. One thread passes it what has happened, and executes
+//! what it returns.
 
 mod link;
 pub mod files;
+pub mod record_file;
 mod examination;
-mod service;
+mod host;
 mod addresses;
-mod sequence;
 mod step;
 mod probes;
 pub mod helper;
@@ -41,17 +41,18 @@ use rustix::fs::{FlockOperation, flock};
 use rustix::process::{Pid, getppid, setpgid};
 use signal_hook::consts::{SIGCHLD, SIGHUP, SIGINT, SIGTERM};
 
-use crate::compact::collect::CollectTree;
 use crate::daemon::events::logger::{self, repeated};
 use crate::daemon::monitor::probe::ProbeContext;
 use crate::daemon::storage::config_files;
 use crate::protocol::types::Moment;
+use crate::runner::effects::{Effects, FileOrder, Input, Observations, ServiceFiles};
+use crate::runner::machine::{Duty, EnvironmentOf, Machine};
+use crate::runner::record::{Environment, FoundRecord};
 use crate::settings::node::{self, LogFormat, NodeSettings};
 use crate::settings::paths::Paths;
 use crate::settings::service::{self as service_file, ServicePosition};
 use crate::supervisor::child_limits::{self, ChildLimits};
 use crate::supervisor::exec;
-use crate::supervisor::process_tree::ProcessTree;
 use crate::supervisor::resume_timer::ResumeTimer;
 use crate::supervisor::signals::SignalFlags;
 use crate::system::poll::Waker;
@@ -59,23 +60,17 @@ use crate::system::thread::spawn;
 use crate::system::timer::{BootTimer, ring_at};
 use crate::system::{clock, trusted_path};
 use crate::wire::environment;
-use crate::wire::run_session::RunWhile;
-use crate::wire::services::{
-    RunnerMessage, RunnerOrder, RunnerPhase, RunnerReport, RunnerUndo, Situation,
-};
-use addresses::{Addresses, Lifetime};
+use crate::wire::services::{RunnerMessage, RunnerOrder, Situation};
+use addresses::Lifetime;
 use examination::InForce;
-use files::{Applied, Definitions, FileJob, FilePlaces, FileResult, FileThread};
+use files::{Definitions, FileJob, FilePlaces, FileResult, FileThread};
+use host::Host;
 use link::DaemonLink;
 use probes::{ProbeHost, Prober, Sample};
-use service::{Duty, Round, ServiceRun};
-use step::{StepHost, StepRun};
+use record_file::Applied;
 
 /// The name of this process on the command line.
 pub const NAME: &str = "service-runner";
-/// What a planned stop may take beyond `stop` of the services: the stop by force.
-const GRACE_EXTRA: Duration = Duration::from_secs(5);
-const STORE_AGAIN: Duration = Duration::from_secs(1);
 const FLUSH_WITHIN: Duration = Duration::from_millis(200);
 
 /// Who has started the runner.
@@ -125,7 +120,7 @@ fn lock(directory: &Path) -> Result<File, String> {
 }
 
 /// The environment of all programs of services.
-fn base_environment(node: &str, cluster: &str, socket: &Path) -> Vec<(String, String)> {
+fn base_environment(node: &str, cluster: &str, socket: &Path) -> Environment {
     let socket = std::path::absolute(socket).unwrap_or_else(|_| socket.to_owned());
     let own = [
         (environment::NODE, node.to_owned()),
@@ -134,6 +129,33 @@ fn base_environment(node: &str, cluster: &str, socket: &Path) -> Vec<(String, St
         (environment::VERSION, env!("CARGO_PKG_VERSION").to_owned()),
     ];
     environment::plain().into_iter().chain(own).map(|(name, value)| (name.into(), value)).collect()
+}
+
+/// Adds what only steps get.
+fn step_environment(socket: &Path) -> Box<EnvironmentOf> {
+    let socket = socket.to_owned();
+    Box::new(move |situation: &Situation, service: &str, Duty { term, master, .. }| {
+        let address = situation.members.get(master).cloned().unwrap_or_default();
+        let own = [
+            (environment::SERVICE, service.to_owned()),
+            (environment::CLUSTER_ID, situation.cluster_id.clone()),
+            (environment::TERM, term.to_string()),
+            (environment::MASTER, master.to_owned()),
+            (environment::MASTER_ADDRESS, address),
+        ];
+        let mut all = base_environment(&situation.node, &situation.cluster, &socket);
+        all.extend(own.map(|(name, value)| (name.to_owned(), value)));
+        all
+    })
+}
+
+fn wall_ms() -> u64 {
+    clock::read().wall_ns / 1_000_000
+}
+
+fn log_messages(effects: &Effects) {
+    effects.warnings.iter().for_each(|message| log::warn!("{message}"));
+    effects.errors.iter().for_each(|message| repeated(Level::Error, message.clone()));
 }
 
 /// Whether the file of this program has been replaced (proc_pid_exe(5)).
@@ -155,30 +177,22 @@ fn reserved(members: &BTreeMap<String, String>, gateways: &[IpAddr]) -> Vec<(IpA
 }
 
 struct Runner {
+    machine: Machine,
+    host: Host,
+    link: DaemonLink,
+    files: FileThread,
+    /// What is surely in the record on disk, apart from the steps.
+    recorded: Applied,
     socket: std::path::PathBuf,
     /// The daemon, if that has started this process.
     parent: Option<Pid>,
+    /// Whether the present daemon has sent a situation.
+    has_situation: bool,
     signals: SignalFlags,
     alarm: BootTimer,
     resume: ResumeTimer,
-    link: DaemonLink,
-    situation: Situation,
-    has_situation: bool,
-    files: FileThread,
-    /// Whether the files have to be read, and the last request that has had its effect.
-    must_load: bool,
-    loaded: Option<u64>,
-    new_definitions: Option<Definitions>,
-    recorded: Applied,
-    has_lost_record: bool,
-    /// Why the record could not be written, and when that is tried again.
-    store_failure: Option<(String, Moment)>,
     gateways: Vec<IpAddr>,
-    addresses: Addresses,
-    services: BTreeMap<String, ServiceRun>,
     position: Option<(String, ServicePosition, Prober<Option<Sample>>)>,
-    steps: StepHost,
-    probes: ProbeHost,
 }
 
 impl Runner {
@@ -189,394 +203,271 @@ impl Runner {
         }
         let (directory, waker) =
             (std::path::absolute(&paths.state_dir.path)?, Arc::new(Waker::new()?));
-        let found = Applied::read(&directory).inspect_err(|error| {
-            log::error!(
-                "cannot read what an earlier service runner has applied: {error}; \
-                stopping all steps"
-            );
-        });
-        let has_lost_record = found.is_err();
-        let recorded =
-            found.unwrap_or_else(|_| Applied { boot: files::boot(), ..Applied::default() });
-        let mut addresses = Addresses::open()?;
-        addresses.remove_recorded(&recorded.addresses)?;
-        let mut services = BTreeMap::new();
-        for step in &recorded.steps {
-            let name = &step.context.service;
-            services
-                .entry(name.clone())
-                .or_insert_with(|| ServiceRun::new(name))
-                .remains
-                .add([step.clone()]);
-        }
+        let (found, recorded) = match Applied::read(&directory) {
+            Ok(Some(applied)) => (FoundRecord::Intact(applied.steps.clone()), applied),
+            Ok(None) => (FoundRecord::Missing, Applied::empty()),
+            Err(error) => {
+                log::error!(
+                    "cannot read what an earlier service runner has applied: {error}; \
+                    stopping all steps"
+                );
+                (FoundRecord::Damaged, Applied::empty())
+            }
+        };
         let places = FilePlaces {
             services: std::path::absolute(service_file::directory(&paths.config.path))?,
             state: directory.clone(),
             node_has_position: settings.position.is_some(),
         };
         let context = Arc::new(ProbeContext::new(settings, ChildLimits::default()));
+        let probes = ProbeHost { context, waker: Arc::clone(&waker), environment: Vec::new() };
+        let mut host = Host::open(Some(directory), probes)?;
+        host.addresses.remove_recorded(&recorded.addresses)?;
         Ok(Self {
+            machine: Machine::new(found, step_environment(&paths.socket.path)),
+            host,
+            link: DaemonLink::new(paths.socket.path.clone()),
+            files: FileThread::start(places, waker)?,
+            recorded,
             socket: paths.socket.path.clone(),
             parent,
+            has_situation: false,
             signals,
             alarm: BootTimer::new()?,
             resume: ResumeTimer::new(),
-            link: DaemonLink::new(paths.socket.path.clone()),
-            situation: Situation::default(),
-            has_situation: false,
-            files: FileThread::start(places, Arc::clone(&waker))?,
-            must_load: false,
-            loaded: None,
-            new_definitions: None,
-            recorded,
-            has_lost_record,
-            store_failure: None,
             gateways: Vec::new(),
-            addresses,
-            services,
             position: None,
-            steps: StepHost {
-                directory: Some(directory),
-                orphans: ProcessTree::of_strangers()?,
-                is_terminating: false,
-            },
-            probes: ProbeHost { context, waker, environment: Vec::new() },
         })
     }
 
     fn run(mut self) -> Result<(), String> {
         loop {
-            while self.advance() {}
-            self.keep_position();
-            self.keep_files();
-            let undo = self.undo();
-            self.keep_link(undo);
-            let is_idle =
-                self.link.lease.is_none() && self.services.values().all(ServiceRun::is_idle);
-            if self.steps.is_terminating && is_idle && !self.files.is_busy {
-                let left = self.services.values().find_map(|it| it.remains.failure.as_ref());
-                return left.map_or(Ok(()), |why| Err(format!("a step is not stopped: {why}")));
+            self.settle();
+            if let Some(outcome) = self.machine.outcome() {
+                return outcome.map_err(|why| format!("a step is not stopped: {why}"));
             }
-            self.wait();
+            if self.machine.lease().is_none() {
+                self.link.connect(clock::now());
+            }
+            self.report_position();
+            if !self.note_disconnection() {
+                self.wait();
+            }
         }
     }
 
-    /// One round for all services. Returns whether another one is due at once.
-    fn advance(&mut self) -> bool {
-        let (now, lease, lifetime) = (clock::now(), self.link.lease, self.lifetime());
-        let situation = &self.situation;
-        let duty = match (lease, &situation.follows) {
-            _ if self.steps.is_terminating => None,
-            (Some(lease), _) if lease.is_ending || now.may_have_reached(lease.limits.until) => None,
-            (Some(lease), _) => {
-                Some(Duty { role: RunWhile::Master, term: lease.term, master: &situation.node })
+    /// Runs the state machine until it has nothing more to order.
+    fn settle(&mut self) {
+        let mut observed = self.observe();
+        loop {
+            self.note_disconnection();
+            let now = clock::now();
+            let effects = self.machine.advance(&observed, now, wall_ms());
+            let is_quiet = effects.is_empty();
+            self.execute(effects, now);
+            if std::mem::replace(&mut observed, self.observe()) == observed && is_quiet {
+                return;
             }
-            (None, Some((term, master))) if self.link.hold.is_some() => {
-                Some(Duty { role: RunWhile::Backup, term: *term, master })
+        }
+    }
+
+    fn observe(&self) -> Observations {
+        let is_record_outdated =
+            self.machine.has_loaded() && !self.recorded.covers(&self.applied());
+        Observations { is_record_outdated, ..self.host.observe() }
+    }
+
+    /// What the record has to contain, apart from the steps.
+    fn applied(&self) -> Applied {
+        let is_over = self.machine.is_leaving() && self.host.addresses.is_empty();
+        Applied {
+            boot: self.recorded.boot.clone(),
+            addresses: if is_over { Vec::new() } else { self.host.addresses.to_record() },
+            room: Some(record_file::room_for(self.host.services()))
+                .filter(|_| self.machine.has_loaded()),
+            ..Applied::default()
+        }
+    }
+
+    fn execute(&mut self, effects: Effects, now: Moment) {
+        log_messages(&effects);
+        self.host.steps.is_terminating = self.machine.is_leaving();
+        self.host.execute(effects.steps, effects.services, now);
+        self.host.addresses.advance(self.lifetime(), &self.recorded.addresses);
+        match effects.file {
+            Some(FileOrder::Load) => self.files.submit(FileJob::Load(self.in_force())),
+            Some(FileOrder::Store(steps)) => {
+                let applied = Applied { steps, ..self.applied() };
+                // What the new record lacks must not be added while that is being written.
+                self.recorded.addresses.retain(|it| applied.addresses.contains(it));
+                self.files.submit(FileJob::Store(applied));
             }
-            (None, _) => None,
-        };
-        let round = Round {
-            now,
-            duty,
-            lease: lease.map(|lease| lease.limits),
-            situation,
-            recorded: &self.recorded.steps,
-            has_lost_record: self.has_lost_record,
-            steps: &self.steps,
-            probes: &self.probes,
-        };
-        if let Some(definitions) = self.new_definitions.take() {
-            define(&mut self.services, definitions, &round);
-            self.has_lost_record = false;
+            None => {}
         }
-        self.services.values_mut().for_each(|it| it.stop_unwanted(&round, &mut self.addresses));
-        self.addresses.advance(lifetime, &self.recorded.addresses);
-        let mut has_started = false;
-        for service in self.services.values_mut() {
-            has_started |= service.start_wanted(&round, &self.addresses);
-        }
-        self.services.retain(|_, service| !service.is_gone());
-        if has_started && lease.is_some() {
-            self.link.note_new_supervisor();
-        }
-        has_started
+        effects.daemon.into_iter().for_each(|order| self.link.execute(order));
     }
 
     fn lifetime(&self) -> Lifetime {
-        let within = |(lease, tail): (link::Lease, u64)| {
-            Lifetime::Within(lease.latest_kill.after(Duration::from_millis(tail)))
-        };
-        self.link.lease.zip(self.situation.lease_tail_ms).map_or(Lifetime::Fixed, within)
+        match (self.machine.lease(), self.machine.situation().lease_tail_ms) {
+            (Some(lease), Some(tail)) => {
+                Lifetime::Within(lease.latest_kill.after(Duration::from_millis(tail)))
+            }
+            (None, _) | (_, None) => Lifetime::Fixed,
+        }
     }
 
-    fn keep_position(&mut self) {
-        let wanted = self
-            .services
-            .iter()
-            .find_map(|(name, it)| Some((name, it.definition.as_ref()?.position.as_ref()?)));
+    fn in_force(&self) -> Option<InForce> {
+        self.machine.has_loaded().then(|| InForce {
+            services: self.host.services().cloned().collect(),
+            members: self.machine.situation().members.clone(),
+            is_master: self.machine.lease().is_some(),
+        })
+    }
+
+    /// Tells the state machine that the daemon is gone. Returns whether that was news.
+    fn note_disconnection(&mut self) -> bool {
+        let is_lost = self.link.take_loss();
+        let had_situation = is_lost && std::mem::take(&mut self.has_situation);
+        let is_orphan = |parent| had_situation || getppid() != Some(parent);
+        let must_exit = self.link.orders.is_none()
+            && !self.machine.is_leaving()
+            && self.parent.is_some_and(is_orphan);
+        if is_lost {
+            self.handle(Input::Disconnected);
+        }
+        if must_exit {
+            self.handle(Input::Exit);
+        }
+        if self.link.orders.is_none() && self.machine.is_leaving() {
+            self.link.next_attempt = None;
+        }
+        is_lost || must_exit
+    }
+
+    fn report_position(&mut self) {
+        let wanted = self.host.services().find_map(|it| Some((&it.name, it.position.as_ref()?)));
         if self.position.as_ref().map(|(name, position, _)| (name, position)) != wanted {
             let start = |(name, it): (&String, &ServicePosition)| {
-                (name.clone(), it.clone(), Prober::position(name, it, &self.probes))
+                (name.clone(), it.clone(), Prober::position(name, it, &self.host.probes))
             };
             self.position = wanted.map(start);
         }
-    }
-
-    fn keep_files(&mut self) {
-        let is_paused =
-            self.store_failure.as_ref().is_some_and(|it| !clock::now().may_have_reached(it.1));
-        if self.files.is_busy {
-            return;
-        }
-        let steps = self.services.values().flat_map(ServiceRun::to_record);
-        let is_over = self.steps.is_terminating && self.addresses.is_empty();
-        let addresses = if is_over { Vec::new() } else { self.addresses.to_record() };
-        if addresses == self.recorded.addresses && steps.clone().eq(&self.recorded.steps) {
-            self.store_failure = None;
-        } else if !is_paused {
-            let applied = Applied {
-                boot: self.recorded.boot.clone(),
-                addresses,
-                steps: steps.cloned().collect(),
-            };
-            // What the new record lacks must not be applied while that is being written.
-            self.recorded.addresses.retain(|it| applied.addresses.contains(it));
-            self.recorded.steps.retain(|it| applied.steps.contains(it));
-            return self.files.submit(FileJob::Store(applied));
-        }
-        if std::mem::take(&mut self.must_load) {
-            let in_force = self.loaded.map(|_| InForce {
-                services: self.services.values().filter_map(|it| it.definition.clone()).collect(),
-                members: self.situation.members.clone(),
-                is_master: self.link.lease.is_some(),
-            });
-            self.files.submit(FileJob::Load(self.situation.reloads, in_force));
-        }
-    }
-
-    fn undo(&self) -> RunnerUndo {
-        let term_of = |service: &ServiceRun| {
-            service
-                .to_record()
-                .find(|it| it.context.role == RunWhile::Master)
-                .map(|it| it.context.term)
-        };
-        let failed =
-            self.services.values().filter(|it| it.remains.failure.is_some()).find_map(term_of);
-        let permanent =
-            self.addresses.has_permanent().then(|| self.link.lease.map_or(0, |it| it.term));
-        let pending = self.services.values().filter_map(term_of).max().or(permanent);
-        failed.map(RunnerUndo::Failed).or(pending.map(RunnerUndo::Pending)).unwrap_or_default()
-    }
-
-    /// Reports the state, and asks for the lease or gives it up once the daemon knows that state.
-    fn keep_link(&mut self, undo: RunnerUndo) {
-        let now = clock::now();
-        if self.link.orders.is_none() {
-            self.steps.is_terminating |=
-                self.parent.is_some_and(|it| self.has_situation || getppid() != Some(it));
-            self.has_situation = false;
-            if self.steps.is_terminating {
-                self.link.next_attempt = None;
-            }
-        }
-        let is_noted = !self.has_situation || self.situation.undo == undo;
-        if self.link.lease.is_some_and(|lease| {
-            self.may_end(lease, now) && (is_noted || now.may_have_reached(lease.limits.kill))
-        }) {
-            self.link.end_lease();
-        }
-        self.link.connect(now);
-        let is_settled = self.has_situation
-            && self.loaded.is_some()
-            && self.services.values().all(|it| it.remains.is_idle() && it.knows_health());
-        if is_settled && is_noted && !self.files.is_busy && !self.steps.is_terminating {
-            self.link.begin_to_hold();
-        }
-        self.link.announce_grace(self.grace());
-        let report = self.report(undo);
-        self.link.report(report);
         if let Some((began, value)) = self.position.as_ref().and_then(|it| it.2.take()) {
             self.link.send(&RunnerMessage::Position { began: began.into(), value });
-        }
-    }
-
-    fn may_end(&self, lease: link::Lease, now: Moment) -> bool {
-        let is_lost = now.may_have_reached(lease.limits.until);
-        let is_done =
-            |it: &ServiceRun| it.master_sequence().is_none() && (is_lost || it.remains.is_idle());
-        (lease.is_ending || self.steps.is_terminating)
-            && self.addresses.is_empty()
-            && self.services.values().all(is_done)
-    }
-
-    /// How long a planned stop of all services may take.
-    fn grace(&self) -> Option<Duration> {
-        let of = |service: &ServiceRun| {
-            let running = service.master_sequence().filter(|it| !it.runs().is_empty());
-            let running = running.map(|it| Duration::from_millis(it.context.stop_ms));
-            running
-                .max(service.definition.as_ref().filter(|it| !it.run.is_empty()).map(|it| it.stop))
-        };
-        self.services.values().filter_map(of).max().map(|stop| stop + GRACE_EXTRA)
-    }
-
-    fn report(&mut self, undo: RunnerUndo) -> RunnerReport {
-        let obstacle = if self.steps.is_terminating {
-            Some("the service runner is stopping".to_owned())
-        } else if self.link.hold.is_none() {
-            Some("the service runner is starting".to_owned())
-        } else if self.link.lease.is_none()
-            && undo != RunnerUndo::Done
-            && undo != RunnerUndo::Pending(0)
-        {
-            Some("a step of the last mastership is not stopped yet".to_owned())
-        } else {
-            self.store_failure.as_ref().map(|it| it.0.clone())
-        };
-        let services =
-            self.services.iter_mut().map(|(name, it)| (name.clone(), it.report(&self.addresses)));
-        let position = self.position.as_ref().map(|it| it.0.clone());
-        let phase = match (self.steps.is_terminating, &self.link.hold) {
-            (true, _) => RunnerPhase::Leaving,
-            (false, None) => RunnerPhase::Starting,
-            (false, Some(_)) => RunnerPhase::Ready,
-        };
-        RunnerReport {
-            phase,
-            services: services.collect_tree(),
-            obstacle,
-            undo,
-            position,
-            reloads: self.loaded,
         }
     }
 
     /// Waits for the next event or deadline, and reads what has arrived.
     fn wait(&mut self) {
         let now = clock::now();
-        let limits = self.link.lease.map(|lease| lease.limits);
-        let deadline = limits
-            .and_then(|it| [it.until, it.kill].into_iter().find(|at| !now.may_have_reached(*at)));
-        let attempt = self.link.next_attempt.filter(|_| limits.is_none());
-        let store =
-            self.store_failure.as_ref().map(|it| it.1).filter(|at| !now.may_have_reached(*at));
-        let own = [deadline, attempt, store, self.addresses.next_wake(now, self.lifetime())];
-        let wakes = self.services.values().map(|service| service.next_wake(now)).chain(own);
-        self.alarm.arm(wakes.flatten().reduce(Moment::earliest).map(|wake| ring_at(now, wake)));
-        if let Some(deadline) = deadline {
+        let wakes = [
+            self.machine.next_wake(now),
+            self.link.next_attempt.filter(|_| self.machine.lease().is_none()),
+            self.host.next_wake(),
+            self.host.addresses.next_wake(now, self.lifetime()),
+        ];
+        let wake = wakes.into_iter().flatten().reduce(Moment::earliest);
+        self.alarm.arm(wake.map(|wake| ring_at(now, wake)));
+        if let Some(deadline) = self.machine.lease_deadline(now) {
             self.resume.arm(ring_at(now, deadline));
         }
         let streams = [&self.link.hold, &self.link.orders]
             .map(|it| it.as_ref().map_or(self.alarm.as_fd(), AsFd::as_fd));
         let own = [
             self.signals.as_fd(),
-            self.probes.waker.as_fd(),
-            self.addresses.as_fd(),
+            self.host.probes.waker.as_fd(),
+            self.host.addresses.as_fd(),
             self.alarm.as_fd(),
         ];
-        let supervisors =
-            self.services.values().flat_map(ServiceRun::runs).filter_map(StepRun::channel);
-        let all = streams.into_iter().chain(own).chain(supervisors);
+        let all = streams.into_iter().chain(own).chain(self.host.channels());
         let mut all: Vec<_> = all.map(|fd| PollFd::from_borrowed_fd(fd, PollFlags::IN)).collect();
         // A failure, mostly EINTR, only means that the next round is early.
         let _ = poll(&mut all, None);
         let [lease, orders, signals, waker, network] =
             [0, 1, 2, 3, 4].map(|at| !all[at].revents().is_empty());
         if orders && let Some(order) = self.link.receive_order() {
-            self.obey(order);
+            self.handle_order(order);
         }
-        if lease {
-            self.link.receive_lease();
+        if lease && let Some(input) = self.link.receive_lease() {
+            self.handle(input);
         }
         if signals {
             self.read_signals();
         }
         if waker {
-            self.probes.waker.clear_wakeups();
+            self.host.probes.waker.clear_wakeups();
             self.files.result().into_iter().for_each(|result| self.take_result(result));
         }
         if network {
-            self.addresses.read_events();
+            self.host.addresses.read_events();
         }
     }
 
-    fn obey(&mut self, order: RunnerOrder) {
+    fn handle(&mut self, input: Input) {
+        self.machine.handle(input, clock::now());
+    }
+
+    fn handle_order(&mut self, order: RunnerOrder) {
         match order {
             RunnerOrder::Situation(new) => {
                 let is_first = !std::mem::replace(&mut self.has_situation, true);
-                // After an upgrade, the init starts the new runner beside the new daemon.
-                self.steps.is_terminating |= is_first && self.parent.is_none() && is_replaced();
-                self.must_load |= is_first || new.reloads != self.situation.reloads;
-                self.probes.environment = base_environment(&new.node, &new.cluster, &self.socket);
-                self.addresses.set_reserved(reserved(&new.members, &self.gateways));
-                self.situation = new;
+                self.host.probes.environment =
+                    base_environment(&new.node, &new.cluster, &self.socket);
+                self.host.addresses.set_reserved(reserved(&new.members, &self.gateways));
+                self.handle(Input::Situation(new));
                 self.position.iter().filter(|_| is_first).for_each(|it| it.2.request());
+                // After an upgrade, the init starts the new runner beside the new daemon.
+                if is_first && self.parent.is_none() && is_replaced() {
+                    self.handle(Input::Exit);
+                }
             }
             RunnerOrder::Sample => self.position.iter().for_each(|it| it.2.request()),
-            RunnerOrder::Restart(name) => {
-                self.services.get_mut(&name).into_iter().for_each(|it| it.restart(clock::now()))
-            }
+            RunnerOrder::Restart(name) => self.handle(Input::Restart(name)),
         }
     }
 
     fn read_signals(&mut self) {
         for signal in self.signals.take() {
             match signal {
-                SIGHUP => self.must_load |= self.has_situation,
-                SIGINT | SIGTERM => self.steps.is_terminating = true,
+                SIGHUP => self.handle(Input::Reload),
+                SIGINT | SIGTERM => self.handle(Input::Exit),
                 // A probe may have left a daemon behind.
-                _ => drop(self.steps.orphans.clear()),
+                _ => drop(self.host.steps.orphans.clear()),
             }
         }
     }
 
     fn take_result(&mut self, result: FileResult) {
         match result {
-            FileResult::Stored(applied, Ok(())) => {
-                (self.recorded, self.store_failure) = (applied, None)
-            }
-            FileResult::Stored(_, Err(error)) => {
-                let why = format!(
-                    "cannot write {} in the service runner's directory: {error}",
-                    files::RECORD_FILE
-                );
-                repeated(Level::Error, format!("{why}; nothing new is started"));
-                self.store_failure = Some((why, clock::now().after(STORE_AGAIN)));
-            }
-            FileResult::Loaded { request, definitions, gateways } => {
-                self.addresses.set_reserved(reserved(&self.situation.members, &gateways));
-                let is_reload = self.loaded.replace(request).is_some();
-                self.gateways = gateways;
-                let definitions = definitions.unwrap_or_else(|why| {
-                    log::error!("{why}; the services stay as they are");
-                    self.services.keys().map(|name| (name.clone(), Err(why.clone()))).collect_tree()
-                });
-                for name in definitions.keys() {
-                    self.services.entry(name.clone()).or_insert_with(|| {
-                        if is_reload { ServiceRun::added(name) } else { ServiceRun::new(name) }
-                    });
+            FileResult::Stored(applied, outcome) => {
+                if outcome.is_ok() {
+                    self.recorded = applied;
                 }
-                self.new_definitions = Some(definitions);
+                self.handle(Input::Stored(outcome));
+            }
+            FileResult::Loaded { definitions, gateways } => {
+                let members = &self.machine.situation().members;
+                self.host.addresses.set_reserved(reserved(members, &gateways));
+                self.gateways = gateways;
+                let definitions = definitions.map(|it| self.define(it));
+                self.handle(Input::Loaded(definitions));
             }
         }
     }
-}
 
-/// A file with a mistake leaves its service as it is.
-fn define(
-    services: &mut BTreeMap<String, ServiceRun>,
-    mut definitions: Definitions,
-    round: &Round<'_>,
-) {
-    for (name, service) in services {
-        match definitions.remove(name).transpose() {
-            Ok(definition) => {
-                service.mistake = None;
-                service.define(definition.map(Arc::new), round);
-            }
-            Err(mistake) => service.mistake = Some(mistake),
+    /// Puts the valid files into force for probes and addresses, and returns what the state machine
+    /// has to know of each file.
+    fn define(&mut self, files: Definitions) -> ServiceFiles {
+        let known: Vec<_> = self.host.services().map(|it| it.name.clone()).collect();
+        for name in known.iter().filter(|name| !files.contains_key(*name)) {
+            self.host.define(name, None);
         }
+        let mut definitions = ServiceFiles::new();
+        for (name, file) in files {
+            definitions
+                .insert(name.clone(), file.as_ref().map(host::definition).map_err(Clone::clone));
+            file.into_iter().for_each(|service| self.host.define(&name, Some(service)));
+        }
+        definitions
     }
 }

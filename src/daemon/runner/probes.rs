@@ -14,6 +14,7 @@ use crate::daemon::runner::helper;
 use crate::daemon::runner::unit::{Init, Unit};
 use crate::monitor::observation::ProbeOutcome;
 use crate::protocol::types::Moment;
+use crate::runner::effects::Verdict;
 use crate::settings::duration;
 use crate::settings::service::{ServicePosition, ServiceProbe, ServiceTest};
 use crate::supervisor::child_limits::{self, ChildLimits};
@@ -26,14 +27,7 @@ use crate::wire::environment;
 /// The longest interval of a check that has not passed yet.
 const STARTING_INTERVAL: Duration = Duration::from_millis(250);
 /// How often a follower asks its init about the units of the master.
-const STRAYS_INTERVAL: Duration = Duration::from_secs(10);
-
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum Verdict {
-    Unknown,
-    Passes,
-    Fails(String),
-}
+const UNITS_INTERVAL: Duration = Duration::from_secs(2);
 
 /// When a run of the position command began, and its result.
 pub(super) type Sample = (Moment, Result<u64, String>);
@@ -68,25 +62,6 @@ impl Prober<Verdict> {
         Self::judge(Runs::new(service, "check", host), probe, Some(Deadline::after(grace)))
     }
 
-    /// Fails while one of these units runs.
-    pub(super) fn strays(units: Vec<String>, host: &ProbeHost) -> Self {
-        let waker = Arc::clone(&host.waker);
-        Self::start(Verdict::Passes, Verdict::Fails, move |verdict| {
-            let runs = |name: &&String| {
-                Init::running().is_some_and(|init| Unit { init, name }.verify().is_ok())
-            };
-            let new = units.iter().find(runs).map_or(Verdict::Passes, |name| {
-                Verdict::Fails(format!(
-                    "unit {name} runs although this node is not master: stop it"
-                ))
-            });
-            if std::mem::replace(&mut *lock(verdict), new.clone()) != new {
-                waker.wake();
-            }
-            STRAYS_INTERVAL
-        })
-    }
-
     fn judge(mut runs: Runs, probe: &ServiceProbe, grace: Option<Deadline>) -> Self {
         let probe = probe.clone();
         let mut tally = RiseFall::new(probe.rises, probe.fails);
@@ -115,15 +90,32 @@ impl Prober<Verdict> {
             probe.every
         })
     }
+}
 
-    pub(super) fn verdict(&self) -> Verdict {
-        lock(&self.result).clone()
+impl Prober<Vec<String>> {
+    /// Lists those of `units` that are not known to be stopped.
+    pub(super) fn running_units(units: Vec<String>, host: &ProbeHost) -> Self {
+        let waker = Arc::clone(&host.waker);
+        let unwatched = |why| {
+            log::error!("units that run on this node are not noticed: {why}");
+            Vec::new()
+        };
+        Self::start(Vec::new(), unwatched, move |running| {
+            let may_run = |name: &&String| {
+                Init::running().is_some_and(|init| Unit { init, name }.is_stopped() != Ok(true))
+            };
+            let new: Vec<_> = units.iter().filter(may_run).cloned().collect();
+            if std::mem::replace(&mut *lock(running), new.clone()) != new {
+                waker.wake();
+            }
+            UNITS_INTERVAL
+        })
     }
 }
 
 /// The verdict of several probes: the first failure, or else whether all are known.
 pub(super) fn verdict(probers: &[Prober<Verdict>]) -> Verdict {
-    probers.iter().map(Prober::verdict).fold(Verdict::Passes, |all, one| match (all, one) {
+    probers.iter().map(Prober::latest).fold(Verdict::Passes, |all, one| match (all, one) {
         (fails @ Verdict::Fails(_), _) | (_, fails @ Verdict::Fails(_)) => fails,
         (Verdict::Passes, other) => other,
         (Verdict::Unknown, _) => Verdict::Unknown,
@@ -157,7 +149,11 @@ impl Prober<Option<Sample>> {
     }
 }
 
-impl<T: Send + 'static> Prober<T> {
+impl<T: Clone + Send + 'static> Prober<T> {
+    pub(super) fn latest(&self) -> T {
+        lock(&self.result).clone()
+    }
+
     /// `run` returns the interval until its next call.
     fn start(
         first: T,

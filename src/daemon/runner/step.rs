@@ -12,16 +12,17 @@ use std::ffi::OsString;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::time::Duration;
 
 use rustix::process::{Pid, WaitOptions, waitpid};
-use serde::{Deserialize, Serialize};
 
 use crate::daemon::runner::helper;
 use crate::protocol::types::Moment;
+use crate::runner::definition::{Role, Step};
+use crate::runner::effects::{FailureCause, StepFailure, StepProgress};
+use crate::runner::lease::Limits;
+use crate::runner::record::AppliedStep;
 use crate::settings::duration;
-use crate::settings::service::Step;
 use crate::supervisor::channel::ChannelMessage;
 use crate::supervisor::child_limits::ChildLimits;
 use crate::supervisor::exec;
@@ -32,7 +33,7 @@ use crate::supervisor::kill_backoff::KillBackoff;
 use crate::supervisor::process_tree::{Left, ProcessTree};
 use crate::wire::environment;
 use crate::wire::json::milliseconds;
-use crate::wire::run_session::{RunWhile, SpanReport};
+use crate::wire::run_session::SpanReport;
 
 const CHECK_EVERY: Duration = Duration::from_secs(2);
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
@@ -41,33 +42,6 @@ const CHECK_FAILURES_MAX: u32 = 2;
 const OVERDUE: Duration = Duration::from_millis(15);
 /// How long an init may take to kill a unit that did not stop in time.
 const UNIT_KILL_TIME: Duration = Duration::from_secs(3);
-
-/// A step, and all that is needed to stop it without its service file.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub(super) struct AppliedStep {
-    pub(super) context: Arc<StepContext>,
-    /// Its place in the list.
-    pub(super) index: usize,
-    pub(super) step: Step,
-}
-
-/// What the steps of one list share.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub(super) struct StepContext {
-    pub(super) service: String,
-    pub(super) role: RunWhile,
-    pub(super) term: u64,
-    pub(super) environment: Vec<(String, String)>,
-    /// `stop` of the service.
-    pub(super) stop_ms: u64,
-}
-
-/// When a step has to be stopped by force, and when it is killed.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Limits {
-    pub(super) until: Moment,
-    pub(super) kill: Moment,
-}
 
 /// What all steps need from the runner.
 #[derive(Debug)]
@@ -111,7 +85,7 @@ enum Supervisor {
 
 #[derive(Debug)]
 pub(super) struct StepRun {
-    pub(super) applied: AppliedStep,
+    applied: AppliedStep,
     supervisor: Supervisor,
     /// The supervisor's process, until it is reaped.
     pid: Option<Pid>,
@@ -119,13 +93,15 @@ pub(super) struct StepRun {
     is_ready: bool,
     /// The limits that the supervisor has; none if it only undoes an earlier run.
     limits: Option<Limits>,
+    /// The limits that it has to be given.
+    new_limits: Option<Limits>,
     task: Option<Task>,
     wants_stop: bool,
     /// Whether its `stop` has to succeed yet.
-    pub(super) needs_undo: bool,
-    pub(super) has_run_stop: bool,
+    needs_undo: bool,
+    has_run_stop: bool,
     /// Why it does not run, or why it is not undone.
-    pub(super) failure: Option<String>,
+    failure: Option<StepFailure>,
     next_check: Option<Moment>,
     failed_checks: u32,
     backoff: KillBackoff,
@@ -145,7 +121,7 @@ impl StepRun {
     }
 
     /// Runs `stop` of a step that has no supervisor any more.
-    pub(super) fn undo(applied: AppliedStep, host: &StepHost) -> Self {
+    pub(super) fn clean_up(applied: AppliedStep, host: &StepHost) -> Self {
         let mut run = Self { needs_undo: true, ..Self::new(applied, None) };
         let spawned = run.spawn_hooks(host);
         run.with(spawned)
@@ -159,6 +135,7 @@ impl StepRun {
             stage: Stage::Preparing,
             is_ready: false,
             limits,
+            new_limits: limits,
             task: None,
             wants_stop: false,
             needs_undo: false,
@@ -173,7 +150,7 @@ impl StepRun {
 
     fn with(mut self, spawned: io::Result<()>) -> Self {
         if let Err(error) = spawned {
-            self.fail(format!("cannot start its supervisor: {error}"));
+            self.fail(&format!("cannot start its supervisor: {error}"));
             self.stage = Stage::Closing;
         }
         self
@@ -194,7 +171,7 @@ impl StepRun {
     /// The lock makes it wait for the supervisor that a dead runner has left for this step.
     fn spawn_hooks(&mut self, host: &StepHost) -> io::Result<()> {
         let AppliedStep { context, index, .. } = &self.applied;
-        let list = if context.role == RunWhile::Master { "run" } else { "backup" };
+        let list = if context.role == Role::Master { "run" } else { "backup" };
         let lock = host
             .directory
             .as_ref()
@@ -208,17 +185,23 @@ impl StepRun {
         Ok(())
     }
 
-    pub(super) fn is_started(&self) -> bool {
-        self.stage == Stage::Started && self.failure.is_none()
+    pub(super) fn progress(&self) -> StepProgress {
+        StepProgress {
+            has_begun: self.is_ready,
+            is_started: self.stage == Stage::Started,
+            has_ended: self.has_ended(),
+            needs_stop: self.needs_undo,
+            has_run_stop: self.has_run_stop,
+            failure: self.failure.clone(),
+        }
     }
 
     pub(super) fn has_ended(&self) -> bool {
         self.stage == Stage::Ended
     }
 
-    /// Whether its `start` was ever attempted.
-    pub(super) fn has_begun(&self) -> bool {
-        self.is_ready
+    pub(super) fn set_limits(&mut self, limits: Limits) {
+        self.new_limits = Some(limits);
     }
 
     /// Begins a planned stop.
@@ -241,16 +224,15 @@ impl StepRun {
         [overdue, check, self.next_sweep].into_iter().flatten().reduce(Moment::earliest)
     }
 
-    /// Reads the supervisor's reports, and sends it what is due. `limits` is ignored by a run that
-    /// only undoes.
-    pub(super) fn advance(&mut self, now: Moment, limits: Option<Limits>, host: &StepHost) {
+    /// Reads the supervisor's reports, and sends it what is due.
+    pub(super) fn advance(&mut self, now: Moment, host: &StepHost) {
         self.receive(now);
-        match (&self.supervisor, limits.filter(|_| self.limits.is_some())) {
+        match (&self.supervisor, self.new_limits) {
             (Supervisor::Command(_), Some(limits)) => self.drive_command(now, limits),
             (Supervisor::Hooks(_), Some(limits)) => self.drive_hooks(now, limits, host),
             (Supervisor::Hooks(_), None) if self.is_ready && self.stage == Stage::Preparing => {
                 self.stage = Stage::Stopping;
-                self.run(Task::Undo, Duration::from_millis(self.applied.context.stop_ms), host);
+                self.run(Task::Undo, self.applied.context.stop_time(), host);
             }
             (Supervisor::Command(_) | Supervisor::Hooks(_) | Supervisor::Closed, _) => {}
         }
@@ -283,11 +265,13 @@ impl StepRun {
         match event {
             SupervisorEvent::Ended { .. } | SupervisorEvent::Ending if self.wants_stop => {}
             SupervisorEvent::Ended { code: 0, leaves: true } => {
-                self.fail("it went into the background: make it stay in the foreground".into());
+                self.fail("it went into the background: make it stay in the foreground");
             }
-            SupervisorEvent::Ended { code, .. } => self.fail(format!("it exited with code {code}")),
-            SupervisorEvent::Ending | SupervisorEvent::TooLate => self.fail(LATE.into()),
-            SupervisorEvent::Failed(why) => self.fail(why),
+            SupervisorEvent::Ended { code, .. } => {
+                self.fail_by(FailureCause::WentDown, &format!("it exited with code {code}"));
+            }
+            SupervisorEvent::Ending | SupervisorEvent::TooLate => self.fail(LATE),
+            SupervisorEvent::Failed(why) => self.fail(&why),
             SupervisorEvent::Uncontained(why) => log::debug!("no control group: {why}"),
             SupervisorEvent::Closed => self.close("its supervisor was killed"),
         }
@@ -326,17 +310,19 @@ impl StepRun {
         let output = last_line.map(|line| format!(": {line}")).unwrap_or_default();
         let failure = outcome.map(|outcome| format!("{} {outcome}{output}", task.event()));
         match task {
-            Task::Start | Task::Check => {
-                self.failed_checks = if failure.is_some() { self.failed_checks + 1 } else { 0 };
-                let counts = task == Task::Start || self.failed_checks >= CHECK_FAILURES_MAX;
-                failure.filter(|_| counts).into_iter().for_each(|why| self.fail(why));
+            Task::Start => {
+                failure.iter().for_each(|why| self.fail(why));
+                self.begin_checks(now);
+            }
+            Task::Check => {
+                self.count_check(failure);
                 self.begin_checks(now);
             }
             Task::Stop | Task::Undo => {
                 (self.needs_undo, self.has_run_stop) = (failure.is_some(), true);
                 if let Some(why) = failure {
                     self.failure = None;
-                    self.fail(why);
+                    self.fail_by(cause_of(end), &why);
                 }
                 if task == Task::Stop {
                     self.disarm(now);
@@ -344,6 +330,18 @@ impl StepRun {
                     self.close("");
                 }
             }
+        }
+    }
+
+    /// A step that has gone down works again as soon as its check passes.
+    fn count_check(&mut self, failure: Option<String>) {
+        self.failed_checks = if failure.is_some() { self.failed_checks + 1 } else { 0 };
+        match failure {
+            Some(why) if self.failed_checks >= CHECK_FAILURES_MAX => {
+                self.fail_by(FailureCause::WentDown, &why);
+            }
+            Some(_) => {}
+            None => drop(self.failure.take_if(|it| it.cause == FailureCause::WentDown)),
         }
     }
 
@@ -377,7 +375,7 @@ impl StepRun {
     fn drive_hooks(&mut self, now: Moment, limits: Limits, host: &StepHost) {
         let is_changed = self.limits.replace(limits) != Some(limits);
         let is_lost = now.may_have_reached(limits.until);
-        let stop_time = limits.kill.waited_since(limits.until);
+        let stop_time = limits.stop_time();
         let is_unit = matches!(self.applied.step, Step::Unit { .. });
         // The runner stops scripts in their order during the first half of the time.
         let until = if is_unit { limits.until } else { limits.until.after(stop_time / 2) };
@@ -469,7 +467,7 @@ impl StepRun {
 
     fn environment(&self, task: Task) -> Vec<(String, String)> {
         let context = &self.applied.context;
-        let acts = context.role == RunWhile::Master && matches!(task, Task::Start | Task::Check);
+        let acts = context.role == Role::Master && matches!(task, Task::Start | Task::Check);
         let stop = match task {
             Task::Start | Task::Check => None,
             Task::Stop => Some((environment::STOP, "planned")),
@@ -500,7 +498,8 @@ impl StepRun {
         }
     }
 
-    fn abandon(&mut self) {
+    /// Kills the supervisor and all that it has started.
+    pub(super) fn abandon(&mut self) {
         match &self.supervisor {
             Supervisor::Command(handle) => handle.give_up(),
             Supervisor::Hooks(handle) => handle.kill(),
@@ -512,7 +511,7 @@ impl StepRun {
     /// Closes the channel, which ends the supervisor. `why` counts if that was not asked for.
     fn close(&mut self, why: &str) {
         if (!self.wants_stop || self.needs_undo) && !why.is_empty() {
-            self.fail(why.to_owned());
+            self.fail(why);
         }
         (self.supervisor, self.stage) = (Supervisor::Closed, Stage::Closing);
     }
@@ -534,10 +533,28 @@ impl StepRun {
         }
     }
 
-    fn fail(&mut self, why: String) {
-        let step = &self.applied.step;
-        self.failure.get_or_insert_with(|| format!("{step}: {why}"));
+    fn fail(&mut self, why: &str) {
+        // Unlike a command, a step that has gone down still has its supervisor, which can fail too.
+        if !matches!(self.applied.step, Step::Command { .. }) {
+            self.failure.take_if(|it| it.cause == FailureCause::WentDown);
+        }
+        self.fail_by(FailureCause::Other, why);
     }
+
+    /// The first failure stays.
+    fn fail_by(&mut self, cause: FailureCause, why: &str) {
+        let step = &self.applied.step;
+        self.failure
+            .get_or_insert_with(|| StepFailure { cause, message: format!("{step}: {why}") });
+    }
+}
+
+/// Shells use the same two exit codes for a command that they cannot execute (POSIX, Shell Command
+/// Language, 2.8.2).
+fn cause_of(end: HookExit) -> FailureCause {
+    let codes = [exec::CANNOT_START, exec::NOT_FOUND].map(|code| HookExit::Code(code.into()));
+    let has_no_program = end == HookExit::NotStarted || codes.contains(&end);
+    if has_no_program { FailureCause::NoProgram } else { FailureCause::Other }
 }
 
 const LATE: &str = "it was stopped because the lease was not renewed in time";

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::IpAddr;
 use std::os::fd::AsFd;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,23 +14,25 @@ use signal_hook::consts::{SIGCHLD, SIGINT, SIGTERM};
 use crate::daemon::events::logger;
 use crate::daemon::monitor::probe::ProbeContext;
 use crate::daemon::runner::addresses::Addresses;
+use crate::daemon::runner::host::{self, Host};
 use crate::daemon::runner::probes::{ProbeHost, Runs};
-use crate::daemon::runner::service::{Duty, Round, ServiceRun};
-use crate::daemon::runner::step::{Limits, StepHost, StepRun};
 use crate::daemon::runner::{
-    FLUSH_WITHIN, base_environment, examination, files, node_settings, reserved,
+    FLUSH_WITHIN, base_environment, examination, files, log_messages, node_settings, reserved,
+    step_environment, wall_ms,
 };
+use crate::runner::effects::{DaemonOrder, FileOrder, Input};
+use crate::runner::lease::Limits;
+use crate::runner::machine::Machine;
+use crate::runner::record::FoundRecord;
 use crate::settings::node::NodeSettings;
 use crate::settings::paths::Paths;
 use crate::settings::service::{Service, ServiceAddress};
 use crate::supervisor::child_limits::ChildLimits;
-use crate::supervisor::process_tree::ProcessTree;
 use crate::supervisor::signals::SignalFlags;
 use crate::system::clock;
 use crate::system::poll::{Deadline, Interest, Waker, wait_for_any};
 use crate::system::thread::spawn;
-use crate::wire::run_session::RunWhile;
-use crate::wire::services::{ServiceState, Situation};
+use crate::wire::services::{LocalService, ServiceState, Situation};
 
 /// The lease of a trial: it ends only with this process.
 const TRIAL_MAX: Duration = Duration::from_secs(7 * 86_400);
@@ -49,6 +51,7 @@ pub enum TrialResult {
 #[derive(Debug)]
 pub struct Trial {
     settings: NodeSettings,
+    socket: PathBuf,
     situation: Situation,
     probes: ProbeHost,
 }
@@ -71,6 +74,7 @@ impl Trial {
         };
         Ok(Self {
             settings,
+            socket: paths.socket.path.clone(),
             situation: Situation { node, cluster, members, ..Situation::default() },
             probes,
         })
@@ -133,79 +137,71 @@ impl Trial {
         logger::start(&self.settings.id, log::LevelFilter::Info, false)
             .map(|it| spawn("log", move || it.run()))
             .transpose()?;
-        let steps = StepHost {
-            directory: None,
-            orphans: ProcessTree::of_strangers()?,
-            is_terminating: false,
-        };
-        let (mut addresses, mut run) = (Addresses::open()?, ServiceRun::new(&service.name));
         let bare = Service {
             addresses: Vec::new(),
             interfaces: Vec::new(),
             health: Vec::new(),
             ..service.clone()
         };
-        let (mut definition, mut found) = (Some(Arc::new(bare)), Vec::new());
-        let until = clock::now().after(TRIAL_MAX);
+        let (mut machine, mut host) = self.begin(bare)?;
+        let (mut found, mut observed) = (Vec::new(), host.observe());
         loop {
-            let (now, recorded): (_, Vec<_>) = (clock::now(), run.to_record().cloned().collect());
-            let duty = found.is_empty().then_some(Duty {
-                role: RunWhile::Master,
-                term: 0,
-                master: &self.situation.node,
-            });
-            let lease = Some(Limits { until, kill: until.after(Duration::from_secs(1)) });
-            let (situation, recorded, probes) = (&self.situation, &recorded[..], &self.probes);
-            let round = Round {
-                now,
-                duty,
-                lease,
-                situation,
-                recorded,
-                has_lost_record: false,
-                steps: &steps,
-                probes,
-            };
-            if let Some(definition) = definition.take() {
-                run.define(Some(definition), &round);
+            let now = clock::now();
+            let effects = machine.advance(&observed, now, wall_ms());
+            log_messages(&effects);
+            let mut is_quiet = effects.is_empty();
+            host.execute(effects.steps, effects.services, now);
+            is_quiet &= std::mem::replace(&mut observed, host.observe()) == observed;
+            // A trial keeps no record, and stands in for the daemon.
+            effects.file.iter().for_each(|_| machine.handle(Input::Stored(Ok(())), now));
+            let mut result = None;
+            for order in effects.daemon {
+                let DaemonOrder::Report(report) = order else { continue };
+                let situation = Situation { undo: report.undo, ..self.situation.clone() };
+                machine.handle(Input::Situation(situation), now);
+                result = report.services.into_values().find_map(result_of_start);
             }
-            run.stop_unwanted(&round, &mut addresses);
-            if run.start_wanted(&round, &addresses) || !run.to_record().eq(recorded) {
-                continue;
-            }
-            let report = run.report(&addresses);
             let is_interrupted = signals.take().iter().any(|it| *it != SIGCHLD);
-            let verdict = match report.failure {
-                Some(why) => Some(TrialResult::Error(why)),
-                None if report.state == ServiceState::Running => {
-                    Some(TrialResult::Fine("all steps start, and all checks pass".into()))
-                }
-                None => is_interrupted.then(|| TrialResult::Error("interrupted".into())),
-            };
-            if found.is_empty() && verdict.is_some() {
-                found.extend(verdict);
-                continue;
-            }
-            if !found.is_empty() && run.is_idle() {
-                found.push(
-                    run.remains
-                        .failure
-                        .clone()
-                        .map_or(TrialResult::Fine("all steps stop".into()), TrialResult::Error),
-                );
+            let result =
+                result.or(is_interrupted.then(|| TrialResult::Error("interrupted".into())));
+            if found.is_empty() && result.is_some() {
+                found.extend(result);
+                machine.handle(Input::Exit, now);
+            } else if let Some(outcome) = machine.outcome() {
+                let stopped = |()| TrialResult::Fine("all steps stop".into());
+                found.push(outcome.map_or_else(TrialResult::Error, stopped));
                 logger::flush(FLUSH_WITHIN);
                 return Ok(found);
+            } else if is_quiet {
+                let wakes = [machine.next_wake(now), host.next_wake()].into_iter().flatten();
+                let pause = wakes.map(|at| at.held_since(now)).fold(ROUND_MAX, Duration::min);
+                let sources: Vec<_> = host.channels().chain([signals.as_fd()]).collect();
+                let deadline = Some(Deadline::after(pause));
+                wait_for_any(&sources, Interest::Reading, &self.probes.waker, deadline)?;
             }
-            let pause =
-                run.next_wake(now).map_or(ROUND_MAX, |at| at.held_since(now).min(ROUND_MAX));
-            let sources: Vec<_> =
-                run.runs().filter_map(StepRun::channel).chain([signals.as_fd()]).collect();
-            wait_for_any(
-                &sources,
-                Interest::Reading,
-                &self.probes.waker,
-                Some(Deadline::after(pause)),
-            )?;
         }
     }
+
+    /// A runner that has read the file of `service`, and has a lease in term 0.
+    fn begin(&self, service: Service) -> io::Result<(Machine, Host)> {
+        let mut host = Host::open(None, self.probes.clone())?;
+        let mut machine = Machine::new(FoundRecord::Missing, step_environment(&self.socket));
+        let now = clock::now();
+        let until = now.after(TRIAL_MAX);
+        let limits = Limits { until, kill: until.after(Duration::from_secs(1)) };
+        let name = service.name.clone();
+        machine.handle(Input::Situation(self.situation.clone()), now);
+        let load = machine.advance(&host.observe(), now, wall_ms()).file;
+        assert_eq!(load, Some(FileOrder::Load), "a runner reads its files first");
+        machine.handle(Input::Granted { term: 0, limits }, now);
+        let files = [(name.clone(), Ok(host::definition(&service)))];
+        machine.handle(Input::Loaded(Ok(files.into())), now);
+        host.define(&name, Some(service));
+        Ok((machine, host))
+    }
+}
+
+fn result_of_start(service: LocalService) -> Option<TrialResult> {
+    let fine = || TrialResult::Fine("all steps start, and all checks pass".into());
+    service.failure.map(TrialResult::Error).or((service.state == ServiceState::Running).then(fine))
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use log::Level;
 
 use crate::daemon::events::logger::repeated;
-use crate::daemon::runner::{self, files::RECORD_FILE};
+use crate::daemon::runner::{self, record_file::RECORD_FILE};
 use crate::settings::paths::Paths;
 use crate::system::poll::Deadline;
 use crate::wire::environment;
@@ -45,6 +45,11 @@ impl RunnerChild {
             process: None,
             next_start: Deadline::now(),
         }
+    }
+
+    /// Whether a runner that an earlier daemon has started has left its record.
+    pub(super) fn has_record(&self) -> bool {
+        self.has_record
     }
 
     /// Called while no runner is connected. Returns when to call it again.

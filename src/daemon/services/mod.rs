@@ -8,6 +8,7 @@ mod comparison;
 mod older_nodes;
 pub mod report;
 mod child;
+mod marker;
 
 use std::collections::BTreeSet;
 use std::io;
@@ -22,6 +23,7 @@ use crate::daemon::monitor::Monitor;
 use crate::daemon::runner::files;
 use crate::protocol::durable::Document;
 use crate::protocol::types::Hash;
+use crate::runner::knowledge;
 use crate::settings::cluster::ClusterDocument;
 use crate::settings::node::NodeSettings;
 use crate::settings::paths::Paths;
@@ -35,6 +37,7 @@ use crate::wire::services::{
     ServiceReport,
 };
 use child::RunnerChild;
+use marker::CleanupMarker;
 
 /// How long the runner may take to start for the first service, and to read the files.
 const RUNNER_WITHIN: Duration = Duration::from_secs(10);
@@ -51,6 +54,7 @@ pub struct Services {
     directory: PathBuf,
     has_own_position: bool,
     is_fenced: bool,
+    marker: CleanupMarker,
     state: Mutex<State>,
     reported: Condvar,
     session_waker: Arc<Waker>,
@@ -91,6 +95,7 @@ impl Services {
             has_own_position: settings.position.is_some(),
             is_fenced: settings.watchdog.is_some()
                 || settings.hooks.as_ref().is_some_and(|it| it.fence.is_some()),
+            marker: CleanupMarker::read(&paths.state_dir.path),
             state: Mutex::default(),
             reported: Condvar::new(),
             session_waker,
@@ -98,17 +103,24 @@ impl Services {
             stopped: Mutex::default(),
         });
         driver.subscribe(move |notice| {
-            if matches!(notice, Notice::Committed(_) | Notice::Events | Notice::GateOpened) {
+            if matches!(
+                notice,
+                Notice::Committed(_) | Notice::Events | Notice::GateOpened | Notice::Holders
+            ) {
                 wakers.iter().for_each(|waker| waker.wake());
             }
         });
         services.list_files();
+        let child = RunnerChild::new(paths);
+        let has_files = !services.lock().files.is_empty();
+        if has_files || child.has_record() || services.marker.is_set() {
+            driver.set_service_undo(knowledge::before_first_report());
+        }
         services.object();
         let (answering, watching) = (Arc::clone(&services), Arc::clone(&services));
         monitor.set_service_handler(Box::new(move |peer, request| {
             answering.answer_peer(peer, request)
         }));
-        let child = RunnerChild::new(paths);
         spawn("services", move || comparison::run(&watching, child))?;
         Ok(services)
     }

@@ -15,8 +15,7 @@ use crate::daemon::workload::backup_session::followed;
 use crate::daemon::workload::connection::{Limited, send};
 use crate::protocol::effects::Input;
 use crate::protocol::timing::Timing;
-use crate::protocol::types::Term;
-use crate::protocol::undo::UndoState;
+use crate::runner::messages::MaintenanceKind;
 use crate::system::peer_credentials::Credentials;
 use crate::system::poll::{Interest, wait_with_waker};
 use crate::system::thread::spawn;
@@ -102,6 +101,13 @@ impl Services {
         let members =
             committed.config.members.all().map(|it| (it.id.to_string(), it.address.to_string()));
         let stopped = self.stopped(&committed);
+        // The term is read first: a record of a later one does not make this one count.
+        let recorded_term = if self.driver.is_recorded_holder() { status.term.0 } else { 0 };
+        let confirmation = self.driver.confirmation();
+        let maintenance =
+            committed.config.maintenance.as_ref().map(|it| {
+                if it.stops { MaintenanceKind::Stopped } else { MaintenanceKind::Paused }
+            });
         let state = self.lock();
         Situation {
             node: status.node.to_string(),
@@ -113,15 +119,20 @@ impl Services {
             lease_tail_ms: lease_tail(&committed.config.timing).map(milliseconds),
             reloads: state.reloads,
             undo: state.runner.as_ref().map(|it| it.undo).unwrap_or_default(),
+            recorded_term: Some(recorded_term),
+            confirmation,
+            expects_record: self.marker.is_set(),
+            job_wait_ms: None,
+            maintenance,
         }
     }
 
     fn take_report(&self, report: &RunnerReport) {
-        self.driver.set_service_undo(match report.undo {
-            RunnerUndo::Done => UndoState::Done,
-            RunnerUndo::Pending(term) => UndoState::Pending(Term(term)),
-            RunnerUndo::Failed(term) => UndoState::Failed(Term(term)),
-        });
+        self.driver.set_service_undo(report.undo.into());
+        if report.reloads.is_some() {
+            self.driver.set_services_need_cleanup(report.needs_cleanup);
+            self.marker.set(report.needs_cleanup || report.undo != RunnerUndo::Done);
+        }
         let old = self.lock().runner.replace(report.clone()).unwrap_or_default();
         self.object();
         let addresses = |report: &RunnerReport| -> Vec<std::net::IpAddr> {

@@ -59,8 +59,7 @@ pub fn run(words: &[OsString]) -> u8 {
     let line = &Channel::to_parent();
     let outcome = inherited_fds::close_all().and_then(|()| HookSupervisor::begin(line)).and_then(
         |mut guard| {
-            if let Some(path) = words.first() {
-                let lock = File::options().create(true).append(true).open(path)?;
+            if let Some(lock) = words.first().map(open_lock).transpose()?.flatten() {
                 if !guard.has_locked(&lock) {
                     return Ok(());
                 }
@@ -77,6 +76,20 @@ pub fn run(words: &[OsString]) -> u8 {
             line.send(&HookReport::Failed { words: error.to_string() });
             1
         }
+    }
+}
+
+/// A disk that takes no writes must not prevent cleaning up. A file that cannot be created is not
+/// locked by an earlier supervisor either.
+fn open_lock(path: &OsString) -> io::Result<Option<File>> {
+    use io::ErrorKind::{NotFound, QuotaExceeded, ReadOnlyFilesystem, StorageFull};
+    match File::options().create(true).append(true).open(path) {
+        Err(error) if matches!(error.kind(), ReadOnlyFilesystem | StorageFull | QuotaExceeded) => {
+            File::open(path)
+                .map(Some)
+                .or_else(|it| if it.kind() == NotFound { Ok(None) } else { Err(it) })
+        }
+        opened => opened.map(Some),
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod addresses;
 mod steps;
+mod cleanup;
 mod commands;
 
 use std::fs;

@@ -1,0 +1,164 @@
+//! What the daemon and the service runner tell each other, apart from the lease. Releases differ
+//! during an upgrade, so every field has a default.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// What the runner has to know, apart from the lease.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Situation {
+    pub node: String,
+    pub cluster: String,
+    pub cluster_id: String,
+    /// The address of each member.
+    pub members: BTreeMap<String, String>,
+    /// The term and the name of the master that this node follows.
+    pub follows: Option<(u64, String)>,
+    /// The services that cluster.yaml lists as stopped.
+    pub stopped: BTreeSet<String>,
+    /// How long a lease lasts beyond its kill deadline; none if leases are too short for the
+    /// lifetime of an address.
+    pub lease_tail_ms: Option<u64>,
+    /// Counts the requests to read the files.
+    pub reloads: u64,
+    /// What the election knows of the runner's last report.
+    pub undo: RunnerUndo,
+    /// The term for which the cluster's record names this node as a holder, or zero. A daemon of
+    /// 0.9 sends none.
+    pub recorded_term: Option<u64>,
+    /// The number of the last `quorate fence-confirm` for this node.
+    pub confirmation: u64,
+    /// Whether a runner has had steps with a `stop` on this node, so that it has left a record.
+    pub expects_record: bool,
+    /// How long a planned end waits for the jobs that run on this node.
+    pub job_wait_ms: Option<u64>,
+    pub maintenance: Option<MaintenanceKind>,
+}
+
+/// What `quorate maintenance on` has asked for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum MaintenanceKind {
+    /// Services go on running.
+    Paused,
+    /// With `--stop`: no master acts.
+    Stopped,
+}
+
+/// What services may still hold of a mastership (R84).
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum RunnerUndo {
+    #[default]
+    Done,
+    Pending(u64),
+    Failed(u64),
+}
+
+/// Where the runner is in its life.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum RunnerPhase {
+    /// It has not asked for the lease yet.
+    Starting,
+    /// Also the phase of a runner of 0.9, which reports none.
+    #[default]
+    Ready,
+    /// It was told to exit.
+    Leaving,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RunnerReport {
+    pub phase: RunnerPhase,
+    pub services: BTreeMap<String, LocalService>,
+    /// Why the runner cannot take over, apart from the obstacles of its services.
+    pub obstacle: Option<String>,
+    pub undo: RunnerUndo,
+    /// Whether this node, as master, sets up something that the end of its lease does not remove.
+    pub needs_cleanup: bool,
+    /// Whether a `stop` has failed, also one of `backup`, and is being repeated.
+    pub has_failed_stop: bool,
+    /// The service that has a `position`.
+    pub position: Option<String>,
+    /// The last request to read the files that has had its effect.
+    pub reloads: Option<u64>,
+}
+
+/// One service on one node.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct LocalService {
+    /// Identifies the definition in force; none if there is no valid one.
+    pub digest: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub addresses: Vec<String>,
+    pub state: ServiceState,
+    /// Since when it has that state, in milliseconds since 1970.
+    pub since_ms: u64,
+    /// Why it does not work in its present role.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failure: Option<String>,
+    /// Why it makes the node unfit to be master.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub obstacle: Option<String>,
+    /// What is wrong with its file.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mistake: Option<String>,
+    /// Whether it has a step that only its own `stop` can undo.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_stop_step: bool,
+    /// Whether it has addresses without a lifetime.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_permanent: bool,
+}
+
+impl LocalService {
+    /// False for a file that was added with a mistake: the node runs as it did without that.
+    pub fn counts(&self) -> bool {
+        self.digest.is_some() || self.obstacle.is_some()
+    }
+}
+
+/// Why a node without a valid definition cannot run the service.
+pub const HAS_MISTAKE: &str = "its file has a mistake";
+
+/// The state of a service.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum ServiceState {
+    /// Its steps are being started, or its checks have not passed yet.
+    Starting,
+    /// It has its addresses, its steps are started, and its checks pass.
+    Running,
+    /// It does not work on the master.
+    Failed,
+    /// Its steps are being stopped.
+    Stopping,
+    /// `quorate service stop` has stopped it.
+    Stopped,
+    /// Its `backup` steps run on this node.
+    Backup,
+    /// Nothing of it runs.
+    #[default]
+    #[serde(other)]
+    Idle,
+}
+
+impl ServiceState {
+    pub fn word(self) -> &'static str {
+        match self {
+            Self::Starting => "starting",
+            Self::Running => "running",
+            Self::Failed => "failed",
+            Self::Stopping => "stopping",
+            Self::Stopped => "stopped",
+            Self::Backup => "backup",
+            Self::Idle => "idle",
+        }
+    }
+}

@@ -1,0 +1,73 @@
+//! Switches that disable one rule of the service runner, so that tests can show that they notice
+//! its absence. Only the simulator is built with them.
+
+/// A rule that a test can disable.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum RunnerRule {
+    /// R132: a step is in the runner's record before it starts.
+    RecordBeforeStart,
+    /// R133: the cluster's record names this node before such a step starts.
+    HolderBeforeStart,
+    /// R134: a new daemon does not count its services as cleaned up.
+    UnknownUntilReported,
+    /// R135: a runner that has lost its record stops every step.
+    LostRecordStopsAll,
+    /// R136: a `stop` that has failed is repeated.
+    StopRepeats,
+    /// R137: a corrected `stop` replaces one that fails.
+    CorrectedStop,
+    /// R138: an operator's confirmation ends the attempts.
+    Confirmation,
+    /// R138: a confirmation counts once.
+    ConfirmationOnce,
+    /// R139: the lease is held until the steps have stopped.
+    LeaseUntilStopped,
+    /// R140: a runner that is told to exit keeps its services while a job runs.
+    ExitAwaitsJobs,
+    /// R141: a node that cannot write its record is ineligible until a write succeeds.
+    UnwritableRecord,
+    /// R142: a unit that runs on a node without the lease is stopped.
+    StrayUnit,
+    /// R143: steps are restarted after an address was added again.
+    RestartAfterAddress,
+    /// R144: maintenance leaves a service alone that has gone down.
+    MaintenanceLeavesDown,
+}
+
+#[cfg(test)]
+impl RunnerRule {
+    pub const ALL: &[Self] = &[
+        Self::RecordBeforeStart,
+        Self::HolderBeforeStart,
+        Self::UnknownUntilReported,
+        Self::LostRecordStopsAll,
+        Self::StopRepeats,
+        Self::CorrectedStop,
+        Self::Confirmation,
+        Self::ConfirmationOnce,
+        Self::LeaseUntilStopped,
+        Self::ExitAwaitsJobs,
+        Self::UnwritableRecord,
+        Self::StrayUnit,
+        Self::RestartAfterAddress,
+        Self::MaintenanceLeavesDown,
+    ];
+}
+
+#[cfg(test)]
+thread_local! {
+    /// The rule that is disabled on this thread.
+    pub static DISABLED: std::cell::Cell<Option<RunnerRule>> = const { std::cell::Cell::new(None) };
+}
+
+/// Whether `rule` holds.
+#[cfg(test)]
+pub(crate) fn keeps(rule: RunnerRule) -> bool {
+    DISABLED.get() != Some(rule)
+}
+
+/// Every rule holds.
+#[cfg(not(test))]
+pub(crate) fn keeps(_: RunnerRule) -> bool {
+    true
+}

@@ -1,0 +1,68 @@
+//! The steps in the runner's record: all that is needed to stop them without their service file.
+//! Later releases have to read this form.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::runner::definition::{Role, Step};
+
+/// The variables of a program, with their values.
+pub type Environment = Vec<(String, String)>;
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct StepRecord {
+    /// The steps that may have set something up. Each is written before it starts (R132).
+    pub steps: Vec<AppliedStep>,
+    /// The last confirmation of an operator that has had its effect (R138).
+    pub confirmation: u64,
+}
+
+/// What a runner finds at its start.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum FoundRecord {
+    Intact(StepRecord),
+    Missing,
+    Damaged,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct AppliedStep {
+    pub context: Arc<StepContext>,
+    /// Its place in the list.
+    pub index: usize,
+    pub step: Step,
+}
+
+/// What the steps of one list share.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct StepContext {
+    pub service: String,
+    pub role: Role,
+    /// Zero if it is not known in which term the step was started, or whether it was.
+    pub term: u64,
+    pub environment: Environment,
+    /// `stop` of the service.
+    pub stop_ms: u64,
+    /// The length of the list. The records of 0.9 have none.
+    #[serde(default)]
+    pub length: Option<usize>,
+}
+
+impl StepContext {
+    pub fn stop_time(&self) -> Duration {
+        Duration::from_millis(self.stop_ms)
+    }
+
+    /// The list `steps` in this context.
+    pub fn apply(self: &Arc<Self>, steps: &[Step]) -> Vec<AppliedStep> {
+        let applied = |(index, step): (usize, &Step)| AppliedStep {
+            context: Arc::clone(self),
+            index,
+            step: step.clone(),
+        };
+        steps.iter().enumerate().map(applied).collect()
+    }
+}
