@@ -63,6 +63,7 @@
 //! | thread that edits cluster.yaml | what it does | waits for |
 //! |---|---|---|
 //! | `edits` | promotes new members that are ready, updates the addresses of members that moved, removes overrides that have expired | an event; 500 ms to 60 s |
+//! | `holders` | keeps the record of holders current | an event; 1 s while it names a former master |
 //! | `rotation` | changes this node's key, if asked to | a request; a pause between steps |
 //! | `used-terms` | reports terms used in an abandoned cluster, then ends | 2 s |
 //!

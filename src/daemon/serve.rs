@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, select};
+use signal_hook::consts::SIGINT;
 
 use crate::daemon::control::doctor::DoctorFacts;
 use crate::daemon::control::operators::OperatorService;
@@ -23,9 +24,9 @@ use crate::daemon::hooks::config::{HookConfig, first_report, lock_file};
 use crate::daemon::hooks::start::PreparedHooks;
 use crate::daemon::http::HttpListeners;
 use crate::daemon::input_sink::InputSink;
-use crate::daemon::membership::automatic_edits;
 use crate::daemon::membership::join_service::JoinService;
 use crate::daemon::membership::key_rotation::KeyRotation;
+use crate::daemon::membership::{automatic_edits, holder_upkeep};
 use crate::daemon::monitor::Monitor;
 use crate::daemon::monitor::probe::ProbeContext;
 use crate::daemon::network::tls::Keys;
@@ -286,6 +287,8 @@ fn start_threads(parts: &Parts, store: StateFile, records: Receiver<Durable>) ->
     let (driver, survivors) = (Arc::clone(&parts.driver), Arc::clone(parts.fitness.survivors()));
     spawn("edits", move || automatic_edits::run(&driver, survivors.programs(), survivors.jobs()))?;
     let driver = Arc::clone(&parts.driver);
+    spawn("holders", move || holder_upkeep::run(&driver))?;
+    let driver = Arc::clone(&parts.driver);
     spawn("watchdog", move || {
         let never = crossbeam_channel::never();
         stall_detector::watch(driver.loop_progress(), &never, || {
@@ -468,7 +471,7 @@ fn leave(parts: &Parts, number: i32) -> Result<(), Failure> {
     if is_acting(&parts.driver) {
         load_state::note_stop_of_master(&parts.disk_metadata, &parts.driver.committed());
     }
-    parts.driver.deliver(Input::Leave);
+    parts.driver.deliver(if number == SIGINT { Input::Restart } else { Input::Leave });
     parts.supervisor.leaving(at_most);
     let (mut idle, mut extended) = (Stopwatch::start(), Stopwatch::start());
     let (mut left, mut shown): (Option<Stopwatch>, Option<String>) = (None, None);
@@ -509,8 +512,12 @@ fn leave(parts: &Parts, number: i32) -> Result<(), Failure> {
     }
 }
 
-/// What this node waits for while it is stopping as master and renews its lease.
+/// What this node waits for while it is stopping as master and renews its lease, or while the
+/// master needs its vote to stop.
 fn stopping(parts: &Parts) -> Option<String> {
+    if let Some(master) = parts.driver.awaited_master() {
+        return Some(format!("the master {master}, which stops first if no majority is left"));
+    }
     let is_stopping = parts.driver.status().stopping_master.as_ref() == Some(parts.driver.name());
     let rest = || "the last processes and data positions".to_owned();
     is_stopping.then(|| parts.driver.waits_for().unwrap_or_else(rest))
@@ -526,11 +533,17 @@ fn undoing(parts: &Parts, since: &Stopwatch) -> Option<String> {
 
 /// A daemon that leaves something of a mastership behind does not exit with 0 (R84).
 fn check_undone(parts: &Parts) -> Result<(), Failure> {
-    if parts.driver.status().undo == UndoState::Done {
-        return Ok(());
-    }
-    let message = "hook backup has not succeeded: what hook master set up may still be on this \
-                   machine. Remove it by hand, or start the daemon, which runs the hook again";
+    let message = match parts.driver.undo_states() {
+        (UndoState::Done, UndoState::Done) => return Ok(()),
+        (UndoState::Done, UndoState::Pending(_) | UndoState::Failed(_)) => {
+            "a service is not known to have stopped: what it set up may still be on this machine. \
+             Remove it by hand, or start the daemon and the service runner, which stops it again"
+        }
+        (UndoState::Pending(_) | UndoState::Failed(_), _) => {
+            "hook backup has not succeeded: what hook master set up may still be on this machine. \
+             Remove it by hand, or start the daemon, which runs the hook again"
+        }
+    };
     Err(Failure::new(Exit::TryAgain, message.to_owned()))
 }
 

@@ -80,7 +80,8 @@ impl VoterTracker {
         for open in record.incidents.iter_mut().filter(|it| it.ended.is_none()) {
             let Subject::Node(name) = &open.subject else { continue };
             let is_heard = self.roster.voter(name).is_some_and(|it| !it.is_silent());
-            open.ended = (is_heard || *name == self.roster.node).then_some(now.wall);
+            let is_back = is_heard || *name == self.roster.node;
+            open.ended = (is_back && !self.roster.holders.contains(name)).then_some(now.wall);
         }
         // The roster may be older than the document.
         for voter in self.roster.voters.iter().filter(|it| config.watch.voters.contains(&it.name)) {
@@ -129,10 +130,23 @@ impl VoterTracker {
         if record.open_incidents().any(|it| it.subject == subject) {
             return;
         }
+        let is_reported = record.watch.is_active && config.watch.covers_cluster();
+        let holds = is_reported && self.roster.holders.contains(&voter.name);
+        if let Some(master) = self.roster.master.as_ref().filter(|_| holds) {
+            // This is the one case in which a resource may be on two nodes, so nothing delays it.
+            let name = &voter.name;
+            let state = if voter.is_silent() { "no response" } else { "its cleanup is unfinished" };
+            let reason = format!(
+                "{state}, and it may still hold what it set up as master while {master} acts; \
+                 once it holds nothing, run quorate fence-confirm {name} on {master}"
+            );
+            let incident = incidents::begin(record, subject, reason.into(), now.wall);
+            incident.seen_by = vec![self.roster.node.clone()];
+            return;
+        }
         let stopped = record.watch.stopped.get(&voter.name).copied();
         let last_heard = voter.last_heard.unwrap_or(voter.listed);
-        let is_due = record.watch.is_active
-            && config.watch.covers_cluster()
+        let is_due = is_reported
             && voter.is_silent()
             && now.local.since(last_heard) >= delay
             // A node that was cut off until its election has yet to reach the others.

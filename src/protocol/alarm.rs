@@ -121,8 +121,9 @@ impl fmt::Display for Alarm {
             }
             Self::NotUndone { node, term } => write!(
                 f,
-                "hook backup on {node} has not undone term {term}: an address, a mount or a \
-                 service may still be there. Check the log of {node}, and remove it by hand"
+                "{node} is not known to have cleaned up after term {term}: an address, a mount or \
+                 a service may still be there. Check {node}; once it holds nothing, run `quorate \
+                 fence-confirm {node}` on the master"
             ),
             Self::StaysMaster { fault } => write!(
                 f,

@@ -163,7 +163,8 @@ impl Candidate {
 
     /// Continues as far as the disk, the replies and the time allow.
     pub(crate) fn advance(&mut self, voter: &mut NodeState, now: Moment) -> Transition {
-        if !voter.is_storage_writable() || voter.is_leaving || !self.may_go_on(voter) {
+        let is_leaving = voter.is_leaving || voter.is_losing_majority(now);
+        if !voter.is_storage_writable() || is_leaving || !self.may_go_on(voter) {
             return Transition::Follow(StandDelay::from(now));
         }
         if let CampaignPhase::Recording { sequence } = self.stage

@@ -58,6 +58,14 @@ pub enum Input {
     StopTime(Duration),
     /// Whether this master waits for its `fence` hook, which its successor then needs too (R95).
     AwaitsFence(bool),
+    /// Whether the record of holders names this node, or will when it is master (R168).
+    IsHolder(bool),
+    /// The record of holders shows how `term` has ended, which may now be released (R169).
+    EndRecorded { term: Term },
+    /// By the record of holders, `node` may hold something of `term` while another node acts.
+    LeftBehind { node: NodeId, term: Term },
+    /// As `Leave`, but the next process starts at once, so no master has to stop for it (R168).
+    Restart,
     /// An earlier process of this node acted in `term` and did not release it. It is dead, and so
     /// is everything that it ran (R80).
     CrashCleared {
@@ -382,6 +390,8 @@ pub enum StopReason {
     Unhealthy,
     /// This node is on standby.
     Standby,
+    /// So many voters are shutting down that no majority will be left (R168).
+    VotersLeaving,
     /// Maintenance stops everything on all nodes (R77).
     Suspended,
     /// The `master` hook failed permanently.
@@ -434,6 +444,7 @@ impl fmt::Display for StopReason {
             Self::StalledStorage => f.write_str("the disk does not finish a write"),
             Self::Unhealthy => f.write_str("this node is not healthy"),
             Self::Standby => f.write_str("this node is on standby"),
+            Self::VotersLeaving => f.write_str("too many voters are shutting down"),
             Self::Suspended => f.write_str("maintenance stops everything"),
             Self::HookFailed => f.write_str("the master hook failed"),
             Self::ProgramFailed => f.write_str("a program that runs as master keeps exiting"),

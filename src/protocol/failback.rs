@@ -113,6 +113,8 @@ impl NodeState {
             sample: self.sample_report(now),
             survey: self.sampler.open_survey(),
             last_master: self.last_master.known.clone(),
+            is_exiting: self.departure.announced.is_some(),
+            exit_rule: self.exit_rule(now),
         }
     }
 

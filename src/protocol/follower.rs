@@ -93,6 +93,7 @@ impl Follower {
             && (voter.activity == Activity::Idle || !voter.keeps(Rule::OwnChildrenBind))
             && voter.is_storage_writable()
             && !voter.is_leaving
+            && !voter.is_losing_majority(now)
             && !voter.sampler.has_deferred_votes()
     }
 

@@ -64,9 +64,10 @@ impl Node {
         };
         // A handover waits for a settled document, so attachments must not keep it waiting.
         let judged = if master.is_settled() && master.plan.is_none() {
-            match master.held_until(&self.voter) {
-                Some(_) => edit_check::judge_attachment(&self.voter, document),
-                None => Err(Rejection::NotMaster { master: None }),
+            if master.held_until(&self.voter).is_some() || master.awaits_record(&self.voter, now) {
+                edit_check::judge_attachment(&self.voter, document)
+            } else {
+                Err(Rejection::NotMaster { master: None })
             }
         } else {
             Err(Rejection::EditPending)

@@ -87,6 +87,7 @@ impl Node {
         self.voter.on_peer_sample(from, &presence, now);
         self.voter.on_peer_last_master(from, &presence, now);
         self.voter.on_peer_undo(from, &presence, now);
+        let was_exiting = self.voter.is_exiting(from);
         let late = self.voter.lateness(from, &presence, is_renewal, now);
         if self.voter.peers.note_report(from, &self.voter.me, presence, is_renewal, now, &timing) {
             self.voter.alarm(Alarm::ClockRate { voter: from.clone() }, now);
@@ -94,6 +95,13 @@ impl Node {
         if let (Some(late), Some(adaptive)) = (late, &mut self.voter.adaptive) {
             let round_trip = self.voter.peers.get(from).and_then(|peer| peer.round_trip);
             adaptive.note_delay(from, late.max(round_trip.unwrap_or_default()));
+        }
+        let awaits_answer = !was_exiting && self.voter.is_exiting(from);
+        if let Role::Master(master) = &mut self.role
+            && awaits_answer
+            && self.voter.departure.is_holder
+        {
+            master.greet(&mut self.voter, from, now);
         }
         if !self.is_master() {
             self.voter.fetch_if_behind(from, theirs, now);

@@ -19,6 +19,7 @@ use core::time::Duration;
 
 use crate::protocol::activity::Activity;
 use crate::protocol::deadline::NextDeadline;
+use crate::protocol::departure::ExitRule;
 use crate::protocol::durable::Document;
 use crate::protocol::edit::{EditOutcome, Rejection};
 use crate::protocol::edit_check::MasterContext;
@@ -210,6 +211,13 @@ impl Master {
                 self.leave(voter, StopReason::StorageFailed, now);
             } else if self.is_done(voter) && voter.activity == Activity::Idle {
                 self.leave(voter, StopReason::ActivityEnded, now);
+            } else if voter.exit_rule(now) == Some(ExitRule::Wait) {
+                self.hand_over(
+                    voter,
+                    Plan::unasked(None, StopReason::VotersLeaving, now),
+                    None,
+                    now,
+                );
             }
         }
         if let Some(transition) = self.check_data(voter, now) {

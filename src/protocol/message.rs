@@ -525,7 +525,7 @@ impl fmt::Display for HandoverRefusal {
                  ends it"
             }
             Self::NotUndone => {
-                "hook backup failed on the master, and the target has no fence hook or is too old \
+                "the master could not clean up, and the target has no fence hook or is too old \
                  to use it"
             }
             Self::NoFence => {

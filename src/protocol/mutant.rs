@@ -139,7 +139,7 @@ rules! {
     FaultEndsSoon,
     /// R84: a term counts as undone once its processes are dead.
     UndoReported,
-    /// R84: a master that is lost in the middle of a planned stop counts as undone.
+    /// R165: an unrecorded master counts as undone although its last report says otherwise.
     UnfinishedStop,
     /// R77: a stop for maintenance is complete although a silent master has not undone its term.
     SuspensionAwaitsUndo,
@@ -155,6 +155,14 @@ rules! {
     FenceUnlessUndone,
     /// R95: a master that recorded nothing is not fenced.
     FenceUnrecorded,
+    /// R166: a report that was sent before a master acted clears it from the record of holders.
+    ReportOfLaterTerm,
+    /// R167: a confirmation removes the acting master from the record of holders.
+    ConfirmedMasterStays,
+    /// R168: the last voter of a majority exits while the master still has to clean up.
+    LastVoterWaits,
+    /// R169: a master that shuts down releases its term before its stop is committed.
+    EndIsRecorded,
     /// N9: the release does not wait for the last attachment.
     AttachmentArrives,
     /// R13: a maintenance binds only the nodes that know it to be committed.

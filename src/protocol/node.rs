@@ -239,6 +239,11 @@ impl Node {
             Input::Undo(report) => self.voter.set_undo(report, now),
             Input::StopTime(stop_time) => self.voter.stop_time = stop_time,
             Input::AwaitsFence(awaits) => self.voter.awaits_fence = awaits,
+            Input::IsHolder(is_holder) => self.voter.departure.is_holder = is_holder,
+            Input::EndRecorded { term } => self.voter.departure.recorded_end = Some(term),
+            Input::LeftBehind { node, term } => {
+                self.voter.alarm(Alarm::NotUndone { node, term }, now)
+            }
             Input::CrashCleared { term } => self.voter.release_crashed(term, now),
             Input::Suspicion(clock_fault) => {
                 self.voter.alarm(Alarm::Suspicion(clock_fault), now);
@@ -249,7 +254,11 @@ impl Node {
             Input::Condition(fitness) => self.voter.fitness = fitness,
             Input::Sampled { began } => self.voter.sampled(began),
             Input::Asked { request, client_request } => self.ask(now, request, client_request),
-            Input::Leave => self.leave(now),
+            Input::Leave => {
+                self.voter.departure.announced.get_or_insert(now);
+                self.leave(now);
+            }
+            Input::Restart => self.leave(now),
         }
     }
 
@@ -346,6 +355,17 @@ impl Node {
         voter.peers.get(master)?.presence.is_stopping.then_some(master)
     }
 
+    /// The term whose release waits for `Input::EndRecorded` (R169).
+    pub fn unrecorded_end(&self, now: Moment) -> Option<Term> {
+        let Role::Master(master) = &self.role else { return None };
+        master.awaits_record(&self.voter, now).then(|| master.term())
+    }
+
+    /// The master for which this node delays its exit (R168).
+    pub fn awaited_master(&self, now: Moment) -> Option<&NodeId> {
+        self.voter.awaited_master(now)
+    }
+
     // ---- state reports -----------------------------------------------------------------------
 
     fn greet(&mut self, now: Moment, to: &NodeId) {
@@ -394,7 +414,7 @@ impl Node {
         self.announce_leave(now);
     }
 
-    /// A follower exits at once. Without this, peers would count it as present for `dead_after`.
+    /// Without this, peers would count a follower as present for `dead_after` after its exit.
     fn announce_leave(&mut self, now: Moment) {
         for to in self.voter.peer_names() {
             self.voter.introduce(&to, now);
@@ -416,7 +436,8 @@ impl Node {
         let is_done = is_replaced || is_alone || now.has_surely_reached(leave_by);
         let may_settle = is_free || !self.voter.keeps(Rule::SettledWhenFree);
         let is_settled = !is_alone || may_settle && self.voter.settle(now);
-        self.voter.effects.left = is_free && is_done && is_settled;
+        let is_needed = self.voter.awaited_master(now).is_some();
+        self.voter.effects.left = is_free && is_done && is_settled && !is_needed;
     }
 
     // ---- the end of a step -------------------------------------------------------------------

@@ -10,6 +10,7 @@ use core::time::Duration;
 
 use crate::protocol::activity::Activity;
 use crate::protocol::adaptive::AdaptivePromise;
+use crate::protocol::departure::Departure;
 use crate::protocol::disk_state::DiskState;
 use crate::protocol::durable::{Document, Durable};
 use crate::protocol::effects::{Alarm, Effects, Event, Fitness, StopReason};
@@ -44,9 +45,7 @@ pub(crate) struct NodeState {
     pub(crate) stop_time: Duration,
     /// Whether a former master was not fenced yet when this node last led (R95).
     pub(crate) awaits_fence: bool,
-    /// The peers that were seen stopping a term, and have not reported it undone since (R84); and
-    /// whether the alarm was raised.
-    pub(crate) unfinished_stops: BTreeMap<NodeId, (Term, bool)>,
+    pub(crate) departure: Departure,
     /// Set after a handover that the master had planned itself was called off (R85).
     pub(crate) handover_backoff: Option<HandoverBackoff>,
     pub(crate) effects: Effects,
@@ -110,7 +109,7 @@ impl NodeState {
             undo: UndoReport::default(),
             stop_time: Duration::ZERO,
             awaits_fence: false,
-            unfinished_stops: BTreeMap::new(),
+            departure: Departure::default(),
             handover_backoff: None,
             effects: Effects::default(),
             disk_state: DiskState::new(durable, now),

@@ -7,6 +7,7 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::protocol::departure::ExitRule;
 use crate::protocol::encoding;
 use crate::protocol::types::{Moment, NodeId, Term};
 
@@ -35,6 +36,12 @@ pub struct Outlook {
     /// With `max_lag_on_failover`: the last known position of the last master (R98).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_master: Option<MasterPosition>,
+    /// Whether the sender's daemon is about to exit, and is not known to start again (R168).
+    #[serde(default, rename = "exiting", skip_serializing_if = "encoding::is_false")]
+    pub is_exiting: bool,
+    /// What the sender, as master, asks of a voter that exits.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exit_rule: Option<ExitRule>,
 }
 
 /// How the position that a node reports relates to the master's writes.

@@ -79,6 +79,8 @@ pub struct PeerStatus {
     pub id: NodeId,
     pub address: Label,
     pub role: MemberRole,
+    /// Whether the document lets it become master.
+    pub may_lead: bool,
     /// Whether this node heard it within `dead_after`.
     pub is_heard: bool,
     /// Whether it reports that it hears this node. `None` while it is not heard, and if this node
@@ -97,6 +99,9 @@ pub struct PeerStatus {
     pub is_vote_ready: Option<bool>,
     /// Whether it has undone its last mastership. `None` if it is not heard, or older than 0.7.
     pub undo: Option<UndoState>,
+    /// The same by its last report, whether it is still heard or not. While anything that it ran as
+    /// master is alive, that is pending. A release before 0.7 counts as done otherwise.
+    pub last_undo: Option<UndoState>,
     /// Its last release that this process received, whether it is still heard or not.
     pub release: Option<ReleasedTerm>,
     pub is_healthy: Option<bool>,
@@ -177,8 +182,6 @@ pub struct Status {
     pub undo: UndoState,
     /// Whether this node has a `fence` hook.
     pub has_fence: bool,
-    /// The nodes that could not undo a term, this one included.
-    pub not_undone: Vec<NodeId>,
     /// The master that is stopping its programs and hooks, and still renews its lease (R83).
     pub stopping_master: Option<NodeId>,
     /// Health and freshness of this node.

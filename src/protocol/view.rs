@@ -10,7 +10,8 @@ use crate::protocol::status::{
     CurrentRole, FailoverBlocker, KnownMaster, PeerStatus, Status, StatusSummary, Suspension,
 };
 use crate::protocol::succession;
-use crate::protocol::types::{Label, Moment, NodeId};
+use crate::protocol::types::{Label, Moment, NodeId, Term};
+use crate::protocol::undo::UndoState;
 
 /// The status of `node` at `now`.
 pub(crate) fn of(node: &Node, now: Moment) -> Status {
@@ -50,7 +51,6 @@ pub(crate) fn of(node: &Node, now: Moment) -> Status {
         withdrawn: voter.withdrawn.clone(),
         undo: voter.undo.state,
         has_fence: voter.undo.has_fence,
-        not_undone: voter.not_undone(now),
         stopping_master: node.stopping_master(now).cloned(),
         fitness: voter.fitness,
         hold_off_left: voter.hold_off_left(now),
@@ -137,6 +137,7 @@ fn peer(voter: &NodeState, member: &Member, now: Moment) -> PeerStatus {
         id: member.id.clone(),
         address: member.address.clone(),
         role: member.role,
+        may_lead: member.may_lead(),
         is_heard: heard.is_some(),
         // Peers report only which voters they hear, so nothing can be concluded for other nodes.
         hears_us: heard.filter(|_| is_spoken_of).map(|peer| peer.hears_us),
@@ -147,6 +148,10 @@ fn peer(voter: &NodeState, member: &Member, now: Moment) -> PeerStatus {
         term: presence.map(|presence| presence.term),
         is_vote_ready: heard.map(|peer| peer.presence.is_vote_ready),
         undo: heard.and_then(|peer| peer.presence.undo).map(|report| report.state),
+        last_undo: presence.map(|presence| {
+            let alive = presence.is_stopping.then_some(UndoState::Pending(Term::default()));
+            presence.undo.unwrap_or_default().state.and(alive.unwrap_or_default())
+        }),
         release: voter.releases.get(&member.id).copied(),
         is_healthy: heard.map(|peer| peer.presence.is_healthy),
         freshness: heard.and_then(|peer| peer.presence.freshness),

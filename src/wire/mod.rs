@@ -15,7 +15,7 @@ pub mod delta;
 pub mod patch;
 pub mod environment;
 pub mod prometheus;
-pub mod fence_record;
+pub mod holder_record;
 pub mod frame;
 pub mod hello;
 pub mod history;

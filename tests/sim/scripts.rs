@@ -26,6 +26,7 @@ use crate::protocol::types::{Hash, Nonce, Position, Term};
 use crate::sim::configs::{self, Customs, Settings};
 use crate::sim::missing::Missing;
 use crate::sim::replay::words_of;
+use crate::spec::protocol::holders;
 use crate::spec::protocol::test_cluster::{A, B, C, TestCluster};
 use crate::spec::protocol::undoing;
 
@@ -202,12 +203,12 @@ pub(crate) const SCRIPTS: &[Script] = &[
         "attach_in_stop",
         undoing::attach_during_a_long_stop,
     ),
-    script(Rule::UnfinishedStop, Cast::Lan, "lost_in_stop", undoing::lose_a_stopping_master),
+    script(Rule::UnfinishedStop, Cast::Lan, "lost_in_stop", holders::lose_a_stopping_master),
     script(
         Rule::SuspensionAwaitsUndo,
         Cast::Lan,
         "silent_holder",
-        undoing::suspend_after_a_silent_master,
+        holders::suspend_after_a_silent_master,
     ),
     script(
         Rule::FoundingByText,
@@ -219,15 +220,19 @@ pub(crate) const SCRIPTS: &[Script] = &[
         Rule::FenceOutlivesWinner,
         Cast::All,
         "winner_lost",
-        hooks::the_winner_is_lost_before_its_fence,
+        holders::lose_the_winner_before_its_fence,
     ),
+    script(Rule::FenceUnlessUndone, Cast::Lan, "unclean_release", holders::release_without_undoing),
+    script(Rule::FenceUnrecorded, Cast::Lan, "unrecorded", holders::lose_an_unrecorded_master),
     script(
-        Rule::FenceUnlessUndone,
+        Rule::ReportOfLaterTerm,
         Cast::Lan,
-        "unclean_release",
-        hooks::the_recorded_master_fails_to_undo,
+        "early_report",
+        holders::lose_a_holder_before_its_report,
     ),
-    script(Rule::FenceUnrecorded, Cast::Lan, "unrecorded", hooks::an_unrecorded_master_is_lost),
+    script(Rule::ConfirmedMasterStays, Cast::Lan, "confirmed_master", holders::confirm_the_master),
+    script(Rule::LastVoterWaits, Cast::Lan, "last_voter", holders::exit_both_followers),
+    script(Rule::EndIsRecorded, Cast::Lan, "recorded_end", holders::shut_a_holder_down),
     script(
         Rule::AcceptedMaintenance,
         Cast::Lan,

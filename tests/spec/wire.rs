@@ -10,6 +10,7 @@ mod deltas;
 mod patches;
 mod envelopes;
 mod exposition;
+mod holder_record;
 mod http;
 
 use std::io::{self, Read};

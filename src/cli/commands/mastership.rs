@@ -98,17 +98,19 @@ fn print_handover(
 
 pub(super) const FENCE_CONFIRM: CommandSpec = CommandSpec {
     operand: Operand::One("NODE"),
-    about: "Takes the place of a successful `fence` hook for NODE, so that the next master\n\
-            may act. Make sure first that NODE is off, or cut off from the resources. Run\n\
-            it on the node that quorate status shows as master, or name that with --host.",
+    about: "Tells the cluster that NODE holds nothing of what it set up as master. This\n\
+            takes the place of a successful `fence` hook, and ends the warning about NODE.\n\
+            If NODE is running, it gives up a `backup` hook or a service's `stop` that\n\
+            fails. Make sure first that NODE is off, or clean up there by hand. Run it on\n\
+            the node that quorate status shows as master, or name that with --host.",
     exits: &[
-        (1, "refused: NODE does not have to be fenced, or this is not the master"),
+        (1, "refused: nothing is left of NODE, or this is not the master"),
         UNREACHABLE,
         (75, "the daemon did not answer: check status"),
         DENIED,
     ],
     examples: "quorate fence-confirm alpha",
-    ..spec("fence-confirm", Control, "confirm that a lost master is fenced", fence_confirm)
+    ..spec("fence-confirm", Control, "confirm that a node holds nothing", fence_confirm)
 };
 
 fn fence_confirm(args: &mut Args) -> Parsed {

@@ -156,11 +156,8 @@ impl Control {
     /// The full status, as `quorate status` shows it.
     pub fn status(&self) -> StatusReport {
         let now = clock::now();
-        let View { mut status, ranking, committed } = self.driver.view();
-        status.not_undone = self.driver.not_undone(&status).into_iter().collect();
-        let mut unfenced = self.driver.unfenced(&status);
-        // Without a `fence` hook there is none to repair: one finding for each node is enough.
-        unfenced.retain(|node| status.has_fence || !status.not_undone.contains(node));
+        let View { status, ranking, committed } = self.driver.view();
+        let (unfenced, not_undone) = self.driver.left_behind(&status);
         let connections = self.driver.connections();
         let removal = joining_members::removal(&self.driver.accepted(), &status.node);
         let needs_restart = self.needs_restart.lock().unwrap_or_else(PoisonError::into_inner);
@@ -181,6 +178,7 @@ impl Control {
             room: self.doctor_facts.writing.volume().report(),
             needs_restart: needs_restart.clone(),
             waits_for: self.driver.waits_for(),
+            not_undone: not_undone.iter().map(ToString::to_string).collect(),
             unfenced: unfenced.iter().map(ToString::to_string).collect(),
             uncontained: self.fitness.survivors().uncontained().len(),
             monitoring: self.monitor().view().as_ref().map(crate::daemon::monitor::report::status),

@@ -61,6 +61,8 @@ pub struct StatusInputs {
     pub waits_for: Option<String>,
     /// The nodes that have to be fenced.
     pub unfenced: Vec<String>,
+    /// The nodes that may still hold something, and that no `fence` hook deals with.
+    pub not_undone: Vec<String>,
     /// The number of programs under mastership that have no control group.
     pub uncontained: usize,
     /// The usual programs that the master lacks.
@@ -127,7 +129,7 @@ pub fn status(status: &Status, around: &StatusInputs) -> StatusReport {
             Some(what) => format!("{master} is stopping, waiting for {what}"),
             None => format!("{master} is stopping its programs and hooks"),
         }),
-        not_undone: status.not_undone.iter().map(ToString::to_string).collect(),
+        not_undone: around.not_undone.clone(),
         newcomers: around.newcomers.clone(),
         doubts: around.doubts.clone(),
         needs_restart: around.needs_restart.iter().map(ToString::to_string).collect(),
@@ -182,7 +184,7 @@ pub fn failback(next: &PendingFailback) -> FailbackReport {
 /// A stop is complete only if no node may still hold what a master holds (R77).
 fn suspension(status: &Status, around: &StatusInputs) -> Option<&'static str> {
     let mut states = status.peers.iter().filter_map(|peer| peer.undo).chain([status.undo]);
-    let is_undone = states.all(|state| state.open_term().is_none()) && status.not_undone.is_empty();
+    let is_undone = states.all(|state| state.open_term().is_none()) && around.not_undone.is_empty();
     Some(match status.suspension? {
         Suspension::Complete if is_undone && around.unfenced.is_empty() => "stopped",
         Suspension::Complete | Suspension::Stopping => "stopping",

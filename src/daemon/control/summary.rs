@@ -95,12 +95,28 @@ fn identity(report: &StatusReport) -> Option<Verdict> {
 
 fn not_undone(report: &StatusReport) -> Option<Verdict> {
     let node = report.not_undone.first()?;
+    let is_alive = *node == report.node || report.peers.iter().any(|it| it.id == *node && it.heard);
+    let remedy = if is_alive {
+        "its cleanup has not succeeded; see its log, or clean up by hand"
+    } else {
+        "it was lost before it had cleaned up; bring it back, or switch it off"
+    };
     let text = format!(
-        "{}{node} may still hold what it set up as master, because its backup hook has not \
-         succeeded; check its log, or switch it off and run quorate fence-confirm {node}",
-        outage(report)
+        "{}{node} may still hold what it set up as master, because {remedy} and {}",
+        outage(report),
+        confirmation(report, node)
     );
     Some((ALARM, text))
+}
+
+/// How to confirm that `node` holds nothing. Only the master accepts that command.
+fn confirmation(report: &StatusReport, node: &str) -> String {
+    let place = match &report.master {
+        Some(master) if master.id != report.node => format!(", on {},", master.id),
+        None if report.role != "winner" => ", on the next master,".to_owned(),
+        Some(_) | None => String::new(),
+    };
+    format!("then{place} run quorate fence-confirm {node}")
 }
 
 fn stopping(report: &StatusReport) -> Option<Verdict> {
@@ -157,9 +173,9 @@ fn fence(report: &StatusReport) -> Option<Verdict> {
     let unfenced: Vec<&str> = report.unfenced.iter().map(String::as_str).collect();
     let first = unfenced.first()?;
     let text = format!(
-        "Not fenced: {}; if no fence hook succeeds, switch {first} off and run quorate \
-         fence-confirm {first}",
-        listed(&unfenced)
+        "Not fenced: {}; if no fence hook succeeds, switch {first} off and {}",
+        listed(&unfenced),
+        confirmation(report, first)
     );
     Some((ALARM, text))
 }

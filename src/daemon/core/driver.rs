@@ -6,7 +6,7 @@
 //! drop or replace entries instead of waiting (R76).
 
 mod attachments;
-pub(crate) mod fence_record;
+mod holder_record;
 
 use std::collections::BTreeMap;
 use std::collections::VecDeque;
@@ -70,7 +70,7 @@ pub struct Driver {
     counters: Counters,
     confirmation: Mutex<Option<HeardCommit>>,
     acting_log: OnceLock<ActingLog>,
-    /// Held while the fence record is changed; never taken under the core's lock.
+    /// Held while the record of holders is changed; never taken under the core's lock.
     fence_writer: Mutex<()>,
     disk_metadata: OnceLock<Arc<DiskMetadata>>,
     loop_progress: LoopProgress,
@@ -96,7 +96,7 @@ struct Core {
     last_master: Option<MasterPosition>,
     /// The term that this node won last, and the term of the document with which it won.
     won: Option<(Term, Term)>,
-    fence: fence_record::FenceState,
+    fence: holder_record::FenceState,
     /// What hooks and services have reported; the node knows the worse of both.
     undo: (UndoReport, UndoState),
     subscribers: Vec<Subscriber>,
@@ -185,7 +185,7 @@ impl Driver {
             holders: LeaseHolders::default(),
             stop_time: Duration::ZERO,
             won: None,
-            fence: fence_record::FenceState::default(),
+            fence: holder_record::FenceState::default(),
             subscribers: Vec::new(),
         };
         Ok(Self {
@@ -717,8 +717,14 @@ impl Driver {
         if let Some(input) = core.fence_news() {
             self.step(&mut core, input);
         }
+        if let Some(input) = core.holder_news() {
+            self.step(&mut core, input);
+        }
         let heard = HeardCommit::of(&input, reading.moment);
         self.step(&mut core, input);
+        if core.node.unrecorded_end(reading.moment).is_some() {
+            core.notify(Notice::Holders);
+        }
         self.note_confirmation(&core, heard);
         self.publish(&core, reading.moment);
         self.loop_progress.end(reading.moment.boot_ns, core.due_boot_ns);

@@ -340,6 +340,11 @@ impl LeaseHolders {
         self.acting().map(of).max().unwrap_or_default()
     }
 
+    /// The longest time that a program may take to stop, whether it acts or waits for that.
+    pub fn longest_grace(&self) -> Duration {
+        self.holders.values().filter_map(LeaseHolder::grace).max().unwrap_or_default()
+    }
+
     fn acting(&self) -> impl Iterator<Item = &LeaseHolder> {
         self.holders.values().filter(|holder| holder.acts.is_some())
     }

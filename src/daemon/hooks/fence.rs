@@ -2,7 +2,6 @@
 //! succeeded (R66). The replicated record says for whom it runs, and gets this node's name before
 //! anything acts here (R95). It also runs while maintenance stops everything (R77).
 
-use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -22,7 +21,7 @@ use crate::daemon::hooks::fence_target::FenceTarget;
 use crate::daemon::hooks::invocation::{HookTrigger, InvocationBuilder};
 use crate::daemon::hooks::outcome::{self, HookOutcome};
 use crate::daemon::hooks::runner::HookRunner;
-use crate::protocol::fencing::{FenceRecord, FenceWinner, Target};
+use crate::protocol::holders::{HolderRecord, HolderReports, Target};
 use crate::protocol::types::{NodeId, Term};
 use crate::protocol::undo::UndoState;
 use crate::settings::hooks::{HookName, OnFail};
@@ -40,6 +39,14 @@ const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(60);
 /// How long the thread sleeps if nothing is held back.
 const IDLE: Duration = Duration::from_secs(3600);
+
+/// A term that this node has won.
+#[derive(Clone, Copy)]
+struct WonTerm {
+    term: Term,
+    /// The term of the document with which it won.
+    inherited: Term,
+}
 
 /// The `fence` hook, and what it needs to know.
 pub(super) struct Fence {
@@ -132,31 +139,37 @@ impl Fence {
         self.catch_up();
         let Some(inherited) = self.driver.inherited_term(term) else { return };
         self.fence_target.succeed(term, inherited);
-        let winner = &self.winner(term, inherited);
+        let won = WonTerm { term, inherited };
         let (mut failed, mut next_run) = (0_u32, Deadline::now());
         while self.is_held(term) {
             self.catch_up();
             let hooks = self.hook_config.read();
-            let record = self.present(winner, self.driver.fence_record());
+            let mut record = self.driver.holder_record();
+            let is_taken_over = record.complete_until == term;
+            self.update(won, &mut record, &HolderReports::of(&self.driver.status()));
             let is_ignored = failed > hooks.retries && hooks.on_fail == OnFail::Ignore;
             let has_hook = hooks.fence.is_some();
             // A record of this term has to name its master, even if the hook was removed since.
-            if !has_hook && self.driver.fence_record().is_none_or(|it| it.term != term) {
+            if !has_hook && !is_taken_over {
                 return self.open(term);
             } else if self.driver.has_deferred_transfer() && failed == 0 {
                 // It may have been typed before the loss: only a failed hook asks for a decision.
                 self.driver.resume_transfer();
             } else if self.driver.has_deferred_transfer() {
-                self.transfer(winner, &record);
-            } else if record.is_clear() || is_ignored || !has_hook {
-                if self.conclude(winner) {
+                self.transfer(won, &record);
+            } else if self.unfenced(&record).next().is_none() || is_ignored || !has_hook {
+                if self.conclude(won) {
                     return;
                 }
             } else if failed == 0 && self.may_report(&record, timeout, hooks.timeout) {
+                if timeout.has_passed() && !is_taken_over {
+                    // The wait may be long: the status has to show it, and a confirmation to end it.
+                    self.commit(won, |_| {});
+                }
                 self.rest(LOOK_EVERY);
             } else if !next_run.has_passed() {
                 self.rest(LOOK_EVERY * 10);
-            } else if self.commit(winner, |_| {}) && self.has_failed_run(winner, &record) {
+            } else if self.commit(won, |_| {}) && self.has_failed_run(won, &record) {
                 let doubled = 1_u32.checked_shl(failed).unwrap_or(u32::MAX);
                 next_run = Deadline::after(PAUSE_MIN.saturating_mul(doubled).min(PAUSE_MAX));
                 if failed == hooks.retries {
@@ -169,39 +182,35 @@ impl Fence {
 
     /// Commits whether this node may hold something, and lets it act unless maintenance stops
     /// everything. Returns false if that has to be tried again.
-    fn conclude(&mut self, winner: &FenceWinner) -> bool {
-        if self.driver.held_by(ActivationGate::Fence) != Some(winner.term) {
-            let holds = self.driver.status().undo.open_term().is_some();
-            return self.commit(winner, |it| it.holder = holds.then(|| winner.node.clone()));
+    fn conclude(&mut self, won: WonTerm) -> bool {
+        if self.driver.held_by(ActivationGate::Fence) != Some(won.term) {
+            return self.commit(won, |_| {});
         }
-        let is_recorded = self.commit(winner, |record| record.holder = Some(winner.node.clone()));
+        let is_recorded = self.commit(won, |record| record.enter(self.driver.name()));
         if is_recorded {
-            self.open(winner.term);
+            self.open(won.term);
         }
         is_recorded
     }
 
-    /// The record of this term, without the nodes that have just reported themselves undone.
-    fn present(&self, winner: &FenceWinner, stored: Option<FenceRecord>) -> FenceRecord {
-        let mut record = match stored {
-            Some(record) if record.term == winner.term => record,
-            earlier => self.fence_target.take_over(earlier, winner),
-        };
-        let followers = self.driver.followers(winner.term);
-        // Before the first master there is nothing to undo, whatever `backup` does at a start.
-        let is_undone = |it: &UndoState| *it == UndoState::Done || winner.inherited == Term(0);
-        record.clear(|node| followers.get(node).is_some_and(is_undone));
-        record
+    /// Makes `record` that of this term, without the nodes that have reported a successful stop.
+    fn update(&self, won: WonTerm, record: &mut HolderRecord, reports: &HolderReports<'_>) {
+        record.take_over_to_fence(reports, won.inherited, &self.fence_target.target());
+    }
+
+    fn unfenced<'a>(&'a self, record: &'a HolderRecord) -> impl Iterator<Item = &'a NodeId> {
+        record.former().filter(|node| *node != self.driver.name())
     }
 
     /// Commits the present record with `change`. Pauses and returns false if that failed.
-    fn commit(&self, winner: &FenceWinner, change: impl Fn(&mut FenceRecord)) -> bool {
-        let outcome = self.driver.update_fence_record(winner.term, |stored| {
-            let mut record = self.present(winner, stored);
-            change(&mut record);
-            record
+    fn commit(&self, won: WonTerm, change: impl Fn(&mut HolderRecord)) -> bool {
+        let outcome = self.driver.update_holder_record(won.term, |record, reports| {
+            if self.is_held(won.term) {
+                self.update(won, record, reports);
+                change(record);
+            }
         });
-        if let (Err(why), true) = (&outcome, self.is_held(winner.term)) {
+        if let (Err(why), true) = (&outcome, self.is_held(won.term)) {
             repeated(Level::Warn, format!("cannot record the nodes to fence: {why}"));
             self.rest(LOOK_EVERY * 10);
         }
@@ -210,13 +219,18 @@ impl Fence {
 
     /// Whether waiting may spare a run. A peer that is connected will report by `timeout` whether
     /// it follows this node. If all nodes start at once, the others get that time to connect. A
-    /// peer that is running `backup` gets `hook_timeout` more; one where that failed gets none.
-    fn may_report(&self, record: &FenceRecord, timeout: Deadline, hook_timeout: Duration) -> bool {
+    /// peer that is cleaning up gets `hook_timeout` more, and the time of this node's slowest stop
+    /// if it names the term (R171). One where that has failed gets none.
+    fn may_report(&self, record: &HolderRecord, timeout: Deadline, hook_timeout: Duration) -> bool {
         let peers = self.driver.status().peers;
         let may_connect = self.fence_target.target() == Target::Unknown;
-        let mut unfenced = peers.iter().filter(|peer| record.unfenced().any(|id| *id == peer.id));
+        let mut unfenced =
+            peers.iter().filter(|peer| self.unfenced(record).any(|id| *id == peer.id));
         unfenced.any(|peer| match peer.undo {
-            Some(UndoState::Pending(_)) => !timeout.plus(hook_timeout).has_passed(),
+            Some(UndoState::Pending(Term(0))) => !timeout.plus(hook_timeout).has_passed(),
+            Some(UndoState::Pending(_)) => {
+                !timeout.plus(hook_timeout).plus(self.driver.longest_grace()).has_passed()
+            }
             Some(UndoState::Failed(term)) if term != Term(0) => false,
             Some(UndoState::Done | UndoState::Failed(_)) | None => {
                 (peer.is_heard || may_connect) && !timeout.has_passed()
@@ -226,17 +240,15 @@ impl Fence {
 
     /// Runs the hook once for each lost master, and once for all suspects together. Returns whether
     /// a run failed.
-    fn has_failed_run(&mut self, winner: &FenceWinner, record: &FenceRecord) -> bool {
-        let groups = record.lost.iter().map(|node| vec![node.clone()]);
-        let groups = groups.chain([record.suspects.iter().cloned().collect()]);
+    fn has_failed_run(&mut self, won: WonTerm, record: &HolderRecord) -> bool {
+        let (suspects, lost): (Vec<_>, Vec<_>) =
+            self.unfenced(record).cloned().partition(|node| record.suspects.contains_key(node));
+        let groups = lost.into_iter().map(|node| vec![node]).chain([suspects]);
         let mut has_failed = false;
         for nodes in groups.filter(|nodes| !nodes.is_empty()) {
-            match self.perform(winner.term, &nodes) {
+            match self.perform(won.term, &nodes) {
                 Ok(Some(HookExit::Code(0))) => {
-                    if let Err(why) = self.driver.remove_holders(&nodes) {
-                        repeated(Level::Warn, format!("cannot record the fenced nodes: {why}"));
-                    }
-                    self.commit(winner, |record| record.clear(|node| nodes.contains(node)));
+                    self.commit(won, |record| record.clear_fenced(&nodes));
                 }
                 Ok(Some(_)) => has_failed = true,
                 Ok(None) => {}
@@ -252,12 +264,13 @@ impl Fence {
     /// An operator moves mastership away, and confirms with that that the lost nodes are out. The
     /// record is cleared first, because a master that hands over commits nothing. For the same
     /// reason it can only be restored if the transfer is refused.
-    fn transfer(&self, winner: &FenceWinner, before: &FenceRecord) {
-        let is_cleared = self.commit(winner, |record| record.clear(|_| true));
+    fn transfer(&self, won: WonTerm, before: &HolderRecord) {
+        let nodes: Vec<NodeId> = self.unfenced(before).cloned().collect();
+        let is_cleared = self.commit(won, |record| record.clear_fenced(&nodes));
         self.driver.resume_transfer();
-        while self.is_held(winner.term) && !self.commit(winner, |it| it.clone_from(before)) {}
-        if is_cleared && self.driver.fence_record().is_some_and(|record| record.is_clear()) {
-            for node in before.unfenced() {
+        while self.is_held(won.term) && !self.commit(won, |it| it.clone_from(before)) {}
+        if is_cleared && self.unfenced(&self.driver.holder_record()).next().is_none() {
+            for node in nodes {
                 self.driver.report_fence_waived(&format!(
                     "{node} counts as fenced: an operator ran `quorate transfer` while this node \
                      waited for the hook fence"
@@ -290,29 +303,14 @@ impl Fence {
         }
     }
 
-    fn winner(&self, term: Term, inherited: Term) -> FenceWinner {
-        let (node, document) = (self.driver.name().clone(), self.driver.committed());
-        let rivals = document.config.members.all().filter(|it| it.may_lead() && it.id != node);
-        let rivals = rivals.map(|member| member.id.clone()).collect();
-        let (mut releases, mut not_undone) = (BTreeMap::new(), BTreeMap::new());
-        for peer in self.driver.status().peers {
-            releases.extend(peer.release.map(|release| (peer.id.clone(), release)));
-            if let Some(UndoState::Failed(term)) = peer.undo {
-                not_undone.insert(peer.id, term);
-            }
-        }
-        FenceWinner { node, term, inherited, rivals, releases, not_undone }
-    }
-
     /// Runs the hook once, with the name of the node if there is only one; none if that was no
     /// longer wanted.
     fn perform(&mut self, term: Term, nodes: &[NodeId]) -> Result<Option<HookExit>, String> {
         let driver = Arc::clone(&self.driver);
         let is_wanted = || {
-            let is_listed = |it: FenceRecord| it.unfenced().any(|node| nodes.contains(node));
             is_held(&driver, term)
                 && !driver.has_deferred_transfer()
-                && driver.fence_record().is_some_and(is_listed)
+                && driver.holder_record().former().any(|node| nodes.contains(node))
         };
         if !is_wanted() {
             return Ok(None);

@@ -1,7 +1,7 @@
 //! The last master according to this node's events. A winner needs it if that master is not in the
-//! fence record (R95): see [`crate::protocol::fencing`].
+//! record of holders (R95): see [`crate::protocol::holders`].
 
-use crate::protocol::fencing::{FenceRecord, FenceWinner, Target};
+use crate::protocol::holders::Target;
 use crate::protocol::types::{NodeId, Term};
 use crate::wire::codes::Code;
 use crate::wire::control::EventReport;
@@ -55,11 +55,6 @@ impl FenceTarget {
             self.last = None;
         }
         self.known_until = self.known_until.max(term);
-    }
-
-    /// The record with which `winner` begins its term, after [`Self::succeed`].
-    pub fn take_over(&self, stored: Option<FenceRecord>, winner: &FenceWinner) -> FenceRecord {
-        FenceRecord::take_over(stored, winner, &self.target())
     }
 
     /// The previous master does not act any more.

@@ -14,7 +14,6 @@ mod runner;
 pub mod fence_target;
 
 mod fence;
-mod holder_record;
 pub mod event_hook;
 pub mod role_hooks;
 mod replaced;

@@ -16,7 +16,6 @@ use crate::daemon::events::logger::repeated;
 use crate::daemon::hooks::applied_state::{self, AppliedState};
 use crate::daemon::hooks::config::{HookConfig, lock_file, policy};
 use crate::daemon::hooks::descendants::Descendants;
-use crate::daemon::hooks::holder_record::HolderRecord;
 use crate::daemon::hooks::invocation::{HookTrigger, InvocationBuilder, hook_of};
 use crate::daemon::hooks::outcome;
 use crate::daemon::hooks::replaced::AppliedHooks;
@@ -84,7 +83,8 @@ pub struct RoleHooks {
     objections: Arc<Objections>,
     lock: PathBuf,
     record: AppliedState,
-    holder_record: HolderRecord,
+    /// The number of the last confirmation that the scheduler knows, or that preceded this process.
+    confirmation: u64,
     descendants: Descendants,
     scheduler: HookScheduler,
     invocation_builder: InvocationBuilder,
@@ -125,7 +125,7 @@ impl RoleHooks {
         let strangers = ProcessTree::of_strangers()?;
         let mailbox = Arc::clone(hook_config.mailbox());
         driver.subscribe(move |notice| {
-            if matches!(notice, Notice::Events) {
+            if matches!(notice, Notice::Events | Notice::Holders) {
                 mailbox.waker().wake();
             }
         });
@@ -134,14 +134,15 @@ impl RoleHooks {
             objections.object(ObjectionSource::Hooks, "the hook supervisor has not started yet");
         }
         let policy = policy(&hook_config.read(), driver.kill_time());
-        let holder_record = HolderRecord::start(&driver, hook_config.mailbox())?;
+        driver.set_hooks_need_cleanup(policy.must_undo());
+        let confirmation = driver.stored_confirmation();
         Ok(Some(Self {
             driver,
             holder,
             objections,
             lock: lock_file(&state_dir),
             record,
-            holder_record,
+            confirmation,
             descendants: Descendants::new(survivors, holder),
             scheduler: HookScheduler::new(policy, seq, last_term),
             hook_config,
@@ -203,12 +204,18 @@ impl RoleHooks {
         self.scheduler.set_policy(policy);
         let undo_time = policy.has_backup.then(|| policy.undo_time(hooks.timeout));
         self.driver.set_stop_time(self.holder, undo_time.map(StopTime::Hooks));
-        // With a `fence` hook, the fence record names this node already (R95).
-        let is_exempt = !policy.must_undo() || self.has_fence();
+        self.driver.set_hooks_need_cleanup(policy.must_undo());
+        let confirmation = self.driver.confirmation();
+        if confirmation > self.confirmation {
+            self.confirmation = confirmation;
+            self.scheduler.on_input(now, SchedulerInput::Confirmed);
+        }
+        // The record of holders names this node before its hooks set anything up (R165).
+        let recorded = self.driver.recorded_term();
         while let Some(lease_update) = self
             .hook_config
             .mailbox()
-            .take_admitted(|term| is_exempt || self.holder_record.admits(term))
+            .take_admitted(|term| !policy.must_undo() || recorded == Some(term))
         {
             self.lease_update(now, lease_update);
         }

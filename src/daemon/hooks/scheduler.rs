@@ -119,6 +119,8 @@ pub enum SchedulerInput {
     Gone,
     /// Whether a majority is heard.
     Quorum(bool),
+    /// An operator has confirmed that this machine holds nothing (R167).
+    Confirmed,
 }
 
 /// An action for the thread of the role hooks.
@@ -264,6 +266,8 @@ pub struct HookScheduler {
     /// The last term in which hooks acted on this machine, or zero.
     last_term: Term,
     remains: Remains,
+    /// Whether an operator has confirmed that nothing is left, and `master` has not run since.
+    is_confirmed: bool,
     upkeep: Upkeep,
     has_quorum: bool,
     ids: u64,
@@ -286,6 +290,7 @@ impl HookScheduler {
             applied: None,
             last_term,
             remains: Remains::Pending,
+            is_confirmed: false,
             upkeep: Upkeep::default(),
             has_quorum: true,
             ids: 0,
@@ -386,6 +391,18 @@ impl HookScheduler {
             SchedulerInput::Ended { id, end } => self.ended(now, id, end),
             SchedulerInput::Gone => self.gone(now),
             SchedulerInput::Quorum(has_quorum) => self.has_quorum = has_quorum,
+            SchedulerInput::Confirmed => self.confirm(),
+        }
+    }
+
+    /// Gives up a `backup` that fails. A confirmation says nothing about a running mastership.
+    fn confirm(&mut self) {
+        if self.armed.is_some() {
+            return;
+        }
+        self.is_confirmed = true;
+        if matches!(self.remains, Remains::Failed | Remains::Resumable) {
+            self.apply(State::Backup);
         }
     }
 
@@ -492,6 +509,7 @@ impl HookScheduler {
             let undo = self.policy.has_backup.then(|| self.next_id());
             self.armed = Some(Armed { undo, ..Armed::default() });
             (self.last_term, self.remains) = (term, Remains::Pending);
+            self.is_confirmed = false;
             return SchedulerAction::Arm { term, undo };
         }
         if self.tries.is_none_or(|tries| tries.state != wanted) {
@@ -554,7 +572,7 @@ impl HookScheduler {
         let is_cut_short = self.armed.is_some() && end == HookExit::Stopped;
         if run.is_check {
             self.checked(now, run.state, end);
-        } else if end.is_success() {
+        } else if end.is_success() || run.state == State::Backup && self.is_confirmed {
             self.apply(run.state);
         } else if !is_cut_short {
             self.failed(now, run.state);

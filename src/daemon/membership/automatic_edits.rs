@@ -6,7 +6,6 @@ use crossbeam_channel::{bounded, select};
 
 use crate::daemon::core::driver::{Driver, Notice};
 use crate::daemon::membership::address_change::AddressChanges;
-use crate::daemon::membership::fence_upkeep::FenceUpkeep;
 use crate::daemon::membership::invited_nodes::InvitedNodes;
 use crate::daemon::membership::override_expiry::ExpiredOverrides;
 use crate::daemon::membership::promotion::Promotions;
@@ -18,15 +17,11 @@ use crate::daemon::workload::usual_programs::{ConnectedPrograms, ProgramWatch};
 pub(crate) fn run(driver: &Driver, connected: &ConnectedPrograms, local_jobs: &LocalJobs) {
     let (wake, woken) = bounded(1);
     driver.subscribe(move |notice| {
-        if matches!(
-            notice,
-            Notice::Committed(_) | Notice::Events | Notice::GateOpened | Notice::Holders
-        ) {
+        if matches!(notice, Notice::Committed(_) | Notice::Events | Notice::GateOpened) {
             // One slot: the next pass sees all changes so far.
             wake.try_send(()).ok();
         }
     });
-    let mut fences = FenceUpkeep::default();
     let mut promotions = Promotions::default();
     let mut invited = InvitedNodes::default();
     let mut addresses = AddressChanges::default();
@@ -42,7 +37,6 @@ pub(crate) fn run(driver: &Driver, connected: &ConnectedPrograms, local_jobs: &L
             .look(driver, &document, decides)
             .min(invited.look(driver, &document))
             .min(addresses.look(driver, &document, decides))
-            .min(fences.look(driver, &document))
             .min(overrides.look(driver, &document, decides))
             .min(revocations.look(driver, &document, decides))
             .min(programs.look(driver, &document, connected))

@@ -6,7 +6,7 @@ pub mod admission;
 pub mod author;
 pub mod revocations;
 pub(crate) mod automatic_edits;
-mod fence_upkeep;
+pub(crate) mod holder_upkeep;
 mod invited_nodes;
 pub(crate) mod propose;
 pub(crate) mod join_service;

@@ -21,6 +21,7 @@ use crate::monitor::message::{ContactMessage, SendFailure, SendFailureKind};
 use crate::monitor::quorum::{self, QuorumAlert, QuorumInputs, QuorumMemory, QuorumWatch};
 use crate::monitor::roster::{ClusterSample, Roster, VoterLink, VoterSample};
 use crate::monitor::time::{LocalTime, WallTime};
+use crate::protocol::holders::HolderReports;
 use crate::protocol::membership::{Member, Override};
 use crate::protocol::status::PeerStatus;
 use crate::protocol::types::NodeId;
@@ -128,7 +129,12 @@ fn sample(driver: &Driver, now: WallTime) -> ClusterSample {
     let snapshot = driver.snapshot();
     let judge = master.or(snapshot.lease_holder.as_ref());
     let level = judge.filter(|judge| **judge == status.node).and_then(|_| driver.voters_level());
+    let record = driver.holder_record();
+    let mut holders = record.left_behind(&HolderReports::of(&status));
+    // A master with a `fence` hook acts beside them only with `on_fail: ignore`.
+    holders.retain(|_| !record.has_fence || status.acting_until.is_some());
     ClusterSample {
+        holders: holders.iter().map(name).collect(),
         voters: config.members.voters().filter(|it| it.id != status.node).map(voter).collect(),
         master: master.map(name),
         judge: judge.map(name),

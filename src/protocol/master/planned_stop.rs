@@ -71,7 +71,7 @@ impl EndKind {
             | StopReason::StepDownAsked
             | StopReason::Failback
             | StopReason::Standby => Self::Optional,
-            StopReason::Leaving => Self::Shutdown,
+            StopReason::Leaving | StopReason::VotersLeaving => Self::Shutdown,
             StopReason::Suspended | StopReason::HigherTerm { .. } => Self::NextTerm,
             StopReason::Unhealthy
             | StopReason::StorageFailed
@@ -229,6 +229,9 @@ impl Master {
         let is_dead = voter.activity == Activity::Idle && self.data_check.is_done;
         let is_dead = is_dead || !voter.keeps(Rule::StopBeforeRelease);
         self.planned_stop.as_mut().filter(|_| is_dead)?.stopped_at.get_or_insert(now);
+        if self.awaits_record(voter, now) {
+            return None;
+        }
         self.lease_renewal.is_releasing =
             self.awaits_attachment(voter, now) && voter.keeps(Rule::AttachmentArrives);
         let stop = self.planned_stop.take_if(|_| !self.lease_renewal.is_releasing)?;
@@ -251,6 +254,15 @@ impl Master {
             }
             successor => self.release(voter, successor, now),
         })
+    }
+
+    /// Whether the daemon has yet to commit the end of this term, and there is time for it (R169).
+    pub(crate) fn awaits_record(&self, voter: &NodeState, now: Moment) -> bool {
+        let stopped_at = self.planned_stop.as_ref().and_then(|stop| stop.stopped_at);
+        stopped_at.is_some_and(|at| now.waited_since(at) < voter.dead_after() / 2)
+            && voter.must_record_end(self.term, now)
+            && voter.is_storage_writable()
+            && voter.hears_majority(now)
     }
 
     /// Whether the last attachment is still on its way: the successor cannot win without it.

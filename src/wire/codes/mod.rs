@@ -168,6 +168,7 @@ pub fn of_stop(reason: &StopReason) -> Code {
         StopReason::StalledStorage => Code::EndedStalledStorage,
         StopReason::Unhealthy => Code::EndedUnhealthy,
         StopReason::Standby => Code::EndedStandby,
+        StopReason::VotersLeaving => Code::EndedVotersLeaving,
         StopReason::Suspended => Code::EndedSuspended,
         StopReason::HookFailed => Code::EndedHookFailed,
         StopReason::ProgramFailed => Code::EndedProgramFailed,

@@ -73,8 +73,8 @@ codes! {
             "A hook exceeded `timeout`, and was killed with all its descendants.",
             "Make it faster, or raise `timeout` under `hooks` in node.yaml.";
         FenceWaived = "fence-waived" [warning]:
-            "An operator confirmed that a lost master holds no resources, so the `fence` hook does \
-             not run for it.",
+            "An operator confirmed that a former master holds no resources. The `fence` hook does \
+             not run for it, and it gives up a `backup` hook or `stop` that fails.",
             "Nothing, if that node is off or cut off from the resources. Otherwise switch it off \
              now.";
         HookGaveUp = "hook-gave-up" [alarm]:
@@ -382,9 +382,11 @@ codes! {
             "What ran as master is not confirmed dead, although its deadline has passed.",
             "Find its processes on this node, and kill them.";
         AlarmNotUndone = "alarm-not-undone" [alarm]:
-            "The backup hook of a former master failed: what it set up may still be there.",
-            "Check the log of that node, and remove the address, mount or service by hand. The \
-             hook is repeated until it succeeds.";
+            "A former master has not cleaned up: its `backup` hook or the `stop` of a service \
+             failed, or the node was lost. What it set up may still be there.",
+            "Check the log of that node. A failed hook or `stop` is repeated until it succeeds. If \
+             the node is off, or you have cleaned up by hand, run quorate fence-confirm NODE on \
+             the master.";
         AlarmStaysMaster = "alarm-stays-master" [alarm]:
             "A failure on the master would have moved mastership, but maintenance or \
              `auto_failover: false` prevents that.",
@@ -427,6 +429,10 @@ codes! {
         EndedStandby = "ended-standby":
             "cluster.yaml puts this node on standby, and another node was ready to take over.",
             "Nothing, if that was intended; quorate show lists who set `standby` and until when.";
+        EndedVotersLeaving = "ended-voters-leaving":
+            "So many daemons were stopped that no majority would be left. The master stopped \
+             first, so that it could clean up and record that.",
+            "Nothing, if that was intended. Otherwise start the daemons of the other voters.";
         EndedSuspended = "ended-suspended":
             "Maintenance stops everything that runs as master, on all nodes.",
             "Nothing, if that was intended; quorate maintenance off ends it.";
@@ -574,10 +580,10 @@ codes! {
             "A former master is not fenced yet, and no node that could take over has a fence hook.",
             "Repair the hook, or switch that node off and run quorate fence-confirm NODE.";
         HandoverNotUndone = "handover-not-undone":
-            "The master's backup hook failed, and the target has no fence hook or runs a release \
-             before 0.7, so the handover was called off.",
-            "Repair the hook. quorate transfer NODE --force hands over anyway, and may leave the \
-             resource on two nodes.";
+            "The master's `backup` hook or the `stop` of a service failed, and the target has no \
+             fence hook or runs a release before 0.7, so the handover was called off.",
+            "Repair what failed. quorate transfer NODE --force hands over anyway, and may leave \
+             the resource on two nodes.";
         HandoverSuccessorLost = "handover-successor-lost":
             "The target could no longer take over when the master had stopped, so the handover was \
              called off.",
@@ -683,10 +689,9 @@ codes! {
             "Repair the hook, or bring the node back. If it is certainly switched off, run quorate \
              fence-confirm NODE on the master.";
         NotUndone = "not-undone":
-            "The `backup` hook has not succeeded on a former master, which may still hold a \
-             resource.",
-            "Repair the hook, and start the daemon there. If the node is down and holds nothing, \
-             run quorate fence-confirm NODE on the master.";
+            "A former master is not known to have cleaned up, and may still hold a resource.",
+            "Start the daemon there, and repair a `backup` hook or `stop` that fails. If the node \
+             holds nothing, run quorate fence-confirm NODE on the master.";
         Suspended = "suspended":
             "Maintenance stops everything that runs as master, on all nodes.",
             "Nothing, if that was intended; quorate maintenance off ends it.";

@@ -3,8 +3,8 @@
 use std::fs;
 
 use quorate::protocol::durable::Durable;
-use quorate::wire::fence_record::{NOT_UNDONE_RECORD, NotUndoneRecord};
-use quorate::wire::{attachment, record};
+use quorate::protocol::holders::HolderRecord;
+use quorate::wire::{holder_record, record};
 use rustix::fs::{CWD, Mode, mkfifoat};
 use rustix::process::{Signal, kill_process};
 
@@ -104,14 +104,12 @@ fn maintenance_with_stop_fails_while_backup_fails() {
 }
 
 /// The committed record on the disk of `node`.
-fn stored(hooked: &mut HookedCluster, node: &str) -> NotUndoneRecord {
+fn stored(hooked: &mut HookedCluster, node: &str) -> Option<HolderRecord> {
     let bytes = fs::read(hooked.cluster.node(node).state().join("state")).unwrap();
     // The daemon may overwrite the file while it is read.
     let state = record::decode_marked(&bytes, &parse_config).ok();
-    let named = |(durable, _): (Durable, _)| {
-        attachment::named(&durable.committed, NOT_UNDONE_RECORD).unwrap()
-    };
-    state.and_then(named).unwrap_or_default()
+    let named = |(durable, _): (Durable, _)| holder_record::read(&durable.committed).unwrap();
+    state.map(named)
 }
 
 /// Loses the master as soon as its hook begins, and restarts the other nodes so that they forget
@@ -155,7 +153,7 @@ fn a_master_that_is_lost_at_once_delays_a_stop_until_it_is_back_and_undone() {
     let stops = |hooked: &mut HookedCluster| hooked.cluster.node(others[0]).ask(&STOP).code == 0;
     eventually("it is undone", || stops(&mut hooked).then_some(()));
     eventually("no holder is left", || {
-        (stored(&mut hooked, others[0]) == NotUndoneRecord::default()).then_some(())
+        stored(&mut hooked, others[0]).filter(|record| record.holders.is_empty())
     });
     hooked.cluster.crash(&lost);
     eventually("it stays undone", || stops(&mut hooked).then_some(()));
@@ -185,8 +183,8 @@ fn a_node_that_is_not_undone_is_named_after_restarts_until_an_operator_confirms_
     let is_named = |hooked: &mut HookedCluster, node: &str| {
         hooked.cluster.node(node).ask(&["doctor", "--json"]).stdout.contains("\"not-undone\"")
     };
-    let is_recorded = |record: NotUndoneRecord| record.nodes.iter().any(|it| it.as_str() == first);
-    eventually("it is on disk", || is_recorded(stored(&mut hooked, others[1])).then_some(()));
+    let is_recorded = |record: &HolderRecord| record.former().any(|it| it.as_str() == first);
+    eventually("it is on disk", || stored(&mut hooked, others[1]).filter(is_recorded));
     for node in &others {
         hooked.cluster.crash(node);
     }
@@ -204,4 +202,39 @@ fn a_node_that_is_not_undone_is_named_after_restarts_until_an_operator_confirms_
     for node in &others {
         eventually("it is not named", || (!is_named(&mut hooked, node)).then_some(()));
     }
+}
+
+/// R165
+#[test]
+fn a_master_that_is_lost_with_hooks_raises_the_alarm_on_every_node_until_it_is_back() {
+    let (mut hooked, lost, _) = with_master("");
+    hooked.cluster.crash(&lost);
+    for node in hooked.cluster.nodes.iter().filter(|node| node.name != lost) {
+        eventually("the alarm", || {
+            node.ask(&["events", "--json"]).stdout.contains("alarm-not-undone").then_some(())
+        });
+    }
+    hooked.cluster.node(&lost).start();
+    hooked.cluster.until("no node is named", |view| {
+        view.values().all(|it| it.as_ref().is_some_and(|it| it.not_undone.is_empty())).then_some(())
+    });
+}
+
+/// R167
+#[test]
+fn a_confirmation_lets_an_only_voter_give_up_a_backup_that_fails() {
+    let mut hooked = HookedCluster::of(1, "  retries: 0");
+    hooked.waits_for(0, "alpha", "master", "end");
+    assert_eq!(hooked.cluster.node("alpha").ask(&["fence-confirm", "alpha"]).code, 1);
+    hooked.let_it("alpha", "backup", "fails");
+    assert_eq!(hooked.cluster.node("alpha").end(Signal::TERM), 75);
+    let seen = hooked.deeds().len();
+    hooked.cluster.node("alpha").start();
+    hooked.cluster.until("it leads, and is named", |view| {
+        let mut reports = view.values().flatten();
+        reports.any(|it| it.role == "master" && it.not_undone == ["alpha"]).then_some(())
+    });
+    assert!(hooked.deeds()[seen..].iter().all(|deed| deed.what != "master"));
+    hooked.cluster.node("alpha").ask(&["fence-confirm", "alpha"]).printed();
+    hooked.waits_for(seen, "alpha", "master", "end");
 }

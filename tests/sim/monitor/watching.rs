@@ -25,6 +25,8 @@ pub(crate) struct Watcher {
     pub(crate) is_mute: bool,
     /// Whether it has learned of its removal.
     pub(crate) is_removed: bool,
+    /// Whether the record of holders names it as a former master.
+    pub(crate) is_holder: bool,
     /// The voters whose release this process knows, as bits.
     greeted: u8,
     roster: Roster,
@@ -178,6 +180,10 @@ impl WatchedWorld {
             is_upgraded: knows_all.then(|| self.watchers.iter().all(|it| !it.is_outdated)),
             knows_warnings: knows_all.then(|| self.watchers.iter().all(|it| !it.is_outdated)),
             is_removed: self.watchers[node].is_removed,
+            holders: (0..self.watchers.len())
+                .filter(|it| self.watchers[*it].is_holder)
+                .map(node_name)
+                .collect(),
         };
         let now = self.now(node).local;
         let watcher = &mut self.watchers[node];

@@ -56,6 +56,21 @@ fn a_voter_that_is_silent_for_30_seconds_is_an_incident_even_without_checks() {
     });
 }
 
+/// R165
+#[test]
+fn a_former_master_that_may_hold_something_is_one_incident_at_once_and_until_it_is_cleared() {
+    let mut world = settled(config(3, 0));
+    world.crash(0);
+    world.watchers[0].is_holder = true;
+    assert_eq!(world.news(15), ["node n0 down"]);
+    assert!(world.last_reason().contains("quorate fence-confirm n0"));
+    assert_eq!(world.news(600), NOTHING);
+    world.start(0);
+    assert_eq!(world.news(30), NOTHING);
+    world.watchers[0].is_holder = false;
+    assert_eq!(world.news(10), ["node n0 up"]);
+}
+
 /// M8
 #[test]
 fn a_clean_stop_gets_the_time_of_a_reboot_from_every_later_master() {

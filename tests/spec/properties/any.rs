@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use quorate::protocol::departure::ExitRule;
 use quorate::protocol::durable::{Byline, Document, Durable};
 use quorate::protocol::edit::{Edit, EditOutcome, EditReply, Rejection};
 use quorate::protocol::membership::{ChangeRefusal, Unheard};
@@ -243,6 +244,8 @@ impl<'a> Any<'a> {
             sample: self.is_so().then_some(sample),
             survey: self.is_so().then_some(survey),
             last_master: self.is_so().then_some(last_master),
+            is_exiting: self.is_so(),
+            exit_rule: self.is_so().then_some(ExitRule::Wait),
         }
     }
 

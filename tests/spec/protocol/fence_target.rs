@@ -5,9 +5,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use quorate::daemon::hooks::fence_target::FenceTarget;
-use quorate::protocol::fencing::{FenceRecord, FenceWinner, Target};
+use quorate::protocol::holders::Target;
 use quorate::protocol::types::{NodeId, Term};
-use quorate::protocol::undo::ReleasedTerm;
 use quorate::wire::control::{ChangeReport, EventReport};
 
 use super::test_cluster::{A, B, C, TestCluster};
@@ -109,70 +108,6 @@ fn a_term_that_this_node_won_before_a_restart_says_nothing_of_the_master_before(
     let lost = change(4, None, Some("b"), "announced");
     let own = change(5, Some("b"), Some("a"), "elected-here");
     assert_eq!(target(&[lost, own], 5), Target::Unknown);
-}
-
-/// A record from single letters: the holder, the lost masters, the suspects.
-fn record(term: u64, names: [&str; 3]) -> FenceRecord {
-    let ids = |names: &str| names.chars().filter_map(|it| NodeId::new(&it.to_string())).collect();
-    let [mut holder, lost, suspects]: [std::collections::BTreeSet<_>; 3] = names.map(ids);
-    FenceRecord { term: Term(term), holder: holder.pop_first(), lost, suspects }
-}
-
-/// The record with which `a` begins term 9, after `b` has perhaps released a term.
-fn taken_over_after(
-    (events, release): (&[EventReport], Option<ReleasedTerm>),
-    stored: FenceRecord,
-    inherited: u64,
-) -> FenceRecord {
-    let mut fence_target = FenceTarget::default();
-    events.iter().for_each(|event| fence_target.on_event(event));
-    let (term, inherited) = (Term(9), Term(inherited));
-    fence_target.succeed(term, inherited);
-    let rivals: Vec<_> = ["b", "c", "d"].map(|name| NodeId::new(name).unwrap()).into();
-    let releases = release.map(|release| (rivals[0].clone(), release)).into_iter().collect();
-    let winner =
-        FenceWinner { node: me(), term, inherited, rivals, releases, not_undone: [].into() };
-    fence_target.take_over(Some(stored), &winner)
-}
-
-fn taken_over(events: &[EventReport], stored: FenceRecord, inherited: u64) -> FenceRecord {
-    taken_over_after((events, None), stored, inherited)
-}
-
-/// R95
-#[test]
-fn a_lost_master_stays_in_the_record_whatever_becomes_of_the_next_winner() {
-    let won = change(5, Some("b"), Some("c"), "announced");
-    let left = [won.clone(), change(5, Some("c"), None, "released")];
-    assert_eq!(taken_over(&[], record(4, ["b", "", ""]), 4), record(9, ["", "b", ""]));
-    assert_eq!(taken_over(&left, record(5, ["", "b", ""]), 5), record(9, ["", "b", ""]));
-    let lost = [won];
-    assert_eq!(taken_over(&lost, record(5, ["", "b", ""]), 5), record(9, ["", "b", ""]));
-    // c recorded nothing: it was lost too early, or has no hook and acted.
-    assert_eq!(taken_over(&lost, record(4, ["b", "", ""]), 5), record(9, ["", "bc", ""]));
-    assert_eq!(taken_over(&left, record(4, ["b", "", ""]), 5), record(9, ["", "b", ""]));
-    assert_eq!(taken_over(&[], record(4, ["b", "", ""]), 5), record(9, ["", "b", "cd"]));
-}
-
-/// R95
-#[test]
-fn a_release_clears_only_its_own_term_and_only_if_that_is_undone() {
-    let left = [change(4, None, Some("b"), "announced"), change(4, Some("b"), None, "released")];
-    let lost = |is_undone, stored, inherited| {
-        let release = Some(ReleasedTerm { term: Term(4), is_undone });
-        taken_over_after((&left, release), stored, inherited) == record(9, ["", "b", ""])
-    };
-    assert!(!lost(true, record(4, ["b", "", ""]), 4));
-    assert!(lost(true, record(6, ["b", "", ""]), 6));
-    assert!(lost(false, record(4, ["b", "", ""]), 4));
-    // b has no hook `fence`, and recorded nothing.
-    assert!(lost(false, FenceRecord::default(), 4) && !lost(true, FenceRecord::default(), 4));
-}
-
-/// R95
-#[test]
-fn a_winner_does_not_fence_itself_and_stays_in_the_record() {
-    assert_eq!(taken_over(&[], record(4, ["b", "a", ""]), 4), record(9, ["a", "b", ""]));
 }
 
 /// What `a` tells of a change of master in a simulated cluster.

@@ -14,6 +14,7 @@ mod fence_target;
 mod founding;
 mod handovers;
 mod health;
+pub(crate) mod holders;
 mod lagging_data;
 mod leases;
 mod meeting;

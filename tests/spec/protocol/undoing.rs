@@ -2,13 +2,14 @@
 
 use core::time::Duration;
 
+use super::holders::not_undone;
 use super::test_cluster::{A, B, C, TestCluster};
 use crate::protocol::effects::{ClientReply, ClientRequest, Input, StepDownReason};
+use crate::protocol::holders::HolderRecord;
 use crate::protocol::membership::Failback;
 use crate::protocol::message::HandoverRefusal;
-use crate::protocol::status::Suspension;
-use crate::protocol::undo::{ReleasedTerm, UndoReport, UndoState};
-use crate::sim::configs::{Customs, attach, name};
+use crate::protocol::undo::{ReleasedTerm, UndoState};
+use crate::sim::configs::{attach, name};
 use crate::sim::guard::Hooks;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -115,7 +116,7 @@ fn a_forced_transfer_goes_ahead_and_every_node_names_the_one_that_is_not_undone(
     stage.run_for(SECOND);
     assert_eq!(stage.acting(), Some(B));
     for node in [A, B, C] {
-        assert_eq!(stage.status(node).not_undone, [name(A)]);
+        assert_eq!(not_undone(&stage, node, &HolderRecord::default()), [name(A)]);
     }
 }
 
@@ -144,55 +145,6 @@ fn a_failback_that_is_called_off_is_tried_again_after_one_minute_and_then_after_
         stage.run_for(SECOND * seconds);
         assert_eq!((stage.holders(), stage.term(B).0), (vec![B], first + attempts));
     }
-}
-
-/// R84
-#[test]
-fn a_master_that_is_lost_while_it_stops_is_named_once_another_acts() {
-    lose_a_stopping_master(TestCluster::led_by_a(3));
-}
-
-pub(crate) fn lose_a_stopping_master(mut stage: TestCluster) {
-    stage.run_for(SECOND);
-    stage.set_hooks(slow(SECOND * 60));
-    let state = UndoState::Pending(stage.term(A));
-    stage.world.feed(A, Input::Undo(UndoReport { state, has_fence: false }));
-    stage.client_request(A, transfer_to_b());
-    stage.run_for(SECOND);
-    assert_eq!(stage.status(C).not_undone, []);
-    stage.crash(A);
-    stage.await_master(B);
-    stage.run_for(SECOND);
-    for node in [B, C] {
-        let is_named = stage.status(node).not_undone == [name(A)];
-        assert!(is_named, "P9 a master that is lost while it stops is named");
-    }
-}
-
-/// R77
-#[test]
-fn a_stop_for_maintenance_names_a_silent_master_that_has_not_undone_its_term() {
-    suspend_after_a_silent_master(TestCluster::led_by_a(3));
-}
-
-pub(crate) fn suspend_after_a_silent_master(mut stage: TestCluster) {
-    stage.run_for(SECOND);
-    let state = UndoState::Pending(stage.term(A));
-    stage.world.feed(A, Input::Undo(UndoReport { state, has_fence: false }));
-    stage.run_for(SECOND);
-    stage.crash(A);
-    stage.await_master(B);
-    stage.run_for(SECOND);
-    assert_eq!(stage.status(B).not_undone, []);
-    stage.edit_customs(B, Customs { is_suspended: true, ..Customs::PLAIN });
-    stage.run_for(SECOND);
-    for status in [B, C].map(|node| stage.status(node)) {
-        assert_eq!(status.suspension, Some(Suspension::Complete));
-        assert!(status.not_undone == [name(A)], "P9 a stop for maintenance names a silent master");
-    }
-    stage.restart(A);
-    stage.run_for(SECOND * 2);
-    assert_eq!(stage.status(B).not_undone, []);
 }
 
 /// R85

@@ -105,6 +105,7 @@ fn stops() -> Vec<StopReason> {
         StopReason::StalledStorage => StopReason::StalledStorage,
         StopReason::Unhealthy => StopReason::Unhealthy,
         StopReason::Standby => StopReason::Standby,
+        StopReason::VotersLeaving => StopReason::VotersLeaving,
         StopReason::Suspended => StopReason::Suspended,
         StopReason::HookFailed => StopReason::HookFailed,
         StopReason::ProgramFailed => StopReason::ProgramFailed,

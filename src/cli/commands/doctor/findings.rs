@@ -125,10 +125,10 @@ fn cluster(report: &FactsReport, outlook: &[Consequence]) -> Vec<Finding> {
         found.push(Finding::new(Weight::Problem, Code::NoMaster, message, advice));
     }
     for node in &status.not_undone {
-        let message = format!("the hook backup has not succeeded on {node}, which was master");
+        let message = format!("{node} was master, and is not known to have cleaned up");
         let advice = format!(
-            "check its log, and remove what is left. If {node} is down and holds nothing, run \
-             quorate fence-confirm {node} on the master"
+            "its log shows a `backup` hook or `stop` that fails. If {node} is off, or you have \
+             removed what is left, run quorate fence-confirm {node} on the master"
         );
         found.push(Finding::new(Weight::Problem, Code::NotUndone, message, advice));
     }

@@ -74,12 +74,21 @@ impl Driver {
         name: &str,
         mut change: impl FnMut(Option<T>) -> Option<T>,
     ) -> Result<(), RecordUpdateError> {
+        self.update_attachment(|present| {
+            Some(attachment::with_named(present, name, &change(readable(present, name))?))
+        })
+    }
+
+    /// The same for several records: `change` returns the document with another attachment.
+    pub(super) fn update_attachment(
+        &self,
+        mut change: impl FnMut(&Document) -> Option<Result<Document, WireError>>,
+    ) -> Result<(), RecordUpdateError> {
         let deadline = Deadline::after(EDIT_RETRY_FOR);
         loop {
             let present = self.committed();
-            let Some(record) = change(readable(&present, name)) else { return Ok(()) };
-            let document = attachment::with_named(&present, name, &record)
-                .map_err(RecordUpdateError::TooLarge)?;
+            let Some(document) = change(&present) else { return Ok(()) };
+            let document = document.map_err(RecordUpdateError::TooLarge)?;
             // A change that is still pending may replace what is committed.
             if document.hash == present.hash && self.accepted().position == present.position {
                 return Ok(());

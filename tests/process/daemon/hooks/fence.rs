@@ -4,6 +4,8 @@
 use std::fs::OpenOptions;
 use std::io::Write;
 
+use rustix::process::Signal;
+
 use crate::process::support::cluster::{Cluster, report};
 use crate::process::support::command::Running;
 use crate::process::support::hooked_cluster::{Deed, HookedCluster};
@@ -255,4 +257,40 @@ fn maintenance_with_stop_is_complete_only_once_a_lost_master_is_fenced_or_confir
     let seen = hooked.deeds().len();
     assert_eq!(hooked.cluster.node(&held).ask(&["maintenance", "off"]).code, 0);
     hooked.succeeds(seen, &lost);
+}
+
+/// Starts all nodes but `last`, the master before the stop, and checks that they act without it.
+fn start_without(hooked: &mut HookedCluster, last: &str) {
+    let (seen, before) = (hooked.deeds().len(), runs(hooked));
+    let others = hooked.cluster.nodes.iter_mut().filter(|node| node.name != last);
+    others.for_each(|node| node.start());
+    hooked.succeeds(seen, last);
+    assert_eq!(runs(hooked), before, "{:?}", hooked.deeds());
+}
+
+/// R168, R169
+#[test]
+fn a_master_whose_followers_were_stopped_first_finishes_a_slow_stop_and_is_not_fenced() {
+    let (mut hooked, master) = fenced();
+    hooked.let_it(&master, "backup", "slower");
+    let seen = hooked.deeds().len();
+    for node in hooked.cluster.nodes.iter_mut().filter(|node| node.name != master) {
+        assert_eq!(node.end(Signal::TERM), 0);
+    }
+    let is_undone = |it: &Deed| it.node == master && it.what == "backup" && it.step == "end";
+    assert!(hooked.deeds()[seen..].iter().any(is_undone), "{:?}", hooked.deeds());
+    assert_eq!(hooked.cluster.node(&master).end(Signal::TERM), 0);
+    start_without(&mut hooked, &master);
+}
+
+/// R168, R169
+#[test]
+fn a_master_that_was_stopped_together_with_all_others_is_not_fenced() {
+    let (mut hooked, master) = fenced();
+    std::thread::scope(|scope| {
+        for node in &mut hooked.cluster.nodes {
+            scope.spawn(|| assert_eq!(node.end(Signal::TERM), 0));
+        }
+    });
+    start_without(&mut hooked, &master);
 }

@@ -428,3 +428,22 @@ fn a_master_that_is_to_stay_restores_what_is_gone_again_and_again() {
         assert_eq!(harness.begun.len(), 5);
     }
 }
+
+/// R167
+#[test]
+fn a_confirmation_ends_a_failing_backup_but_not_that_of_a_later_mastership() {
+    let mut harness = SchedulerHarness::new(ALL);
+    harness.hear(SchedulerInput::Confirmed);
+    assert_eq!(harness.undo_state(), UndoState::Pending(Term(0)));
+    harness.ends(FAILED);
+    assert_eq!(harness.undo_state(), UndoState::Done);
+    let term = harness.is_granted();
+    harness.ends(OK);
+    harness.hear(SchedulerInput::Confirmed);
+    harness.is_stopped();
+    harness.undoes(FAILED);
+    harness.ends(FAILED);
+    assert_eq!(harness.undo_state(), UndoState::Failed(term));
+    harness.hear(SchedulerInput::Confirmed);
+    assert_eq!(harness.undo_state(), UndoState::Done);
+}

@@ -1,0 +1,293 @@
+//! The record of holders: the nodes that may still hold what they set up as master (R165).
+//!
+//! A master commits its name before it sets up anything that outlives its lease, and a winner has
+//! everything that was committed (R13). A name leaves the record by a successful stop, a fence or
+//! an operator's confirmation. A winner with a `fence` hook waits for that (R95). Any other winner
+//! acts, and every node warns.
+//!
+//! | when | the master calls, and commits the result |
+//! |---|---|
+//! | it has won | [`HolderRecord::take_over`], or [`HolderRecord::take_over_to_fence`] |
+//! | at any time | [`HolderRecord::clear_by_reports`] |
+//! | its `fence` hook has succeeded | [`HolderRecord::clear_fenced`] |
+//! | an operator confirms | [`HolderRecord::confirm`] |
+//! | [`HolderRecord::may_act`], before it sets anything up | [`HolderRecord::enter`] |
+//! | it has stopped for a shutdown (R169) | [`HolderRecord::end_term`] |
+//!
+//! A master that has neither a `fence` hook nor anything to clean up records nothing, and neither
+//! do some older releases. It shows in the document of the winner, whose term is then later than
+//! the record accounts for (R18, R19). The events that the winner saw name that master. If the
+//! document is later than those too, it may be any node.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::string::String;
+
+use serde::{Deserialize, Serialize};
+
+use crate::protocol::mutant::{Mutation, Rule};
+use crate::protocol::status::{PeerStatus, Status, Suspension};
+use crate::protocol::types::{NodeId, Term};
+use crate::protocol::undo::UndoState;
+
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct HolderRecord {
+    /// The last term whose master has taken the record over.
+    pub term: Term,
+    /// Whether that master has a `fence` hook.
+    pub has_fence: bool,
+    /// The record accounts for all masters up to this term.
+    pub complete_until: Term,
+    /// Each node that may hold something, and the last term in which it may have set that up.
+    pub holders: BTreeMap<NodeId, Term>,
+    /// The same for nodes of which any may have been master without recording it.
+    pub suspects: BTreeMap<NodeId, Term>,
+    /// The number of the last confirmation for each node (R167).
+    pub confirmations: BTreeMap<NodeId, u64>,
+}
+
+/// The last master according to the winner's events, if it has to be fenced.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Target {
+    /// None: no other node can still act.
+    Nobody,
+    Node(String),
+    /// An unknown node.
+    Unknown,
+}
+
+impl HolderRecord {
+    /// Begins the term of the winner. A master that recorded nothing is added if its own reports
+    /// show that it has left something behind.
+    pub fn take_over(&mut self, reports: &HolderReports<'_>) {
+        let status = reports.status;
+        if self.term < status.term {
+            if !reports.keeps(Rule::FenceOutlivesWinner) {
+                let last = self.term;
+                self.retain(|_, term| term >= last);
+            }
+            if reports.keeps(Rule::UnfinishedStop) {
+                for (node, term) in self.unrecorded(reports) {
+                    self.add(node, term);
+                }
+            }
+        }
+        (self.term, self.has_fence) = (status.term, status.has_fence);
+        self.clear_by_reports(reports);
+    }
+
+    /// The same for a winner with a `fence` hook, which also fences a master that left no trace in
+    /// the record. It won with a document of the term `inherited`.
+    pub fn take_over_to_fence(
+        &mut self,
+        reports: &HolderReports<'_>,
+        inherited: Term,
+        last: &Target,
+    ) {
+        let is_complete = self.complete_until >= inherited && *self != Self::default();
+        if !is_complete && reports.keeps(Rule::FenceUnrecorded) {
+            match last {
+                Target::Nobody => {}
+                Target::Node(name) => {
+                    NodeId::new(name).into_iter().for_each(|node| self.add(node, inherited));
+                }
+                Target::Unknown => {
+                    let rivals = reports.status.peers.iter().filter(|peer| peer.may_lead);
+                    self.suspects.extend(rivals.map(|peer| (peer.id.clone(), inherited)));
+                }
+            }
+        }
+        self.take_over(reports);
+        self.suspects.retain(|node, _| !self.holders.contains_key(node));
+        self.complete_until = self.term;
+    }
+
+    /// Removes the nodes that have reported a successful stop. Without a `fence` hook, the removal
+    /// of a member counts as a confirmation.
+    pub fn clear_by_reports(&mut self, reports: &HolderReports<'_>) {
+        let has_fence = self.has_fence;
+        self.retain(|node, term| {
+            !reports.has_cleaned_up(node, term) && (has_fence || reports.is_member(node))
+        });
+    }
+
+    /// Removes nodes for which the `fence` hook has succeeded.
+    pub fn clear_fenced(&mut self, nodes: &[NodeId]) {
+        self.retain(|node, _| !nodes.contains(node));
+    }
+
+    /// Whether there is anything to confirm about `node`.
+    pub fn may_confirm(&self, reports: &HolderReports<'_>, node: &NodeId) -> bool {
+        matches!(reports.present_state(node), Some(UndoState::Failed(_)))
+            || self.left_behind(reports).contains(node)
+    }
+
+    /// An operator confirms that `node` holds nothing of what it has failed to stop. The master
+    /// stays in the record for its present term, in which it goes on acting.
+    pub fn confirm(&mut self, reports: &HolderReports<'_>, node: &NodeId) {
+        let present = reports.status.term;
+        let is_kept = |term| term >= present && reports.keeps(Rule::ConfirmedMasterStays);
+        self.retain(|one, term| one != node || is_kept(term));
+        // Terms keep rising when a recovery falls back to an older record.
+        let number = self.confirmation(node).saturating_add(1).max(present.0);
+        self.confirmations.insert(node.clone(), number);
+    }
+
+    /// The number of the last confirmation for `node`, or zero.
+    pub fn confirmation(&self, node: &NodeId) -> u64 {
+        self.confirmations.get(node).copied().unwrap_or_default()
+    }
+
+    /// Whether `winner`, which has taken the record over, has no other node left to fence.
+    pub fn may_act(&self, winner: &NodeId) -> bool {
+        !self.has_fence || self.former().all(|node| node == winner)
+    }
+
+    /// Names the master, which has taken the record over, as a holder in its term.
+    pub fn enter(&mut self, master: &NodeId) {
+        self.add(master.clone(), self.term);
+        self.complete_until = self.term;
+    }
+
+    /// Whether `node` may set something up in `term`.
+    pub fn names(&self, node: &NodeId, term: Term) -> bool {
+        self.holders.get(node) == Some(&term)
+    }
+
+    /// Ends the term of a master that has stopped for good, if it has cleaned up. It won with a
+    /// document of the term `inherited`.
+    pub fn end_term(&mut self, reports: &HolderReports<'_>, inherited: Term) {
+        let status = reports.status;
+        self.clear_by_reports(reports);
+        if status.undo == UndoState::Done {
+            self.holders.remove(&status.node);
+            if self.complete_until >= inherited {
+                self.complete_until = status.term;
+            }
+        }
+    }
+
+    /// The holders and suspects of the terms before the one in which the record was taken over.
+    pub fn former(&self) -> impl Iterator<Item = &NodeId> {
+        self.entries().filter(|(_, term)| **term < self.term).map(|(node, _)| node)
+    }
+
+    /// The nodes other than the master that may still hold something. While maintenance stops
+    /// everything, that includes the last master before the record is taken over (R77).
+    pub fn left_behind(&self, reports: &HolderReports<'_>) -> BTreeSet<NodeId> {
+        let status = reports.status;
+        let mut record = self.clone();
+        let is_suspended = status.suspension == Some(Suspension::Complete)
+            && reports.keeps(Rule::SuspensionAwaitsUndo);
+        if is_suspended {
+            self.unrecorded(reports).into_iter().for_each(|(node, term)| record.add(node, term));
+            record.term = record.term.max(status.term);
+        }
+        record.clear_by_reports(reports);
+        let is_master = |node: &NodeId| status.master.as_ref().is_some_and(|it| it.id == *node);
+        // Such a report delays the end of the stop for maintenance by itself.
+        let is_stopping = |node: &NodeId| matches!(reports.present_state(node), Some(UndoState::Pending(term)) if term != Term(0));
+        let is_left = |node: &&NodeId| !(is_master(node) || is_suspended && is_stopping(node));
+        record.former().filter(is_left).cloned().collect()
+    }
+
+    /// The nodes that the master has to fence.
+    pub fn unfenced(&self, reports: &HolderReports<'_>) -> BTreeSet<NodeId> {
+        if self.has_fence { self.left_behind(reports) } else { BTreeSet::new() }
+    }
+
+    /// The nodes to warn of: those that no `fence` hook deals with, and all that report a failed
+    /// stop.
+    pub fn not_undone(&self, reports: &HolderReports<'_>) -> BTreeSet<NodeId> {
+        let status = reports.status;
+        let mut nodes = if self.has_fence { BTreeSet::new() } else { self.left_behind(reports) };
+        let all = status.peers.iter().map(|peer| &peer.id).chain([&status.node]);
+        let has_failed =
+            |node: &&NodeId| reports.present_state(node).and_then(UndoState::failed_term).is_some();
+        nodes.extend(all.filter(has_failed).cloned());
+        nodes
+    }
+
+    /// The peers whose last report or release is about a term that the record knows nothing of.
+    fn unrecorded(&self, reports: &HolderReports<'_>) -> BTreeMap<NodeId, Term> {
+        let open = |peer: &PeerStatus| {
+            let released = peer.release.filter(|it| !it.is_undone).map(|it| it.term);
+            let term = released.max(peer.last_undo.and_then(UndoState::open_term))?;
+            let is_new = term > self.complete_until && term >= self.term;
+            (is_new && term < reports.status.term).then(|| (peer.id.clone(), term))
+        };
+        reports.status.peers.iter().filter_map(open).collect()
+    }
+
+    /// Adds a holder. Of two terms, the later one counts.
+    pub fn add(&mut self, node: NodeId, term: Term) {
+        let term = self.suspects.remove(&node).map_or(term, |suspected| suspected.max(term));
+        let known = self.holders.entry(node).or_default();
+        *known = term.max(*known);
+    }
+
+    fn entries(&self) -> impl Iterator<Item = (&NodeId, &Term)> {
+        self.holders.iter().chain(&self.suspects)
+    }
+
+    fn retain(&mut self, may_hold: impl Fn(&NodeId, Term) -> bool) {
+        self.holders.retain(|node, term| may_hold(node, *term));
+        self.suspects.retain(|node, term| may_hold(node, *term));
+    }
+}
+
+/// What one node knows from its own state, and from the reports and releases of its peers.
+#[derive(Debug)]
+pub struct HolderReports<'a> {
+    status: &'a Status,
+    mutation: Mutation,
+}
+
+impl<'a> HolderReports<'a> {
+    pub fn of(status: &'a Status) -> Self {
+        Self { status, mutation: Mutation::default() }
+    }
+
+    /// The same for a node in which a rule is disabled.
+    #[cfg(test)]
+    #[allow(dead_code, reason = "only tests/protocol calls it")]
+    pub(crate) fn under(status: &'a Status, mutation: &Mutation) -> Self {
+        Self { status, mutation: mutation.clone() }
+    }
+
+    /// Whether `node` is known to hold nothing of `term` (R166). A report from that very term proves
+    /// nothing, because it may have been sent before the node acted.
+    fn has_cleaned_up(&self, node: &NodeId, term: Term) -> bool {
+        let proves = |state: UndoState, reported_in: Term| {
+            // Before the first master there is nothing to clean up.
+            (state == UndoState::Done || term == Term(0))
+                && (reported_in > term || !self.keeps(Rule::ReportOfLaterTerm))
+        };
+        if *node == self.status.node {
+            return proves(self.status.undo, self.status.term);
+        }
+        self.peer(node).is_some_and(|peer| {
+            let is_released = peer.release.is_some_and(|release| {
+                release.undoes(term) || !self.keeps(Rule::FenceUnlessUndone)
+            });
+            is_released || peer.last_undo.zip(peer.term).is_some_and(|(it, at)| proves(it, at))
+        })
+    }
+
+    /// What `node` reports, if it is this node or is heard.
+    fn present_state(&self, node: &NodeId) -> Option<UndoState> {
+        if *node == self.status.node { Some(self.status.undo) } else { self.peer(node)?.undo }
+    }
+
+    fn is_member(&self, node: &NodeId) -> bool {
+        *node == self.status.node || self.peer(node).is_some()
+    }
+
+    fn peer(&self, node: &NodeId) -> Option<&PeerStatus> {
+        self.status.peers.iter().find(|peer| peer.id == *node)
+    }
+
+    fn keeps(&self, rule: Rule) -> bool {
+        self.mutation.keeps(rule)
+    }
+}
