@@ -145,7 +145,9 @@ fn join(args: &mut Args) -> Parsed {
 
 pub(super) const SERVE: CommandSpec = CommandSpec {
     about: "Runs in the foreground and logs to standard error. On SIGTERM it hands\n\
-            mastership over and exits; a second SIGTERM makes it exit sooner. SIGHUP\n\
+            mastership over and exits; a second SIGTERM makes it exit sooner. The last\n\
+            voter of a majority first lets a master stop that has to clean up. SIGINT is\n\
+            for a restart: it does the same, but does not wait for the master. SIGHUP\n\
             reloads node.yaml, and SIGUSR1 logs the status. With `acting_log: FILE` in\n\
             node.yaml it records in FILE when it starts, extends and stops acting as\n\
             master, for audits. The HTTP server listens on 127.0.0.1:9902, or as `http` in\n\

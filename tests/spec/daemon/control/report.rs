@@ -33,6 +33,7 @@ fn report_of_a_newcomer() -> StatusReport {
         needs_restart: Vec::new(),
         forced: None,
         waits_for: None,
+        not_undone: Vec::new(),
         unfenced: Vec::new(),
         uncontained: 0,
         missing_programs: Vec::new(),
