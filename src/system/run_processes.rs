@@ -112,7 +112,7 @@ impl RunProcesses {
     }
 
     /// Whether the process, or the leader of its group or session, was seen.
-    fn has_seen(&self, one: &Process, snapshot: &Snapshot) -> bool {
+    pub fn has_seen(&self, one: &Process, snapshot: &Snapshot) -> bool {
         let led_by = |leader: i32| {
             let Some(started) = self.seen.get(&leader) else { return false };
             // The id may now belong to another process, which leads other groups.

@@ -220,14 +220,13 @@ impl Fence {
     /// Whether waiting may spare a run. A peer that is connected will report by `timeout` whether
     /// it follows this node. If all nodes start at once, the others get that time to connect. A
     /// peer that is cleaning up gets `hook_timeout` more, and the time of this node's slowest stop
-    /// if it names the term (R171). One where that has failed gets none.
+    /// (R171). One where that has failed gets none.
     fn may_report(&self, record: &HolderRecord, timeout: Deadline, hook_timeout: Duration) -> bool {
         let peers = self.driver.status().peers;
         let may_connect = self.fence_target.target() == Target::Unknown;
         let mut unfenced =
             peers.iter().filter(|peer| self.unfenced(record).any(|id| *id == peer.id));
         unfenced.any(|peer| match peer.undo {
-            Some(UndoState::Pending(Term(0))) => !timeout.plus(hook_timeout).has_passed(),
             Some(UndoState::Pending(_)) => {
                 !timeout.plus(hook_timeout).plus(self.driver.longest_grace()).has_passed()
             }

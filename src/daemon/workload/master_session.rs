@@ -20,6 +20,7 @@ use crate::daemon::workload::jobs::JobSession;
 use crate::daemon::workload::reaper::{Reaper, TrackedRun};
 use crate::daemon::workload::remains;
 use crate::daemon::workload::run_record::ClientId;
+use crate::daemon::workload::run_record::RecordedRun;
 use crate::daemon::workload::survivors::Survivors;
 use crate::protocol::durable::Identity;
 use crate::protocol::types::{Moment, Term};
@@ -195,11 +196,9 @@ impl MasterSession {
 
     /// Updates the record for the next daemon.
     fn record(&self) {
-        let run = self
-            .tracked_run
-            .as_ref()
-            .zip(self.acts_in)
-            .map(|(tracked_run, term)| tracked_run.record(term));
+        let run = self.tracked_run.as_ref().zip(self.acts_in).map(|(tracked_run, term)| {
+            RecordedRun { is_service_runner: self.is_service_runner, ..tracked_run.record(term) }
+        });
         self.survivors.record().put(self.id, run);
         self.survivors.set_uncontained(self.id, self.acts_in.and_then(|_| self.uncontained()));
     }

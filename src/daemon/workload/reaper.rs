@@ -154,6 +154,7 @@ impl TrackedRun {
             supervisors: supervisors.map(PidFd::id).collect(),
             spared: self.spared.iter().map(Process::id).collect(),
             processes: self.processes.seen(),
+            is_service_runner: false,
         }
     }
 

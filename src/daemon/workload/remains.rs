@@ -54,6 +54,7 @@ struct KnownRun {
     supervisors: Vec<(i32, u64)>,
     spared: Vec<(i32, u64)>,
     processes: RunProcesses,
+    is_service_runner: bool,
 }
 
 /// What one search found alive.
@@ -81,7 +82,15 @@ impl Remains {
             Selector::Node(recorded) => (recorded, Vec::new()),
             Selector::Run { term, spared, processes } => {
                 variables.push(format!("{}={}", environment::TERM, term.0));
-                (Vec::new(), vec![KnownRun { supervisors: Vec::new(), spared, processes }])
+                (
+                    Vec::new(),
+                    vec![KnownRun {
+                        supervisors: Vec::new(),
+                        spared,
+                        processes,
+                        is_service_runner: false,
+                    }],
+                )
             }
         };
         Self { scan: EnvironmentScan::new(variables), unverified, runs, killed: LiteMap::new() }
@@ -124,6 +133,7 @@ impl Remains {
             processes: RunProcesses::restored(&run.processes, &snapshot),
             supervisors: run.supervisors,
             spared: run.spared,
+            is_service_runner: run.is_service_runner,
         }));
         // The search may go on for hours, and process ids are reused.
         self.runs.iter_mut().for_each(|run| run.processes.observe(&[], &snapshot));
@@ -179,7 +189,17 @@ impl KnownRun {
         if supervisors.is_empty() {
             self.processes.kill_groups();
         }
-        found.supervised.extend(snapshot.below(&supervisors, |one| self.spares(one)));
+        // A service runner starts a new supervisor to repeat a `stop` that was cut short. That may
+        // take minutes, and the peers fence a node that stays silent meanwhile (R171). A `start`
+        // below a supervisor that was not recorded yet is found by its environment.
+        let cleans_up = |one: &Process| {
+            self.is_service_runner
+                && supervisors.contains(&one.parent)
+                && !self.processes.has_seen(one, snapshot)
+                && procfs::command_of(one.pid).starts_with("quorate guard")
+        };
+        let is_apart = |one: &Process| self.spares(one) || cleans_up(one);
+        found.supervised.extend(snapshot.below(&supervisors, is_apart));
         let is_spared = |one: &Process| self.spares(one) || supervisors.contains(&one.pid);
         found.orphaned.extend(self.processes.find(snapshot, is_spared));
         found.supervisors.extend(supervisors);

@@ -49,6 +49,9 @@ pub struct RecordedRun {
     /// The processes that were seen below them.
     #[serde(default)]
     pub processes: Vec<(i32, u64)>,
+    /// Whether the client is the service runner, which goes on to clean up after the term.
+    #[serde(default)]
+    pub is_service_runner: bool,
 }
 
 /// The process of a `quorate run`; none if the daemon cannot see it.

@@ -1,6 +1,7 @@
 //! Services on real daemons, each of which starts its own runner.
 
 mod addresses;
+mod holders;
 mod steps;
 mod cleanup;
 mod commands;
