@@ -1,7 +1,10 @@
 //! The shipped services of the daemon and of the service runner, under the init that is running.
 
+use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::Path;
+
+use rustix::fs::{Access, access};
 
 use crate::daemon::runner::unit::{self, Init, RUNIT_DIRECTORIES};
 
@@ -73,6 +76,20 @@ impl InitService {
 pub(super) fn runit_directory() -> Option<&'static str> {
     let with = |name| RUNIT_DIRECTORIES.into_iter().find(|directory| has(directory, name));
     with(DAEMON).or_else(|| with("."))
+}
+
+/// What to do if runit would not wait for quorate when the machine shuts down. Void's stage 3 reads
+/// all of shutdown.d; Debian's runs only rc.shutdown, which belongs to the administrator.
+pub(super) fn runit_shutdown_advice() -> Option<&'static str> {
+    let stage = fs::read_to_string("/etc/runit/3").ok()?;
+    let own = "/etc/runit/rc.shutdown";
+    let is_called = access(own, Access::EXEC_OK).is_ok()
+        && fs::read_to_string(own).is_ok_and(|text| text.contains("quorate"));
+    (stage.contains(own) && !is_called).then_some(
+        "at a reboot, runit kills all services after 7 s. To stop them in order, make \
+         /etc/runit/rc.shutdown executable, and add this line to it: \
+         . /etc/runit/shutdown.d/05-quorate.sh",
+    )
 }
 
 /// Whether runit looks after the service `name`.

@@ -73,6 +73,10 @@ const SERVICE_MANAGERS: &[ServiceManager] = &[
                 "etc/sv/quorate-services/log/run",
                 include_str!("../../../contrib/runit/services/log/run"),
             ),
+            program(
+                "etc/runit/shutdown.d/05-quorate.sh",
+                include_str!("../../../contrib/runit/shutdown"),
+            ),
         ],
         next: "ln -s /etc/sv/quorate into the service directory: /etc/service or /var/service",
     },

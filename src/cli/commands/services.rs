@@ -476,6 +476,11 @@ fn start_runner(paths: &Paths, console: &mut Console<'_>) {
     if let Some(Err(why)) = service.filter(is_wanted).map(InitService::enable) {
         console.note(&format!("cannot start the service {}: {why}", init_service::RUNNER));
     }
+    if let Some(advice) =
+        init_service::runit_shutdown_advice().filter(|_| init == Some(Init::Runit))
+    {
+        console.note(&format!("note: {advice}"));
+    }
 }
 
 /// Has the runner read the files, and reports what became of the service `name`.

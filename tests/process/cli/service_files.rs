@@ -8,7 +8,7 @@ use crate::process::support::command::{Outcome, QUORATE, Running, run};
 use crate::process::support::polling::eventually;
 
 /// Every file, its mode, and where the repository has it.
-const FILES: [(&str, &str, u32, &str); 13] = [
+const FILES: [(&str, &str, u32, &str); 14] = [
     ("openrc", "etc/init.d/quorate", 0o755, "openrc/quorate"),
     ("openrc", "etc/conf.d/quorate", 0o644, "openrc/quorate.confd"),
     ("runit", "etc/sv/quorate/run", 0o755, "runit/run"),
@@ -18,6 +18,7 @@ const FILES: [(&str, &str, u32, &str); 13] = [
     ("runit", "etc/sv/quorate/conf", 0o644, "runit/conf"),
     ("systemd", "etc/systemd/system/quorate.service", 0o644, "systemd/quorate.service"),
     ("openrc", "etc/init.d/quorate-services", 0o755, "openrc/quorate-services"),
+    ("runit", "etc/runit/shutdown.d/05-quorate.sh", 0o755, "runit/shutdown"),
     ("runit", "etc/sv/quorate-services/run", 0o755, "runit/services/run"),
     ("runit", "etc/sv/quorate-services/log/run", 0o755, "runit/services/log/run"),
     (

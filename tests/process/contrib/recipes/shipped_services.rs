@@ -164,3 +164,43 @@ fn a_service_follows_its_master_through_machines_with_three_real_inits() {
         assert_eq!(verdict.code, 0, "{}", verdict.words);
     }
 }
+
+#[test]
+fn a_restart_under_openrc_starts_the_dependents_and_not_what_quorate_has_stopped() {
+    let Some(machine) = Machine::alone("openrc") else { return };
+    machine.must("quorate service openrc --root / --binary /opt/master");
+    let stand_in = "#!/bin/sh\ncase $1 in serv*) ;; *) exit ;; esac\n\
+        trap 'env -i /sbin/rc-service shop stop; exit' TERM\n: >/run/$1\n\
+        while :; do sleep 0.1; done\n";
+    machine.write("opt/master", stand_in);
+    machine.define("shop", WILLING);
+    for (name, mark) in [("quorate", "run/serve"), ("quorate-services", "run/service-runner")] {
+        let dependent = format!("depend() {{ need {name}; }}\nstart() {{ : >/run/again; }}");
+        machine.define_for_openrc("dependent", &dependent);
+        machine.order("start", "dependent");
+        machine.order("start", "shop");
+        eventually("the stand-in runs", || machine.file(mark).exists());
+        machine.must("rm /run/again");
+        machine.order("restart", name);
+        eventually("the restart is over", || machine.run("pgrep -f openrc-run").code == 1);
+        assert_eq!(
+            (machine.count("shop"), machine.file("run/again").exists()),
+            (0, true),
+            "{name}"
+        );
+        machine.order("stop", name);
+    }
+}
+
+#[test]
+fn openrc_stops_the_runner_before_the_units() {
+    let Some(machine) = Machine::alone("openrc") else { return };
+    machine.must("quorate service openrc --root /");
+    machine.define_for_openrc("local", "depend() { after *; }");
+    machine.define("shop", WILLING);
+    machine.must("rc-update add local default");
+    machine.order("start", "shop");
+    let earlier = machine.must("rc-service quorate-services iafter");
+    let earlier: Vec<_> = earlier.split_whitespace().collect();
+    assert!(earlier.contains(&"shop") && !earlier.contains(&"local"), "{earlier:?}");
+}
