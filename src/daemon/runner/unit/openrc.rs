@@ -149,13 +149,12 @@ impl UnitStop for OpenRcStop<'_> {
 }
 
 fn kill(name: &str) -> Result<(), String> {
-    if state(name)? == UnitState::Stopped {
-        return Ok(());
-    }
-    if is_umbrella(name) {
+    // After a lost lease, there may be no time to ask for the status before the kill.
+    if option(name, "pidfile").is_none() && status(name)? != STOPPED {
+        if !is_umbrella(name) {
+            return Err(format!("OpenRC does not know the process of {name}: shorten its retry"));
+        }
         zap(name)?;
-    } else if status(name)? != STOPPED && option(name, "pidfile").is_none() {
-        return Err(format!("OpenRC does not know the process of {name}: shorten its retry"));
     }
     // This includes the script that is stopping it.
     signal_all(&processes(name)?, Signal::KILL);

@@ -95,11 +95,13 @@ pub(super) struct SystemdStop<'a> {
     order: JobOrder,
     /// The members whose remaining processes have got SIGTERM.
     terminated: BTreeSet<String>,
+    /// The family at the last look.
+    last: Option<Family>,
 }
 
 impl<'a> SystemdStop<'a> {
     pub(super) fn new(name: &'a str, order: JobOrder) -> Self {
-        Self { name, order, terminated: BTreeSet::new() }
+        Self { name, order, terminated: BTreeSet::new(), last: None }
     }
 }
 
@@ -121,23 +123,26 @@ impl UnitStop for SystemdStop<'_> {
                 signal_all(&member.processes()?, Signal::TERM);
             }
         }
+        self.last = Some(family);
         Err(remainder)
     }
 
     fn kill(&mut self) -> Result<(), String> {
+        // After a lost lease, there may be no time for another call of systemctl.
+        for member in self.last.take().iter().flat_map(Family::killable) {
+            signal_all(&member.processes()?, Signal::KILL);
+        }
         let family = Family::of(self.name)?;
         let Some(remainder) = family.remainder()? else { return Ok(()) };
         // Without a stop job, `Restart=` would undo the kill.
         stop(family.members.iter().filter(|it| !it.is_idle()), JobOrder::Ignored)?;
-        let (cleaning, others): (Vec<_>, Vec<_>) =
-            family.members.iter().partition(|it| it.needs_its_stop() && !it.is_idle());
-        systemctl(&["kill", "--signal=KILL"], others.iter().copied())?;
-        for member in others {
-            signal_all(&member.processes()?, Signal::KILL);
-        }
-        for member in cleaning.into_iter().filter(|it| it.get("ActiveState") == "deactivating") {
+        // This also works for a hook that may control units, but not signal their processes.
+        systemctl(&["kill", "--signal=KILL"], family.killable())?;
+        let cleaning = family.members.iter().filter(|it| it.needs_its_stop());
+        for member in cleaning.filter(|it| it.get("ActiveState") == "deactivating") {
             signal_all(&member.processes_beside_its_stop()?, Signal::KILL);
         }
+        self.last = Some(family);
         Err(remainder)
     }
 }
@@ -229,6 +234,10 @@ impl Family {
 
     fn lasting_parts(&self) -> impl Iterator<Item = &Member> {
         self.started_parts().into_iter().filter(|it| !it.may_be_inactive())
+    }
+
+    fn killable(&self) -> impl Iterator<Item = &Member> {
+        self.members.iter().filter(|it| !it.needs_its_stop() || it.is_idle())
     }
 
     fn shared_services(&self) -> impl Iterator<Item = &str> {
