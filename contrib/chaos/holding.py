@@ -1,6 +1,7 @@
 """Hooks that hold a resource which outlives their processes, and whose `backup` is slow or fails.
 
-Every node has a `fence` hook, so the resource must never be on two nodes, whatever else happens.
+With a service, one of its steps holds the resource instead. Every node has a `fence` hook, so
+the resource must never be on two nodes, whatever else happens.
 """
 
 from collections import Counter
@@ -18,12 +19,21 @@ RETRIES = 1
 EXTRA_S = 2.0
 
 
-def settings(name: str, place: Path, dead_after: float) -> str:
+def command(name: str, place: Path, dead_after: float) -> list[str]:
+    """The hook of that node, without the event."""
+    return [str(word) for word in (place / "resource-hook", name, place, round(dead_after * 20))]
+
+
+def settings(name: str, place: Path, dead_after: float, events: list[str]) -> str:
     """What goes into the node.yaml of that node."""
-    line = place / "resource-hook", name, place, round(dead_after * 20)
-    words = ", ".join(f'"{word}"' for word in line)
-    roles = "".join(f"  {role}: [{words}]\n" for role in ("master", "backup", "fence"))
+    roles = "".join(f"  {event}: {command(name, place, dead_after)}\n" for event in events)
     return f"hooks:\n{roles}  timeout: 30s\n  retries: {RETRIES}\n"
+
+
+def step(name: str, place: Path, dead_after: float) -> dict[str, list[str]]:
+    """The step of a service that does what the hooks `master` and `backup` would."""
+    words = command(name, place, dead_after)
+    return {"start": [*words, "master"], "stop": [*words, "backup"]}
 
 
 class Resource:

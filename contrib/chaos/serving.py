@@ -4,11 +4,14 @@ The program writes into the file of children.py. The addresses are judged by the
 """
 
 import contextlib
+import json
 import signal
+from collections import Counter
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+import holding
 from children import signal_quietly
 from lab.holders import Holders
 
@@ -21,20 +24,15 @@ KINDS = {
     "remove-address": 2,  # by another program
     "restart-service": 2,  # an operator's command
     "edit-service": 2,  # one address leaves the file or returns, and the daemon is reloaded
+    "job": 5,  # `run --once` on every node, as by cron
 }
+# How long a planned end waits for a job.
+JOB_GRACE_S = 3
+# The record of the cluster has room for 50.
+JOB_NAMES = 40
 ADDRESSES = ["10.99.1.100", "2001:db8::100"]
 # The timings whose lease has room for the lifetime of an address.
 TIMINGS = ["default", "wan"]
-
-
-def define(node: Any, place: Path, pause_ms: float, addresses: list[str]) -> None:
-    """Writes the service file of that node."""
-    command = [str(word) for word in (place / "holder", node.name, place / "shared", pause_ms)]
-    folder = node.home / "services"
-    folder.mkdir(exist_ok=True)
-    text = f"address: {[f'{it} dev wire' for it in addresses]}\nrun: {{command: {command}}}\nstop: 1s\n"
-    (folder / ".new").write_text(text)
-    (folder / ".new").rename(folder / "shop.yaml")
 
 
 def children_with(word: str, parents: list[int]) -> list[int]:
@@ -55,8 +53,31 @@ class Services:
         self.holders = Holders(world.machines, ADDRESSES)
         self.frozen: set[int] = set()
         self.shortened: set[str] = set()
+        self.jobs = place / "jobs"
+        self.jobs.touch()
         for node in world.nodes:
-            define(node, place, pause_ms, ADDRESSES)
+            self.define(node, ADDRESSES)
+
+    def define(self, node: Any, addresses: list[str]) -> None:
+        """Writes the service file of that node."""
+        command = [str(word) for word in (self.place / "holder", node.name, self.file, self.pause_ms)]
+        steps, stop_s = [{"command": command}], 1
+        if self.world.resource:
+            steps.insert(0, holding.step(node.name, self.place, self.world.dead_after))
+            # A slow stop fits into a planned end, but not into a lost lease.
+            stop_s = round(3 * self.world.dead_after)
+        service = {"address": [f"{it} dev wire" for it in addresses], "run": steps, "stop": f"{stop_s}s"}
+        folder = node.home / "services"
+        folder.mkdir(exist_ok=True)
+        (folder / ".new").write_text(json.dumps(service))
+        (folder / ".new").rename(folder / "shop.yaml")
+
+    def start_job(self, seconds: float) -> None:
+        name = f"job-{self.world.done['job'] % JOB_NAMES}"
+        flags = ["--once", name, "--grace", f"{JOB_GRACE_S}s", "--wait", "10s"]
+        script = f'echo "$QUORATE_JOB $QUORATE_SLOT" >>{self.jobs}; exec sleep {2 * seconds:.3f}'
+        for node in self.world.nodes:
+            self.world.command(node, "run", *flags, *node.places, "--", "/bin/sh", "-c", script)
 
     def find(self, node: Any, who: str) -> list[int]:
         runners = children_with("service-runner", [node.daemon.pid])
@@ -69,7 +90,7 @@ class Services:
 
     def edit(self, node: Any) -> None:
         self.shortened ^= {node.name}
-        define(node, self.place, self.pause_ms, ADDRESSES[1:] if node.name in self.shortened else ADDRESSES)
+        self.define(node, ADDRESSES[1:] if node.name in self.shortened else ADDRESSES)
         self.world.reload(node)
 
     def heal(self) -> None:
@@ -104,6 +125,7 @@ class Services:
             "remove-address": remove,
             "restart-service": lambda world, _step, _index, node, *_: world.command(node, "service", "restart", "shop"),
             "edit-service": lambda _world, _step, _index, node, *_: self.edit(node),
+            "job": lambda _world, _step, _index, _node, _peer, seconds: self.start_job(seconds),
         }
 
     def judge(self) -> tuple[dict[str, int], list[str]]:
@@ -118,4 +140,6 @@ class Services:
         added = sum(count == 1 for address in ADDRESSES for count, _ in self.holders.periods(address))
         if not added:
             wrong.append("no machine ever had an address: nothing was proved")
-        return {"added": added, "doubled": doubled}, wrong
+        starts = Counter(self.jobs.read_text().splitlines())
+        wrong += [f"JOB STARTED {count} TIMES: {slot}" for slot, count in starts.items() if count > 1]
+        return {"added": added, "doubled": doubled, "jobs": starts.total()}, wrong
