@@ -44,9 +44,10 @@ fn is_refused(machine: &Machine, name: &str, advice: &str) {
     assert!(outcome.stdout.contains(advice), "{name}: {}", outcome.stdout);
 }
 
-/// The form of Debian's postgresql.service.
+/// R150
 #[test]
 fn an_umbrella_runs_while_its_part_runs_and_is_stopped_when_that_has_ended() {
+    // The units have the form of Debian's postgresql.service.
     let Some(machine) = Machine::alone("systemd") else { return };
     unit(&machine, "db.service", &format!("[Unit]\nWants=server.service\n{UMBRELLA}"));
     machine.define("server", SLOW);
@@ -81,6 +82,7 @@ fn a_target_takes_along_what_only_it_starts_and_leaves_what_others_need() {
     assert!(add(&machine, "shop.target").printed().contains("run.unit=shared.service"));
 }
 
+/// R150
 #[test]
 fn the_processes_that_a_kill_mode_spares_are_ended() {
     let Some(machine) = Machine::alone("systemd") else { return };
@@ -95,6 +97,7 @@ fn the_processes_that_a_kill_mode_spares_are_ended() {
     }
 }
 
+/// R150
 #[test]
 fn a_trigger_and_its_service_stop_together_whichever_is_named() {
     let Some(machine) = Machine::alone("systemd") else { return };
@@ -118,6 +121,7 @@ fn a_trigger_and_its_service_stop_together_whichever_is_named() {
     }
 }
 
+/// R150
 #[test]
 fn a_oneshot_unit_is_stopped_only_when_its_own_stop_has_succeeded() {
     let Some(machine) = Machine::alone("systemd") else { return };
@@ -140,6 +144,7 @@ fn a_oneshot_unit_is_stopped_only_when_its_own_stop_has_succeeded() {
     stop(&machine, "disk");
 }
 
+/// R151
 #[test]
 fn a_unit_of_systemd_that_would_not_stay_stopped_is_refused_with_the_one_to_use() {
     let Some(machine) = Machine::alone("systemd") else { return };
@@ -164,6 +169,7 @@ fn a_unit_of_systemd_that_would_not_stay_stopped_is_refused_with_the_one_to_use(
     is_refused(&machine, "report.timer", "belongs to the service other");
 }
 
+/// R151
 #[test]
 fn an_umbrella_of_openrc_takes_along_what_only_it_needs() {
     let Some(machine) = Machine::alone("openrc") else { return };
