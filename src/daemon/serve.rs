@@ -165,7 +165,7 @@ fn start(
 ) -> Result<Parts, Failure> {
     let durable = store.last().clone();
     let seed = u64::from_ne_bytes(identity::random()?);
-    let node = Node::new(load_state::first_record(&store, origin), clock::now(), seed);
+    let node = Node::new(load_state::first_record(&durable, origin), clock::now(), seed);
     let node = resume_hold_off(node, store.disk_metadata()).with_undo(first_report(settings));
     let node = node.with_last_master(store.disk_metadata().marks().last_master);
     let node = if settings.position.is_some() { node.with_position_command() } else { node };
@@ -468,9 +468,6 @@ fn leave(parts: &Parts, number: i32) -> Result<(), Failure> {
     let at_most = timeout + FLUSH_WITHIN + LEAVE_EXTRA;
     log::info!("signal {number}: leaving; a second one ends the daemon at once");
     parts.control.monitor().drain();
-    if is_acting(&parts.driver) {
-        load_state::note_stop_of_master(&parts.disk_metadata, &parts.driver.committed());
-    }
     parts.driver.deliver(if number == SIGINT { Input::Restart } else { Input::Leave });
     parts.supervisor.leaving(at_most);
     let (mut idle, mut extended) = (Stopwatch::start(), Stopwatch::start());

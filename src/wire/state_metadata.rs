@@ -50,10 +50,6 @@ pub struct StateMetadata {
     /// this one has passed it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub used_term: Option<Term>,
-    /// When a master that had no other member last began to stop: the id of that boot, and
-    /// nanoseconds on its clock.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub led_alone_until: Option<(String, u64)>,
 }
 
 /// End of a hold-off, for the next process. Within the same boot the monotonic clock decides; after
@@ -88,12 +84,6 @@ impl StateMetadata {
     /// Whether there is no metadata.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
-    }
-
-    /// How long ago this node led alone. Unknown after a reboot, which no clock here can time.
-    pub fn since_led_alone(&self, boot: Option<&str>, now_boot_ns: u64) -> Option<Duration> {
-        let (_, until_ns) = self.led_alone_until.as_ref().filter(|(it, _)| Some(&**it) == boot)?;
-        now_boot_ns.checked_sub(*until_ns).map(Duration::from_nanos)
     }
 
     /// All clusters from which forced recoveries created this one, the latest first.

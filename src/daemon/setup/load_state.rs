@@ -15,11 +15,10 @@ use crate::daemon::setup::first_start::StateOrigin;
 use crate::daemon::setup::identity;
 use crate::daemon::setup::init;
 use crate::daemon::setup::recovery::old_states;
-use crate::daemon::storage::disk_metadata::DiskMetadata;
 use crate::daemon::storage::state_dir::StateDir;
 use crate::daemon::storage::state_file::StateFile;
 use crate::daemon::storage::{RENEW, machine_binding};
-use crate::protocol::durable::{Document, Durable, Identity};
+use crate::protocol::durable::{Durable, Identity};
 use crate::protocol::founding::Lineage;
 use crate::protocol::meeting::{DecisionWait, Verdict};
 use crate::protocol::membership::Member;
@@ -27,7 +26,6 @@ use crate::protocol::recovery::Recovery;
 use crate::protocol::types::{Pin, StorageId, Term};
 use crate::settings::cluster::parse_config;
 use crate::settings::node::NodeSettings;
-use crate::system::clock;
 use crate::system::failure::{Exit, Failure};
 use crate::wire::cluster_query::{ClusterAnswer, SameCluster};
 use crate::wire::state_metadata::{Binding, Former, StateMetadata};
@@ -35,35 +33,21 @@ use crate::wire::state_metadata::{Binding, Former, StateMetadata};
 /// The quiet period of the only voter of a document, which needs no other node to become master. As
 /// long as that document was never edited, other nodes may have been initialized with a longer one.
 /// They call every two seconds, and get this much time to say so, or a whole promise if that is
-/// longer.
+/// longer. A quick restart is no exception: `init` cannot ask a node while it is stopped.
 const ALONE_AND_QUIET: Duration = Duration::from_secs(3);
 
 /// How long voters that are asked at each start may take to answer; living ones answer at once.
 const AT_RESTART: Duration = Duration::from_secs(2);
 
 /// The record to start with: that on disk, possibly with a longer quiet period.
-pub(crate) fn first_record(store: &StateFile, origin: StateOrigin) -> Durable {
-    let state = store.last();
+pub(crate) fn first_record(state: &Durable, origin: StateOrigin) -> Durable {
     let ours = Lineage::of(&state.accepted);
     let is_unled = ours.is_founding() || Recovery::of(&state.accepted).is_unled();
     // Nobody has a longer version of a document that this process has just made up.
     let is_alone = ours.voters == 1 && is_unled && origin == StateOrigin::Disk;
     let dead_after = state.committed.config.timing.dead_after();
-    let wait = ALONE_AND_QUIET.max(dead_after);
-    // Such nodes could call until this one stopped, and `init` refused to create them until then.
-    let marks = store.disk_metadata().marks();
-    let away = marks.since_led_alone(clock::boot_id().as_deref(), clock::now().boot_ns);
-    let is_restart = state.promise_high_water.is_zero() && away.is_some_and(|away| away < wait);
-    let least = if is_alone && !is_restart { wait } else { Duration::ZERO };
+    let least = if is_alone { ALONE_AND_QUIET.max(dead_after) } else { Duration::ZERO };
     Durable { promise_high_water: state.promise_high_water.max(least), ..state.clone() }
-}
-
-/// Lets the next process of a master that is stopping know that it only restarts: see
-/// [`first_record`].
-pub(crate) fn note_stop_of_master(disk_metadata: &DiskMetadata, committed: &Document) {
-    let ours = Lineage::of(committed);
-    let boot = clock::boot_id().filter(|_| ours.voters == 1 && ours.is_founding());
-    disk_metadata.set_led_alone_until(boot.map(|boot| (boot, clock::now().boot_ns)));
 }
 
 /// This node's identity, and its identities in former clusters.

@@ -152,11 +152,6 @@ impl DiskMetadata {
         self.hurry.0.try_send(()).ok();
     }
 
-    /// Notes the end of a mastership without other members; written with the next record.
-    pub fn set_led_alone_until(&self, until: Option<(String, u64)>) {
-        self.lock().marks.led_alone_until = until;
-    }
-
     /// The recovery to which this cluster has yielded.
     pub fn yielded_to(&self) -> Option<Tag> {
         self.lock().marks.yielded_to

@@ -2,9 +2,6 @@
 
 use std::fs;
 use std::path::PathBuf;
-use std::time::Duration;
-
-use quorate::system::clock::Stopwatch;
 
 use crate::process::cli::node_commands::words_of;
 use crate::process::support::cluster::Cluster;
@@ -148,23 +145,16 @@ fn two_new_nodes_found_no_second_cluster_beside_the_one_that_runs() {
     assert_eq!(cluster.node("alpha").ask(&["is-master"]).code, 0);
 }
 
-/// The first start waits for calls from nodes with a longer file, and so does one after a crash.
+/// However short the stop was, other nodes may have been founded from a longer file during it.
 #[test]
-fn a_cluster_of_one_that_was_never_edited_leads_at_once_after_a_clean_restart() {
-    let mut cluster = Cluster::unfounded(3);
-    let [one, _] = grown_file(&mut cluster);
-    cluster.node("alpha").found(&one);
-    cluster.start_without(&["bravo", "charlie"]);
-    let quiet_left = eventually("a restart is quicker than the wait", || {
-        cluster.settles();
-        let began = Stopwatch::start();
-        cluster.stop("alpha");
-        cluster.node("alpha").start();
-        let report = told(cluster.node("alpha"))?;
-        (began.elapsed() < Duration::from_secs(8)).then_some(report.quiet_left_ms)
-    });
-    assert_eq!(quiet_left, None);
-    assert_eq!(cluster.settles().0, "alpha");
+fn a_cluster_of_one_that_was_never_edited_waits_after_a_clean_restart() {
+    let mut cluster = Cluster::of(1);
+    cluster.settles();
+    cluster.stop("alpha");
+    cluster.node("alpha").start();
+    let alpha = cluster.node("alpha");
+    let report = eventually("alpha leads again", || told(alpha).filter(|it| it.role == "master"));
+    assert!(report.uptime_ms >= 3_000, "it led after {} ms", report.uptime_ms);
 }
 
 /// With others like it, such a node could elect a second master while alpha is not heard.

@@ -55,7 +55,6 @@ fn full() -> StateMetadata {
         yielded_to: Some(Hash([8; 32])),
         hold_off: Some(HOLD_OFF.clone()),
         used_term: Some(Term(6)),
-        led_alone_until: Some(("one".into(), 5_000_000_000)),
     }
 }
 
@@ -84,12 +83,12 @@ fn a_hold_off_goes_on_through_restarts_by_the_clock_that_can_tell() {
     assert_eq!(HOLD_OFF.left(None, 840_000_000_000, now_ms), seconds(240), "no boot is known");
 }
 
+/// Release 0.9.0 wrote this key when a cluster of one stopped.
 #[test]
-fn the_time_since_a_node_led_alone_is_known_only_within_one_boot() {
-    let since = |boot| full().since_led_alone(boot, 7_000_000_000);
-    assert_eq!(since(Some("one")), Some(Duration::from_secs(2)));
-    assert_eq!((since(Some("two")), since(None)), (None, None));
-    assert_eq!(full().since_led_alone(Some("one"), 4_000_000_000), None);
+fn metadata_with_a_key_of_another_release_is_read() {
+    let text = r#"{"used_term":6,"led_alone_until":["one",5000000000]}"#;
+    let marks: StateMetadata = serde_json::from_str(text).unwrap();
+    assert_eq!(marks, StateMetadata { used_term: Some(Term(6)), ..StateMetadata::default() });
 }
 
 /// However often somebody recovers: those who can come back are told.
