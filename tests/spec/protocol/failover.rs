@@ -214,3 +214,61 @@ fn on_bad_links_adapting_promises_fail_over_no_more_often_than_fixed_ones() {
     assert!(auto <= fixed && surprised.iter().all(|count| *count <= 1));
     assert!(false_failovers(Timing::LAN, MS, 0) > 1, "the links are bad enough");
 }
+
+/// The lifetime of an address ends at least this long before the lease (services.md, "Lifetimes").
+const KERNEL_DELAY: Duration = Duration::from_millis(1_020);
+
+/// What a timing costs and gives in a hundred runs, each of which begins on a quiet network.
+#[derive(Debug)]
+struct TradeOff {
+    /// The median time from the loss of the master until another node acts.
+    failover: Duration,
+    /// How often a stall of the master for 2 s ended its mastership.
+    ended: usize,
+    /// How often it ended the mastership, or the lifetime of an address.
+    interrupted: usize,
+}
+
+fn trade_off(timing: Timing) -> TradeOff {
+    let quiet = |seed| {
+        let mut cluster = led(3, timing, Failback::Never, seed);
+        cluster.run_for(Draw::new(seed).between(SECOND * 10, SECOND * 11));
+        cluster
+    };
+    let mut failovers: Vec<_> = (0..100).map(|seed| failover(&mut quiet(seed), lose)).collect();
+    failovers.sort();
+    let (mut ended, mut interrupted) = (0, 0);
+    for mut cluster in (0..100).map(quiet) {
+        let master = cluster.acting().unwrap();
+        cluster.pause(master);
+        cluster.run_for(SECOND * 2);
+        let has_expired = cluster.status(master).lease_left.is_none_or(|it| it < KERNEL_DELAY);
+        cluster.resume(master);
+        cluster.run_for(SECOND * 5);
+        let has_ended = !cluster.world.history.endings.is_empty();
+        ended += usize::from(has_ended);
+        interrupted += usize::from(has_ended || has_expired);
+    }
+    TradeOff { failover: failovers[50], ended, interrupted }
+}
+
+/// The reason why new clusters get the preset `default` (timing.md, "Why the default is 4 s").
+#[test]
+fn timings_that_fail_over_within_three_seconds_lose_the_address_in_a_stall_of_two() {
+    let timing = |heartbeat, dead_after, stop| {
+        Timing::new(MS * heartbeat, MS * dead_after, MS * stop, 10_000, MS * 20).unwrap()
+    };
+    let measure = |timing: Timing| {
+        let found = trade_off(timing);
+        let (heartbeat, promise) = (timing.heartbeat(), timing.shortest_promise());
+        println!("heartbeat {heartbeat:?}, shortest promise {promise:?}: {found:?}");
+        found
+    };
+    for patient in [Timing::DEFAULT, timing(100, 3_300, 500)].map(measure) {
+        assert!(patient.failover > SECOND * 3 && patient.interrupted == 0, "{patient:?}");
+    }
+    let adapting = timing(250, 5_000, 1_600).adapting(MINUTE).unwrap();
+    let quick = [timing(100, 2_900, 250), timing(20, 2_980, 250), adapting].map(measure);
+    assert!(quick.iter().all(|it| it.failover < SECOND * 3 && it.interrupted > 90), "{quick:?}");
+    assert_eq!(quick.map(|it| it.ended), [0, 0, 100], "a short `stop` saves only the mastership");
+}
