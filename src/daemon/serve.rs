@@ -470,6 +470,7 @@ fn leave(parts: &Parts, number: i32) -> Result<(), Failure> {
     parts.control.monitor().drain();
     parts.driver.deliver(if number == SIGINT { Input::Restart } else { Input::Leave });
     parts.supervisor.leaving(at_most);
+    load_state::note_stop(&parts.disk_metadata, LEAVE_EXTRA);
     let (mut idle, mut extended) = (Stopwatch::start(), Stopwatch::start());
     let (mut left, mut shown): (Option<Stopwatch>, Option<String>) = (None, None);
     loop {

@@ -5,7 +5,7 @@
 //!
 //! | old voter | recovery | old voter does | verdict |
 //! |---|---|---|---|
-//! | has no master | any | stays out until it is restarted | `NoMaster` |
+//! | has no master | any | stays out; durably if a member's key is proved | `NoMaster` |
 //! | follows a master | any | nothing | `Undecided` |
 //! | is master; all daemons are new | complete, proves a member's key | yields, durably | `Yields` |
 //! | is master; all daemons are new | complete, proves no key | waits for a voter that does | `Undecided` |
@@ -15,6 +15,7 @@
 //! message, one old master may yield and another continue. The two outcomes are therefore unequal.
 //! A recovered cluster ends permanently. An old one only stays out, and resumes when it learns that
 //! the recovery has ended. Whatever was decided, one cluster remains.
+//! [`Ground`] says what else makes an old node take part again.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::time::Duration;
@@ -108,30 +109,67 @@ pub enum Verdict {
     Continues,
 }
 
+/// Why a node of the old cluster stays out for a recovery. A later variant lasts longer (R160).
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Ground {
+    /// It had no master, and no member's key was proved. This lasts as long as the process.
+    MetStranger,
+    /// It had no master, and a member's key was proved. This lasts until the daemon is restarted.
+    /// The other voters are not told: they may have a master, which alone decides (R102).
+    MetMember,
+    /// The master has yielded for the whole cluster. No start ends this.
+    Yielded,
+}
+
+/// How a daemon came to start.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum StartCause {
+    /// The last process stopped in order, and the machine has been running since. That is how an
+    /// operator chooses the old cluster.
+    Restart,
+    /// A crash, a reboot or a power cut, none of which is a decision.
+    #[default]
+    Interruption,
+}
+
 /// The recoveries for which a node of the old cluster stays out.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Exclusions {
-    /// The recovery to which the cluster has yielded. Only this survives a restart.
-    yielded_to: Option<Tag>,
-    /// Those met without a master, and whether a member's key was proved.
-    met: BTreeMap<Option<Tag>, bool>,
+    /// At most one has the ground `Yielded`, and that one has a tag.
+    grounds: BTreeMap<Option<Tag>, Ground>,
     /// Those that have ended. Their last nodes exclude nobody.
     ended: BTreeSet<Tag>,
 }
 
 impl Exclusions {
-    /// At the start of a daemon, from its state file.
-    pub fn new(yielded_to: Option<Tag>) -> Self {
-        Self { yielded_to, ..Self::default() }
+    /// From a state file, which holds [`Self::met_members`] and [`Self::yielded_to`].
+    pub fn new(met_members: &BTreeSet<Option<Tag>>, yielded_to: Option<Tag>) -> Self {
+        let met = met_members.iter().map(|tag| (*tag, Ground::MetMember));
+        let yielded = yielded_to.map(|tag| (Some(tag), Ground::Yielded));
+        Self { grounds: met.chain(yielded).collect(), ended: BTreeSet::new() }
     }
 
+    /// What remains for the next process (R160).
+    pub fn after(&self, cause: StartCause) -> Self {
+        match cause {
+            StartCause::Restart => Self::new(&BTreeSet::new(), self.yielded_to()),
+            StartCause::Interruption => Self::new(&self.met_members(), self.yielded_to()),
+        }
+    }
+
+    /// The recoveries that proved a member's key while this node had no master.
+    pub fn met_members(&self) -> BTreeSet<Option<Tag>> {
+        self.with_ground(Ground::MetMember).collect()
+    }
+
+    /// The recovery to which the cluster has yielded.
     pub fn yielded_to(&self) -> Option<Tag> {
-        self.yielded_to
+        self.with_ground(Ground::Yielded).next().flatten()
     }
 
     /// Whether the node must neither stand nor vote.
     pub fn is_out(&self) -> bool {
-        self.yielded_to.is_some() || !self.met.is_empty()
+        !self.grounds.is_empty()
     }
 
     /// The node meets a recovery of its cluster (R102, R104).
@@ -139,14 +177,14 @@ impl Exclusions {
         if claim.tag.is_some_and(|tag| self.ended.contains(&tag)) {
             return Verdict::Continues;
         }
-        if self.yielded_to.is_some() {
+        if self.yielded_to().is_some() {
             return Verdict::Yields;
         }
         let may_yield = claim.is_complete && ours.uptime < ESTABLISHED_AFTER;
         match ours.leadership {
             Leadership::Master if !self.is_out() => match claim.tag.filter(|_| may_yield) {
                 Some(tag) if claim.has_member_key => {
-                    self.yielded_to = Some(tag);
+                    self.stay_out(Some(tag), Ground::Yielded);
                     Verdict::Yields
                 }
                 Some(_) => Verdict::Undecided,
@@ -157,9 +195,11 @@ impl Exclusions {
             // A copy of cluster.yaml must not suffice to stop a cluster that has worked.
             Leadership::Lost if !claim.has_member_key => Verdict::NoMaster,
             Leadership::Lost | Leadership::NeverLed => {
-                let has_room = self.met.len() < RECOVERIES_MAX || self.met.contains_key(&claim.tag);
-                *self.met.entry(claim.tag.filter(|_| has_room)).or_default() |=
-                    claim.has_member_key;
+                let has_room =
+                    self.grounds.len() < RECOVERIES_MAX || self.grounds.contains_key(&claim.tag);
+                let ground =
+                    if claim.has_member_key { Ground::MetMember } else { Ground::MetStranger };
+                self.stay_out(claim.tag.filter(|_| has_room), ground);
                 Verdict::NoMaster
             }
         }
@@ -167,15 +207,14 @@ impl Exclusions {
 
     /// A member reports that the cluster has yielded to that recovery (R101).
     pub fn peer_yielded(&mut self, tag: Tag) {
-        if !self.ended.contains(&tag) {
-            self.yielded_to.get_or_insert(tag);
+        if !self.ended.contains(&tag) && self.yielded_to().is_none() {
+            self.stay_out(Some(tag), Ground::Yielded);
         }
     }
 
     /// The holder of a member's key reports that this recovery has ended (R103).
     pub fn recovery_ended(&mut self, tag: Tag) {
-        self.met.remove(&Some(tag));
-        self.yielded_to.take_if(|yielded_to| *yielded_to == tag);
+        self.grounds.remove(&Some(tag));
         if self.ended.len() >= RECOVERIES_MAX && !self.ended.contains(&tag) {
             self.ended.pop_first();
         }
@@ -184,7 +223,16 @@ impl Exclusions {
 
     /// A node without such a key reports the same. It only undoes what needed no key.
     pub fn stranger_ended(&mut self, tag: Tag) {
-        self.met.retain(|met, has_member_key| *met != Some(tag) || *has_member_key);
+        self.grounds.retain(|met, ground| (*met, *ground) != (Some(tag), Ground::MetStranger));
+    }
+
+    fn stay_out(&mut self, tag: Option<Tag>, ground: Ground) {
+        let known = self.grounds.entry(tag).or_insert(ground);
+        *known = ground.max(*known);
+    }
+
+    fn with_ground(&self, wanted: Ground) -> impl Iterator<Item = Option<Tag>> {
+        self.grounds.iter().filter(move |(_, ground)| **ground == wanted).map(|(tag, _)| *tag)
     }
 }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::compact::sort::CompactSort;
-use crate::protocol::meeting::Tag;
+use crate::protocol::meeting::{StartCause, Tag};
 use crate::protocol::membership::{Member, MemberRole};
 use crate::protocol::outlook::MasterPosition;
 use crate::protocol::types::{ClusterId, NodeId, Pin, StorageId, Term};
@@ -40,6 +40,13 @@ pub struct StateMetadata {
     /// The recovery to which this cluster has yielded (R102).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub yielded_to: Option<Tag>,
+    /// Other recoveries for which this node stays out (R160); null is one without a tag. Releases
+    /// before 0.10 ignore them. They are not in `yielded_to`, which a node passes on to the others.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub stays_out_for: BTreeSet<Option<Tag>>,
+    /// The id of the boot in which the daemon stopped in order while it stayed out for those.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stopped_in_boot: Option<String>,
     /// The hold-off after a step-down.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hold_off: Option<HoldOff>,
@@ -84,6 +91,12 @@ impl StateMetadata {
     /// Whether there is no metadata.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
+    }
+
+    /// Why a daemon starts from this state in that boot. Without a boot id, a reboot is assumed.
+    pub fn start_cause(&self, boot: Option<&str>) -> StartCause {
+        let is_restart = boot.is_some() && boot == self.stopped_in_boot.as_deref();
+        if is_restart { StartCause::Restart } else { StartCause::Interruption }
     }
 
     /// All clusters from which forced recoveries created this one, the latest first.

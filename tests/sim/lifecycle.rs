@@ -12,6 +12,7 @@ use super::machine::Nap;
 use super::missing::Missing;
 use super::world::{Due, World};
 use crate::protocol::effects::{ActivityOrder, ClockFault, Input};
+use crate::protocol::meeting::StartCause;
 use crate::protocol::membership::Member;
 use crate::protocol::node::Node;
 use crate::protocol::types::Term;
@@ -59,6 +60,7 @@ impl World {
     /// The power goes: daemon and children end at once, and the clocks begin anew.
     pub(crate) fn lose_power(&mut self, node: usize) {
         self.crash(node);
+        self.set_start_cause(node, StartCause::Interruption);
         let machine = &mut self.machines[node];
         let booted = machine.draw.between(Duration::from_millis(1), Duration::from_secs(1));
         let fresh = Clocks::new(self.now, booted, booted);

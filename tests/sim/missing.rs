@@ -34,6 +34,8 @@ pub(crate) enum Missing {
     EndNotice,
     /// R103: a recovery that has ended does not tell the old voters.
     Resumption,
+    /// R160: an old voter that has met a recovery forgets it at every start.
+    StoredExclusion,
     /// R105: a cluster from which this one was recovered counts as a rival.
     AncestorCheck,
     /// R80: the term of a crashed daemon is released before its last program is dead.
@@ -41,7 +43,7 @@ pub(crate) enum Missing {
 }
 
 /// What is no rule of the protocol.
-const OTHERS: [Missing; 13] = [
+const OTHERS: [Missing; 14] = [
     Missing::Guard,
     Missing::BootClock,
     Missing::FoundingQuestion,
@@ -53,6 +55,7 @@ const OTHERS: [Missing; 13] = [
     Missing::MeetingQuestion,
     Missing::EndNotice,
     Missing::Resumption,
+    Missing::StoredExclusion,
     Missing::AncestorCheck,
     Missing::CrashInspection,
 ];
@@ -75,6 +78,7 @@ impl Missing {
             | Self::MeetingQuestion
             | Self::EndNotice
             | Self::Resumption
+            | Self::StoredExclusion
             | Self::AncestorCheck
             | Self::RecoveryTerm
             | Self::RecoveryQuiet => plan.is_operated,

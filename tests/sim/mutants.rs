@@ -48,6 +48,7 @@ fn seeds_max(missing: Missing) -> u64 {
         | Missing::MeetingQuestion
         | Missing::EndNotice
         | Missing::Resumption
+        | Missing::StoredExclusion
         | Missing::AncestorCheck
         | Missing::RecoveryTerm
         | Missing::RecoveryQuiet => RARE_SEEDS_MAX,

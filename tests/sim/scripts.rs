@@ -310,6 +310,12 @@ pub(crate) const SCRIPTS: &[Script] = &[
         scene: meetings::both_clusters_give_way,
     },
     Script {
+        missing: Missing::StoredExclusion,
+        cast: Cast::Copied,
+        name: "power_cut_after_recovery",
+        scene: meetings::the_old_voters_boot_first_after_a_power_cut,
+    },
+    Script {
         missing: Missing::AncestorCheck,
         cast: Cast::Copied,
         name: "recovered_again",

@@ -6,6 +6,7 @@ use core::time::Duration;
 use super::random::Draw;
 use super::trace_text;
 use crate::protocol::effects::{ClientReply, Effects, Event, Input};
+use crate::protocol::meeting::StartCause;
 use crate::protocol::types::{RequestId, Term};
 use crate::sim::clock::{Clocks, TrueTime};
 use crate::sim::configs;
@@ -360,6 +361,7 @@ impl World {
         if effects.left {
             self.trace.note(self.now, format_args!("{} leaves", configs::name(node)));
             self.crash(node);
+            self.set_start_cause(node, StartCause::Restart);
             let longest = self.plan.longest_promise();
             let away = self.machines[node].draw.skewed(Duration::from_millis(1), longest);
             self.queue.put(self.now.after(away), Due::Start { node });

@@ -92,7 +92,7 @@ impl IdentityChecks {
             name
         });
         let written = AtomicU64::new(written);
-        let exclusions = Mutex::new(Exclusions::new(disk_metadata.yielded_to()));
+        let exclusions = Mutex::new(disk_metadata.exclusions());
         Self {
             disk_metadata,
             delivery,

@@ -15,17 +15,19 @@ use crate::daemon::setup::first_start::StateOrigin;
 use crate::daemon::setup::identity;
 use crate::daemon::setup::init;
 use crate::daemon::setup::recovery::old_states;
+use crate::daemon::storage::disk_metadata::DiskMetadata;
 use crate::daemon::storage::state_dir::StateDir;
 use crate::daemon::storage::state_file::StateFile;
 use crate::daemon::storage::{RENEW, machine_binding};
 use crate::protocol::durable::{Durable, Identity};
 use crate::protocol::founding::Lineage;
-use crate::protocol::meeting::{DecisionWait, Verdict};
+use crate::protocol::meeting::{Claim, DecisionWait, Leadership, Standing, Tag, Verdict};
 use crate::protocol::membership::Member;
 use crate::protocol::recovery::Recovery;
 use crate::protocol::types::{Pin, StorageId, Term};
 use crate::settings::cluster::parse_config;
 use crate::settings::node::NodeSettings;
+use crate::system::clock;
 use crate::system::failure::{Exit, Failure};
 use crate::wire::cluster_query::{ClusterAnswer, SameCluster};
 use crate::wire::state_metadata::{Binding, Former, StateMetadata};
@@ -48,6 +50,16 @@ pub(crate) fn first_record(state: &Durable, origin: StateOrigin) -> Durable {
     let dead_after = state.committed.config.timing.dead_after();
     let least = if is_alone { ALONE_AND_QUIET.max(dead_after) } else { Duration::ZERO };
     Durable { promise_high_water: state.promise_high_water.max(least), ..state.clone() }
+}
+
+/// Records an orderly stop, so that the next process can tell a restart from a power cut (R160).
+pub(crate) fn note_stop(disk_metadata: &DiskMetadata, timeout: Duration) {
+    if disk_metadata.note_stop(clock::boot_id()) && !disk_metadata.await_stop_written(timeout) {
+        log::warn!(
+            "cannot record this stop in the state file, so this node may still stay out for the \
+             recovered cluster after its next start: check the disk, and restart quorate again"
+        );
+    }
 }
 
 /// This node's identity, and its identities in former clusters.
@@ -168,6 +180,7 @@ fn check_voter(
         Found::Answers(ClusterAnswer::Recovered { generation, successor, .. })
             if successor.as_ref().is_none_or(|theirs| !theirs.has_ended) =>
         {
+            remember_recovery(store, successor.as_ref().and_then(|theirs| theirs.tag))?;
             let message = format!(
                 "this cluster was recovered by force without this node, and continues on {0} as \
                  generation {generation}. To join it, {RENEW}. To keep this side instead, stop {0} \
@@ -185,6 +198,17 @@ fn check_voter(
         | Found::Silent(_)
         | Found::Unclear(_) => Ok(()),
     }
+}
+
+/// A start that is refused because of a recovery counts as an orderly stop of a node that has met
+/// it: the node stays out after a power cut, and asks again when it is started by hand (R160).
+fn remember_recovery(store: &mut StateFile, tag: Option<Tag>) -> Result<(), Failure> {
+    let ours = Standing { leadership: Leadership::NeverLed, uptime: Duration::ZERO };
+    let mut exclusions = store.disk_metadata().exclusions();
+    exclusions.meet(ours, Claim { tag, is_complete: false, has_member_key: true });
+    store.disk_metadata().set_exclusions(&exclusions);
+    store.disk_metadata().note_stop(clock::boot_id());
+    Ok(store.probe()?)
 }
 
 /// Silences this disk permanently, also after a restart.
@@ -211,6 +235,7 @@ pub(crate) fn load_state(
     let storage = store.last().identity.storage;
     let binding = check_place(store.directory(), storage, &marks, settings.may_move)?;
     store.disk_metadata().bind(binding);
+    store.disk_metadata().note_start(clock::boot_id().as_deref());
     identity::spend_storage(store.directory())?;
     store.probe()?;
     Ok(store)

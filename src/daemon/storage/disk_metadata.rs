@@ -6,11 +6,12 @@
 //! noticed for ten seconds may go unnoticed once more (R54).
 
 use std::collections::BTreeSet;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, bounded};
 
-use crate::protocol::meeting::Tag;
+use crate::protocol::meeting::{Exclusions, Tag};
 use crate::protocol::outlook::MasterPosition;
 use crate::protocol::types::{NodeId, StorageId, Term};
 use crate::wire::state_metadata::{Binding, DiskProgress, Former, HoldOff, StateMetadata};
@@ -20,6 +21,7 @@ use crate::wire::state_metadata::{Binding, DiskProgress, Former, HoldOff, StateM
 pub struct DiskMetadata {
     kept: Mutex<Kept>,
     hurry: (Sender<()>, Receiver<()>),
+    written: Condvar,
 }
 
 #[derive(Debug, Default)]
@@ -28,6 +30,8 @@ struct Kept {
     /// The disks whose votes count.
     voters: BTreeSet<(NodeId, StorageId)>,
     has_changed: bool,
+    /// Whether the state file records the stop of this process.
+    is_stop_written: bool,
 }
 
 impl Default for DiskMetadata {
@@ -39,7 +43,8 @@ impl Default for DiskMetadata {
 impl DiskMetadata {
     /// Starts with the content of a state file.
     pub fn new(marks: StateMetadata) -> Self {
-        Self { kept: Mutex::new(Kept { marks, ..Kept::default() }), hurry: bounded(1) }
+        let kept = Mutex::new(Kept { marks, ..Kept::default() });
+        Self { kept, hurry: bounded(1), written: Condvar::new() }
     }
 
     /// A copy for reading.
@@ -52,6 +57,12 @@ impl DiskMetadata {
         let mut kept = self.lock();
         kept.has_changed = false;
         kept.marks.clone()
+    }
+
+    /// That copy is on the disk.
+    pub(crate) fn confirm_written(&self, marks: &StateMetadata) {
+        self.lock().is_stop_written = marks.stopped_in_boot.is_some();
+        self.written.notify_all();
     }
 
     /// Whether something changed since the last write.
@@ -157,15 +168,50 @@ impl DiskMetadata {
         self.lock().marks.yielded_to
     }
 
-    /// Sets or clears it; written at once.
-    pub fn set_yielded_to(&self, tag: Option<Tag>) {
+    /// The recoveries for which this node stays out, as far as they are stored.
+    pub fn exclusions(&self) -> Exclusions {
+        let kept = self.lock();
+        Exclusions::new(&kept.marks.stays_out_for, kept.marks.yielded_to)
+    }
+
+    /// Stores those of `exclusions` that outlast a process; written at once.
+    pub fn set_exclusions(&self, exclusions: &Exclusions) {
+        let (stays_out_for, yielded_to) = (exclusions.met_members(), exclusions.yielded_to());
         let mut kept = self.lock();
-        if kept.marks.yielded_to != tag {
-            kept.marks.yielded_to = tag;
+        if kept.marks.stays_out_for != stays_out_for || kept.marks.yielded_to != yielded_to {
+            (kept.marks.stays_out_for, kept.marks.yielded_to) = (stays_out_for, yielded_to);
             kept.has_changed = true;
             // One slot is enough: the store thread writes the latest state.
             self.hurry.0.try_send(()).ok();
         }
+    }
+
+    /// A daemon starts in that boot, and drops the exclusions that end with such a start (R160).
+    pub fn note_start(&self, boot: Option<&str>) {
+        let cause = self.lock().marks.start_cause(boot);
+        self.set_exclusions(&self.exclusions().after(cause));
+        let mut kept = self.lock();
+        kept.has_changed |= kept.marks.stopped_in_boot.take().is_some();
+    }
+
+    /// The daemon stops in order in that boot. Returns whether that matters to the next start; it
+    /// is then written at once.
+    pub fn note_stop(&self, boot: Option<String>) -> bool {
+        let mut kept = self.lock();
+        let matters = boot.is_some() && !kept.marks.stays_out_for.is_empty();
+        if matters {
+            (kept.marks.stopped_in_boot, kept.has_changed) = (boot, true);
+            // One slot is enough: the store thread writes the latest state.
+            self.hurry.0.try_send(()).ok();
+        }
+        matters
+    }
+
+    /// Waits until that stop is on the disk; false if this takes longer than `timeout`.
+    pub(crate) fn await_stop_written(&self, timeout: Duration) -> bool {
+        let waited =
+            self.written.wait_timeout_while(self.lock(), timeout, |it| !it.is_stop_written);
+        waited.unwrap_or_else(PoisonError::into_inner).0.is_stop_written
     }
 
     /// Why this disk is silenced.

@@ -257,7 +257,10 @@ impl StateFile {
         let written = self.spare.replace(&self.directory, STATE_FILE, encode);
         self.writing.end(clock::now().boot_ns);
         match &written {
-            Ok(()) => self.on_disk = hash.into_iter().collect(),
+            Ok(()) => {
+                self.on_disk = hash.into_iter().collect();
+                self.disk_metadata.confirm_written(&marks);
+            }
             Err(error) if error.may_have_replaced => self.on_disk.extend(hash),
             Err(_) => {}
         }

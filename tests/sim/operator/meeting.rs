@@ -8,7 +8,7 @@ use crate::protocol::durable::Durable;
 use crate::protocol::effects::Input;
 use crate::protocol::meeting::{
     ASK_EVERY, Claim, Completion, DECISION_WITHIN, DecisionWait, ESTABLISHED_AFTER, Exclusions,
-    Leadership, NOTICE_EVERY, Tag, Verdict, ends_beside_rival,
+    Leadership, NOTICE_EVERY, StartCause, Tag, Verdict, ends_beside_rival,
 };
 use crate::protocol::membership::Member;
 use crate::protocol::recovery::Recovery;
@@ -55,8 +55,10 @@ pub(super) struct Origin {
 pub(super) struct Watch {
     /// In the state file.
     pub(super) has_ended: bool,
-    /// Only what it has yielded to is in the state file.
+    /// The state file has those that outlast a process.
     exclusions: Exclusions,
+    /// What the next start follows.
+    start_cause: StartCause,
     wait: DecisionWait,
     next_round: TrueTime,
 }
@@ -117,14 +119,22 @@ impl World {
             return;
         }
         self.note_founders();
-        let yielded_to = self.watch_of(node).exclusions.yielded_to();
-        let exclusions = Exclusions::new(yielded_to);
-        *self.watch_of(node) = Watch { exclusions, ..Watch::default() };
-        if yielded_to.is_some() {
-            self.feed(node, Input::Withdraw { reason: "yielded".to_owned() });
+        let forgets = self.missing == Some(Missing::StoredExclusion);
+        let watch = self.watch_of(node);
+        let cause = if forgets { StartCause::Restart } else { watch.start_cause };
+        *watch = Watch { exclusions: watch.exclusions.after(cause), ..Watch::default() };
+        if watch.exclusions.is_out() {
+            self.feed(node, Input::Withdraw { reason: "stays out".to_owned() });
         }
         if self.generation(node) > 0 && self.missing != Some(Missing::MeetingQuestion) {
             self.look_around(node);
+        }
+    }
+
+    /// The daemon has stopped in order, or its machine has lost power.
+    pub(crate) fn set_start_cause(&mut self, node: usize, cause: StartCause) {
+        if self.operators.is_some() {
+            self.watch_of(node).start_cause = cause;
         }
     }
 
@@ -401,13 +411,15 @@ impl World {
             || !forth.is_empty() && !back.is_empty()
     }
 
-    /// Whether `old` has yielded to the cluster of `ended`, a member whose daemon knows better.
+    /// Whether `old` durably stays out for the cluster of `ended`, a member whose daemon knows better.
     fn waits_in_vain(&self, old: usize, ended: usize) -> bool {
         let watches = &self.staff().watches;
-        let has_yielded = watches[old].exclusions.yielded_to() == Some(tag(self.generation(ended)));
+        let (exclusions, theirs) = (&watches[old].exclusions, Some(tag(self.generation(ended))));
+        let is_out =
+            exclusions.yielded_to() == theirs || exclusions.met_members().contains(&theirs);
         let is_told = || self.former_voters(ended).contains(&(old, self.generation(old)));
         let knows_better = watches[ended].has_ended && self.machines[ended].is_awake();
-        has_yielded && knows_better && self.lists(old, ended) && is_told()
+        is_out && knows_better && self.lists(old, ended) && is_told()
     }
 }
 

@@ -83,6 +83,29 @@ pub(super) fn both_clusters_give_way(mut stage: TestCluster) {
     assert!(acts(&stage, C), "P7 no cluster stays out for one that has ended");
 }
 
+/// R160: b and c have met the recovery on a. Only restarts make them take part again.
+pub(super) fn the_old_voters_boot_first_after_a_power_cut(mut stage: TestCluster) {
+    recover_on_a(&mut stage, &[]);
+    stage.await_that("a leads the recovery", |stage| stage.status(A).master.is_some());
+    // One after the other, so that they have no majority before they meet the recovery.
+    for node in [B, C] {
+        stage.restart(node);
+        stage.await_that("the old voter stays out", |stage| is_out(stage, node));
+    }
+    [A, B, C].into_iter().for_each(|node| stage.world.lose_power(node));
+    [B, C].into_iter().for_each(|node| stage.restart(node));
+    stage.run_for(SECOND * 10);
+    assert!(
+        stage.acting().is_none(),
+        "P1 old voters that have met a recovery elect nobody after a power cut"
+    );
+    stage.restart(A);
+    stage.await_master(A);
+    stage.world.lose_power(A);
+    [B, C].into_iter().for_each(|node| stage.leave(node));
+    stage.await_that("the old voters have a master", |stage| acts(stage, C));
+}
+
 /// R105: c joins the recovery of a and recovers that in its turn; a returns alone.
 pub(super) fn a_node_of_the_cluster_between_returns(mut stage: TestCluster) {
     [A, B, C].into_iter().for_each(|node| stage.crash(node));

@@ -5,7 +5,7 @@ use core::time::Duration;
 use super::test_cluster::{A, B, C, TestCluster};
 use crate::protocol::meeting::{
     Claim, Completion, DECISION_WITHIN, DecisionWait, ESTABLISHED_AFTER, Exclusions, Leadership,
-    Standing, Tag, Verdict, ends_beside_rival,
+    Standing, StartCause, Tag, Verdict, ends_beside_rival,
 };
 use crate::protocol::recovery::Recovery;
 use crate::protocol::types::{Hash, Term};
@@ -73,6 +73,24 @@ fn a_master_counts_as_lost_two_promises_after_its_end() {
     assert_eq!(standing(&cluster, C).leadership, Leadership::Pending);
     cluster.run_for(cluster.status(C).timing.dead_after() * 2 + SECOND / 10);
     assert_eq!(standing(&cluster, C).leadership, Leadership::Lost);
+}
+
+/// Promises: P1, P7
+/// R160
+#[test]
+fn a_proved_recovery_outlasts_a_power_cut_and_only_a_yield_outlasts_a_restart() {
+    let is_out_after = |leadership, claims: &[Claim]| {
+        let mut exclusions = Exclusions::default();
+        for claim in claims {
+            exclusions.meet(just_back(leadership), *claim);
+        }
+        [StartCause::Interruption, StartCause::Restart].map(|it| exclusions.after(it).is_out())
+    };
+    let keyless = Claim { has_member_key: false, ..COMPLETE };
+    assert_eq!(is_out_after(Leadership::NeverLed, &[keyless]), [false, false]);
+    assert_eq!(is_out_after(Leadership::NeverLed, &[keyless, COMPLETE, keyless]), [true, false]);
+    assert_eq!(is_out_after(Leadership::Lost, &[Claim { tag: None, ..COMPLETE }]), [true, false]);
+    assert_eq!(is_out_after(Leadership::Master, &[COMPLETE]), [true, true]);
 }
 
 /// Promises: P7

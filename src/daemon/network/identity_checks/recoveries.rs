@@ -90,7 +90,7 @@ fn recovered_twice(other: &NodeId, generation: u64, began: &dyn Display) -> Stri
     )
 }
 
-fn stays_out(peer: &NodeId) -> String {
+fn stays_out(peer: &dyn Display) -> String {
     format!(
         "this cluster was recovered by force without this node: it continues on {peer}. If that is \
          intended, stop this daemon, and {RENEW}. To keep this side instead, stop {peer} first, \
@@ -153,12 +153,12 @@ impl IdentityChecks {
 
     // ---- as a node of the old cluster --------------------------------------------------------
 
-    /// A cluster that has yielded stays out after a restart, too. Must be called before the node
-    /// can vote or stand.
+    /// Withdraws this node for the recoveries that its state file names (R160). Must be called
+    /// before the node can vote or stand.
     pub(crate) fn restore_exclusion(&self) {
-        if self.yielded_to().is_some() {
-            self.report(Code::AlarmRecoveredElsewhere, has_yielded());
-            self.delivery.deliver(Input::Withdraw { reason: has_yielded() });
+        let exclusions = lock(&self.exclusions);
+        if exclusions.is_out() {
+            self.withdraw(&exclusions, &"the recovered side");
         }
     }
 
@@ -222,15 +222,15 @@ impl IdentityChecks {
         let state = |it: &Exclusions| (it.is_out(), it.yielded_to());
         let before = state(&exclusions);
         let outcome = change(&mut exclusions);
-        let (is_out, yielded_to) = state(&exclusions);
-        if (is_out, yielded_to) == before || self.is_silenced() {
+        if self.is_silenced() {
             return outcome;
         }
-        self.disk_metadata.set_yielded_to(yielded_to);
-        if is_out {
-            let reason = if yielded_to.is_some() { has_yielded() } else { stays_out(peer) };
-            self.delivery.deliver(Input::Withdraw { reason: reason.clone() });
-            self.report(Code::AlarmRecoveredElsewhere, reason);
+        self.disk_metadata.set_exclusions(&exclusions);
+        if state(&exclusions) == before {
+            return outcome;
+        }
+        if exclusions.is_out() {
+            self.withdraw(&exclusions, peer);
         } else {
             self.delivery.deliver(Input::Resume);
             let words =
@@ -241,6 +241,12 @@ impl IdentityChecks {
             );
         }
         outcome
+    }
+
+    fn withdraw(&self, exclusions: &Exclusions, peer: &dyn Display) {
+        let reason = exclusions.yielded_to().map_or_else(|| stays_out(peer), |_| has_yielded());
+        self.delivery.deliver(Input::Withdraw { reason: reason.clone() });
+        self.report(Code::AlarmRecoveredElsewhere, reason);
     }
 
     fn report_generation(&self, peer: &NodeId, generation: u64) {

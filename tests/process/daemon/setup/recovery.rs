@@ -110,10 +110,7 @@ fn whoever_joined_a_recovered_cluster_knows_what_it_was_made_from() {
     leads(cluster.node("alpha"));
     cluster.node("bravo").ask(&["init", "--renew"]).printed();
     joins(&mut cluster, "bravo");
-    let state = cluster.node("bravo").state().join("state");
-    eventually("bravo has written it down", || {
-        fs::read_to_string(&state).unwrap().contains("\"former\":").then_some(())
-    });
+    stores(cluster.node("bravo"), "former");
     ["alpha", "bravo"].iter().for_each(|name| cluster.stop(name));
     cluster.node("bravo").ask(&RECOVER).printed();
     cluster.node("bravo").start();
@@ -205,13 +202,55 @@ fn old_voters_that_came_back_yield_to_a_completed_recovery_also_after_a_restart(
     cluster.node("alpha").signal(Signal::CONT);
     ["bravo", "charlie"].iter().for_each(|name| withdraws(cluster.node(name), "has yielded"));
     leads(cluster.node("alpha"));
-    let state = cluster.node("bravo").state().join("state");
-    eventually("bravo has written it down", || {
-        fs::read_to_string(&state).unwrap().contains("\"yielded_to\":").then_some(())
-    });
+    stores(cluster.node("bravo"), "yielded_to");
     ["alpha", "bravo"].iter().for_each(|name| cluster.stop(name));
     cluster.node("bravo").start();
     withdraws(cluster.node("bravo"), "has yielded");
+}
+
+/// Waits until the state file of that node has this key of its metadata.
+fn stores(node: &Node, key: &str) {
+    let (state, key) = (node.state().join("state"), format!("\"{key}\":"));
+    eventually(&format!("{} stores {key}", node.name), || {
+        fs::read_to_string(&state).unwrap().contains(&key).then_some(())
+    });
+}
+
+/// R160, F76
+#[test]
+fn old_voters_remember_a_recovery_across_a_power_cut_until_they_are_restarted() {
+    // Not watched: the old side continues with lower terms until alpha joins it.
+    let (mut cluster, old) = (Cluster::founded(3, "never"), ["bravo", "charlie"]);
+    old.iter().for_each(|name| cluster.node(name).start());
+    eventually("an old voter leads", || {
+        old.iter().any(|name| cluster.node(name).ask(&["is-master"]).code == 0).then_some(())
+    });
+    old.iter().for_each(|name| cluster.stop(name));
+    cluster.node("alpha").ask(&RECOVER).printed();
+    cluster.node("alpha").start();
+    leads(cluster.node("alpha"));
+    old.iter().for_each(|name| cluster.node(name).start());
+    old.iter().for_each(|name| stores(cluster.node(name), "stays_out_for"));
+    ["alpha", "bravo", "charlie"].iter().for_each(|name| cluster.crash(name));
+    old.iter().for_each(|name| cluster.node(name).start());
+    old.iter().for_each(|name| withdraws(cluster.node(name), "recovered by force"));
+    cluster.node("alpha").start();
+    leads(cluster.node("alpha"));
+    // The operator keeps the old side after all.
+    ["alpha", "bravo", "charlie"].iter().for_each(|name| cluster.stop(name));
+    old.iter().for_each(|name| cluster.node(name).start());
+    eventually("the old voters have a master", || told(cluster.node("bravo"))?.master);
+}
+
+/// R160
+#[test]
+fn a_voter_that_never_had_a_master_stores_the_recovery_for_which_it_refuses_to_start() {
+    let mut cluster = recovered_on_alpha(3);
+    cluster.node("bravo").fail_to_start().refused(78, &["recovered by force"]);
+    stores(cluster.node("bravo"), "stays_out_for");
+    cluster.stop("alpha");
+    ["bravo", "charlie"].iter().for_each(|name| cluster.node(name).start());
+    eventually("the old voters have a master", || told(cluster.node("bravo"))?.master);
 }
 
 /// F143: bravo returns when the old cluster is stopped again, so only alpha can tell it.
@@ -260,10 +299,7 @@ fn a_node_of_a_recovery_that_was_recovered_again_does_not_end_the_later_one() {
     let mut cluster = recovered_on_alpha(3);
     cluster.node("bravo").ask(&["init", "--renew"]).printed();
     joins(&mut cluster, "bravo");
-    let state = cluster.node("bravo").state().join("state");
-    eventually("bravo has written it down", || {
-        fs::read_to_string(&state).unwrap().contains("\"former\":").then_some(())
-    });
+    stores(cluster.node("bravo"), "former");
     ["alpha", "bravo"].iter().for_each(|name| cluster.stop(name));
     cluster.node("bravo").ask(&RECOVER).printed();
     cluster.node("bravo").start();

@@ -53,6 +53,8 @@ fn full() -> StateMetadata {
         }),
         earlier: vec![former(2, &["delta"])],
         yielded_to: Some(Hash([8; 32])),
+        stays_out_for: BTreeSet::from([None, Some(Hash([9; 32]))]),
+        stopped_in_boot: Some("one".into()),
         hold_off: Some(HOLD_OFF.clone()),
         used_term: Some(Term(6)),
     }
@@ -81,6 +83,23 @@ fn a_hold_off_goes_on_through_restarts_by_the_clock_that_can_tell() {
     assert_eq!(of_boot.left(Some("two"), 5, 0), seconds(600));
     assert_eq!(of_boot.left(Some("two"), 5, u64::MAX), None);
     assert_eq!(HOLD_OFF.left(None, 840_000_000_000, now_ms), seconds(240), "no boot is known");
+}
+
+/// R160
+#[test]
+fn only_a_start_in_the_boot_of_an_orderly_stop_forgets_the_recoveries_that_were_met() {
+    let remembers = |stopped_in: Option<&str>, started_in| {
+        let stopped_in_boot = stopped_in.map(str::to_owned);
+        let disk_metadata = DiskMetadata::new(StateMetadata { stopped_in_boot, ..full() });
+        disk_metadata.note_start(started_in);
+        let marks = disk_metadata.marks();
+        assert_eq!((marks.stopped_in_boot, marks.yielded_to), (None, full().yielded_to));
+        marks.stays_out_for == full().stays_out_for
+    };
+    assert!(!remembers(Some("one"), Some("one")));
+    assert!(remembers(Some("one"), Some("two")), "an orderly reboot");
+    assert!(remembers(None, Some("one")), "a crash or a power cut");
+    assert!(remembers(None, None), "no boot is known");
 }
 
 /// Release 0.9.0 wrote this key when a cluster of one stopped.
