@@ -271,6 +271,12 @@ impl JobRecord {
         self.add(claim, Some(id), node, attempt, outcome, now);
     }
 
+    /// Whether a master has started exactly this slot, or has skipped it.
+    pub fn has_started(&self, job: &Name, slot: Slot) -> bool {
+        let run = self.jobs.get(job).and_then(|job| job.attempt_at(slot));
+        run.is_some_and(|run| run.slot == slot && run.id.is_some())
+    }
+
     /// `node` gave up waiting for a slot (R129). The record stays as it is if it has that slot.
     pub fn miss(&mut self, claim: &Claim, node: &Name, now: WallTime) {
         let mut runs = self.jobs.get(&claim.job).into_iter().flat_map(|job| &job.runs);

@@ -10,6 +10,7 @@ use core::time::Duration;
 
 use crate::protocol::activity::Activity;
 use crate::protocol::effects::{ChangeReason, Event, StopReason};
+use crate::protocol::fitness::Unfitness;
 use crate::protocol::lease::Promise;
 use crate::protocol::node_state::NodeState;
 use crate::protocol::status::{MasterSource, Predecessor, TermEnd};
@@ -272,7 +273,8 @@ impl ClusterView {
     ) {
         if let Some(ended) = &self.master {
             let peer = voter.peers.get(&ended.id);
-            let is_sick = peer.is_some_and(|peer| !peer.presence.is_healthy);
+            let unfitness = peer.and_then(|peer| peer.presence.unfitness());
+            let is_sick = unfitness.is_some_and(|it| *it != Unfitness::Leaving);
             let has_crashed = voter.has_restarted_since(&ended.id, self.since);
             let has_failed = *reason == ChangeReason::PromiseExpired
                 || *reason == ChangeReason::Released && (is_sick || has_crashed);

@@ -14,6 +14,7 @@ use crate::protocol::undo::UndoReport;
 
 pub use crate::protocol::alarm::Alarm;
 pub use crate::protocol::edit::{EditOutcome, Rejection};
+pub use crate::protocol::fitness::Fitness;
 
 /// An input of the node.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -56,6 +57,8 @@ pub enum Input {
     /// The longest time that anything which acts now may take to stop in a planned end, from the
     /// beginning of that end (R83).
     StopTime(Duration),
+    /// Whether a job runs under this node's mastership, or is about to (R180).
+    RunsJob(bool),
     /// Whether this master waits for its `fence` hook, which its successor then needs too (R95).
     AwaitsFence(bool),
     /// Whether the record of holders names this node, or will when it is master (R168).
@@ -74,7 +77,7 @@ pub enum Input {
     },
     /// Clocks or scheduling cannot be relied on at present (R21).
     Suspicion(ClockFault),
-    /// Health and freshness of this node. Until the first report it counts as healthy, with unknown
+    /// Fitness and freshness of this node. Until the first report it counts as fit, with unknown
     /// freshness.
     Condition(Fitness),
     /// A run of the `position` command is over. Its result came before, as a `Condition`.
@@ -90,22 +93,6 @@ pub enum Input {
     },
     /// This node is shutting down: hand over, then set `Effects::left`.
     Leave,
-}
-
-/// How fit this node is to lead. A preference, never a veto (R68, R69).
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub struct Fitness {
-    /// Whether the node is healthy. An unhealthy node stands last, and an unhealthy master hands
-    /// over to a healthy node.
-    pub is_healthy: bool,
-    /// How fresh its data is, higher is fresher. `None` if unknown, which ranks last.
-    pub freshness: Option<u64>,
-}
-
-impl Default for Fitness {
-    fn default() -> Self {
-        Self { is_healthy: true, freshness: None }
-    }
 }
 
 /// The requests of local clients.
@@ -229,9 +216,18 @@ pub enum ActivityOrder {
         term: Term,
         /// When to kill whatever still runs, unless the lease is renewed.
         kill: Moment,
-        /// When to kill even if it is: the end is due to a fault.
-        limit: Option<Moment>,
+        /// What is killed earlier even if it is.
+        limit: Option<StopLimit>,
     },
+}
+
+/// What does not get its own time in a planned end, and when it is killed.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub enum StopLimit {
+    /// Jobs, because a service is down until mastership has moved (R178).
+    Jobs(Moment),
+    /// Everything but services, because the node is broken (R83, R179).
+    All(Moment),
 }
 
 /// The reply to a `ClientRequest`.
@@ -380,13 +376,15 @@ pub enum StopReason {
     StepDownAsked,
     /// The daemon of this node is shutting down.
     Leaving,
+    /// The service runner of this node was told to exit (R178).
+    RunnerLeaving,
     /// The disk failed (R4).
     StorageFailed,
     /// This node has withdrawn from its cluster (R101).
     Withdrawn,
     /// A write to this node's disk does not complete.
     StalledStorage,
-    /// This node's health command fails.
+    /// This node is starting or broken, or services fail on it.
     Unhealthy,
     /// This node is on standby.
     Standby,
@@ -428,6 +426,11 @@ impl StopReason {
     pub(crate) fn moves_by_hand(&self) -> bool {
         matches!(self, Self::TransferAsked | Self::StepDownAsked)
     }
+
+    /// Whether the master ends only because another node is fitter (R176).
+    pub(crate) fn is_unfitness(&self) -> bool {
+        matches!(self, Self::Unhealthy | Self::RunnerLeaving)
+    }
 }
 
 impl fmt::Display for StopReason {
@@ -439,6 +442,7 @@ impl fmt::Display for StopReason {
             Self::Failback => f.write_str("failback to the preferred node"),
             Self::StepDownAsked => f.write_str("step-down requested"),
             Self::Leaving => f.write_str("daemon is stopping"),
+            Self::RunnerLeaving => f.write_str("the service runner is stopping"),
             Self::StorageFailed => f.write_str("storage failed"),
             Self::Withdrawn => f.write_str("this node has withdrawn from its cluster"),
             Self::StalledStorage => f.write_str("the disk does not finish a write"),

@@ -67,8 +67,9 @@ impl NodeState {
     }
 
     /// The number of rivals that go before this node, and so of the staggers that it waits (R67):
-    /// those that are held back less, and the preferred ones among equals. Limits on the lag come
-    /// before both, because a majority need not include the voter with the newest data (R96).
+    /// those that are held back less, then the less unfit ones (R175), and the preferred ones among
+    /// equals. Limits on the lag come before all that, because a majority need not include the voter
+    /// with the newest data (R96).
     pub(crate) fn rank(&self, now: Moment) -> u32 {
         let resort = |member: &Member| {
             let presence = self.peers.get(&member.id).map(|peer| &peer.presence);
@@ -76,9 +77,11 @@ impl NodeState {
                 .map_or(Resort::HeldOff, |it| Resort::of(member, it.is_healthy, it.is_electable))
         };
         let mine = self.own_vote().map_or(Resort::HeldOff, |own| {
-            Resort::of(own, self.fitness.is_healthy, self.is_electable(now))
+            Resort::of(own, self.fitness.is_fit(), self.is_electable(now))
         });
-        let is_preferred = |rival: &Member| match resort(rival).cmp(&mine) {
+        let mine = (mine, self.severity_of(&self.me));
+        let placing = |rival: &Member| (resort(rival), self.severity_of(&rival.id));
+        let is_preferred = |rival: &Member| match placing(rival).cmp(&mine) {
             Ordering::Less => true,
             Ordering::Equal => preference::is_better(self, &rival.id, &self.me, now),
             Ordering::Greater => false,
@@ -179,7 +182,7 @@ impl NodeState {
     /// Whether this node stands only if no other can lead (R69).
     pub(crate) fn is_held_back(&self, now: Moment) -> bool {
         let is_alone = self.other_voters().next().is_none();
-        !is_alone && (self.is_held_off(now) || !self.fitness.is_healthy || self.is_on_standby())
+        !is_alone && (self.is_held_off(now) || !self.fitness.is_fit() || self.is_on_standby())
     }
 
     /// Whether this node is a voter that may lead, by its own document (R13, R44).

@@ -23,7 +23,7 @@ const FAULT_REMEMBERED: Duration = Duration::from_secs(300);
 const BACKOFF_MIN: Duration = Duration::from_secs(60);
 const BACKOFF_MAX: Duration = Duration::from_secs(3600);
 
-/// The pause in which a master does not plan a failback, or a handover for standby (R85).
+/// The pause in which a master does not plan a handover that could be called off again (R85).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct HandoverBackoff {
     since: Moment,
@@ -89,7 +89,7 @@ impl NodeState {
         self.handover_backoff = Some(HandoverBackoff { since: now, length });
     }
 
-    /// How much longer this node plans no failback, and no handover for standby.
+    /// How much longer this node plans no handover that could be called off again.
     pub(crate) fn backoff_left(&self, now: Moment) -> Duration {
         let left = |it: HandoverBackoff| it.length.saturating_sub(now.waited_since(it.since));
         self.handover_backoff.map_or(Duration::ZERO, left)
@@ -115,6 +115,8 @@ impl NodeState {
             last_master: self.last_master.known.clone(),
             is_exiting: self.departure.announced.is_some(),
             exit_rule: self.exit_rule(now),
+            unfitness: self.reported_unfitness(),
+            failed_runs: self.failed_runs.names(),
         }
     }
 

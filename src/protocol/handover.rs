@@ -60,6 +60,13 @@ impl Plan {
         !self.is_forced && !voter.is_leaving && lag_limit(voter, &self.reason).is_some()
     }
 
+    /// Whether it is a failback, and a job runs that it would interrupt or wait for (R180).
+    pub(crate) fn yields_to_job(&self, voter: &NodeState) -> bool {
+        self.reason == StopReason::Failback
+            && voter.runs_job
+            && voter.keeps(Rule::FailbackAwaitsJobs)
+    }
+
     /// Whether it was requested so recently that the next replies may remove the obstacle. Scripts
     /// request a transfer right after the command that makes it possible.
     pub(crate) fn is_young(&self, voter: &NodeState, now: Moment) -> bool {
@@ -134,7 +141,13 @@ impl HandoverCheck<'_> {
         }
         voter.check_successor_data(target, max_lag, self.now)?;
         // This check comes last: a node that fails only here could lead if no other can.
-        match Resort::of(member, presence.is_healthy, presence.is_electable) {
+        let resort = if voter.loses_nothing_to(presence) {
+            let is_held_off = presence.outlook.as_ref().is_some_and(|it| it.hold_off.is_some());
+            Resort::of(member, true, !is_held_off)
+        } else {
+            Resort::of(member, presence.is_healthy, presence.is_electable)
+        };
+        match resort {
             Resort::Ready => Ok(()),
             Resort::Standby => Err(HandoverRefusal::Standby),
             Resort::Unhealthy => Err(HandoverRefusal::Unhealthy),
@@ -147,7 +160,7 @@ impl HandoverCheck<'_> {
     pub(crate) fn decide(&self, plan: &Plan) -> Option<Result<NodeId, HandoverRefusal>> {
         let successor = match &plan.to {
             Some(id) => self.check_named(id, plan).map(|()| id.clone()),
-            None => self.best().ok_or_else(|| {
+            None => self.best_for(&plan.reason).ok_or_else(|| {
                 let lacks_hook = self.first(|outcome| *outcome == Err(HandoverRefusal::NoFence));
                 lacks_hook.map_or(HandoverRefusal::TooFewVoters, |_| HandoverRefusal::NoFence)
             }),
@@ -184,12 +197,18 @@ impl HandoverCheck<'_> {
             && self.vote_ready(target, has_answered) >= self.voter.members().majority()
     }
 
-    /// The most preferred node that could take over now.
+    /// The best node that could take over now.
     pub(crate) fn best(&self) -> Option<NodeId> {
         self.first(Result::is_ok)
     }
 
-    /// The same, or else a node that is held back, in the order of [`Resort`]. For a master that
+    /// The same for an end with this `reason`. An unfit master needs a fitter node (R176).
+    pub(crate) fn best_for(&self, reason: &StopReason) -> Option<NodeId> {
+        let is_gain = |id: &NodeId| !reason.is_unfitness() || self.voter.gains_by(id);
+        self.candidates().find(|id| self.check(id).is_ok() && is_gain(id)).cloned()
+    }
+
+    /// The best node, or else a node that is held back, in the order of [`Resort`]. For a master that
     /// ends in any case (R69).
     pub(crate) fn last_resort(&self) -> Option<NodeId> {
         let resorts = [
@@ -203,8 +222,16 @@ impl HandoverCheck<'_> {
     }
 
     fn first(&self, fits: impl Fn(&Result<(), HandoverRefusal>) -> bool) -> Option<NodeId> {
-        let ordered = preference::order(self.voter, self.voter.other_voters(), self.now);
-        ordered.iter().find(|member| fits(&self.check(&member.id))).map(|m| m.id.clone())
+        self.candidates().find(|id| fits(&self.check(id))).cloned()
+    }
+
+    /// The other voters: the fittest first, and the preferred ones among equals (R175).
+    fn candidates(&self) -> impl Iterator<Item = &NodeId> {
+        let voter = self.voter;
+        let mut ordered = preference::order(voter, voter.other_voters(), self.now);
+        ordered
+            .sort_by_key(|it| (voter.severity_of(&it.id), voter.expected_failures(&it.id).len()));
+        ordered.into_iter().map(|member| &member.id)
     }
 
     /// The number of voters, among those whose replies count, that could vote for the target and

@@ -48,6 +48,8 @@ pub(crate) struct Master {
     /// Since when it could have begun to act: since it won, or since nothing is suspended any more.
     ready_since: Moment,
     has_acted: bool,
+    /// Whether its service runner was told to exit after it won.
+    has_begun_to_leave: bool,
     lease_renewal: LeaseRenewal,
     replication: Replication,
     /// Nothing new starts before a heartbeat sent after this time is acknowledged (R21).
@@ -74,6 +76,7 @@ impl Master {
             won_at: now,
             ready_since: now,
             has_acted: false,
+            has_begun_to_leave: false,
             lease_renewal: LeaseRenewal::new(term, now),
             replication: Replication::begin(voter, term),
             fresh_after: now,

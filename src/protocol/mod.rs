@@ -38,6 +38,7 @@
 //! | held off | does not stand for a while after a step-down, unless no other node can lead |
 //! | standby | set by an operator: the node does not lead as long as another can |
 //! | maintenance | set by an operator: mastership moves only when operators move it |
+//! | unfit | starting, leaving, broken, or failing in some services: the node leads only if no fitter one can |
 //! | in sync | the node's data is complete; the document may require this of a master |
 //! | rank | the number of better-placed nodes that are heard; it delays a candidacy and is never a veto |
 //!
@@ -83,6 +84,7 @@ pub mod recovery;
 pub mod meeting;
 pub mod edit;
 pub mod founding;
+pub mod fitness;
 pub mod outlook;
 pub mod undo;
 pub mod holders;
@@ -107,6 +109,7 @@ pub(crate) mod node_state;
 pub(crate) mod sampling;
 pub(crate) mod lag;
 pub(crate) mod preference;
+pub(crate) mod fitness_order;
 pub(crate) mod eligibility;
 pub(crate) mod ranking;
 pub(crate) mod succession;
@@ -134,3 +137,5 @@ pub(crate) mod inbox;
 pub(crate) mod forwarded_edit;
 pub mod node;
 pub(crate) mod view;
+// what acts under its mastership
+pub mod lease_holders;

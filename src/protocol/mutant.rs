@@ -137,6 +137,22 @@ rules! {
     DrainWithinLease,
     /// R83: an end for a fault waits as long as any other.
     FaultEndsSoon,
+    /// R175: unfit nodes stand, and are chosen as successors, by preference alone.
+    RankByFitness,
+    /// R176: a node on which any service fails gets no handover.
+    FewerFailuresLead,
+    /// R176: an unfit master also hands over to a node on which the same services fail.
+    StrictSubset,
+    /// R177: a node on which a service has crashed counts as fitter once its unfit period is over.
+    FailedRunsCount,
+    /// R178: every end of an unfit master is a fault.
+    UnfitEndIsPlanned,
+    /// R179: a fault cuts the stop of services short.
+    ServicesStopInFull,
+    /// R180: a failback begins while a job runs.
+    FailbackAwaitsJobs,
+    /// R181: services, programs and hooks stop while a job still runs.
+    JobsFirst,
     /// R84: a term counts as undone once its processes are dead.
     UndoReported,
     /// R165: an unrecorded master counts as undone although its last report says otherwise.

@@ -191,6 +191,7 @@ impl Node {
         self.check_expired_lease(now);
         self.voter.adapt_promise(now);
         self.take(now, input);
+        self.voter.watch_failed_runs(now);
         self.watch_data(now);
         self.answer_deferred_votes(now);
         self.pursue_plan(now);
@@ -238,6 +239,7 @@ impl Node {
             Input::Stopped { term } => self.voter.stopped(term),
             Input::Undo(report) => self.voter.set_undo(report, now),
             Input::StopTime(stop_time) => self.voter.stop_time = stop_time,
+            Input::RunsJob(runs_job) => self.voter.runs_job = runs_job,
             Input::AwaitsFence(awaits) => self.voter.awaits_fence = awaits,
             Input::IsHolder(is_holder) => self.voter.departure.is_holder = is_holder,
             Input::EndRecorded { term } => self.voter.departure.recorded_end = Some(term),
@@ -251,7 +253,14 @@ impl Node {
                     master.require_fresh_lease(&mut self.voter, now);
                 }
             }
-            Input::Condition(fitness) => self.voter.fitness = fitness,
+            Input::Condition(fitness) => {
+                let old = core::mem::replace(&mut self.voter.fitness, fitness);
+                if let Role::Master(master) = &mut self.role
+                    && old.unfitness != self.voter.fitness.unfitness
+                {
+                    master.on_fitness_change(&mut self.voter, now);
+                }
+            }
             Input::Sampled { began } => self.voter.sampled(began),
             Input::Asked { request, client_request } => self.ask(now, request, client_request),
             Input::Leave => {

@@ -15,6 +15,7 @@ use crate::protocol::disk_state::DiskState;
 use crate::protocol::durable::{Document, Durable};
 use crate::protocol::effects::{Alarm, Effects, Event, Fitness, StopReason};
 use crate::protocol::failback::{HandoverBackoff, LastMove};
+use crate::protocol::fitness_order::FailedRuns;
 use crate::protocol::lag::LastMaster;
 use crate::protocol::lease::Promise;
 use crate::protocol::liveness::{Peer, Peers, ReportedPeers};
@@ -43,6 +44,8 @@ pub(crate) struct NodeState {
     pub(crate) undo: UndoReport,
     /// How long what acts may take to stop in a planned end (R83).
     pub(crate) stop_time: Duration,
+    /// Whether a job runs under this node's mastership (R180).
+    pub(crate) runs_job: bool,
     /// Whether a former master was not fenced yet when this node last led (R95).
     pub(crate) awaits_fence: bool,
     pub(crate) departure: Departure,
@@ -64,6 +67,7 @@ pub(crate) struct NodeState {
     pub(crate) withdrawn: Option<Words>,
     /// The last report on the health and freshness of this node.
     pub(crate) fitness: Fitness,
+    pub(crate) failed_runs: FailedRuns,
     pub(crate) sampler: Sampler,
     pub(crate) last_master: LastMaster,
     /// After a step-down: no candidacy before this, unless no other node can lead.
@@ -108,6 +112,7 @@ impl NodeState {
             activity: Activity::Idle,
             undo: UndoReport::default(),
             stop_time: Duration::ZERO,
+            runs_job: false,
             awaits_fence: false,
             departure: Departure::default(),
             handover_backoff: None,
@@ -120,6 +125,7 @@ impl NodeState {
             is_leaving: false,
             withdrawn: None,
             fitness: Fitness::default(),
+            failed_runs: FailedRuns::default(),
             sampler: Sampler::default(),
             last_master: LastMaster::default(),
             hold_off: None,
@@ -430,7 +436,7 @@ impl NodeState {
             is_electable: self.is_electable(now),
             is_stopping: self.activity.is_stopping(),
             undo: Some(self.undo),
-            is_healthy: self.fitness.is_healthy,
+            is_healthy: self.fitness.is_fit(),
             freshness: self.freshness(),
             age: self.age(now),
             follows,

@@ -1,15 +1,17 @@
-//! What a node reports about coming changes of master: operators' requests, pending failbacks, and
-//! the data positions that the next election will compare.
+//! What a node reports about coming changes of master: operators' requests, pending failbacks, why
+//! it is unfit, and the data positions that the next election will compare.
 //!
 //! Promises and leases do not depend on it. Releases that do not know it ignore it.
 
+use alloc::collections::BTreeSet;
 use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use crate::protocol::departure::ExitRule;
 use crate::protocol::encoding;
-use crate::protocol::types::{Moment, NodeId, Term};
+use crate::protocol::fitness::Unfitness;
+use crate::protocol::types::{Label, Moment, NodeId, Term};
 
 /// The part of a node's state that concerns the next masterships.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default, Serialize, Deserialize)]
@@ -42,6 +44,12 @@ pub struct Outlook {
     /// What the sender, as master, asks of a voter that exits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exit_rule: Option<ExitRule>,
+    /// Why the sender is unfit, unless it is broken as a whole (R175).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unfitness: Option<Unfitness>,
+    /// The services that failed when the sender last ran them (R177).
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub failed_runs: BTreeSet<Label>,
 }
 
 /// How the position that a node reports relates to the master's writes.

@@ -380,7 +380,7 @@ fn decide(
     if !voter.activity.is_acting() {
         return Some(Err(HandoverRefusal::NotMaster));
     }
-    if master.has_planned_stop() {
+    if master.has_planned_stop() || plan.yields_to_job(voter) {
         return Some(Err(HandoverRefusal::Underway));
     }
     if !master.is_settled() {

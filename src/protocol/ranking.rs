@@ -93,7 +93,7 @@ pub(crate) fn last_resort(
     now: Moment,
 ) -> Option<Ineligibility> {
     let (is_healthy, is_held_off) = if member.id == voter.me {
-        (voter.fitness.is_healthy, voter.is_held_off(now))
+        (voter.fitness.is_fit(), voter.is_held_off(now))
     } else {
         let presence = &voter.heard(member, now)?.presence;
         (presence.is_healthy, !presence.is_electable)

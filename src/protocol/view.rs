@@ -52,7 +52,7 @@ pub(crate) fn of(node: &Node, now: Moment) -> Status {
         undo: voter.undo.state,
         has_fence: voter.undo.has_fence,
         stopping_master: node.stopping_master(now).cloned(),
-        fitness: voter.fitness,
+        fitness: voter.fitness.clone(),
         hold_off_left: voter.hold_off_left(now),
         failback: node
             .cluster_view
@@ -107,7 +107,7 @@ pub(crate) fn summary(node: &Node, now: Moment) -> StatusSummary {
         master: node.cluster_view.master.as_ref().map(|master| master.id.clone()),
         has_quorum: node.cluster_view.has_quorum,
         is_storage_failed: voter.is_storage_failed(),
-        is_healthy: voter.fitness.is_healthy,
+        is_healthy: voter.fitness.is_fit(),
     }
 }
 

@@ -19,6 +19,9 @@ use serde::{Deserialize, Serialize};
 use crate::monitor::config::Name;
 use crate::monitor::jobs::{Claim, RunEnd};
 
+/// The master's refusal to record a slot as missed that a master has started.
+pub const SLOT_STARTED: &str = "a master has started this slot";
+
 /// A request on the connection that holds mastership.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

@@ -139,7 +139,10 @@ impl World {
                 let pause = if replica.is_requested { Duration::ZERO } else { SAMPLE_INTERVAL };
                 self.queue
                     .put(self.now.after(pause), Due::Data(DataEvent::SampleDue { node, run }));
-                self.feed(node, Input::Condition(Fitness { is_healthy: true, freshness: value }));
+                self.feed(
+                    node,
+                    Input::Condition(Fitness { freshness: value, ..Fitness::default() }),
+                );
                 self.feed(node, Input::Sampled { began });
             }
             DataEvent::SampleDue { .. } | DataEvent::SampleDone { .. } => {}

@@ -6,6 +6,7 @@ use core::time::Duration;
 
 use super::random::Draw;
 use crate::protocol::effects::{ClockFault, Fitness, Input};
+use crate::protocol::fitness::Unfitness;
 use crate::sim::configs;
 use crate::sim::counters::Count;
 use crate::sim::disk::Health;
@@ -453,7 +454,7 @@ impl World {
     /// The work at `node` is out of order; a daemon that starts again does not know it any more.
     pub(crate) fn sicken(&mut self, node: usize) {
         let freshness = self.draw.one_in(2).then(|| self.draw.below(100));
-        let fitness = Fitness { is_healthy: false, freshness };
+        let fitness = Fitness { freshness, ..Fitness::unfit(Unfitness::Broken) };
         self.feed(node, Input::Condition(fitness));
     }
 

@@ -4,7 +4,7 @@
 use core::time::Duration;
 
 use super::random::Draw;
-use crate::protocol::effects::{ActivityOrder, Input};
+use crate::protocol::effects::{ActivityOrder, Input, StopLimit};
 use crate::protocol::mutant::Rule;
 use crate::protocol::timing::Timing;
 use crate::protocol::types::{Moment, Term};
@@ -186,7 +186,10 @@ impl Guard {
             (ActivityOrder::Drain { term, kill, limit }, Some(children))
                 if children.term == term && !matches!(children.stage, Stage::Killed { .. }) =>
             {
-                children.kill = limit.map_or(kill, |limit| limit.earliest(kill));
+                children.kill = match limit {
+                    Some(StopLimit::All(limit)) => limit.earliest(kill),
+                    Some(StopLimit::Jobs(_)) | None => kill,
+                };
                 children.limit = children.kill.after(timing.kill());
                 self.tell(now, draw);
             }

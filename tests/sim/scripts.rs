@@ -28,7 +28,7 @@ use crate::sim::missing::Missing;
 use crate::sim::replay::words_of;
 use crate::spec::protocol::holders;
 use crate::spec::protocol::test_cluster::{A, B, C, TestCluster};
-use crate::spec::protocol::undoing;
+use crate::spec::protocol::{fitness, stop_order, undoing};
 
 const D: usize = 3;
 const E: usize = 4;
@@ -185,6 +185,34 @@ pub(crate) const SCRIPTS: &[Script] = &[
         hooks::the_lease_ends_during_a_slow_hook,
     ),
     script(Rule::FaultEndsSoon, Cast::Lan, "sick_and_slow", hooks::a_sick_master_has_a_slow_hook),
+    script(
+        Rule::RankByFitness,
+        Cast::Lan,
+        "fewer_failures",
+        fitness::lose_the_master_of_failing_nodes,
+    ),
+    script(Rule::FewerFailuresLead, Cast::Lan, "second_service", fitness::fail_a_second_service),
+    script(Rule::StrictSubset, Cast::Lan, "fails_on_all", fitness::fail_a_service_everywhere),
+    script(
+        Rule::FailedRunsCount,
+        Cast::Lan,
+        "crashes_on_all",
+        fitness::crash_a_service_wherever_it_starts,
+    ),
+    script(Rule::UnfitEndIsPlanned, Cast::Lan, "slow_reboot", fitness::reboot_a_slow_master),
+    script(
+        Rule::ServicesStopInFull,
+        Cast::Lan,
+        "slow_services",
+        stop_order::break_a_master_with_slow_services,
+    ),
+    script(
+        Rule::FailbackAwaitsJobs,
+        Cast::Lan,
+        "job_at_failback",
+        fitness::run_a_job_through_a_failback,
+    ),
+    script(Rule::JobsFirst, Cast::Lan, "job_at_transfer", stop_order::move_during_a_job),
     script(
         Rule::UndoReported,
         Cast::Lan,

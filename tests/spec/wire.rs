@@ -13,12 +13,15 @@ mod exposition;
 mod holder_record;
 mod http;
 
+use std::collections::BTreeSet;
 use std::io::{self, Read};
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorate::protocol::durable::{Durable, Identity};
+use quorate::protocol::fitness::{Unfitness, sendable};
 use quorate::protocol::message::{
-    Fetch, HandoverRefusal, HandoverReply, Message, Offer, PeerState,
+    Fetch, HandoverRefusal, HandoverReply, HeartbeatAck, Message, Offer, PeerState,
 };
 use quorate::protocol::types::{ClusterId, Nonce, Position, Term};
 use quorate::wire::codec::{BODY_MAX, WireError, decode, encode, hash_of};
@@ -49,11 +52,22 @@ fn every_message_comes_back_as_it_went() {
 #[test]
 fn every_message_without_a_document_fits_its_frame() {
     let mut any = Any::from_seed(2);
+    let names: Vec<_> = (0..64).map(|index| format!("{index:040}").into()).collect();
+    let services = sendable(&names);
     for _ in 0..3_000 {
         let mut ack = any.heartbeat_ack();
         ack.presence.hears = vec![id(&"x".repeat(64)); 9].into();
-        let size = encode(&Message::HeartbeatAck(ack)).len();
-        assert!(size <= Class::Message.limit() / 2, "{size} bytes");
+        let size = |ack: &mut HeartbeatAck, unfitness, failed_runs| {
+            if let Some(outlook) = ack.presence.outlook.as_mut().map(Arc::make_mut) {
+                (outlook.unfitness, outlook.failed_runs) = (unfitness, failed_runs);
+            }
+            encode(&Message::HeartbeatAck(ack.clone())).len()
+        };
+        let plain = size(&mut ack, None, BTreeSet::new());
+        assert!(plain <= Class::Message.limit() / 2, "{plain} bytes");
+        let failing = Unfitness::Failing { services: services.clone() };
+        let full = size(&mut ack, Some(failing), services.clone());
+        assert!(full <= Class::Message.limit(), "{full} bytes with the most services");
     }
 }
 
@@ -80,6 +94,16 @@ fn unknown_fields_are_skipped_and_unknown_messages_refused() {
     assert_eq!(read_text(fetch), Ok(Message::Fetch(Fetch { have })));
     let outcome = read_text(r#"{"gossip":{}}"#);
     assert!(matches!(outcome, Err(WireError::Unknown { kind, .. }) if kind == "gossip"));
+}
+
+/// R175
+#[test]
+fn a_reason_of_unfitness_that_this_release_does_not_know_counts_as_broken() {
+    let read = |text| serde_json::from_str::<Unfitness>(text).unwrap();
+    let failing = Unfitness::Failing { services: ["web".into()].into() };
+    assert_eq!(read(r#"{"reason":"failing","services":["web"]}"#), failing);
+    assert_eq!(read(r#"{"reason":"leaving"}"#), Unfitness::Leaving);
+    assert_eq!(read(r#"{"reason":"overheated","degrees":90}"#), Unfitness::Broken);
 }
 
 #[test]

@@ -13,6 +13,7 @@ const DATA: &[&str] = &[
     "membership",
     "quorum",
     "edit",
+    "fitness",
     "outlook",
     "undo",
     "message",

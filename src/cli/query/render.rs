@@ -426,7 +426,7 @@ fn waiting_for_restart(report: &StatusReport) -> String {
 pub(crate) fn failback_lines(next: &FailbackReport) -> Vec<String> {
     let FailbackReport { to, left_ms, delay_ms, doublings } = next;
     let when = match left_ms {
-        0 => "as soon as it is ready".to_owned(),
+        0 => "as soon as it is ready and no job runs".to_owned(),
         left => format!("in {}", span(*left)),
     };
     let mut parts = vec![format!("{to} gets mastership back {when}")];

@@ -21,7 +21,8 @@ use crate::daemon::core::acting_window::ActingWindow;
 use crate::daemon::core::clock_watch::ClockWatch;
 use crate::daemon::core::counters::Counters;
 use crate::daemon::core::lease_holders::{
-    ActivationGate, CoreState, HolderId, KillDeadline, LeaseHolders, LeaseSpan, Mailbox, StopTime,
+    ActivationGate, CoreState, HolderId, KillDeadline, LeaseHolders, LeaseSpan, Mailbox, Mailboxes,
+    StopTime,
 };
 use crate::daemon::core::snapshot::{Snapshot, SnapshotCell};
 use crate::daemon::core::stall_detector::LoopProgress;
@@ -89,8 +90,9 @@ struct Core {
     event_ring: EventRing,
     started_boot_ns: u64,
     holders: LeaseHolders,
-    /// The holders' stop time, as the node knows it.
-    stop_time: Duration,
+    mailboxes: Mailboxes,
+    /// The wait for jobs at the last `Notice::Jobs`.
+    job_wait: Option<Duration>,
     connected_for: (Hash, Hash, u64),
     hold_off: Option<Moment>,
     last_master: Option<MasterPosition>,
@@ -155,6 +157,8 @@ pub enum Notice<'a> {
     GateOpened,
     /// An order to act or to stop was carried out, or a stop was confirmed.
     Activity,
+    /// [`Driver::job_wait`] has changed.
+    Jobs,
     /// The node has reported events.
     Events,
     /// What the record of holders says about this node has changed, or has to change.
@@ -183,7 +187,8 @@ impl Driver {
             event_ring: EventRing::default(),
             started_boot_ns: clock::now().boot_ns,
             holders: LeaseHolders::default(),
-            stop_time: Duration::ZERO,
+            mailboxes: Mailboxes::default(),
+            job_wait: None,
             won: None,
             fence: holder_record::FenceState::default(),
             subscribers: Vec::new(),
@@ -547,6 +552,7 @@ impl Driver {
         if let Some(span) = core.holders.let_act(gate, term) {
             self.acting.open(term, span.until);
         }
+        core.send_updates();
         if gate == ActivationGate::Fence {
             core.fence.opened = Some(term);
         }
@@ -558,13 +564,17 @@ impl Driver {
     /// Registers a program that wants to act while this node does; none if there is no room.
     pub fn join(&self, mailbox: &Arc<Mailbox>) -> Option<HolderId> {
         let kill_time = self.kill_time();
-        self.lock().holders.join(mailbox, clock::now(), kill_time)
+        let mut core = self.lock();
+        let id = core.holders.join(clock::now(), kill_time)?;
+        core.mailboxes.insert(id, mailbox);
+        core.send_updates();
+        Some(id)
     }
 
     /// Registers a program that gets nothing from mastership; none if there is no room.
-    pub fn join_backup(&self, mailbox: &Arc<Mailbox>) -> Option<HolderId> {
+    pub fn join_backup(&self) -> Option<HolderId> {
         let kill_time = self.kill_time();
-        self.lock().holders.join_idle(mailbox, clock::now(), kill_time)
+        self.lock().holders.join_idle(clock::now(), kill_time)
     }
 
     /// How long killing may take.
@@ -574,13 +584,23 @@ impl Driver {
 
     /// Sets how long a holder may take to stop in a planned end (R83).
     pub fn set_stop_time(&self, id: HolderId, stop_time: Option<StopTime>) {
-        self.lock().holders.set_stop_time(id, stop_time);
+        let mut core = self.lock();
+        core.holders.set_stop_time(id, stop_time);
+        core.announce_jobs();
+    }
+
+    /// How long a planned end would wait for the jobs that run on this node; none without jobs
+    /// (R181).
+    pub fn job_wait(&self) -> Option<Duration> {
+        self.lock().holders.job_wait()
     }
 
     /// What a planned end of this node's mastership is waiting for, for people.
     pub fn waits_for(&self) -> Option<String> {
         let (what, limit) = match self.lock().holders.waits_for()? {
             StopTime::Program(grace) => ("a program of `quorate run`", grace),
+            StopTime::Job(grace) => ("a job", grace),
+            StopTime::Services(limit) => ("the services", limit),
             StopTime::Hooks(limit) => ("hook backup", limit),
         };
         Some(format!("{what} (at most {})", duration::show(limit)))
@@ -710,10 +730,10 @@ impl Driver {
         if let Some(stopped) = self.confirm(&mut core) {
             self.step(&mut core, stopped);
         }
-        let stop_time = core.holders.stop_time();
-        if std::mem::replace(&mut core.stop_time, stop_time) != stop_time {
-            self.step(&mut core, Input::StopTime(stop_time));
+        for news in core.holders.take_inputs() {
+            self.step(&mut core, news);
         }
+        core.announce_jobs();
         if let Some(input) = core.fence_news() {
             self.step(&mut core, input);
         }
@@ -825,6 +845,7 @@ impl Driver {
                     stopped.extend(self.confirm(core));
                 }
             }
+            core.send_updates();
             core.notify(Notice::Activity);
         }
         stopped
@@ -839,7 +860,9 @@ impl Driver {
 
     /// The input for the node once the last program that acted in a stopped term is gone (R34).
     fn confirm(&self, core: &mut Core) -> Option<Input> {
-        let term = core.holders.confirm(clock::now())?;
+        let term = core.holders.confirm(clock::now());
+        core.send_updates();
+        let term = term?;
         self.acting_log.get().inspect(|log| log.end(clock::now(), term));
         core.notify(Notice::Activity);
         Some(Input::Stopped { term })
@@ -887,6 +910,17 @@ impl Core {
 
     fn notify(&self, notice: Notice<'_>) {
         self.subscribers.iter().for_each(|subscriber| subscriber(notice));
+    }
+
+    fn send_updates(&mut self) {
+        self.mailboxes.deliver(&mut self.holders);
+    }
+
+    fn announce_jobs(&mut self) {
+        let job_wait = self.holders.job_wait();
+        if std::mem::replace(&mut self.job_wait, job_wait) != job_wait {
+            self.notify(Notice::Jobs);
+        }
     }
 
     fn announce_commit(&mut self) {

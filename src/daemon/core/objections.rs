@@ -1,14 +1,14 @@
 //! Reasons why this node should not be master, by source, and how fresh its data is. The node is
-//! told of every change (R67-R69).
+//! told of every change (R67-R69, R175).
 //!
 //! One objection is enough; sources have no weights. Do not call this while holding the driver's
 //! lock: it calls the driver.
 
+use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
 
-use litemap::LiteMap;
-
-use crate::protocol::effects::Fitness;
+use crate::protocol::fitness::{Fitness, ServiceFitness, Unfitness};
+use crate::protocol::types::Label;
 
 /// A source of objections to this node as master.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -42,9 +42,19 @@ impl ObjectionSource {
     }
 }
 
-#[derive(Debug)]
+/// One objection to this node as master.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Objection {
+    /// What it means for the election.
+    pub unfitness: Unfitness,
+    /// The reason, for people.
+    pub reason: String,
+}
+
+#[derive(Debug, Default)]
 struct State {
-    objections: LiteMap<ObjectionSource, String>,
+    objections: BTreeMap<ObjectionSource, Objection>,
+    services: BTreeMap<Label, ServiceFitness>,
     freshness: Option<u64>,
     reported: Fitness,
 }
@@ -65,15 +75,35 @@ impl Objections {
     /// Starts without objections and with unknown freshness. `tell` is called for every change, one
     /// at a time and in order.
     pub fn new(tell: impl Fn(Fitness) + Send + Sync + 'static) -> Self {
-        let state =
-            State { objections: LiteMap::default(), freshness: None, reported: Fitness::default() };
-        Self { state: Mutex::new(state), tell: Box::new(tell) }
+        Self { state: Mutex::default(), tell: Box::new(tell) }
+    }
+
+    /// Sets the objection of `source`, by which this node is broken as a whole.
+    pub fn object(&self, source: ObjectionSource, reason: impl Into<String>) {
+        self.object_as(source, Objection { unfitness: Unfitness::Broken, reason: reason.into() });
     }
 
     /// Sets the objection of `source`, and replaces its earlier one.
-    pub fn object(&self, source: ObjectionSource, reason: impl Into<String>) {
+    pub fn object_as(&self, source: ObjectionSource, objection: Objection) {
         let mut state = self.lock();
-        state.objections.insert(source, reason.into());
+        state.objections.insert(source, objection);
+        self.pass_on(state);
+    }
+
+    /// Sets the services of this node, and sets or removes their objections, as one change.
+    pub fn set_services(
+        &self,
+        services: BTreeMap<Label, ServiceFitness>,
+        objections: impl IntoIterator<Item = (ObjectionSource, Option<Objection>)>,
+    ) {
+        let mut state = self.lock();
+        state.services = services;
+        for (source, objection) in objections {
+            match objection {
+                Some(objection) => state.objections.insert(source, objection),
+                None => state.objections.remove(&source),
+            };
+        }
         self.pass_on(state);
     }
 
@@ -97,6 +127,11 @@ impl Objections {
         self.lock().objections.contains_key(&source)
     }
 
+    /// What the objection of `source` means for the election, if it has one.
+    pub fn unfitness_by(&self, source: ObjectionSource) -> Option<Unfitness> {
+        self.lock().objections.get(&source).map(|objection| objection.unfitness.clone())
+    }
+
     /// Sets the freshness of the data; none if it is unknown.
     pub fn set_freshness(&self, freshness: Option<u64>) {
         let mut state = self.lock();
@@ -108,7 +143,7 @@ impl Objections {
     pub fn objections(&self) -> Vec<String> {
         let state = self.lock();
         let shown = state.objections.iter();
-        shown.map(|(source, reason)| format!("{}: {reason}", source.word())).collect()
+        shown.map(|(source, it)| format!("{}: {}", source.word(), it.reason)).collect()
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -117,10 +152,12 @@ impl Objections {
 
     /// Reports a change to the node, under the lock, so that changes arrive in order.
     fn pass_on(&self, mut state: MutexGuard<'_, State>) {
-        let is_healthy = state.objections.is_empty();
-        let now = Fitness { is_healthy, freshness: state.freshness };
+        let unfitness =
+            state.objections.values().map(|it| it.unfitness.clone()).reduce(Unfitness::and);
+        let now =
+            Fitness { unfitness, services: state.services.clone(), freshness: state.freshness };
         if now != state.reported {
-            state.reported = now;
+            state.reported.clone_from(&now);
             (self.tell)(now);
         }
     }

@@ -6,9 +6,10 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use crossbeam_channel::Receiver;
 
-use crate::daemon::core::objections::{ObjectionSource, Objections};
+use crate::daemon::core::objections::{Objection, ObjectionSource, Objections};
 use crate::daemon::events::DaemonEvent;
 use crate::daemon::health::probe::Probe;
+use crate::protocol::fitness::Unfitness;
 use crate::protocol::types::Moment;
 use crate::system::clock;
 use crate::wire::codes::{Code, Severity};
@@ -44,7 +45,8 @@ struct Facts {
 impl HealthWatch {
     /// The health of `command` is unknown at first, which is an objection.
     pub fn new(command: String, tally: RiseFall, objections: Arc<Objections>) -> Self {
-        objections.object(ObjectionSource::Health, UNASKED);
+        let unasked = Objection { unfitness: Unfitness::Starting, reason: UNASKED.to_owned() };
+        objections.object_as(ObjectionSource::Health, unasked);
         let facts = Mutex::new(Facts { tally, since: clock::now(), reason: None });
         Self { command, objections, facts }
     }

@@ -105,7 +105,11 @@ impl Services {
         driver.subscribe(move |notice| {
             if matches!(
                 notice,
-                Notice::Committed(_) | Notice::Events | Notice::GateOpened | Notice::Holders
+                Notice::Committed(_)
+                    | Notice::Events
+                    | Notice::GateOpened
+                    | Notice::Holders
+                    | Notice::Jobs
             ) {
                 wakers.iter().for_each(|waker| waker.wake());
             }

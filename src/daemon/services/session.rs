@@ -104,6 +104,7 @@ impl Services {
         // The term is read first: a record of a later one does not make this one count.
         let recorded_term = if self.driver.is_recorded_holder() { status.term.0 } else { 0 };
         let confirmation = self.driver.confirmation();
+        let job_wait_ms = self.driver.job_wait().map(milliseconds);
         let maintenance =
             committed.config.maintenance.as_ref().map(|it| {
                 if it.stops { MaintenanceKind::Stopped } else { MaintenanceKind::Paused }
@@ -122,7 +123,7 @@ impl Services {
             recorded_term: Some(recorded_term),
             confirmation,
             expects_record: self.marker.is_set(),
-            job_wait_ms: None,
+            job_wait_ms,
             maintenance,
         }
     }

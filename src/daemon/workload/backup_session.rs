@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::daemon::core::driver::Driver;
-use crate::daemon::core::lease_holders::{HolderId, Mailbox};
+use crate::daemon::core::lease_holders::HolderId;
 use crate::daemon::workload::connection::{Limited, send};
 use crate::protocol::status::{CurrentRole, Status};
 use crate::protocol::types::{Moment, Term};
@@ -44,8 +44,7 @@ pub(crate) struct BackupSession {
 impl BackupSession {
     /// A place, if there is room for one more.
     pub(crate) fn of(driver: &Arc<Driver>) -> Option<Self> {
-        let mailbox = Mailbox::new().ok().map(Arc::new)?;
-        let id = driver.join_backup(&mailbox)?;
+        let id = driver.join_backup()?;
         Some(Self { driver: Arc::clone(driver), id, follows: None, ends: None, looks: 0 })
     }
 

@@ -25,7 +25,7 @@ use crate::protocol::types::Term;
 use crate::system::clock;
 use crate::system::thread::lock;
 use crate::wire::codes::Code;
-use crate::wire::jobs::{JobChange, JobVerdict};
+use crate::wire::jobs::{JobChange, JobVerdict, SLOT_STARTED};
 
 const RETRY_AFTER: Duration = Duration::from_millis(200);
 const OLD_VOTER: &str = "a voter runs a release that would drop the record of jobs: upgrade it";
@@ -74,8 +74,9 @@ impl LocalJobs {
 
     /// `record` with all results, and with the claims of the term in which this node acts.
     fn apply(&self, driver: &Driver, mut record: JobRecord) -> JobRecord {
-        let (acting, node) = (driver.acting().term_at(clock::now()), driver.name().as_str().into());
         let entries = &mut lock(&self.table).entries;
+        // Read under the lock, so that a claim which came after a planned end began is not started.
+        let (acting, node) = (driver.acting().term_at(clock::now()), driver.name().as_str().into());
         let end = |entry: &Entry| if let Entry::Ended(end) = entry { Some(*end) } else { None };
         record.settle(&entries.iter().map(|(id, entry)| (*id, end(entry))).collect_tree());
         for (id, entry) in entries {
@@ -180,6 +181,11 @@ impl JobSession {
         }
     }
 
+    /// Whether this connection has a run, or has asked for one.
+    pub(super) fn has_claim(&self) -> bool {
+        self.id.is_some()
+    }
+
     /// A planned end of mastership has begun. Returns whether that has to wait for this job (R131);
     /// if not, its claim is left to the next master.
     pub(super) fn delays_planned_end(&mut self) -> bool {
@@ -253,6 +259,9 @@ pub(crate) fn commit(
         let mut record = old.unwrap_or_default();
         verdict = match change {
             _ if !driver.voters_keep_records() => Err(OLD_VOTER.to_owned()),
+            JobChange::Missed(claim) if record.has_started(&claim.job, claim.slot) => {
+                Err(SLOT_STARTED.to_owned())
+            }
             JobChange::Missed(claim) => {
                 jobs::check_name(&claim.job).map(|()| record.miss(claim, node, wall_now()))
             }

@@ -346,7 +346,12 @@ impl MasterSession {
             Ok(Request::Job { step }) => self.answer_job(stream, step).map(|()| true),
             Ok(Request::Kept(run)) => {
                 let grace = run.grace_ms.map(Duration::from_millis);
-                self.driver.set_stop_time(self.id, grace.map(StopTime::Program));
+                // A job has announced its grace with its claim.
+                if !self.job.has_claim() {
+                    let kind =
+                        if run.is_service_runner { StopTime::Services } else { StopTime::Program };
+                    self.driver.set_stop_time(self.id, grace.map(kind));
+                }
                 self.survivors.programs().set(self.id, run.restarted.as_deref());
                 self.is_service_runner = run.is_service_runner;
                 if run.is_service_runner {
@@ -368,7 +373,8 @@ impl MasterSession {
         let verdict = match step {
             JobStep::Claim { claim, grace_ms } => {
                 // Set before the start is committed, since a planned end may begin at any time.
-                let grace = StopTime::Program(Duration::from_millis(grace_ms));
+                // From here on no failback begins (R180).
+                let grace = StopTime::Job(Duration::from_millis(grace_ms));
                 self.driver.set_stop_time(self.id, Some(grace));
                 self.job.claim(&self.driver, &claim, self.acts_in.filter(|_| self.due.is_none()))
             }

@@ -14,8 +14,9 @@ use core::time::Duration;
 use super::Master;
 use crate::protocol::activity::Activity;
 use crate::protocol::edit_tracker::EditOrigin;
-use crate::protocol::effects::{ActivityOrder, Event, StopReason};
+use crate::protocol::effects::{ActivityOrder, Event, StopLimit, StopReason};
 use crate::protocol::failback;
+use crate::protocol::fitness::Unfitness;
 use crate::protocol::handover::Plan;
 use crate::protocol::message::{HandoverRefusal, HandoverReply, Message, Release};
 use crate::protocol::mutant::Rule;
@@ -24,13 +25,14 @@ use crate::protocol::outlook::PendingFailback;
 use crate::protocol::transition::{StandDelay, Transition};
 use crate::protocol::types::{Moment, NodeId};
 
-/// How long an end for a fault waits for programs and hooks, unless `timing.stop` is longer.
+/// How long an end for a fault waits for programs, jobs and hooks, unless `timing.stop` is longer.
 const FAULT_STOP_MAX: Duration = Duration::from_secs(5);
 
 /// The decision to end this mastership, while its programs are stopping (R37).
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(super) struct PlannedStop {
     pub(super) reason: StopReason,
+    kind: EndKind,
     pub(super) successor: Option<NodeId>,
     /// Whether no other successor will do.
     is_named: bool,
@@ -50,31 +52,33 @@ pub(super) struct PlannedStop {
 }
 
 /// What the reason for an end allows.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 enum EndKind {
     /// Mastership moves by choice: stopping takes its time, and the end can be called off.
     Optional,
+    /// The same, but a service is down meanwhile: jobs get `FAULT_STOP_MAX` at most (R178).
+    Outage,
     /// The daemon shuts down: stopping takes its time.
     Shutdown,
     /// This node continues in a later term: stopping takes its time, and nothing is released.
     NextTerm,
-    /// This node cannot do the work: stopping takes `FAULT_STOP_MAX` at most.
+    /// This node cannot do the work: only services get more than `FAULT_STOP_MAX`.
     Fault,
     /// Nothing supervises what acts, or another master may act: stopping takes `timing.stop`.
     Emergency,
 }
 
 impl EndKind {
-    fn of(reason: &StopReason) -> Self {
+    fn of(reason: &StopReason, voter: &NodeState) -> Self {
         match reason {
+            StopReason::Unhealthy | StopReason::RunnerLeaving => Self::of_unfit(voter),
             StopReason::TransferAsked
             | StopReason::StepDownAsked
             | StopReason::Failback
             | StopReason::Standby => Self::Optional,
             StopReason::Leaving | StopReason::VotersLeaving => Self::Shutdown,
             StopReason::Suspended | StopReason::HigherTerm { .. } => Self::NextTerm,
-            StopReason::Unhealthy
-            | StopReason::StorageFailed
+            StopReason::StorageFailed
             | StopReason::StalledStorage
             | StopReason::HookFailed
             | StopReason::ProgramFailed => Self::Fault,
@@ -86,14 +90,29 @@ impl EndKind {
             | StopReason::Superseded { .. } => Self::Emergency,
         }
     }
+
+    /// Only a node that is broken as a whole has a fault (R178).
+    fn of_unfit(voter: &NodeState) -> Self {
+        let kind = match voter.fitness.unfitness {
+            None | Some(Unfitness::Leaving) => Self::Optional,
+            Some(Unfitness::Starting | Unfitness::Failing { .. }) => Self::Outage,
+            Some(Unfitness::Broken) => Self::Fault,
+        };
+        if voter.keeps(Rule::UnfitEndIsPlanned) { kind } else { Self::Fault }
+    }
+
+    fn is_optional(self) -> bool {
+        matches!(self, Self::Optional | Self::Outage)
+    }
 }
 
 impl PlannedStop {
-    fn new(plan: Plan, successor: Option<NodeId>, now: Moment) -> Self {
+    fn new(plan: Plan, successor: Option<NodeId>, voter: &NodeState, now: Moment) -> Self {
         let Plan { to, reason, is_forced, asker, .. } = plan;
         let (is_named, began) = (to.is_some(), now);
         let (stopped_at, drained_until) = (None, None);
         Self {
+            kind: EndKind::of(&reason, voter),
             reason,
             successor,
             is_named,
@@ -118,22 +137,31 @@ impl PlannedStop {
 
     /// Whether this node stands again afterwards, and releases nothing.
     pub(super) fn is_for_next_term(&self, voter: &NodeState) -> bool {
-        self.kind() == EndKind::NextTerm && !voter.is_leaving
+        self.kind == EndKind::NextTerm && !voter.is_leaving
     }
 
     pub(super) fn may_be_called_off(&self, voter: &NodeState) -> bool {
-        self.kind() == EndKind::Optional && voter.is_able()
+        self.kind.is_optional() && voter.is_able()
     }
 
-    fn kind(&self) -> EndKind {
-        EndKind::of(&self.reason)
+    /// What is killed before its own time is over, and when.
+    fn limit(&self, voter: &NodeState) -> Option<StopLimit> {
+        let at = self.began.after(FAULT_STOP_MAX.max(voter.timing().stop()));
+        let limit = match self.kind {
+            EndKind::Outage => StopLimit::Jobs(at),
+            EndKind::Fault => StopLimit::All(at),
+            EndKind::Optional | EndKind::Shutdown | EndKind::NextTerm | EndKind::Emergency => {
+                return None;
+            }
+        };
+        if voter.keeps(Rule::FaultEndsSoon) { Some(limit) } else { None }
     }
 
     /// Whether anything that acts needs more time than `timing.stop`, and may have it.
     fn is_slow(&self, voter: &NodeState) -> bool {
         voter.activity.is_acting()
             && voter.stop_time > voter.timing().stop()
-            && self.kind() != EndKind::Emergency
+            && self.kind != EndKind::Emergency
             && voter.keeps(Rule::PlannedEndWaits)
     }
 }
@@ -152,7 +180,8 @@ impl Master {
         if plan.reason.moves_by_hand() {
             voter.note_move(self.term.next().unwrap_or(self.term), now);
         }
-        self.begin_to_stop(voter, PlannedStop::new(plan, successor, now), now);
+        let stop = PlannedStop::new(plan, successor, voter, now);
+        self.begin_to_stop(voter, stop, now);
     }
 
     /// Ends this mastership, in favour of the best successor if there is one. If mastership moves
@@ -177,7 +206,7 @@ impl Master {
         reason: StopReason,
         now: Moment,
     ) -> Option<Transition> {
-        let stop = PlannedStop::new(Plan::unasked(None, reason, now), None, now);
+        let stop = PlannedStop::new(Plan::unasked(None, reason, now), None, voter, now);
         let is_slow = stop.is_slow(voter);
         self.begin_to_stop(voter, stop, now);
         (!is_slow).then(|| self.stand_again(now))
@@ -205,11 +234,9 @@ impl Master {
         let Activity::Stopping { term, is_overdue: false, .. } = voter.activity else { return };
         let Some(stop) = &mut self.planned_stop else { return };
         let Some(ordered) = stop.drained_until else { return };
-        let after = |span: Duration| stop.began.after(span.max(voter.timing().stop()));
-        let is_limited = stop.kind() == EndKind::Fault && voter.keeps(Rule::FaultEndsSoon);
-        let limit = is_limited.then(|| after(FAULT_STOP_MAX));
-        let needed = after(voter.stop_time);
-        let needed = limit.map_or(needed, |limit| limit.earliest(needed));
+        let limit = stop.limit(voter);
+        // The holders apply the limit, and report the time that remains of theirs.
+        let needed = stop.began.after(voter.stop_time.max(voter.timing().stop()));
         let kill = if voter.keeps(Rule::DrainWithinLease) {
             self.lease_renewal.last_kill(voter, now)
         } else {
@@ -281,13 +308,18 @@ impl Master {
         let took = stop.stopped_at.unwrap_or(now).waited_since(stop.began);
         let is_outdated = took > voter.timing().reply_time() && voter.keeps(Rule::SuccessorRecheck);
         let handover_check = self.handover_check(voter, now);
+        // A service that failed here may count as sound once it has stopped.
+        let is_ready = |id: &NodeId| {
+            let failing = voter.peers.get(id).and_then(|peer| peer.presence.failing_services());
+            let verdict = handover_check.check_within(id, None);
+            let was_fitter = stop.reason.is_unfitness() && failing.is_some();
+            verdict.is_ok() || verdict == Err(HandoverRefusal::Unhealthy) && was_fitter
+        };
         match &stop.successor {
             chosen if !is_outdated || stop.was_overdue => chosen.clone(),
-            Some(chosen) if handover_check.check_within(chosen, None).is_ok() => {
-                Some(chosen.clone())
-            }
+            Some(chosen) if is_ready(chosen) => Some(chosen.clone()),
             _ if voter.is_leaving => handover_check.last_resort(),
-            _ if stop.kind() != EndKind::Optional => self.last_resort(voter, &stop.reason, now),
+            _ if !stop.kind.is_optional() => self.last_resort(voter, &stop.reason, now),
             _ if stop.is_named => None,
             _ => handover_check.best(),
         }
@@ -346,32 +378,46 @@ impl Master {
         Transition::Follow(StandDelay::from(now.after(pause).after(head_start)))
     }
 
+    /// A service runner that was told to exit does not wait for the master, so its services are down
+    /// until the handover. That is planned at once (R178).
+    pub(crate) fn on_fitness_change(&mut self, voter: &mut NodeState, now: Moment) {
+        self.has_begun_to_leave = voter.fitness.unfitness == Some(Unfitness::Leaving);
+        if self.has_begun_to_leave && self.planned_stop.is_none() && self.plan.is_none() {
+            self.plan = self.consider_fitness(voter, now);
+            self.ask_everybody(voter, now);
+        }
+    }
+
     /// Plans a handover if this node should not lead, and another can take over: because it is on
-    /// standby, or because it is unhealthy and the other is not (R69). The same applies if its disk
-    /// refuses writes, because the next election needs its vote. Heartbeats need no disk, so a
-    /// master continues if no other node can write either (R4).
+    /// standby, or because the other is fitter (R69, R176). The same applies if its disk refuses
+    /// writes, because the next election needs its vote. Heartbeats need no disk, so a master
+    /// continues if no other node can write either (R4).
     pub(super) fn consider_fitness(&self, voter: &NodeState, now: Moment) -> Option<Plan> {
         let may_move = voter.moves_by_itself();
-        let reason = if voter.is_on_standby() && voter.backoff_left(now).is_zero() {
+        let is_paused = !voter.backoff_left(now).is_zero();
+        let reason = if voter.is_on_standby() && !is_paused {
             StopReason::Standby
         } else if !voter.is_storage_writable() && may_move {
             StopReason::StorageFailed
-        } else if !voter.fitness.is_healthy && may_move {
-            StopReason::Unhealthy
-        } else {
+        } else if !may_move || is_paused && EndKind::of_unfit(voter).is_optional() {
             return None;
+        } else if *voter.fitness.unfitness.as_ref()? == Unfitness::Leaving {
+            StopReason::RunnerLeaving
+        } else {
+            StopReason::Unhealthy
         };
         // If an unfit node has just won, it was the last one left, or the attempts of the others
         // failed.
-        let is_new = now.waited_since(self.won_at) < voter.dead_after() * 2;
+        let is_new =
+            now.waited_since(self.won_at) < voter.dead_after() * 2 && !self.has_begun_to_leave;
         if is_new || !voter.activity.is_acting() || !self.is_settled() {
             return None;
         }
-        self.handover_check(voter, now).best().map(|_| Plan::unasked(None, reason, now))
+        self.handover_check(voter, now).best_for(&reason).map(|_| Plan::unasked(None, reason, now))
     }
 
     /// Plans a handover to a better node that has been able to lead for long enough (R41), once it
-    /// can take over.
+    /// can take over and no job runs (R180).
     pub(super) fn consider_failback(&self, voter: &NodeState, now: Moment) -> Option<Plan> {
         if !voter.activity.is_acting() || !self.is_settled() {
             return None;
@@ -380,6 +426,7 @@ impl Master {
             one.left.is_zero() && self.handover_check(voter, now).check(&one.to).is_ok()
         };
         let next = failback::pending(voter, now).into_iter().find(is_next);
-        next.map(|one| Plan::unasked(Some(one.to), StopReason::Failback, now))
+        let plan = next.map(|one| Plan::unasked(Some(one.to), StopReason::Failback, now));
+        plan.filter(|plan| !plan.yields_to_job(voter))
     }
 }

@@ -163,6 +163,7 @@ pub fn of_stop(reason: &StopReason) -> Code {
         StopReason::Failback => Code::EndedFailback,
         StopReason::StepDownAsked => Code::EndedStepDown,
         StopReason::Leaving => Code::EndedLeaving,
+        StopReason::RunnerLeaving => Code::EndedRunnerLeaving,
         StopReason::StorageFailed => Code::EndedStorageFailed,
         StopReason::Withdrawn => Code::EndedWithdrawn,
         StopReason::StalledStorage => Code::EndedStalledStorage,

@@ -412,6 +412,11 @@ codes! {
         EndedLeaving = "ended-leaving":
             "This node's daemon was asked to stop.",
             NOTHING;
+        EndedRunnerLeaving = "ended-runner-leaving":
+            "This node's service runner was asked to stop, and another node was ready to take \
+             over.",
+            "Nothing, if the machine shuts down or is upgraded. Otherwise start the service \
+             quorate-services again.";
         EndedStorageFailed = "ended-storage-failed":
             "This node's disk failed or was full, and another node can write.",
             "Free up space, or repair the disk; quorate status on that node shows which.";
@@ -424,8 +429,9 @@ codes! {
             "Check that disk and the system log. The node does not run for election again for a \
              minute.";
         EndedUnhealthy = "ended-unhealthy":
-            "The health command in node.yaml failed, and another node was ready to take over.",
-            "Run that command by hand on this node; quorate status shows its last output.";
+            "The health command in node.yaml or a service failed, and a fitter node was ready to \
+             take over.",
+            "quorate status on this node shows what failed, and its last output.";
         EndedStandby = "ended-standby":
             "cluster.yaml puts this node on standby, and another node was ready to take over.",
             "Nothing, if that was intended; quorate show lists who set `standby` and until when.";
@@ -567,7 +573,8 @@ codes! {
             "cluster.yaml puts the target on standby.",
             "End the standby with quorate online NODE, or name another node.";
         HandoverUnhealthy = "handover-unhealthy":
-            "The target's health command fails, or its hooks did not clean up.",
+            "The target's health command fails, its hooks did not clean up, or a service that \
+             works on the master could not run there.",
             "Check that node's status for the reason, or name another node.";
         HandoverDataBehind = "handover-data-behind":
             "The target's data is older than the master's, or of unknown age.",

@@ -242,6 +242,36 @@ fn a_slot_that_the_master_does_not_start_is_missed_and_may_still_start() {
     assert_eq!(stage.lists(&second, &["failed", "missed"])[0].exit_code, Some(3));
 }
 
+/// R129
+#[test]
+fn a_node_that_cannot_ask_a_master_does_not_claim_that_the_slot_was_missed() {
+    let mut stage = RunCluster::of(3);
+    let [master, second, third] = stage.roles();
+    stage.cluster.stop(&second);
+    stage.run(&master, &ONE_SLOT, &["true"]).printed();
+    stage.cluster.crash(&master);
+    stage.cluster.crash(&third);
+    stage.cluster.node(&second).start();
+    let outcome = stage.run(&second, &[&ONE_SLOT[..], &["--wait", "1s"]].concat(), &["true"]);
+    outcome.refused(75, &["unknown whether"]);
+}
+
+/// R180
+#[test]
+fn a_failback_waits_for_a_job_that_outlasts_its_grace() {
+    let mut stage = RunCluster::over(Cluster::founded(3, "1s"));
+    stage.cluster.start_without(&["alpha"]);
+    stage.cluster.settles_on("bravo", &["charlie"]);
+    let mut running = stage.fire("bravo", &[&ONE_SLOT[..], &["--grace", "1s"]].concat());
+    stage.starts(1);
+    stage.cluster.node("alpha").start();
+    stage.cluster.watch_without(&[]);
+    stage.cluster.outlives("alpha", 6_000);
+    stage.let_finish();
+    assert_eq!(running.wait(), 0);
+    stage.cluster.settles_on("alpha", &["bravo", "charlie"]);
+}
+
 #[test]
 fn a_slot_that_a_run_of_another_length_covers_says_why_it_does_not_start() {
     let stage = RunCluster::of(1);

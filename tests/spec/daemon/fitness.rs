@@ -4,13 +4,13 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use quorate::daemon::core::objections::{ObjectionSource, Objections};
+use quorate::daemon::core::objections::{Objection, ObjectionSource, Objections};
 use quorate::daemon::health::HealthWatch;
 use quorate::daemon::health::fitness::NodeHealth;
 use quorate::daemon::health::freshness::{self, Freshness};
 use quorate::daemon::health::probe;
 use quorate::daemon::health::rise_fall::{Health, RiseFall};
-use quorate::protocol::effects::Fitness;
+use quorate::protocol::fitness::{Fitness, Unfitness};
 use quorate::protocol::types::Moment;
 use quorate::settings::node;
 
@@ -27,7 +27,7 @@ fn objections() -> (Arc<Objections>, Told) {
 }
 
 fn told(told: &Told) -> Vec<(bool, Option<u64>)> {
-    told.lock().unwrap().iter().map(|one| (one.is_healthy, one.freshness)).collect()
+    told.lock().unwrap().iter().map(|one| (one.is_fit(), one.freshness)).collect()
 }
 
 /// `+` is a good run and `-` a bad one; gives the health after each: `h`, `u` or `?`.
@@ -179,4 +179,20 @@ fn the_runs_of_a_probe_do_not_drift_and_what_was_missed_is_not_made_up_for() {
     assert_eq!(probe::next(at(1_000), at(1_030), interval), at(1_100));
     assert_eq!(probe::next(at(1_000), at(1_100), interval), at(1_100));
     assert_eq!(probe::next(at(1_000), at(9_000), interval), at(9_000));
+}
+
+/// R175
+#[test]
+fn leaving_outweighs_every_other_objection_and_broken_outweighs_the_rest() {
+    let (objections, told) = objections();
+    let failing = Unfitness::Failing { services: ["web".into()].into() };
+    let object = |source, unfitness| {
+        objections.object_as(source, Objection { unfitness, reason: String::new() });
+    };
+    object(ObjectionSource::Services, failing.clone());
+    object(ObjectionSource::ServiceRunner, Unfitness::Starting);
+    objections.object(ObjectionSource::Health, "exit code 1");
+    object(ObjectionSource::ServiceRunner, Unfitness::Leaving);
+    let told: Vec<_> = told.lock().unwrap().iter().filter_map(|it| it.unfitness.clone()).collect();
+    assert_eq!(told, [failing, Unfitness::Starting, Unfitness::Broken, Unfitness::Leaving]);
 }

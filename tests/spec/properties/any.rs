@@ -5,6 +5,7 @@ use std::time::Duration;
 use quorate::protocol::departure::ExitRule;
 use quorate::protocol::durable::{Byline, Document, Durable};
 use quorate::protocol::edit::{Edit, EditOutcome, EditReply, Rejection};
+use quorate::protocol::fitness::Unfitness;
 use quorate::protocol::membership::{ChangeRefusal, Unheard};
 use quorate::protocol::message::{
     Append, AppendAck, Echo, Fetch, Handover, HandoverRefusal, HandoverReply, Heartbeat,
@@ -246,6 +247,13 @@ impl<'a> Any<'a> {
             last_master: self.is_so().then_some(last_master),
             is_exiting: self.is_so(),
             exit_rule: self.is_so().then_some(ExitRule::Wait),
+            unfitness: match self.pick(4) {
+                0 => Some(Unfitness::Failing { services: [self.name().as_str().into()].into() }),
+                1 => Some(Unfitness::Starting),
+                2 => Some(Unfitness::Leaving),
+                _ => None,
+            },
+            failed_runs: self.maybe_name().iter().map(|name| name.as_str().into()).collect(),
         }
     }
 

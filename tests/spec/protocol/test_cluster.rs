@@ -6,6 +6,7 @@ use core::time::Duration;
 
 use crate::protocol::durable::{Document, Durable};
 use crate::protocol::effects::{ClientReply, ClientRequest, Fitness, Input};
+use crate::protocol::fitness::Unfitness;
 use crate::protocol::membership::{Failback, MemberRole};
 use crate::protocol::message::Message;
 use crate::protocol::mutant::Mutation;
@@ -316,7 +317,8 @@ impl TestCluster {
     }
 
     pub(crate) fn set_fitness(&mut self, node: usize, is_healthy: bool, freshness: u64) {
-        let fitness = Fitness { is_healthy, freshness: Some(freshness) };
+        let unfitness = (!is_healthy).then_some(Unfitness::Broken);
+        let fitness = Fitness { unfitness, freshness: Some(freshness), ..Fitness::default() };
         self.world.feed(node, Input::Condition(fitness));
     }
 
@@ -353,7 +355,11 @@ impl TestCluster {
 
     /// The work at `node` is in order from now on, or is not.
     pub(crate) fn set_health(&mut self, node: usize, is_healthy: bool) {
-        let fitness = Fitness { is_healthy, freshness: None };
+        let unfitness = (!is_healthy).then_some(Unfitness::Broken);
+        self.report_fitness(node, Fitness { unfitness, ..Fitness::default() });
+    }
+
+    pub(crate) fn report_fitness(&mut self, node: usize, fitness: Fitness) {
         self.world.feed(node, Input::Condition(fitness));
     }
 

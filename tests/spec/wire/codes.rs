@@ -100,6 +100,7 @@ fn stops() -> Vec<StopReason> {
         StopReason::Failback => StopReason::Failback,
         StopReason::StepDownAsked => StopReason::StepDownAsked,
         StopReason::Leaving => StopReason::Leaving,
+        StopReason::RunnerLeaving => StopReason::RunnerLeaving,
         StopReason::StorageFailed => StopReason::StorageFailed,
         StopReason::Withdrawn => StopReason::Withdrawn,
         StopReason::StalledStorage => StopReason::StalledStorage,

@@ -21,7 +21,7 @@ use crate::system::clock;
 use crate::system::failure::{Exit, Failure};
 use crate::wire::control::{Request, Response};
 use crate::wire::environment;
-use crate::wire::jobs::{JobChange, JobStep, JobVerdict, JobsReport};
+use crate::wire::jobs::{JobChange, JobStep, JobVerdict, JobsReport, SLOT_STARTED};
 use crate::wire::run_session::GrantReport;
 
 pub(super) const WAIT_DEFAULT: Duration = Duration::from_secs(600);
@@ -220,18 +220,29 @@ impl<'a> JobClient<'a> {
         None
     }
 
-    /// Reports the slot as missed (R129).
+    /// Reports the slot as missed (R129). This node may lack the newest record, so only the master's
+    /// answer tells whether the slot has started.
     fn miss(&self) -> u8 {
         let request = Request::ChangeJobs { change: JobChange::Missed(self.claim.clone()) };
-        let recorded = client::ask::<()>(self.run.socket_path, &request, CHANGE_LIMIT);
-        let cause = match recorded {
-            Ok(()) => "the master has to run the same cron line at the same time, and maintenance \
-                       must not stop it"
-                .to_owned(),
-            Err(error) => format!("this could not be recorded: {error}"),
-        };
         let (slot, wait) = (self.slot(), humantime::format_duration(self.wait));
-        let message = format!("no master started the run of {slot} within {wait}; {cause}");
+        let message = match client::ask::<()>(self.run.socket_path, &request, CHANGE_LIMIT) {
+            Ok(()) => format!(
+                "no master started the run of {slot} within {wait}; the master has to run the \
+                 same cron line at the same time, and maintenance must not stop it"
+            ),
+            Err(ClientError::Refused(why)) if why == SLOT_STARTED && !self.claim.repeats => {
+                return 0;
+            }
+            Err(ClientError::Refused(why)) if why == SLOT_STARTED => format!(
+                "a master has started the run of {slot}, but this node has not seen it end within \
+                 {wait}; quorate jobs on the master shows the result"
+            ),
+            Err(error) => format!(
+                "it is unknown whether the run of {slot} has started: this node has seen no start \
+                 within {wait}, and no master confirms that ({error}); quorate jobs on the master \
+                 shows the result"
+            ),
+        };
         self.refuse(&message, Exit::TryAgain.code())
     }
 

@@ -5,6 +5,7 @@ mod holders;
 mod steps;
 mod cleanup;
 mod commands;
+mod fitness;
 
 use std::fs;
 use std::path::PathBuf;

@@ -1,0 +1,97 @@
+//! How fit a node is to lead, and if it is not, why (R175). A preference, never a veto (R68, R69).
+
+use alloc::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use crate::protocol::types::Label;
+
+/// The room for one set of names in a heartbeat, whose frame is limited also by earlier releases.
+pub const NAMES_BYTES_MAX: usize = 768;
+
+/// What a node knows about itself.
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
+pub struct Fitness {
+    /// Why the node is unfit; `None` if it is fit. An unfit node stands last, and an unfit master
+    /// hands over to a fitter node.
+    pub unfitness: Option<Unfitness>,
+    /// The services that the node would run as master, by name.
+    pub services: BTreeMap<Label, ServiceFitness>,
+    /// How fresh its data is, higher is fresher. `None` if unknown, which ranks last.
+    pub freshness: Option<u64>,
+}
+
+/// Why a node is unfit to lead.
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
+#[serde(tag = "reason", rename_all = "kebab-case")]
+pub enum Unfitness {
+    /// These services do not work on it. Everything else does.
+    Failing { services: BTreeSet<Label> },
+    /// It does not know yet whether it could do the work.
+    Starting,
+    /// Its service runner was told to exit.
+    Leaving,
+    /// It cannot do the work at all. This is also what an unfit node of 0.9 counts as, and any
+    /// reason of a later release.
+    #[serde(other)]
+    Broken,
+}
+
+/// One service of a node.
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
+pub struct ServiceFitness {
+    /// Identifies its definition; `None` if there is no valid one.
+    pub digest: Option<Label>,
+    /// Whether it is failing because it was started here and did not work. Unlike a failing
+    /// `health`, that cannot be observed on a node that is not master (R177).
+    pub has_failed_run: bool,
+}
+
+/// The first of `names` that fit into a heartbeat, each with its quotes and a comma.
+pub fn sendable<'a>(names: impl IntoIterator<Item = &'a Label>) -> BTreeSet<Label> {
+    let mut bytes = 0;
+    let fits = |name: &&Label| {
+        bytes += name.len() + 3;
+        bytes <= NAMES_BYTES_MAX
+    };
+    names.into_iter().take_while(fits).cloned().collect()
+}
+
+impl Fitness {
+    /// A node without services, and with unknown freshness, that is unfit for this reason.
+    pub fn unfit(unfitness: Unfitness) -> Self {
+        Self { unfitness: Some(unfitness), ..Self::default() }
+    }
+
+    pub fn is_fit(&self) -> bool {
+        self.unfitness.is_none()
+    }
+}
+
+impl Unfitness {
+    /// The reason of a node to which both apply. Leaving outweighs all others, because whatever
+    /// depends on the services fails while they stop.
+    #[must_use]
+    pub fn and(self, other: Self) -> Self {
+        match (self, other) {
+            (Self::Failing { mut services }, Self::Failing { services: more }) => {
+                services.extend(more);
+                Self::Failing { services }
+            }
+            (Self::Leaving, _) | (_, Self::Leaving) => Self::Leaving,
+            (Self::Broken, _) | (_, Self::Broken) => Self::Broken,
+            (Self::Starting, _) | (_, Self::Starting) => Self::Starting,
+        }
+    }
+
+    /// The key by which unfit nodes are ordered, best first. A strict subset of failing services is
+    /// always smaller.
+    pub(crate) fn severity(&self) -> (u8, usize) {
+        match self {
+            Self::Failing { services } => (0, services.len()),
+            Self::Starting => (1, 0),
+            Self::Broken => (2, 0),
+            Self::Leaving => (3, 0),
+        }
+    }
+}

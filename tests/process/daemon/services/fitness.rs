@@ -1,0 +1,103 @@
+//! Where mastership goes when services fail or their runner exits, and how the services stop.
+
+use std::fs::{self, File};
+
+use quorate::wire::services::{ServiceReport, ServiceState};
+use rustix::process::{Signal, kill_process};
+
+use super::ServiceCluster;
+use crate::process::support::cluster::Cluster;
+use crate::process::support::command::Running;
+use crate::process::support::polling::eventually;
+
+const WEB: &str = "run: {start: [STEP, a], stop: [STEP, a]}\n";
+const HEALTH: &str = "health: {command: [STEP, NAME], every: 1s, fails: 1}\n";
+
+impl ServiceCluster {
+    /// Waits until `old` has been stopping for longer than a fault allows, and lets the stop end.
+    fn outlast_a_fault(&self, old: usize) {
+        assert_eq!(self.take_steps(old, 2), ["A a start", "A a stop planned"]);
+        let began = self.status(old).unwrap().uptime_ms;
+        eventually("six seconds have passed", || {
+            self.status(old).filter(|it| it.uptime_ms > began + 6_000)
+        });
+        assert_eq!(fs::read_to_string(self.file("steps")).unwrap(), "");
+        fs::remove_file(self.file("slow-a-planned")).unwrap();
+        assert_eq!(self.take_steps(old, 1), ["B a start"]);
+    }
+
+    fn has_event(&self, index: usize, code: &str) -> bool {
+        self.node(index).ask(&["events", "--json"]).stdout.contains(&format!("\"{code}\""))
+    }
+}
+
+/// R178
+#[test]
+fn a_runner_that_is_told_to_exit_ends_mastership_and_stops_in_its_own_time() {
+    let mut scene = ServiceCluster::new();
+    let old = scene.start(WEB);
+    scene.order("slow-a-planned");
+    kill_process(scene.runner(old), Signal::TERM).unwrap();
+    scene.outlast_a_fault(old);
+    assert!(scene.has_event(old, "ended-runner-leaving"));
+}
+
+/// R176, R178
+#[test]
+fn a_service_moves_past_one_that_fails_everywhere_and_a_slow_third_is_not_killed() {
+    let mut scene = ServiceCluster::new();
+    for index in 0..3 {
+        scene.define(index, "cache", &HEALTH.replace("NAME", "cache"));
+        scene.define(index, "mail", &HEALTH.replace("NAME", "mail"));
+        scene.order(&format!("fail-{}-cache-health", scene.name(index)));
+    }
+    let old = scene.start(WEB);
+    let has_failed = |index| scene.status(index).is_some_and(|it| !it.objections.is_empty());
+    eventually("cache fails on every node", || (0..3).all(has_failed).then_some(()));
+    scene.order("slow-a-planned");
+    scene.order(&format!("fail-{}-mail-health", scene.name(old)));
+    scene.outlast_a_fault(old);
+}
+
+/// R177
+#[test]
+fn a_node_on_which_a_service_has_crashed_gets_no_second_attempt_while_it_crashes_on_the_master() {
+    let timing = "{heartbeat: 250ms, dead_after: 3s, stop: 500ms}";
+    let mut scene = ServiceCluster::of(Cluster::timed(3, timing));
+    let first = scene.start("interface: lo\ncheck: {command: [STEP, a], every: 1s, fails: 1}\n");
+    (0..3).for_each(|index| scene.order(&format!("fail-{}-a-check", scene.name(index))));
+    let has_failed_on_all = |it: &ServiceReport| it.nodes.iter().all(|it| it.obstacle.is_some());
+    let last = scene.until(first, "web has failed on every node", has_failed_on_all).node;
+    // That ends the unfit periods of all nodes, as a minute would.
+    scene.node(first).ask(&["service", "stop", "web"]).printed();
+    let is_fit = |index| scene.status(index).is_some_and(|it| it.objections.is_empty());
+    eventually("every node is fit", || (0..3).all(is_fit).then_some(()));
+    let term = scene.status(first).unwrap().term;
+    scene.node(first).ask(&["service", "start", "web"]);
+    scene.until(first, "web fails again", |it| it.state == ServiceState::Failed);
+    scene.cluster.outlives(scene.name(first), scene.status(first).unwrap().uptime_ms + 8_000);
+    assert_eq!(scene.status(first).unwrap().term, term, "web was on {last:?}");
+}
+
+/// R181
+#[test]
+fn a_transfer_stops_the_services_only_when_a_job_has_finished() {
+    let mut scene = ServiceCluster::new();
+    let old = scene.start(WEB);
+    let script = r#"note() { echo "$QUORATE_NODE job $1" >>"$0/steps"; }
+        note begins; until [ -e "$0/finish" ]; do sleep 0.05; done; note ends"#;
+    let place = scene.cluster.place().to_str().unwrap();
+    assert_eq!(scene.take_steps(old, 1), ["A a start"]);
+    let (node, log) = (scene.node(old), || File::create(scene.file("clients.log")).unwrap());
+    let mut line = node.line(&["run", "--once", "backup"]);
+    line.extend(["--", "sh", "-c", script, place].map(Into::into));
+    let mut job = Running::start(&[], line, log());
+    assert_eq!(scene.take_steps(old, 1), ["A job begins"]);
+    let mut transfer = node.start_words(&["transfer"], log());
+    let stopping = || scene.status(old).filter(|it| it.role == "stopping").map(|it| it.uptime_ms);
+    let began = eventually("the transfer has begun", stopping);
+    eventually("the stop time has passed", || stopping().filter(|now| *now > began + 2_500));
+    scene.order("finish");
+    assert_eq!((job.wait(), transfer.wait()), (0, 0));
+    assert_eq!(scene.take_steps(old, 3), ["A job ends", "A a stop planned", "B a start"]);
+}
