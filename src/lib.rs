@@ -24,7 +24,7 @@
 //! | [`runner`] | **decides** which steps of services start and stop; as pure as `protocol` | `protocol` |
 //! | [`system`] | **wraps** the operating system, one file for each interface of the kernel | `compact`, `protocol` |
 //! | [`wire`] | **encodes** messages, the state file, control requests and reports | `compact`, `protocol`, `monitor`, `runner` |
-//! | [`settings`] | **parses** node.yaml and cluster.yaml | `compact`, `protocol`, `monitor`, `runner`, `system::installation` |
+//! | [`settings`] | **parses** node.yaml and cluster.yaml | `compact`, `protocol`, `monitor`, `runner`, `system::installation`, `system::interfaces::is_link_local`, `system::routes::RT_TABLE_MAIN` |
 //! | [`supervisor`] | **runs** programs that need mastership, and kills them in time | `compact`, `protocol::types`, `system`, `wire` |
 //! | [`daemon`] | **does** what the protocol decides: network, disk, programs, HTTP | `compact`, `protocol`, `monitor`, `runner`, `system`, `wire`, `settings`, `supervisor` |
 //! | [`cli`] | **asks** a daemon and prints its answer | `compact`, `protocol`, `monitor`, `runner`, `system`, `wire`, `settings`, `supervisor`, `daemon::serve`, `daemon::setup`, `daemon::storage::state_file::last_write`, `daemon::hooks::context`, `daemon::network::operator_client`, `daemon::runner` |

@@ -112,7 +112,7 @@ pub struct LocalService {
     /// Whether it has a step that only its own `stop` can undo.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_stop_step: bool,
-    /// Whether it has addresses without a lifetime.
+    /// Whether it has addresses or routes without a lifetime.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_permanent: bool,
 }

@@ -40,6 +40,7 @@ pub mod probe;
 mod error;
 mod kind;
 pub mod service;
+pub mod route;
 pub mod suggest;
 mod template;
 pub mod time;

@@ -16,6 +16,7 @@ use super::keys::{
 };
 use super::monitoring::probes::{self, Probe, ProbeTarget};
 use super::reader::{Field, Source, Strictness, Table};
+use super::route::{self, ServiceRoute};
 use super::yaml::{self, YamlNode};
 use super::yaml_edit::YamlValue;
 use super::{assignment, spelling};
@@ -23,6 +24,7 @@ use super::{assignment, spelling};
 use crate::compact::sort::CompactSort;
 use crate::runner::definition::START_TIMEOUT;
 pub use crate::runner::definition::{ScriptStep, Step};
+use crate::system::interfaces::is_link_local;
 
 pub const SERVICES_MAX: usize = 64;
 pub const NAME_RULE: &str = "the name of a service has 1 to 40 characters of a-z 0-9 - _, and \
@@ -30,6 +32,7 @@ pub const NAME_RULE: &str = "the name of a service has 1 to 40 characters of a-z
 /// The key of cluster.yaml that lists the stopped services.
 pub const STOPPED_KEY: &str = "stopped_services";
 const ADDRESSES_MAX: usize = 64;
+const ROUTES_MAX: usize = 64;
 const STEPS_MAX: usize = 16;
 const PROBES_MAX: usize = 8;
 /// `IFNAMSIZ`, without the final zero.
@@ -85,10 +88,19 @@ keys! {
             text("ADDRESS[/LENGTH] [dev INTERFACE] [label LABEL], or a list", addresses)
                 .list()
                 .or_empty(),
+        /// Routes that the master has. They are added after the addresses, and removed before them.
+        route: Vec<ServiceRoute> = text(
+            "DESTINATION [via GATEWAY] [dev INTERFACE] [src ADDRESS] [metric NUMBER] \
+             [table NUMBER], or a list",
+            routes,
+        )
+        .list()
+        .or_empty(),
         /// The interval at which addresses are announced again, after four announcements in the
         /// first five seconds.
         announce: Option<Duration> = duration(seconds(1), hours(1)).or_off().or("60s"),
-        /// Whether addresses have a lifetime, so that the kernel removes them if quorate is killed.
+        /// Whether addresses and IPv6 routes have a lifetime, so that the kernel removes them if
+        /// quorate is killed.
         lifetime: bool = SWITCH.or("true"),
         /// Further interfaces without whose carrier the node is unfit.
         interface: Vec<String> =
@@ -172,6 +184,7 @@ pub struct Service {
     /// Interfaces do not count, since their names may differ between machines.
     pub digest: String,
     pub addresses: Vec<ServiceAddress>,
+    pub routes: Vec<ServiceRoute>,
     pub announce: Option<Duration>,
     pub has_lifetime: bool,
     pub interfaces: Vec<String>,
@@ -230,6 +243,18 @@ impl Service {
     }
 }
 
+impl ServiceAddress {
+    /// The interface of a link-local address. On another one, it would be another address.
+    pub fn link(&self) -> Option<&str> {
+        self.interface.as_deref().filter(|_| is_link_local(self.ip))
+    }
+
+    /// Whether a machine can have only one of the two.
+    pub fn is_same(&self, other: &Self) -> bool {
+        self.ip == other.ip && self.link().zip(other.link()).is_none_or(|(a, b)| a == b)
+    }
+}
+
 impl fmt::Display for ServiceTest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -257,14 +282,15 @@ pub fn parse(name: &str, text: &str, file: &str) -> Result<Service, ConfigError>
     let table = source.table(&TOP)?;
     let keys = ServiceKeys::read(&table)?;
     let has_effect = !(keys.address.is_empty() && keys.run.is_empty() && keys.backup.is_empty());
-    if !has_effect && keys.health.is_empty() && keys.interface.is_empty() {
-        let hint = "add `address`, `run`, `backup`, `health` or `interface`";
+    if !has_effect && keys.route.is_empty() && keys.health.is_empty() && keys.interface.is_empty() {
+        let hint = "add `address`, `run`, `backup`, `route`, `health` or `interface`";
         return Err(table.problem("this service has nothing to run or to watch").hint(hint));
     }
     Ok(Service {
         name: name.to_owned(),
-        digest: digest_of(table.entries(), &keys.address),
+        digest: digest_of(table.entries(), &keys.address, &keys.route),
         addresses: keys.address,
+        routes: keys.route,
         announce: keys.announce,
         has_lifetime: keys.lifetime,
         interfaces: keys.interface,
@@ -431,13 +457,32 @@ fn addresses(field: &Field<'_>) -> Result<Vec<ServiceAddress>, ConfigError> {
         })
     };
     let all = several(field, ADDRESSES_MAX, read)?;
-    let repeated = (0..all.len()).find(|at| all[..*at].iter().any(|it| it.ip == all[*at].ip));
+    let repeated = (0..all.len()).find(|at| all[..*at].iter().any(|it| it.is_same(&all[*at])));
     match repeated {
         Some(at) => Err(field.one_or_more()[at]
             .problem(format!("{} is listed twice", all[at].ip))
             .hint("remove one")),
         None => Ok(all),
     }
+}
+
+fn routes(field: &Field<'_>) -> Result<Vec<ServiceRoute>, ConfigError> {
+    let read = |item: &Field<'_>| {
+        let text = item.text()?;
+        text.parse::<ServiceRoute>().map_err(|why| {
+            let hint = format!("write {}, such as \"default via 192.0.2.1\"", route::FORM);
+            item.problem(format!("`{}`: {why}", text.escape_debug())).hint(hint)
+        })
+    };
+    let all = several(field, ROUTES_MAX, read)?;
+    let repeated =
+        (0..all.len()).find(|at| all[..*at].iter().any(|it| it.competes_with(&all[*at])));
+    repeated.map_or(Ok(()), |at| {
+        Err(field.one_or_more()[at]
+            .problem(format!("the route to {} is listed twice", all[at].target()))
+            .hint("remove one, or give it another `metric`"))
+    })?;
+    Ok(all)
 }
 
 impl std::str::FromStr for ServiceAddress {
@@ -481,7 +526,7 @@ impl std::str::FromStr for ServiceAddress {
     }
 }
 
-fn is_interface(name: &str) -> bool {
+pub(super) fn is_interface(name: &str) -> bool {
     let is_odd = |c: char| c == '/' || c.is_whitespace() || c.is_control();
     (1..=INTERFACE_BYTES_MAX).contains(&name.len()) && !name.contains(is_odd)
 }
@@ -563,11 +608,18 @@ fn position(field: &Field<'_>) -> Result<ServicePosition, ConfigError> {
     Ok(ServicePosition { command, user, interval, timeout })
 }
 
-fn digest_of(entries: &[(String, YamlNode)], addresses: &[ServiceAddress]) -> String {
-    let others = entries.iter().filter(|(key, _)| key != "address" && key != "interface");
+fn digest_of(
+    entries: &[(String, YamlNode)],
+    addresses: &[ServiceAddress],
+    routes: &[ServiceRoute],
+) -> String {
+    let others =
+        entries.iter().filter(|(key, _)| !["address", "route", "interface"].contains(&&**key));
     let mut parts: Vec<String> =
         others.map(|(key, value)| format!("{key}:{}", canonical(value))).collect();
     parts.extend(addresses.iter().map(|it| format!("{}/{}", it.ip, it.length)));
+    let anywhere = |it: &ServiceRoute| ServiceRoute { interface: None, ..it.clone() };
+    parts.extend(routes.iter().map(|it| format!("route {}", anywhere(it))));
     parts.sort_compact();
     let hash = digest(&SHA256, parts.join("\n").as_bytes());
     hash.as_ref()[..4].iter().map(|byte| format!("{byte:02x}")).collect()

@@ -19,6 +19,7 @@ pub mod pidfd;
 pub mod poll;
 pub mod procfs;
 pub mod rlimit;
+pub mod routes;
 pub mod run_processes;
 pub mod sandbox;
 pub mod signals;

@@ -9,10 +9,10 @@ use std::os::fd::{AsRawFd, OwnedFd};
 use std::time::Duration;
 
 use nix::ifaddrs::getifaddrs;
-use nix::sys::socket::{LinkAddr, MsgFlags, sendto};
+use nix::sys::socket::{LinkAddr, MsgFlags, recvfrom, sendto};
 use rustix::net::{AddressFamily, Protocol, SocketFlags, SocketType, eth, socket_with};
 
-use crate::system::interfaces::{self, Interface};
+use crate::system::interfaces::{self, Interface, is_link_local};
 use crate::system::poll::{Deadline, Interest, wait_for_first};
 
 const ALL_NODES: Ipv6Addr = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 1);
@@ -67,9 +67,13 @@ impl Announcer {
                 let Some(ready) = wait_for_first(&sockets, Interest::Reading, deadline)? else {
                     break;
                 };
-                let count = rustix::io::read(&sockets[ready], &mut frame)?;
+                let (count, link) = recvfrom::<LinkAddr>(sockets[ready].as_raw_fd(), &mut frame)?;
+                let link = link.and_then(|it| u32::try_from(it.ifindex()).ok());
                 let Some((ip, hardware)) = claim(&frame[..count]) else { continue };
-                if let Some(index) = wanted.iter().position(|it| it.1 == ip) {
+                let is_meant = |it: &(&Interface, IpAddr)| {
+                    it.1 == ip && (!is_link_local(ip) || link == Some(it.0.index))
+                };
+                if let Some(index) = wanted.iter().position(is_meant) {
                     found[index] = Some(hardware);
                 }
             }

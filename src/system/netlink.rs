@@ -11,8 +11,8 @@ use netlink_packet_core::{
 use rustix::io::Errno;
 use rustix::net::netlink::{SOCK_DIAG, SocketAddrNetlink};
 use rustix::net::{
-    AddressFamily, Protocol, RecvFlags, SendFlags, SocketFlags, SocketType, bind, recv, send,
-    socket_with,
+    AddressFamily, Protocol, RecvFlags, SendFlags, SocketFlags, SocketType, bind, getsockname,
+    recv, send, socket_with,
 };
 
 /// The largest datagram of a dump (`netlink_recvmsg` in net/netlink/af_netlink.c).
@@ -46,21 +46,45 @@ impl Netlink {
         Ok(Self { socket, sequence: 0, buffer: vec![0; DATAGRAM_BYTES_MAX] })
     }
 
+    /// Replaces the groups whose notifications it receives.
+    pub(super) fn subscribe(&self, groups: u32) -> io::Result<()> {
+        let port = SocketAddrNetlink::try_from(getsockname(&self.socket)?)?.pid();
+        Ok(bind(&self.socket, &SocketAddrNetlink::new(port, groups))?)
+    }
+
     /// Sends a change, and returns the kernel's verdict.
     pub(super) fn change(&mut self, message: Message, flags: u16) -> io::Result<()> {
-        self.exchange(message, flags | NLM_F_ACK, &mut |_| {})
+        self.exchange(message, flags | NLM_F_ACK, &mut |_| Ok(()))
     }
 
     /// Calls `each` with the payload of every object that `message` asks for.
     pub(super) fn dump(&mut self, message: Message, each: &mut dyn FnMut(&[u8])) -> io::Result<()> {
-        self.exchange(message, NLM_F_DUMP, each)
+        self.exchange(message, NLM_F_DUMP, &mut |payload| {
+            each(payload);
+            Ok(())
+        })
+    }
+
+    /// As `dump`, but fails after `most` objects. The socket is of no use then.
+    pub(super) fn dump_at_most(
+        mut self,
+        most: usize,
+        message: Message,
+        each: &mut dyn FnMut(&[u8]),
+    ) -> io::Result<()> {
+        let mut left = 0..most;
+        self.exchange(message, NLM_F_DUMP, &mut |payload| {
+            left.next().ok_or_else(|| io::Error::other(format!("there are more than {most}")))?;
+            each(payload);
+            Ok(())
+        })
     }
 
     fn exchange(
         &mut self,
         message: Message,
         flags: u16,
-        each: &mut dyn FnMut(&[u8]),
+        each: &mut dyn FnMut(&[u8]) -> io::Result<()>,
     ) -> io::Result<()> {
         self.sequence = self.sequence.wrapping_add(1);
         let header = NetlinkHeader::new(flags | NLM_F_REQUEST, self.sequence, 0);
@@ -71,7 +95,7 @@ impl Netlink {
             for answer in self.receive()? {
                 match answer.payload {
                     _ if answer.header.sequence_number != self.sequence => {}
-                    NetlinkPayload::InnerMessage(inner) => each(inner.payload()),
+                    NetlinkPayload::InnerMessage(inner) => each(inner.payload())?,
                     NetlinkPayload::Error(error) if error.is_ack() => return Ok(()),
                     NetlinkPayload::Error(error) => return Err(error.to_io()),
                     NetlinkPayload::Done(done) => {
@@ -129,6 +153,11 @@ pub(super) fn message(kind: u16, header: &[u8], attributes: Vec<(u16, Vec<u8>)>)
         Nla::emit(&DefaultNla::new(kind, value), &mut payload).expect("our attributes are short");
     }
     Message::new(kind, payload)
+}
+
+/// The value of an attribute that holds one other.
+pub(super) fn nested(kind: u16, value: Vec<u8>) -> Vec<u8> {
+    message(0, &[], vec![(kind, value)]).payload().to_vec()
 }
 
 /// The value of an attribute in a payload whose fixed header has `header` bytes.

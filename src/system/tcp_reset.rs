@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use rustix::io::Errno;
 
-use crate::system::interfaces::family;
-use crate::system::netlink::{Message, Netlink, message};
+use crate::system::interfaces::{AssignedAddress, family, is_link_local};
+use crate::system::netlink::{Message, Netlink, message, number};
 use crate::system::poll::Deadline;
 
 const SOCK_DIAG_BY_FAMILY: u16 = 20;
@@ -19,18 +19,19 @@ const IPPROTO_TCP: u8 = 6;
 /// `TCP_ESTABLISHED` and `TCP_CLOSE_WAIT`: the states in which a peer may wait for an answer, and
 /// the program has not closed the connection.
 const STATES: u32 = 1 << 1 | 1 << 8;
-/// Where `inet_diag_msg` has its `inet_diag_sockid`, and that its local address.
+/// Where `inet_diag_msg` has its `inet_diag_sockid`, and that its local address and interface.
 const SOCKET_ID: Range<usize> = 4..52;
 const LOCAL_ADDRESS: usize = 4;
+const INTERFACE: usize = 36;
 /// The removal of an address waits no longer for this.
 const RESET_WITHIN: Duration = Duration::from_millis(50);
 
 /// Needs a kernel with `CONFIG_INET_DIAG_DESTROY`.
-pub fn reset_connections(addresses: &[IpAddr]) -> io::Result<()> {
+pub fn reset_connections(addresses: &[AssignedAddress]) -> io::Result<()> {
     let (mut netlink, deadline) = (Netlink::sockets()?, Deadline::after(RESET_WITHIN));
     let [ipv4, ipv6] = [Ipv4Addr::UNSPECIFIED.into(), Ipv6Addr::UNSPECIFIED.into()].map(family);
     // An IPv6 socket can have an IPv4 address.
-    let has_ipv4 = addresses.iter().any(IpAddr::is_ipv4);
+    let has_ipv4 = addresses.iter().any(|it| it.ip.is_ipv4());
     for family in has_ipv4.then_some(ipv4).into_iter().chain([ipv6]) {
         let mut found = Vec::new();
         let all = request(SOCK_DIAG_BY_FAMILY, family, &[0; SOCKET_ID.end - SOCKET_ID.start]);
@@ -42,7 +43,13 @@ pub fn reset_connections(addresses: &[IpAddr]) -> io::Result<()> {
             } else {
                 local.first_chunk::<16>().map(|bytes| IpAddr::from(*bytes).to_canonical())
             };
-            if local.is_some_and(|local| addresses.contains(&local)) {
+            // Other interfaces may have the same link-local address. Zero stands for any.
+            let index = number(id, INTERFACE).filter(|it| *it != 0);
+            let is_local = |it: &AssignedAddress| {
+                local == Some(it.ip)
+                    && (!is_link_local(it.ip) || index.is_none_or(|at| at == it.index))
+            };
+            if addresses.iter().any(is_local) {
                 found.push(request(SOCK_DESTROY, family, id));
             }
         })?;

@@ -91,9 +91,14 @@ pub(super) fn examine(
             found.push((word, TrialResult::Error(why)));
         };
         for address in &service.addresses {
-            if other.addresses.iter().any(|it| it.ip == address.ip) {
+            if other.addresses.iter().any(|it| it.is_same(address)) {
                 note_shared(address.ip.to_string());
                 held.push(address.ip);
+            }
+        }
+        for route in &service.routes {
+            if other.routes.iter().any(|it| it.competes_with(route)) {
+                note_shared(route.target());
             }
         }
         // Stopping one service would stop the unit of both.
@@ -160,10 +165,11 @@ fn examine_addresses(
     addresses.set_reserved(reserved(members, &files::gateways()));
     let mut found = Vec::new();
     for address in &service.addresses {
-        let is_there = addresses.view().addresses.iter().any(|it| it.ip == address.ip);
+        let is_there = addresses.interfaces_with(address).next().is_some();
         let name = address.ip.to_string();
-        addresses.configure(&name, Some(&Service::of_addresses(vec![address.clone()])));
-        let result = match (addresses.place_of(&name), addresses.obstacle(&name)) {
+        let single = Service { addresses: vec![address.clone()], ..service.clone() };
+        addresses.configure(&name, Some(&single));
+        let result = match (addresses.place_of(&name), addresses.address_obstacle(&name)) {
             _ if is_there && held.contains(&address.ip) => {
                 let absence = address.interface.as_ref().and_then(|it| addresses.absence_of(it));
                 absence.map_or(
@@ -175,14 +181,33 @@ fn examine_addresses(
             (Ok(place), Some(why)) => TrialResult::Warning(format!("{place}: {why}")),
             (Ok(place), None) => TrialResult::Fine(place),
         };
+        addresses.configure(&name, None);
         found.push((name, result));
     }
+    addresses.configure(&service.name, Some(service));
+    addresses.disregard(held);
+    found.extend(examine_routes(&addresses, &service.name));
     for name in &service.interfaces {
         let fault = addresses.interface_fault(name).map(TrialResult::Warning);
         let result = addresses.absence_of(name).map(TrialResult::Error).or(fault);
         found.extend(result.map(|it| (name.clone(), it)));
     }
     Ok(found)
+}
+
+fn examine_routes(addresses: &Addresses, name: &str) -> impl Iterator<Item = Examined> {
+    addresses.examine_routes(name).into_iter().map(|(route, outcome)| {
+        let result = match outcome.map(|it| (it.fault, it.cannot_expire)) {
+            Err(why) => TrialResult::Error(why),
+            Ok((Some(why), _)) => TrialResult::Warning(format!("route {route}: {why}")),
+            Ok((None, true)) => TrialResult::Warning(format!(
+                "route {route} stays on a master whose processes are all killed, until quorate \
+                 starts there again: see \"Routes\" in services.md"
+            )),
+            Ok((None, false)) => TrialResult::Fine(format!("route {route}")),
+        };
+        (route.target(), result)
+    })
 }
 
 fn examine_unit(name: &str) -> Vec<TrialResult> {

@@ -4,7 +4,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
-use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -15,8 +14,8 @@ use crate::daemon::runner::record_file::{Applied, RecordFile};
 use crate::daemon::runner::unit;
 use crate::daemon::storage::config_files;
 use crate::settings::service::{self, NAME_RULE, SERVICES_MAX, Service, Step};
-use crate::system::interfaces::Interfaces;
 use crate::system::poll::Waker;
+use crate::system::routes::{self, Gateway};
 use crate::system::thread::spawn;
 use crate::system::{atomic_file, trusted_path};
 
@@ -35,7 +34,7 @@ pub(super) enum FileJob {
 
 #[derive(Debug)]
 pub(super) enum FileResult {
-    Loaded { definitions: Result<Definitions, String>, gateways: Vec<IpAddr> },
+    Loaded { definitions: Result<Definitions, String>, gateways: Vec<Gateway> },
     Stored(Applied, Result<(), String>),
 }
 
@@ -98,9 +97,8 @@ fn perform(job: FileJob, places: &FilePlaces, record: &mut RecordFile) -> FileRe
     }
 }
 
-pub(super) fn gateways() -> Vec<IpAddr> {
-    let gateways = Interfaces::open().and_then(|mut interfaces| interfaces.gateways());
-    gateways
+pub(super) fn gateways() -> Vec<Gateway> {
+    routes::gateways()
         .inspect_err(|error| log::warn!("cannot list the gateways: {error}"))
         .unwrap_or_default()
 }

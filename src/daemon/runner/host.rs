@@ -170,11 +170,11 @@ impl Host {
 }
 
 /// What the state machine has to know of `service`.
-pub(super) fn definition(service: &Service) -> Definition {
+pub(super) fn definition(service: &Service, addresses: &Addresses) -> Definition {
     Definition {
         digest: service.digest.clone(),
         addresses: service.addresses.iter().map(|it| it.ip.to_string()).collect(),
-        is_permanent: !service.has_lifetime && !service.addresses.is_empty(),
+        is_permanent: addresses.would_outlive(service),
         run: service.run.clone(),
         backup: service.backup.clone(),
         grace: service.grace,

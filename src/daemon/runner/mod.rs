@@ -28,7 +28,7 @@ pub mod trial;
 use std::collections::BTreeMap;
 use std::fs::{DirBuilder, File};
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::os::fd::AsFd;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
@@ -56,12 +56,13 @@ use crate::supervisor::exec;
 use crate::supervisor::resume_timer::ResumeTimer;
 use crate::supervisor::signals::SignalFlags;
 use crate::system::poll::Waker;
+use crate::system::routes::Gateway;
 use crate::system::thread::spawn;
 use crate::system::timer::{BootTimer, ring_at};
 use crate::system::{clock, trusted_path};
 use crate::wire::environment;
 use crate::wire::services::{RunnerMessage, RunnerOrder, Situation};
-use addresses::Lifetime;
+use addresses::{Lifetime, Reserved};
 use examination::InForce;
 use files::{Definitions, FileJob, FilePlaces, FileResult, FileThread};
 use host::Host;
@@ -164,16 +165,12 @@ fn is_replaced() -> bool {
         .is_ok_and(|path| path.to_string_lossy().ends_with(" (deleted)"))
 }
 
-/// The addresses that no service may take, each with its owner.
-fn reserved(members: &BTreeMap<String, String>, gateways: &[IpAddr]) -> Vec<(IpAddr, String)> {
+/// The addresses that no service may take.
+fn reserved(members: &BTreeMap<String, String>, gateways: &[Gateway]) -> Reserved {
     let member = |(name, address): (&String, &String)| {
-        Some((address.parse::<SocketAddr>().ok()?.ip(), format!("the node {name}")))
+        Some((address.parse::<SocketAddr>().ok()?.ip(), name.clone()))
     };
-    members
-        .iter()
-        .filter_map(member)
-        .chain(gateways.iter().map(|ip| (*ip, "a gateway".into())))
-        .collect()
+    Reserved { nodes: members.iter().filter_map(member).collect(), gateways: gateways.to_vec() }
 }
 
 struct Runner {
@@ -191,7 +188,7 @@ struct Runner {
     signals: SignalFlags,
     alarm: BootTimer,
     resume: ResumeTimer,
-    gateways: Vec<IpAddr>,
+    gateways: Vec<Gateway>,
     position: Option<(String, ServicePosition, Prober<Option<Sample>>)>,
 }
 
@@ -464,8 +461,12 @@ impl Runner {
         }
         let mut definitions = ServiceFiles::new();
         for (name, file) in files {
-            definitions
-                .insert(name.clone(), file.as_ref().map(host::definition).map_err(Clone::clone));
+            definitions.insert(
+                name.clone(),
+                file.as_ref()
+                    .map(|it| host::definition(it, &self.host.addresses))
+                    .map_err(Clone::clone),
+            );
             file.into_iter().for_each(|service| self.host.define(&name, Some(service)));
         }
         definitions

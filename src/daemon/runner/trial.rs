@@ -109,7 +109,8 @@ impl Trial {
     /// Those of these addresses that another machine has, each with words for that machine.
     pub fn held_elsewhere(&self, wanted: Vec<ServiceAddress>) -> io::Result<Vec<(IpAddr, String)>> {
         let mut addresses = Addresses::open()?;
-        addresses.set_reserved(reserved(&self.situation.members, &files::gateways()));
+        // A gateway is asked too: only the answer tells a router from the master of this cluster.
+        addresses.set_reserved(reserved(&self.situation.members, &[]));
         addresses.configure("", Some(&Service::of_addresses(wanted)));
         addresses.held_elsewhere("")
     }
@@ -131,7 +132,8 @@ impl Trial {
         health.chain(position).collect()
     }
 
-    /// Starts the steps of `run`, waits for the checks, and stops the steps. It adds no address.
+    /// Starts the steps of `run`, waits for the checks, and stops the steps. It adds no address
+    /// and no route.
     pub fn run_steps(&self, service: &Service) -> io::Result<Vec<TrialResult>> {
         let signals = SignalFlags::signals(&[SIGCHLD, SIGINT, SIGTERM])?;
         logger::start(&self.settings.id, log::LevelFilter::Info, false)
@@ -139,6 +141,7 @@ impl Trial {
             .transpose()?;
         let bare = Service {
             addresses: Vec::new(),
+            routes: Vec::new(),
             interfaces: Vec::new(),
             health: Vec::new(),
             ..service.clone()
@@ -194,7 +197,7 @@ impl Trial {
         let load = machine.advance(&host.observe(), now, wall_ms()).file;
         assert_eq!(load, Some(FileOrder::Load), "a runner reads its files first");
         machine.handle(Input::Granted { term: 0, limits }, now);
-        let files = [(name.clone(), Ok(host::definition(&service)))];
+        let files = [(name.clone(), Ok(host::definition(&service, &host.addresses)))];
         machine.handle(Input::Loaded(Ok(files.into())), now);
         host.define(&name, Some(service));
         Ok((machine, host))

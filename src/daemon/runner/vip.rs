@@ -292,9 +292,12 @@ enum Holders {
 
 fn release(options: &Options, addresses: &mut Addresses, which: Holders) -> Result<(), String> {
     let is_meant = |held: &ServiceAddress| {
-        which == Holders::All || options.addresses.iter().any(|it| it.ip == held.ip)
+        which == Holders::All || options.addresses.iter().any(|it| it.is_same(held))
     };
     let mut all = options.addresses.clone();
+    let found: Vec<_> = all.iter().flat_map(|address| present(address, addresses)).collect();
+    addresses.prepare_removal(&found);
+    let mut left = Vec::new();
     for (holder, held) in holders().into_iter().filter(|(_, held)| held.iter().any(is_meant)) {
         let signal =
             |signal| holder.signal(signal).map_err(|error| format!("cannot end {holder}: {error}"));
@@ -303,15 +306,25 @@ fn release(options: &Options, addresses: &mut Addresses, which: Holders) -> Resu
         while !holder.is_dead() && !deadline.has_passed() {
             clock::pause(Duration::from_micros(500));
         }
+        if !holder.is_dead() {
+            // It may have removed an address, and not yet restored what went with it.
+            left.clone_from(&found);
+        }
         signal(Signal::KILL)?;
         all.extend(held);
     }
     addresses.read_events();
-    let left: Vec<_> = all.iter().flat_map(|address| present(address, addresses)).collect();
-    reset_connections(&left.iter().map(|it| it.ip).collect::<Vec<_>>());
+    left.extend(all.iter().flat_map(|address| present(address, addresses)));
+    reset_connections(&left);
     left.iter().try_for_each(|it| {
-        addresses.remove(it).map_err(|error| format!("cannot remove {}: {error}", it.ip))
-    })
+        addresses.unassign(it).map_err(|error| format!("cannot remove {}: {error}", it.ip))
+    })?;
+    for address in all.iter().filter(|it| it.ip.is_ipv4()) {
+        if let Some(index) = addresses.view().named(interface(address)).map(|it| it.index) {
+            addresses.restore_promotion(index);
+        }
+    }
+    Ok(())
 }
 
 /// The holders of this node in this network namespace, each with its addresses.

@@ -16,8 +16,8 @@ use crate::wire::services::{
 const SHORT_LEASE: &str = "the lifetime of its addresses does not fit into a lease of this \
     timing: if all processes of quorate are killed at once, an address can stay for up to 3 s, \
     beside the next master's";
-const PERMANENT: &str = "its addresses have no lifetime: if all processes of quorate are killed, \
-    they stay until the service runner starts again";
+const PERMANENT: &str = "its addresses or routes have no lifetime: if all processes of quorate \
+    are killed, they stay until the service runner starts again";
 const UNFENCED: &str = "when the lease is lost, its `stop` can only be tried, and neither a \
     fence hook nor a watchdog is configured";
 

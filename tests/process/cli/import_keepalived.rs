@@ -180,11 +180,33 @@ fn every_line_that_is_not_converted_is_named_with_its_place() {
         ":4: not converted: `use_vmac`",
         ":5: not converted: `new_keyword`",
         ":6: not converted: there is no `vrrp_script a`",
-        ":7: not converted: `virtual_routes`",
+        ":8: not converted: the route `x`",
         ":11: not converted: `virtual_server 192.0.2.10 80`: quorate is no load balancer",
         ":15: not converted: `smtp_server`",
     ];
     assert_imported(&import(&text), &[], &notes);
+}
+
+#[test]
+fn virtual_routes_become_routes_and_a_link_local_address_may_be_on_two_interfaces() {
+    let lines = "virtual_routes {\nsrc 192.0.2.10 to 10.1.0.0/16 via 192.0.2.1 dev eth1\n\
+        0.0.0.0/0 gw 192.0.2.1 or 192.0.2.2 table 100\ninet6 default dev eth2 priority 7 mtu 1400\n\
+        blackhole 10.2.0.0/16\n}\nvirtual_ipaddress_excluded {\nfe80::1/64\nfe80::1/64 dev eth1\n}";
+    let routes = [
+        "10.1.0.0/16 via 192.0.2.1 dev eth1 src 192.0.2.10",
+        "default via 192.0.2.1 table 100",
+        "::/0 dev eth2 metric 7",
+        "fe80::1/64 dev eth0",
+        "fe80::1/64 dev eth1",
+    ];
+    let notes = [
+        ":6: not converted: `or 192.0.2.2`",
+        ":7: not converted: `mtu 1400`",
+        ":8: not converted: the route `blackhole",
+    ];
+    let outcome = import(&instance(lines));
+    assert_imported(&outcome, &routes, &notes);
+    assert!(!outcome.stderr.contains("an earlier service"), "{}", outcome.stderr);
 }
 
 #[test]

@@ -11,6 +11,7 @@ pub(crate) mod mail_server;
 pub(crate) mod master_poller;
 pub(crate) mod namespace_cluster;
 pub(crate) mod network;
+pub(crate) mod own_network;
 pub(crate) mod node;
 pub(crate) mod overlap;
 pub(crate) mod polling;

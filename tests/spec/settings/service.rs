@@ -46,6 +46,14 @@ fn a_mistake_is_reported_with_file_line_and_remedy() {
         ("run: {command: [worker]}", "web.yaml:1:17", "write the full path"),
         ("run: {check: [/bin/true]}", "web.yaml:1:6", "add `unit`, `command`, or `start`"),
         ("health: {tcp: \"a:1\", user: shop}", "web.yaml:1:", "has no effect"),
+        ("address: [fe80::1 dev a, fe80::1]", "web.yaml:1:26", "listed twice"),
+        ("address: [fd00::1 dev a, fd00::1 dev b]", "web.yaml:1:26", "listed twice"),
+        ("route: default", "web.yaml:1:8", "needs `via` or `dev`"),
+        ("route: 10.0.0.1/8 dev a", "web.yaml:1:8", "not the first address"),
+        ("route: 10.0.0.0/8 via fd00::1", "web.yaml:1:8", "mixes"),
+        ("route: default via fe80::1", "web.yaml:1:8", "needs `dev`"),
+        ("route: default dev a table 255", "web.yaml:1:8", "`table` needs"),
+        ("route: [default dev a, 0.0.0.0/0 dev b]", "web.yaml:1:24", "listed twice"),
         ("stop: 5s", "web.yaml", "add `address`, `run`"),
     ] {
         let shown = service::parse("web", text, "web.yaml").expect_err(text).to_string();
@@ -62,6 +70,16 @@ fn the_digest_depends_on_values_and_not_on_layout_or_interfaces() {
     assert_eq!(plain, digest(same));
     assert_ne!(plain, digest("address: 192.0.2.11\nrun: {unit: nginx, timeout: 5s}\n"));
     assert_ne!(digest("run: [{unit: a}, {unit: b}]"), digest("run: [{unit: b}, {unit: a}]"));
+}
+
+#[test]
+fn routes_count_for_the_digest_without_their_interfaces() {
+    let digest = |text| parse(text).digest;
+    assert_eq!(digest("address: 192.0.2.10"), "250a5085", "as in release 0.9.0");
+    let plain = digest("route: default via 192.0.2.1");
+    assert_eq!(plain, digest("route: [0.0.0.0/0 dev ens3 via 192.0.2.1 table main]"));
+    assert_ne!(plain, digest("route: default via 192.0.2.2"));
+    assert_ne!(plain, digest("route: default via 192.0.2.1 metric 1"));
 }
 
 #[test]

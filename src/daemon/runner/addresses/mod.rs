@@ -1,4 +1,5 @@
 //! The addresses of services: where each belongs, whether it may be added, and keeping it there.
+//! Their routes are added after them, and removed before them.
 //!
 //! An address has a lifetime that is renewed under the lease, so the kernel removes it if every
 //! process of quorate dies. Lifetimes are whole seconds, and the kernel is late by up to one
@@ -9,9 +10,12 @@
 //!    │◄── 2 s ─────────►│◄── 1 s ───────────►│◄─── the rest ────────►│
 //! ```
 
-use std::collections::BTreeMap;
+mod routes;
+mod side_effects;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv6Addr};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::time::Duration;
 
@@ -21,12 +25,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::daemon::events::logger::repeated;
 use crate::protocol::types::Moment;
+use crate::settings::route::ServiceRoute;
 use crate::settings::service::{Service, ServiceAddress};
 use crate::system::interfaces::{
-    self, AssignedAddress, Interface, InterfaceEvents, Interfaces, NetworkView,
+    AssignedAddress, Interface, InterfaceEvents, Interfaces, NetworkView, Subscription,
 };
 use crate::system::neighbours::Announcer;
+use crate::system::routes::{Gateway, MachineRoute, RoutingTables};
 use crate::system::{clock, tcp_reset};
+use routes::RouteEntry;
+use side_effects::SavedRoute;
 
 const SECOND: Duration = Duration::from_secs(1);
 /// How late the kernel may remove an address, and the time that a renewal may take.
@@ -60,6 +68,14 @@ impl Lifetime {
         u32::try_from(left.saturating_sub(KERNEL_DELAY).as_secs()).unwrap_or(FIXED_LIFETIME_S)
     }
 
+    /// Whether something that expires at `old` is renewed now, to expire at `new`.
+    fn is_due(self, now: Moment, old: Option<Moment>, new: Option<Moment>) -> bool {
+        let (Some(old), Some(new)) = (old, new) else { return old.is_some() != new.is_some() };
+        let is_last_chance = self.last_chance().is_some_and(|at| now.may_have_reached(at));
+        (is_last_chance || now.may_have_reached(old.before(RENEW_EARLY)))
+            && new.has_surely_reached(old.after(GAIN_MIN))
+    }
+
     /// The start of the last 100 ms in which a lifetime of one second fits.
     fn last_chance(self) -> Option<Moment> {
         let Self::Within(end) = self else { return None };
@@ -67,12 +83,42 @@ impl Lifetime {
     }
 }
 
-/// An address that this process may have added.
+/// An address that this process may have added, or a route.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(super) struct RecordedAddress {
     pub(super) service: String,
     pub(super) ip: IpAddr,
     pub(super) is_permanent: bool,
+    /// Of a link-local address, which the machine may have on other interfaces.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    interface: Option<String>,
+    /// With this, `ip` is one that no interface has: release 0.9 ignores the field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    route: Option<RecordedRoute>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum RecordedRoute {
+    /// It has to be removed.
+    OfService(ServiceRoute),
+    /// It goes with the last address of its interface, and has to be added again.
+    OfMachine(MachineRoute),
+}
+
+impl RecordedAddress {
+    fn of_route(service: &str, route: RecordedRoute) -> Self {
+        let (service, ip) = (service.to_owned(), Ipv6Addr::UNSPECIFIED.into());
+        Self { service, ip, is_permanent: false, interface: None, route: Some(route) }
+    }
+}
+
+/// The addresses of other machines, which no service may take.
+#[derive(Default, Debug)]
+pub(super) struct Reserved {
+    /// Each with the name of its node.
+    pub(super) nodes: Vec<(IpAddr, String)>,
+    pub(super) gateways: Vec<Gateway>,
 }
 
 #[derive(Debug)]
@@ -89,7 +135,7 @@ struct Entry {
     /// The index of its interface, or why there is none.
     place: Result<u32, String>,
     held: Option<Held>,
-    /// Whether it has gone while it was wanted, and has not been added again.
+    /// Whether it has gone or could not be added while it was wanted, and is still missing.
     is_lost: bool,
     /// Why the last change failed, and when it is repeated.
     error: Option<(String, Moment)>,
@@ -107,15 +153,20 @@ struct Held {
 #[derive(Debug)]
 pub(super) struct Addresses {
     interfaces: Interfaces,
+    tables: RoutingTables,
     events: InterfaceEvents,
     announcer: io::Result<Announcer>,
     may_change: bool,
     view: NetworkView,
     /// Set while `view` could not be read.
     is_stale: bool,
-    /// Addresses of other machines, each with its owner.
-    reserved: Vec<(IpAddr, String)>,
+    reserved: Reserved,
     entries: Vec<Entry>,
+    routes: Vec<RouteEntry>,
+    /// For each interface whose only IPv4 addresses are ours.
+    saved_routes: BTreeMap<u32, Vec<SavedRoute>>,
+    /// The interfaces for which `promote_secondaries` may have been set.
+    promoting: BTreeSet<u32>,
     losses: BTreeMap<String, u64>,
 }
 
@@ -125,16 +176,19 @@ impl Addresses {
         let mut interfaces = Interfaces::open()?;
         let view = interfaces.view()?;
         let may_change = capabilities(None)?.effective.contains(CapabilitySet::NET_ADMIN);
-        let (announcer, reserved, entries) = (Announcer::open(), Vec::new(), Vec::new());
         Ok(Self {
             interfaces,
+            tables: RoutingTables::open()?,
             events,
-            announcer,
+            announcer: Announcer::open(),
             may_change,
             view,
             is_stale: false,
-            reserved,
-            entries,
+            reserved: Reserved::default(),
+            entries: Vec::new(),
+            routes: Vec::new(),
+            saved_routes: BTreeMap::new(),
+            promoting: BTreeSet::new(),
             losses: BTreeMap::new(),
         })
     }
@@ -142,18 +196,32 @@ impl Addresses {
     /// Removes what an earlier process has added. An address that has no lifetime, although it was
     /// recorded with one, has been added by somebody else since.
     pub(super) fn remove_recorded(&mut self, recorded: &[RecordedAddress]) -> io::Result<()> {
+        let routes = recorded.iter().filter_map(|it| it.route.as_ref());
+        for route in routes.clone() {
+            let RecordedRoute::OfService(route) = route else { continue };
+            self.remove_recorded_route(route)?;
+        }
         let is_ours = |found: &&AssignedAddress| {
-            recorded
-                .iter()
-                .any(|it| it.ip == found.ip && (it.is_permanent || !found.is_permanent()))
+            let Some(interface) = self.view.numbered(found.index) else { return false };
+            // Servers behind a balancer with direct routing have its address on `lo`.
+            !interface.is_loopback()
+                && recorded.iter().any(|it| {
+                    it.ip == found.ip
+                        && it.interface.as_ref().is_none_or(|name| *name == interface.name)
+                        && (it.is_permanent || !found.is_permanent())
+                })
         };
-        let is_shared = |it: &&AssignedAddress| {
-            self.view.numbered(it.index).is_some_and(Interface::is_loopback)
-        };
-        let left = self.view.addresses.iter().filter(is_ours).filter(|it| !is_shared(it));
-        for address in left.copied().collect::<Vec<_>>() {
+        for address in self.view.addresses.iter().filter(is_ours).copied().collect::<Vec<_>>() {
             log::warn!("removing {}, which an earlier process has left", address.ip);
-            self.remove(&address)?;
+            self.unassign(&address)?;
+        }
+        for route in routes {
+            let RecordedRoute::OfMachine(route) = route else { continue };
+            self.restore_route(route);
+        }
+        if recorded.iter().any(|it| it.ip.is_ipv4()) {
+            self.promoting.extend(self.view.interfaces.iter().map(|it| it.index));
+            self.restore_unused_interfaces();
         }
         Ok(())
     }
@@ -162,20 +230,20 @@ impl Addresses {
         &self.view
     }
 
-    pub(super) fn remove(&mut self, address: &AssignedAddress) -> io::Result<()> {
-        self.keep_secondaries(address);
-        self.interfaces.remove(address)?;
-        self.view.addresses.retain(|it| (it.ip, it.index) != (address.ip, address.index));
-        Ok(())
-    }
-
-    pub(super) fn set_reserved(&mut self, reserved: Vec<(IpAddr, String)>) {
+    pub(super) fn set_reserved(&mut self, reserved: Reserved) {
         self.reserved = reserved;
         self.place_all();
     }
 
-    /// Replaces the addresses of the service `name`. Those that stay are not interrupted.
+    /// Treats `held` as absent: another process of quorate has added them.
+    pub(super) fn disregard(&mut self, held: &[IpAddr]) {
+        self.view.addresses.retain(|it| !held.contains(&it.ip));
+        self.place_all();
+    }
+
+    /// Replaces the addresses and routes of the service `name`. Those that stay are not interrupted.
     pub(super) fn configure(&mut self, name: &str, service: Option<&Service>) {
+        self.configure_routes(name, service);
         let own = self.entries.iter_mut().filter(|it| it.service == name);
         own.for_each(|entry| entry.is_configured = false);
         for (service, address) in
@@ -210,17 +278,23 @@ impl Addresses {
         self.place_all();
     }
 
-    /// From the next `advance` on, this node has the addresses of the service `name`.
+    /// From the next `advance` on, this node has the addresses and routes of the service `name`.
     pub(super) fn hold(&mut self, name: &str) {
         self.entries.iter_mut().filter(|it| it.service == name).for_each(|it| it.is_wanted = true);
+        self.routes.iter_mut().filter(|it| it.service == name).for_each(|it| it.is_wanted = true);
     }
 
     pub(super) fn release(&mut self, name: &str) {
         self.entries.iter_mut().filter(|it| it.service == name).for_each(|it| it.is_wanted = false);
+        self.routes.iter_mut().filter(|it| it.service == name).for_each(|it| it.is_wanted = false);
     }
 
-    /// Why the addresses of the service `name` are of no use on this node.
+    /// Why the addresses or routes of the service `name` are of no use on this node.
     pub(super) fn obstacle(&self, name: &str) -> Option<String> {
+        self.address_obstacle(name).or_else(|| self.route_obstacle(name))
+    }
+
+    pub(super) fn address_obstacle(&self, name: &str) -> Option<String> {
         self.of(name).find_map(|entry| self.obstacle_of(entry))
     }
 
@@ -234,14 +308,25 @@ impl Addresses {
         self.view.named(name).is_none().then(|| no_interface(name))
     }
 
-    /// Whether each address of the service `name` is there, or cannot be.
-    pub(super) fn are_settled(&self, name: &str) -> bool {
-        let is_present = |entry: &Entry| entry.held.as_ref().is_some_and(|held| held.is_present);
-        self.of(name).all(|entry| is_present(entry) || self.obstacle_of(entry).is_some())
+    /// The interfaces that have `address`.
+    pub(super) fn interfaces_with(
+        &self,
+        address: &ServiceAddress,
+    ) -> impl Iterator<Item = &Interface> {
+        let found = self.view.addresses.iter().filter(|it| it.ip == address.ip);
+        let found = found.filter_map(|it| self.view.numbered(it.index));
+        found.filter(|it| address.link().is_none_or(|name| it.name == name))
     }
 
-    /// How often an address of the service `name` has gone while it was held, and was added again.
-    /// What a step had built on that address, such as a route, may have gone with it.
+    /// Whether each address and route of the service `name` is there, or cannot be.
+    pub(super) fn are_settled(&self, name: &str) -> bool {
+        self.of(name).all(|entry| entry.is_present() || self.obstacle_of(entry).is_some())
+            && self.are_routes_settled(name)
+    }
+
+    /// How often an address of the service `name` was added after its steps may have started: it
+    /// had gone, or could not be added at first. What a step builds on an address goes with it
+    /// (R155).
     pub(super) fn losses(&self, name: &str) -> u64 {
         self.losses.get(name).copied().unwrap_or(0)
     }
@@ -258,13 +343,12 @@ impl Addresses {
     /// this machine. Returns those that a neighbour has, each with words for that neighbour. It
     /// takes long, so the runner never calls it.
     pub(super) fn held_elsewhere(&self, name: &str) -> io::Result<Vec<(IpAddr, String)>> {
-        let is_here = |ip| self.view.addresses.iter().any(|it| it.ip == ip);
         let mut wanted = Vec::new();
         for entry in self.of(name).filter(|it| self.obstacle_of(it).is_none()) {
             let interface = entry.place.as_ref().ok().and_then(|it| self.view.numbered(*it));
             let interface = interface.filter(|it| it.ethernet_address().is_some());
-            let ip = entry.address.ip;
-            wanted.extend(interface.filter(|_| !is_here(ip)).map(|it| (it, ip)));
+            let is_here = self.interfaces_with(&entry.address).next().is_some();
+            wanted.extend(interface.filter(|_| !is_here).map(|it| (it, entry.address.ip)));
         }
         if wanted.is_empty() {
             return Ok(Vec::new());
@@ -279,37 +363,46 @@ impl Addresses {
 
     pub(super) fn is_empty(&self) -> bool {
         self.entries.iter().all(|entry| entry.held.is_none())
+            && self.routes.iter().all(|entry| entry.held.is_none())
     }
 
-    /// Whether an address is there that only this process would remove.
+    /// Whether an address or a route is there that only this process would remove.
     pub(super) fn has_permanent(&self) -> bool {
         self.entries.iter().filter_map(|it| it.held.as_ref()).any(|held| held.expires.is_none())
+            || self.has_permanent_route()
     }
 
     /// All that may be added. They are recorded in advance, so that a failover waits for no disk.
     pub(super) fn to_record(&self) -> Vec<RecordedAddress> {
         let usable = self.entries.iter().filter(|it| it.held.is_some() || it.refusal.is_none());
-        usable.map(Entry::recorded).collect()
+        let routes = self.routes_to_record().chain(self.saved_routes_to_record());
+        usable.map(Entry::recorded).chain(routes).collect()
     }
 
     /// Reads the kernel's notifications.
     pub(super) fn read_events(&mut self) {
-        let entries = &self.entries;
-        let is_held = |ip| entries.iter().any(|it| it.address.ip == ip && it.held.is_some());
-        let Some(removed) = self.events.changes(is_held) else { return };
+        let held = self.entries.iter().filter_map(|it| it.held.as_ref());
+        let changes = self.events.changes(|new| held.clone().any(|it| it.assigned.is_same(new)));
         // A renewal adds a missing address without saying so. Only the notification tells.
         for held in self.entries.iter_mut().filter_map(|it| it.held.as_mut()) {
-            held.is_present &= !removed.iter().any(|it| it.is_same(&held.assigned));
+            held.is_present &= !changes.removed.iter().any(|it| it.is_same(&held.assigned));
         }
-        self.refresh();
+        for change in changes.routes {
+            self.note_route_change(&change);
+            self.follow_saved_routes(change);
+        }
+        if changes.outdates_view {
+            self.refresh();
+        }
     }
 
-    /// Removes, adds, renews and announces what is due. Only addresses in `recorded` are added.
+    /// Removes, adds, renews and announces what is due. Only what is in `recorded` is added.
     pub(super) fn advance(&mut self, lifetime: Lifetime, recorded: &[RecordedAddress]) {
         self.read_events();
         if self.is_stale {
             self.refresh();
         }
+        self.remove_unwanted_routes();
         self.remove_unwanted();
         for index in 0..self.entries.len() {
             let entry = &self.entries[index];
@@ -317,26 +410,42 @@ impl Addresses {
                 self.keep(index, lifetime);
             }
         }
+        self.subscribe();
+        self.keep_routes(lifetime, recorded);
         for index in 0..self.entries.len() {
             self.announce(index);
+        }
+        // The steps do not wait for an address that cannot be added.
+        for entry in self.entries.iter_mut().filter(|it| it.is_wanted && it.held.is_none()) {
+            entry.is_lost |=
+                entry.refusal.is_some() || entry.place.is_err() || entry.error.is_some();
         }
     }
 
     /// When `advance` has something to do.
     pub(super) fn next_wake(&self, now: Moment, lifetime: Lifetime) -> Option<Moment> {
-        let times = self.entries.iter().flat_map(|entry| {
-            let held = entry.held.as_ref();
-            let expires = held.and_then(|held| held.expires);
-            let renewals =
-                [expires.map(|it| it.before(RENEW_LATE)), expires.and(lifetime.last_chance())];
-            let renewals = renewals.map(|at| at.filter(|at| !now.may_have_reached(*at)));
-            let retry = entry.error.as_ref().map(|it| it.1).filter(|at| !now.may_have_reached(*at));
-            renewals.into_iter().chain([held.and_then(|held| held.next_announcement), retry])
-        });
-        times
-            .chain([self.is_stale.then(|| now.after(RETRY_AFTER))])
-            .flatten()
+        let held = self.entries.iter().filter_map(|it| it.held.as_ref());
+        let routes = self.routes.iter().filter_map(|it| it.held.as_ref()?.expires);
+        let renewals = held.clone().filter_map(|it| it.expires).chain(routes);
+        let renewals =
+            renewals.flat_map(|it| [Some(it.before(RENEW_LATE)), lifetime.last_chance()]);
+        let errors = self.entries.iter().map(|it| &it.error);
+        let retries = errors.chain(self.routes.iter().map(|it| &it.error)).flatten().map(|it| it.1);
+        let ahead = renewals.flatten().chain(retries).filter(|at| !now.may_have_reached(*at));
+        ahead
+            .chain(held.filter_map(|it| it.next_announcement))
+            .chain(self.is_stale.then(|| now.after(RETRY_AFTER)))
             .reduce(Moment::earliest)
+    }
+
+    fn subscribe(&mut self) {
+        let has_routes = self.routes.iter().any(|it| it.is_wanted)
+            || self.saved_routes.values().any(|it| !it.is_empty());
+        let wanted =
+            if has_routes { Subscription::WithRoutes } else { Subscription::WithoutRoutes };
+        if let Err(error) = self.events.subscribe(wanted) {
+            repeated(Level::Error, format!("cannot watch the routes: {error}"));
+        }
     }
 
     fn of<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a Entry> {
@@ -383,6 +492,13 @@ impl Addresses {
                 (held.announcements, held.next_announcement) = (0, Some(clock::now()));
             }
         }
+        // The route to the network of a permanent address is not renewed, and goes with its link.
+        let held = self.entries.iter().filter_map(|it| it.held.as_ref());
+        let permanent = held.filter(|it| it.is_present && it.expires.is_none());
+        for address in permanent.map(|it| it.assigned).collect::<Vec<_>>() {
+            self.route_prefix(&address, None);
+        }
+        self.doubt_routes();
         self.place_all();
         self.yield_to_own_addresses();
     }
@@ -394,12 +510,17 @@ impl Addresses {
             let entry = &mut self.entries[index];
             (entry.refusal, entry.place) = (refusal, place);
         }
+        self.place_routes();
     }
 
     fn refusal(&self, entry: &Entry) -> Option<String> {
         let ip = entry.address.ip;
-        if let Some((_, owner)) = self.reserved.iter().find(|it| it.0 == ip) {
-            return Some(format!("{ip} is the address of {owner}: choose an unused address"));
+        if let Some((_, node)) = self.reserved.nodes.iter().find(|it| it.0 == ip) {
+            let why = format!("{ip} is the address of the node {node}: choose an unused address");
+            return Some(why);
+        }
+        if let Some(why) = self.gateway_refusal(entry) {
+            return Some(why);
         }
         let is_broadcast_of = |own: &AssignedAddress| {
             let hosts = |length| u32::MAX.checked_shr(u32::from(length)).unwrap_or(0);
@@ -414,7 +535,7 @@ impl Addresses {
         if !self.may_change {
             return Some(format!("cannot add {ip}: it takes root, or CAP_NET_ADMIN"));
         }
-        let mut same = self.entries.iter().filter(|it| it.address.ip == ip);
+        let mut same = self.entries.iter().filter(|it| it.address.is_same(&entry.address));
         let first = same.clone().find(|it| it.is_configured);
         if let Some(other) = first.filter(|it| it.service != entry.service) {
             return Some(format!(
@@ -426,9 +547,8 @@ impl Addresses {
             return None;
         }
         // Servers behind a balancer with direct routing have its address on `lo`.
-        let found = self.view.addresses.iter().filter(|it| it.ip == ip);
-        let interface = found
-            .filter_map(|it| self.view.numbered(it.index))
+        let interface = self
+            .interfaces_with(&entry.address)
             .find(|it| !it.is_loopback() || entry.address.interface.as_ref() == Some(&it.name))?;
         Some(format!(
             "{ip} is already on {}, and quorate did not add it: choose an unused address, or \
@@ -437,12 +557,28 @@ impl Addresses {
         ))
     }
 
+    /// The followers of a pair of routers may use the address of the master as their gateway.
+    fn gateway_refusal(&self, entry: &Entry) -> Option<String> {
+        let (ip, link) = (entry.address.ip, entry.address.link());
+        let is_meant = |it: &&Gateway| {
+            let interface = it.index.and_then(|index| self.view.numbered(index));
+            it.ip == ip && link.zip(interface).is_none_or(|(name, it)| it.name == name)
+        };
+        let mut gateways = self.reserved.gateways.iter().filter(is_meant);
+        gateways.any(|it| !self.bypasses(&entry.service, it)).then(|| {
+            format!(
+                "{ip} is the address of a gateway: choose an unused address. If the master is \
+                 that gateway, give its service a `route` in place of each route through {ip}"
+            )
+        })
+    }
+
     fn place(&self, entry: &Entry) -> Result<u32, String> {
         let ip = entry.address.ip;
         if let Some(name) = &entry.address.interface {
             return self.view.named(name).map(|it| it.index).ok_or_else(|| no_interface(name));
         }
-        let own = self.view.addresses.iter().filter(|it| !self.is_of_a_service(it.ip));
+        let own = self.own_addresses();
         let best = own.filter(|it| it.contains(ip)).max_by_key(|it| it.length).map(|it| it.index);
         // The machine's own address may be away for a moment, as during a DHCP renewal.
         let last = entry.held.as_ref().map(|held| held.assigned.index);
@@ -451,48 +587,13 @@ impl Addresses {
         })
     }
 
-    fn is_of_a_service(&self, ip: IpAddr) -> bool {
-        self.entries.iter().any(|it| it.address.ip == ip && it.held.is_some())
+    fn holds(&self, address: &AssignedAddress) -> bool {
+        self.entries.iter().filter_map(|it| it.held.as_ref()).any(|it| it.assigned.is_same(address))
     }
 
-    /// The oldest IPv4 address of a network is the source of outgoing connections, also of those to
-    /// other nodes. If that has become one of ours, it is added anew, behind the machine's own.
-    fn yield_to_own_addresses(&mut self) {
-        let all = &self.view.addresses;
-        let hides_own = |ours: &&AssignedAddress| {
-            let is_behind = |it: &AssignedAddress| {
-                (it.index, it.length) == (ours.index, ours.length)
-                    && it.is_secondary()
-                    && ours.contains(it.ip)
-            };
-            self.is_of_a_service(ours.ip)
-                && !ours.is_secondary()
-                && all.iter().any(|it| is_behind(it) && !self.is_of_a_service(it.ip))
-        };
-        for address in all.iter().filter(hides_own).copied().collect::<Vec<_>>() {
-            if self.keep_secondaries(&address)
-                && let Err(error) = self.interfaces.remove(&address)
-            {
-                repeated(
-                    Level::Warn,
-                    format!("{} stays the source of connections: {error}", address.ip),
-                );
-            }
-        }
-    }
-
-    /// Whether the other addresses of its network survive the removal of `address`.
-    fn keep_secondaries(&self, address: &AssignedAddress) -> bool {
-        let has_network = address.ip.is_ipv4() && address.length < 32;
-        let Some(Interface { name, .. }) =
-            self.view.numbered(address.index).filter(|_| has_network)
-        else {
-            return true;
-        };
-        let warn = |error: &io::Error| {
-            repeated(Level::Warn, format!("cannot set promote_secondaries for {name}: {error}"));
-        };
-        interfaces::keep_secondaries(name).inspect_err(warn).is_ok()
+    /// The addresses of the machine that this process has not added.
+    fn own_addresses(&self) -> impl Iterator<Item = &AssignedAddress> {
+        self.view.addresses.iter().filter(|it| !self.holds(it))
     }
 
     fn remove_unwanted(&mut self) {
@@ -503,17 +604,18 @@ impl Addresses {
         };
         let going: Vec<usize> =
             (0..self.entries.len()).filter(|it| must_go(&self.entries[*it])).collect();
-        let ips: Vec<IpAddr> = going.iter().map(|index| self.entries[*index].address.ip).collect();
-        reset_connections(&ips);
-        for (index, ip) in going.into_iter().zip(ips) {
-            let assigned = self.entries[index].held.as_ref().map(|held| held.assigned);
-            let outcome = assigned.map_or(Ok(()), |assigned| self.remove(&assigned));
-            let entry = &mut self.entries[index];
+        let assigned = |index: usize| Some(self.entries[index].held.as_ref()?.assigned);
+        let addresses: Vec<_> = going.iter().copied().filter_map(assigned).collect();
+        reset_connections(&addresses);
+        for (index, address) in going.into_iter().zip(addresses) {
+            let outcome = self.unassign(&address);
+            let (entry, ip) = (&mut self.entries[index], address.ip);
             match outcome {
                 Ok(()) => (entry.held, entry.error, entry.is_lost) = (None, None, true),
                 Err(error) => entry.fail(format!("cannot remove {ip}: {error}"), now),
             }
         }
+        self.restore_unused_interfaces();
         let before = self.entries.len();
         self.entries.retain(|entry| entry.is_configured || entry.held.is_some());
         let idle = self.entries.iter_mut().filter(|it| !it.is_wanted && it.held.is_none());
@@ -528,35 +630,31 @@ impl Addresses {
         let seconds = entry.has_lifetime.then(|| lifetime.seconds(now));
         let expires = seconds.map(|seconds| now.after(SECOND * seconds));
         let present = entry.held.as_ref().filter(|held| held.is_present);
-        let is_due = present.is_none_or(|held| match (held.expires, expires) {
-            (Some(old), Some(new)) => {
-                let is_last_chance =
-                    lifetime.last_chance().is_some_and(|at| now.may_have_reached(at));
-                (is_last_chance || now.may_have_reached(old.before(RENEW_EARLY)))
-                    && new.has_surely_reached(old.after(GAIN_MIN))
-            }
-            (old, new) => old.is_some() != new.is_some(),
-        });
+        let is_due = present.is_none_or(|held| lifetime.is_due(now, held.expires, expires));
         let is_paused = entry.error.as_ref().is_some_and(|error| !now.may_have_reached(error.1));
         let (Ok(interface), true) = (&entry.place, is_due && !is_paused && seconds != Some(0))
         else {
             return;
         };
-        let ServiceAddress { ip, length, label, .. } = &entry.address;
-        let assigned = AssignedAddress::new(*ip, *length, *interface);
-        let is_new = present.is_none();
-        if is_new {
-            // The kernel may be the one that removes it.
-            self.keep_secondaries(&assigned);
+        let ServiceAddress { ip, length, label, .. } = entry.address.clone();
+        let assigned = AssignedAddress::new(ip, length, *interface);
+        let (is_new, was_held) = (present.is_none(), entry.held.is_some());
+        // A renewal cannot give a lifetime to a route that has none.
+        let was_permanent = entry.held.as_ref().is_some_and(|held| held.expires.is_none());
+        let outdated = assigned.prefix_route().filter(|_| was_permanent && seconds.is_some());
+        let outcome = outdated.map_or(Ok(false), |route| self.tables.remove(&route));
+        let outcome = outcome.and_then(|_| self.assign(&assigned, label.as_deref(), seconds));
+        if is_new && was_held && outcome.is_ok() {
+            self.restore_routes(assigned.index);
+            self.displace_routes_from(ip);
         }
-        let outcome = self.interfaces.add(&assigned, label.as_deref(), seconds);
         let entry = &mut self.entries[index];
         if let Err(error) = outcome {
             return entry.fail(format!("cannot add {}: {error}", assigned.ip), now);
         }
         entry.error = None;
-        if std::mem::take(&mut entry.is_lost) || is_new && entry.held.is_some() {
-            log::warn!("service {}: {} had gone, and was added again", entry.service, assigned.ip);
+        if std::mem::take(&mut entry.is_lost) || is_new && was_held {
+            log::warn!("service {}: {ip} was missing, and has been added", entry.service);
             *self.losses.entry(entry.service.clone()).or_default() += 1;
         }
         match &mut entry.held {
@@ -604,10 +702,27 @@ impl Entry {
         self.is_wanted && self.is_configured && self.refusal.is_none()
     }
 
+    fn is_present(&self) -> bool {
+        self.held.as_ref().is_some_and(|held| held.is_present)
+    }
+
+    /// Whether the kernel would remove it if this process were killed.
+    fn expires(&self) -> bool {
+        self.has_lifetime && self.held.as_ref().is_none_or(|held| held.expires.is_some())
+    }
+
+    fn placed(&self) -> Option<AssignedAddress> {
+        Some(AssignedAddress::new(self.address.ip, self.address.length, *self.place.as_ref().ok()?))
+    }
+
     fn recorded(&self) -> RecordedAddress {
-        let is_permanent =
-            !self.has_lifetime || self.held.as_ref().is_some_and(|it| it.expires.is_none());
-        RecordedAddress { service: self.service.clone(), ip: self.address.ip, is_permanent }
+        RecordedAddress {
+            service: self.service.clone(),
+            ip: self.address.ip,
+            is_permanent: !self.expires(),
+            interface: self.address.link().map(str::to_owned),
+            route: None,
+        }
     }
 
     fn fail(&mut self, why: String, now: Moment) {
@@ -623,7 +738,7 @@ impl AsFd for Addresses {
 }
 
 /// Clients that still wait get a reset, which cannot be sent once the address is gone.
-pub(super) fn reset_connections(addresses: &[IpAddr]) {
+pub(super) fn reset_connections(addresses: &[AssignedAddress]) {
     if !addresses.is_empty()
         && let Err(error) = tcp_reset::reset_connections(addresses)
     {

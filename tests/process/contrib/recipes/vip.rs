@@ -10,6 +10,7 @@ use rustix::process::Signal;
 use super::{Bench, eventually, shipped};
 use crate::process::support::command::{Running, must};
 use crate::process::support::network::Network;
+use crate::process::support::own_network::{self, AWKWARD_ADDRESSES};
 
 const ADDRESSES: [&str; 2] = ["10.99.0.100", "fd00:99::100"];
 const WORDS: &str = "10.99.0.100 fd00:99::100 dev wire announce 2";
@@ -144,6 +145,39 @@ fn taking_an_address_away_leaves_the_others_of_its_network() {
     must(&scene.machine(0), "ip address add 10.98.0.1/24 dev wire");
     assert_eq!(scene.holders[0].run("vip", &format!("{words} backup")).code, 0);
     assert!(scene.has(0, "10.98.0.1") && !scene.has(0, "10.98.0.100"));
+}
+
+/// R157
+#[test]
+fn the_configuration_of_the_machine_stays_as_it_was_with_and_without_a_lease() {
+    let Some(scene) = AddressLab::new() else { return };
+    let (bench, machine) = (&scene.holders[0], scene.machine(0));
+    own_network::set_up(&machine);
+    let before = own_network::configuration(&machine);
+    // The shipped systemd unit makes /proc/sys read-only.
+    let sandboxed = "mount --bind -o ro /proc/sys /proc/sys && exec \"$@\"";
+    let sandbox = ["unshare", "--mount", "sh", "-c", sandboxed, "sh"];
+    for (lease, sandbox) in [("", &[][..]), ("4000", &[]), ("", &sandbox)] {
+        let tell = |event: &str| {
+            let words = format!("{} announce 1 {event}", AWKWARD_ADDRESSES.join(" "));
+            let mut line = bench.line(&shipped("vip"), &words, 7);
+            let socket = format!("QUORATE_SOCKET={}", bench.file("socket").display());
+            line.splice(2..2, [format!("QUORATE_LEASE_MS={lease}"), socket]);
+            line.splice(0..0, sandbox.iter().map(|word| (*word).to_owned()));
+            // The holder keeps the output open.
+            let log = File::create(bench.file("log")).unwrap();
+            let code = Running::start(&bench.prefix, line, log).wait();
+            assert_eq!(code, 0, "{}", fs::read_to_string(bench.file("log")).unwrap());
+        };
+        tell("master");
+        let held = std::panic::catch_unwind(|| own_network::assert_undisturbed(&machine, &before));
+        must(&machine, "ip address add 10.6.0.1/24 dev lan");
+        tell("backup");
+        assert!(held.is_ok());
+        // It was added behind the addresses of the hook, and is still there.
+        must(&machine, "ip address del 10.6.0.1/24 dev lan");
+        own_network::assert_same(&own_network::configuration(&machine), &before);
+    }
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 mod addresses;
 mod holders;
+mod routes;
 mod steps;
 mod cleanup;
 mod commands;

@@ -5,14 +5,16 @@
 use std::net::IpAddr;
 
 use super::syntax::Directive;
-use super::{duration, scripts};
+use super::{duration, routes, scripts};
 use crate::cli::commands::import::draft::EntryDraft;
+use crate::settings::route::ServiceRoute;
 use crate::settings::yaml_edit::YamlValue;
 
 /// The lists of a service file, in the order in which they are written.
 #[derive(Default)]
 pub(super) struct ServiceDraft {
     address: Vec<YamlValue>,
+    route: Vec<ServiceRoute>,
     interface: Vec<YamlValue>,
     run: Vec<YamlValue>,
     backup: Vec<YamlValue>,
@@ -30,6 +32,7 @@ impl ServiceDraft {
         let mut draft = Self::default();
         for block in blocks {
             draft.add_addresses(block)?;
+            draft.add_routes(block);
             draft.add_notify_scripts(block, file);
             let globals = file.all("global_defs");
             let global = globals.filter_map(|it| it.last("vrrp_garp_master_refresh")).last();
@@ -44,8 +47,10 @@ impl ServiceDraft {
     }
 
     pub(super) fn text(&self) -> String {
+        let routes: Vec<_> = self.route.iter().map(|it| YamlValue::Word(it.to_string())).collect();
         let lists = [
             ("address", &self.address),
+            ("route", &routes),
             ("interface", &self.interface),
             ("run", &self.run),
             ("backup", &self.backup),
@@ -103,6 +108,33 @@ impl ServiceDraft {
             add(&mut self.interface, YamlValue::Word(interface.to_owned()));
         }
         Ok(())
+    }
+
+    fn add_routes(&mut self, block: &Directive) {
+        for line in block.items("virtual_routes") {
+            let text = line.words.join(" ");
+            match routes::convert(&line.words) {
+                Ok((route, _)) if self.route.contains(&route) => {}
+                Ok((route, _)) if self.route.iter().any(|it| it.competes_with(&route)) => {
+                    let why = "an earlier route has that destination and metric";
+                    self.note(line, &format!("not converted: the route `{text}`: {why}"));
+                }
+                Ok((route, lost)) => {
+                    if !lost.is_empty() {
+                        let (lost, target) = (lost.join(" "), route.target());
+                        self.note(
+                            line,
+                            &format!("not converted: `{lost}` of the route to {target}"),
+                        );
+                    }
+                    self.route.push(route);
+                }
+                Err(why) => {
+                    let remedy = "add a step that runs `ip route replace` and `ip route flush`";
+                    self.note(line, &format!("not converted: the route `{text}`: {why}; {remedy}"));
+                }
+            }
+        }
     }
 
     fn add_notify_scripts(&mut self, block: &Directive, file: &Directive) {

@@ -4,6 +4,7 @@
 
 mod syntax;
 mod instance;
+mod routes;
 mod scripts;
 
 use std::collections::BTreeSet;
@@ -31,7 +32,10 @@ const REMEDIES: [(&[&str], &str); 7] = [
     (&["smtp_", "notification_email"], "add an email contact with `quorate contact add`"),
     (&["use_vmac", "vmac_"], "the address moves to the new master's own MAC address"),
     (&["garp_", "vrrp_garp_", "vrrp_gna_"], "addresses are announced at once, and repeatedly"),
-    (&["virtual_routes", "virtual_rules"], "add a step with `ip` as its `start` and `stop`"),
+    (
+        &["virtual_rules"],
+        "make the rule permanent, and put a `route` of the service into its table",
+    ),
     (&["track_file", "vrrp_track_file"], "use `quorate standby` to keep a node from leading"),
     (&["vrrp_script", "vrrp_track_process"], "no instance tracks it"),
 ];
@@ -87,7 +91,13 @@ pub(super) fn convert(
             )
         })?;
         let units = parsed.run.iter().filter_map(Step::unit).map(str::to_owned);
-        for word in parsed.addresses.iter().map(|it| it.ip.to_string()).chain(units) {
+        let addresses = parsed.addresses.iter().map(|it| {
+            it.link().map_or_else(|| it.ip.to_string(), |name| format!("{} dev {name}", it.ip))
+        });
+        let routes = parsed.routes.iter().map(|it| {
+            format!("a route to {} with metric {} in table {}", it.target(), it.metric, it.table)
+        });
+        for word in addresses.chain(routes).chain(units) {
             if !owned.insert(word.clone()) {
                 notes.push(format!(
                     "{}: an earlier service has {word} too, and only one may: remove it from \

@@ -1,0 +1,246 @@
+//! The routing tables, through rtnetlink(7). The numbers are those of linux/rtnetlink.h.
+//!
+//! The routes of quorate have a protocol number of their own. A removal names that number, so it
+//! never matches a route of the machine, and no request has `NLM_F_REPLACE`.
+
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+
+use netlink_packet_core::{NLM_F_APPEND, NLM_F_CREATE, NLM_F_EXCL, parse_ip};
+use rustix::io::Errno;
+use serde::{Deserialize, Serialize};
+
+use crate::system::interfaces::{family, is_in_network, octets};
+use crate::system::netlink::{Message, Netlink, attribute, message, number};
+
+const RTM_NEWROUTE: u16 = 24;
+const RTM_DELROUTE: u16 = 25;
+const RTM_GETROUTE: u16 = 26;
+/// The size of `rtmsg`, and the offsets of its protocol and its flags.
+const HEADER: usize = 12;
+const PROTOCOL_AT: usize = 5;
+const FLAGS_AT: usize = 8;
+
+const RTA_DST: u16 = 1;
+const RTA_OIF: u16 = 4;
+const RTA_GATEWAY: u16 = 5;
+const RTA_PRIORITY: u16 = 6;
+const RTA_PREFSRC: u16 = 7;
+const RTA_TABLE: u16 = 15;
+const RTA_EXPIRES: u16 = 23;
+
+const RTN_UNICAST: u8 = 1;
+const RTNH_F_ONLINK: u32 = 4;
+const RT_SCOPE_UNIVERSE: u8 = 0;
+const RT_SCOPE_LINK: u8 = 253;
+const RT_SCOPE_NOWHERE: u8 = 255;
+pub const RT_TABLE_MAIN: u32 = 254;
+const RTPROT_KERNEL: u8 = 2;
+/// Neither linux/rtnetlink.h nor rt_protos of iproute2 assigns this number.
+const PROTOCOL: u8 = 113;
+
+/// How many routes `of_machine` reads. A router with full tables has a million.
+const READ_MAX: usize = 10_000;
+/// How many routes a `Gateway` lists: one more than a service can have.
+const THROUGH_GATEWAY_MAX: usize = 65;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Route {
+    pub destination: IpAddr,
+    pub length: u8,
+    pub gateway: Option<IpAddr>,
+    /// The index of its interface.
+    pub index: Option<u32>,
+    pub source: Option<IpAddr>,
+    pub metric: u32,
+    pub table: u32,
+}
+
+impl Route {
+    /// Whether both lead to the same network, in the same table.
+    pub fn has_target_of(&self, other: &Self) -> bool {
+        (self.destination, self.length, self.table)
+            == (other.destination, other.length, other.table)
+    }
+
+    /// Whether only one of the two would be used.
+    pub fn competes_with(&self, other: &Self) -> bool {
+        self.has_target_of(other) && self.metric == other.metric
+    }
+
+    /// Whether it leads to `ip` without a gateway.
+    pub fn has_on_link(&self, ip: IpAddr) -> bool {
+        self.gateway.is_none() && is_in_network(ip, self.destination, self.length)
+    }
+
+    fn parse(payload: &[u8]) -> Option<Self> {
+        let value = |kind| attribute(payload, HEADER, kind);
+        let ip = |kind| parse_ip(value(kind)?).ok();
+        let whole = |kind| number(value(kind)?, 0);
+        let [kind, length, _, _, table] = *payload.first_chunk()?;
+        let everything: [IpAddr; 2] = [Ipv4Addr::UNSPECIFIED.into(), Ipv6Addr::UNSPECIFIED.into()];
+        let everything = everything.into_iter().find(|it| family(*it) == kind)?;
+        Some(Self {
+            destination: ip(RTA_DST).unwrap_or(everything),
+            length,
+            gateway: ip(RTA_GATEWAY),
+            index: whole(RTA_OIF),
+            source: ip(RTA_PREFSRC),
+            metric: whole(RTA_PRIORITY).unwrap_or(0),
+            table: whole(RTA_TABLE).unwrap_or(table.into()),
+        })
+    }
+
+    fn message(&self, kind: u16, scope: u8, lifetime_s: Option<u32>) -> Message {
+        let ips = [
+            (RTA_DST, Some(self.destination)),
+            (RTA_GATEWAY, self.gateway),
+            (RTA_PREFSRC, self.source),
+        ];
+        let numbers = [
+            (RTA_OIF, self.index),
+            (RTA_PRIORITY, Some(self.metric)),
+            (RTA_TABLE, Some(self.table)),
+            (RTA_EXPIRES, lifetime_s),
+        ];
+        let ips = ips.into_iter().filter_map(|(kind, ip)| Some((kind, octets(ip?))));
+        let numbers =
+            numbers.into_iter().filter_map(|(kind, it)| Some((kind, it?.to_ne_bytes().into())));
+        let header = [family(self.destination), self.length, 0, 0, 0, PROTOCOL, scope, RTN_UNICAST];
+        message(kind, &[&header[..], &[0; 4]].concat(), ips.chain(numbers).collect())
+    }
+
+    fn addition(&self, lifetime_s: Option<u32>) -> Message {
+        let scope = if self.gateway.is_some() { RT_SCOPE_UNIVERSE } else { RT_SCOPE_LINK };
+        self.message(RTM_NEWROUTE, scope, lifetime_s)
+    }
+}
+
+/// A route that quorate has not added, as the kernel has reported it, with all its attributes.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct MachineRoute(Vec<u8>);
+
+impl MachineRoute {
+    pub fn route(&self) -> Option<Route> {
+        Route::parse(&self.0)
+    }
+
+    /// Whether the kernel has derived it from an address.
+    pub fn is_automatic(&self) -> bool {
+        self.0.get(PROTOCOL_AT) == Some(&RTPROT_KERNEL)
+    }
+}
+
+/// A next hop of the machine's routes.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Gateway {
+    pub ip: IpAddr,
+    pub index: Option<u32>,
+    /// The first of the routes through it.
+    pub routes: Vec<Route>,
+}
+
+/// A notification about a route.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum RouteChange {
+    /// By another program.
+    Added(Route),
+    Removed(Route),
+}
+
+impl RouteChange {
+    pub(super) fn is_about_routes(message: &Message) -> bool {
+        [RTM_NEWROUTE, RTM_DELROUTE].contains(&message.message_type())
+    }
+
+    pub(super) fn of(message: &Message) -> Option<Self> {
+        let payload = message.payload();
+        match message.message_type() {
+            RTM_NEWROUTE if !is_ours(payload) => Route::parse(payload).map(Self::Added),
+            RTM_DELROUTE => Route::parse(payload).map(Self::Removed),
+            _ => None,
+        }
+    }
+}
+
+/// Changes the routes of this network namespace.
+#[derive(Debug)]
+pub struct RoutingTables(Netlink);
+
+impl RoutingTables {
+    pub fn open() -> io::Result<Self> {
+        Netlink::route(0).map(Self)
+    }
+
+    /// Adds `route`, in place of an earlier copy. Only an IPv6 route can have a lifetime.
+    ///
+    /// An IPv4 route goes in front of those with the same metric (`fib_table_insert` in
+    /// net/ipv4/fib_trie.c). An IPv6 route would share the traffic with those, or change their
+    /// lifetime (`fib6_add_rt2node` in net/ipv6/ip6_fib.c), so it fails with `AlreadyExists`.
+    pub fn add(&mut self, route: &Route, lifetime_s: Option<u32>) -> io::Result<()> {
+        self.remove(route)?;
+        let exclusive = if route.destination.is_ipv6() { NLM_F_EXCL } else { 0 };
+        self.0.change(route.addition(lifetime_s), NLM_F_CREATE | exclusive)
+    }
+
+    /// Adds `route` if it is missing, and renews its lifetime if it has one.
+    pub fn renew(&mut self, route: &Route, lifetime_s: Option<u32>) -> io::Result<()> {
+        allow_existing(self.0.change(route.addition(lifetime_s), NLM_F_CREATE))
+    }
+
+    /// Returns whether it was there.
+    pub fn remove(&mut self, route: &Route) -> io::Result<bool> {
+        let route = Route { source: None, ..*route };
+        match self.0.change(route.message(RTM_DELROUTE, RT_SCOPE_NOWHERE, None), 0) {
+            Err(error) if Errno::from_io_error(&error) == Some(Errno::SRCH) => Ok(false),
+            outcome => outcome.map(|()| true),
+        }
+    }
+
+    /// Adds an IPv4 route of the machine again, unless it is there.
+    pub fn restore(&mut self, route: &MachineRoute) -> io::Result<()> {
+        let mut payload = route.0.clone();
+        // The other flags describe its state, and the kernel rejects them in a request.
+        let flags = number(&payload, FLAGS_AT).ok_or(io::ErrorKind::InvalidData)? & RTNH_F_ONLINK;
+        payload[FLAGS_AT..HEADER].copy_from_slice(&flags.to_ne_bytes());
+        let request = Message::new(RTM_NEWROUTE, payload);
+        allow_existing(self.0.change(request, NLM_F_CREATE | NLM_F_APPEND))
+    }
+}
+
+/// The routes that quorate has not added. It fails rather than take long.
+pub fn of_machine() -> io::Result<Vec<MachineRoute>> {
+    let mut all = Vec::new();
+    Netlink::route(0)?.dump_at_most(READ_MAX, dump_request(), &mut |payload| {
+        all.extend((!is_ours(payload)).then(|| MachineRoute(payload.to_vec())));
+    })?;
+    Ok(all)
+}
+
+/// The next hops of all routes. On a router with full tables this takes a second.
+pub fn gateways() -> io::Result<Vec<Gateway>> {
+    let mut all: Vec<Gateway> = Vec::new();
+    Netlink::route(0)?.dump(dump_request(), &mut |payload| {
+        let Some(route @ Route { gateway: Some(ip), index, .. }) = Route::parse(payload) else {
+            return;
+        };
+        match all.iter_mut().find(|it| (it.ip, it.index) == (ip, index)) {
+            Some(known) if known.routes.len() < THROUGH_GATEWAY_MAX => known.routes.push(route),
+            Some(_) => {}
+            None => all.push(Gateway { ip, index, routes: vec![route] }),
+        }
+    })?;
+    Ok(all)
+}
+
+fn dump_request() -> Message {
+    message(RTM_GETROUTE, &[0; HEADER], Vec::new())
+}
+
+fn is_ours(payload: &[u8]) -> bool {
+    payload.get(PROTOCOL_AT) == Some(&PROTOCOL)
+}
+
+fn allow_existing(outcome: io::Result<()>) -> io::Result<()> {
+    outcome.or_else(|it| if it.kind() == io::ErrorKind::AlreadyExists { Ok(()) } else { Err(it) })
+}

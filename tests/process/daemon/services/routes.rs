@@ -1,0 +1,217 @@
+//! The routes of services, link-local addresses, and what an address leaves of the machine's own
+//! configuration. Each machine has the interfaces `lan` and `wan` beside that of the cluster.
+
+use std::fs;
+
+use quorate::wire::services::ServiceState;
+
+use super::{ServiceCluster, TIMING};
+use crate::process::support::cluster::Cluster;
+use crate::process::support::command::must;
+use crate::process::support::network::{Network, skip};
+use crate::process::support::own_network::{self, AWKWARD_ADDRESSES};
+use crate::process::support::polling::eventually;
+
+/// The first two routes end with the address, the third by its lifetime.
+const ROUTER: &str = "address: [203.0.113.2/29 dev wan, \"2001:db8:2::2/64 dev wan\"]\n\
+    route:\n  - default via 203.0.113.1\n  - 198.51.100.0/24 via 203.0.113.1 table 7 metric 5\n  \
+    - default via 2001:db8:2::1 src 2001:db8:2::2\n";
+
+struct Routers {
+    services: ServiceCluster,
+    network: Network,
+}
+
+impl Routers {
+    /// The daemons are not started yet.
+    fn new() -> Option<Self> {
+        let network = Network::of(3)?;
+        let machines = network.prefixes();
+        if must(&machines[0], "stat -c %u /") != "0\n" {
+            skip("a daemon in a user's namespace may not trust what belongs to root");
+            return None;
+        }
+        machines.iter().for_each(|machine| own_network::set_up(machine));
+        let cluster =
+            Cluster::founded_with(&network.addresses(), &machines, ("never", TIMING), |_| {});
+        Some(Self { services: ServiceCluster::of(cluster), network })
+    }
+
+    fn run(&self, index: usize, line: &str) -> String {
+        must(&self.network.prefixes()[index], line)
+    }
+
+    fn configuration(&self, index: usize) -> Vec<String> {
+        own_network::configuration(&self.network.prefixes()[index])
+    }
+
+    fn assert_configuration(&self, index: usize, expected: &[String]) {
+        own_network::assert_same(&self.configuration(index), expected);
+    }
+
+    /// Whether packets take each route of `ROUTER`.
+    fn uses_routes(&self, index: usize) -> [bool; 3] {
+        [
+            ("ip route get 192.0.2.77", "via 203.0.113.1"),
+            ("ip -4 route show table all", "198.51.100.0/24 via 203.0.113.1 dev wan table 7"),
+            ("ip route get 2001:db8:77::1", "dev wan proto 113 src 2001:db8:2::2"),
+        ]
+        .map(|(line, text)| self.run(index, line).contains(text))
+    }
+
+    fn await_routes(&self, index: usize, expected: [bool; 3]) {
+        eventually("the routes are as expected", || {
+            (self.uses_routes(index) == expected).then_some(())
+        });
+    }
+
+    fn move_on(&self, old: usize) -> usize {
+        let new = (old + 1) % 3;
+        self.services.cluster.hand_to(self.services.name(new));
+        self.services.await_running_on(new);
+        new
+    }
+
+    /// Starts a killed master again, as a follower.
+    fn restart(&mut self, index: usize) {
+        self.services.until((index + 1) % 3, "another node runs web", |it| {
+            let is_other = it.node.as_deref().is_some_and(|it| it != self.services.name(index));
+            is_other && it.state == ServiceState::Running
+        });
+        self.services.cluster.nodes[index].start();
+        self.services.await_ready();
+    }
+}
+
+/// R156
+#[test]
+fn routes_move_with_mastership_and_those_of_the_machine_apply_again() {
+    let Some(mut scene) = Routers::new() else { return };
+    let before = [0, 1, 2].map(|index| scene.configuration(index));
+    let step = "run: {start: [/bin/sh, -c, 'ip route get 192.0.2.77 | grep -q 203.0.113.1']}";
+    let old = scene.services.start(&format!("{ROUTER}{step}"));
+    assert_eq!(scene.uses_routes(old), [true; 3]);
+    let new = scene.move_on(old);
+    assert_eq!(scene.uses_routes(new), [true; 3]);
+    scene.assert_configuration(old, &before[old]);
+    scene.services.node(new).ask(&["service", "set", "web", "route=", "run="]).printed();
+    scene.await_routes(new, [false; 3]);
+}
+
+/// R155
+#[test]
+fn a_route_comes_back_however_it_was_lost() {
+    let Some(mut scene) = Routers::new() else { return };
+    let master = scene.services.start(ROUTER);
+    for loss in [
+        "ip route del default via 203.0.113.1",
+        "ip route prepend default via 10.1.0.253",
+        "ip -6 route del default via 2001:db8:2::1",
+        "ip address del 203.0.113.2/29 dev wan",
+        "ip address del 2001:db8:2::2/64 dev wan",
+    ] {
+        scene.run(master, loss);
+        scene.await_routes(master, [true; 3]);
+    }
+    scene.services.await_running_on(master);
+    for address in ["203.0.113.2", "2001:db8:2::2"] {
+        let line = format!("{address} was missing");
+        eventually(&line, || scene.services.node(master).log().contains(&line).then_some(()));
+    }
+}
+
+/// R156
+#[test]
+fn a_killed_master_loses_its_routes_or_removes_them_at_its_next_start() {
+    let Some(mut scene) = Routers::new() else { return };
+    let before = [0, 1, 2].map(|index| scene.configuration(index));
+    let old = scene.services.start(&format!("{ROUTER}  - 10.7.0.0/16 via 10.1.0.7\n"));
+    let shown = scene.services.node(old).ask(&["service", "test", "web"]).printed();
+    let warnings: Vec<_> = shown.lines().filter(|it| it.starts_with("warning")).collect();
+    assert!(matches!(warnings[..], [only] if only.contains("10.7.0.0/16")), "{shown}");
+    let record = scene.services.node(old).home.join("state/services/applied.json");
+    eventually("the routes of wan are recorded", || {
+        fs::read_to_string(&record).unwrap().contains("of-machine").then_some(())
+    });
+    scene.services.kill_everything(old);
+    scene.await_routes(old, [false; 3]);
+    assert_ne!(scene.run(old, "ip route show 10.7.0.0/16"), "");
+    scene.restart(old);
+    // The kernel ignores an expired route, and removes it at its next garbage collection.
+    scene.run(old, "sysctl -qw net.ipv6.route.flush=1");
+    scene.assert_configuration(old, &before[old]);
+}
+
+#[test]
+fn a_route_that_cannot_be_added_is_refused_or_makes_the_node_unfit() {
+    let Some(mut scene) = Routers::new() else { return };
+    let master = scene.services.start(ROUTER);
+    for route in [
+        "10.8.0.0/16 via 192.0.2.1",
+        "10.8.0.0/16 via 192.0.2.1 dev lan",
+        "10.8.0.0/16 dev nowhere",
+        "10.8.0.0/16 dev lan src 10.1.0.9",
+        "default via 10.1.0.9",
+        "default via 2001:db8:1::9 metric 1024",
+    ] {
+        let words = ["service", "add", "bad", &format!("route={route}")];
+        assert_eq!(scene.services.node(master).ask(&words).code, 107, "{route}");
+    }
+    scene.run(master, "ip -6 route replace default via 2001:db8:1::9 metric 1");
+    scene.services.until(master, "it has failed or moved", |it| {
+        it.state == ServiceState::Failed || it.node.as_deref() != Some(scene.services.name(master))
+    });
+    let shown = scene.run(master, "ip -6 route show default metric 1");
+    assert!(shown.contains("2001:db8:1::9") && !shown.contains("2001:db8:2::1"), "{shown}");
+}
+
+#[test]
+fn followers_may_use_the_address_as_their_gateway_if_the_master_has_another() {
+    let Some(mut scene) = Routers::new() else { return };
+    let old = scene.services.start(&ROUTER.replace("address: [", "address: [10.1.0.254, "));
+    assert_eq!(scene.uses_routes(old), [true; 3]);
+    scene.move_on(old);
+    assert!(scene.run(old, "ip route get 192.0.2.77").contains("via 10.1.0.254"));
+    assert_eq!(scene.services.node(old).ask(&["service", "set", "web", "route="]).code, 107);
+}
+
+#[test]
+fn one_link_local_address_can_be_on_several_interfaces() {
+    let Some(mut scene) = Routers::new() else { return };
+    for index in 0..3 {
+        scene.run(index, "ip link add own up type veth peer name own-peer");
+        scene.run(index, "ip link set own-peer up");
+        scene.run(index, "ip address add fe80::1/64 dev own");
+        scene.run(index, "ip route add 2001:db8:9::/48 via fe80::1 dev own-peer");
+        scene.services.define(index, "other", "address: fe80::1/64 dev wire\nlifetime: false\n");
+    }
+    let old = scene.services.start("address: [fe80::1/64 dev lan, fe80::1/64 dev wan]\n");
+    let count = |scene: &Routers| scene.run(old, "ip -o address show to fe80::1").lines().count();
+    eventually("all are there", || (count(&scene) == 4).then_some(()));
+    for interface in ["lan", "own"] {
+        let words = ["service", "add", "bad", &format!("address=fe80::1 dev {interface}")];
+        assert_eq!(scene.services.node(old).ask(&words).code, 107, "{interface}");
+    }
+    scene.services.kill_everything(old);
+    scene.restart(old);
+    assert!(scene.run(old, "ip -o address show to fe80::1").contains(" own "));
+    assert_eq!(count(&scene), 1);
+}
+
+/// R157
+#[test]
+fn addresses_leave_the_configuration_of_the_machine_as_it_was() {
+    let Some(mut scene) = Routers::new() else { return };
+    let before = [0, 1, 2].map(|index| scene.configuration(index));
+    let mut master = scene.services.start(&format!("address: {AWKWARD_ADDRESSES:?}\n"));
+    for lifetime in ["lifetime=true", "lifetime=false"] {
+        for index in 0..3 {
+            scene.services.node(index).ask(&["service", "set", "web", lifetime]).printed();
+        }
+        own_network::assert_undisturbed(&scene.network.prefixes()[master], &before[master]);
+        scene.services.await_ready();
+        let old = master;
+        master = scene.move_on(old);
+        scene.assert_configuration(old, &before[old]);
+    }
+}
