@@ -107,7 +107,7 @@ pub struct RoleHooks {
     is_locked_out: bool,
     /// Whether there was no objection yet, because the hooks were added by a reload.
     is_lenient: bool,
-    /// Open while a failed `master` waits for its next attempt.
+    /// Open from before the first run of `master`, so that no link comes up unseen.
     links: Option<InterfaceEvents>,
 }
 
@@ -167,28 +167,28 @@ impl RoleHooks {
     pub fn run(mut self) {
         loop {
             self.collect_changes();
+            self.follow_links();
             self.read_supervisor_events();
             self.beat();
             self.replace_lost_supervisor();
-            self.follow_links();
             let wake = self.run_due_actions();
             let is_starting =
                 matches!(self.supervisor, Guard::Here(_)) && !self.was_ready && !self.is_locked_out;
             self.hook_config.set_undoing(is_starting || self.scheduler.runs_backup());
             let wakes = wake.into_iter().chain(self.descendants.observe());
-            let retries = self.scheduler.retries_master().then(|| clock::now().after(LINKS_EVERY));
+            let retries = self.scheduler.pauses_master().then(|| clock::now().after(LINKS_EVERY));
             let wakes = wakes.chain(retries);
             self.wait(wakes.reduce(Moment::earliest));
         }
     }
 
-    /// Ends the pause of a failed `master` when a link comes up: it may have lacked the carrier.
+    /// Reports links that have come up. The scheduler has to learn of them before the end of a run.
     fn follow_links(&mut self) {
-        if !self.scheduler.retries_master() {
+        if !self.scheduler.needs_links() {
             self.links = None;
         } else if let Some(links) = &mut self.links {
             if links.has_carrier_event() {
-                self.scheduler.end_pause();
+                self.scheduler.on_input(clock::now(), SchedulerInput::LinkUp);
             }
         } else {
             let complain = |error: &std::io::Error| log::debug!("cannot watch the links: {error}");

@@ -26,6 +26,9 @@ pub const PAUSE_MIN: Duration = Duration::from_secs(1);
 pub const PAUSE_MAX: Duration = Duration::from_secs(60);
 /// The interval between runs of `check`.
 pub const CHECK_EVERY: Duration = Duration::from_secs(3);
+/// How many pauses in a row are skipped for links that came up during a run. The hook itself may
+/// bring them up.
+const SKIPPED_PAUSES_MAX: u32 = 3;
 
 /// A state that a hook sets up on this machine.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -121,6 +124,8 @@ pub enum SchedulerInput {
     Quorum(bool),
     /// An operator has confirmed that this machine holds nothing (R167).
     Confirmed,
+    /// An interface has a carrier, which a failed `master` or `check` may have lacked (R158).
+    LinkUp,
 }
 
 /// An action for the thread of the role hooks.
@@ -269,6 +274,9 @@ pub struct HookScheduler {
     /// Whether an operator has confirmed that nothing is left, and `master` has not run since.
     is_confirmed: bool,
     upkeep: Upkeep,
+    /// The last run during which a link came up.
+    overtaken_run: Option<u64>,
+    skipped_pauses: u32,
     has_quorum: bool,
     ids: u64,
     seq: u64,
@@ -292,6 +300,8 @@ impl HookScheduler {
             remains: Remains::Pending,
             is_confirmed: false,
             upkeep: Upkeep::default(),
+            overtaken_run: None,
+            skipped_pauses: 0,
             has_quorum: true,
             ids: 0,
             seq,
@@ -325,14 +335,14 @@ impl HookScheduler {
         }
     }
 
-    /// Whether `master` has failed, and runs again.
-    pub fn retries_master(&self) -> bool {
-        self.tries.is_some_and(|tries| tries.failed > 0 && matches!(tries.state, State::Master(_)))
+    /// Whether `master` may run, so that `LinkUp` matters.
+    pub fn needs_links(&self) -> bool {
+        self.policy.has_master && self.grant.is_some_and(|grant| !grant.is_over)
     }
 
-    /// Lets a failed hook run again at once.
-    pub fn end_pause(&mut self) {
-        self.tries.iter_mut().for_each(|tries| tries.next = None);
+    /// Whether `master` waits for its next attempt.
+    pub fn pauses_master(&self) -> bool {
+        self.tries.is_some_and(|it| it.next.is_some() && matches!(it.state, State::Master(_)))
     }
 
     /// Whether `backup` is running outside of a mastership.
@@ -391,6 +401,10 @@ impl HookScheduler {
             SchedulerInput::Ended { id, end } => self.ended(now, id, end),
             SchedulerInput::Gone => self.gone(now),
             SchedulerInput::Quorum(has_quorum) => self.has_quorum = has_quorum,
+            SchedulerInput::LinkUp if self.run.is_some() => {
+                self.overtaken_run = self.run.map(|run| run.id);
+            }
+            SchedulerInput::LinkUp => self.end_pause(),
             SchedulerInput::Confirmed => self.confirm(),
         }
     }
@@ -550,6 +564,7 @@ impl HookScheduler {
     fn apply(&mut self, state: State) {
         self.upkeep.restored();
         if state == State::Backup {
+            self.skipped_pauses = 0;
             self.remains = Remains::Nothing;
         }
         (self.applied, self.tries) = (Some(state), None);
@@ -576,6 +591,20 @@ impl HookScheduler {
             self.apply(run.state);
         } else if !is_cut_short {
             self.failed(now, run.state);
+        }
+        if self.pauses_master() {
+            let is_overtaken = self.overtaken_run == Some(id);
+            self.skipped_pauses =
+                if is_overtaken { self.skipped_pauses.saturating_add(1) } else { 0 };
+            if is_overtaken && self.skipped_pauses <= SKIPPED_PAUSES_MAX {
+                self.end_pause();
+            }
+        }
+    }
+
+    fn end_pause(&mut self) {
+        if self.pauses_master() {
+            self.tries.iter_mut().for_each(|tries| tries.next = None);
         }
     }
 

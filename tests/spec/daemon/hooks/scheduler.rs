@@ -377,6 +377,35 @@ fn keeper(on_fail: OnFail) -> (SchedulerHarness, Term) {
     (harness, term)
 }
 
+/// R158
+#[test]
+fn a_link_that_comes_up_during_a_failing_run_ends_the_pause_after_it() {
+    let mut harness = SchedulerHarness::ready(HookPolicy { on_fail: OnFail::Retry, ..ALL });
+    harness.is_granted();
+    for is_repeated in [true, true, true, false] {
+        harness.hear(SchedulerInput::LinkUp);
+        harness.ends(FAILED);
+        assert_eq!(harness.runs(), is_repeated);
+    }
+    harness.hear(SchedulerInput::LinkUp);
+    harness.ends(FAILED);
+    assert!(!harness.runs(), "a link that came up before the run explains nothing");
+}
+
+/// R158
+#[test]
+fn a_link_that_comes_up_ends_the_pause_after_a_failed_check() {
+    let (mut harness, _) = keeper(OnFail::Retry);
+    harness.passes(CHECK_EVERY);
+    [FAILED, OK, FAILED].into_iter().for_each(|end| harness.ends(end));
+    assert!(!harness.runs());
+    harness.hear(SchedulerInput::LinkUp);
+    harness.ends(OK);
+    harness.hear(SchedulerInput::LinkUp);
+    harness.ends(FAILED);
+    assert!(harness.runs());
+}
+
 #[test]
 fn what_master_set_up_is_looked_at_every_few_seconds_and_set_up_again_when_it_is_gone() {
     let (mut harness, term) = keeper(OnFail::StepDown);
