@@ -21,6 +21,7 @@
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
+use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
@@ -42,6 +43,9 @@ pub struct HolderRecord {
     pub holders: BTreeMap<NodeId, Term>,
     /// The same for nodes of which any may have been master without recording it.
     pub suspects: BTreeMap<NodeId, Term>,
+    /// Those of both that a master with a `fence` hook had left to fence, when one without the hook
+    /// took over.
+    pub fence_due: BTreeSet<NodeId>,
     /// The number of the last confirmation for each node (R167).
     pub confirmations: BTreeMap<NodeId, u64>,
 }
@@ -71,6 +75,9 @@ impl HolderRecord {
                     self.add(node, term);
                 }
             }
+        }
+        if self.has_fence && !status.has_fence {
+            self.fence_due = self.former().cloned().collect();
         }
         (self.term, self.has_fence) = (status.term, status.has_fence);
         self.clear_by_reports(reports);
@@ -102,13 +109,16 @@ impl HolderRecord {
         self.complete_until = self.term;
     }
 
-    /// Removes the nodes that have reported a successful stop. Without a `fence` hook, the removal
+    /// Removes the nodes that have reported a successful stop. Unless a fence is due, the removal
     /// of a member counts as a confirmation.
     pub fn clear_by_reports(&mut self, reports: &HolderReports<'_>) {
-        let has_fence = self.has_fence;
-        self.retain(|node, term| {
-            !reports.has_cleaned_up(node, term) && (has_fence || reports.is_member(node))
-        });
+        let is_cleared = |(node, term): &(&NodeId, &Term)| {
+            reports.has_cleaned_up(node, **term)
+                || !self.is_fence_due(node) && !reports.is_member(node)
+        };
+        let cleared: Vec<NodeId> =
+            self.entries().filter(is_cleared).map(|(node, _)| node.clone()).collect();
+        self.retain(|node, _| !cleared.contains(node));
     }
 
     /// Removes nodes for which the `fence` hook has succeeded.
@@ -146,6 +156,7 @@ impl HolderRecord {
     /// Names the master, which has taken the record over, as a holder in its term.
     pub fn enter(&mut self, master: &NodeId) {
         self.add(master.clone(), self.term);
+        self.fence_due.remove(master);
         self.complete_until = self.term;
     }
 
@@ -160,7 +171,7 @@ impl HolderRecord {
         let status = reports.status;
         self.clear_by_reports(reports);
         if status.undo == UndoState::Done {
-            self.holders.remove(&status.node);
+            self.retain(|node, _| *node != status.node);
             if self.complete_until >= inherited {
                 self.complete_until = status.term;
             }
@@ -191,16 +202,17 @@ impl HolderRecord {
         record.former().filter(is_left).cloned().collect()
     }
 
-    /// The nodes that the master has to fence.
+    /// The nodes that have to be fenced.
     pub fn unfenced(&self, reports: &HolderReports<'_>) -> BTreeSet<NodeId> {
-        if self.has_fence { self.left_behind(reports) } else { BTreeSet::new() }
+        self.left_behind(reports).into_iter().filter(|node| self.is_fence_due(node)).collect()
     }
 
     /// The nodes to warn of: those that no `fence` hook deals with, and all that report a failed
     /// stop.
     pub fn not_undone(&self, reports: &HolderReports<'_>) -> BTreeSet<NodeId> {
         let status = reports.status;
-        let mut nodes = if self.has_fence { BTreeSet::new() } else { self.left_behind(reports) };
+        let mut nodes = self.left_behind(reports);
+        nodes.retain(|node| !self.is_fence_due(node));
         let all = status.peers.iter().map(|peer| &peer.id).chain([&status.node]);
         let has_failed =
             |node: &&NodeId| reports.present_state(node).and_then(UndoState::failed_term).is_some();
@@ -226,6 +238,11 @@ impl HolderRecord {
         *known = term.max(*known);
     }
 
+    /// Whether `node`, if it is left behind, has to be fenced rather than warned of.
+    pub fn is_fence_due(&self, node: &NodeId) -> bool {
+        self.has_fence || self.fence_due.contains(node)
+    }
+
     fn entries(&self) -> impl Iterator<Item = (&NodeId, &Term)> {
         self.holders.iter().chain(&self.suspects)
     }
@@ -233,6 +250,7 @@ impl HolderRecord {
     fn retain(&mut self, may_hold: impl Fn(&NodeId, Term) -> bool) {
         self.holders.retain(|node, term| may_hold(node, *term));
         self.suspects.retain(|node, term| may_hold(node, *term));
+        self.fence_due.retain(|it| self.holders.contains_key(it) || self.suspects.contains_key(it));
     }
 }
 

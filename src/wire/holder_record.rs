@@ -81,7 +81,8 @@ impl OlderRecords {
         let mut not_undone =
             NotUndoneRecord { confirmed: confirmed.cloned().collect(), ..Default::default() };
         if !record.has_fence {
-            not_undone.nodes = record.former().cloned().collect();
+            not_undone.nodes =
+                record.former().filter(|it| !record.is_fence_due(it)).cloned().collect();
             not_undone.holders.clone_from(&record.holders);
         }
         Self { fence: FenceRecord { term, holder, lost, suspects }, not_undone }
@@ -96,6 +97,7 @@ impl OlderRecords {
         // These two sets have no terms, and are about the masters before the present one.
         let is_current = !not_undone.nodes.is_empty() || !not_undone.confirmed.is_empty();
         let taken_over = last.term.max(fence.term).max(hooks_acted);
+        let fence_due = &(&fence.lost | &fence.suspects) - &not_undone.nodes;
         let mut record = HolderRecord {
             term: if is_current { present } else { taken_over },
             has_fence: (last.has_fence || fence.term > last.complete_until)
@@ -103,6 +105,7 @@ impl OlderRecords {
             complete_until: fence.term,
             holders: BTreeMap::new(),
             suspects: fence.suspects.into_iter().map(|node| (node, before(fence.term))).collect(),
+            fence_due,
             confirmations: last.confirmations,
         };
         let lost = fence.lost.into_iter().map(|node| (node, before(fence.term)));

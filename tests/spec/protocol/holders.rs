@@ -124,6 +124,20 @@ fn a_winner_does_not_fence_itself_and_stays_in_the_record() {
     assert!(record.may_act(&name(A)) && is_former(&record, A));
 }
 
+/// R95
+#[test]
+fn a_fence_stays_due_under_a_master_without_the_hook() {
+    let mut stage = TestCluster::led_by_a(3);
+    let mut record = HolderRecord { has_fence: true, ..held_by(&stage, A) };
+    record.add(NodeId::new("removed").unwrap(), Term(0));
+    stage.crash(A);
+    stage.await_master(B);
+    on(&stage, B, |reports| record.take_over(reports));
+    let unfenced = on(&stage, B, |reports| record.unfenced(reports));
+    assert_eq!(unfenced, [NodeId::new("removed").unwrap()].into());
+    assert_eq!(not_undone(&stage, B, &record), [name(A)]);
+}
+
 /// R165, R166
 #[test]
 fn without_a_fence_every_node_warns_of_a_lost_holder_until_it_reports_from_a_later_term() {
