@@ -11,23 +11,12 @@
 //! master:              counts the voters that stay; stops, commits the record, releases
 //! ```
 
-use serde::{Deserialize, Serialize};
-
 use crate::protocol::activity::Activity;
 use crate::protocol::liveness::Peer;
 use crate::protocol::mutant::Rule;
 use crate::protocol::node_state::NodeState;
+use crate::protocol::outlook::ExitRule;
 use crate::protocol::types::{Moment, NodeId, Term};
-
-/// What a node, once it is master, asks of a voter that is about to exit.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum ExitRule {
-    /// Exit once this node has received the announcement.
-    Announce,
-    /// Stay until this node has released its term.
-    Wait,
-}
 
 /// What a node keeps for the orderly end of a majority.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]

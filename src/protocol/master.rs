@@ -19,7 +19,6 @@ use core::time::Duration;
 
 use crate::protocol::activity::Activity;
 use crate::protocol::deadline::NextDeadline;
-use crate::protocol::departure::ExitRule;
 use crate::protocol::durable::Document;
 use crate::protocol::edit::{EditOutcome, Rejection};
 use crate::protocol::edit_check::MasterContext;
@@ -31,6 +30,7 @@ use crate::protocol::membership::Membership;
 use crate::protocol::message::{AppendAck, HeartbeatAck, HeartbeatReply, VoteRefusal};
 use crate::protocol::mutant::Rule;
 use crate::protocol::node_state::NodeState;
+use crate::protocol::outlook::ExitRule;
 use crate::protocol::promise::DISRUPTION_INTERVAL;
 use crate::protocol::replication::Replication;
 use crate::protocol::transition::{ElectionWin, StandDelay, Transition};

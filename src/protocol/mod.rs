@@ -88,7 +88,7 @@ pub mod fitness;
 pub mod outlook;
 pub mod undo;
 pub mod holders;
-pub mod departure;
+mod departure;
 pub mod message;
 pub mod alarm;
 pub mod effects;

@@ -8,7 +8,6 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::departure::ExitRule;
 use crate::protocol::encoding;
 use crate::protocol::fitness::Unfitness;
 use crate::protocol::types::{Label, Moment, NodeId, Term};
@@ -50,6 +49,16 @@ pub struct Outlook {
     /// The services that failed when the sender last ran them (R177).
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub failed_runs: BTreeSet<Label>,
+}
+
+/// What a node, once it is master, asks of a voter that is about to exit.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ExitRule {
+    /// Exit once this node has received the announcement.
+    Announce,
+    /// Stay until this node has released its term.
+    Wait,
 }
 
 /// How the position that a node reports relates to the master's writes.

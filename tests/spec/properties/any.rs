@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use quorate::protocol::departure::ExitRule;
 use quorate::protocol::durable::{Byline, Document, Durable};
 use quorate::protocol::edit::{Edit, EditOutcome, EditReply, Rejection};
 use quorate::protocol::fitness::Unfitness;
@@ -13,7 +12,7 @@ use quorate::protocol::message::{
     VoteReply, VoteRequest,
 };
 use quorate::protocol::outlook::{
-    MasterPosition, MovedByHand, Outlook, PendingFailback, SampleReport, SampleState,
+    ExitRule, MasterPosition, MovedByHand, Outlook, PendingFailback, SampleReport, SampleState,
 };
 use quorate::protocol::types::{Hash, Moment, NodeId, Nonce, Position, Rng, StorageId, Term};
 use quorate::protocol::undo::{UndoReport, UndoState};

@@ -30,6 +30,7 @@ fn older(document: &Document, name: &str) -> Value {
     named(document, name).unwrap().unwrap()
 }
 
+/// R170
 #[test]
 fn an_older_master_reads_whom_to_fence_and_of_whom_to_warn() {
     for has_fence in [false, true] {
@@ -42,6 +43,7 @@ fn an_older_master_reads_whom_to_fence_and_of_whom_to_warn() {
     }
 }
 
+/// R170
 #[test]
 fn what_an_older_master_has_changed_counts_and_confirmations_survive_it() {
     let fence = json!({"term": 7, "holder": "c", "lost": ["b"], "suspects": ["d"]});
@@ -52,6 +54,7 @@ fn what_an_older_master_has_changed_counts_and_confirmations_survive_it() {
     assert_eq!(record.confirmation(&id("c")), 3);
 }
 
+/// R170
 #[test]
 fn the_warnings_and_holders_that_an_older_release_stored_migrate() {
     let old = json!({"nodes": ["a"], "confirmed": [], "holders": {"b": 3, "c": 6}});
