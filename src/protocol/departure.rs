@@ -12,6 +12,7 @@
 //! ```
 
 use crate::protocol::activity::Activity;
+use crate::protocol::fitness::Unfitness;
 use crate::protocol::liveness::Peer;
 use crate::protocol::mutant::Rule;
 use crate::protocol::node_state::NodeState;
@@ -69,9 +70,12 @@ impl NodeState {
     /// Whether the end of `term` has to be committed before the release, because there may be no
     /// successor that could do it.
     pub(crate) fn must_record_end(&self, term: Term, now: Moment) -> bool {
+        // An init that stops the service runner first stops the daemon right afterwards.
+        let is_shutting_down =
+            self.is_leaving || self.fitness.unfitness == Some(Unfitness::Leaving);
         self.departure.is_holder
             && self.departure.recorded_end != Some(term)
-            && (self.is_leaving || self.is_losing_majority(now))
+            && (is_shutting_down || self.is_losing_majority(now))
             && self.keeps(Rule::EndIsRecorded)
     }
 }

@@ -395,11 +395,16 @@ impl Master {
     pub(super) fn consider_fitness(&self, voter: &NodeState, now: Moment) -> Option<Plan> {
         let may_move = voter.moves_by_itself();
         let is_paused = !voter.backoff_left(now).is_zero();
+        // The pause after a call-off spares running services a useless stop. It saves nothing once
+        // they have stopped, or if their runner stops them anyway.
+        let may_be_called_off_again = EndKind::of_unfit(voter).is_optional()
+            && !voter.is_undone()
+            && !self.has_begun_to_leave;
         let reason = if voter.is_on_standby() && !is_paused {
             StopReason::Standby
         } else if !voter.is_storage_writable() && may_move {
             StopReason::StorageFailed
-        } else if !may_move || is_paused && EndKind::of_unfit(voter).is_optional() {
+        } else if !may_move || is_paused && may_be_called_off_again {
             return None;
         } else if *voter.fitness.unfitness.as_ref()? == Unfitness::Leaving {
             StopReason::RunnerLeaving
