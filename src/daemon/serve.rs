@@ -166,12 +166,13 @@ fn start(
     let durable = store.last().clone();
     let seed = u64::from_ne_bytes(identity::random()?);
     let node = Node::new(load_state::first_record(&durable, origin), clock::now(), seed);
-    let node = resume_hold_off(node, store.disk_metadata()).with_undo(first_report(settings));
+    let node = resume_hold_off(node, store.disk_metadata());
     let node = node.with_last_master(store.disk_metadata().marks().last_master);
     let node = if settings.position.is_some() { node.with_position_command() } else { node };
     let members = node.known_members();
     let (queue, records) = StateWriter::new();
-    let driver = Arc::new(Driver::new(node, queue).map_err(|error| {
+    let undo = (first_report(settings), Services::first_report(paths));
+    let driver = Arc::new(Driver::new(node, undo, queue).map_err(|error| {
         Failure::of_system(Exit::InputOutput, "cannot create the election timer", &error)
     })?);
     driver.keep_hold_offs(store.disk_metadata());

@@ -465,6 +465,11 @@ impl LeaseHolders {
         }
     }
 
+    /// Whether a planned end has begun, and everything but the jobs continues (R181).
+    pub fn awaits_jobs(&self) -> bool {
+        self.stopping.and_then(|stopping| stopping.drain).is_some_and(|drain| drain.awaits_jobs)
+    }
+
     /// What a planned end is waiting for, and for how long at most.
     pub fn waits_for(&self) -> Option<StopTime> {
         self.stopping?.drain?;

@@ -1,9 +1,12 @@
 //! What a daemon knows about the services of its node. It sees nothing of them itself, so whatever
 //! no runner has reported to this daemon is unknown (R134).
 
-use crate::protocol::types::Term;
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::protocol::fitness::{ServiceFitness, Unfitness};
+use crate::protocol::types::{Label, Term};
 use crate::protocol::undo::UndoState;
-use crate::runner::messages::RunnerUndo;
+use crate::runner::messages::{LocalService, RunnerPhase, RunnerReport, RunnerUndo};
 use crate::runner::mutant::{RunnerRule, keeps};
 
 /// What the services of a node that has had any count as until its runner has reported.
@@ -13,6 +16,40 @@ pub fn before_first_report() -> UndoState {
     } else {
         UndoState::Done
     }
+}
+
+/// What the state of the runner means for a node that has services (R175). `before` is the last
+/// result.
+pub fn runner_unfitness(
+    runner: Option<&RunnerReport>,
+    before: Option<Unfitness>,
+) -> Option<Unfitness> {
+    let Some(runner) = runner else {
+        // A runner that has exited as it was told to has not failed (R178).
+        return before.filter(|it| *it == Unfitness::Leaving).or(Some(Unfitness::Broken));
+    };
+    runner.obstacle.as_ref().map(|_| match runner.phase {
+        RunnerPhase::Leaving => Unfitness::Leaving,
+        RunnerPhase::Starting => Unfitness::Starting,
+        RunnerPhase::Ready => Unfitness::Broken,
+    })
+}
+
+/// The services that would not work on this node, if there are any.
+pub fn failing_services(runner: &RunnerReport) -> Option<Unfitness> {
+    let failing = runner.services.iter().filter(|(_, service)| service.obstacle.is_some());
+    let services: BTreeSet<_> = failing.map(|(name, _)| name.as_str().into()).collect();
+    (!services.is_empty()).then_some(Unfitness::Failing { services })
+}
+
+/// The services that this node would run as master.
+pub fn service_fitness(runner: &RunnerReport) -> BTreeMap<Label, ServiceFitness> {
+    let fitness = |service: &LocalService| ServiceFitness {
+        digest: service.digest.as_deref().map(Label::from),
+        has_failed_run: service.has_failed_run,
+    };
+    let counted = runner.services.iter().filter(|(_, service)| service.counts());
+    counted.map(|(name, service)| (name.as_str().into(), fitness(service))).collect()
 }
 
 impl From<RunnerUndo> for UndoState {

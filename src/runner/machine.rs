@@ -394,8 +394,11 @@ impl Machine {
 
     /// Until the service files are read, it is not known whether one of their units runs (R134).
     fn undo(&self, observed: &Observations) -> RunnerUndo {
-        let failed = self.services.values().flat_map(|it| it.cleanup.failed());
-        let failed = master_term(failed.map(|(step, _)| step));
+        let failed = || self.services.values().flat_map(|it| it.cleanup.failed()).map(|it| it.0);
+        // A step of `backup` belongs to no mastership, and does not hold a master back. On another
+        // node an operator has to be able to confirm it.
+        let of_backup = failed().next().filter(|_| self.lease.is_none()).map(|_| 0);
+        let failed = master_term(failed()).or(of_backup);
         let permanent =
             observed.has_permanent_addresses.then(|| self.lease.map_or(0, |it| it.term));
         let unknown = self.files.loaded.is_none().then_some(0);
@@ -411,8 +414,8 @@ impl Machine {
             (None, true) => RunnerPhase::Ready,
         };
         let store_failure = self.files.store_failure.as_ref().map(|it| it.0.as_str());
-        let is_cleaning_up =
-            self.lease.is_none() && !matches!(undo, RunnerUndo::Done | RunnerUndo::Pending(0));
+        let is_cleaning_up = self.lease.is_none()
+            && matches!(undo, RunnerUndo::Pending(1..) | RunnerUndo::Failed(1..));
         let obstacle = match phase {
             RunnerPhase::Leaving => Some("the service runner is stopping"),
             RunnerPhase::Starting => Some("the service runner is starting"),
@@ -423,7 +426,6 @@ impl Machine {
         };
         let mut definitions = self.services.values().filter_map(|it| it.definition.as_deref());
         let needs_cleanup = definitions.any(Definition::needs_cleanup);
-        let has_failed_stop = self.services.values().any(|it| it.cleanup.failed().next().is_some());
         let has_position = |it: &ServiceRun| it.definition.iter().any(|it| it.has_position);
         let position = self.services.iter().find(|(_, it)| has_position(it)).map(|it| it.0.clone());
         let services = self.services.iter_mut();
@@ -435,7 +437,6 @@ impl Machine {
             obstacle: obstacle.map(str::to_owned),
             undo,
             needs_cleanup,
-            has_failed_stop,
             position,
             reloads: self.files.loaded,
         }

@@ -81,8 +81,6 @@ pub struct RunnerReport {
     pub undo: RunnerUndo,
     /// Whether this node, as master, sets up something that the end of its lease does not remove.
     pub needs_cleanup: bool,
-    /// Whether a `stop` has failed, also one of `backup`, and is being repeated.
-    pub has_failed_stop: bool,
     /// The service that has a `position`.
     pub position: Option<String>,
     /// The last request to read the files that has had its effect.
@@ -109,6 +107,12 @@ pub struct LocalService {
     /// What is wrong with its file.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mistake: Option<String>,
+    /// Whether the obstacle is that it was started here and did not work (R177).
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_failed_run: bool,
+    /// Whether the obstacle is a `stop` that has failed.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_failed_stop: bool,
     /// Whether it has a step that only its own `stop` can undo.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_stop_step: bool,

@@ -35,6 +35,7 @@ pub enum RunnerRule {
 }
 
 #[cfg(test)]
+#[allow(dead_code, reason = "only tests/protocol uses it")]
 impl RunnerRule {
     pub const ALL: &[Self] = &[
         Self::RecordBeforeStart,

@@ -100,6 +100,10 @@ impl ServiceRun {
     pub(super) fn advance(&mut self, round: &mut Round<'_>) {
         let observed = round.observed.services.get(&self.name).cloned().unwrap_or_default();
         let has_lost_address = observed.address_losses > self.observed.address_losses;
+        if self.observed.network_fault.is_some() && observed.network_fault.is_none() {
+            // The failures so far may have been those of the network.
+            (self.of_master.in_a_row, self.of_master.restart_at) = (0, None);
+        }
         self.observed = observed;
         self.follow_duty(round);
         if let Some(sequence) = self.sequence.take() {
@@ -176,7 +180,9 @@ impl ServiceRun {
 
     fn fail(&mut self, role: Role, why: String, round: &mut Round<'_>) {
         let has_steps = self.definition.as_ref().is_some_and(|it| !it.steps(role).is_empty());
-        let moves = self.definition.as_ref().is_some_and(|it| it.moves_on_failure);
+        // A fault of the network makes the node ineligible by itself, and only while it lasts.
+        let moves = self.definition.as_ref().is_some_and(|it| it.moves_on_failure)
+            && self.observed.network_fault.is_none();
         let (now, failures) = (round.now, self.failures(role));
         let is_in_row =
             failures.last.replace(now).is_some_and(|last| now.waited_since(last) < ROW_WITHIN);
@@ -430,6 +436,8 @@ impl ServiceRun {
             state,
             since_ms: self.since_ms,
             failure,
+            has_failed_run: hindrance.is_none() && ineligible.is_some(),
+            has_failed_stop: self.cleanup.failed().next().is_some(),
             obstacle: hindrance.or(ineligible),
             mistake: self.mistake.clone(),
             has_stop_step: definition.is_some_and(|it| it.run.iter().any(has_stop_step)),

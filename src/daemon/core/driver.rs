@@ -66,6 +66,8 @@ pub struct Driver {
     state_writer: StateWriter,
     alarm: BootTimer,
     acting: ActingWindow,
+    /// Open while a planned end waits for jobs, and everything else continues (R181).
+    awaiting_jobs: ActingWindow,
     lease: ActingWindow,
     snapshot_cell: SnapshotCell,
     counters: Counters,
@@ -165,15 +167,26 @@ pub enum Notice<'a> {
     Holders,
 }
 
+/// The report of a node with these hooks and services.
+fn worse_of((hooks, services): (UndoReport, UndoState)) -> UndoReport {
+    UndoReport { state: hooks.state.and(services), ..hooks }
+}
+
 type Subscriber = Box<dyn Fn(Notice<'_>) + Send>;
 
 impl Driver {
-    /// Takes a node and the queue to the state file. Nothing happens before the first `deliver`.
-    pub fn new(node: Node, state_writer: StateWriter) -> io::Result<Self> {
+    /// Takes a node, what its hooks and its services count as until they report, and the queue to
+    /// the state file. Nothing happens before the first `deliver`.
+    pub fn new(
+        node: Node,
+        undo: (UndoReport, UndoState),
+        state_writer: StateWriter,
+    ) -> io::Result<Self> {
+        let node = node.with_undo(worse_of(undo));
         let name = node.durable().identity.node.clone();
         let snapshot_cell = SnapshotCell::new(Snapshot::of(&node, clock::now()));
         let core = Core {
-            undo: (node.undo(), UndoState::Done),
+            undo,
             name: node.durable().identity.node.clone(),
             connected_for: contents(&node),
             announced: node.committed().position,
@@ -200,6 +213,7 @@ impl Driver {
             state_writer,
             alarm: BootTimer::new()?,
             acting: ActingWindow::default(),
+            awaiting_jobs: ActingWindow::default(),
             lease: ActingWindow::default(),
             snapshot_cell,
             counters: Counters::default(),
@@ -369,6 +383,12 @@ impl Driver {
     pub fn locate(&self, peer: &NodeId, place: &str) -> Result<(), String> {
         let network = self.network.get().ok_or("this node is still starting")?;
         network.locate(peer, place)
+    }
+
+    /// The term in which clients should be sent to this node, and for how much longer. That includes
+    /// the time in which a planned end waits for jobs. Readable without the lock.
+    pub fn serving(&self, now: Moment) -> Option<(Term, Duration)> {
+        self.acting.left_at(now).or_else(|| self.awaiting_jobs.left_at(now))
     }
 
     /// Whether this node acts as master, readable without the lock.
@@ -638,9 +658,9 @@ impl Driver {
         let mut core = self.lock();
         let before = core.undo;
         change(&mut core.undo);
-        let (hooks, services) = core.undo;
         if core.undo != before {
-            self.take(core, Input::Undo(UndoReport { state: hooks.state.and(services), ..hooks }));
+            let input = Input::Undo(worse_of(core.undo));
+            self.take(core, input);
         }
     }
 
@@ -838,10 +858,13 @@ impl Driver {
                     stopped.extend(self.confirm(core));
                 }
                 ActivityOrder::Drain { term, kill, limit } => {
-                    self.acting.close();
                     let timing = core.node.committed().config.timing;
                     log.inspect(|log| log.extend(now, term, kill.before(timing.stop())));
                     core.holders.drain(term, (kill, limit), &timing, now);
+                    if core.holders.awaits_jobs() {
+                        self.awaiting_jobs.open(term, kill.before(timing.stop()));
+                    }
+                    self.acting.close();
                     stopped.extend(self.confirm(core));
                 }
             }
@@ -861,6 +884,9 @@ impl Driver {
     /// The input for the node once the last program that acted in a stopped term is gone (R34).
     fn confirm(&self, core: &mut Core) -> Option<Input> {
         let term = core.holders.confirm(clock::now());
+        if !core.holders.awaits_jobs() {
+            self.awaiting_jobs.close();
+        }
         core.send_updates();
         let term = term?;
         self.acting_log.get().inspect(|log| log.end(clock::now(), term));

@@ -67,7 +67,7 @@ impl ProbeSnapshot {
             core_age: driver.loop_progress().age(now.boot_ns),
             core_late: Duration::from_nanos(late_ns),
             // This comes last, and reads the clock last, so that earlier delays do no harm.
-            acting: driver.acting().left_at(clock::now()),
+            acting: driver.serving(clock::now()),
         }
     }
 

@@ -24,8 +24,8 @@ use crate::system::failure::Failure;
 pub const RECORD_FILE: &str = "applied.json";
 /// The room for the environment of a step, which is stored with each one.
 const CONTEXT_BYTES: usize = 1536;
-/// The room for the addresses of a service, beyond the spare file's own reserve.
-const SERVICE_BYTES: usize = 512;
+/// The room for a service, and for each of its addresses and routes.
+const ENTRY_BYTES: usize = 256;
 
 /// Entries are written before they are applied.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -69,7 +69,8 @@ impl Applied {
 pub(super) fn room_for<'a>(services: impl Iterator<Item = &'a Arc<Service>>) -> usize {
     let room = |service: &Arc<Service>| {
         let steps = service.run.iter().chain(&service.backup).filter(|it| it.has_stop());
-        SERVICE_BYTES + steps.map(|it| CONTEXT_BYTES + it.text_bytes()).sum::<usize>()
+        let entries = 1 + service.addresses.len() + service.routes.len();
+        entries * ENTRY_BYTES + steps.map(|it| CONTEXT_BYTES + it.text_bytes()).sum::<usize>()
     };
     services.map(room).sum()
 }

@@ -53,12 +53,12 @@ impl RunnerChild {
     }
 
     /// Called while no runner is connected. Returns when to call it again.
-    pub(super) fn keep_running(&mut self, has_files: bool) -> Option<Deadline> {
+    pub(super) fn keep_running(&mut self, is_needed: bool) -> Option<Deadline> {
         if self.process.take_if(|child| !matches!(child.try_wait(), Ok(None))).is_some() {
             self.has_record = self.directory.join(RECORD_FILE).exists();
         }
         if self.process.is_none() {
-            if self.is_left_to_init || !(has_files || self.has_record) {
+            if self.is_left_to_init || !(is_needed || self.has_record) {
                 return None;
             }
             if !self.next_start.has_passed() {

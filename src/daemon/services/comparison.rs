@@ -46,6 +46,7 @@ pub(super) fn run(services: &Services, mut child: RunnerChild) {
         let lack = (!lacking.is_empty())
             .then(|| format!("this node lacks {}", names::abridged(&lacking, lacking.len())));
         services.health.objections().set(ObjectionSource::MissingServices, lack);
+        services.apply_confirmation();
         services.object();
         let stopped = services.stopped(&committed);
         let is_wanted = |name: &String| !stopped.contains(name);
@@ -75,10 +76,10 @@ pub(super) fn run(services: &Services, mut child: RunnerChild) {
             due = Some(Deadline::after(pause));
         }
         let state = services.lock();
-        let (lenient, is_attached, has_files) =
-            (state.lenient_until, state.is_attached, !state.files.is_empty());
+        let (lenient, is_attached) = (state.lenient_until, state.is_attached);
+        let is_needed = !state.files.is_empty() || state.abandoned.is_some();
         drop(state);
-        let respawn = if is_attached { None } else { child.keep_running(has_files) };
+        let respawn = if is_attached { None } else { child.keep_running(is_needed) };
         let wake = [due, respawn, takeover, lenient.filter(|it| !it.has_passed())]
             .into_iter()
             .flatten()

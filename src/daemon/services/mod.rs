@@ -22,7 +22,8 @@ use crate::daemon::health::fitness::NodeHealth;
 use crate::daemon::monitor::Monitor;
 use crate::daemon::runner::files;
 use crate::protocol::durable::Document;
-use crate::protocol::types::Hash;
+use crate::protocol::types::{Hash, Term};
+use crate::protocol::undo::UndoState;
 use crate::runner::knowledge;
 use crate::settings::cluster::ClusterDocument;
 use crate::settings::node::NodeSettings;
@@ -74,9 +75,27 @@ struct State {
     /// Until then a runner that is starting is no objection: adding the first service must not move
     /// mastership.
     lenient_until: Option<Deadline>,
+    /// Set while the node has had steps with a `stop`, its service files are gone, and no runner has
+    /// reported since the start: the number of the last confirmation at that start.
+    abandoned: Option<u64>,
 }
 
 impl Services {
+    /// What the services count as until a runner reports (R134). The node has to know that before it
+    /// sends anything. Without service files no runner may ever start, so an operator can confirm.
+    pub(crate) fn first_report(paths: &Paths) -> UndoState {
+        let names = files::names(&service::directory(&paths.config.path));
+        if !names.is_ok_and(|it| it.is_empty()) {
+            knowledge::before_first_report()
+        } else if CleanupMarker::read(&paths.state_dir.path).is_set() {
+            UndoState::Failed(Term(0))
+        } else if RunnerChild::new(paths).has_record() {
+            knowledge::before_first_report()
+        } else {
+            UndoState::Done
+        }
+    }
+
     /// Objects to this node as master if it has services, until their runner has reported.
     pub(crate) fn start(
         driver: &Arc<Driver>,
@@ -116,10 +135,10 @@ impl Services {
         });
         services.list_files();
         let child = RunnerChild::new(paths);
-        let has_files = !services.lock().files.is_empty();
-        if has_files || child.has_record() || services.marker.is_set() {
-            driver.set_service_undo(knowledge::before_first_report());
-        }
+        let mut state = services.lock();
+        state.abandoned =
+            (services.marker.is_set() && state.files.is_empty()).then(|| driver.confirmation());
+        drop(state);
         services.object();
         let (answering, watching) = (Arc::clone(&services), Arc::clone(&services));
         monitor.set_service_handler(Box::new(move |peer, request| {
@@ -255,6 +274,15 @@ impl Services {
             (committed.body_hash(), document.map(|it| it.stopped_services).unwrap_or_default())
         };
         known.get_or_insert_with(read).1.clone()
+    }
+
+    /// Ends the wait for a runner that would have nothing to run, if an operator has confirmed.
+    fn apply_confirmation(&self) {
+        let confirmation = self.driver.confirmation();
+        if self.lock().abandoned.take_if(|before| confirmation > *before).is_some() {
+            self.marker.set(false);
+            self.driver.set_service_undo(UndoState::Done);
+        }
     }
 
     fn list_files(&self) {

@@ -45,10 +45,12 @@ struct RecordView<'a> {
 
 impl RecordView<'_> {
     fn service(&self, name: &str, stopped: &BTreeSet<String>) -> ServiceReport {
-        let master = self.status.master.as_ref();
-        let on_master = master.and_then(|master| self.on(master.id.as_str(), name));
+        // The services of a master that hands over run until its jobs have ended (R181).
+        let acting = self.status.master.as_ref();
+        let master = acting.map(|it| &it.id).or(self.status.stopping_master.as_ref());
+        let on_master = master.and_then(|master| self.on(master.as_str(), name));
         let is_current =
-            master.zip(on_master).is_some_and(|(master, (node, _))| node.term == master.term.0);
+            on_master.is_some_and(|(node, _)| acting.is_none_or(|it| node.term == it.term.0));
         let service = on_master.map(|(_, service)| service);
         let is_over = |it: &LocalService| it.state == ServiceState::Stopped || it.digest.is_none();
         let (state, reason) = match (master, service) {
@@ -57,12 +59,14 @@ impl RecordView<'_> {
             }
             _ if stopped.contains(name) => (ServiceState::Stopped, None),
             (None, _) => (ServiceState::Idle, Some("there is no master".to_owned())),
-            (Some(master), None) if self.older.contains(&master.id) => (
-                ServiceState::Idle,
-                Some(format!("the master is {}, and {OLDER_RELEASE}", master.id)),
-            ),
+            (Some(master), None) if self.older.contains(master) => {
+                (ServiceState::Idle, Some(format!("the master is {master}, and {OLDER_RELEASE}")))
+            }
             (Some(master), None) => {
-                (ServiceState::Idle, Some(format!("the master, {}, lacks it", master.id)))
+                (ServiceState::Idle, Some(format!("the master, {master}, lacks it")))
+            }
+            (Some(_), Some(it)) if acting.is_none() && it.state != ServiceState::Running => {
+                (ServiceState::Stopping, None)
             }
             (Some(_), Some(it)) if !is_current || it.state == ServiceState::Stopped => {
                 (ServiceState::Starting, None)
@@ -88,7 +92,7 @@ impl RecordView<'_> {
         ServiceReport {
             name: name.to_owned(),
             state,
-            node: master.filter(|_| service.is_some()).map(|master| master.id.to_string()),
+            node: master.filter(|_| service.is_some()).map(NodeId::to_string),
             since: since.map(|it| clock::wall_text_of(it.since_ms.saturating_mul(1_000_000))),
             addresses: shown.map(|it| it.addresses.clone()).unwrap_or_default(),
             reason,
@@ -122,6 +126,12 @@ impl RecordView<'_> {
             _ if is_down => Some("it is not reachable".to_owned()),
             None if self.older.contains(&member.id) => Some(OLDER_RELEASE.to_owned()),
             None => Some(format!("it lacks services/{name}.yaml")),
+            Some(service) if service.has_failed_stop => obstacle_of(service).map(|why| {
+                format!(
+                    "{why}; correct its `stop`, or clean up by hand and run quorate fence-confirm {}",
+                    member.id
+                )
+            }),
             Some(service) if member.role == MemberRole::Voter => obstacle_of(service),
             Some(service) => obstacle_of(service).or(Some(NEVER_LEADS.to_owned())),
         };

@@ -14,7 +14,9 @@ use crate::daemon::input_sink::InputSink;
 use crate::daemon::workload::backup_session::followed;
 use crate::daemon::workload::connection::{Limited, send};
 use crate::protocol::effects::Input;
+use crate::protocol::status::Status;
 use crate::protocol::timing::Timing;
+use crate::protocol::types::Term;
 use crate::runner::messages::MaintenanceKind;
 use crate::system::peer_credentials::Credentials;
 use crate::system::poll::{Interest, wait_with_waker};
@@ -36,6 +38,13 @@ const LIFETIME_ROOM: Duration = Duration::from_millis(2200);
 pub(super) fn lease_tail(timing: &Timing) -> Option<Duration> {
     let lease = timing.lease_length(timing.shortest_promise());
     (lease >= LIFETIME_ROOM + timing.heartbeat() * 2).then(|| timing.kill() + timing.margin())
+}
+
+/// The master that is handing over, with its term. Its services may run for a long time yet, while a
+/// job finishes or they stop, and may need the steps of `backup` on the other nodes (R181).
+fn stopping_master(status: &Status) -> Option<(Term, String)> {
+    let master = status.stopping_master.as_ref().filter(|master| **master != status.node)?;
+    (status.quorum_have >= status.quorum_need).then(|| (status.term, master.to_string()))
 }
 
 impl Services {
@@ -101,8 +110,7 @@ impl Services {
         let members =
             committed.config.members.all().map(|it| (it.id.to_string(), it.address.to_string()));
         let stopped = self.stopped(&committed);
-        // The term is read first: a record of a later one does not make this one count.
-        let recorded_term = if self.driver.is_recorded_holder() { status.term.0 } else { 0 };
+        let recorded_term = self.driver.recorded_term().map_or(0, |term| term.0);
         let confirmation = self.driver.confirmation();
         let job_wait_ms = self.driver.job_wait().map(milliseconds);
         let maintenance =
@@ -115,7 +123,9 @@ impl Services {
             cluster: status.cluster_name.to_string(),
             cluster_id: status.cluster.to_string(),
             members: members.collect_tree(),
-            follows: followed(&status).map(|(term, master)| (term.0, master)),
+            follows: followed(&status)
+                .or_else(|| stopping_master(&status))
+                .map(|(term, master)| (term.0, master)),
             stopped,
             lease_tail_ms: lease_tail(&committed.config.timing).map(milliseconds),
             reloads: state.reloads,
@@ -129,9 +139,12 @@ impl Services {
     }
 
     fn take_report(&self, report: &RunnerReport) {
+        self.lock().abandoned = None;
         self.driver.set_service_undo(report.undo.into());
         if report.reloads.is_some() {
-            self.driver.set_services_need_cleanup(report.needs_cleanup);
+            // A runner of 0.9 reports only what it has begun to set up.
+            let is_holding = matches!(report.undo, RunnerUndo::Pending(1..));
+            self.driver.set_services_need_cleanup(report.needs_cleanup || is_holding);
             self.marker.set(report.needs_cleanup || report.undo != RunnerUndo::Done);
         }
         let old = self.lock().runner.replace(report.clone()).unwrap_or_default();

@@ -86,14 +86,8 @@ impl Driver {
         }
     }
 
-    /// Whether this master may set up something that outlives its lease: the record names it for
-    /// its term, in memory if it cannot be committed. [`Notice::Holders`] announces that this has
-    /// become true.
-    pub fn is_recorded_holder(&self) -> bool {
-        self.recorded_term().is_some()
-    }
-
-    /// The term for which that is so.
+    /// The term in which this master may set up something that outlives its lease, because the
+    /// record names it, in memory if it cannot be committed. [`Notice::Holders`] announces a change.
     pub fn recorded_term(&self) -> Option<Term> {
         let mut core = self.lock();
         let term = core.holder_record().holders.get(&self.name).copied();

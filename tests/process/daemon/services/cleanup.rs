@@ -138,3 +138,19 @@ fn maintenance_leaves_a_service_alone_that_has_gone_down() {
     scene.node(master).ask(&["maintenance", "off"]).printed();
     assert_eq!(scene.take_steps(master, 2)[..2], ["A a stop planned", "A a start"]);
 }
+
+/// R134
+#[test]
+fn a_new_daemon_reports_its_node_as_not_cleaned_up_while_the_stop_goes_on_failing() {
+    let mut scene = ServiceCluster::new();
+    let old = scene.start(ONE);
+    let other = (old + 1) % 3;
+    scene.order(&format!("fail-{}-a-stop", scene.name(old)));
+    scene.kill_everything(old);
+    scene.await_not_undone(other, &[old]);
+    fs::remove_file(scene.node(old).home.join("services/web.yaml")).unwrap();
+    scene.cluster.nodes[old].start();
+    let is_failing = |why: &String| why.contains("exited with code 3");
+    scene.until(other, "its runner reports", |it| it.problems().iter().any(is_failing));
+    assert_eq!(scene.status(other).unwrap().not_undone, [scene.name(old)]);
+}

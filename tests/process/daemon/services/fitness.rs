@@ -1,6 +1,8 @@
 //! Where mastership goes when services fail or their runner exits, and how the services stop.
 
 use std::fs::{self, File};
+use std::io::{self, Write};
+use std::net::TcpStream;
 
 use quorate::wire::services::{ServiceReport, ServiceState};
 use rustix::process::{Signal, kill_process};
@@ -83,11 +85,11 @@ fn a_node_on_which_a_service_has_crashed_gets_no_second_attempt_while_it_crashes
 #[test]
 fn a_transfer_stops_the_services_only_when_a_job_has_finished() {
     let mut scene = ServiceCluster::new();
-    let old = scene.start(WEB);
+    let old = scene.start(&format!("{WEB}backup: {{start: [STEP, b], stop: [STEP, b]}}\n"));
     let script = r#"note() { echo "$QUORATE_NODE job $1" >>"$0/steps"; }
         note begins; until [ -e "$0/finish" ]; do sleep 0.05; done; note ends"#;
     let place = scene.cluster.place().to_str().unwrap();
-    assert_eq!(scene.take_steps(old, 1), ["A a start"]);
+    scene.take_steps(old, 3);
     let (node, log) = (scene.node(old), || File::create(scene.file("clients.log")).unwrap());
     let mut line = node.line(&["run", "--once", "backup"]);
     line.extend(["--", "sh", "-c", script, place].map(Into::into));
@@ -97,7 +99,18 @@ fn a_transfer_stops_the_services_only_when_a_job_has_finished() {
     let stopping = || scene.status(old).filter(|it| it.role == "stopping").map(|it| it.uptime_ms);
     let began = eventually("the transfer has begun", stopping);
     eventually("the stop time has passed", || stopping().filter(|now| *now > began + 2_500));
+    let answer = reply_to(&node.http, "/master");
+    assert!(answer.starts_with("HTTP/1.1 200"), "load balancers still send clients: {answer}");
+    let seen = scene.status((old + 1) % 3).unwrap().services.remove(0);
+    assert_eq!((seen.state, seen.node.as_deref()), (ServiceState::Running, Some(scene.name(old))));
     scene.order("finish");
     assert_eq!((job.wait(), transfer.wait()), (0, 0));
-    assert_eq!(scene.take_steps(old, 3), ["A job ends", "A a stop planned", "B a start"]);
+    let steps = scene.take_steps(old, 3);
+    assert_eq!(steps[..3], ["A job ends", "A a stop planned", "B b stop planned"]);
+}
+
+fn reply_to(address: &str, path: &str) -> String {
+    let mut stream = TcpStream::connect(address).unwrap();
+    write!(stream, "GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n").unwrap();
+    io::read_to_string(stream).unwrap()
 }

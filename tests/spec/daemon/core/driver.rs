@@ -28,7 +28,7 @@ pub(crate) fn running_with(test_dir: &TestDir, prepare: impl FnOnce(&Driver)) ->
     let store = test_dir.store(alone());
     let node = Node::new(store.last().clone(), clock::now(), 1);
     let (queue, records) = StateWriter::new();
-    let driver = Arc::new(Driver::new(node, queue).unwrap());
+    let driver = Arc::new(Driver::new(node, Default::default(), queue).unwrap());
     prepare(&driver);
     let [disk, alarm] = [Arc::clone(&driver), Arc::clone(&driver)];
     let builder = |name: &str| std::thread::Builder::new().name(name.to_owned());
@@ -65,7 +65,7 @@ fn nobody_acts_before_the_vote_is_on_disk() {
     let store = test_dir.store(alone());
     let node = Node::new(store.last().clone(), clock::now(), 1);
     let (queue, records) = StateWriter::new();
-    let driver = Driver::new(node, queue).unwrap();
+    let driver = Driver::new(node, Default::default(), queue).unwrap();
     let record = std::iter::repeat_with(|| {
         driver.deliver(Input::Tick);
         records.recv_timeout(Duration::from_millis(1)).ok()
