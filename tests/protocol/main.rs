@@ -14,6 +14,11 @@ mod protocol;
 #[allow(dead_code, unreachable_pub, reason = "the library uses all of it; the tests use a part")]
 mod monitor;
 
+/// And for the decisions of the service runner.
+#[path = "../../src/runner/mod.rs"]
+#[allow(dead_code, unreachable_pub, reason = "the library uses all of it; the tests use a part")]
+mod runner;
+
 #[path = "../../src/compact/mod.rs"]
 #[allow(dead_code, unreachable_pub, reason = "the library uses all of it; the tests use a part")]
 mod compact;

@@ -55,6 +55,7 @@ mod replay;
 mod run;
 mod script;
 mod scripts;
+mod services;
 mod small_world;
 mod sweep;
 mod topics;

@@ -1,0 +1,577 @@
+//! The daemon around the real node: it connects the election, the lease holders and the record of
+//! holders as the driver does, serves the runner, and runs a job and the `fence` hook.
+
+use core::time::Duration;
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use super::scenario::Plan;
+use super::world::{Bus, Channel, Event, NODES, millis, seconds, time_of};
+use crate::protocol::effects::{
+    ActivityOrder, ClientRequest, Event as NodeEvent, Input, StopReason,
+};
+use crate::protocol::fitness::{Fitness, Unfitness};
+use crate::protocol::holders::{HolderRecord, HolderReports, Target};
+use crate::protocol::lease_holders::{
+    ActivationGate, HolderId, LeaseHolders, LeaseSpan, LeaseUpdate, StopTime,
+};
+use crate::protocol::membership::Override;
+use crate::protocol::node::Node;
+use crate::protocol::status::{CurrentRole, Status};
+use crate::protocol::types::{NodeId, Position, RequestId, Term};
+use crate::protocol::undo::{UndoReport, UndoState};
+use crate::runner::effects::{DaemonOrder, Input as RunnerInput};
+use crate::runner::knowledge;
+use crate::runner::lease::Limits;
+use crate::runner::messages::{MaintenanceKind, RunnerReport, Situation};
+use crate::sim::clock::TrueTime;
+use crate::sim::configs;
+use crate::sim::disk::{Disk, Ending};
+
+/// The `--grace` of every job.
+const JOB_GRACE: Duration = seconds(10);
+/// How long the `fence` hook runs, and the pause after it has failed.
+const FENCE_TAKES: Duration = seconds(1);
+/// How long a winner waits for a former master that reports a stop in progress.
+const STOP_AWAITED: Duration = seconds(40);
+
+/// What outlives the daemon.
+pub(super) struct DaemonFiles {
+    pub(super) disk: Disk,
+    pub(super) does_fence_fail: bool,
+    has_fence: bool,
+    has_cleanup_marker: bool,
+}
+
+impl DaemonFiles {
+    pub(super) fn new(index: usize, plan: &Plan) -> Self {
+        let founding = configs::founding(index, &configs::document(NODES, plan.settings, 0));
+        let disk = Disk::new(founding, (millis(1), millis(20)));
+        Self { disk, does_fence_fail: false, has_fence: plan.has_fence, has_cleanup_marker: false }
+    }
+}
+
+/// The connection of a runner.
+struct Session {
+    life: u64,
+    holder: Option<HolderId>,
+    /// The last term whose end it was told.
+    stopping: Option<u64>,
+    report: Option<RunnerReport>,
+    sent: Option<Situation>,
+}
+
+struct Job {
+    holder: HolderId,
+    term: Term,
+    end: TrueTime,
+    kill: Option<TrueTime>,
+}
+
+/// The term that this node has won last.
+#[derive(Clone)]
+struct Won {
+    inherited: Term,
+    at: TrueTime,
+    /// When the present run of the `fence` hook ends.
+    fence_end: Option<TrueTime>,
+    fenced: Vec<NodeId>,
+}
+
+pub(super) struct Daemon {
+    pub(super) life: u64,
+    pub(super) started: TrueTime,
+    pub(super) has_left: bool,
+    /// Set when a job is killed, until an oracle has seen that.
+    pub(super) has_killed_job: bool,
+    index: usize,
+    node: Node,
+    holders: LeaseHolders,
+    session: Option<Session>,
+    /// The place of a runner that is gone, while its supervisors are alive.
+    watched: Option<HolderId>,
+    runner_unfitness: Option<Unfitness>,
+    needs_cleanup: bool,
+    job: Option<Job>,
+    won: Option<Won>,
+    record: (Position, HolderRecord),
+    /// The last values that the node was told: whether it is a holder, and awaits `fence`.
+    told: (bool, bool),
+    tick: Option<TrueTime>,
+    /// When the record and the situation are looked at again.
+    upkeep: Option<TrueTime>,
+}
+
+impl Daemon {
+    pub(super) fn start(index: usize, files: &mut DaemonFiles, bus: &mut Bus) -> Self {
+        let undo =
+            UndoReport { state: knowledge::before_first_report(), has_fence: files.has_fence };
+        let node = Node::new(files.disk.record().clone(), bus.moment(), bus.draw.bits());
+        let mut holders = LeaseHolders::default();
+        if files.has_fence {
+            holders.hold_back(ActivationGate::Fence);
+        }
+        let mut daemon = Self {
+            life: bus.new_life(),
+            started: bus.now,
+            has_left: false,
+            has_killed_job: false,
+            index,
+            record: (node.committed().position, decode(&node)),
+            node: node.with_undo(undo),
+            holders,
+            session: None,
+            watched: None,
+            runner_unfitness: None,
+            needs_cleanup: false,
+            job: None,
+            won: None,
+            told: (false, false),
+            tick: None,
+            upkeep: Some(bus.now),
+        };
+        daemon.report_fitness(files, bus);
+        for peer in (0..NODES).filter(|peer| *peer != index) {
+            for (from, to) in [(peer, index), (index, peer)] {
+                let input = Box::new(Input::Connected { to: configs::name(from) });
+                bus.send(to, Channel::Peer(from), Event::FromPeer { from, input });
+            }
+        }
+        daemon
+    }
+
+    // ---- what operators and oracles see, and do ---------------------------------------------
+
+    pub(super) fn status(&self, bus: &Bus) -> Status {
+        self.node.status(bus.moment())
+    }
+
+    pub(super) fn record(&self) -> &HolderRecord {
+        &self.record.1
+    }
+
+    pub(super) fn report(&self) -> Option<&RunnerReport> {
+        self.session.as_ref()?.report.as_ref()
+    }
+
+    /// The term in which its programs may act.
+    pub(super) fn acting_term(&self) -> Option<Term> {
+        let (term, _) = self.node.held_lease()?;
+        (self.holders.may_go_on(term) && !self.holders.is_held()).then_some(term)
+    }
+
+    pub(super) fn has_lease(&self) -> bool {
+        self.node.held_lease().is_some()
+    }
+
+    pub(super) fn has_job(&self) -> bool {
+        self.job.is_some()
+    }
+
+    pub(super) fn is_in_maintenance(&self) -> bool {
+        self.node.committed().config.maintenance.is_some()
+    }
+
+    pub(super) fn ask(
+        &mut self,
+        client_request: ClientRequest,
+        files: &mut DaemonFiles,
+        bus: &mut Bus,
+    ) {
+        let request = RequestId(bus.new_life());
+        self.deliver(Input::Asked { request, client_request }, files, bus);
+    }
+
+    /// `quorate maintenance on`, or `off`.
+    pub(super) fn toggle_maintenance(&mut self, files: &mut DaemonFiles, bus: &mut Bus) {
+        let present = self.node.committed();
+        let mut document = configs::document(NODES, configs::settings(present), bus.new_life());
+        let config = Arc::make_mut(&mut document.config);
+        config.election.is_automatic = true;
+        config.maintenance = (!self.is_in_maintenance()).then(Override::default);
+        let document = configs::attach(&document, present.attached());
+        self.ask(ClientRequest::Propose { revision: present.revision, document }, files, bus);
+    }
+
+    /// `quorate fence-confirm`.
+    pub(super) fn confirm(&mut self, node: &NodeId, files: &mut DaemonFiles, bus: &mut Bus) {
+        let (status, mut record) = (self.status(bus), self.record().clone());
+        let reports = HolderReports::of(&status);
+        if record.may_confirm(&reports, node) {
+            bus.count("a confirmation");
+            record.confirm(&reports, node);
+            self.commit(&record, files, bus);
+        }
+    }
+
+    pub(super) fn run_job(&mut self, takes: Duration, bus: &Bus) {
+        let Some(term) = self.acting_term().filter(|_| self.job.is_none()) else { return };
+        let holder = self.holders.join(bus.moment(), millis(250)).expect("there is room");
+        self.holders.set_stop_time(holder, Some(StopTime::Job(JOB_GRACE)));
+        self.job = Some(Job { holder, term, end: bus.now.after(takes), kill: None });
+        (self.tick, self.upkeep) = (Some(bus.now), Some(bus.now));
+    }
+
+    pub(super) fn leave(&mut self, files: &mut DaemonFiles, bus: &mut Bus) {
+        bus.trace(self.index, format_args!("daemon <- SIGTERM"));
+        self.deliver(Input::Leave, files, bus);
+    }
+
+    // ---- the driver ---------------------------------------------------------------------------
+
+    pub(super) fn deliver(&mut self, input: Input, files: &mut DaemonFiles, bus: &mut Bus) {
+        let mut inputs = VecDeque::from_iter(self.stopped(bus));
+        inputs.extend(self.holders.take_inputs());
+        inputs.extend(self.news(files));
+        inputs.push_back(input);
+        while let Some(input) = inputs.pop_front() {
+            let inherited = self.node.durable().accepted.position.term;
+            let effects = self.node.step(bus.moment(), input);
+            for order in effects.orders {
+                self.execute(order, bus);
+                inputs.extend(self.stopped(bus));
+            }
+            if let Some(record) = effects.persist {
+                let latency = files.disk.submit(record, &mut bus.draw);
+                self.await_write(latency, bus);
+            }
+            for envelope in effects.mail {
+                let (from, message) = (configs::name(self.index), envelope.message);
+                let input = Box::new(Input::Received { from, message });
+                let event = Event::FromPeer { from: self.index, input };
+                bus.send(configs::index(&envelope.to), Channel::Peer(self.index), event);
+            }
+            effects.events.iter().for_each(|event| self.note(event, inherited, bus));
+            effects.answers.iter().for_each(|it| bus.trace(self.index, format_args!("{:?}", it.1)));
+            self.has_left |= effects.left;
+            self.tick = effects.wake.map(time_of);
+        }
+        if self.record.0 != self.node.committed().position {
+            self.record = (self.node.committed().position, decode(&self.node));
+            bus.trace(self.index, format_args!("has {:?}", self.record.1));
+            self.upkeep = Some(bus.now);
+        }
+        if self.node.unrecorded_end(bus.moment()).is_some() {
+            self.upkeep.get_or_insert(bus.now);
+        }
+        self.send_updates(bus);
+    }
+
+    fn news(&mut self, files: &DaemonFiles) -> Vec<Input> {
+        let name = configs::name(self.index);
+        let record = &self.record.1;
+        let is_holder = files.has_fence || self.needs_cleanup || record.holders.contains_key(&name);
+        let leads = self.node.held_lease().filter(|(term, _)| self.holders.may_go_on(*term));
+        let is_awaited = leads.map_or(self.told.1, |(term, _)| {
+            self.holders.is_held() && !(record.complete_until == term && record.may_act(&name))
+        });
+        let old = std::mem::replace(&mut self.told, (is_holder, is_awaited));
+        let holder = (old.0 != is_holder).then_some(Input::IsHolder(is_holder));
+        holder
+            .into_iter()
+            .chain((old.1 != is_awaited).then_some(Input::AwaitsFence(is_awaited)))
+            .collect()
+    }
+
+    fn stopped(&mut self, bus: &Bus) -> Option<Input> {
+        self.holders.confirm(bus.moment()).map(|term| Input::Stopped { term })
+    }
+
+    fn execute(&mut self, order: ActivityOrder, bus: &Bus) {
+        let timing = self.node.committed().config.timing;
+        match order {
+            ActivityOrder::Start { term, until, kill } => {
+                self.holders.start(LeaseSpan { term, until, kill });
+                self.upkeep = Some(bus.now);
+            }
+            ActivityOrder::Extend { term, until, kill } => {
+                self.holders.extend(LeaseSpan { term, until, kill });
+            }
+            ActivityOrder::Stop { term, kill } => self.holders.stop(term, kill, timing.kill()),
+            ActivityOrder::Drain { term, kill, limit } => {
+                self.holders.drain(term, (kill, limit), &timing, bus.moment());
+            }
+        }
+    }
+
+    fn note(&mut self, event: &NodeEvent, inherited: Term, bus: &mut Bus) {
+        bus.trace(self.index, format_args!("{event:?}"));
+        self.upkeep = Some(bus.now);
+        match event {
+            NodeEvent::Won { .. } => {
+                self.won =
+                    Some(Won { inherited, at: bus.now, fence_end: None, fenced: Vec::new() });
+            }
+            NodeEvent::HandoverCalledOff { .. } => bus.count("a call-off"),
+            NodeEvent::HandoverBegun { reason: StopReason::Failback, .. } => {
+                bus.count("a failback")
+            }
+            _ => {}
+        }
+    }
+
+    fn await_write(&self, latency: Option<Duration>, bus: &mut Bus) {
+        if let Some(latency) = latency {
+            bus.put(bus.now.after(latency), self.index, Event::Written { life: self.life });
+        }
+    }
+
+    pub(super) fn finish_write(&mut self, files: &mut DaemonFiles, bus: &mut Bus) {
+        assert!(matches!(files.disk.finish(&mut bus.draw), Some(Ending::Written(_))));
+        let latency = files.disk.begin(&mut bus.draw);
+        self.await_write(latency, bus);
+        self.deliver(Input::Persisted { sequence: files.disk.record().sequence }, files, bus);
+    }
+
+    /// Does what is due. `has_orphans` says whether supervisors of a dead runner are alive.
+    pub(super) fn settle(&mut self, has_orphans: bool, files: &mut DaemonFiles, bus: &mut Bus) {
+        let is_due = |at: Option<TrueTime>| at.is_some_and(|at| at <= bus.now);
+        let mut must_tick = is_due(self.tick) || is_due(self.holders.next().map(time_of));
+        if let Some(job) = self.job.take_if(|it| is_due(Some(it.end)) || is_due(it.kill)) {
+            self.has_killed_job |= job.end > bus.now;
+            bus.count(if job.end > bus.now { "a killed job" } else { "a finished job" });
+            self.holders.gone(job.holder, job.term);
+            self.holders.leave(job.holder);
+            (must_tick, self.upkeep) = (true, Some(bus.now));
+        }
+        if let Some(holder) = self.watched.take_if(|_| !has_orphans) {
+            let due = self.holders.due(holder, Duration::ZERO);
+            due.iter().for_each(|due| self.holders.gone(holder, due.term));
+            self.holders.leave(holder);
+            must_tick = true;
+        }
+        if must_tick {
+            self.deliver(Input::Tick, files, bus);
+        }
+        if self.upkeep.take_if(|at| *at <= bus.now).is_some() {
+            let status = self.status(bus);
+            let pause = self.update_record(&status, files, bus);
+            self.upkeep = self.upkeep.or(pause.map(|pause| bus.now.after(pause)));
+            self.send_situation(&status, files, bus);
+        }
+    }
+
+    pub(super) fn next_wake(&self) -> Option<TrueTime> {
+        let job = self.job.iter().flat_map(|job| [Some(job.end), job.kill]);
+        let own = [self.tick, self.upkeep, self.holders.next().map(time_of)];
+        own.into_iter().chain(job).flatten().min()
+    }
+
+    // ---- the record of holders, and the fence -------------------------------------------------
+
+    /// Commits what the master has to, and returns when to look again.
+    fn update_record(
+        &mut self,
+        status: &Status,
+        files: &mut DaemonFiles,
+        bus: &mut Bus,
+    ) -> Option<Duration> {
+        let (reports, name) = (HolderReports::of(status), &status.node);
+        let (term, ending) = (status.term, self.node.unrecorded_end(bus.moment()));
+        ending.or(self.node.held_lease().map(|it| it.0)).filter(|it| *it == term)?;
+        let (mut record, inherited) = (self.record().clone(), self.won.as_ref()?.inherited);
+        let is_settled = self.node.durable().accepted.position == self.record.0;
+        if ending.is_some() {
+            record.end_term(&reports, inherited);
+            if record == *self.record() && is_settled {
+                self.deliver(Input::EndRecorded { term }, files, bus);
+            }
+        } else if self.holders.held_by(ActivationGate::Fence).is_some() {
+            record.take_over_to_fence(&reports, inherited, &Target::Nobody);
+            self.fence(&mut record, status, files, bus);
+            if record.may_act(name) {
+                record.enter(name);
+            }
+            if record.names(name, term) && record == *self.record() && is_settled {
+                self.holders.let_act(ActivationGate::Fence, term);
+                self.deliver(Input::Tick, files, bus);
+            }
+        } else if self.holders.may_go_on(term) {
+            record.take_over(&reports);
+            if self.needs_cleanup {
+                record.enter(name);
+            }
+        }
+        if record != *self.record() {
+            self.commit(&record, files, bus);
+            return Some(millis(50));
+        }
+        let is_waiting = self.holders.is_held() || self.node.unrecorded_end(bus.moment()).is_some();
+        is_waiting.then_some(millis(250)).or(record.former().next().map(|_| seconds(1)))
+    }
+
+    /// Runs the hook for the former masters, unless one of them may still report its stop.
+    fn fence(
+        &mut self,
+        record: &mut HolderRecord,
+        status: &Status,
+        files: &DaemonFiles,
+        bus: &mut Bus,
+    ) {
+        let dead_after = self.node.committed().config.timing.dead_after();
+        let Some(won) = &mut self.won else { return };
+        record.clear_fenced(&won.fenced);
+        let lost: Vec<_> = record.former().filter(|it| **it != status.node).cloned().collect();
+        let waited = bus.now.since(won.at);
+        let may_report =
+            status.peers.iter().filter(|it| lost.contains(&it.id)).any(|peer| match peer.undo {
+                Some(UndoState::Pending(_)) => waited < STOP_AWAITED,
+                Some(UndoState::Done) => waited < dead_after,
+                Some(UndoState::Failed(_)) | None => false,
+            });
+        if lost.is_empty() || may_report {
+            won.fence_end = None;
+        } else if won.fence_end.is_none() {
+            won.fence_end = Some(bus.now.after(FENCE_TAKES));
+            bus.fence_targets.extend(lost.iter().map(configs::index));
+        } else if won.fence_end.take_if(|end| *end <= bus.now).is_some() {
+            bus.trace(self.index, format_args!("has run fence for {lost:?}"));
+            bus.count("a fence");
+            if !files.does_fence_fail {
+                bus.fenced.extend(lost.iter().map(configs::index));
+                won.fenced.extend(lost);
+            }
+        }
+    }
+
+    fn commit(&mut self, record: &HolderRecord, files: &mut DaemonFiles, bus: &mut Bus) {
+        let content = serde_json::to_string(record).unwrap().into();
+        let document = configs::attach(self.node.committed(), Some(&content));
+        self.ask(ClientRequest::Attach { document }, files, bus);
+    }
+
+    // ---- the runner ---------------------------------------------------------------------------
+
+    pub(super) fn connection(&self) -> Option<u64> {
+        self.session.as_ref().map(|it| it.life)
+    }
+
+    /// None while the daemon has not noticed the end of the last runner.
+    pub(super) fn attach(&mut self, bus: &mut Bus) -> Option<u64> {
+        if self.session.is_some() || self.watched.is_some() {
+            return None;
+        }
+        let life = bus.new_life();
+        self.session =
+            Some(Session { life, holder: None, stopping: None, report: None, sent: None });
+        self.upkeep = Some(bus.now);
+        Some(life)
+    }
+
+    pub(super) fn receive(
+        &mut self,
+        life: u64,
+        order: Option<DaemonOrder>,
+        files: &mut DaemonFiles,
+        bus: &mut Bus,
+    ) {
+        let Some(session) = self.session.as_mut().filter(|it| it.life == life) else { return };
+        match (order, session.holder) {
+            (Some(DaemonOrder::Hold), _) => {
+                session.holder = self.holders.join(bus.moment(), millis(250));
+            }
+            (Some(DaemonOrder::AnnounceGrace(grace)), Some(holder)) => {
+                self.holders.set_stop_time(holder, grace.map(StopTime::Services));
+            }
+            (Some(DaemonOrder::EndLease { term }), Some(holder)) => {
+                self.holders.gone(holder, Term(term));
+            }
+            (Some(DaemonOrder::AnnounceGrace(_) | DaemonOrder::EndLease { .. }), None) => {}
+            (Some(DaemonOrder::Report(report)), _) => {
+                let states = report.services.values().map(|it| (it.state, &it.obstacle));
+                let (states, RunnerReport { phase, undo, .. }) = (Vec::from_iter(states), &report);
+                bus.trace(self.index, format_args!("runner is {phase:?}, {undo:?}, {states:?}"));
+                let undo = UndoReport { state: report.undo.into(), has_fence: files.has_fence };
+                self.needs_cleanup |= report.needs_cleanup;
+                files.has_cleanup_marker |= report.needs_cleanup;
+                session.report = Some(report);
+                self.deliver(Input::Undo(undo), files, bus);
+            }
+            (None, holder) => {
+                holder.iter().for_each(|holder| self.holders.disconnected(*holder));
+                (self.session, self.watched) = (None, holder);
+            }
+        }
+        self.report_fitness(files, bus);
+        self.upkeep = Some(bus.now);
+    }
+
+    fn report_fitness(&mut self, files: &mut DaemonFiles, bus: &mut Bus) {
+        let before = self.runner_unfitness.take();
+        self.runner_unfitness = knowledge::runner_unfitness(self.report(), before);
+        let failing = self.report().and_then(knowledge::failing_services);
+        let fitness = Fitness {
+            unfitness: self
+                .runner_unfitness
+                .clone()
+                .into_iter()
+                .chain(failing)
+                .reduce(Unfitness::and),
+            services: self.report().map(knowledge::service_fitness).unwrap_or_default(),
+            freshness: None,
+        };
+        self.deliver(Input::Condition(fitness), files, bus);
+    }
+
+    fn send_situation(&mut self, status: &Status, files: &DaemonFiles, bus: &mut Bus) {
+        let is_backup = status.current_role == CurrentRole::Follower
+            && status.quorum_have >= status.quorum_need;
+        let master = status.master.as_ref().filter(|it| is_backup && it.id != status.node);
+        let recorded =
+            self.record().holders.get(&status.node).filter(|it| self.holders.may_go_on(**it));
+        let situation = Situation {
+            follows: master.map(|it| (it.term.0, it.id.to_string())),
+            undo: self.report().map(|it| it.undo).unwrap_or_default(),
+            recorded_term: Some(recorded.map_or(0, |term| term.0)),
+            confirmation: self.record().confirmation(&status.node),
+            expects_record: files.has_cleanup_marker,
+            job_wait_ms: self.holders.job_wait().map(|it| it.as_millis() as u64),
+            maintenance: self.is_in_maintenance().then_some(MaintenanceKind::Paused),
+            ..Situation::default()
+        };
+        if let Some(session) =
+            self.session.as_mut().filter(|it| it.sent.as_ref() != Some(&situation))
+        {
+            session.sent = Some(situation.clone());
+            let input = Box::new(RunnerInput::Situation(situation));
+            bus.send(self.index, Channel::Orders, Event::ToRunner { life: session.life, input });
+        }
+    }
+
+    /// Passes the updates of the lease on, as the session of a holder does.
+    fn send_updates(&mut self, bus: &mut Bus) {
+        for (holder, update) in self.holders.take_updates() {
+            let (LeaseUpdate::Granted(LeaseSpan { term, kill, .. })
+            | LeaseUpdate::Extended(LeaseSpan { term, kill, .. })
+            | LeaseUpdate::Stop { term, kill }
+            | LeaseUpdate::Drain { term, kill }) = update;
+            if let Some(job) = self.job.as_mut().filter(|job| job.holder == holder) {
+                job.kill = Some(time_of(kill));
+            }
+            let Some(session) = self.session.as_mut().filter(|it| it.holder == Some(holder)) else {
+                continue;
+            };
+            let (term, limits) = (term.0, |until| Limits { until, kill });
+            let input = Box::new(match update {
+                LeaseUpdate::Granted(span) => {
+                    RunnerInput::Granted { term, limits: limits(span.until) }
+                }
+                LeaseUpdate::Extended(span) => {
+                    RunnerInput::Extended { term, limits: limits(span.until) }
+                }
+                LeaseUpdate::Drain { .. } if session.stopping == Some(term) => {
+                    RunnerInput::Extended { term, limits: limits(bus.moment()) }
+                }
+                LeaseUpdate::Stop { .. } | LeaseUpdate::Drain { .. } => {
+                    session.stopping = Some(term);
+                    RunnerInput::Stop { term, kill }
+                }
+            });
+            bus.send(self.index, Channel::Lease, Event::ToRunner { life: session.life, input });
+        }
+    }
+}
+
+fn decode(node: &Node) -> HolderRecord {
+    node.committed().attached().map(|it| serde_json::from_str(it).unwrap()).unwrap_or_default()
+}
