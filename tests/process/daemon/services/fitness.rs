@@ -66,7 +66,8 @@ fn a_service_moves_past_one_that_fails_everywhere_and_a_slow_third_is_not_killed
 fn a_node_on_which_a_service_has_crashed_gets_no_second_attempt_while_it_crashes_on_the_master() {
     let timing = "{heartbeat: 250ms, dead_after: 3s, stop: 500ms}";
     let mut scene = ServiceCluster::of(Cluster::timed(3, timing));
-    let first = scene.start("interface: lo\ncheck: {command: [STEP, a], every: 1s, fails: 1}\n");
+    let first =
+        scene.start("interface: lo\ngrace: 1s\ncheck: {command: [STEP, a], every: 1s, fails: 1}\n");
     (0..3).for_each(|index| scene.order(&format!("fail-{}-a-check", scene.name(index))));
     let has_failed_on_all = |it: &ServiceReport| it.nodes.iter().all(|it| it.obstacle.is_some());
     let last = scene.until(first, "web has failed on every node", has_failed_on_all).node;
