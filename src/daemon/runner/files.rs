@@ -11,7 +11,7 @@ use crossbeam_channel::{Receiver, Sender, bounded};
 
 use crate::daemon::runner::examination::{self, InForce};
 use crate::daemon::runner::record_file::{Applied, RecordFile};
-use crate::daemon::runner::unit;
+use crate::daemon::runner::unit::{self, Init, Unit};
 use crate::daemon::storage::config_files;
 use crate::settings::service::{self, NAME_RULE, SERVICES_MAX, Service, Step};
 use crate::system::poll::Waker;
@@ -181,6 +181,12 @@ fn order_after_units(own: &str, definitions: &Definitions) -> Result<(), String>
             [".service", ".socket", ".mount", ".target", ".timer", ".path", ".swap", ".automount"];
         let suffix = if types.iter().any(|it| name.ends_with(it)) { "" } else { ".service" };
         text += &format!("After={name}{suffix}\n");
+        match (Unit { init: Init::Systemd, name }).parts() {
+            Ok(parts) => text.extend(parts.iter().map(|part| format!("After={part}\n"))),
+            Err(why) => {
+                log::warn!("at shutdown, parts of {name} may stop before their turn: {why}")
+            }
+        }
     }
     let path = Path::new("/run/systemd/system").join(format!("{own}.d/units.conf"));
     if fs::read_to_string(&path).unwrap_or_else(|_| "[Unit]\n".into()) == text {

@@ -40,6 +40,8 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 const CHECK_FAILURES_MAX: u32 = 2;
 /// How long after the kill deadline a supervisor is killed itself.
 const OVERDUE: Duration = Duration::from_millis(15);
+/// How long a unit may take to stop before it is killed, if the next master may already run it.
+const LATE_UNIT_STOP_MAX: Duration = Duration::from_secs(1);
 /// How long an init may take to kill a unit that did not stop in time.
 const UNIT_KILL_TIME: Duration = Duration::from_secs(3);
 
@@ -449,7 +451,10 @@ impl StepRun {
                 (helper::for_unit(name, task.event()), time)
             }
             (Step::Unit { name, .. }, Task::Stop | Task::Undo) => {
-                let words = helper::to_stop_unit(name, time / 2, host);
+                // Without a term, the runner has only just read the service, and nothing has moved.
+                let is_late = self.limits.is_none() && self.applied.context.term != 0;
+                let within = if is_late { LATE_UNIT_STOP_MAX.min(time / 2) } else { time / 2 };
+                let words = helper::to_stop_unit(name, within, host);
                 (words, time.saturating_add(UNIT_KILL_TIME))
             }
         };
