@@ -153,6 +153,8 @@ rules! {
     FailbackAwaitsJobs,
     /// R181: services, programs and hooks stop while a job still runs.
     JobsFirst,
+    /// R182: a broken master hands over although a service could not be stopped.
+    FaultKeepsService,
     /// R84: a term counts as undone once its processes are dead.
     UndoReported,
     /// R165: an unrecorded master counts as undone although its last report says otherwise.

@@ -46,6 +46,8 @@ pub(crate) struct NodeState {
     pub(crate) stop_time: Duration,
     /// Whether a job runs under this node's mastership (R180).
     pub(crate) runs_job: bool,
+    /// Whether the last end that was called off was due to a fault (R182).
+    pub(crate) was_fault_called_off: bool,
     /// Whether a former master was not fenced yet when this node last led (R95).
     pub(crate) awaits_fence: bool,
     pub(crate) departure: Departure,
@@ -113,6 +115,7 @@ impl NodeState {
             undo: UndoReport::default(),
             stop_time: Duration::ZERO,
             runs_job: false,
+            was_fault_called_off: false,
             awaits_fence: false,
             departure: Departure::default(),
             handover_backoff: None,

@@ -212,6 +212,7 @@ pub(crate) const SCRIPTS: &[Script] = &[
         "job_at_failback",
         fitness::run_a_job_through_a_failback,
     ),
+    script(Rule::FaultKeepsService, Cast::Lan, "busy_at_fault", fitness::break_a_busy_master),
     script(Rule::JobsFirst, Cast::Lan, "job_at_transfer", stop_order::move_during_a_job),
     script(
         Rule::UndoReported,

@@ -144,6 +144,16 @@ impl PlannedStop {
         self.kind.is_optional() && voter.is_able()
     }
 
+    /// Whether an end for a fault would leave a service on this node, which could go on leading. A
+    /// disk that hangs would not let it win the next term (R182).
+    fn leaves_service_behind(&self, voter: &NodeState) -> bool {
+        self.kind == EndKind::Fault
+            && self.reason != StopReason::StalledStorage
+            && voter.is_able()
+            && voter.fitness.services.values().any(|service| service.has_failed_stop)
+            && voter.keeps(Rule::FaultKeepsService)
+    }
+
     /// What is killed before its own time is over, and when.
     fn limit(&self, voter: &NodeState) -> Option<StopLimit> {
         let at = self.began.after(FAULT_STOP_MAX.max(voter.timing().stop()));
@@ -276,7 +286,7 @@ impl Master {
         };
         Some(match successor {
             None if may_call_off => self.call_off(voter, stop, HandoverRefusal::SuccessorLost, now),
-            Some(id) if may_call_off && !is_safe(&id) => {
+            Some(id) if (may_call_off || stop.leaves_service_behind(voter)) && !is_safe(&id) => {
                 self.call_off(voter, stop, HandoverRefusal::NotUndone, now)
             }
             successor => self.release(voter, successor, now),
@@ -333,7 +343,7 @@ impl Master {
         why: HandoverRefusal,
         now: Moment,
     ) -> Transition {
-        voter.hold_off = None;
+        (voter.hold_off, voter.was_fault_called_off) = (None, stop.kind == EndKind::Fault);
         if why == HandoverRefusal::NotUndone && !stop.reason.moves_by_hand() {
             voter.back_off(now);
         }
@@ -397,7 +407,8 @@ impl Master {
         let is_paused = !voter.backoff_left(now).is_zero();
         // The pause after a call-off spares running services a useless stop. It saves nothing once
         // they have stopped, or if their runner stops them anyway.
-        let may_be_called_off_again = EndKind::of_unfit(voter).is_optional()
+        let may_be_called_off_again = (EndKind::of_unfit(voter).is_optional()
+            || voter.was_fault_called_off)
             && !voter.is_undone()
             && !self.has_begun_to_leave;
         let reason = if voter.is_on_standby() && !is_paused {

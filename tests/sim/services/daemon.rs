@@ -39,6 +39,8 @@ const STOP_AWAITED: Duration = seconds(40);
 pub(super) struct DaemonFiles {
     pub(super) disk: Disk,
     pub(super) does_fence_fail: bool,
+    /// Whether the `health` command of node.yaml fails.
+    pub(super) is_sick: bool,
     has_fence: bool,
     has_cleanup_marker: bool,
 }
@@ -47,7 +49,13 @@ impl DaemonFiles {
     pub(super) fn new(index: usize, plan: &Plan) -> Self {
         let founding = configs::founding(index, &configs::document(NODES, plan.settings, 0));
         let disk = Disk::new(founding, (millis(1), millis(20)));
-        Self { disk, does_fence_fail: false, has_fence: plan.has_fence, has_cleanup_marker: false }
+        Self {
+            disk,
+            does_fence_fail: false,
+            is_sick: false,
+            has_fence: plan.has_fence,
+            has_cleanup_marker: false,
+        }
     }
 }
 
@@ -496,7 +504,7 @@ impl Daemon {
         self.upkeep = Some(bus.now);
     }
 
-    fn report_fitness(&mut self, files: &mut DaemonFiles, bus: &mut Bus) {
+    pub(super) fn report_fitness(&mut self, files: &mut DaemonFiles, bus: &mut Bus) {
         let before = self.runner_unfitness.take();
         self.runner_unfitness = knowledge::runner_unfitness(self.report(), before);
         let failing = self.report().and_then(knowledge::failing_services);
@@ -506,6 +514,7 @@ impl Daemon {
                 .clone()
                 .into_iter()
                 .chain(failing)
+                .chain(files.is_sick.then_some(Unfitness::Broken))
                 .reduce(Unfitness::and),
             services: self.report().map(knowledge::service_fitness).unwrap_or_default(),
             freshness: None,

@@ -62,6 +62,7 @@ fn script(start: &str, stop: &str) -> Step {
 #[derive(Clone, Copy, Debug)]
 enum Repair {
     Health(usize),
+    Sick(usize),
     Busy(usize),
     Network(usize),
     Disk(usize),
@@ -183,7 +184,12 @@ impl Scenario {
             }
             11 => {
                 hosts[master].steps.resources.is_busy = true;
-                transfer(&mut hosts[master], follower, bus);
+                if bus.draw.one_in(2) {
+                    transfer(&mut hosts[master], follower, bus);
+                } else {
+                    set_sick(&mut hosts[master], true, bus);
+                    self.repair_in(lasting * 2, Repair::Sick(master), bus);
+                }
                 self.repair_in(lasting, Repair::Busy(master), bus);
             }
             12 if self.typo.is_none() => {
@@ -280,6 +286,7 @@ impl Scenario {
                 hosts[node].runner_files.unhealthy = None;
                 hosts[node].runner.iter_mut().for_each(|it| it.is_due = true);
             }
+            Repair::Sick(node) => set_sick(&mut hosts[node], false, bus),
             Repair::Busy(node) => hosts[node].steps.resources.is_busy = false,
             Repair::Network(node) => hosts[node].is_isolated = false,
             Repair::Disk(node) => hosts[node].runner_files.is_read_only = false,
@@ -378,6 +385,11 @@ fn is_beyond_correction(host: &Host) -> bool {
 /// systemd stops the runner first, and other inits the daemon.
 fn stop_order(bus: &mut Bus) -> [Process; 2] {
     bus.draw.pick(&[[Process::Runner, Process::Daemon], [Process::Daemon, Process::Runner]])
+}
+
+fn set_sick(host: &mut Host, is_sick: bool, bus: &mut Bus) {
+    host.daemon_files.is_sick = is_sick;
+    host.daemon.iter_mut().for_each(|it| it.report_fitness(&mut host.daemon_files, bus));
 }
 
 fn transfer(master: &mut Host, to: usize, bus: &mut Bus) {

@@ -306,3 +306,22 @@ fn a_node_whose_failing_services_do_not_fit_into_a_heartbeat_counts_as_broken() 
     cluster.report_fitness(C, failing(&names[..10]));
     cluster.await_master(C);
 }
+
+pub(crate) fn break_a_busy_master(mut cluster: TestCluster) {
+    cluster.run_for(SECOND);
+    cluster.set_hooks(FAILING);
+    let mut broken = unfit(Unfitness::Broken);
+    broken.services.get_mut("web").unwrap().has_failed_stop = true;
+    report(&mut cluster, [broken, failing(&[]), failing(&[])]);
+    cluster.run_for(SECOND * 10);
+    assert!(cluster.holders() == [A], "P9 a fault leaves a service on one node");
+    cluster.assert_only_acting(A, SECOND * 40);
+    cluster.set_hooks(slow(SECOND));
+    cluster.await_master(B);
+}
+
+/// R182
+#[test]
+fn a_broken_master_stays_while_one_of_its_services_cannot_be_stopped() {
+    break_a_busy_master(TestCluster::led_by_a(3));
+}
