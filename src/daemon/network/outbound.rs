@@ -31,6 +31,8 @@ use crate::wire::hello::HelloError;
 pub(crate) const CONNECTED: &str = "connected";
 /// A dial without an answer for this long is restarted when the peer connects.
 const STALLED: Duration = Duration::from_millis(250);
+/// How long a sender that has closed its side waits for the peer to do the same.
+const LINGER_MAX: Duration = Duration::from_millis(100);
 
 /// How a session was opened.
 #[derive(Clone, Debug)]
@@ -408,6 +410,9 @@ pub(crate) fn run(
                     link.sending.run((reached.session, partial_write), link, shared);
                 let mut reached = OutboundSession { session, ..reached };
                 disconnected(shared, link, &mut reached, ending.as_ref(), &mut backoff);
+                if ending.is_none() {
+                    linger(&reached.session, peer);
+                }
             }
             Err(why) => connect_failed(shared, link, &why),
         }
@@ -415,6 +420,15 @@ pub(crate) fn run(
             log::error!("cannot wait before reaching {peer} again: {error}");
             return;
         }
+    }
+}
+
+/// Waits until the peer has read everything and closes its side. If it wrote to a socket that is
+/// closed already, the kernel would reset the connection and drop what is not yet sent (RFC 9293,
+/// 3.6.1).
+fn linger(session: &Session, peer: &NodeId) {
+    if let Err(error) = session.pause(Deadline::after(LINGER_MAX)) {
+        log::debug!("cannot wait for {peer} to close the connection: {error}");
     }
 }
 
