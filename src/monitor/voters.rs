@@ -135,10 +135,14 @@ impl VoterTracker {
         if let Some(master) = self.roster.master.as_ref().filter(|_| holds) {
             // This is the one case in which a resource may be on two nodes, so nothing delays it.
             let name = &voter.name;
-            let state = if voter.is_silent() { "no response" } else { "its cleanup is unfinished" };
+            let state = if voter.is_silent() {
+                format!("no response; {}", self.consequence())
+            } else {
+                "its cleanup is unfinished".to_owned()
+            };
             let reason = format!(
-                "{state}, and it may still hold what it set up as master while {master} acts; \
-                 once it holds nothing, run quorate fence-confirm {name} on {master}"
+                "{state}; it may still hold what it set up as master while {master} acts; once it \
+                 holds nothing, run quorate fence-confirm {name} on {master}"
             );
             let incident = incidents::begin(record, subject, reason.into(), now.wall);
             incident.seen_by = vec![self.roster.node.clone()];
