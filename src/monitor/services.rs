@@ -20,8 +20,11 @@ pub struct ServiceSample {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ServiceCondition {
     Running,
-    /// It is starting or stopping, which neither opens an incident nor ends one.
-    Changing,
+    /// It is starting, which neither opens an incident nor ends one.
+    Starting,
+    /// The same for a planned stop. Its time does not count as absence either, or the short gap after
+    /// a slow stop would be an incident.
+    Stopping,
     Down(String),
     /// An operator has stopped it.
     Stopped,
@@ -29,7 +32,7 @@ pub enum ServiceCondition {
 
 impl ServiceSample {
     pub(super) fn is_absent(&self) -> bool {
-        matches!(self.condition, ServiceCondition::Changing | ServiceCondition::Down(_))
+        matches!(self.condition, ServiceCondition::Starting | ServiceCondition::Down(_))
     }
 }
 
@@ -39,7 +42,9 @@ pub(super) fn judge(record: &mut Record, config: &MonitorConfig, roster: &Roster
         let Subject::Service(name) = &open.subject else { continue };
         match roster.services.iter().find(|(it, _)| it.name == *name).map(|(it, _)| &it.condition) {
             Some(ServiceCondition::Running) => open.ended = Some(now.wall),
-            Some(ServiceCondition::Changing | ServiceCondition::Down(_)) => {}
+            Some(
+                ServiceCondition::Starting | ServiceCondition::Stopping | ServiceCondition::Down(_),
+            ) => {}
             Some(ServiceCondition::Stopped) | None => {
                 (open.ended, open.is_withdrawn) = (Some(now.wall), true)
             }

@@ -45,8 +45,8 @@ pub struct ServiceFitness {
     /// Whether it is failing because it was started here and did not work. Unlike a failing
     /// `health`, that cannot be observed on a node that is not master (R177).
     pub has_failed_run: bool,
-    /// Whether the `stop` of one of its steps has failed (R182).
-    pub has_failed_stop: bool,
+    /// Whether the `stop` of one of its steps has failed, or has not finished in time (R182).
+    pub awaits_stop: bool,
 }
 
 /// The first of `names` that fit into a heartbeat, each with its quotes and a comma.

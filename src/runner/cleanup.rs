@@ -1,7 +1,7 @@
 //! The steps of one service whose `stop` has yet to succeed, and that have no supervisor.
 //!
 //! A step leaves this list in one of three ways: its `stop` succeeds (R136), an operator confirms
-//! that nothing is left (R138), or this node starts the same step again (R85). Until then a
+//! that nothing is left (R138), or this node, as master, starts the same step again (R85). Until then a
 //! corrected service file can replace its `stop` (R137).
 
 use std::time::Duration;
@@ -32,6 +32,14 @@ pub(super) struct Cleanup {
     failures: u32,
     /// When the steps that have failed are tried again.
     retry_at: Option<Moment>,
+}
+
+/// Steps that could not be stopped, and that a new sequence starts again.
+#[derive(Debug)]
+pub(super) struct Inheritance {
+    pub(super) steps: Vec<AppliedStep>,
+    /// Why the first of them could not be stopped.
+    pub(super) failure: Option<String>,
 }
 
 #[derive(Debug)]
@@ -95,10 +103,15 @@ impl Cleanup {
         self.pending.iter().filter_map(|it| Some((&it.applied, &*it.failure.as_ref()?.message)))
     }
 
-    /// Gives up the steps to a sequence of `steps`, if that will stop all of them later (R85).
-    pub(super) fn hand_over(&mut self, steps: &[Step]) -> Option<Vec<AppliedStep>> {
-        let may = self.is_idle() && self.steps().all(|old| steps.contains(&old.step));
-        may.then(|| std::mem::take(self).pending.into_iter().map(|it| it.applied).collect())
+    /// Gives up the steps to a sequence of `steps`, if that will stop all of them later (R85). Only a
+    /// master does so, because its service would run nowhere. Another node has to stay unfit.
+    pub(super) fn hand_over(&mut self, role: Role, steps: &[Step]) -> Option<Inheritance> {
+        let is_restarted = |old: &AppliedStep| role == Role::Master && steps.contains(&old.step);
+        (self.is_idle() && self.steps().all(is_restarted)).then(|| {
+            let failure = self.failed().next().map(|(_, why)| why.to_owned());
+            let pending = std::mem::take(self).pending;
+            Inheritance { steps: pending.into_iter().map(|it| it.applied).collect(), failure }
+        })
     }
 
     /// An operator confirms that nothing is left of these steps. Each is still tried once (R138).

@@ -47,7 +47,7 @@ pub fn service_fitness(runner: &RunnerReport) -> BTreeMap<Label, ServiceFitness>
     let fitness = |service: &LocalService| ServiceFitness {
         digest: service.digest.as_deref().map(Label::from),
         has_failed_run: service.has_failed_run,
-        has_failed_stop: service.has_failed_stop,
+        awaits_stop: service.awaits_stop,
     };
     let counted = runner.services.iter().filter(|(_, service)| service.counts());
     counted.map(|(name, service)| (name.as_str().into(), fitness(service))).collect()

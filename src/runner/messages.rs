@@ -98,7 +98,7 @@ pub struct LocalService {
     pub state: ServiceState,
     /// Since when it has that state, in milliseconds since 1970.
     pub since_ms: u64,
-    /// Why it does not work in its present role.
+    /// Why it does not work in its present role, or why its last `stop` has failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failure: Option<String>,
     /// Why it makes the node unfit to be master.
@@ -113,6 +113,9 @@ pub struct LocalService {
     /// Whether the obstacle is a `stop` that has failed.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_failed_stop: bool,
+    /// Whether the `stop` of a step of `run` has failed, or has not finished in time.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_stop: bool,
     /// Whether it has a step that only its own `stop` can undo.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_stop_step: bool,

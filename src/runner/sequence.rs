@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::protocol::types::Moment;
-use crate::runner::cleanup::Cleanup;
+use crate::runner::cleanup::{Cleanup, Inheritance};
 use crate::runner::definition::{Role, Step};
 use crate::runner::effects::{RunId, StepFailure, StepOrder, StepProgress};
 use crate::runner::lease::Limits;
@@ -17,8 +17,7 @@ pub(super) struct Sequence {
     steps: Vec<AppliedStep>,
     /// One for each of the first steps.
     runs: Vec<Run>,
-    /// Steps of an earlier sequence that could not be stopped, and that this one starts again.
-    inherited: Vec<AppliedStep>,
+    pub(super) inherited: Inheritance,
     /// Whether all steps have been started, whatever has become of them since.
     pub(super) was_started: bool,
     /// Once it is stopping: when the rest is stopped by force.
@@ -36,11 +35,7 @@ struct Run {
 }
 
 impl Sequence {
-    pub(super) fn new(
-        context: Arc<StepContext>,
-        steps: &[Step],
-        inherited: Vec<AppliedStep>,
-    ) -> Self {
+    pub(super) fn new(context: Arc<StepContext>, steps: &[Step], inherited: Inheritance) -> Self {
         Self {
             steps: context.apply(steps),
             context,
@@ -145,7 +140,11 @@ impl Sequence {
         let runs = || self.steps.iter().zip(self.runs.iter().map(|run| &run.progress));
         let has_begun =
             |old: &AppliedStep| runs().any(|(new, run)| new.step == old.step && run.has_begun);
-        self.inherited.iter().filter(|old| !has_begun(old)).for_each(|it| cleanup.add(it.clone()));
+        self.inherited
+            .steps
+            .iter()
+            .filter(|old| !has_begun(old))
+            .for_each(|it| cleanup.add(it.clone()));
         for (applied, run) in runs().filter(|(_, run)| run.needs_stop) {
             if was_planned && run.has_run_stop {
                 cleanup.add_failed(applied.clone(), run.failure.clone(), round);

@@ -271,7 +271,7 @@ impl ServiceRun {
         if failures.restart_at.is_none()
             && self.sequence.is_none()
             && (duty.role == Role::Master || !steps.is_empty())
-            && let Some(inherited) = self.cleanup.hand_over(steps)
+            && let Some(inherited) = self.cleanup.hand_over(duty.role, steps)
         {
             let context = round.context(&self.name, &definition, duty);
             self.sequence = Some(Sequence::new(context, steps, inherited));
@@ -420,7 +420,9 @@ impl ServiceRun {
             Some(Role::Master) => ServiceState::Starting,
             _ if self.master_sequence().is_some() => ServiceState::Stopping,
             Some(Role::Backup) if self.is_started() => ServiceState::Backup,
-            None if self.is_stopped && self.is_idle() => ServiceState::Stopped,
+            None if self.is_stopped && self.sequence.is_none() && self.cleanup.is_empty() => {
+                ServiceState::Stopped
+            }
             Some(Role::Backup) | None => ServiceState::Idle,
         };
         if std::mem::replace(&mut self.state, state) != state || self.since_ms == 0 {
@@ -435,14 +437,24 @@ impl ServiceRun {
             addresses: definition.map(|it| it.addresses.clone()).unwrap_or_default(),
             state,
             since_ms: self.since_ms,
-            failure,
+            failure: failure.or_else(|| self.last_failed_stop()),
             has_failed_run: hindrance.is_none() && ineligible.is_some(),
             has_failed_stop: self.cleanup.failed().next().is_some(),
+            awaits_stop: master_term(self.cleanup.steps()).is_some(),
             obstacle: hindrance.or(ineligible),
             mistake: self.mistake.clone(),
             has_stop_step: definition.is_some_and(|it| it.run.iter().any(has_stop_step)),
             is_permanent: definition.is_some_and(|it| it.is_permanent),
         }
+    }
+
+    /// The service runs again after its `stop` has failed. Nothing shows that the next one will work.
+    fn last_failed_stop(&self) -> Option<String> {
+        let why = self.sequence.as_ref()?.inherited.failure.as_ref()?;
+        Some(format!(
+            "its last stop failed; quorate service restart {} tries again: {why}",
+            self.name
+        ))
     }
 
     /// Why it could not work on this node.

@@ -44,7 +44,7 @@ pub enum ServiceRequest {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum RunnerOrder {
-    Situation(Situation),
+    Situation(Box<Situation>),
     /// Run the `position` command now (R96).
     Sample,
     Restart(String),

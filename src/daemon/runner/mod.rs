@@ -411,7 +411,7 @@ impl Runner {
                 self.host.probes.environment =
                     base_environment(&new.node, &new.cluster, &self.socket);
                 self.host.addresses.set_reserved(reserved(&new.members, &self.gateways));
-                self.handle(Input::Situation(new));
+                self.handle(Input::Situation(*new));
                 self.position.iter().filter(|_| is_first).for_each(|it| it.2.request());
                 // After an upgrade, the init starts the new runner beside the new daemon.
                 if is_first && self.parent.is_none() && is_replaced() {

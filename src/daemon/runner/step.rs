@@ -557,7 +557,7 @@ impl StepRun {
 /// Shells use the same two exit codes for a command that they cannot execute (POSIX, Shell Command
 /// Language, 2.8.2).
 fn cause_of(end: HookExit) -> FailureCause {
-    let codes = [exec::CANNOT_START, exec::NOT_FOUND].map(|code| HookExit::Code(code.into()));
+    let codes = [exec::CANNOT_START, exec::NOT_FOUND].map(HookExit::Code);
     let has_no_program = end == HookExit::NotStarted || codes.contains(&end);
     if has_no_program { FailureCause::NoProgram } else { FailureCause::Other }
 }

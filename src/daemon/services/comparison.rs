@@ -102,7 +102,8 @@ fn samples(services: &[ServiceReport], config: &ClusterConfig) -> Vec<ServiceSam
             }
             Some(why) => ServiceCondition::Down(one_line(&why, TEXT_BYTES_MAX)),
             None if service.state == ServiceState::Running => ServiceCondition::Running,
-            None => ServiceCondition::Changing,
+            None if service.state == ServiceState::Stopping => ServiceCondition::Stopping,
+            None => ServiceCondition::Starting,
         };
         ServiceSample { name: service.name.as_str().into(), condition }
     };

@@ -240,7 +240,7 @@ impl Services {
     }
 
     fn own_services(&self) -> NodeServices {
-        let term = self.driver.acting().term_at(clock::now()).map_or(0, |term| term.0);
+        let term = self.driver.serving(clock::now()).map_or(0, |(term, _)| term.0);
         let state = self.lock();
         let services = match state.runner.as_ref().filter(|it| it.reloads.is_some()) {
             Some(runner) => {

@@ -46,7 +46,7 @@ struct RecordView<'a> {
 impl RecordView<'_> {
     fn service(&self, name: &str, stopped: &BTreeSet<String>) -> ServiceReport {
         // The services of a master that hands over run until its jobs have ended (R181).
-        let acting = self.status.master.as_ref();
+        let acting = self.status.master.as_ref().filter(|_| self.status.stopping_master.is_none());
         let master = acting.map(|it| &it.id).or(self.status.stopping_master.as_ref());
         let on_master = master.and_then(|master| self.on(master.as_str(), name));
         let is_current =
@@ -54,6 +54,9 @@ impl RecordView<'_> {
         let service = on_master.map(|(_, service)| service);
         let is_over = |it: &LocalService| it.state == ServiceState::Stopped || it.digest.is_none();
         let (state, reason) = match (master, service) {
+            (_, Some(it)) if is_current && stopped.contains(name) && it.has_failed_stop => {
+                (ServiceState::Failed, it.obstacle.clone())
+            }
             (_, Some(it)) if is_current && stopped.contains(name) && !is_over(it) => {
                 (ServiceState::Stopping, None)
             }

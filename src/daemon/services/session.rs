@@ -81,7 +81,7 @@ impl Services {
         loop {
             let situation = self.situation();
             let news = (sent.as_ref() != Some(&situation))
-                .then(|| RunnerOrder::Situation(situation.clone()));
+                .then(|| RunnerOrder::Situation(Box::new(situation.clone())));
             sent = Some(situation);
             let orders = std::mem::take(&mut self.lock().orders);
             for order in news.into_iter().chain(orders) {

@@ -150,7 +150,7 @@ impl PlannedStop {
         self.kind == EndKind::Fault
             && self.reason != StopReason::StalledStorage
             && voter.is_able()
-            && voter.fitness.services.values().any(|service| service.has_failed_stop)
+            && voter.fitness.services.values().any(|service| service.awaits_stop)
             && voter.keeps(Rule::FaultKeepsService)
     }
 

@@ -70,6 +70,14 @@ fn every_seed_keeps_the_promises_of_services() {
     assert!(missing.is_empty() || seeds.count() < 100, "no seed had {missing:?}");
 }
 
+/// R182: seeds in which the stop on a broken master outlasts its time, without having failed.
+#[test]
+fn a_stop_that_does_not_finish_keeps_a_broken_master() {
+    for seed in [2241, 5322, 7906, 13_948] {
+        assert_eq!(World::new(seed, false).run(), Ok(()), "seed {seed}");
+    }
+}
+
 #[test]
 fn every_rule_of_the_runner_is_needed() {
     for &rule in RunnerRule::ALL {

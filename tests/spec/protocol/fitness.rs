@@ -311,7 +311,7 @@ pub(crate) fn break_a_busy_master(mut cluster: TestCluster) {
     cluster.run_for(SECOND);
     cluster.set_hooks(FAILING);
     let mut broken = unfit(Unfitness::Broken);
-    broken.services.get_mut("web").unwrap().has_failed_stop = true;
+    broken.services.get_mut("web").unwrap().awaits_stop = true;
     report(&mut cluster, [broken, failing(&[]), failing(&[])]);
     cluster.run_for(SECOND * 10);
     assert!(cluster.holders() == [A], "P9 a fault leaves a service on one node");

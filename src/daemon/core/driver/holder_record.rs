@@ -22,6 +22,7 @@ use crate::system::poll::Deadline;
 use crate::system::thread::lock;
 use crate::wire::codes::Code;
 use crate::wire::holder_record;
+use crate::wire::services::{SERVICE_RECORD, ServiceRecord};
 
 /// How long a confirmation waits for a winner to commit the record of its term.
 const TAKE_OVER_WITHIN: Duration = Duration::from_secs(3);
@@ -230,7 +231,7 @@ impl Driver {
             status = self.status();
         }
         let before = self.holder_record();
-        if !before.may_confirm(&HolderReports::of(&status), node) {
+        if !before.may_confirm(&HolderReports::of(&status), node) && !self.has_failed_stop(node) {
             return Err(format!(
                 "{node} does not have to be fenced and reports no failed stop, as far as {} \
                  knows: see quorate status",
@@ -264,6 +265,14 @@ impl Driver {
         self.announce_holder_record();
         self.report_fence_waived(&format!("{node} counts as fenced: {author} confirmed it"));
         Ok(())
+    }
+
+    /// Whether a service of `node` reports a failed `stop`. One of its `backup` steps belongs to no
+    /// mastership, so a master does not report that to its peers.
+    fn has_failed_stop(&self, node: &NodeId) -> bool {
+        let record: ServiceRecord = self.record(SERVICE_RECORD).unwrap_or_default();
+        let services = record.nodes.get(node.as_str()).map(|it| it.services.values());
+        services.into_iter().flatten().any(|service| service.has_failed_stop)
     }
 
     /// Whether this node has won `term`, and has yet to derive its record from the earlier one.

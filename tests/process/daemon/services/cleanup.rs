@@ -21,7 +21,7 @@ impl ServiceCluster {
         let master = scene.start(ONE);
         scene.take_steps(master, 1);
         scene.order(&format!("fail-{}-a-stop", scene.name(master)));
-        scene.node(master).ask(&["service", "stop", "web"]);
+        assert_eq!(scene.node(master).ask(&["service", "stop", "web"]).code, 1);
         scene.await_not_undone(master, &[master]);
         (scene, master)
     }
@@ -153,4 +153,38 @@ fn a_new_daemon_reports_its_node_as_not_cleaned_up_while_the_stop_goes_on_failin
     let is_failing = |why: &String| why.contains("exited with code 3");
     scene.until(other, "its runner reports", |it| it.problems().iter().any(is_failing));
     assert_eq!(scene.status(other).unwrap().not_undone, [scene.name(old)]);
+}
+
+/// R136, R138
+#[test]
+fn a_failing_stop_of_a_backup_step_keeps_its_node_unfit_until_it_is_confirmed() {
+    let mut scene = ServiceCluster::new();
+    let old = scene.start(&format!("{ONE}backup: {{start: [STEP, b], stop: [STEP, b]}}\n"));
+    scene.take_steps(old, 3);
+    let (next, other) = ((old + 1) % 3, (old + 2) % 3);
+    scene.order(&format!("fail-{}-b-stop", scene.name(other)));
+    scene.cluster.hand_to(scene.name(next));
+    let remedy = format!("quorate fence-confirm {}", scene.name(other));
+    scene.until(next, "the remedy is shown", |it| {
+        it.problems().iter().any(|it| it.contains(&remedy))
+    });
+    assert_ne!(scene.node(next).ask(&["transfer", scene.name(other)]).code, 0);
+    scene.node(next).ask(&["fence-confirm", scene.name(other)]).printed();
+    assert_eq!(scene.await_ready(), next);
+}
+
+/// R136
+#[test]
+fn a_master_that_stays_after_a_failed_stop_reports_it_until_a_stop_succeeds() {
+    let mut scene = ServiceCluster::new();
+    let master = scene.start(ONE);
+    let failure = format!("fail-{}-a-stop", scene.name(master));
+    scene.order(&failure);
+    assert_ne!(scene.node(master).ask(&["transfer", scene.name((master + 1) % 3)]).code, 0);
+    scene.until(master, "it runs, with a problem", |it| {
+        it.state == ServiceState::Running && !it.problems().is_empty()
+    });
+    fs::remove_file(scene.file(&failure)).unwrap();
+    scene.node(master).ask(&["service", "restart", "web"]).printed();
+    assert_eq!(scene.await_ready(), master);
 }

@@ -191,3 +191,23 @@ fn a_service_whose_check_fails_is_an_incident_until_it_works_again() {
     std::fs::remove_file(scene.file(&order)).unwrap();
     shop.is_told(&["down", "up"]);
 }
+
+#[test]
+fn a_slow_planned_stop_is_no_incident() {
+    let mut scene = ServiceCluster::new();
+    let old = scene.start("run: {start: [STEP, a], stop: [STEP, a]}");
+    let _shop = Shop::told_by(scene.node(old), |_| String::new());
+    let next = (old + 1) % 3;
+    scene.order("slow-a-planned");
+    let log = std::fs::File::create(scene.file("transfer.log")).unwrap();
+    let mut transfer = scene.node(old).start_words(&["transfer", scene.name(next)], log);
+    scene.until(next, "it is stopping", |it| it.state == ServiceState::Stopping);
+    let began = scene.status(next).unwrap().uptime_ms;
+    let is_long = || scene.status(next).filter(|it| it.uptime_ms > began + 11_000);
+    eventually("an absence would be an incident by now", is_long);
+    std::fs::remove_file(scene.file("slow-a-planned")).unwrap();
+    assert_eq!(transfer.wait(), 0);
+    scene.await_running_on(next);
+    let incidents = scene.node(next).ask(&["incidents", "--json"]).printed();
+    assert!(!incidents.contains("service web"), "{incidents}");
+}

@@ -91,6 +91,7 @@ fn a_transfer_stops_the_services_only_when_a_job_has_finished() {
         note begins; until [ -e "$0/finish" ]; do sleep 0.05; done; note ends"#;
     let place = scene.cluster.place().to_str().unwrap();
     scene.take_steps(old, 3);
+    scene.until((old + 1) % 3, "a follower knows it", |it| it.state == ServiceState::Running);
     let (node, log) = (scene.node(old), || File::create(scene.file("clients.log")).unwrap());
     let mut line = node.line(&["run", "--once", "backup"]);
     line.extend(["--", "sh", "-c", script, place].map(Into::into));
