@@ -23,7 +23,7 @@ issue() { key=${5:-shop.test}; by="-CA $2 -CAkey $2.key"; [ $2 != - ] || by="-si
 CA=basicConstraints=critical,CA:TRUE NAME=subjectAltName=DNS:shop.test
 key root; key inter; key shop.test; key p521 P-521
 issue root - 100 $CA root; issue short-root - 3 $CA root; issue p521 - 100 $CA p521
-issue inter root 100 $CA inter; issue short-inter root 3 $CA inter
+issue inter root 100 $CA inter; issue short-inter root 4 $CA inter
 issue leaf inter 50 $NAME; issue by-p521 p521 50 $NAME
 issue own - 50 "$CA
 $NAME"; issue bare - 50 ""; issue version-1 root 50 ""; issue unnamed root 50 $CA
@@ -102,8 +102,8 @@ fn every_date_of_the_longest_lasting_chain_counts() {
     both.trusting("short-root").down("the root certificate \"root\" expired at");
     both.trusting("both-roots").up("200");
     let short = lab.serve("leaf", "-cert_chain @/short-inter");
-    short.trusting("root").warning("the intermediate certificate \"inter\" expires in 2 days");
-    short.skip_days(4);
+    short.trusting("root").warning("the intermediate certificate \"inter\" expires in 3 days");
+    short.skip_days(5);
     short.trusting("root").down("the intermediate certificate \"inter\" expired at");
 }
 
