@@ -17,7 +17,7 @@ use crate::protocol::lease_holders::{
 };
 use crate::protocol::membership::Override;
 use crate::protocol::node::Node;
-use crate::protocol::status::{CurrentRole, Status};
+use crate::protocol::status::{CurrentRole, PeerStatus, Status};
 use crate::protocol::types::{NodeId, Position, RequestId, Term};
 use crate::protocol::undo::{UndoReport, UndoState};
 use crate::runner::effects::{DaemonOrder, Input as RunnerInput};
@@ -431,7 +431,10 @@ impl Daemon {
             won.fence_end = None;
         } else if won.fence_end.is_none() {
             won.fence_end = Some(bus.now.after(FENCE_TAKES));
-            bus.fence_targets.extend(lost.iter().map(configs::index));
+            let is_unclean = |peer: &&PeerStatus| peer.release.is_some_and(|it| !it.is_undone);
+            let unclean: Vec<_> = status.peers.iter().filter(is_unclean).map(|it| &it.id).collect();
+            bus.fence_targets
+                .extend(lost.iter().filter(|it| !unclean.contains(it)).map(configs::index));
         } else if won.fence_end.take_if(|end| *end <= bus.now).is_some() {
             bus.trace(self.index, format_args!("has run fence for {lost:?}"));
             bus.count("a fence");

@@ -65,6 +65,8 @@ enum Repair {
     Sick(usize),
     Busy(usize),
     Network(usize),
+    /// The heartbeats that a cut has lost can no longer cost a lease or a vote.
+    Heartbeats,
     Disk(usize),
     Power(usize),
     StopByHand,
@@ -288,7 +290,11 @@ impl Scenario {
             }
             Repair::Sick(node) => set_sick(&mut hosts[node], false, bus),
             Repair::Busy(node) => hosts[node].steps.resources.is_busy = false,
-            Repair::Network(node) => hosts[node].is_isolated = false,
+            Repair::Network(node) => {
+                hosts[node].is_isolated = false;
+                self.repair_in(self.plan.settings.timing.dead_after(), Repair::Heartbeats, bus);
+            }
+            Repair::Heartbeats => {}
             Repair::Disk(node) => hosts[node].runner_files.is_read_only = false,
             Repair::Power(node) if hosts[node].is_off() => hosts[node].boot(Duration::ZERO, bus),
             Repair::Power(node) => hosts[node].stays_off = false,

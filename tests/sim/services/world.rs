@@ -67,6 +67,7 @@ pub(super) struct Bus {
     pub(super) draw: Draw,
     pub(super) counts: BTreeMap<&'static str, u64>,
     /// The machines for which a run of the `fence` hook has begun, until an oracle has seen that.
+    /// It leaves out a machine whose last release said that it had not cleaned up.
     pub(super) fence_targets: Vec<usize>,
     /// The machines whose `fence` hook run has just succeeded.
     pub(super) fenced: Vec<usize>,
