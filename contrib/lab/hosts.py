@@ -103,6 +103,43 @@ class Host(Node):
         return f"/tmp/{Path(file).name}"
 
 
+def write(host: Host, path: str, text: str, mode: int = 0o644) -> None:
+    file = host.root / path.lstrip("/")
+    file.parent.mkdir(parents=True, exist_ok=True)
+    file.write_text(text)
+    file.chmod(mode)
+
+
+def processes(host: Host, program: str) -> list[int]:
+    """The living processes of that machine which run a file of that name."""
+    found = []
+    namespace = os.readlink(f"/proc/{host.machine.pid}/ns/net")
+    for entry in Path("/proc").glob("[0-9]*"):
+        with contextlib.suppress(OSError):
+            if os.readlink(entry / "ns/net") == namespace and Path(os.readlink(entry / "exe")).stem == program:
+                found.append(int(entry.name))
+    return found
+
+
+def send(pids: list[int], *numbers: int) -> None:
+    if not pids:
+        fail("there is no process to signal")
+    for number in numbers:
+        # Children first: the kernel resumes a stopped process group when it is orphaned.
+        for pid in sorted(pids, reverse=True):
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, number)
+
+
+def with_word(pids: list[int], word: str) -> list[int]:
+    def has(pid: int) -> bool:
+        with contextlib.suppress(OSError):
+            return word in Path(f"/proc/{pid}/cmdline").read_text().split("\0")
+        return False
+
+    return list(filter(has, pids))
+
+
 @contextlib.contextmanager
 def hosts(init):
     started = []
