@@ -1,17 +1,19 @@
-// The Cluster view: master, links, services, nodes, and what happened.
+// The Cluster view: findings, master, links, services, nodes, and what happened.
 
 import { account } from './account.js';
 import { inviteNode, nodeControls, serviceControls } from './controls.js';
 import { h } from './dom.js';
-import { count, instant, latency, moment, sentence, span } from './format.js';
+import { count, instant, joined, latency, moment, span } from './format.js';
 import { linksPanel, votes } from './links.js';
-import { button, facts, listPanel, panel, pill } from './parts.js';
+import { adviceLine, button, facts, listPanel, panel, pill } from './parts.js';
 import { may } from './session.js';
-import { isReadOnly, redraw, store } from './store.js';
+import { causes, findings, isReadOnly, redraw, store } from './store.js';
 
 const ROWS_MAX = 60;
 
 let entriesMax = 8;
+
+const isTrouble = finding => finding.state === 'down' || finding.state === 'partly';
 
 /** This node and its peers, voters first. */
 function allNodes(status) {
@@ -20,7 +22,6 @@ function allNodes(status) {
     role: store.cluster?.members.find(member => member.id === status.node)?.role ?? 'not a member',
     isSelf: true,
     heard: true,
-    healthy: !status.objections.length,
     position: status.accepted,
   };
   return [self, ...status.peers].map(node => ({ ...node, isMaster: node.id === status.master?.id }))
@@ -50,15 +51,18 @@ function lease(status) {
 function masterPanel(status, nodes) {
   const { master, quorum: { have, need, ok }, ranking: { failback, policy } } = status;
   const voters = Math.max(nodes.filter(votes).length, have), behind = nodes.filter(isBehind).slice(0, 9).map(node => node.id);
-  const margin = ok ? `${have - need || 'no'} more may fail` : `no node can be elected without ${need - have} more`;
+  // A reachable voter may still be unable to vote, or to take over.
+  const isDoubtful = have > need && findings().some(isTrouble);
+  const margin = !ok ? `: no node can be elected without ${need - have} more` : isDoubtful ? '' : `: ${have - need || 'no'} more may fail`;
   return panel('Master', [
     h('p', { id: 'master', class: !master && 'alarm' }, master?.id ?? 'None known'),
     facts({
       Since: `${moment(store.answeredAt - status.since_ms)}, for ${span(status.since_ms, 1)}`,
-      Quorum: h('span', { class: !ok && 'alarm' }, `${have} of ${voters} voters are reachable, ${need} needed: ${margin}`),
+      Quorum: h('span', { class: !ok && 'alarm' }, `${have} of ${voters} voters are reachable, ${need} needed${margin}`),
       Successor: successor(status, nodes),
       Failback: failback && `to ${failback.to}, ${failback.left_ms ? `in ${span(failback.left_ms)}` : 'as soon as it is ready'}`
         + (failback.doublings ? `; it waits ${span(failback.delay_ms)}, because its recent terms ended early` : ''),
+      Overrides: joined(...status.overrides.map(overrideText)),
       'cluster.yaml': `revision ${status.revision}, ${behind.length ? `not yet on ${behind.join(', ')}` : 'on all reachable nodes'}`,
     }),
     h('details', h('summary', 'Details of the election'), facts({
@@ -76,39 +80,21 @@ function overrideText({ what, node, by, since, until }) {
   return `${parts.filter(Boolean).join(' ')}, until ${until ? moment(until) : 'an operator ends it'}`;
 }
 
-function attention(status) {
-  const { room, forced, quiet_left_ms, hold_off_left_ms } = status;
-  const lines = {
-    alarm: [
-      status.withdrawn ?? (status.storage_failed && 'The storage of this node failed: it is silent until restarted on a working disk.'),
-      room?.refusal && `This node does not vote until its state can be written again: ${room.refusal}`,
-      forced && `Forced: ${forced}`,
-      ...status.doubts.map(sentence),
-    ],
-    warning: [
-      !room?.refusal && room?.scarcity && `The disk with the state of this node is nearly full: ${room.scarcity}.`,
-      ...status.blockers.map(text => `${status.master ? 'If the master failed now' : 'No master'}: ${text}`),
-      ...status.objections.map(text => `Objection to this node as master: ${text}`),
-    ],
-    planned: [
-      ...status.overrides.map(overrideText),
-      ...status.newcomers.map(node => `${node.id} is joining as ${node.becomes}${node.approved ? '' : '; its key waits for approval'}`),
-      quiet_left_ms && `This node has just started, and requests no votes for ${span(quiet_left_ms)}.`,
-      hold_off_left_ms && `This node has stepped down, and will not stand for ${span(hold_off_left_ms)}.`,
-    ],
-  };
-  return Object.entries(lines).flatMap(([kind, texts]) => texts.filter(Boolean).map(text => h(`li.${kind}`, text)));
-}
+const findingEntry = ({ id, state, message, advice, consequences = [] }) => h('li.finding', { key: id, 'data-state': state ?? 'paused' },
+  h('p', message),
+  adviceLine(advice),
+  consequences.length > 0 && h('details', h('summary', count(consequences.length, 'consequence')), h('ul', consequences.map(findingEntry))));
 
 function serviceEntry(service) {
   const { name, state, node, since, addresses = [], reason, nodes } = service;
   const tone = { running: 'up', failed: 'down', idle: 'down', stopped: 'paused' }[state] ?? 'partly';
   const where = state === 'idle' ? 'runs nowhere' : state + (node && state !== 'stopped' ? ` on ${node}` : '');
-  const problem = other => other.mistake || other.node !== node && other.obstacle || other.failure || other.differs && 'its definition differs';
+  const names = (label, some) => some.length > 0 && `${label}: ${some.map(one => one.node).join(', ')}`;
   return h('li.ends', { key: name }, h('div',
     h('p', h('b', name), ' ', pill(tone, where), ' ', h('small', addresses.join(', '), since && ` since ${moment(since)}`)),
     reason && h('p.warning', reason),
-    nodes.map(other => problem(other) && h('p.warning', `On ${other.node}: ${problem(other)}`))),
+    h('p.soft', names('Ready', nodes.filter(one => one.ready))),
+    h('p.warning', names('Not ready', nodes.filter(one => one.ready === false)))),
   serviceControls(service));
 }
 
@@ -136,11 +122,16 @@ function connection(node) {
   return node.round_trip_us === null ? 'connected' : `${latency(node.round_trip_us)} round trip`;
 }
 
+function troubles(node) {
+  const { length } = findings().filter(finding => finding.node === node.id && isTrouble(finding));
+  return length ? h('span.alarm', `${length}`) : node.heard ? 'none' : 'unknown';
+}
+
 const COLUMNS = {
   Role: node => node.role,
   State: nodeState,
   Connection: node => [connection(node), node.clock_deviant && h('span.alarm', '; its clock is too far off')],
-  Health: node => node.healthy ? 'good' : node.healthy === null ? 'unknown' : h('span.alarm', 'not good'),
+  Problems: troubles,
   'cluster.yaml': node => !node.heard || !node.position ? 'unknown' : isBehind(node) ? 'behind' : 'current',
 };
 
@@ -178,7 +169,7 @@ function accountPanel(history, status) {
 export function clusterView() {
   const { status, history } = store, nodes = allNodes(status);
   return [
-    listPanel('Worth knowing', attention(status)),
+    listPanel('Findings', causes().map(findingEntry)),
     h('div.two', masterPanel(status, nodes), linksPanel(nodes)),
     listPanel('Services', (status.services ?? []).map(serviceEntry)),
     nodesPanel(nodes),

@@ -1,7 +1,7 @@
-// The headline: the most serious problem of the cluster and its checks.
+// The headline: the gravest of the node's findings and of the states of its checks.
 
-import { joined } from './format.js';
-import { store, subject } from './store.js';
+import { grouped } from './dom.js';
+import { causes, store, subject } from './store.js';
 
 const having = state => store.checks.checks.filter(check => check.state === state && (!check.planned || state === 'up'));
 
@@ -12,28 +12,27 @@ function named(checks, words) {
   return length > 0 && `${who} ${length > 1 ? 'are' : 'is'} ${words}`;
 }
 
-/** Its `state` and `text`, and in `also` the lesser problems. */
+/** A line for each code of `findings`, in their order. */
+const linesOf = findings => [...grouped(findings, finding => finding.code).values()]
+  .map(([{ state, message }, ...more]) => [state, more.length ? `${message} (and ${more.length} more like it)` : message]);
+
+/** The lines of the form [state, text], of which the first is the headline. */
 export function headline() {
-  const { level, text } = store.status.summary;
+  const { level, text } = store.status.summary, all = causes().filter(finding => finding.state);
   if (!store.checks?.checks.length) {
-    return { state: { good: 'up', notice: 'maintenance', warning: 'partly', alarm: 'down' }[level], text };
+    return [[{ good: 'up', notice: 'maintenance', warning: 'partly', alarm: 'down' }[level] ?? 'unknown', text], ...linesOf(all.slice(1))];
   }
-  const { master, isolated } = store.checks, up = having('up');
-  const planned = store.checks.checks.filter(check => check.planned && !['up', 'paused'].includes(check.state));
-  const failing = store.incidents?.incidents.find(incident => !incident.ended && incident.subject.startsWith('contact '));
+  // The checks name the targets that are down.
+  const found = state => linesOf(all.filter(finding => finding.state === state && finding.code !== 'targets-down'));
+  const up = having('up'), planned = store.checks.checks.filter(check => check.planned && !['up', 'paused'].includes(check.state));
   const problems = [
-    ['down', level === 'alarm' && text],
-    ['unknown', !master && 'This node gets no verdicts from a master; without one, no alerts are sent'],
+    ...found('down'),
     ['down', named(having('down'), 'down')],
-    ['down', failing && `Alerts do not reach ${failing.subject}`],
-    ['partly', level === 'warning' && text],
-    ['partly', isolated.length && `The network of ${isolated.join(', ')} is down`],
+    ...found('partly'),
     ['partly', named(having('unreachable'), 'unreachable') || named(having('partly'), 'down for some nodes')],
-    ['unknown', master && named(having('unknown'), 'without a verdict')],
+    ['unknown', named(having('unknown'), 'without a verdict')],
   ].filter(([, words]) => words);
   const fine = up.length ? ['up', up.length > 1 ? `All ${up.length} checks are up` : named(up, 'up')] : ['paused', 'All checks are paused'];
   const lesser = [['warning', named(having('warning'), 'up, with a warning')], ['maintenance', named(planned, 'under planned maintenance')]];
-  const [state, words] = problems[0] ?? lesser.find(problem => problem[1]) ?? fine;
-  const notice = level === 'notice' && !store.status.monitoring?.down && text;
-  return { state, text: words, also: joined(...problems.slice(1).map(problem => problem[1]), notice) };
+  return [...problems.length ? problems : [lesser.find(([, words]) => words) ?? fine], ...found('maintenance')];
 }

@@ -11,7 +11,7 @@ import { announce, markStale } from './parts.js';
 import { Refusal, repeat, request } from './requests.js';
 import { loadSettings, settingsView } from './settings.js';
 import { accountControls, setupView, signInView } from './sign_in.js';
-import { isReadOnly, loadReports, navigate, route, store } from './store.js';
+import { OUTDATED, isReadOnly, loadReports, navigate, route, store } from './store.js';
 
 /** The views that there are now, each with its label. */
 function tabs() {
@@ -32,14 +32,16 @@ function drawEntrance() {
   hasSuspendedDialog ||= byId('dialog').open;
   byId('dialog').close();
   markStale();
-  for (const id of ['tabs', 'account', 'summary', 'also', 'release', 'toast']) show(byId(id));
+  announce('unknown');
+  for (const id of ['tabs', 'account', 'also', 'release', 'toast']) show(byId(id));
   show(byId('view'), h('div', { key }, view()));
   byId('view').querySelector('input:not([readonly])').focus();
   document.title = 'Sign in · quorate';
 }
 
 function failureText({ failure, status, answeredAt }) {
-  const what = failure instanceof Refusal ? `This node has no current status: ${failure.message}` : 'This node does not answer';
+  const what = failure === OUTDATED ? 'This page has not asked the node lately'
+    : failure instanceof Refusal ? `This node has no current status: ${failure.message}` : 'This node does not answer';
   return status ? `${what}. Below is its report of ${instant(answeredAt)}.` : `${what}.`;
 }
 
@@ -52,11 +54,13 @@ function draw() {
   if (!status) return;
   const { view, name } = route(), all = tabs();
   const chosen = view === 'check' ? 'checks' : Object.hasOwn(all, view) ? view : Object.keys(all)[0];
-  const { state, text, also } = headline();
-  announce(failure ? 'unknown' : state, failure ? 'The current state is unknown' : text);
-  show(byId('also'), !failure && also);
-  document.title = `${failure ? 'No answer' : name ?? text} · ${status.cluster}`;
+  const [[state, text], ...also] = failure ? [['unknown', 'The current state is unknown']] : headline();
+  announce(state, text);
+  show(byId('also'), also.map(([tone, words]) => h('li', { 'data-state': tone }, words)));
+  document.title = `${failure && failure !== OUTDATED ? 'No answer' : name ?? text} · ${status.cluster}`;
   document.body.classList.toggle('brief', view === 'check');
+  // The Cluster view has these lines in full.
+  byId('also').hidden = chosen === 'cluster';
   show(byId('cluster'), status.cluster);
   show(byId('account'), store.session && accountControls());
   show(byId('tabs'), Object.keys(all).length > 1 && Object.entries(all).map(([id, [label]]) =>
@@ -65,18 +69,23 @@ function draw() {
   show(byId('release'), `Shown by ${status.node}, which has run quorate ${status.version} for ${span(status.uptime_ms, 1)}. Times are in your time zone.`);
 }
 
+function expire() {
+  store.failure = OUTDATED;
+  draw();
+}
+
 store.refresh = repeat(async () => {
   if (!needsLogin()) {
     store.failure = await loadReports().then(() => !isReadOnly && route().view === 'settings' && loadSettings()).catch(error => error);
     if (!isReadOnly && store.failure?.status === 401) {
       // A new password may have replaced the cookie of that request meanwhile.
       store.session = await request('/api/session').catch(() => null);
-      store.failure = null;
+      store.failure = store.session && OUTDATED;
       if (!store.session) store.status = null;
     }
   }
   draw();
-}, () => store.checks?.checks.length > 100 ? 5000 : 2000);
+}, () => store.checks?.checks.length > 100 ? 5000 : 2000, expire);
 
 /** Follows a link to another view without loading the page again. */
 function followLink(event) {

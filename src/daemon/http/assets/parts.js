@@ -23,6 +23,9 @@ export const listPanel = (title, items, controls) => items.length > 0 && panel(t
 export const facts = (pairs, kind = 'facts') => h(`dl.${kind}`,
   Object.entries(pairs).map(([term, value]) => value && h('div', { key: term }, h('dt', term), h('dd', value))));
 
+/** The remedy of a finding. */
+export const adviceLine = advice => advice && h('p', `→ ${advice}`);
+
 /** What each node has found. */
 export const probeList = probes => h('ul.probes', probes.map(probe => h('li',
   h('b', probe.node), pill(probe.outcome),

@@ -65,7 +65,6 @@ function notices({ checks, incidents, notes, time }) {
 function draw(chosen) {
   const { checks, incidents } = status, ended = incidents.filter(incident => incident.ended);
   period = chosen ?? (checks.some(check => check.earlier_down_ms.length) ? 'year' : 'days');
-  announce(status.state, status.headline);
   show(byId('updated'), `Updated ${moment(status.time)}.`);
   show(byId('view'),
     listPanel('Current incidents', incidents.filter(incident => !incident.ended).map(incidentEntry)),
@@ -75,11 +74,17 @@ function draw(chosen) {
     listPanel('Past incidents', ended.length ? ended.map(incidentEntry) : [h('li.soft', 'None recorded in the last year.')]));
 }
 
+function expire() {
+  markStale('This page cannot be updated at the moment. It shows the last known status.');
+  announce('unknown', 'The current status is unknown');
+}
+
 repeat(async () => {
   const current = await request('status.json').catch(() => null);
-  markStale(!current && 'This page cannot be updated at the moment. It shows the last known status.');
-  if (!current) return;
+  if (!current) return expire();
+  markStale();
+  announce(current.state, current.headline);
   // A proxy may take turns between nodes, and one of an older release reports no year.
   status = { ...current, checks: current.checks.map(check => ({ earlier_down_ms: [], year_uptime_ppm: check.uptime_ppm, ...check })) };
   draw(period);
-}, () => 15e3)();
+}, () => 15e3, expire)();

@@ -1,5 +1,9 @@
 // Requests for JSON, and their repetition.
 
+/** A browser may stretch this pause to a minute. */
+const HIDDEN_PAUSE_MS = 30e3;
+const PAUSE_MS_MAX = 90e3;
+
 /** An answer with a status other than 2xx. Any other error means that there was no answer. */
 export class Refusal extends Error {
   constructor(status, body) {
@@ -18,22 +22,27 @@ export async function request(path, { limitMs = 20e3, ...options } = {}) {
 }
 
 /**
- * Repeats `work` while the page is visible, one run at a time. Returns a function that starts a run
- * as soon as possible, and resolves at its end.
+ * Repeats `work`, one run at a time, and slowly while the page is hidden. Calls `expire` when the result
+ * of the last run can no longer pass as current: the browser freezes the page, or the machine has slept.
+ * Returns a function that starts a run as soon as possible, and resolves at its end.
  */
-export function repeat(work, pauseMs) {
-  let timer, waiting, running = Promise.resolve();
+export function repeat(work, pauseMs, expire) {
+  let timer, waiting, endedAt, running = Promise.resolve();
   const run = async () => {
     waiting = null;
     clearTimeout(timer);
     try {
+      // Unlike the clock of timers, this one runs during a sleep.
+      if (Date.now() - endedAt > PAUSE_MS_MAX) expire();
       await work();
     } finally {
-      timer = setTimeout(whenVisible, pauseMs());
+      endedAt = Date.now();
+      timer = setTimeout(start, document.hidden ? HIDDEN_PAUSE_MS : pauseMs());
     }
   };
   const start = () => waiting ??= running = running.then(run, run);
-  const whenVisible = () => document.hidden || start();
-  document.addEventListener('visibilitychange', whenVisible);
+  document.addEventListener('visibilitychange', () => document.hidden || start());
+  document.addEventListener('freeze', expire);
+  document.addEventListener('resume', start);
   return start;
 }

@@ -18,19 +18,29 @@ async function testContact(name) {
   return `A test message was delivered to ${name}.`;
 }
 
+const isDefault = contact => listOf(store.document.tree.notify).map(String).includes(`${contact.name}`);
+
+/** What the removal of `contact` leads to. A paused contact takes over no alerts. */
+function afterRemoval(contact) {
+  const isReplaced = listOf(store.document.tree.contacts).some(other => other !== contact && isDefault(other) && other.paused !== true);
+  return isReplaced || !isDefault(contact) ? 'It gets no more alerts.' : h('span.alarm',
+    'This is the last default contact. Without it, nobody is alerted about the cluster, or about checks that name no contact of their own. ',
+    'To prevent that, first edit another contact and make it a default contact.');
+}
+
 function contactEntry(contact) {
-  const name = `${contact.name}`, isDefault = listOf(store.document.tree.notify).map(String).includes(name);
+  const name = `${contact.name}`;
   const kind = store.keys?.contacts.kinds.find(({ key }) => key.name in contact)?.key.name;
   const failure = store.incidents?.incidents.find(incident => !incident.ended && incident.subject === `contact ${name}`);
   return h('li.ends.wrap', { key: name },
     h('div',
-      h('p', h('b', name), ' ', h('small', joined(kind, isDefault && 'default contact')), ' ', contact.paused === true && pill('paused')),
+      h('p', h('b', name), ' ', h('small', joined(kind, isDefault(contact) && 'default contact')), ' ', contact.paused === true && pill('paused')),
       failure && h('p.alarm', failure.reason)),
     h('div.controls',
       may('operate') && action('Send a test', () => testContact(name), { about: name }),
       may('admin') && [
         action('Edit', () => editContact(name), { about: name }),
-        confirmed('Remove', name, 'It gets no more alerts.', () => removeEntry('contacts', name)),
+        confirmed('Remove', name, afterRemoval(contact), () => removeEntry('contacts', name)),
       ]));
 }
 

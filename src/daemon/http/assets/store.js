@@ -1,5 +1,6 @@
 // What the status page knows, and the requests that keep it current. Views only read it.
 
+import { grouped } from './dom.js';
 import { DAY, HOUR, MINUTE } from './format.js';
 import { Refusal, request } from './requests.js';
 
@@ -12,16 +13,40 @@ export const PERIODS = {
 
 /**
  * Each report has the name of its path, and is missing until it has arrived. `detail` and `series`
- * are those of the open check. `failure` is the error of the latest round of requests. `session` is
- * null while a login is needed.
+ * are those of the open check. `failure` is the error of the latest round of requests, or OUTDATED.
+ * `session` is null while a login is needed.
  */
 export const store = { step: 'day', answeredAt: 0 };
+
+/** The `failure` of reports that the page has not renewed in time. */
+export const OUTDATED = new Error('outdated');
 
 /** On the read-only port there is no login. On the web listener, reports are below /api. */
 export const isReadOnly = document.body.dataset.access === 'read-only';
 
 export const subject = ({ name, node }) => node ? `${name} on ${node}` : name;
 export const checkPath = name => `/checks/${encodeURIComponent(name)}`;
+
+/** The state that stands for each effect of a finding, the gravest first. */
+const EFFECTS = { outage: 'down', risk: 'partly', expected: 'maintenance', none: null };
+
+/** The findings, each with its `state`. An effect that only a later release knows counts as a risk. */
+export function findings() {
+  const { findings: reported, summary: { level, text } } = store.status;
+  // At a shared address, a node of an older release may answer. It reports only its summary.
+  const all = reported ?? (level === 'good' ? [] : [{ id: level, effect: { notice: 'expected', alarm: 'outage' }[level], message: text }]);
+  return all.map(finding => ({ ...finding, state: EFFECTS[finding.effect in EFFECTS ? finding.effect : 'risk'] }));
+}
+
+/** The findings that follow from no other, each with its `consequences` and the gravest `state` among them all. */
+export function causes() {
+  const all = findings(), byCause = grouped(all, ({ cause }) => all.find(other => other.id === cause));
+  const following = finding => (byCause.get(finding) ?? []).flatMap(next => [next, ...following(next)]);
+  return (byCause.get(undefined) ?? []).map(finding => {
+    const consequences = following(finding), states = [finding, ...consequences].map(one => one.state);
+    return { ...finding, consequences, state: Object.values(EFFECTS).find(state => states.includes(state)) };
+  });
+}
 
 /** The open view, and for `check` the name of the check. */
 export function route() {

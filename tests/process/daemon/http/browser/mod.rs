@@ -61,6 +61,11 @@ fn a_newcomer_gets_an_alert_and_does_the_daily_jobs_on_a_phone() {
 }
 
 #[test]
+fn the_pages_show_the_findings_and_are_green_only_on_current_reports() {
+    play_signed_in("findings.mjs", &started(1, |_| String::new()), "");
+}
+
+#[test]
 fn two_operators_edit_at_once_and_run_the_cluster_across_a_failover() {
     let mut cluster = founded(3);
     let checks = "checks:\n  - name: backup  # the nightly one\n    beat: 1h";
