@@ -6,8 +6,14 @@ run:
     user: postgres
     timeout: 15m
 backup:
+  - {start: [/usr/local/bin/quorate-postgres, await-primary], user: postgres, timeout: 15m}
   - {command: [/usr/local/bin/quorate-postgres, follow], user: postgres}
-  - {stop: [/usr/local/bin/quorate-postgres, stop], user: postgres}
+  - start: [/usr/local/bin/quorate-postgres, await-standby]
+    check: [/usr/local/bin/quorate-postgres, check-standby]
+    stop: [/usr/local/bin/quorate-postgres, stop]
+    user: postgres
+    timeout: 24h  # includes a new copy of the database
+health: {command: [/usr/local/bin/quorate-postgres, health], user: postgres, every: 10s, timeout: 10s}
 check: {command: [/usr/local/bin/quorate-postgres, check], user: postgres, every: 5s, timeout: 5s}
 position: {command: [/usr/local/bin/quorate-postgres, position], user: postgres, timeout: 5s}
 stop: 5m
