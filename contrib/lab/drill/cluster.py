@@ -16,11 +16,12 @@ from .setups import PROGRAMS, Setup, write_program
 
 # The default is 30 s.
 WATCH_NODES_S = 5
+CONTACT = "ops"
 SECRET_FILE = "/etc/quorate/secrets/contact"
 SETTINGS = f"""election: {{policy: lowest-id, failback: never}}
 watch: {{nodes: {WATCH_NODES_S}s, quorum: {WATCH_NODES_S}s}}
-contacts: [{{name: ops, webhook: {{file: {SECRET_FILE}}}}}]
-notify: [ops]
+contacts: [{{name: {CONTACT}, webhook: {{file: {SECRET_FILE}}}}}]
+notify: [{CONTACT}]
 """
 ASK_EVERY_S, ANSWER_WITHIN_S = 0.5, 2.0
 LOOK_EVERY_S = 0.5

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from ..hosts import processes, send, with_word, write
 from ..process import ROOT, fail, until
-from .cluster import SECRET_FILE, Cluster, Damage
+from .cluster import CONTACT, SECRET_FILE, Cluster, Damage
 from .server import Server
 from .setups import PROGRAMS, SERVICE_FILE, write_program
 
@@ -236,8 +236,8 @@ def switch_master_off(cluster: Cluster, _server: Server) -> None:
 
 
 def send_test_message(cluster: Cluster, server: Server) -> None:
-    done = server.try_asking("notify test ops")
-    cluster.note(f"quorate notify test ops: {done.returncode}, {(done.stdout + done.stderr).strip()}")
+    done = server.try_asking(f"notify test {CONTACT}")
+    cluster.note(f"quorate notify test {CONTACT}: {done.returncode}, {(done.stdout + done.stderr).strip()}")
 
 
 def latent(name: str, program: str, text: str, needs: str | None) -> Fault:

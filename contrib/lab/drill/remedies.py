@@ -1,10 +1,11 @@
 """An operator who knows only the first finding: its code, its node and its advice."""
 
 import re
+import shutil
 from typing import Any
 
 from ..hosts import NAMES
-from .cluster import Cluster
+from .cluster import CONTACT, Cluster
 from .server import Server
 
 Finding = dict[str, Any]
@@ -24,7 +25,7 @@ REPAIRS = {
     "held-back": {"health"},
     "hook-broken": {"start", "stop", "fence"},
     "cleanup-failed": {"stop"},
-    "not-undone": {"power", "stop"},
+    "not-undone": {"power", "daemon", "cable", "stop"},
     "program-not-running": {"run"},
     "secret-missing": {"secret"},
     "contact-broken": {"contact"},
@@ -36,6 +37,7 @@ NODE = "|".join(NAMES)
 END = r"[,;:](?= |$)| (?:and|ends|shows|prevents|moves|tries) |$"
 STEP = re.compile(
     rf"\b(?P<signal>reload|restart) quorate on (?P<daemon>{NODE})"
+    rf"|\bcopy (?P<file>services/\S+) from (?P<source>{NODE}) to (?P<target>{NODE})"
     rf"|(?<!start )\bquorate (?!on )(?P<line>.+?)(?: on (?P<where>the master|that node|{NODE})|{END})"
 )
 # "If it is gone for good, …" and "or clean up by hand, …" are for an operator who has found nothing to repair.
@@ -63,9 +65,13 @@ def follow(cluster: Cluster, asked: Server, finding: Finding) -> None:
                 run(cluster, cluster.server(step["daemon"]), RELOAD)
             elif step["signal"] == "restart":
                 run(cluster, cluster.server(step["daemon"]), RESTART)
+            elif step["file"]:
+                source, target = (cluster.server(step[it]).root / "etc/quorate" for it in ("source", "target"))
+                shutil.copy(source / step["file"], target / step["file"])
             else:
-                # The operator can look up the address of the machine that the finding names.
-                line = step["line"].replace("HOST:PORT", f"{named.address}:9901") if named else step["line"]
+                # The operator knows the only contact, and can look up the address of a machine.
+                line = step["line"].replace("CONTACT", CONTACT)
+                line = line.replace("HOST:PORT", f"{named.address}:9901") if named else line
                 run(cluster, place_of(cluster, step["where"], named) or asked, f"quorate {line}")
 
 

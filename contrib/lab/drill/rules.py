@@ -8,7 +8,7 @@
 import time
 from collections.abc import Callable
 
-from .cluster import WATCH_NODES_S, Cluster
+from .cluster import ANSWER_WITHIN_S, ASK_EVERY_S, WATCH_NODES_S, Cluster
 from .remedies import first_finding, follow
 from .server import Server
 
@@ -36,6 +36,8 @@ class Judge:
 
     def __init__(self, cluster: Cluster, excuses_alerts: bool) -> None:
         self.cluster, self.excuses_alerts = cluster, excuses_alerts
+        # When no node last said that all is well.
+        self.last_doubt = time.monotonic()
 
     def judge(self) -> None:
         """Raises a `Violation` at the first rule that is broken."""
@@ -57,7 +59,10 @@ class Judge:
 
         def judged() -> object:
             outage_s, content = self.cluster.outage_s(), self.cluster.saying_all_is_well()
-            if outage_s > GRACE_S and content:
+            if not content:
+                self.last_doubt = time.monotonic()
+            # A node knows of a recovery before the client has asked again.
+            if content and outage_s > GRACE_S and time.monotonic() - self.last_doubt > ASK_EVERY_S + ANSWER_WITHIN_S:
                 raise Violation(1, f"{content} say that all is well, {outage_s:.0f} s into an outage")
             if outage_s > MINUTE_S and not self.is_told():
                 raise Violation(2, f"the contact knows nothing, {outage_s:.0f} s into an outage")
