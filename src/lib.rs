@@ -25,9 +25,10 @@
 //! | [`system`] | **wraps** the operating system, one file for each interface of the kernel | `compact`, `protocol` |
 //! | [`wire`] | **encodes** messages, the state file, control requests and reports | `compact`, `protocol`, `monitor`, `runner` |
 //! | [`settings`] | **parses** node.yaml and cluster.yaml | `compact`, `protocol`, `monitor`, `runner`, `system::installation`, `system::interfaces::is_link_local`, `system::routes::RT_TABLE_MAIN` |
+//! | [`assessment`] | **finds** what keeps a cluster from being well, and why; as pure as `protocol` | `wire`, `settings::names`, `system::installation` |
 //! | [`supervisor`] | **runs** programs that need mastership, and kills them in time | `compact`, `protocol::types`, `system`, `wire` |
-//! | [`daemon`] | **does** what the protocol decides: network, disk, programs, HTTP | `compact`, `protocol`, `monitor`, `runner`, `system`, `wire`, `settings`, `supervisor` |
-//! | [`cli`] | **asks** a daemon and prints its answer | `compact`, `protocol`, `monitor`, `runner`, `system`, `wire`, `settings`, `supervisor`, `daemon::serve`, `daemon::setup`, `daemon::storage::state_file::last_write`, `daemon::hooks::context`, `daemon::network::operator_client`, `daemon::runner` |
+//! | [`daemon`] | **does** what the protocol decides: network, disk, programs, HTTP | `compact`, `protocol`, `monitor`, `runner`, `system`, `wire`, `settings`, `assessment`, `supervisor` |
+//! | [`cli`] | **asks** a daemon and prints its answer | `compact`, `protocol`, `monitor`, `runner`, `system`, `wire`, `settings`, `assessment`, `supervisor`, `daemon::serve`, `daemon::setup`, `daemon::storage::state_file::last_write`, `daemon::hooks::context`, `daemon::network::operator_client`, `daemon::runner` |
 //!
 //! `tests/tidy/imports.rs` reads this table and checks every import against it. It also checks
 //! that no folders import each other in a cycle.
@@ -47,7 +48,7 @@
 //! | `hooks` | programs that run when the role changes |
 //! | `health` | programs that say whether this node is fit to lead |
 //! | `monitor` | probes of monitored targets, messages to contacts, uptime history |
-//! | `control` | the unix socket, remote operators, and the status |
+//! | `control` | the unix socket, remote operators, the status, and the findings of this node |
 //! | `http` | `/master` for load balancers, `/metrics`, the status page |
 //! | `events` | log, history and followers |
 //! | `setup` | what happens while no daemon runs: `init`, `join`, `recover` |
@@ -66,6 +67,7 @@ pub mod runner;
 pub mod system;
 pub mod wire;
 pub mod settings;
+pub mod assessment;
 pub mod supervisor;
 pub mod daemon;
 pub mod cli;

@@ -13,6 +13,7 @@ use rustix::io::Errno;
 use rustix::net::sockopt::{Timeout, set_socket_timeout};
 use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
 
+use crate::assessment::older;
 use crate::cli::{remote, trust};
 use crate::settings::paths::ResolvedPath;
 use crate::system::failure::{Exit, Failure};
@@ -342,7 +343,8 @@ impl Answer for () {
 
 impl Answer for StatusReport {
     fn from_response(response: Response) -> Option<Self> {
-        let Response::Status(report) = response else { return None };
+        let Response::Status(mut report) = response else { return None };
+        older::interpret(&mut report);
         (report.schema == SCHEMA).then_some(*report)
     }
 }

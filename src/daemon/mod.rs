@@ -64,6 +64,7 @@
 //! |---|---|---|
 //! | `edits` | promotes new members that are ready, updates the addresses of members that moved, removes overrides that have expired | an event; 500 ms to 60 s |
 //! | `holders` | keeps the record of holders current | an event; 1 s while it names a former master |
+//! | `assessor` | shares the findings of this node, and passes those of the cluster on to the incidents | an event; 2 s |
 //! | `rotation` | changes this node's key, if asked to | a request; a pause between steps |
 //! | `used-terms` | reports terms used in an abandoned cluster, then ends | 2 s |
 //!

@@ -46,6 +46,7 @@ use crate::daemon::workload::leftovers;
 use crate::daemon::workload::survivors::Survivors;
 use crate::protocol::durable::Durable;
 use crate::protocol::effects::{ClientRequest, Input, StepDownReason};
+use crate::protocol::membership::Member;
 use crate::protocol::node::Node;
 use crate::protocol::types::Moment;
 use crate::protocol::undo::UndoState;
@@ -275,7 +276,7 @@ fn start_threads(parts: &Parts, store: StateFile, records: Receiver<Durable>) ->
         store.run(
             &records,
             driver.as_ref(),
-            || is_acting(&driver),
+            || votes(&driver),
             |daemon_event| driver.report_event(daemon_event),
         );
     })?;
@@ -285,6 +286,8 @@ fn start_threads(parts: &Parts, store: StateFile, records: Receiver<Durable>) ->
     parts.network.set_operator_handler(Arc::new(OperatorService::new(Arc::clone(&parts.control))));
     let (control, socket) = (Arc::clone(&parts.control), Arc::clone(&parts.socket));
     spawn("control", move || control.run(&socket))?;
+    let control = Arc::clone(&parts.control);
+    spawn("assessor", move || control.run_assessor())?;
     let (driver, survivors) = (Arc::clone(&parts.driver), Arc::clone(parts.fitness.survivors()));
     spawn("edits", move || automatic_edits::run(&driver, survivors.programs(), survivors.jobs()))?;
     let driver = Arc::clone(&parts.driver);
@@ -335,6 +338,10 @@ fn notify_ready(parts: &Parts) -> Result<(), Failure> {
 
 fn is_acting(driver: &Driver) -> bool {
     driver.acting().term_at(clock::now()).is_some()
+}
+
+fn votes(driver: &Driver) -> bool {
+    driver.committed().config.members.find(driver.name()).is_some_and(Member::votes)
 }
 
 /// Hands over because the disk hangs, as an operator would with `step-down`. Unless another node is
@@ -399,6 +406,7 @@ fn wait(
                     parts.hooks =
                         PreparedHooks::start_late(&settings, paths, limits, driver, survivors);
                 }
+                parts.driver.hook_results().forget_failures();
                 parts.socket.restore();
                 parts.services.reload();
                 parts.supervisor.reloaded();

@@ -18,7 +18,7 @@ use crate::monitor::roster::Roster;
 use crate::monitor::services;
 use crate::monitor::time::{LocalTime, Now};
 use crate::monitor::voters::VoterTracker;
-use crate::monitor::{delivery, job_incidents, notify, outcome};
+use crate::monitor::{delivery, findings, job_incidents, notify, outcome};
 
 /// A master whose changes have not been committed for this long cannot alert.
 const STUCK_AFTER: Duration = Duration::from_secs(30);
@@ -118,6 +118,7 @@ impl Coordinator {
         record.notes.retain(|note| exists(&note.check));
         delivery::follow_config(record, config);
         self.voter_tracker.judge(record, config, windows, now);
+        findings::judge(record, config, &self.voter_tracker.roster, now);
         services::judge(record, config, &self.voter_tracker.roster, now);
         self.tracker.judge(record, (config, reports), (&self.voter_tracker.roster, windows), now);
         notify::add_recipients(record, config, windows, now.wall);

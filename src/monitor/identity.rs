@@ -94,6 +94,7 @@ impl Renames {
             Subject::Contact(name) => rename(name, &self.contacts),
             Subject::Node(_)
             | Subject::Service(_)
+            | Subject::Finding(_)
             | Subject::Job(_)
             | Subject::Failover
             | Subject::Quorum(_) => {}

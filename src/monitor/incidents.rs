@@ -239,6 +239,7 @@ impl IncidentTracker {
             Subject::Node(name) => (config.watch.nodes.is_some()
                 && config.watch.voters.contains(name))
             .then_some(false),
+            Subject::Finding(_) => config.watch.nodes.map(|_| false),
             Subject::Unwatched(..) if config.watch.checks.is_none() => None,
             Subject::Service(_) | Subject::Job(_) | Subject::Failover | Subject::Quorum(_) => {
                 Some(false)

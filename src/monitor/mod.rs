@@ -44,6 +44,7 @@ pub mod services;
 pub mod quorum;
 // on the master
 pub mod verdict;
+pub mod findings;
 mod incidents;
 mod warnings;
 mod unwatched;

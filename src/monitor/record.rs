@@ -84,6 +84,8 @@ pub enum Subject {
     Service(Name),
     /// A job that has no `beat` check of its name (R130).
     Job(Name),
+    /// A finding about the cluster that lasts, by its id: `CODE [of SERVICE] [on NODE]` (M25).
+    Finding(Name),
 }
 
 impl Subject {
@@ -101,6 +103,7 @@ impl Subject {
             | Self::Node(_)
             | Self::Service(_)
             | Self::Job(_)
+            | Self::Finding(_)
             | Self::Failover
             | Self::Quorum(_) => None,
         }
@@ -114,6 +117,7 @@ impl Subject {
             | Self::Node(_)
             | Self::Service(_)
             | Self::Job(_)
+            | Self::Finding(_)
             | Self::Failover
             | Self::Quorum(_) => None,
         }
@@ -130,9 +134,12 @@ impl Subject {
             Self::Check(name, _) | Self::Unwatched(name, _) => {
                 Some(config.checks.get(name).map_or(&[], |check| &check.notify))
             }
-            Self::Node(_) | Self::Service(_) | Self::Job(_) | Self::Failover | Self::Quorum(_) => {
-                Some(&config.watch.notify)
-            }
+            Self::Node(_)
+            | Self::Service(_)
+            | Self::Job(_)
+            | Self::Finding(_)
+            | Self::Failover
+            | Self::Quorum(_) => Some(&config.watch.notify),
             Self::Contact(_) => None,
         }
     }
@@ -145,6 +152,7 @@ impl Subject {
             | Self::Node(name)
             | Self::Service(name) => Some(name),
             Self::Failover | Self::Quorum(_) | Self::Job(_) => Some(WHOLE_CLUSTER),
+            Self::Finding(id) => Some(id.rsplit_once(' ').map_or(WHOLE_CLUSTER, |(_, name)| name)),
             Self::Contact(_) => None,
         }
     }
@@ -169,6 +177,7 @@ impl fmt::Display for Subject {
             Self::Node(name) => write!(f, "node {name}"),
             Self::Service(name) => write!(f, "service {name}"),
             Self::Job(name) => write!(f, "job {name}"),
+            Self::Finding(id) => write!(f, "finding {id}"),
             Self::Failover => f.write_str("master"),
             Self::Quorum(node) => write!(f, "quorum at {node}"),
             Self::Unwatched(name, None) => write!(f, "monitoring of {name}"),
@@ -189,6 +198,7 @@ impl From<Subject> for String {
             Subject::Node(_)
             | Subject::Service(_)
             | Subject::Job(_)
+            | Subject::Finding(_)
             | Subject::Failover
             | Subject::Quorum(_)
             | Subject::Unwatched(..) => {
@@ -211,6 +221,9 @@ impl From<String> for Subject {
         }
         if let (Some(name), None) = (named("job "), &node) {
             return Self::Job(name);
+        }
+        if let (Some(id), None) = (named("finding "), &node) {
+            return Self::Finding(id);
         }
         match (named("node "), named("quorum at "), named("monitoring of "), node) {
             (Some(name), _, _, None) => Self::Node(name),

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use crate::monitor::config::Name;
+use crate::monitor::findings::FindingTimes;
 use crate::monitor::services::ServiceSample;
 use crate::monitor::time::LocalTime;
 
@@ -101,6 +102,8 @@ pub struct Roster {
     pub(super) unjudged_for: Duration,
     /// The services, each with the time since which it has not been running.
     pub(super) services: Vec<(ServiceSample, LocalTime)>,
+    /// The findings of the assessment.
+    pub findings: FindingTimes,
     observed: Option<LocalTime>,
     current: Option<Tenure>,
     /// The last one that counts, before the current one.
@@ -145,8 +148,7 @@ impl Roster {
     /// Takes the states of all services. It expects them at each change.
     pub fn observe_services(&mut self, samples: Vec<ServiceSample>, now: LocalTime) {
         let known = |sample: ServiceSample| {
-            let old =
-                self.services.iter().find(|(old, _)| old.name == sample.name && old.is_absent());
+            let old = self.services.iter().find(|(old, _)| old.continues_in(&sample));
             (sample, old.map_or(now, |(_, since)| *since))
         };
         self.services = samples.into_iter().map(known).collect();

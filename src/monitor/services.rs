@@ -10,6 +10,8 @@ use crate::monitor::time::Now;
 
 /// A shorter time without a service is a failover or a restart.
 const ABSENCE_MIN: Duration = Duration::from_secs(10);
+/// A start or a stop that takes longer is an outage for the users of the service.
+const TRANSITION_MAX: Duration = Duration::from_secs(40);
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ServiceSample {
@@ -20,7 +22,7 @@ pub struct ServiceSample {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ServiceCondition {
     Running,
-    /// It is starting, which neither opens an incident nor ends one.
+    /// It is starting, which ends no incident, and opens one only if it takes long.
     Starting,
     /// The same for a planned stop. Its time does not count as absence either, or the short gap after
     /// a slow stop would be an incident.
@@ -31,8 +33,14 @@ pub enum ServiceCondition {
 }
 
 impl ServiceSample {
-    pub(super) fn is_absent(&self) -> bool {
-        matches!(self.condition, ServiceCondition::Starting | ServiceCondition::Down(_))
+    /// Whether the time since which the service has not been running goes on in `next`.
+    pub(super) fn continues_in(&self, next: &Self) -> bool {
+        self.name == next.name
+            && match self.condition {
+                ServiceCondition::Starting | ServiceCondition::Down(_) => true,
+                ServiceCondition::Stopping => next.condition == ServiceCondition::Stopping,
+                ServiceCondition::Running | ServiceCondition::Stopped => false,
+            }
     }
 }
 
@@ -51,13 +59,18 @@ pub(super) fn judge(record: &mut Record, config: &MonitorConfig, roster: &Roster
         }
     }
     for (service, since) in roster.services.iter().filter(|_| !config.watch.notify.is_empty()) {
-        let ServiceCondition::Down(reason) = &service.condition else { continue };
+        let (reason, delay) = match &service.condition {
+            ServiceCondition::Down(reason) => (reason.as_str(), ABSENCE_MIN),
+            ServiceCondition::Starting => ("its start has not finished", TRANSITION_MAX),
+            ServiceCondition::Stopping => ("its stop has not finished", TRANSITION_MAX),
+            ServiceCondition::Running | ServiceCondition::Stopped => continue,
+        };
         let subject = Subject::Service(service.name.clone());
-        if now.local.since(*since) >= ABSENCE_MIN
+        if now.local.since(*since) >= delay
             && record.open_incidents().all(|it| it.subject != subject)
             && record.room_for_outages() > 0
         {
-            let incident = incidents::begin(record, subject, reason.as_str().into(), now.wall);
+            let incident = incidents::begin(record, subject, reason.into(), now.wall);
             (incident.since, incident.seen_by) = (now.wall_at(*since), vec![roster.node.clone()]);
         }
     }

@@ -81,7 +81,9 @@ impl VoterTracker {
             let Subject::Node(name) = &open.subject else { continue };
             let is_heard = self.roster.voter(name).is_some_and(|it| !it.is_silent());
             let is_back = is_heard || *name == self.roster.node;
-            open.ended = (is_back && !self.roster.holders.contains(name)).then_some(now.wall);
+            let is_lost =
+                self.roster.holders.contains(name) || self.roster.findings.has(&open.subject);
+            open.ended = (is_back && !is_lost).then_some(now.wall);
         }
         // The roster may be older than the document.
         for voter in self.roster.voters.iter().filter(|it| config.watch.voters.contains(&it.name)) {
@@ -152,6 +154,8 @@ impl VoterTracker {
         let last_heard = voter.last_heard.unwrap_or(voter.listed);
         let is_due = is_reported
             && voter.is_silent()
+            // A finding that explains the silence gives the better reason (M25).
+            && !self.roster.findings.has(&subject)
             && now.local.since(last_heard) >= delay
             // A node that was cut off until its election has yet to reach the others.
             && now.local.since(self.took_over) >= SILENT_AFTER.min(delay)

@@ -11,6 +11,7 @@ use crate::runner::record::{AppliedStep, StepRecord};
 
 /// Something that has happened.
 #[derive(Clone, Debug)]
+#[expect(clippy::large_enum_variant, reason = "an input is handled at once, and never stored")]
 pub enum Input {
     Situation(Situation),
     Granted {

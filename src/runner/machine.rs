@@ -246,6 +246,7 @@ impl Machine {
                 match files.remove(name).transpose() {
                     Ok(definition) => {
                         service.mistake = None;
+                        service.forget_failed_runs();
                         service.define(definition, round);
                     }
                     Err(mistake) => service.mistake = Some(mistake),
@@ -439,6 +440,7 @@ impl Machine {
             needs_cleanup,
             position,
             reloads: self.files.loaded,
+            ping: Some(self.situation.ping),
         }
     }
 

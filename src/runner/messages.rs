@@ -24,6 +24,8 @@ pub struct Situation {
     pub lease_tail_ms: Option<u64>,
     /// Counts the requests to read the files.
     pub reloads: u64,
+    /// Counts the requests for a sign of life, which the runner repeats in its report.
+    pub ping: u64,
     /// What the election knows of the runner's last report.
     pub undo: RunnerUndo,
     /// The term for which the cluster's record names this node as a holder, or zero. A daemon of
@@ -85,6 +87,8 @@ pub struct RunnerReport {
     pub position: Option<String>,
     /// The last request to read the files that has had its effect.
     pub reloads: Option<u64>,
+    /// The last [`Situation::ping`]. A runner of 0.9 repeats none.
+    pub ping: Option<u64>,
 }
 
 /// One service on one node.
@@ -116,6 +120,9 @@ pub struct LocalService {
     /// Whether the `stop` of a step of `run` has failed, or has not finished in time.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub awaits_stop: bool,
+    /// Whether it has `backup` steps that should run, and are not all started.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_backup: bool,
     /// Whether it has a step that only its own `stop` can undo.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_stop_step: bool,

@@ -325,6 +325,13 @@ impl ServiceRun {
         round.effects.services.push((self.name.clone(), order));
     }
 
+    /// A reload says that what failed when this node was master has been repaired (R192).
+    pub(super) fn forget_failed_runs(&mut self) {
+        if !self.is_master() {
+            self.ineligible = None;
+        }
+    }
+
     /// Stops and starts its steps, as an operator has asked for.
     pub(super) fn restart(&mut self, now: Moment) {
         (self.of_master, self.ineligible) = Default::default();
@@ -441,6 +448,9 @@ impl ServiceRun {
             has_failed_run: hindrance.is_none() && ineligible.is_some(),
             has_failed_stop: self.cleanup.failed().next().is_some(),
             awaits_stop: master_term(self.cleanup.steps()).is_some(),
+            awaits_backup: role == Some(Role::Backup)
+                && !self.is_started()
+                && definition.is_some_and(|it| !it.backup.is_empty()),
             obstacle: hindrance.or(ineligible),
             mistake: self.mistake.clone(),
             has_stop_step: definition.is_some_and(|it| it.run.iter().any(has_stop_step)),
@@ -451,10 +461,7 @@ impl ServiceRun {
     /// The service runs again after its `stop` has failed. Nothing shows that the next one will work.
     fn last_failed_stop(&self) -> Option<String> {
         let why = self.sequence.as_ref()?.inherited.failure.as_ref()?;
-        Some(format!(
-            "its last stop failed; quorate service restart {} tries again: {why}",
-            self.name
-        ))
+        Some(format!("its last stop failed: {why}"))
     }
 
     /// Why it could not work on this node.

@@ -15,13 +15,22 @@ pub struct ConfigError {
     pub message: String,
     /// What to do about it.
     pub hint: Option<String>,
+    /// Whether a single value stands where a mapping has to.
+    pub needs_mapping: bool,
 }
 
 impl ConfigError {
     /// An error in the file as a whole.
     pub(super) fn new(file: &str, message: impl Into<String>) -> Self {
         let message = message.into();
-        Self { file: file.into(), line: None, column: None, message, hint: None }
+        Self {
+            file: file.into(),
+            line: None,
+            column: None,
+            message,
+            hint: None,
+            needs_mapping: false,
+        }
     }
 
     /// Adds the location, if it is known.

@@ -195,6 +195,25 @@ pub struct Key {
     pub since: Release,
     /// A description of its values; empty if that follows from the other fields.
     pub(super) format: &'static str,
+    /// Which other spellings of its values are accepted.
+    pub(super) spelling: Option<Spelling>,
+}
+
+/// A kind of text that users of other tools spell differently.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Spelling {
+    Url,
+    Address,
+    Host,
+    Mailbox,
+    /// The days and times of a maintenance window.
+    Window,
+    Instant,
+    Zone,
+    /// The period or schedule of a beat.
+    Beat,
+    /// PEM text, for which the path of a file may stand.
+    Pem,
 }
 
 /// A release that added something to cluster.yaml. An edit that begins to use it is rejected while
@@ -484,6 +503,7 @@ impl<T> Type<T> {
             secrecy: Secrecy::Plain,
             since: Release::Any,
             format: "",
+            spelling: None,
         };
         Self { key, parser, finish: |value| value }
     }
@@ -500,6 +520,11 @@ impl<T> Type<T> {
     /// Describes the values, where the type does not say enough.
     pub(super) const fn format(mut self, format: &'static str) -> Self {
         self.key.format = format;
+        self
+    }
+
+    pub(super) const fn spelled(mut self, spelling: Spelling) -> Self {
+        self.key.spelling = Some(spelling);
         self
     }
 

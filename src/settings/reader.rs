@@ -206,6 +206,10 @@ impl<'a> Field<'a> {
         self.problem(format!("{} must be {what}, but is {}", self.name(), self.tree.kind()))
     }
 
+    fn expected_mapping(&self) -> ConfigError {
+        ConfigError { needs_mapping: true, ..self.expected("a mapping") }
+    }
+
     /// An error that quotes this value, which is not `what`.
     pub(super) fn invalid(&self, what: &str, hint: &str) -> ConfigError {
         let (name, text) = (self.name(), self.literal().unwrap_or_default());
@@ -221,7 +225,7 @@ impl<'a> Field<'a> {
         }
         let YamlNode::Table(entries) = self.tree else {
             let keys = format!("valid keys: {}", known.names().join(", "));
-            return Err(self.expected("a mapping").hint(keys));
+            return Err(self.expected_mapping().hint(keys));
         };
         let table = Table { field: self.clone(), entries, known, only: None };
         match entries.iter().find(|(key, _)| !known.has(key)) {
@@ -357,7 +361,7 @@ impl<'a> Field<'a> {
 
     /// The value as a mapping with any keys.
     pub(super) fn entries(&self) -> Result<Vec<(&'a str, Self)>, ConfigError> {
-        let YamlNode::Table(entries) = self.tree else { return Err(self.expected("a mapping")) };
+        let YamlNode::Table(entries) = self.tree else { return Err(self.expected_mapping()) };
         let entry = |(key, tree): &'a (String, YamlNode)| {
             let path = [self.path.as_slice(), &[Step::Key(key.clone())]].concat();
             (key.as_str(), Self { source: self.source, tree, path })

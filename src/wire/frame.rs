@@ -38,6 +38,8 @@ pub enum Class {
     LastPart,
     /// A request for a callback, with its ticket; sent against the direction of messages.
     Callback,
+    /// The findings of the sender about itself, to peers that accept them (R191).
+    Findings,
 }
 
 impl Class {
@@ -51,6 +53,7 @@ impl Class {
             Self::Delta => 128,
             Self::Holdings => 64,
             Self::Callback => 16,
+            Self::Findings => 8 << 10,
             Self::Part | Self::LastPart => 2 << 10,
         }
     }
@@ -68,6 +71,7 @@ impl Class {
             Self::Part => b'p',
             Self::LastPart => b'l',
             Self::Callback => b'c',
+            Self::Findings => b'f',
         }
     }
 
@@ -84,6 +88,7 @@ impl Class {
             Self::Part,
             Self::LastPart,
             Self::Callback,
+            Self::Findings,
         ];
         all.into_iter().find(|class| class.byte() == byte)
     }

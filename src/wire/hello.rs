@@ -133,6 +133,9 @@ pub struct Hello {
     /// Whether the sender accepts `Callback` frames.
     #[serde(default, skip_serializing_if = "is_false")]
     pub callbacks: bool,
+    /// Whether the sender sends and accepts `Findings` frames.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub findings: bool,
     /// The local address of this connection, from a caller that announces no `address`. The
     /// receiver sees another one if there is a NAT between them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -232,6 +235,7 @@ impl Hello {
             deltas: false,
             patches: false,
             callbacks: false,
+            findings: false,
             source: None,
             places: BTreeMap::new(),
         }

@@ -16,6 +16,7 @@ pub mod patch;
 pub mod environment;
 pub mod prometheus;
 pub mod holder_record;
+pub mod findings;
 pub mod frame;
 pub mod hello;
 pub mod history;

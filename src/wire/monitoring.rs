@@ -6,6 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::monitor::command::MonitorCommand;
 use crate::monitor::record::NoticeKind;
+use crate::wire::codes::Code;
+use crate::wire::findings::Effect;
 
 /// What a local program asks about monitoring.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -315,6 +317,9 @@ pub struct ActionReport {
 pub struct MonitoringReport {
     /// The number of checks in each state, in words, such as `1 down, 12 up`.
     pub states: String,
+    /// The number of checks that have a warning.
+    #[serde(default)]
+    pub warnings: usize,
     /// The number of checks that are down, failing contacts and silent voters; 0 without a master.
     pub down: usize,
     /// The first five of them: `CHECK`, `CHECK on NODE`, `contact CONTACT` or `node NODE`.
@@ -334,6 +339,15 @@ pub struct ObstacleReport {
     pub code: String,
     /// The problem.
     pub message: String,
+    /// What it means for the cluster.
+    #[serde(default)]
+    pub effect: Effect,
+}
+
+impl ObstacleReport {
+    pub fn new(code: Code, effect: Effect, message: String) -> Self {
+        Self { code: code.to_string(), message, effect }
+    }
 }
 
 /// The states of a check, the most severe first.

@@ -6,6 +6,7 @@ use alloc::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::wire::findings::Finding;
 use crate::wire::monitoring::{MonitoringReport, ObstacleReport};
 use crate::wire::services::ServiceReport;
 
@@ -25,6 +26,17 @@ pub struct StatusReport {
     pub version: String,
     /// What matters most now, in one sentence; null from daemons up to release 0.3.
     pub summary: Option<SummaryReport>,
+    /// What is not known to be well, causes first; `quorate doctor` prints these.
+    #[serde(default)]
+    pub findings: Vec<Finding>,
+    /// This node's role in the document: `voter`, `witness` or `observer`; null if it is not a
+    /// member.
+    pub member: Option<String>,
+    /// Whether this node could vote now; null from daemons before release 0.10.
+    pub vote_ready: Option<bool>,
+    /// The groups of voters that run on one machine.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub machines: Vec<Vec<String>>,
     /// The cluster's name.
     pub cluster: String,
     /// The cluster's id, hexadecimal.
@@ -97,6 +109,9 @@ pub struct StatusReport {
     /// State of the hardware watchdog in node.yaml, starting with `armed` or `not armed`; null
     /// without one.
     pub watchdog: Option<String>,
+    /// Whether a hardware watchdog would reset this machine.
+    #[serde(default)]
+    pub watchdog_armed: bool,
     /// Temporary overrides in the document, maintenance first.
     #[serde(default)]
     pub overrides: Vec<OverrideReport>,
@@ -143,6 +158,26 @@ pub struct StatusReport {
     pub pid: u32,
     /// Time since the daemon started.
     pub uptime_ms: u64,
+}
+
+impl StatusReport {
+    /// Whether this node is a voter or a witness.
+    pub fn votes(&self) -> bool {
+        self.member.as_deref().is_some_and(|role| role != "observer")
+    }
+
+    pub fn is_master(&self, id: &str) -> bool {
+        self.master.as_ref().is_some_and(|master| master.id == id)
+    }
+
+    /// Whether `id` may be the master that is stopping. That master does not name itself any more.
+    pub fn may_be_stopping(&self, id: &str) -> bool {
+        self.stopping.is_some() && self.master.as_ref().is_none_or(|master| master.id == id)
+    }
+
+    pub fn has_maintenance(&self) -> bool {
+        self.overrides.iter().any(|entry| entry.node.is_none())
+    }
 }
 
 /// The master, as a node knows it.
@@ -220,6 +255,9 @@ pub struct PeerReport {
     pub freshness: Option<u64>,
     /// State of this node's connection to it, in words: `connected`, or why not.
     pub link: String,
+    /// The same for programs.
+    #[serde(default)]
+    pub link_state: LinkState,
     /// Which side opens the connections: `both`, `this-node` or `peer`; missing unless both
     /// directions are connected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -230,6 +268,39 @@ pub struct PeerReport {
     /// What it reported when the last session with it began.
     #[serde(default)]
     pub said: SaidReport,
+}
+
+impl PeerReport {
+    /// Whether it is a voter or a witness.
+    pub fn votes(&self) -> bool {
+        self.role != "observer"
+    }
+}
+
+/// The state of this node's connection to a peer.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum LinkState {
+    /// It works.
+    Connected,
+    /// The machine answers, but nothing listens at the address.
+    Refused,
+    /// The other side has closed the connection.
+    Closed,
+    /// Nothing answers, or there is no route.
+    Unanswered,
+    /// The name in the address does not resolve.
+    Unresolved,
+    /// One side does not accept the key of the other.
+    WrongKey,
+    /// The node there has the key, but another cluster, generation or disk.
+    OtherNode,
+    /// The two releases share no version of the protocol.
+    OtherProtocol,
+    /// It is being opened, or has failed for another reason.
+    #[default]
+    #[serde(other)]
+    Other,
 }
 
 /// Rate of a peer's clock relative to this node's.
@@ -256,6 +327,12 @@ pub struct SaidReport {
     pub http: Option<String>,
     /// State of its own connection to this node, in words; null if it never connected.
     pub call: Option<String>,
+    /// Whether that connection is open.
+    #[serde(default)]
+    pub is_calling: bool,
+    /// Whether its release reports findings about itself.
+    #[serde(default)]
+    pub shares_findings: bool,
     /// How many of its messages this release does not know; they are ignored.
     pub passed_over: u64,
     /// The name of the last such message.

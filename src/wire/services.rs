@@ -26,8 +26,6 @@ pub const RECORDED_ADDRESSES_MAX: usize = 4;
 pub const SERVICE_RECORD: &str = "services";
 /// The obstacle of a node whose release has no services.
 pub const OLDER_RELEASE: &str = "its release cannot run services: upgrade it";
-/// The obstacle of a witness or observer that has a service. It is no problem.
-pub const NEVER_LEADS: &str = "its role cannot be master";
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -110,12 +108,38 @@ pub struct ServiceNodeReport {
     pub digest: Option<String>,
     /// Whether its definition is not the master's.
     pub differs: bool,
-    /// Why the service could not move there.
+    /// Whether the service could move there.
+    #[serde(default)]
+    pub ready: bool,
+    /// Why it could not.
     pub obstacle: Option<String>,
+    /// The kind of that obstacle; null if it lies in the node, and `findings` explain it.
+    pub problem: Option<ServiceProblem>,
     /// What is wrong with its file there.
     pub mistake: Option<String>,
     /// Why its `backup` steps do not run there.
     pub failure: Option<String>,
+}
+
+/// Why a node could not run a service.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum ServiceProblem {
+    /// The node is a witness or an observer.
+    NeverLeads,
+    /// The node does not answer.
+    Unreachable,
+    /// Its release has no services.
+    OlderRelease,
+    /// It lacks the file of the service.
+    Missing,
+    /// That file has a mistake.
+    Mistake,
+    /// A `stop` has failed there.
+    FailedStop,
+    /// Its runner, its network or the `health` of the service fails, or the service has failed there.
+    #[serde(other)]
+    CannotRun,
 }
 
 impl ServiceReport {
@@ -130,26 +154,5 @@ impl ServiceReport {
             (ServiceState::Stopping | ServiceState::Stopped, _) => return None,
         };
         Some(self.reason.iter().fold(what, |what, why| format!("{what}: {why}")))
-    }
-
-    /// What else is wrong, each with its node.
-    pub fn problems(&self) -> Vec<String> {
-        let mut problems = Vec::new();
-        for it in &self.nodes {
-            let is_known = |why: &String| {
-                self.reason.as_ref().is_some_and(|reason| why.ends_with(reason))
-                    && self.node.as_ref() == Some(&it.node)
-            };
-            let obstacle = it
-                .obstacle
-                .clone()
-                .filter(|why| why != NEVER_LEADS)
-                .filter(|why| !is_known(why) && (it.digest.is_some() || it.mistake.is_none()));
-            let failure = it.failure.clone().filter(|why| it.obstacle.as_ref() != Some(why));
-            let differs = it.differs.then(|| "its definition differs from the master's".to_owned());
-            let all = [obstacle, it.mistake.clone(), failure, differs].into_iter().flatten();
-            problems.extend(all.map(|why| format!("{}: {why}", it.node)));
-        }
-        problems
     }
 }

@@ -1,6 +1,7 @@
 //! The command line: parsing, output and exit codes.
 
 mod args;
+mod assessment;
 mod timing;
 mod changes;
 mod width;
@@ -17,5 +18,4 @@ mod reference;
 mod render;
 mod reports;
 mod screens;
-mod summary;
 mod trust;

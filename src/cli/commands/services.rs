@@ -11,6 +11,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use crate::assessment;
 use crate::cli::args::{Args, UsageError};
 use crate::cli::client::{self, ANSWER_LIMIT, ClientError};
 use crate::cli::command::CommandGroup::{Internal, Services};
@@ -39,8 +40,10 @@ use crate::system::atomic_file;
 use crate::system::clock::{Stopwatch, pause};
 use crate::system::failure::{Exit, Failure};
 use crate::wire::control::{Request, SCHEMA, StatusReport};
+use crate::wire::findings::Finding;
 use crate::wire::services::{
-    OLDER_RELEASE, RECORDED_ADDRESSES_MAX, ServiceReport, ServiceRequest, ServiceState,
+    OLDER_RELEASE, RECORDED_ADDRESSES_MAX, ServiceProblem, ServiceReport, ServiceRequest,
+    ServiceState,
 };
 
 const RELOAD_WITHIN: Duration = Duration::from_secs(15);
@@ -190,25 +193,25 @@ pub struct ServicesReport {
 fn list(args: &mut Args) -> Parsed {
     let format = args.format();
     action(move |paths, console| {
-        let services = client::status(&paths.socket, ANSWER_LIMIT)?.services;
+        let status = client::status(&paths.socket, ANSWER_LIMIT)?;
+        let services = status.services.clone();
         match format {
             Format::Json => console.print_json(&ServicesReport { schema: SCHEMA, services })?,
             Format::Text if services.is_empty() => {
                 console.note("there are no services: see quorate help service add")
             }
-            Format::Text => console.print(&table(&services, console.style))?,
+            Format::Text => console.print(&table(&status, console.style))?,
         }
         Ok(Exit::Done)
     })
 }
 
-fn table(services: &[ServiceReport], style: Style) -> String {
+fn table(status: &StatusReport, style: Style) -> String {
     let mut table =
         TextTable::new(&["SERVICE", "STATE", "NODE", "SINCE", "READY", "ADDRESSES"], style);
-    for service in services {
+    for service in &status.services {
         let others = service.nodes.iter().filter(|it| Some(&it.node) != service.node.as_ref());
-        let ready: Vec<_> =
-            others.filter(|it| it.obstacle.is_none()).map(|it| it.node.as_str()).collect();
+        let ready: Vec<_> = others.filter(|it| it.ready).map(|it| it.node.as_str()).collect();
         let ready = if ready.is_empty() { "none".to_owned() } else { ready.join(",") };
         let addresses: Vec<_> = service.addresses.iter().map(String::as_str).collect();
         let addresses = if addresses.is_empty() {
@@ -223,12 +226,34 @@ fn table(services: &[ServiceReport], style: Style) -> String {
             .reason
             .iter()
             .cloned()
-            .chain(service.problems())
+            .chain(remarks(status, service))
             .chain(service.warnings.iter().cloned());
         let cells = [&service.name, service.state.word(), node, since, &ready, &addresses];
         table.add(&cells, tone(service), &remarks.collect::<Vec<_>>().join("; "));
     }
     table.text().trim_start_matches('\n').to_owned()
+}
+
+/// The causes that keep nodes from running `service`, with their remedies.
+fn remarks(status: &StatusReport, service: &ServiceReport) -> Vec<String> {
+    let all = &status.findings;
+    let is_relevant = |it: &&Finding| {
+        let is_unready = |id: &String| service.nodes.iter().any(|it| it.node == *id && !it.ready);
+        match &it.service {
+            Some(name) => *name == service.name && it.node.is_some(),
+            None => {
+                it.node.as_ref().is_some_and(is_unready)
+                    && assessment::bars(it, Some(&service.name))
+            }
+        }
+    };
+    let mut remarks = Vec::new();
+    for finding in all.iter().filter(|it| it.is_trouble()).filter(is_relevant) {
+        let root = assessment::root_of(all, finding);
+        let remark = format!("{}: {}", root.message, root.advice);
+        remarks.extend(Some(remark).filter(|it| !remarks.contains(it)));
+    }
+    remarks
 }
 
 fn tone(service: &ServiceReport) -> Tone {
@@ -515,7 +540,7 @@ fn put_into_effect(paths: &Paths, name: &str, console: &mut Console<'_>) -> Outc
     let others = service.nodes.iter().filter(|it| it.node != status.node);
     let others = others.filter(|it| it.digest.as_ref() != own.and_then(|it| it.digest.as_ref()));
     let (older, others): (Vec<_>, Vec<_>) =
-        others.partition(|it| it.obstacle.as_deref() == Some(OLDER_RELEASE));
+        others.partition(|it| it.problem == Some(ServiceProblem::OlderRelease));
     for it in older.iter().filter(|_| has_it) {
         console.note(&format!("note: {} is the last resort, since {OLDER_RELEASE}", it.node));
     }

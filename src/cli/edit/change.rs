@@ -358,12 +358,12 @@ fn warn(before: &str, text: &str, console: &mut Console<'_>) -> Result<(), Confi
 /// An entry from the command line has no line in cluster.yaml to point to.
 fn invalid_change(change: &Change, problem: ConfigError) -> Failure {
     let Change::Entries(edits) = change else { return invalid(problem) };
-    let ConfigError { message, hint, .. } = problem;
+    let ConfigError { message, hint, needs_mapping, .. } = problem;
     let why = if let Some(YamlEdit::RemoveEntry(_, name)) = edits.first() {
         format!("{name} is still in use; without it: {message}\n  change that first: quorate edit")
     } else {
         let nested = "write nested keys with a dot, as in email.to=ADDRESS";
-        let nested = message.contains("must be a mapping").then_some(nested);
+        let nested = needs_mapping.then_some(nested);
         let lines = [Some(message.as_str()), hint.as_deref(), nested];
         lines.into_iter().flatten().collect::<Vec<_>>().join("\n  ")
     };

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use crate::assessment::alerts::outdated_voters;
 use crate::cli::client::{self, ANSWER_LIMIT, Answer, Client, ClientError, committed};
-use crate::cli::commands::doctor::monitoring::outdated_voters;
 use crate::cli::handover::unknown_outcome;
 use crate::cli::input::invalid;
 use crate::cli::terminal::console::{Console, Format, Outcome};

@@ -2,7 +2,7 @@
 
 use crate::cli::terminal::style::{Style, Tone, round_trip, span};
 use crate::cli::terminal::width::width;
-use crate::wire::control::{PeerReport, PositionReport, StatusReport};
+use crate::wire::control::{LinkState, PeerReport, PositionReport, StatusReport};
 
 /// Longest name that is shown in full on 80 columns.
 const NAME_WIDTH_MAX: usize = 16;
@@ -134,7 +134,7 @@ fn row(peer: &PeerReport, report: &StatusReport, shape: &Shape) -> Row {
 /// Problems with a peer.
 fn notes(peer: &PeerReport, report: &StatusReport) -> Vec<String> {
     let mut notes = Vec::new();
-    if peer.link != "connected" {
+    if peer.link_state != LinkState::Connected {
         notes.push(peer.link.clone());
     }
     if !peer.heard {

@@ -7,6 +7,7 @@ use crate::settings::names;
 use crate::wire::control::{
     EventReport, FailbackReport, NewcomerReport, OverrideReport, StatusReport, SummaryReport,
 };
+use crate::wire::findings::Finding;
 use crate::wire::services::ServiceState;
 
 /// Column at which the text after a label starts.
@@ -57,6 +58,11 @@ pub(crate) fn summary(summary: &SummaryReport, style: Style) -> Vec<String> {
 /// Everything except the table of peers.
 fn head(report: &StatusReport, style: Style) -> Vec<String> {
     let mut lines = report.summary.as_ref().map_or_else(Vec::new, |text| summary(text, style));
+    let causes = report.findings.iter().filter(|it| it.cause.is_none() && it.is_trouble());
+    if let more @ 1.. = causes.count().saturating_sub(1) {
+        let text = format!("quorate doctor shows {}", names::count(more, "further problem"));
+        lines.push(style.paint(Tone::Warn, &text));
+    }
     let headline = width::wrapped(&headline(report, style), style.columns());
     // Further lines are indented like the text of the first one.
     let indented = |(index, line): (usize, &String)| match index {
@@ -113,11 +119,7 @@ fn explanation(report: &StatusReport, style: Style) -> String {
         }
         known => format!("{}, at {}", known.replace("told-by", "reported by"), master.address),
     });
-    let is_direct = report.master.as_ref().is_some_and(|master| master.known == "direct");
-    // A node that was told of a master usually receives its heartbeats a moment later.
-    let is_over = |reason: &&str| is_direct && reason.starts_with("reported by ");
     let reason = Some(report.reason.as_str()).filter(|reason| !reason.is_empty());
-    let reason = reason.filter(|reason| !is_over(reason));
     let parts: Vec<&str> = reason.into_iter().chain(known.as_deref()).collect();
     let text = format!("  {}", parts.join("; "));
     style.paint(Tone::Quiet, &style.cut(&text, style.columns()))
@@ -205,7 +207,7 @@ fn services(report: &StatusReport, style: Style) -> Option<String> {
                 format!("{name} {state} on {node}, which has {addresses}")
             }
         });
-        problems.extend(service.problems().iter().map(|why| format!("{name} on {why}")));
+        problems.extend(problems_of(report, name).map(|it| it.message.clone()));
     }
     if problems.len() > PROBLEMS_MAX {
         problems.truncate(PROBLEMS_MAX);
@@ -215,6 +217,12 @@ fn services(report: &StatusReport, style: Style) -> Option<String> {
     let text = (!parts.is_empty()).then(|| folded(&parts, room(style)))?;
     let is_down = report.services.iter().any(|service| service.outage().is_some());
     Some(if is_down { style.paint(Tone::Bad, &text) } else { text })
+}
+
+/// The causes that keep nodes from running the service `name`.
+fn problems_of<'a>(report: &'a StatusReport, name: &'a str) -> impl Iterator<Item = &'a Finding> {
+    let all = report.findings.iter().filter(move |it| it.service.as_deref() == Some(name));
+    all.filter(|it| it.is_trouble() && it.node.is_some() && it.cause.is_none())
 }
 
 /// The states of the checks, and what is down.
@@ -233,7 +241,7 @@ fn checks(report: &StatusReport, style: Style) -> Option<String> {
     let text = folded(&parts, room(style));
     let is_judged = report.master.is_some() || monitoring.sender.is_some();
     Some(match is_judged && monitoring.down == 0 {
-        true if monitoring.states.contains(" warning") => style.paint(Tone::Warn, &text),
+        true if monitoring.warnings > 0 => style.paint(Tone::Warn, &text),
         true => text,
         false => style.paint(Tone::Bad, &text),
     })

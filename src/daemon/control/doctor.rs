@@ -53,9 +53,12 @@ impl DoctorFacts {
     }
 
     fn writes(&self, now: Moment) -> WritesReport {
-        let under_way = self.writing.since().map(|since| now.boot_ns.saturating_sub(since));
-        let under_way_ms = under_way.map(|ns| ns / 1_000_000);
-        WritesReport { under_way_ms, ..self.writing.times().report() }
+        WritesReport { under_way_ms: self.writing_ms(now), ..self.writing.times().report() }
+    }
+
+    /// The age of a write of the state that has not finished.
+    pub(super) fn writing_ms(&self, now: Moment) -> Option<u64> {
+        self.writing.since().map(|since| now.boot_ns.saturating_sub(since) / 1_000_000)
     }
 }
 

@@ -11,6 +11,7 @@ use crate::monitor::time::as_ms;
 use crate::settings::names;
 use crate::wire::codes::Code;
 use crate::wire::control::{Response, SCHEMA};
+use crate::wire::findings::Effect;
 use crate::wire::jobs::{JobChange, JobReport, JobRunReport, JobsReport, UtcOffsets};
 use crate::wire::monitoring::ObstacleReport;
 
@@ -50,6 +51,7 @@ impl Control {
         let zones: Vec<String> = zones.collect();
         (zones.len() > 1).then(|| ObstacleReport {
             code: Code::TimeZonesDiffer.name().to_owned(),
+            effect: Effect::None,
             message: format!(
                 "the same cron line fires at different times on these nodes: {}",
                 zones.join("; ")

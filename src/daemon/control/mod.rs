@@ -1,16 +1,17 @@
 //! The control socket's protocol: serves local clients on the unix socket. Frame lengths are
 //! checked, each client has deadlines, and their number is limited (H43, H44).
 
+pub mod assessor;
 pub mod client_limit;
 pub mod doctor;
 pub mod operators;
 pub mod permissions;
 mod jobs;
 mod monitoring;
+mod own_findings;
 mod records;
 pub mod report;
 pub mod socket;
-pub mod summary;
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
@@ -21,9 +22,11 @@ use std::time::Duration;
 
 use log::Level;
 
+use crate::assessment;
 use crate::daemon::control::client_limit::{ClientLimit, ClientSlot};
 use crate::daemon::control::doctor::DoctorFacts;
 use crate::daemon::control::operators::RemoteCaller;
+use crate::daemon::control::own_findings::Examination;
 use crate::daemon::control::report::StatusInputs;
 use crate::daemon::control::socket::ControlSocket;
 use crate::daemon::core::driver::{Driver, View};
@@ -34,7 +37,7 @@ use crate::daemon::health::fitness::NodeHealth;
 use crate::daemon::membership::author;
 use crate::daemon::membership::joining_members::{self, JoiningMembers};
 use crate::daemon::membership::key_rotation::KeyRotation;
-use crate::daemon::monitor::Monitor;
+use crate::daemon::monitor::{self, Monitor, obstacles};
 use crate::daemon::network::keys::KeyError;
 use crate::daemon::rate_limit::LogThrottle;
 use crate::daemon::services::Services;
@@ -83,6 +86,7 @@ pub struct Control {
     newcomers: JoiningMembers,
     lines: LogThrottle<IpAddr>,
     needs_restart: Mutex<Vec<&'static str>>,
+    examination: Mutex<Examination>,
 }
 
 impl Control {
@@ -111,6 +115,7 @@ impl Control {
             newcomers,
             lines,
             needs_restart: Mutex::default(),
+            examination: Mutex::default(),
         }
     }
 
@@ -155,11 +160,22 @@ impl Control {
 
     /// The full status, as `quorate status` shows it.
     pub fn status(&self) -> StatusReport {
+        let (mut status, view) = (self.plain_status(), self.monitor.view());
+        let obstacles = view.as_ref().map(obstacles::of_cluster).unwrap_or_default();
+        status.monitoring = view.map(|view| monitor::report::status(&view, &obstacles));
+        let reports = self.self_reports(self.self_report(&status));
+        assessment::assess(&mut status, &reports, &obstacles);
+        status
+    }
+
+    /// The status without checks and findings.
+    fn plain_status(&self) -> StatusReport {
         let now = clock::now();
         let View { status, ranking, committed } = self.driver.view();
         let (unfenced, not_undone) = self.driver.left_behind(&status);
         let connections = self.driver.connections();
-        let removal = joining_members::removal(&self.driver.accepted(), &status.node);
+        let accepted = self.driver.accepted();
+        let removal = joining_members::removal(&accepted, &status.node);
         let needs_restart = self.needs_restart.lock().unwrap_or_else(PoisonError::into_inner);
         let missing = status.master.as_ref().map(|it| usual_programs::missing(&committed, it.term));
         let around = StatusInputs {
@@ -181,7 +197,7 @@ impl Control {
             not_undone: not_undone.iter().map(ToString::to_string).collect(),
             unfenced: unfenced.iter().map(ToString::to_string).collect(),
             uncontained: self.fitness.survivors().uncontained().len(),
-            monitoring: self.monitor().view().as_ref().map(crate::daemon::monitor::report::status),
+            member: accepted.config.members.find(&status.node).map(|it| it.role),
         };
         report::status(&status, &around)
     }
@@ -287,9 +303,10 @@ impl Control {
         match request {
             Request::Status {} => Response::Status(Box::new(self.status())),
             Request::Doctor {} => {
+                self.examine();
                 let facts = self.doctor_facts.facts(&self.driver, self.status(), clock::now());
                 let uncontained = self.fitness.survivors().uncontained();
-                let mut obstacles = self.monitoring_obstacles();
+                let mut obstacles = self.monitoring_obstacles(&facts.status);
                 obstacles.extend(self.time_zone_obstacle());
                 obstacles.extend(self.monitor().web_obstacle());
                 Response::Doctor(Box::new(FactsReport { uncontained, obstacles, ..facts }))
@@ -446,7 +463,7 @@ impl Control {
         document.byline = byline;
         let answer = self.driver.propose(revision, &mut document);
         let report = report::edit(answer.as_ref());
-        Response::Edit(report::edit_advised(report, || self.status().stopping))
+        Response::Edit(report::edit_advised(report, || self.plain_status().stopping))
     }
 
     fn hand_over(&self, client_request: ClientRequest) -> Response {
@@ -461,7 +478,7 @@ impl Control {
         let report = report::handover(self.driver.outcome_of(client_request).as_ref());
         let report = if to.is_some() { report } else { report::without_target(report) };
         let next = self.driver.status().failback;
-        let report = report::with_warning(report, &self.status());
+        let report = report::with_warning(report, &self.plain_status());
         Response::Handover(report::advised(report, to.as_ref(), next.as_ref()))
     }
 

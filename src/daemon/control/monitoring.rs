@@ -10,7 +10,8 @@ use crate::monitor::command::{CommandRefusal, MonitorCommand};
 use crate::monitor::time::WallTime;
 use crate::protocol::durable::Byline;
 use crate::settings::monitoring::review;
-use crate::wire::control::{CONTROL_FRAME_MAX, ErrorReport, Response, SCHEMA};
+use crate::wire::codes::Code;
+use crate::wire::control::{CONTROL_FRAME_MAX, ErrorReport, Response, SCHEMA, StatusReport};
 use crate::wire::control_frame::ControlFrameError;
 use crate::wire::json;
 use crate::wire::monitoring::{
@@ -44,12 +45,18 @@ impl Control {
         send(stream, &Response::Taken)
     }
 
-    pub(super) fn monitoring_obstacles(&self) -> Vec<ObstacleReport> {
+    /// `status` has the secret files that the other nodes lack.
+    pub(super) fn monitoring_obstacles(&self, status: &StatusReport) -> Vec<ObstacleReport> {
         let Some(view) = self.monitor().view() else { return Vec::new() };
         let (document, context) = (self.driver.committed(), self.monitor().probe_context());
         let mut found = obstacles::of_cluster(&view);
         found.extend(obstacles::of_machine((&document.body, &view.settings), &view.node, &context));
-        found.extend(self.monitor().secrets_missing_on_peers());
+        let of_peers = status.findings.iter().filter(|it| !it.is_on(&status.node));
+        let secrets = of_peers.filter(|it| it.is(Code::SecretMissing));
+        found.extend(
+            secrets
+                .map(|it| ObstacleReport::new(Code::SecretMissing, it.effect, it.message.clone())),
+        );
         found
     }
 
@@ -62,7 +69,7 @@ impl Control {
         let monitor = self.monitor();
         let (view, history) = (monitor.view(), monitor.history());
         let view = view.as_ref();
-        let master = || self.status().master.map(|master| master.id);
+        let master = || self.plain_status().master.map(|master| master.id);
         Ok(match request {
             MonitorRequest::Checks => json::of(&match view {
                 Some(view) => report::checks(view, history),

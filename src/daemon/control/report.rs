@@ -3,12 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::daemon::control::summary;
 use crate::daemon::documents::position_report;
 use crate::daemon::health::fitness::FitnessReport;
 use crate::daemon::network::ConnectionStatus;
 use crate::daemon::network::peer_info::PeerInfo;
-use crate::protocol::effects::{ClientReply, EditOutcome};
+use crate::protocol::effects::{ChangeReason, ClientReply, EditOutcome};
 use crate::protocol::membership::{ClusterConfig, Override};
 use crate::protocol::membership::{MemberRole, Policy, Unheard};
 use crate::protocol::message::HandoverRefusal;
@@ -27,7 +26,6 @@ use crate::wire::control::{
     SaidReport, StatusReport,
 };
 use crate::wire::json::milliseconds;
-use crate::wire::monitoring::MonitoringReport;
 use crate::wire::services::ServiceReport;
 
 /// What the daemon knows in addition to the node.
@@ -68,14 +66,21 @@ pub struct StatusInputs {
     /// The usual programs that the master lacks.
     pub missing_programs: Vec<String>,
     pub services: Vec<ServiceReport>,
-    /// The states of the checks.
-    pub monitoring: Option<MonitoringReport>,
+    /// The role of this node in the document.
+    pub member: Option<MemberRole>,
 }
 
-/// The content of `Response::Status`.
+/// The content of `Response::Status`, without checks and findings.
 pub fn status(status: &Status, around: &StatusInputs) -> StatusReport {
-    let report = StatusReport {
+    let is_unready = status.blockers.contains(&FailoverBlocker::NotVoteReady(status.node.clone()));
+    let refuses = around.room.as_ref().is_some_and(|it| it.refusal.is_some());
+    StatusReport {
         summary: None,
+        findings: Vec::new(),
+        machines: Vec::new(),
+        member: around.member.map(|role| names::of_role(role).to_owned()),
+        vote_ready: Some(!is_unready && !refuses && !status.is_storage_failed),
+        watchdog_armed: around.fitness.is_watchdog_armed,
         schema: SCHEMA,
         node: status.node.to_string(),
         storage: status.storage.to_string(),
@@ -138,11 +143,10 @@ pub fn status(status: &Status, around: &StatusInputs) -> StatusReport {
         uncontained: around.uncontained,
         missing_programs: around.missing_programs.clone(),
         services: around.services.clone(),
-        monitoring: around.monitoring.clone(),
+        monitoring: None,
         pid: std::process::id(),
         uptime_ms: milliseconds(around.uptime),
-    };
-    StatusReport { summary: Some(summary::summary(&report)), ..report }
+    }
 }
 
 /// The reason for the current master: how the previous mastership ended says more than how this one
@@ -156,7 +160,14 @@ fn reason(status: &Status) -> String {
         TermEnd::Released => format!("{id} gave up mastership"),
         TermEnd::Stopped(why) => format!("{id} stopped: {why}"),
     });
-    let known = || status.reason.as_ref().map(ToString::to_string);
+    // A node that was told of a master usually receives its heartbeats a moment later.
+    let is_direct =
+        status.master.as_ref().is_some_and(|it| it.master_source == MasterSource::Direct);
+    let current = |reason: &ChangeReason| {
+        let is_over = is_direct && matches!(reason, ChangeReason::ToldBy(_));
+        if is_over { &ChangeReason::Announced } else { reason }.to_string()
+    };
+    let known = || status.reason.as_ref().map(current);
     ended.or_else(known).unwrap_or_else(|| "no master seen since the start".to_owned())
 }
 
@@ -472,6 +483,7 @@ fn peer(peer: &PeerStatus, connections: &BTreeMap<NodeId, ConnectionStatus>) -> 
         healthy: peer.is_healthy,
         freshness: peer.freshness,
         link: connection.map_or_else(|| "not tried yet".to_owned(), |seen| seen.link.clone()),
+        link_state: connection.map(|seen| seen.link_state).unwrap_or_default(),
         dials: connection.and_then(|seen| Some(seen.dialing?.name().to_owned())),
         dial_failure: connection.and_then(|seen| seen.dial_failure.clone()),
         said: connection.map(peer_greeting).unwrap_or_default(),
@@ -479,10 +491,21 @@ fn peer(peer: &PeerStatus, connections: &BTreeMap<NodeId, ConnectionStatus>) -> 
 }
 
 fn peer_greeting(connection: &ConnectionStatus) -> SaidReport {
-    let PeerInfo { release, protocol, call, passed_over, unknown, http, .. } =
+    let PeerInfo { release, protocol, call, passed_over, unknown, http, shares_findings, .. } =
         connection.peer_info.clone();
     let address = connection.says.clone();
-    SaidReport { release, protocol, address, http, call, passed_over, unknown }
+    let is_calling = connection.is_calling;
+    SaidReport {
+        release,
+        protocol,
+        address,
+        http,
+        call,
+        is_calling,
+        shares_findings,
+        passed_over,
+        unknown,
+    }
 }
 
 /// The setting of the committed document that keeps mastership from moving by itself.

@@ -20,6 +20,7 @@ use litemap::LiteMap;
 use crate::daemon::core::acting_window::ActingWindow;
 use crate::daemon::core::clock_watch::ClockWatch;
 use crate::daemon::core::counters::Counters;
+use crate::daemon::core::hook_results::HookResults;
 use crate::daemon::core::lease_holders::{
     ActivationGate, CoreState, HolderId, KillDeadline, LeaseHolders, LeaseSpan, Mailbox, Mailboxes,
     StopTime,
@@ -71,6 +72,7 @@ pub struct Driver {
     lease: ActingWindow,
     snapshot_cell: SnapshotCell,
     counters: Counters,
+    hook_results: HookResults,
     confirmation: Mutex<Option<HeardCommit>>,
     acting_log: OnceLock<ActingLog>,
     /// Held while the record of holders is changed; never taken under the core's lock.
@@ -217,6 +219,7 @@ impl Driver {
             lease: ActingWindow::default(),
             snapshot_cell,
             counters: Counters::default(),
+            hook_results: HookResults::default(),
             confirmation: Mutex::default(),
             acting_log: OnceLock::new(),
             fence_writer: Mutex::new(()),
@@ -506,6 +509,11 @@ impl Driver {
     /// The counters. Takes no lock.
     pub fn counters(&self) -> &Counters {
         &self.counters
+    }
+
+    /// What is known of the hooks. Does not take the lock of the node.
+    pub fn hook_results(&self) -> &HookResults {
+        &self.hook_results
     }
 
     fn publish(&self, core: &Core, now: Moment) {

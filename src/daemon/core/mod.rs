@@ -3,6 +3,7 @@
 pub mod acting_window;
 pub mod clock_watch;
 pub mod counters;
+pub mod hook_results;
 pub mod document_queue;
 pub mod driver;
 pub mod lease_holders;

@@ -146,6 +146,11 @@ impl Objections {
         shown.map(|(source, it)| format!("{}: {}", source.word(), it.reason)).collect()
     }
 
+    /// The reason of each source that objects.
+    pub fn by_source(&self) -> Vec<(ObjectionSource, String)> {
+        self.lock().objections.iter().map(|(source, it)| (*source, it.reason.clone())).collect()
+    }
+
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().expect("a panic under the lock ends the process")
     }

@@ -42,6 +42,7 @@ pub struct FitnessReport {
     pub freshness: Option<FreshnessReport>,
     /// The state of the hardware watchdog, if there is one.
     pub watchdog: Option<String>,
+    pub is_watchdog_armed: bool,
 }
 
 impl NodeHealth {
@@ -111,6 +112,7 @@ impl NodeHealth {
             health: self.health.as_ref().map(|health| health.report(now)),
             freshness: self.freshness.report(now),
             watchdog: self.reset.get().map(|reset| reset.words()),
+            is_watchdog_armed: self.reset.get().is_some_and(|reset| reset.is_armed()),
         }
     }
 }

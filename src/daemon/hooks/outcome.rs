@@ -42,6 +42,9 @@ pub fn line(hook: HookName, text: &str) {
 pub fn report(driver: &Driver, hook: HookName, ran: &HookOutcome) {
     driver.counters().ran(hook, result(ran.end), ran.took_ms);
     let daemon_event = daemon_event(hook, ran);
+    if let Some(event) = &daemon_event {
+        driver.hook_results().note(hook, (!ran.end.is_success()).then(|| event.message.clone()));
+    }
     let daemon_event = daemon_event.and_then(|one| of_check(hook, ran.end, one));
     daemon_event.into_iter().for_each(|one| driver.report_event(one));
 }

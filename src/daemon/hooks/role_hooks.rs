@@ -135,6 +135,7 @@ impl RoleHooks {
         }
         let policy = policy(&hook_config.read(), driver.kill_time());
         driver.set_hooks_need_cleanup(policy.must_undo());
+        driver.hook_results().follow(&hook_config.read(), 0);
         let confirmation = driver.stored_confirmation();
         Ok(Some(Self {
             driver,
@@ -172,6 +173,11 @@ impl RoleHooks {
             self.beat();
             self.replace_lost_supervisor();
             let wake = self.run_due_actions();
+            let applied = match self.scheduler.applied() {
+                Some(State::Master(term)) => term.0,
+                Some(State::Backup | State::NoQuorum) | None => 0,
+            };
+            self.driver.hook_results().follow(&self.hook_config.read(), applied);
             let is_starting =
                 matches!(self.supervisor, Guard::Here(_)) && !self.was_ready && !self.is_locked_out;
             self.hook_config.set_undoing(is_starting || self.scheduler.runs_backup());
@@ -208,6 +214,7 @@ impl RoleHooks {
         let confirmation = self.driver.confirmation();
         if confirmation > self.confirmation {
             self.confirmation = confirmation;
+            self.driver.hook_results().note(HookName::Backup, None);
             self.scheduler.on_input(now, SchedulerInput::Confirmed);
         }
         // The record of holders names this node before its hooks set anything up (R165).

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use crate::assessment;
 use crate::daemon::core::counters::Counts;
 use crate::daemon::hooks::outcome::RESULTS;
 use crate::daemon::http::process_stats::{self, ProcessStats};
@@ -13,6 +14,7 @@ use crate::protocol::membership::Member;
 use crate::settings::hooks::HookName;
 use crate::wire::codes::Code;
 use crate::wire::control::{PeerReport, StatusReport};
+use crate::wire::findings::Effect;
 use crate::wire::prometheus::Kind::{Counter, Gauge};
 use crate::wire::prometheus::{Kind, PrometheusText, seconds, truth};
 use crate::wire::services::{ServiceReport, ServiceState};
@@ -44,6 +46,7 @@ impl Measured<'_> {
         self.write_role(&mut text);
         self.write_place(&mut text);
         self.write_cluster(&mut text);
+        self.write_findings(&mut text);
         self.write_services(&mut text);
         self.write_peers(&mut text);
         self.write_elections(&mut text);
@@ -140,9 +143,8 @@ impl Measured<'_> {
         let help = "Whether maintenance stops everything that runs as master, on all nodes.";
         let suspended = truth(document.config.is_suspended());
         text.one("quorate_suspended", Gauge, help, suspended);
-        let armed = report.watchdog.as_ref().is_some_and(|words| words.starts_with("armed"));
         let help = "Whether a hardware watchdog would reset this machine.";
-        text.one("quorate_watchdog_armed", Gauge, help, truth(armed));
+        text.one("quorate_watchdog_armed", Gauge, help, truth(report.watchdog_armed));
         let failed = truth(probe_snapshot.snapshot.summary.is_storage_failed);
         let help = "Whether this node has withdrawn, or its disk has failed.";
         text.one("quorate_storage_failed", Gauge, help, failed);
@@ -192,6 +194,17 @@ impl Measured<'_> {
         text.one(name, Gauge, help, &seconds(at));
     }
 
+    fn write_findings(&self, text: &mut PrometheusText) {
+        let findings = &self.report.findings;
+        let help = "Findings that are causes, by their effect; all is well if there are none.";
+        text.family("quorate_findings", Gauge, help);
+        for effect in [Effect::Outage, Effect::Risk, Effect::Expected] {
+            let causes = findings.iter().filter(|it| it.cause.is_none());
+            let count = causes.filter(|it| assessment::gravity(findings, it) == effect).count();
+            text.sample(&[("effect", effect.word())], &count.to_string());
+        }
+    }
+
     fn write_services(&self, text: &mut PrometheusText) {
         type Value = fn(&ServiceReport, &str) -> usize;
         let families: [(&str, &str, Value); 4] = [
@@ -210,7 +223,7 @@ impl Measured<'_> {
                 |it, _| {
                     it.nodes
                         .iter()
-                        .filter(|one| one.obstacle.is_none() && Some(&one.node) != it.node.as_ref())
+                        .filter(|one| one.ready && Some(&one.node) != it.node.as_ref())
                         .count()
                 },
             ),

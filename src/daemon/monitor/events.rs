@@ -96,6 +96,7 @@ fn codes_of(incident: &Incident) -> Option<IncidentCodes> {
         Subject::Node(_) => Some(OF_VOTERS),
         Subject::Contact(_)
         | Subject::Service(_)
+        | Subject::Finding(_)
         | Subject::Job(_)
         | Subject::Failover
         | Subject::Quorum(_) => None,

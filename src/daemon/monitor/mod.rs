@@ -26,6 +26,7 @@ pub mod client;
 pub mod history;
 pub mod report;
 pub mod obstacles;
+mod contact_watch;
 
 pub use requests::CommandError;
 pub use service::{Monitor, MonitorView};

@@ -1,4 +1,7 @@
-//! What keeps a node from probing or the cluster from alerting, for `doctor` and `config check`.
+//! What keeps a node from probing or the cluster from alerting, for the assessment and `config check`.
+
+use std::cmp::Reverse;
+use std::path::PathBuf;
 
 use crate::daemon::monitor::MonitorView;
 use crate::daemon::monitor::probe::ProbeContext;
@@ -13,10 +16,14 @@ use crate::settings::monitoring::{Monitoring, review};
 use crate::settings::names;
 use crate::system::time_zone;
 use crate::wire::codes::Code;
+use crate::wire::findings::Effect::{self, Expected, Risk};
 use crate::wire::monitoring::ObstacleReport;
 
 /// Most obstacles with one code. The rest is reported once those are removed.
 const PER_CODE_MAX: usize = 10;
+
+/// Secret files, each with the entry that names it.
+pub(super) type SecretFiles = Vec<(String, PathBuf)>;
 
 /// What the machine of `node` lacks for `settings`, which were read from `body`.
 pub fn of_machine(
@@ -24,21 +31,16 @@ pub fn of_machine(
     node: &str,
     context: &ProbeContext,
 ) -> Vec<ObstacleReport> {
-    let mut found = Vec::new();
-    for (owner, path) in review::secret_files(body, settings, node) {
-        if let Err(why) = context.reveal(&Secret::File(path)) {
-            add(&mut found, Code::SecretMissing, format!("{owner} cannot work on {node}: {why}"));
-        }
-    }
+    let mut found = of_secrets(&review::secret_files(body, settings, node), node, context);
     for problem in Windows::new(settings).problems() {
-        add(&mut found, Code::ZoneMissing, problem);
+        add(&mut found, Code::ZoneMissing, Effect::None, problem);
     }
     for zone in cron::set_zones(&mut settings.config.clone(), time_zone::named) {
         let problem = format!(
             "this machine has no time zone {zone}, so beats with that schedule are down while it \
              is master; correct the name, or install tzdata and restart quorate"
         );
-        add(&mut found, Code::ZoneMissing, problem);
+        add(&mut found, Code::ZoneMissing, Effect::None, problem);
     }
     let zones = settings.contacts.iter().filter_map(|it| Some((&it.name, it.time_zone.as_ref()?)));
     for (contact, zone) in zones.filter(|(_, zone)| time_zone::named(zone).is_none()) {
@@ -46,7 +48,27 @@ pub fn of_machine(
             "this machine has no time zone {zone}, so its messages to {contact} have times in \
              UTC; correct the name, or install tzdata"
         );
-        add(&mut found, Code::ZoneMissing, problem);
+        add(&mut found, Code::ZoneMissing, Effect::None, problem);
+    }
+    found
+}
+
+/// Those of `files` that `node` cannot read.
+pub(super) fn of_secrets(
+    files: &SecretFiles,
+    node: &str,
+    context: &ProbeContext,
+) -> Vec<ObstacleReport> {
+    let mut found = Vec::new();
+    for (owner, path) in files {
+        if let Err(why) = context.reveal(&Secret::File(path.clone())) {
+            add(
+                &mut found,
+                Code::SecretMissing,
+                Risk,
+                format!("{owner} cannot work on {node}: {why}"),
+            );
+        }
     }
     found
 }
@@ -55,24 +77,28 @@ pub fn of_machine(
 pub fn of_cluster(view: &MonitorView) -> Vec<ObstacleReport> {
     let mut found = Vec::new();
     if let Some(message) = review::without_contacts(&view.settings) {
-        add(&mut found, Code::NoContact, message);
+        // Beside a default contact, or without any contact, silence is a choice.
+        let MonitorConfig { contacts, watch, .. } = &view.settings.config;
+        let is_active = |name: &Name| contacts.get(name).is_some_and(|it| !it.is_paused);
+        let is_chosen = contacts.is_empty() || watch.notify.iter().any(is_active);
+        add(&mut found, Code::NoContact, if is_chosen { Expected } else { Risk }, message);
     }
     add_probe_errors(view, &mut found);
     if view.master.is_none() {
         let message = "this node gets no verdicts from a master; without a master, no check is \
                        judged and no outage is reported";
-        add(&mut found, Code::NoAlerts, message.to_owned());
+        add(&mut found, Code::NoAlerts, Risk, message.to_owned());
         return found;
     }
     if let Some(message) = without_verdict(view) {
-        add(&mut found, Code::NoVerdict, message);
+        add(&mut found, Code::NoVerdict, Risk, message);
     }
-    if let Some(message) = unwatched_nodes(view) {
-        add(&mut found, Code::NodesUnwatched, message);
+    if let Some((effect, message)) = unwatched_nodes(view) {
+        add(&mut found, Code::NodesUnwatched, effect, message);
     }
     for node in &view.record.isolated {
         let message = format!("{node} reaches none of the targets that other nodes reach");
-        add(&mut found, Code::ProbesIsolated, message);
+        add(&mut found, Code::ProbesIsolated, Risk, message);
     }
     for contact in &view.record.contacts {
         let name = &contact.name;
@@ -82,7 +108,7 @@ pub fn of_cluster(view: &MonitorView) -> Vec<ObstacleReport> {
         if let Some(FailureStreak { since, reason, .. }) = &contact.failures {
             let message =
                 format!("messages to {name} have failed since {}: {reason}", time(*since));
-            add(&mut found, Code::ContactBroken, message);
+            add(&mut found, Code::ContactBroken, Risk, message);
         }
         for address in &contact.addresses {
             let (address, FailureStreak { since, reason, .. }) =
@@ -91,30 +117,33 @@ pub fn of_cluster(view: &MonitorView) -> Vec<ObstacleReport> {
                 "mail to {name} has not reached {address} since {}: {reason}",
                 time(*since)
             );
-            add(&mut found, Code::ContactBroken, message);
+            add(&mut found, Code::ContactBroken, Risk, message);
         }
         let is_passed_on = contact.failures.is_none() && contact.messages.is_empty();
         for sender in contact.unable.iter().filter(|_| is_passed_on) {
             let (node, at, reason) = (&sender.node, time(sender.at), &sender.reason);
             let message =
                 format!("{node} could not send to {name} at {at}, so other voters do: {reason}");
-            add(&mut found, Code::ContactBroken, message);
+            add(&mut found, Code::ContactBroken, Risk, message);
         }
         if contact.given_up > 0 {
             let count = names::count(contact.given_up.try_into().unwrap_or(usize::MAX), "notice");
-            add(&mut found, Code::NoticesLost, format!("{count} never reached {name}"));
+            add(
+                &mut found,
+                Code::NoticesLost,
+                Effect::None,
+                format!("{count} never reached {name}"),
+            );
         }
     }
     found
 }
 
 /// Why an outage could go unnoticed or unreported, for the status of a cluster that has a master.
-pub(super) fn blind_spot(view: &MonitorView) -> Option<String> {
-    view.master.as_ref()?;
-    without_verdict(view)
-        .or_else(|| review::without_contacts(&view.settings))
-        .or_else(|| failing_contacts(view))
-        .or_else(|| unwatched_nodes(view))
+pub(super) fn blind_spot(view: &MonitorView, obstacles: &[ObstacleReport]) -> Option<String> {
+    let first =
+        obstacles.iter().filter(|it| it.effect != Effect::None).min_by_key(|it| Reverse(it.effect));
+    view.master.as_ref().and(first).map(|it| it.message.clone())
 }
 
 /// Names the probed checks that are `unknown`, unless a node has yet to probe them once.
@@ -140,31 +169,20 @@ fn without_verdict(view: &MonitorView) -> Option<String> {
     (!unknown.is_empty()).then(|| format!("no node can judge {}", listed()))
 }
 
-/// Names the contacts whose last message has failed.
-fn failing_contacts(view: &MonitorView) -> Option<String> {
-    let is_active =
-        |name: &Name| view.settings.config.contacts.get(name).is_some_and(|it| !it.is_paused);
-    let failing =
-        view.record.contacts.iter().filter(|it| it.failures.is_some() && is_active(&it.name));
-    let failing: Vec<_> = failing.map(|it| &*it.name).collect();
-    let listed = || names::abridged(&failing, failing.len());
-    (!failing.is_empty()).then(|| format!("messages to {} are failing", listed()))
-}
-
 /// Why a lost voter would go unreported, unless cluster.yaml asks for that.
-fn unwatched_nodes(view: &MonitorView) -> Option<String> {
+fn unwatched_nodes(view: &MonitorView) -> Option<(Effect, String)> {
     let MonitorConfig { contacts, watch, .. } = &view.settings.config;
     let is_active = |name: &Name| contacts.get(name).is_some_and(|it| !it.is_paused);
-    let why = if watch.nodes.is_none() || watch.voters.len() < 2 || contacts.is_empty() {
+    let (effect, why) = if watch.nodes.is_none() || watch.voters.len() < 2 || contacts.is_empty() {
         return None;
     } else if !watch.notify.iter().any(is_active) {
-        "there is no default contact, or it is paused"
+        (Risk, "there is no default contact, or it is paused")
     } else if !view.record.watch.is_active {
-        "that begins once the master has seen all voters with release 0.7 or later"
+        (Expected, "that begins once the master has seen all voters with release 0.7 or later")
     } else {
         return None;
     };
-    Some(format!("no contact is alerted about a lost node: {why}"))
+    Some((effect, format!("no contact is alerted about a lost node: {why}")))
 }
 
 /// One obstacle for each reason, however many checks and nodes it affects.
@@ -187,12 +205,17 @@ fn add_probe_errors(view: &MonitorView, found: &mut Vec<ObstacleReport>) {
     }
     for (reason, lists) in reasons {
         let [nodes, checks] = lists.map(|list| names::abridged(&list, list.len()));
-        add(found, Code::CannotProbe, format!("{nodes} cannot probe {checks}: {reason}"));
+        add(
+            found,
+            Code::CannotProbe,
+            Effect::None,
+            format!("{nodes} cannot probe {checks}: {reason}"),
+        );
     }
 }
 
-fn add(found: &mut Vec<ObstacleReport>, code: Code, message: String) {
+fn add(found: &mut Vec<ObstacleReport>, code: Code, effect: Effect, message: String) {
     if found.iter().filter(|obstacle| obstacle.code == code.name()).count() < PER_CODE_MAX {
-        found.push(ObstacleReport { code: code.to_string(), message });
+        found.push(ObstacleReport::new(code, effect, message));
     }
 }

@@ -16,8 +16,8 @@ use crate::system::clock;
 use crate::wire::control::SCHEMA;
 use crate::wire::monitoring::{
     CheckDetailReport, CheckReport, ChecksReport, IncidentReport, IncidentsReport,
-    MonitoringReport, NoteReport, NoticeReport, ProbeReport, SilenceReport, UptimeReport,
-    UptimesReport, count_states,
+    MonitoringReport, NoteReport, NoticeReport, ObstacleReport, ProbeReport, SilenceReport,
+    UptimeReport, UptimesReport, count_states,
 };
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
@@ -167,20 +167,23 @@ pub fn uptimes(
 }
 
 /// The section of the status.
-pub fn status(view: &MonitorView) -> MonitoringReport {
+pub fn status(view: &MonitorView, obstacles: &[ObstacleReport]) -> MonitoringReport {
     let (mut states, mut down) = (Vec::new(), Vec::new());
     for (_, subject) in subjects(view) {
         let state = state(view, &subject);
         states.push(state.word());
         down.extend((state == CheckState::Down).then_some(subject));
     }
-    let contacts = view.record.open_incidents().filter(|it| it.subject.check().is_none());
+    // A finding is shown by itself.
+    let is_down = |it: &Subject| it.check().is_none() && !matches!(it, Subject::Finding(_));
+    let contacts = view.record.open_incidents().filter(|it| is_down(&it.subject));
     down.extend(contacts.filter(|_| view.master.is_some()).map(|it| it.subject.clone()));
     MonitoringReport {
         states: count_states(&states),
         down: down.len(),
         down_names: down.iter().take(DOWN_NAMES_MAX).map(Subject::to_string).collect(),
-        blind_spot: obstacles::blind_spot(view),
+        blind_spot: obstacles::blind_spot(view, obstacles),
+        warnings: states.iter().filter(|it| **it == CheckState::Warning.word()).count(),
         sender: text(view.master.as_ref()),
     }
 }

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use crossbeam_channel::{RecvTimeoutError, bounded};
 
-use crate::compact::sort::CompactSort;
 use crate::daemon::monitor::contact::{self, SendContext, SendPurpose};
 use crate::daemon::monitor::event_loop::LoopInput;
 use crate::daemon::monitor::service::Monitor;
@@ -14,6 +13,7 @@ use crate::daemon::monitor::{errands, jobs, obstacles, probe, relay};
 use crate::daemon::network::session::Session;
 use crate::monitor::command::{CommandRefusal, MonitorCommand};
 use crate::monitor::config::{MonitorConfig, Name};
+use crate::monitor::findings::FindingsSample;
 use crate::monitor::message::{ContactMessage, Notice};
 use crate::monitor::observation::{ProbeOutcome, ProbeResult};
 use crate::monitor::record::{CheckState, Incident, NoticeKind, Subject};
@@ -27,7 +27,6 @@ use crate::system::poll::Deadline;
 use crate::system::thread::lock;
 use crate::system::thread::spawn;
 use crate::wire::codec::quoted;
-use crate::wire::codes::Code;
 use crate::wire::hello::FeatureLevel;
 use crate::wire::monitor_link::{self, LinkAnswer, LinkRequest};
 use crate::wire::monitoring::ObstacleReport;
@@ -41,8 +40,6 @@ pub(super) const ANSWER_LIMIT: Duration = Duration::from_secs(6);
 const COMMIT_NEWS_LIMIT: Duration = Duration::from_secs(1);
 /// How long a master that is told to stop waits for messages that are under way.
 const DRAIN_LIMIT: Duration = Duration::from_secs(2);
-/// How long `doctor` waits for the findings of other voters.
-const FINDINGS_LIMIT: Duration = Duration::from_secs(2);
 const REHEARSALS_KEPT: usize = 128;
 const NO_MASTER: &str = "there is no master to record it; `quorate status` shows why";
 
@@ -193,49 +190,37 @@ impl Monitor {
         let (node, probes) = (&*self.node, &*self.probe_context());
         let context =
             SendContext { settings, node, probes, may_send: &|| true, reach_within: None, purpose };
-        if let Some(failure) = contact::send(contact, &message, &context).failure() {
-            return Err(failure.reason.clone());
-        }
+        let outcome = contact::send(contact, &message, &context);
+        let failure = outcome.failure().map(|it| it.reason.as_str());
+        self.note_test(&contact.name, failure);
+        failure.map_or(Ok(()), Err)?;
         let mut states = committed.record.contacts.iter().filter(|it| it.name == contact.name);
-        if states.any(|it| it.failures.is_some() || !it.addresses.is_empty() || it.given_up > 0)
-            && let Err(error) = self.command(MonitorCommand::ContactWorks(contact.name.clone()))
+        if states.any(|it| {
+            it.failures.is_some()
+                || !it.addresses.is_empty()
+                || !it.unable.is_empty()
+                || it.given_up > 0
+        }) && let Err(error) = self.command(MonitorCommand::ContactWorks(contact.name.clone()))
         {
             log::warn!("{name} works, but still counts as failing: {error}");
         }
         Ok(())
     }
 
-    /// The secret files that the reachable voters lack. Any of them may have to send (N8).
-    pub fn secrets_missing_on_peers(self: &Arc<Self>) -> Vec<ObstacleReport> {
-        let peers: Vec<_> = self.watch.roster().peers().cloned().collect();
-        let (answer, answers) = bounded(peers.len());
-        for peer in peers {
-            let (monitor, answer) = (Arc::clone(self), answer.clone());
-            let started = spawn("doctor", move || {
-                match monitor.ask(&peer, (&LinkRequest::MissingSecrets, &[]), FINDINGS_LIMIT) {
-                    // There is a slot for each peer: this fails only after the wait below.
-                    Ok((LinkAnswer::Obstacles(found), _)) => drop(answer.try_send(found)),
-                    other => log::debug!("no findings from {peer}: {}", failure_of(other)),
-                }
-            });
-            if let Err(error) = started {
-                log::warn!("cannot check the secret files of other voters: {error}");
-            }
+    /// The secret files that this node needs and cannot read.
+    pub(crate) fn missing_secrets(&self) -> Vec<ObstacleReport> {
+        if !self.driver.committed().config.is_monitoring {
+            return Vec::new();
         }
-        drop(answer);
-        let deadline = Deadline::after(FINDINGS_LIMIT);
-        let answers = std::iter::from_fn(|| answers.recv_timeout(deadline.left()).ok());
-        let mut found: Vec<_> = answers.flatten().collect();
-        found.sort_compact_by(|one, other| one.message.cmp(&other.message));
-        found
-    }
-
-    fn missing_secrets(&self) -> Vec<ObstacleReport> {
         let committed = self.committed();
-        let Some(settings) = committed.monitoring() else { return Vec::new() };
-        let (body, context) = (&committed.document.body, self.probe_context());
-        let mut found = obstacles::of_machine((body, settings), &self.node, &context);
-        found.retain(|it| it.code == Code::SecretMissing.name());
+        let (Some(settings), document) = (committed.monitoring(), &committed.document) else {
+            return Vec::new();
+        };
+        let known = lock(&self.secret_files).take().filter(|it| it.0 == document.revision);
+        let list = || review::secret_files(&document.body, settings, &self.node);
+        let files = known.map_or_else(list, |it| it.1);
+        let found = obstacles::of_secrets(&files, &self.node, &self.probe_context());
+        *lock(&self.secret_files) = Some((document.revision, files));
         found
     }
 
@@ -271,6 +256,21 @@ impl Monitor {
     pub(crate) fn observe_services(&self, samples: Vec<ServiceSample>) {
         let now = self.now().local;
         self.watch.roster().observe_services(samples, now);
+    }
+
+    /// Whether the default contacts are told of findings about the cluster.
+    pub(crate) fn watches_nodes(&self) -> bool {
+        self.driver.committed().config.is_monitoring && {
+            let committed = self.committed();
+            let watch = &committed.config().watch;
+            watch.nodes.is_some() && watch.covers_cluster()
+        }
+    }
+
+    /// Takes the findings about the cluster, for incidents about them.
+    pub(crate) fn observe_findings(&self, sample: FindingsSample) {
+        let now = self.now().local;
+        self.watch.roster().findings.observe(sample, now);
     }
 
     /// Whether `command` is the start or a log line of a job, and a voter is too old for it.

@@ -90,6 +90,7 @@ impl ClusterSampler {
         self.next = local.after(SAMPLE_INTERVAL);
         let sample = sample(&monitor.driver, monitor.now().wall);
         monitor.watch.roster().observe(sample, local);
+        monitor.watch_contacts();
         let has_work = monitor.decide_quorum(|watch, inputs| {
             watch.advance(inputs);
             *watch.memory() != QuorumMemory::default()

@@ -10,8 +10,10 @@ use crossbeam_channel::{Receiver, Sender, unbounded};
 use crate::compact::sort::CompactSort;
 use crate::daemon::core::driver::{Driver, Notice};
 use crate::daemon::monitor::committed::{CommittedState, ShownState};
+use crate::daemon::monitor::contact_watch::ContactEvidence;
 use crate::daemon::monitor::event_loop::{self, LoopInput};
 use crate::daemon::monitor::history::UptimeHistory;
+use crate::daemon::monitor::obstacles::SecretFiles;
 use crate::daemon::monitor::probe::ProbeContext;
 use crate::daemon::monitor::relay::RelayedState;
 use crate::daemon::monitor::requests::ServiceHandler;
@@ -54,6 +56,9 @@ pub struct Monitor {
     reports: Mutex<Arc<ReportTable>>,
     /// The latest simulated incidents with their contacts, so that an end has the key of its start.
     pub(super) rehearsals: Mutex<Vec<(Name, Incident)>>,
+    pub(super) contact_evidence: Mutex<ContactEvidence>,
+    /// The secret files that this node needs under one revision.
+    pub(super) secret_files: Mutex<Option<(u64, SecretFiles)>>,
     pub(super) service_handler: OnceLock<ServiceHandler>,
     /// The state of this node's web listener, for other nodes.
     pub(super) web: Mutex<Option<WebReporter>>,
@@ -124,6 +129,8 @@ impl Monitor {
             clock: Mutex::new(ClusterClock::new(driver.name().as_str().into())),
             reports: Mutex::default(),
             rehearsals: Mutex::default(),
+            contact_evidence: Mutex::default(),
+            secret_files: Mutex::default(),
             service_handler: OnceLock::new(),
             web: Mutex::default(),
             inputs: unbounded(),

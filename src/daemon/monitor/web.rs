@@ -10,6 +10,7 @@ use crate::daemon::monitor::service::Monitor;
 use crate::system::poll::Deadline;
 use crate::system::thread::{lock, spawn};
 use crate::wire::codes::Code;
+use crate::wire::findings::Effect;
 use crate::wire::monitor_link::{LinkAnswer, LinkRequest};
 use crate::wire::monitoring::ObstacleReport;
 use crate::wire::web::{NodeWebReport, SIGN_OUT_RECORD, SessionName, SignOuts};
@@ -42,7 +43,7 @@ impl Monitor {
         let why =
             lock(&self.web).as_ref().filter(|it| it.is_wanted).map(|it| (it.report)())?.reason?;
         let message = format!("{} does not serve the web interface: {why}", self.node);
-        Some(ObstacleReport { code: Code::WebDown.name().to_owned(), message })
+        Some(ObstacleReport::new(Code::WebDown, Effect::None, message))
     }
 
     /// The reports of the members: this node, the other voters, then observers.

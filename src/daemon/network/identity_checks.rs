@@ -136,6 +136,7 @@ impl IdentityChecks {
             deltas: true,
             patches: true,
             callbacks: true,
+            findings: true,
             ..plain.clone()
         };
         hello.with_formers(formers.iter().map(|former| former.cluster))

@@ -25,6 +25,7 @@ use crate::daemon::network::{
 use crate::protocol::effects::Input;
 use crate::protocol::message::{Heartbeat, HeartbeatAck, Message};
 use crate::system::poll::{Deadline, Interest, wait, wait_for_any, wait_for_waker};
+use crate::system::thread::lock;
 use crate::system::thread::spawn;
 use crate::wire::hello::FeatureLevel;
 
@@ -327,6 +328,7 @@ fn greeted(
         socket: session.socket(),
         frames: AtomicU64::new(0),
         tickets: Mutex::default(),
+        self_report: Mutex::default(),
         waker: OnceLock::new(),
     };
     Ok((session, Arc::new(caller)))
@@ -372,6 +374,7 @@ pub(crate) fn deliver_message(
                 link.announced.set(holdings);
             }
         }
+        Received::Findings(report) => *lock(&caller.self_report) = Some(*report),
         Received::Part => {}
     }
 }

@@ -48,6 +48,7 @@ pub(crate) mod observers;
 pub mod operator_client;
 pub(crate) mod operator_handler;
 pub(crate) mod outbound;
+mod link_condition;
 pub mod outbox;
 pub(crate) mod peer_info;
 mod reader;
@@ -83,6 +84,7 @@ use crate::protocol::durable::{Document, Identity};
 use crate::protocol::membership::{ClusterConfig, Member};
 use crate::protocol::message::Envelope;
 use crate::protocol::types::{NodeId, Pin};
+use crate::wire::findings::SelfReport;
 
 /// The settings of a network.
 pub struct NetworkOptions {
@@ -245,6 +247,16 @@ impl Network {
     /// The state of each peer's connections, and what it reported about itself.
     pub fn connections(&self) -> BTreeMap<NodeId, ConnectionStatus> {
         self.shared.connections()
+    }
+
+    /// Sends the findings of this node about itself to all peers, if they have changed.
+    pub fn share_findings(&self, report: &SelfReport) {
+        self.shared.share_findings(report);
+    }
+
+    /// What the connected peers report about themselves.
+    pub fn self_reports(&self) -> BTreeMap<String, SelfReport> {
+        self.shared.self_reports()
     }
 
     /// Also connects to that member at `place`, until the document has its address or this process

@@ -15,6 +15,7 @@ use std::io;
 use std::net::TcpStream;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use crate::daemon::network::link_condition::LinkCondition;
 use crate::daemon::network::listener;
 use crate::daemon::network::outbound::{OutboundSession, PeerLink};
 use crate::daemon::network::reader::Reader;
@@ -39,7 +40,7 @@ pub(crate) enum PoolCommand {
     /// Connect to an observer, for as long as its outbox is open.
     Reach(Arc<PeerLink>),
     /// The connection attempt of that slot ended: with a session, or the reason why there is none.
-    Called(u64, Result<OutboundSession, String>),
+    Called(u64, Result<OutboundSession, LinkCondition>),
     /// Read from an observer that connected.
     Read(Arc<InboundSession>, Box<Session>),
     /// That node votes now: its sessions continue on threads of their own.
@@ -321,7 +322,7 @@ impl ObserverLoop {
         }
     }
 
-    fn called(&mut self, number: u64, outcome: Result<OutboundSession, String>) {
+    fn called(&mut self, number: u64, outcome: Result<OutboundSession, LinkCondition>) {
         self.calls -= 1;
         let Some(mut slot) = self.slots.remove(&number) else { return };
         let mut rises = false;

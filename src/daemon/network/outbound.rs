@@ -14,6 +14,7 @@ use log::Level;
 use crate::daemon::network::backoff::{BACKOFF_MAX, Backoff};
 use crate::daemon::network::connect::{AddressHistory, ConnectError, ConnectOptions, Dialer};
 use crate::daemon::network::keyring::{Keyring, Way};
+use crate::daemon::network::link_condition::LinkCondition;
 use crate::daemon::network::outbox::Outbox;
 use crate::daemon::network::sending::Sending;
 use crate::daemon::network::session::patches::Announced;
@@ -25,10 +26,9 @@ use crate::protocol::membership::Member;
 use crate::protocol::types::{Label, NodeId, Pin};
 use crate::system::poll::Deadline;
 use crate::system::thread::spawn;
+use crate::wire::control::LinkState;
 use crate::wire::hello::HelloError;
 
-/// The state of a working connection.
-pub(crate) const CONNECTED: &str = "connected";
 /// A dial without an answer for this long is restarted when the peer connects.
 const STALLED: Duration = Duration::from_millis(250);
 /// How long a sender that has closed its side waits for the peer to do the same.
@@ -101,7 +101,7 @@ struct Inner {
     taken: Option<Pin>,
     /// Whether it refused our next key when that was last presented.
     refuses_next: bool,
-    state: String,
+    condition: LinkCondition,
     socket: Option<Arc<TcpStream>>,
 }
 
@@ -124,7 +124,7 @@ impl PeerLink {
             way: None,
             taken: None,
             refuses_next: false,
-            state: "connecting".into(),
+            condition: LinkCondition::other("connecting"),
             socket: None,
         };
         Self {
@@ -309,9 +309,9 @@ impl PeerLink {
         }
     }
 
-    /// The state of the connection, in words.
-    pub(crate) fn state(&self) -> String {
-        self.with(|inner| inner.state.clone())
+    /// The state of the connection.
+    pub(crate) fn condition(&self) -> LinkCondition {
+        self.with(|inner| inner.condition.clone())
     }
 
     /// The member's line may have changed. If it has another address, or lost a key, the connection
@@ -363,13 +363,8 @@ impl PeerLink {
     }
 
     /// Notes the state of the connection; true if it is new.
-    fn note(&self, state: &dyn Display) -> bool {
-        let state = state.to_string();
-        self.with(|inner| {
-            let is_news = inner.state != state;
-            inner.state = state;
-            is_news
-        })
+    fn note(&self, condition: LinkCondition) -> bool {
+        self.with(|inner| std::mem::replace(&mut inner.condition, condition) != inner.condition)
     }
 
     fn with<T>(&self, change: impl FnOnce(&mut Inner) -> T) -> T {
@@ -436,7 +431,7 @@ fn linger(session: &Session, peer: &NodeId) {
 pub(crate) fn begun(shared: &Arc<NetworkState>, link: &PeerLink, reached: &OutboundSession) {
     let (peer, route) = (&link.peer, &reached.route);
     link.connected(Some(route.clone()));
-    link.note(&CONNECTED);
+    link.note(LinkCondition::connected());
     shared.disk_metadata.set_undialable(peer, link.is_by_callback());
     if link.is_by_callback() {
         dial_check::start(shared);
@@ -457,7 +452,7 @@ pub(crate) fn disconnected(
     reached.session.goodbye();
     link.connected(None);
     if let Some(ending) = ending {
-        link.note(ending);
+        link.note(ending.into());
         let words = format_args!("lost the connection to {peer} {route}: {ending}");
         shared.log_peer(Level::Warn, peer, &words);
     }
@@ -468,9 +463,9 @@ pub(crate) fn disconnected(
 }
 
 /// A connection attempt failed.
-pub(crate) fn connect_failed(shared: &NetworkState, link: &PeerLink, why: &str) {
+pub(crate) fn connect_failed(shared: &NetworkState, link: &PeerLink, why: &LinkCondition) {
     let peer = &link.peer;
-    if link.note(&why) && !link.outbox.is_closed() {
+    if link.note(why.clone()) && !link.outbox.is_closed() {
         shared.log_peer(Level::Warn, peer, &format_args!("cannot reach {peer}: {why}"));
     }
     // A child between fork and exec would keep a socket open that is only closed.
@@ -483,7 +478,7 @@ pub(crate) fn connect_failed(shared: &NetworkState, link: &PeerLink, why: &str) 
 fn opened_apart(
     shared: &Arc<NetworkState>,
     link: &Arc<PeerLink>,
-) -> Result<OutboundSession, String> {
+) -> Result<OutboundSession, LinkCondition> {
     let (sender, answer) = bounded(1);
     // The only receiver waits below.
     let call = call(shared, link, move |outcome| drop(sender.send(outcome)))?;
@@ -495,38 +490,38 @@ fn opened_apart(
 pub(crate) fn call(
     shared: &Arc<NetworkState>,
     link: &Arc<PeerLink>,
-    on_outcome: impl FnOnce(Result<OutboundSession, String>) + Send + 'static,
-) -> Result<JoinHandle<()>, String> {
+    on_outcome: impl FnOnce(Result<OutboundSession, LinkCondition>) + Send + 'static,
+) -> Result<JoinHandle<()>, LinkCondition> {
     let (theirs, one) = (Arc::clone(shared), Arc::clone(link));
     let body = move || on_outcome(opened(&theirs, &one));
     let started = spawn(&format!("call-{}", link.peer), body);
-    started.map_err(|error| error.to_string())
+    started.map_err(LinkCondition::other)
 }
 
 /// Why an attempt failed, for `status`.
 enum OpenError {
     /// The peer did not prove its key, so another route may work.
-    Unreachable(String),
+    Unreachable(LinkCondition),
     /// The connection was accepted, and nothing followed.
-    Silent(String),
+    Silent(LinkCondition),
     /// The peer was reached, or the fault is this node's.
-    Final(String),
+    Final(LinkCondition),
     /// The peer has connected meanwhile.
     Obsolete,
 }
 
-impl Display for OpenError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+impl OpenError {
+    fn into_condition(self) -> LinkCondition {
         match self {
-            Self::Unreachable(why) | Self::Silent(why) | Self::Final(why) => f.write_str(why),
-            Self::Obsolete => f.write_str("connecting"),
+            Self::Unreachable(why) | Self::Silent(why) | Self::Final(why) => why,
+            Self::Obsolete => LinkCondition::other("connecting"),
         }
     }
 }
 
 /// A session in which both keys are proved and both hellos exchanged; or why there is none. The
 /// route that worked last is tried first.
-fn opened(shared: &Arc<NetworkState>, link: &PeerLink) -> Result<OutboundSession, String> {
+fn opened(shared: &Arc<NetworkState>, link: &PeerLink) -> Result<OutboundSession, LinkCondition> {
     loop {
         let session = shared.callback_session(&link.peer);
         let is_undialable = link.dial_failure().is_some();
@@ -534,7 +529,7 @@ fn opened(shared: &Arc<NetworkState>, link: &PeerLink) -> Result<OutboundSession
         if is_undialable && session.is_some() {
             match by_callback(shared, link) {
                 Err(OpenError::Unreachable(why)) => callback_failure = Some(why),
-                outcome => return outcome.map_err(|error| error.to_string()),
+                outcome => return outcome.map_err(OpenError::into_condition),
             }
         }
         let stalled = Deadline::after(STALLED);
@@ -558,21 +553,22 @@ fn opened(shared: &Arc<NetworkState>, link: &PeerLink) -> Result<OutboundSession
             link.cut();
             match by_callback(shared, link) {
                 Ok(reached) => {
-                    link.set_dial_failure(Some(why));
+                    link.set_dial_failure(Some(why.words));
                     return Ok(reached);
                 }
-                Err(error) => callback_failure = Some(error.to_string()),
+                Err(error) => callback_failure = Some(error.into_condition()),
             }
         }
         // A peer that is just stopping fails both ways, which is no news.
         let callback_failure = callback_failure.filter(|_| shared.is_here(&link.peer));
         let and_callback = callback_failure.map(|failure| format!("; callback: {failure}"));
-        return Err(why + &and_callback.unwrap_or_default());
+        return Err(LinkCondition { words: why.words + &and_callback.unwrap_or_default(), ..why });
     }
 }
 
 fn by_callback(shared: &Arc<NetworkState>, link: &PeerLink) -> Result<OutboundSession, OpenError> {
-    let (socket, source) = callback::request(shared, &link.peer).map_err(OpenError::Unreachable)?;
+    let requested = callback::request(shared, &link.peer).map_err(LinkCondition::other);
+    let (socket, source) = requested.map_err(OpenError::Unreachable)?;
     greet(shared, link, socket, Route::Callback(source))
 }
 
@@ -584,7 +580,7 @@ fn by_dialing(
     let sources = &shared.sources();
     if sources.listening.is_empty() {
         let why = "waiting until the name in `listen` of this node resolves";
-        return Err(OpenError::Final(why.to_owned()));
+        return Err(OpenError::Final(LinkCondition::other(why)));
     }
     let (address, history) = (link.next_address(), link.with(|inner| inner.history.clone()));
     let user_timeout = shared.user_timeout();
@@ -594,9 +590,9 @@ fn by_dialing(
         Ok((socket, target)) => {
             greet(shared, link, Arc::new(socket), Route::Dialed(address, target))
         }
-        Err(why) if link.outbox.is_closed() => Err(OpenError::Final(why.to_string())),
+        Err(why) if link.outbox.is_closed() => Err(OpenError::Final(why.into())),
         Err(ConnectError::Closed) => Err(OpenError::Obsolete),
-        Err(why) => Err(OpenError::Unreachable(why.to_string())),
+        Err(why) => Err(OpenError::Unreachable(why.into())),
     }
 }
 
@@ -608,8 +604,9 @@ fn greet(
     route: Route,
 ) -> Result<OutboundSession, OpenError> {
     let way = link.way(&shared.keyring);
-    let (pin, config) =
-        way.map_err(|it| OpenError::Final(format!("our key cannot be used: {it}")))?;
+    let (pin, config) = way.map_err(|it| {
+        OpenError::Final(LinkCondition::other(format!("our key cannot be used: {it}")))
+    })?;
     link.with(|inner| inner.socket = Some(Arc::clone(&socket)));
     let deadline = Deadline::after(shared.greeting_limit());
     let floor = shared.identity_checks.floor(&link.peer);
@@ -630,7 +627,9 @@ fn greet(
     let ending = match greeted {
         Ok((session, theirs)) => {
             let checked = shared.check_hello(&link.peer, (&theirs, &ours), floor, place);
-            checked.map_err(|why| OpenError::Final(format!("refused: {why}")))?;
+            checked.map_err(|why| {
+                OpenError::Final(LinkCondition::refused(LinkState::OtherNode, why))
+            })?;
             shared.met(&link.peer, &theirs);
             return Ok(OutboundSession {
                 session: Box::new(session),
@@ -659,7 +658,8 @@ fn greet(
         }
     }
     let is_refusal = matches!(ending, SessionError::Hello(_) | SessionError::Tls(_));
-    let why = if is_refusal { format!("refused: {ending}") } else { ending.to_string() };
+    let why = LinkCondition::from(&ending);
+    let why = if is_refusal { LinkCondition::refused(why.state, why.words) } else { why };
     Err(match (is_proved, matches!(ending, SessionError::Late(_))) {
         (true, _) => OpenError::Final(why),
         (false, true) => OpenError::Silent(why),

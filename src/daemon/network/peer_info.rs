@@ -17,6 +17,8 @@ pub struct PeerInfo {
     pub protocol: Option<u32>,
     /// What it supports; none before its hello.
     pub level: Option<FeatureLevel>,
+    /// Whether it reports findings about itself.
+    pub shares_findings: bool,
     /// The address that it announces.
     pub address: Option<String>,
     /// The address at which it serves HTTP.
@@ -43,6 +45,7 @@ impl PeerDirectory {
         let peer_info = all.entry(peer.clone()).or_default();
         peer_info.release = hello.release.clone();
         peer_info.level = Some(hello.level);
+        peer_info.shares_findings = hello.findings;
         peer_info.http = hello.http.clone();
         peer_info.protocol = SPOKEN.common(hello.versions());
         // If two sessions begin at once, the hello of one may not contain this yet.

@@ -150,6 +150,7 @@ impl Writer {
                     return Ok(Next::Encode(Box::new((message, base))));
                 }
                 Some(message) => self.begin(&message, shared)?,
+                None if self.session.queue_findings(shared)? => {}
                 None => match self.session.next_part()? {
                     Some(part) => self.partial_write = part,
                     None => return Ok(if has_parts { Next::Room } else { Next::Idle }),

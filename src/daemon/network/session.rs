@@ -24,10 +24,12 @@ use crate::daemon::network::{socket, tls};
 use crate::protocol::message::Message;
 use crate::protocol::types::NodeId;
 use crate::system::poll::{Deadline, Interest, wait, wait_for_either};
+use crate::system::thread::lock;
 use crate::wire::callback::Ticket;
 use crate::wire::cluster_query::{self, ClusterAnswer, ClusterQuery};
 use crate::wire::codec::{self, CharterOf, WireError};
 use crate::wire::delta::DeltaBase;
+use crate::wire::findings::SelfReport;
 use crate::wire::frame::{self, Class, Frame, FrameError, Frames};
 use crate::wire::hello::{Hello, HelloError};
 use crate::wire::join::{self, JoinAnswer, JoinRequest};
@@ -118,6 +120,8 @@ pub(crate) enum Received {
     Unknown(String),
     /// The document that the other side has.
     Holdings(Holdings),
+    /// The findings of the other side about itself.
+    Findings(Box<SelfReport>),
     /// A part of a patch that is not complete yet.
     Part,
 }
@@ -136,6 +140,9 @@ pub(crate) struct Session {
     /// The last periodic message that was received.
     delta_base: DeltaBase,
     takes_deltas: bool,
+    takes_findings: bool,
+    /// The findings that were sent last.
+    told_findings: Option<OutgoingFrame>,
     /// None if the other side does not accept patches.
     patches: Option<patches::Patches>,
     parser: DocumentParser,
@@ -239,6 +246,8 @@ impl Session {
             delta_base: DeltaBase::default(),
             parser: DocumentParser::default(),
             takes_deltas: false,
+            takes_findings: false,
+            told_findings: None,
             patches: None,
         }
     }
@@ -297,6 +306,7 @@ impl Session {
         let theirs = Hello::decode(&frame.payload).map_err(SessionError::Hello)?;
         theirs.fits(ours, proved).map_err(SessionError::Hello)?;
         (self.is_newer, self.takes_deltas) = (theirs.is_newer(), theirs.deltas);
+        self.takes_findings = theirs.findings;
         self.patches = theirs.patches.then(patches::Patches::default);
         self.told = theirs.hears_progress.then_some(ours.sequence);
         Ok(theirs)
@@ -539,7 +549,20 @@ impl Session {
     /// message relies was on disk before it was posted.
     pub(crate) fn queue_preamble(&mut self, shared: &NetworkState) -> Result<(), SessionError> {
         self.queue_holdings(&shared.recent_documents)?;
+        self.queue_findings(shared)?;
         self.queue_progress(shared.identity_checks.written())
+    }
+
+    /// Queues this node's findings, if the other side does not know them yet; true if it did. Only
+    /// when everything has been written: then there is room for them.
+    pub(crate) fn queue_findings(&mut self, shared: &NetworkState) -> Result<bool, SessionError> {
+        let own = lock(&shared.own_findings).clone().filter(|_| self.takes_findings);
+        let is_news = |it: &OutgoingFrame| {
+            self.told_findings.as_ref().is_none_or(|told| !Arc::ptr_eq(told, it))
+        };
+        let Some(frame) = own.filter(is_news) else { return Ok(false) };
+        self.tls.writer().write_all(self.told_findings.insert(frame))?;
+        Ok(true)
     }
 
     /// Whether a frame has begun and is not complete; then its deadline applies.
@@ -605,6 +628,12 @@ impl Session {
                 let holdings = Holdings::decode(&frame.payload);
                 let holdings = holdings.ok_or(SessionError::Unexpected(frame.class))?;
                 return Ok((Received::Holdings(holdings), size));
+            }
+            Class::Findings => {
+                let report = SelfReport::decode(&frame.payload);
+                let malformed =
+                    |error| SessionError::Message(WireError::Malformed(codec::quoted(&error)));
+                return Ok((Received::Findings(Box::new(report.map_err(malformed)?)), size));
             }
             Class::Part => {
                 self.collect_part(frame.class, &frame.payload)?;

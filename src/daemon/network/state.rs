@@ -23,6 +23,7 @@ use crate::daemon::network::handshake_limit::HandshakeSlots;
 use crate::daemon::network::identity_checks::IdentityChecks;
 use crate::daemon::network::join_handler::JoinHandler;
 use crate::daemon::network::keyring::Keyring;
+use crate::daemon::network::link_condition::LinkCondition;
 use crate::daemon::network::listen_sockets::ListenSockets;
 use crate::daemon::network::monitor_link::MonitorLinks;
 use crate::daemon::network::observers::{ObserverPool, PoolCommand};
@@ -32,6 +33,7 @@ use crate::daemon::network::outbox::Outbox;
 use crate::daemon::network::peer_info::{PeerDirectory, PeerInfo};
 use crate::daemon::network::recent_documents::RecentDocuments;
 use crate::daemon::network::session::{HANDSHAKE_LIMIT, PartialWrite, SessionError};
+use crate::daemon::network::session::{OutgoingFrame, frame_of};
 use crate::daemon::network::tls::PinnedKeys;
 use crate::daemon::network::{NetworkError, NetworkOptions, socket, tls};
 use crate::daemon::rate_limit::LogThrottle;
@@ -45,6 +47,9 @@ use crate::system::poll::Waker;
 use crate::system::thread::{lock, spawn};
 use crate::wire::callback::Ticket;
 use crate::wire::codes::Code;
+use crate::wire::control::LinkState;
+use crate::wire::findings::SelfReport;
+use crate::wire::frame::Class;
 use crate::wire::hello::{HTTP_ADDRESS_MAX, Hello, HelloError};
 use crate::wire::state_metadata::DiskProgress;
 
@@ -93,6 +98,8 @@ pub(crate) struct NetworkState {
     pub(crate) lines: LogThrottle<IpAddr>,
     /// What each member reported about itself.
     pub(crate) peer_directory: PeerDirectory,
+    /// The encoded findings of this node about itself, once it has assessed itself.
+    pub(crate) own_findings: Mutex<Option<OutgoingFrame>>,
     /// Limits the log lines about members that connect and disconnect.
     visits: LogThrottle<NodeId>,
     /// `dead_after` of the committed document, in nanoseconds.
@@ -113,6 +120,9 @@ pub(crate) struct NetworkState {
 pub struct ConnectionStatus {
     /// The state of this node's own connection to it.
     pub link: String,
+    pub link_state: LinkState,
+    /// Whether its own connection to this node is open.
+    pub is_calling: bool,
     /// What it reported about itself.
     pub peer_info: PeerInfo,
     /// The address that it announces, if the document has another one.
@@ -121,6 +131,8 @@ pub struct ConnectionStatus {
     pub told: Option<String>,
     /// The address at which the current connection was dialed.
     pub reached: Option<String>,
+    /// What that address resolved to.
+    pub reached_ip: Option<IpAddr>,
     /// Which side dials; none unless both directions are connected.
     pub dialing: Option<Dialing>,
     /// Why it cannot be dialed, if it was last reached by callback.
@@ -130,7 +142,7 @@ pub struct ConnectionStatus {
 impl ConnectionStatus {
     /// Whether this node can send to it.
     pub fn is_connected(&self) -> bool {
-        self.link == outbound::CONNECTED
+        self.link_state == LinkState::Connected
     }
 }
 
@@ -170,6 +182,8 @@ pub(crate) struct InboundSession {
     pub(crate) is_callback: bool,
     /// Shut down to end the session.
     pub(crate) socket: Arc<TcpStream>,
+    /// The last findings that the peer has sent about itself. They end with the session.
+    pub(crate) self_report: Mutex<Option<SelfReport>>,
     /// How many frames have arrived.
     pub(crate) frames: AtomicU64,
     /// Requests for callbacks that its reader has not sent yet.
@@ -227,6 +241,7 @@ impl NetworkState {
             slots: Arc::default(),
             lines: LogThrottle::about_strangers(),
             peer_directory: PeerDirectory::default(),
+            own_findings: Mutex::default(),
             visits: LogThrottle::about_members(),
             dead_after_ns: AtomicU64::new(nanoseconds(options.dead_after)),
             links: Mutex::default(),
@@ -390,15 +405,48 @@ impl NetworkState {
                 (_, Some(_) | None) => None,
             };
             let dial_failure = link.dial_failure();
-            let (link, reached) = (link.state(), reached.map(|address| address.to_string()));
+            let reached_ip = link.dialed().map(|(_, target)| target.ip().to_canonical());
+            let LinkCondition { state: link_state, words: link } = link.condition();
+            let (reached, is_calling) =
+                (reached.map(|it| it.to_string()), by_callback.contains_key(peer));
             let peer_info = self.peer_directory.of(peer);
             let says = peer_info.address.clone().filter(|says| **says != *document);
             (
                 peer.clone(),
-                ConnectionStatus { link, peer_info, says, told, reached, dialing, dial_failure },
+                ConnectionStatus {
+                    link,
+                    link_state,
+                    is_calling,
+                    peer_info,
+                    says,
+                    told,
+                    reached,
+                    reached_ip,
+                    dialing,
+                    dial_failure,
+                },
             )
         };
         links.iter().map(of).collect_tree()
+    }
+
+    /// Has all sessions send `report`, unless they have (R191).
+    pub(crate) fn share_findings(&self, report: &SelfReport) {
+        let frame = frame_of(Class::Findings, &report.encode());
+        let mut own = lock(&self.own_findings);
+        if *own != frame {
+            *own = frame;
+            drop(own);
+            // A node whose disk has failed sends no messages that the report could precede.
+            lock(&self.links).values().for_each(|link| link.outbox.waker().wake());
+        }
+    }
+
+    /// What the peers have reported about themselves in their open sessions.
+    pub(crate) fn self_reports(&self) -> BTreeMap<String, SelfReport> {
+        let report =
+            |it: &Arc<InboundSession>| Some((it.peer.to_string(), lock(&it.self_report).clone()?));
+        lock(&self.inbound).values().filter_map(report).collect()
     }
 
     /// `peer` sent its hello, which may announce a new address.

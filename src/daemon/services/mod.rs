@@ -4,13 +4,14 @@
 
 mod session;
 mod fitness;
+mod findings;
 mod comparison;
 mod older_nodes;
 pub mod report;
 mod child;
 mod marker;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -38,14 +39,14 @@ use crate::wire::services::{
     ServiceReport,
 };
 use child::RunnerChild;
+use findings::FailedStart;
 use marker::CleanupMarker;
 
 /// How long the runner may take to start for the first service, and to read the files.
 const RUNNER_WITHIN: Duration = Duration::from_secs(10);
 /// The most orders that wait for the runner.
 const ORDERS_MAX: usize = 64;
-const NO_RUNNER: &str =
-    "the service runner is not running: start the service quorate-services, or read its log";
+const NO_RUNNER: &str = "the service runner is not running";
 
 #[derive(Debug)]
 pub struct Services {
@@ -71,6 +72,8 @@ struct State {
     is_attached: bool,
     runner: Option<RunnerReport>,
     reloads: u64,
+    /// The number of the last request for a sign of life, and when the answer is overdue.
+    ping: (u64, Option<Deadline>),
     orders: Vec<RunnerOrder>,
     /// Until then a runner that is starting is no objection: adding the first service must not move
     /// mastership.
@@ -78,6 +81,8 @@ struct State {
     /// Set while the node has had steps with a `stop`, its service files are gone, and no runner has
     /// reported since the start: the number of the last confirmation at that start.
     abandoned: Option<u64>,
+    /// By service. A reload says that they were repaired.
+    failed_starts: BTreeMap<String, FailedStart>,
 }
 
 impl Services {
@@ -154,6 +159,7 @@ impl Services {
         if state.files.is_empty() && !state.is_attached {
             state.lenient_until = Some(Deadline::after(RUNNER_WITHIN));
         }
+        state.failed_starts.clear();
         state.reloads += 1;
         let number = state.reloads;
         drop(state);
@@ -176,7 +182,7 @@ impl Services {
             (state, _) if state.is_attached => {
                 Err("the service runner has not read the files in time: read its log".into())
             }
-            _ => Err(NO_RUNNER.into()),
+            _ => Err(format!("{NO_RUNNER}: start the service quorate-services, or read its log")),
         }
     }
 

@@ -8,11 +8,16 @@ use crate::protocol::membership::{ClusterConfig, Member, MemberRole};
 use crate::protocol::status::Status;
 use crate::protocol::types::NodeId;
 use crate::system::clock;
+use crate::wire::services::ServiceProblem::{
+    CannotRun, FailedStop, Missing, Mistake, NeverLeads, OlderRelease, Unreachable,
+};
 use crate::wire::services::{
-    HAS_MISTAKE, LocalService, NEVER_LEADS, NodeServices, OLDER_RELEASE, ServiceNodeReport,
-    ServiceRecord, ServiceReport, ServiceState,
+    HAS_MISTAKE, LocalService, NodeServices, OLDER_RELEASE, ServiceNodeReport, ServiceRecord,
+    ServiceReport, ServiceState,
 };
 
+const NEVER_LEADS: &str = "its role cannot be master";
+const AWAITS_BACKUP: &str = "its `backup` steps have not finished starting";
 const SHORT_LEASE: &str = "the lifetime of its addresses does not fit into a lease of this \
     timing: if all processes of quorate are killed at once, an address can stay for up to 3 s, \
     beside the next master's";
@@ -124,30 +129,30 @@ impl RecordView<'_> {
         let theirs = on_master.and_then(|it| it.digest.as_ref());
         let is_down = self.status.peers.iter().any(|peer| peer.id == member.id && !peer.is_heard)
             && member.votes();
-        let obstacle = match service {
+        let (problem, obstacle) = match service {
             None if member.role != MemberRole::Voter => return None,
-            _ if is_down => Some("it is not reachable".to_owned()),
-            None if self.older.contains(&member.id) => Some(OLDER_RELEASE.to_owned()),
-            None => Some(format!("it lacks services/{name}.yaml")),
-            Some(service) if service.has_failed_stop => obstacle_of(service).map(|why| {
-                format!(
-                    "{why}; correct its `stop`, or clean up by hand and run quorate fence-confirm {}",
-                    member.id
-                )
-            }),
-            Some(service) if member.role == MemberRole::Voter => obstacle_of(service),
-            Some(service) => obstacle_of(service).or(Some(NEVER_LEADS.to_owned())),
+            _ if is_down => (Unreachable, Some("it is not reachable".to_owned())),
+            None if self.older.contains(&member.id) => {
+                (OlderRelease, Some(OLDER_RELEASE.to_owned()))
+            }
+            None => (Missing, Some(format!("it lacks services/{name}.yaml"))),
+            Some(it) if it.has_failed_stop => (FailedStop, obstacle_of(it)),
+            Some(it) if it.mistake.is_some() && it.digest.is_none() => (Mistake, obstacle_of(it)),
+            Some(it) if member.role == MemberRole::Voter => (CannotRun, obstacle_of(it)),
+            Some(it) => (NeverLeads, obstacle_of(it).or(Some(NEVER_LEADS.to_owned()))),
         };
         Some(ServiceNodeReport {
             node: member.id.to_string(),
             state: service.map(|it| if is_down { ServiceState::Idle } else { it.state }),
             differs: digest.as_ref().zip(theirs).is_some_and(|(own, theirs)| own != theirs),
             digest,
+            ready: obstacle.is_none(),
+            problem: obstacle.as_ref().map(|_| problem),
             obstacle,
             mistake: service.and_then(|it| it.mistake.clone()),
-            failure: service
-                .filter(|it| it.state != ServiceState::Failed && !is_down)
-                .and_then(|it| it.failure.clone()),
+            failure: service.filter(|it| it.state != ServiceState::Failed && !is_down).and_then(
+                |it| it.failure.clone().or(it.awaits_backup.then(|| AWAITS_BACKUP.to_owned())),
+            ),
         })
     }
 

@@ -129,6 +129,7 @@ impl Services {
             stopped,
             lease_tail_ms: lease_tail(&committed.config.timing).map(milliseconds),
             reloads: state.reloads,
+            ping: state.ping.0,
             undo: state.runner.as_ref().map(|it| it.undo).unwrap_or_default(),
             recorded_term: Some(recorded_term),
             confirmation,
@@ -147,6 +148,7 @@ impl Services {
             self.driver.set_services_need_cleanup(report.needs_cleanup || is_holding);
             self.marker.set(report.needs_cleanup || report.undo != RunnerUndo::Done);
         }
+        self.lock().note_failed_starts(report);
         let old = self.lock().runner.replace(report.clone()).unwrap_or_default();
         self.object();
         let addresses = |report: &RunnerReport| -> Vec<std::net::IpAddr> {

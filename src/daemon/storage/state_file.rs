@@ -33,7 +33,7 @@ pub const STATE_FILE: &str = "state";
 /// The largest accepted state file.
 pub const STATE_FILE_MAX: u64 = 4 << 20;
 
-/// A master that had nothing to write for this long writes one block. Otherwise a dead disk would
+/// A voter that had nothing to write for this long writes one block. Otherwise a dead disk would
 /// go unnoticed until an election needs it, while heartbeats keep its node in power (F57).
 pub const PROBE_EVERY: Duration = Duration::from_secs(10);
 
@@ -288,13 +288,13 @@ impl StateFile {
     }
 
     /// The store thread: writes the latest record, and reports the result to `node`. It probes the
-    /// disk of a node that `is_acting` and has nothing to write, writes changed metadata, and
-    /// retries what the disk refused. Ends when the queue closes.
+    /// disk of a node that `votes` and has nothing to write, writes changed metadata, and retries
+    /// what the disk refused. Ends when the queue closes.
     pub fn run(
         mut self,
         records: &Receiver<Durable>,
         node: &dyn InputSink,
-        is_acting: impl Fn() -> bool,
+        votes: impl Fn() -> bool,
         report: impl Fn(DaemonEvent),
     ) {
         loop {
@@ -307,13 +307,19 @@ impl StateFile {
                 recv(self.disk_metadata.hurry()) -> _ => (false, self.probe()),
                 default(if was_refused { RETRY_EVERY } else { PROBE_EVERY }) => {
                     self.look_at_room(&report);
-                    let is_due = was_refused || is_acting() || self.disk_metadata.has_changed();
+                    let is_due = was_refused
+                        || votes()
+                        || self.disk_metadata.has_changed();
                     if self.failed.is_some() || !is_due {
                         continue;
                     }
                     (false, self.probe_block())
                 }
             };
+            // A refusal is explained by the space that is left now.
+            if written.is_err() {
+                self.look_at_room(&report);
+            }
             self.report_refusal(&written, &report);
             let sequence = self.last.sequence;
             match written {

@@ -49,6 +49,11 @@ impl HardwareWatchdog {
         Self { path, seen: Mutex::default(), changed: Condvar::new() }
     }
 
+    /// Whether it would reset this machine.
+    pub fn is_armed(&self) -> bool {
+        self.lock().is_armed
+    }
+
     /// The text for `status`.
     pub fn words(&self) -> String {
         let seen = self.lock();

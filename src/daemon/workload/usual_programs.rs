@@ -39,6 +39,19 @@ struct ProgramRecord {
     missing: Option<(u64, Vec<String>)>,
 }
 
+impl ProgramRecord {
+    /// The usual programs that are not among `names`.
+    fn without(&self, names: &[String]) -> Vec<String> {
+        let mut absent = self.usual.clone();
+        for name in names {
+            if let Some(index) = absent.iter().position(|usual| usual == name) {
+                absent.remove(index);
+            }
+        }
+        absent
+    }
+}
+
 /// The clients of `quorate run` on this node, with the name of each program that is restarted.
 /// Jobs that run once have none, and neither have the clients of releases before 0.7.
 #[derive(Debug)]
@@ -94,6 +107,13 @@ pub fn missing(document: &Document, term: Term) -> Vec<String> {
     missing.filter(|(of, _)| *of == term.0).map_or_else(Vec::new, |(_, names)| names)
 }
 
+/// The usual programs that this node would lack as master.
+pub(crate) fn absent(document: &Document, connected: &ConnectedPrograms) -> Vec<String> {
+    let record = attachment::named::<ProgramRecord>(document, RECORD).ok().flatten();
+    let (names, clients) = connected.read();
+    record.filter(|it| clients < it.usual.len()).map_or_else(Vec::new, |it| it.without(&names))
+}
+
 #[derive(Default)]
 pub(crate) struct ProgramWatch {
     record: CachedRecord<ProgramRecord>,
@@ -145,13 +165,7 @@ impl ProgramWatch {
         if !is_short || !self.absence_due.get_or_insert_with(due).1.has_passed() {
             return old.clone();
         }
-        let mut absent = old.usual.clone();
-        for name in &names {
-            if let Some(index) = absent.iter().position(|usual| usual == name) {
-                absent.remove(index);
-            }
-        }
-        ProgramRecord { usual: old.usual.clone(), missing: Some((term.0, absent)) }
+        ProgramRecord { usual: old.usual.clone(), missing: Some((term.0, old.without(&names))) }
     }
 }
 

@@ -8,15 +8,16 @@ use crate::monitor::beats::{BeatPolicy, BeatSchedule};
 use crate::monitor::config::{CheckMode, CheckPolicy};
 use crate::settings::duration::LONGEST;
 use crate::settings::error::ConfigError;
-use crate::settings::keys::{Key, Kind, Release, Type, duration, hours, keys, seconds};
+use crate::settings::keys::{Key, Kind, Release, Spelling, Type, duration, hours, keys, seconds};
 use crate::settings::reader::{Field, Table};
 
 const PERIOD: Type<Duration> = duration(seconds(1), LONGEST);
-pub(super) const KEY: Key = PERIOD.format("1s to 366d, or a cron schedule").key(
-    "beat",
-    "The period within which a job must report, or its schedule and time zone, such as \
+pub(super) const KEY: Key =
+    PERIOD.format("1s to 366d, or a cron schedule").spelled(Spelling::Beat).key(
+        "beat",
+        "The period within which a job must report, or its schedule and time zone, such as \
      `\"0 2 * * 1-5 Europe/Berlin\"`.",
-);
+    );
 pub(super) const KIND: Kind = Kind { key: KEY, options: &[BeatKeys::KEYS] };
 
 keys! {

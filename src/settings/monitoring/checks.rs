@@ -12,8 +12,8 @@ use crate::monitor::observation::one_line;
 use crate::protocol::membership::Membership;
 use crate::settings::error::ConfigError;
 use crate::settings::keys::{
-    Key, Kind, Mapping, Release, SWITCH, Secrecy, TEXT, Type, choice, count, duration, entries,
-    hours, keys, millis, seconds, text,
+    Key, Kind, Mapping, Release, SWITCH, Secrecy, Spelling, TEXT, Type, choice, count, duration,
+    entries, hours, keys, millis, seconds, text,
 };
 use crate::settings::reader::{Field, Table};
 use crate::settings::suggest;
@@ -56,7 +56,7 @@ keys! {
         /// What it is, or what to do if it fails. It is part of its messages, and not public.
         description: Option<String> = text("text of at most 400 bytes", description).since(Release::V0_9),
         /// A link to instructions. It is part of its messages, and not public.
-        runbook: Option<String> = text("a URL", runbook).since(Release::V0_9),
+        runbook: Option<String> = text("a URL", runbook).spelled(Spelling::Url).since(Release::V0_9),
     }
 }
 

@@ -14,8 +14,8 @@ use crate::monitor::config::{CONTACTS_MAX, ContactPolicy, Name};
 use crate::monitor::identity::Definition;
 use crate::settings::error::ConfigError;
 use crate::settings::keys::{
-    Key, Kind, Mapping, Release, SWITCH, Type, column_of, duration, entries, hours, keys, millis,
-    seconds, text,
+    Key, Kind, Mapping, Release, SWITCH, Spelling, Type, column_of, duration, entries, hours, keys,
+    millis, seconds, text,
 };
 use crate::settings::reader::{Field, Table};
 use crate::settings::suggest;
@@ -90,13 +90,17 @@ keys! {
     }
 }
 
-const TIME_ZONE: Type<String> = text("a name such as `Europe/Berlin`", zone).since(Release::V0_9);
+const TIME_ZONE: Type<String> =
+    text("a name such as `Europe/Berlin`", zone).spelled(Spelling::Zone).since(Release::V0_9);
 pub(super) const DEFAULT_ZONE: Key = TIME_ZONE
     .without("that of the node that sends")
     .key("time_zone", "The zone of the times in messages.");
 
-pub(super) const HEARTBEAT: Key =
-    SECRET_URL.format("a URL, or a mapping").or_mapping(&HEARTBEAT_KEYS).key(
+pub(super) const HEARTBEAT: Key = SECRET_URL
+    .format("a URL, or a mapping")
+    .spelled(Spelling::Url)
+    .or_mapping(&HEARTBEAT_KEYS)
+    .key(
         "heartbeat",
         "An external service that the master reports to, and that alerts when the reports stop.",
     );

@@ -19,8 +19,8 @@ use super::url::Url;
 use crate::settings::duration::LONGEST;
 use crate::settings::error::ConfigError;
 use crate::settings::keys::{
-    COMMAND, Key, Kind, Mapping, Release, SWITCH, Secrecy, TEXT, TEXTS, Type, ValueType, choice,
-    column_of, duration, hours, keys, select, text, whole,
+    COMMAND, Key, Kind, Mapping, Release, SWITCH, Secrecy, Spelling, TEXT, TEXTS, Type, ValueType,
+    choice, column_of, duration, hours, keys, select, text, whole,
 };
 use crate::settings::reader::{Field, Table};
 
@@ -48,6 +48,7 @@ const PROBES: &[ProbeKind] = &[
         kind: Kind {
             key: TEXT
                 .format("a URL")
+                .spelled(Spelling::Url)
                 .key("http", "Sends a request; by default, any 2xx status is up."),
             options: &[
                 EXPECT,
@@ -77,7 +78,10 @@ const PROBES: &[ProbeKind] = &[
     },
     ProbeKind {
         kind: Kind {
-            key: TEXT.format("an address").key("tcp", "Opens a connection."),
+            key: TEXT
+                .format("an address")
+                .spelled(Spelling::Address)
+                .key("tcp", "Opens a connection."),
             options: &[
                 EXPECT,
                 INVERT,
@@ -124,10 +128,14 @@ const PROBES: &[ProbeKind] = &[
     },
     ProbeKind {
         kind: Kind {
-            key: TEXT.value(ValueType::Scalar).format("an address or a host").key(
-                "tls",
-                "Verifies a certificate. Together with `tcp`, the value `true` enables TLS.",
-            ),
+            key: TEXT
+                .value(ValueType::Scalar)
+                .format("an address or a host")
+                .spelled(Spelling::Address)
+                .key(
+                    "tls",
+                    "Verifies a certificate. Together with `tcp`, the value `true` enables TLS.",
+                ),
             options: &[
                 EXPECT,
                 INVERT,
@@ -170,6 +178,7 @@ const PROBES: &[ProbeKind] = &[
         kind: Kind {
             key: TEXT
                 .format("an address")
+                .spelled(Spelling::Address)
                 .since(Release::V0_9)
                 .key("udp", "Sends `send` in up to three datagrams, and waits for a reply."),
             options: &[EXPECT, INVERT, SEND_KEY, UdpKeys::KEYS, NETWORK],
@@ -184,6 +193,7 @@ const PROBES: &[ProbeKind] = &[
         kind: Kind {
             key: TEXT
                 .format("a registered domain")
+                .spelled(Spelling::Host)
                 .since(Release::V0_9)
                 .key("domain", "Asks its registry by RDAP when it expires."),
             options: &[DomainKeys::KEYS, NETWORK, PROXY, TRUST, Expiry::KEYS],
@@ -264,7 +274,7 @@ keys! {
 keys! {
     struct DomainKeys {
         /// The base URL of the RDAP server for a `domain`.
-        rdap: Option<Url> = text("a URL", Url::read).without("the one that IANA lists"),
+        rdap: Option<Url> = text("a URL", Url::read).spelled(Spelling::Url).without("the one that IANA lists"),
     }
 }
 
@@ -278,7 +288,7 @@ keys! {
         /// What is looked up.
         name: String = HOST
             .parsed_by(dns_name)
-            .format("a name, or an IP address")
+            .format("a name, or an IP address").spelled(Spelling::Host)
             .required("add the name to look up: `name: shop.example.net`"),
         /// The type of the records.
         record as "type": Option<(&'static str, u16)> =
@@ -294,7 +304,7 @@ keys! {
         /// Text that must be part of an answer.
         contains: Vec<String> = TEXTS.or_empty(),
         /// The server that is queried.
-        server: Option<HostPort> = text("an address or a host", |it| HostPort::read(it, Some(53)))
+        server: Option<HostPort> = text("an address or a host", |it| HostPort::read(it, Some(53))).spelled(Spelling::Address)
             .without("the usual name servers"),
     }
 }

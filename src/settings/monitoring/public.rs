@@ -6,7 +6,7 @@ use super::NAME;
 use super::url::Url;
 use crate::monitor::config::Name;
 use crate::settings::error::ConfigError;
-use crate::settings::keys::{Key, Mapping, Release, Type, keys, mapping, text};
+use crate::settings::keys::{Key, Mapping, Release, Spelling, Type, keys, mapping, text};
 use crate::settings::reader::{Field, Table};
 
 const LOGO_BYTES_MAX: usize = 48 << 10;
@@ -29,7 +29,7 @@ keys! {
         /// A paragraph below the title. It keeps its line breaks, and has no markup.
         pub text: String = text("text of at most 2000 bytes", paragraph).since(Release::V0_9).or_empty(),
         /// Your own site, to which the page links.
-        pub link: Option<PublicLink> = text("a URL", link).since(Release::V0_9),
+        pub link: Option<PublicLink> = text("a URL", link).spelled(Spelling::Url).since(Release::V0_9),
         /// An image beside the title.
         pub logo: Option<String> = text("a data URL of an image of at most 48 KiB", logo).since(Release::V0_9),
     }

@@ -6,17 +6,19 @@ use super::is_token;
 use super::secret::{Login, SECRET, Secret};
 use super::url::Url;
 use crate::settings::error::ConfigError;
-use crate::settings::keys::{Key, Secrecy, Shape, Type, keys, text};
+use crate::settings::keys::{Key, Secrecy, Shape, Spelling, Type, keys, text};
 use crate::settings::reader::{Field, Table};
 
 /// Larger responses are not parsed. A provider's response repeats at most the message.
 const JSON_BYTES_MAX: usize = 64 << 10;
 
 /// The address of a provider's server.
-pub(super) const SERVER: Type<HttpReceiver> = text("a URL", receiver).secrecy(Secrecy::Public);
+pub(super) const SERVER: Type<HttpReceiver> =
+    text("a URL", receiver).spelled(Spelling::Url).secrecy(Secrecy::Public);
 /// A URL whose path may be a credential.
-pub(super) const SECRET_URL: Type<HttpReceiver> =
-    text("a URL, as a secret", receiver).secrecy(Secrecy::UnguessableUrlPath);
+pub(super) const SECRET_URL: Type<HttpReceiver> = text("a URL, as a secret", receiver)
+    .spelled(Spelling::Url)
+    .secrecy(Secrecy::UnguessableUrlPath);
 pub(super) const HEADERS: Type<Vec<(String, Secret)>> =
     text("a mapping of secrets", headers).shape(Shape::Pairs).secrecy(Secrecy::Headers);
 

@@ -7,7 +7,7 @@ use super::window_time::Recurrence;
 use crate::monitor::config::{MonitorConfig, Name};
 use crate::monitor::time::{WallTime, as_ms};
 use crate::settings::error::ConfigError;
-use crate::settings::keys::{Key, Mapping, Release, TEXT, entries, keys, text};
+use crate::settings::keys::{Key, Mapping, Release, Spelling, TEXT, entries, keys, text};
 use crate::settings::reader::{Field, Table};
 use crate::settings::suggest;
 
@@ -34,18 +34,18 @@ keys! {
     struct Schedule {
         /// A window that begins on these days of each month.
         monthly: Option<WindowTime> =
-            text("days, times and zone: `\"1,last Sun 02:00-04:00 UTC\"`", read_monthly)
+            text("days, times and zone: `\"1,last Sun 02:00-04:00 UTC\"`", read_monthly).spelled(Spelling::Window)
                 .since(Release::V0_9),
         /// A window that begins on these days. A longer one names the day of its end:
         /// `"Fri 18:00-Mon 08:00"`.
         weekly: Option<WindowTime> =
-            text("days, times and zone: `\"Sat,Sun 02:00-04:00 Europe/Berlin\"`", read_weekly),
+            text("days, times and zone: `\"Sat,Sun 02:00-04:00 Europe/Berlin\"`", read_weekly).spelled(Spelling::Window),
         /// A window on every day.
-        daily: Option<WindowTime> = text("times and zone: `\"23:30-00:15 UTC\"`", read_daily),
+        daily: Option<WindowTime> = text("times and zone: `\"23:30-00:15 UTC\"`", read_daily).spelled(Spelling::Window),
         /// The start of a single window.
-        from: Option<WallTime> = text("a time", wall),
+        from: Option<WallTime> = text("a time", wall).spelled(Spelling::Instant),
         /// Its end.
-        until: Option<WallTime> = text("a time", wall),
+        until: Option<WallTime> = text("a time", wall).spelled(Spelling::Instant),
     }
 }
 

@@ -9,18 +9,21 @@ use crate::protocol::types::Hash;
 use crate::settings::address::{Address, AddressError};
 use crate::settings::error::ConfigError;
 use crate::settings::keys::{
-    Key, Release, SWITCH, Secrecy, Shape, Type, choice, keys, select, text,
+    Key, Release, SWITCH, Secrecy, Shape, Spelling, Type, choice, keys, select, text,
 };
 use crate::settings::reader::{Field, Table};
 
 /// Most name servers of one check.
 const RESOLVERS_MAX: usize = 8;
 
-pub(super) const HOST: Type<String> = text("a host", HostPort::host);
-const PEM: Type<Secret> = SECRET.format("{file: PATH}, or PEM text").parsed_by(pem);
+pub(super) const HOST: Type<String> = text("a host", HostPort::host).spelled(Spelling::Host);
+const PEM: Type<Secret> =
+    SECRET.format("{file: PATH}, or PEM text").spelled(Spelling::Pem).parsed_by(pem);
 
 const RESOLVERS: Type<Vec<SocketAddr>> =
-    text("a list of at most 8 IP addresses, with or without a port", resolvers).list();
+    text("a list of at most 8 IP addresses, with or without a port", resolvers)
+        .spelled(Spelling::Address)
+        .list();
 pub(super) const DEFAULT_RESOLVERS: Key = RESOLVERS
     .since(Release::V0_9)
     .without("/etc/hosts and /etc/resolv.conf")
@@ -44,7 +47,7 @@ keys! {
         pub resolvers: Vec<SocketAddr> =
             RESOLVERS.without("for a check the top-level `resolvers`, else the machine's").or_empty(),
         /// An HTTP proxy to connect through, with `USER:PASSWORD@` if it needs a login.
-        pub proxy: Option<Secret> = text("a URL, or {file: PATH}", proxy).secrecy(Secrecy::Public),
+        pub proxy: Option<Secret> = text("a URL, or {file: PATH}", proxy).spelled(Spelling::Url).secrecy(Secrecy::Public),
         /// The certificates that are trusted.
         pub ca: Option<Secret> =
             PEM.secrecy(Secrecy::Public).without("the machine's root certificates"),

@@ -17,7 +17,7 @@ mod schedules;
 
 use std::net::IpAddr;
 
-use super::keys::{Key, Mapping, ValueType};
+use super::keys::{Key, Mapping, Spelling, ValueType};
 use super::monitoring::{self, expect, url};
 use super::spans::Step;
 use super::suggest::is_same;
@@ -27,24 +27,6 @@ use super::yaml_edit::YamlValue;
 pub use schedules::{instant, zone};
 
 type Entries = Vec<(String, YamlNode)>;
-/// Gets the name of a key and its value. Returns the usual spelling, or none to keep the value.
-type Respell = fn(&str, &str) -> Option<String>;
-
-/// By the beginning of the description of a key's values.
-const FORMS: [(&str, Respell); 12] = [
-    ("a URL", targets::url),
-    ("an address", targets::address),
-    ("a list of at most 8 IP", targets::address),
-    ("a host", targets::host),
-    ("a name, or an IP", targets::host),
-    ("a registered domain", targets::host),
-    ("a mail address", targets::mailbox),
-    ("days, times", schedules::window),
-    ("times and zone", schedules::window),
-    ("a time", |_, text| instant(text)),
-    ("a name such as `Europe", |_, text| zone(text)),
-    ("1s to 366d, or a cron", schedules::beat),
-];
 
 /// The place of a mapping or nothing for all, a key, and pairs of a word and what it stands for.
 const WORDS: [(&str, &str, &str); 4] = [
@@ -159,13 +141,22 @@ fn value(place: &str, key: &Key, node: &mut YamlNode) {
             let is_short = entries.len() == 1 && inner.shorthand.is_some();
             *node = if is_short { entries.remove(0).1 } else { YamlNode::Table(entries) };
         }
-        (YamlNode::Text(_), None) if key.format.contains("PEM") && text.starts_with('/') => {
+        (YamlNode::Text(_), None)
+            if key.spelling == Some(Spelling::Pem) && text.starts_with('/') =>
+        {
             *node = YamlNode::Table(vec![("file".into(), YamlNode::Text(text))]);
         }
         (YamlNode::Text(own), None) => {
-            let form = FORMS.iter().find(|(start, _)| key.format.starts_with(start));
-            let usual = match form {
-                Some((_, respell)) => respell(key.name, own),
+            let usual = match key.spelling {
+                Some(Spelling::Url) => targets::url(key.name, own),
+                Some(Spelling::Address) => targets::address(key.name, own),
+                Some(Spelling::Host) => targets::host(key.name, own),
+                Some(Spelling::Mailbox) => targets::mailbox(key.name, own),
+                Some(Spelling::Window) => schedules::window(key.name, own),
+                Some(Spelling::Instant) => instant(own),
+                Some(Spelling::Zone) => zone(own),
+                Some(Spelling::Beat) => schedules::beat(key.name, own),
+                Some(Spelling::Pem) => None,
                 None if key.name == "send" => targets::unescaped(own),
                 None if matches!(key.value, ValueType::Duration(..)) => schedules::period(own),
                 None => None,

@@ -667,7 +667,7 @@ codes! {
             "Check quorate status for voters that are silent or cannot vote.";
     }
 
-    "finding", "What quorate doctor finds" {
+    "finding", "Findings of quorate status and quorate doctor" {
         DaemonDown = "daemon-down":
             "The daemon does not answer on this node's socket.",
             "Start it. The other findings show what would keep it from starting.";
@@ -685,8 +685,53 @@ codes! {
             "The silent node cannot connect to the other one: check the other node's firewall, \
              address and key.";
         OtherAddress = "other-address":
-            "A member reports a listening address that differs from the one in cluster.yaml.",
-            "See address-differs.";
+            "A member has, or reports, an address that differs from the one in cluster.yaml.",
+            "Correct the entry: quorate node set NODE address=HOST:PORT.";
+        NoCarrier = "no-carrier":
+            "The interface through which a node reaches the others is down, or has no carrier.",
+            "Check its cable and its switch, or set the interface up.";
+        CannotVote = "cannot-vote":
+            "A voter is connected, but could not vote: it has just started, is stopping, or cannot \
+             write its state.",
+            "Stop no other node meanwhile. If it lasts, run quorate doctor on that node.";
+        NotReported = "not-reported":
+            "A voter has not reported its findings about itself, so its disk and its hooks are \
+             unknown here. Releases before 0.10 report none.",
+            "Run quorate doctor on that node, or upgrade it.";
+        SharedMachine = "shared-machine":
+            "Several voters run on one machine, and are lost together.",
+            "Move one of them to another machine: see two-machines.md.";
+        NodeJoining = "node-joining":
+            "A new node is still an observer.",
+            "Nothing, unless the finding names an approval or a connection that is missing.";
+        MasterStopping = "master-stopping":
+            "The master is stopping what it runs, before mastership moves.",
+            "Nothing; quorate status shows what it waits for.";
+        FailbackPending = "failback-pending":
+            "The master is going to hand over to the preferred node.",
+            "Nothing; quorate standby NODE prevents it.";
+        NotSetUp = "not-set-up":
+            "The `master` hook has not succeeded in the present term.",
+            "Wait for it to end, or read the log of the master.";
+        HookBroken = "hook-broken":
+            "A hook failed when it last ran on a node, or its program would not be run.",
+            "Repair it, then reload the daemon on that node.";
+        CleanupFailed = "cleanup-failed":
+            "The `backup` hook or the `stop` of a service has failed on a node.",
+            "Correct it; it is retried. Or clean up by hand, and run quorate fence-confirm NODE on \
+             the master.";
+        RunnerDown = "runner-down":
+            "A node has services, but its service runner does not run, or cannot take over.",
+            "Start the service quorate-services, or read its log.";
+        StartFailed = "start-failed":
+            "A service failed when a node last ran it, and has not worked there since.",
+            "Repair it, then reload the daemon on that node, or transfer mastership to it.";
+        TargetsDown = "targets-down":
+            "Checks are down, or other incidents are open.",
+            "See quorate incidents.";
+        ContactUnreachable = "contact-unreachable":
+            "The master cannot connect to the server of any default contact.",
+            "Check that server and the route to it; quorate notify test CONTACT tries a message.";
         NoQuorum = "no-quorum":
             "This node receives messages from too few voters for a quorum.",
             "Restore the nodes and links that other findings name.";
@@ -766,19 +811,18 @@ codes! {
             "The daemon may open too few files, or lock too little memory.",
             "Raise LimitNOFILE or LimitMEMLOCK, or `ulimit -n` and `ulimit -l`, for its service.";
         ProgramNotRunning = "program-not-running":
-            "The master runs fewer programs under quorate run --restart than usual.",
+            "A node that may be master has fewer programs under quorate run --restart than usual.",
             "Start the program's service on every node. If it was removed on purpose, run quorate \
              forget-programs on the master.";
         ServiceDown = "service-down":
-            "A service runs nowhere, or has failed on the master.",
+            "A service runs nowhere, has failed on the master, or is still starting or stopping.",
             "Run quorate service test NAME on the master, and read the log of its service runner.";
         ServiceHeld = "service-held":
             "quorate service stop has stopped a service in the whole cluster.",
             "Run quorate service start NAME when it should run again.";
         ServiceNotReady = "service-not-ready":
             "A node lacks a service, has another definition than the master, or could not run it.",
-            "Run quorate service test NAME on that node, or the same quorate service add as on the \
-             master.";
+            "The finding names the node, and what to do there.";
         ServiceMayOverlap = "service-may-overlap":
             "In the case that the message names, a service can be on two machines.",
             "Use the default timing and addresses with a lifetime; for steps with a stop command, \

@@ -73,11 +73,7 @@ fn a_node_that_is_gone_is_named_and_the_next_loss_is_foretold_as_fatal() {
         (outcome.code == 1 && is_complete).then_some(findings)
     });
     let of = |wanted: &str| findings.iter().find(|(code, _)| code == wanted).unwrap().1.clone();
-    assert!(
-        of("node-silent")
-            .starts_with("no node receives anything from charlie; alpha connects to 127.")
-    );
-    assert!(of("node-silent").contains("connection refused"), "{findings:?}");
+    assert_eq!(of("node-silent"), "charlie is down");
     let fatal = "there would be no master if alpha fails, or if bravo fails, or if the link \
                  alpha - bravo is cut";
     assert_eq!(of("one-failure"), fatal);

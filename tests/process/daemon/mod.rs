@@ -2,6 +2,7 @@
 
 pub(crate) mod documents;
 pub(crate) mod health;
+mod findings;
 pub(crate) mod hooks;
 pub(crate) mod http;
 pub(crate) mod membership;

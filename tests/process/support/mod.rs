@@ -4,6 +4,7 @@ pub(crate) mod checkers;
 pub(crate) mod cluster;
 pub(crate) mod command;
 pub(crate) mod fault_injection;
+pub(crate) mod findings;
 pub(crate) mod frozen_file_system;
 pub(crate) mod hooked_cluster;
 pub(crate) mod load;

@@ -9,6 +9,7 @@ pub(crate) use super::world::node_name;
 use super::world::{self, World};
 use crate::monitor::command::MonitorCommand;
 use crate::monitor::config::{MonitorConfig, WatchPolicy};
+use crate::monitor::findings::{FindingSample, FindingsSample};
 use crate::monitor::message::{ContactMessage, SendFailure, SendFailureKind};
 use crate::monitor::quorum::{QuorumInputs, QuorumMemory, QuorumWatch};
 use crate::monitor::record::{Incident, NoticeKind, Record};
@@ -27,9 +28,11 @@ pub(crate) struct Watcher {
     pub(crate) is_removed: bool,
     /// Whether the record of holders names it as a former master.
     pub(crate) is_holder: bool,
+    /// The findings about this node, which the nodes on its side know.
+    pub(crate) findings: Vec<FindingSample>,
     /// The voters whose release this process knows, as bits.
     greeted: u8,
-    roster: Roster,
+    pub(crate) roster: Roster,
     quorum: QuorumWatch,
     disk: QuorumMemory,
     /// The committed record, as of its last contact with a master.
@@ -185,8 +188,13 @@ impl WatchedWorld {
                 .map(node_name)
                 .collect(),
         };
+        let findings = FindingsSample {
+            findings: side.iter().flat_map(|it| self.watchers[*it].findings.clone()).collect(),
+            known: side.iter().copied().map(node_name).collect(),
+        };
         let now = self.now(node).local;
         let watcher = &mut self.watchers[node];
+        watcher.roster.findings.observe(findings, now);
         watcher.roster.observe(sample, now);
         record.into_iter().for_each(|record| watcher.record = record);
     }

@@ -168,7 +168,7 @@ impl World {
         world
     }
 
-    pub(super) fn now(&self, node: usize) -> Now {
+    pub(crate) fn now(&self, node: usize) -> Now {
         let ms = self.second * 1000;
         let wall = WallTime(
             true_time(self.second).0.saturating_add_signed(self.machines[node].time_ahead),

@@ -532,6 +532,7 @@ impl Daemon {
         let recorded =
             self.record().holders.get(&status.node).filter(|it| self.holders.may_go_on(**it));
         let situation = Situation {
+            ping: 0,
             follows: master.map(|it| (it.term.0, it.id.to_string())),
             undo: self.report().map(|it| it.undo).unwrap_or_default(),
             recorded_term: Some(recorded.map_or(0, |term| term.0)),

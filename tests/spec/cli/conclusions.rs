@@ -5,7 +5,7 @@ use quorate::cli::commands::doctor::findings::Diagnosis;
 use quorate::cli::commands::doctor::render::page;
 use quorate::cli::terminal::style::Style;
 use quorate::daemon::setup::inspect::Space;
-use quorate::wire::control::{FactsReport, RankReport, RankingReport, SummaryReport};
+use quorate::wire::control::{FactsReport, RankReport, RankingReport};
 
 use super::doctor::facts;
 
@@ -76,20 +76,17 @@ fn the_last_line_says_what_matters_most() {
         let page = page(facts, &Diagnosis::of(facts), Style::PLAIN);
         page.lines().last().unwrap_or_default().to_owned()
     };
-    let summary =
-        |level: &str, text: &str| Some(SummaryReport { level: level.into(), text: text.into() });
-    let [well, ill] = [summary("good", "All is well"), summary("warning", "charlie is down")];
-    // A daemon of an older release says nothing.
-    assert_eq!(last(&facts(|_| {})), "All is well");
-    assert_eq!(last(&facts(|report| report.status.summary = well.clone())), "All is well");
-    assert_eq!(last(&facts(|report| report.status.summary = ill.clone())), "charlie is down");
-    let full = |summary: &Option<SummaryReport>| {
-        let mut facts = facts(|report| report.status.summary = summary.clone());
+    let well = |_: &mut FactsReport| {};
+    let ill = |report: &mut FactsReport| report.status.storage_failed = true;
+    assert_eq!(last(&facts(well)), "All is well");
+    assert!(last(&facts(ill)).starts_with("bravo is inactive"));
+    let full = |change: fn(&mut FactsReport)| {
+        let mut facts = facts(change);
         facts.space = Ok(Space { free_bytes: 1 << 20, free_files: None });
         facts
     };
-    assert!(last(&full(&well)).starts_with("only 1024 KiB are free for the state directory; free"));
-    assert_eq!(last(&full(&ill)), "charlie is down");
+    assert!(last(&full(well)).starts_with("only 1024 KiB are free for the state directory; free"));
+    assert!(last(&full(ill)).starts_with("bravo is inactive"));
 }
 
 #[test]

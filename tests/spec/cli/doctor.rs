@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use quorate::cli::commands::doctor::facts::{Daemon, Facts, Finding, Weight};
+use quorate::cli::commands::doctor::facts::{Daemon, Facts};
 use quorate::cli::commands::doctor::findings::Diagnosis;
 use quorate::cli::commands::doctor::names::ResolverSetup;
 use quorate::cli::commands::doctor::render::{page, problems};
@@ -11,12 +11,15 @@ use quorate::cli::terminal::style::Style;
 use quorate::daemon::setup::inspect::{FileFacts, Found, Purpose, Space, Start};
 use quorate::protocol::types::NodeId;
 use quorate::settings::node::NodeSettings;
+use quorate::wire::codes::Code;
 use quorate::wire::control::{
-    AlarmReport, ClockReport, FactsReport, PeerReport, SaidReport, StatusReport, TimingReport,
-    WritesReport,
+    AlarmReport, ClockReport, FactsReport, LinkState, PeerReport, RankingReport, SaidReport,
+    StatusReport, TimingReport, WritesReport,
 };
+use quorate::wire::findings::{Finding, Weight};
 
-use super::reports::{alone, follower, full_disk, peer};
+use super::assessment::assessed;
+use super::reports::{alone, follower, peer};
 
 /// A voter that hears all others, as each says.
 fn whole(id: &str, others: &[&str]) -> PeerReport {
@@ -25,7 +28,8 @@ fn whole(id: &str, others: &[&str]) -> PeerReport {
 
 fn status() -> StatusReport {
     let peers = vec![whole("alpha", &["bravo", "charlie"]), whole("charlie", &["alpha", "bravo"])];
-    StatusReport { peers, ..follower() }
+    let ranking = RankingReport { automatic: true, ..RankingReport::default() };
+    StatusReport { peers, ranking, ..follower() }
 }
 
 /// bravo of three, and all is well.
@@ -88,16 +92,21 @@ fn facts_of(daemon: Daemon) -> Facts {
 pub(super) fn facts(change: impl FnOnce(&mut FactsReport)) -> Facts {
     let mut report = report();
     change(&mut report);
+    report.status = assessed(report.status);
     facts_of(Daemon::Up(Box::new(report)))
 }
 
 fn found(facts: &Facts) -> Vec<(Weight, &'static str)> {
-    Diagnosis::of(facts).findings.iter().map(|one| (one.weight, one.code.name())).collect()
+    Diagnosis::of(facts)
+        .findings
+        .iter()
+        .map(|one| (one.weight, Code::find(&one.code).unwrap().name()))
+        .collect()
 }
 
 fn message(facts: &Facts, code: &str) -> String {
     let findings: Vec<Finding> = Diagnosis::of(facts).findings;
-    let one = findings.iter().find(|one| one.code.name() == code);
+    let one = findings.iter().find(|one| one.code == code);
     one.unwrap_or_else(|| panic!("no {code} in {findings:?}")).message.clone()
 }
 
@@ -132,41 +141,11 @@ fn a_witness_is_counted_and_never_takes_over() {
 }
 
 #[test]
-fn a_dead_direction_is_named_with_its_cause_and_place() {
-    let one_way = facts(|report| {
-        report.status.peers[1].hears_us = Some(false);
-        report.status.peers[1].link = "no answer (10.0.0.3:9901)".into();
-    });
-    assert_eq!(found(&one_way)[0], (Weight::Problem, "link-dead"));
-    let words = "charlie receives nothing from bravo, which connects to charlie.example.net:9901: \
-                 no answer";
-    assert!(message(&one_way, "link-dead").starts_with(words));
-    let others = facts(|report| report.status.peers[1].hears = vec!["bravo".into()]);
-    assert_eq!(message(&others, "link-dead"), "charlie receives nothing from alpha");
-    let causes = [
-        ("its name does not resolve: nothing", "fix DNS"),
-        ("connection refused (10.0.0.3:9901)", "nothing listens there"),
-        ("no answer (10.0.0.3:9901)", "firewall or route"),
-        ("refused: wrong key: it presented another", "compare the `key`"),
-        ("refused: other cluster: it belongs to x", "not the node that cluster.yaml lists"),
-        ("refused: it supports protocol version 9", "share a protocol version"),
-    ];
-    for (link, advice) in causes {
-        let facts = facts(|report| {
-            report.status.peers[1].hears_us = Some(false);
-            report.status.peers[1].link = link.into();
-        });
-        let findings = Diagnosis::of(&facts).findings;
-        assert!(findings[0].advice.contains(advice), "{link}: {}", findings[0].advice);
-    }
-}
-
-#[test]
 fn a_silent_node_is_one_finding_and_makes_the_next_failure_fatal() {
     let facts = facts(|report| {
         report.status.peers[1].heard = false;
         report.status.peers[1].hears_us = None;
-        report.status.peers[1].link = "connection refused (10.0.0.3:9901)".into();
+        report.status.peers[1].link_state = LinkState::Refused;
         report.status.peers[0].hears = vec!["bravo".into()];
     });
     let wanted = [(Weight::Problem, "node-silent"), (Weight::Warning, "one-failure")];
@@ -216,10 +195,7 @@ fn clocks_distances_disks_and_limits_are_weighed_against_the_timing() {
         (of(|r| r.writes.worst_us = 999_000), None),
         (of(|r| r.writes.worst_us = 1_100_000), Some((Weight::Notice, "disk-slow"))),
         (of(|r| r.writes.median_us = 1_100_000), Some((Weight::Warning, "disk-slow"))),
-        (of(|r| r.writes.under_way_ms = Some(4_000)), None),
-        (of(|r| r.writes.under_way_ms = Some(6_000)), Some((Weight::Problem, "disk-bad"))),
         (of(|r| r.status.storage_failed = true), Some((Weight::Problem, "disk-bad"))),
-        (of(|r| r.status.room = Some(full_disk())), Some((Weight::Problem, "disk-bad"))),
         (of(|r| r.files_max = Some(100)), Some((Weight::Warning, "limits-low"))),
         // The daemon reports none where CAP_IPC_LOCK lifts it, which root may lack.
         (of(|r| r.locked_max = Some(65_536)), Some((Weight::Notice, "limits-low"))),
@@ -247,8 +223,6 @@ fn releases_addresses_and_later_words_are_notices_as_long_as_it_works() {
     let words =
         "alpha reports the address 10.0.0.9:9901, but cluster.yaml has alpha.example.net:9901";
     assert_eq!(message(&moved, "other-address"), words);
-    let beyond = facts(|report| report.understands = false);
-    assert_eq!(found(&beyond), [(Weight::Warning, "newer-words")]);
 }
 
 #[test]
@@ -256,7 +230,7 @@ fn what_holds_a_node_back_and_what_alarmed_lately_is_told() {
     let facts = facts(|report| {
         report.status.objections = vec!["health: the database is down".into()];
         report.status.hold_off_left_ms = Some(9_000);
-        report.status.ranking.policy = "sticky".into();
+        report.status.ranking.automatic = false;
         report.status.watchdog = Some("not armed: the device is busy".into());
         let [lately, long_ago] =
             [5_000, 4_000_000].map(|last_ms| AlarmReport { count: 2, last_ms });
@@ -409,11 +383,24 @@ fn a_name_that_only_other_programs_resolve_is_explained() {
     }
 }
 
+/// R193
+#[test]
+fn consequences_are_printed_only_with_all() {
+    let facts = facts(|report| {
+        (report.status.storage_failed, report.status.vote_ready) = (true, Some(false));
+    });
+    let diagnosis = Diagnosis::of(&facts);
+    let (short, long) =
+        (problems(&facts, &diagnosis, Style::PLAIN), page(&facts, &diagnosis, Style::PLAIN));
+    assert!(short.contains("(disk-bad)") && !short.contains("(cannot-vote)"), "{short}");
+    assert!(long.contains("follows from disk-bad on bravo (cannot-vote)"), "{long}");
+}
+
 #[test]
 fn without_all_only_problems_are_printed_and_notices_are_counted() {
     let text = |facts: &Facts| problems(facts, &Diagnosis::of(facts), Style::PLAIN);
     assert_eq!(text(&facts(|_| {})), "bravo of shop: all is well\n");
-    let mut both = facts(|report| report.status.needs_restart = vec!["listen".into()]);
+    let mut both = facts(|report| report.status.forced = Some("generation 2".into()));
     assert_eq!(text(&both), "bravo of shop: all is well\nquorate doctor --all shows 1 notice\n");
     both.settings = Err("node.yaml:2:1: unknown key".into());
     let text = text(&both);

@@ -2,13 +2,12 @@
 
 use std::ffi::OsString;
 
-use quorate::cli::commands::doctor::monitoring::outdated_voters;
+use quorate::assessment::alerts::outdated_voters;
 use quorate::cli::commands::monitoring::{ReportPeriod, entry::EntryCommand};
 use quorate::cli::parse;
 use quorate::cli::query::watch::Printable;
 use quorate::cli::terminal::style::Style;
 use quorate::cli::terminal::width::width;
-use quorate::daemon::control::summary::summary;
 use quorate::settings::yaml_edit::{self, entries};
 use quorate::system::clock::wall_text_of_seconds;
 use quorate::wire::control::StatusReport;
@@ -155,7 +154,9 @@ fn a_screen_of_checks_begins_with_what_is_down_and_obeys_no_target() {
 
 #[test]
 fn the_status_does_not_begin_with_all_is_well_while_a_check_is_down() {
-    let mut status = super::summary::of(&["alpha", "bravo", "charlie"]);
+    let summary =
+        |status: &StatusReport| super::assessment::assessed(status.clone()).summary.unwrap();
+    let mut status = super::assessment::of(&["alpha", "bravo", "charlie"]);
     assert_eq!(summary(&status).text, "All is well");
     let down_names = ["a", "b", "c", "d", "e"].map(str::to_owned).into();
     status.monitoring = Some(MonitoringReport {

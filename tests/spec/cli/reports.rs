@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use quorate::wire::control::{
-    EventReport, MasterReport, PeerReport, PositionReport, QuorumReport, RoomReport, SCHEMA,
-    SaidReport, StatusReport,
+    EventReport, LinkState, MasterReport, PeerReport, PositionReport, QuorumReport, RoomReport,
+    SCHEMA, SaidReport, StatusReport,
 };
 
 const AT: PositionReport = PositionReport { term: 12, version: 9 };
@@ -17,6 +17,11 @@ pub(super) fn follower() -> StatusReport {
         storage: "00".repeat(16),
         version: "0.1.0".into(),
         summary: None,
+        findings: Vec::new(),
+        member: Some("voter".into()),
+        vote_ready: Some(true),
+        machines: Vec::new(),
+        watchdog_armed: false,
         cluster: "shop".into(),
         cluster_id: "7d".repeat(16),
         generation: 1,
@@ -114,6 +119,7 @@ pub(super) fn alone() -> StatusReport {
         round_trip_us: None,
         follows: None,
         link: "connection refused".into(),
+        link_state: LinkState::Refused,
         ..peer(id)
     };
     StatusReport {
@@ -152,6 +158,7 @@ pub(super) fn peer(id: &str) -> PeerReport {
         healthy: Some(true),
         freshness: None,
         link: "connected".into(),
+        link_state: LinkState::Connected,
         dials: None,
         dial_failure: None,
         said: SaidReport::default(),

@@ -5,8 +5,10 @@ use std::time::Duration;
 use super::{NOTHING, check, contact, shows};
 use crate::monitor::command::MonitorCommand;
 use crate::monitor::config::{CheckMode, MonitorConfig, WatchPolicy};
+use crate::monitor::findings::FindingSample;
 use crate::monitor::mutant::MonitorRule;
 use crate::monitor::record::{CheckState, Subject};
+use crate::monitor::services::{ServiceCondition, ServiceSample};
 use crate::sim::monitor::watching::{WatchedWorld, config, node_name};
 use crate::sim::monitor::world::check_name;
 
@@ -54,6 +56,66 @@ fn a_voter_that_is_silent_for_30_seconds_is_an_incident_even_without_checks() {
         world.start(0);
         assert_eq!(world.news(10), ["node n0 up"]);
     });
+}
+
+/// A finding about the node `n2`.
+fn finding(subject: Subject) -> Vec<FindingSample> {
+    let (node, reason) = (Some(node_name(2)), "its hook is broken".into());
+    vec![FindingSample { subject, node, reason, is_cause: true, is_outage: false }]
+}
+
+/// M25
+#[test]
+fn a_finding_that_lasts_is_one_incident_through_failovers_and_the_silence_of_its_node() {
+    let mut world = settled(config(5, 0));
+    let broken = finding(Subject::Finding("hook-broken on n2".into()));
+    world.watchers[2].findings = broken.clone();
+    assert_eq!(world.news(20), NOTHING);
+    world.watchers[2].findings.clear();
+    assert_eq!(world.news(60), NOTHING);
+    world.watchers[2].findings = broken;
+    world.run_for(20);
+    world.crash(0);
+    world.run_for(5);
+    world.start(0);
+    assert_eq!(world.news(20), ["finding hook-broken on n2 down"]);
+    world.watchers[2].side = 1;
+    assert_eq!(world.news(20), NOTHING);
+    world.watchers[2].side = 0;
+    assert_eq!(world.news(600), NOTHING);
+    world.watchers[2].findings.clear();
+    assert_eq!(world.news(20), ["finding hook-broken on n2 up"]);
+}
+
+/// M25
+#[test]
+fn a_voter_that_cannot_vote_most_of_the_time_is_lost_once() {
+    let (mut world, mut news) = (settled(config(3, 0)), Vec::new());
+    for _ in 0..10 {
+        world.watchers[2].findings = finding(Subject::Node(node_name(2)));
+        news.extend(world.news(20));
+        world.watchers[2].findings.clear();
+        news.extend(world.news(3));
+    }
+    assert_eq!(news, ["node n2 down"]);
+    assert_eq!(world.news(20), ["node n2 up"]);
+}
+
+/// M25
+#[test]
+fn a_service_that_does_not_finish_starting_or_stopping_is_an_outage() {
+    for condition in [ServiceCondition::Starting, ServiceCondition::Stopping] {
+        let mut world = settled(config(3, 0));
+        let (master, web) =
+            (world.master_node().unwrap(), ServiceSample { name: "web".into(), condition });
+        let mut news = Vec::new();
+        for _ in 0..5 {
+            let now = world.now(master).local;
+            world.watchers[master].roster.observe_services(vec![web.clone()], now);
+            news.push(world.news(11));
+        }
+        assert!(news[..3].concat().is_empty() && news.concat() == ["service web down"], "{news:?}");
+    }
 }
 
 /// R165

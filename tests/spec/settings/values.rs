@@ -90,6 +90,7 @@ fn a_percentage_is_kept_exactly() {
 #[test]
 fn a_problem_reads_as_file_line_column_message_and_hint() {
     let mut problem = ConfigError {
+        needs_mapping: false,
         file: "cluster.yaml".into(),
         line: Some(3),
         column: Some(7),

@@ -97,6 +97,7 @@ fn a_field_that_may_be_null_may_be_missing_and_few_others_have_a_default() {
         }
     }
     let said = json!({"release": null, "protocol": null, "address": null, "call": null,
+                      "is_calling": false, "shares_findings": false,
                       "passed_over": 0, "unknown": null});
     let ranking = json!({"policy": "", "automatic": false, "nodes": [], "failback": null});
     let wanted = [
@@ -111,7 +112,14 @@ fn a_field_that_may_be_null_may_be_missing_and_few_others_have_a_default() {
         ("granted.time_namespace", json!("")),
         ("nodes.able", json!(false)),
         ("nodes.last_resort", json!(false)),
+        ("monitoring.warnings", json!(0)),
+        ("obstacles.effect", json!("none")),
+        ("peers.link_state", json!("other")),
         ("peers.said", said),
+        ("said.is_calling", json!(false)),
+        ("said.shares_findings", json!(false)),
+        ("status.findings", json!([])),
+        ("status.watchdog_armed", json!(false)),
         ("status.doubts", json!([])),
         ("status.needs_restart", json!([])),
         ("status.newcomers", json!([])),

@@ -1,17 +1,15 @@
-//! Findings about clocks, disk, releases and limits, as the daemon reports them.
+//! Advice about clocks, disk, releases and limits: what works now, but with little margin.
 
-use super::facts::{Finding, Weight};
 use crate::cli::terminal::style::{round_trip, span};
 use crate::protocol::timing::Timing;
 use crate::settings::names;
 use crate::system::installation::with_paths;
 use crate::wire::codes::Code;
-use crate::wire::control::{FactsReport, PeerReport};
+use crate::wire::control::{FactsReport, LinkState, PeerReport, StatusReport};
+use crate::wire::findings::{Finding, Weight};
 
 /// Older alarms are not reported.
 const ALARM_LATELY_MS: u64 = 60 * 60 * 1_000;
-/// A write that takes this long is reported.
-const WRITE_STALLED_MS: u64 = 5_000;
 /// Each peer, incoming connection and local client needs some.
 const FILES_LEAST: u64 = 256;
 /// The supervisors of hooks and programs lock about this much memory.
@@ -26,14 +24,11 @@ pub(super) fn findings(report: &FactsReport, timing: Option<&Timing>) -> Vec<Fin
     }
     found.extend(disk(report, timing));
     found.extend(releases(report));
-    found.extend(doubts(report));
-    found.extend(needs_restart(report));
     found.extend(report.status.forced.as_deref().map(recovered));
-    found.extend(held_back(report));
+    found.extend(watchdog(&report.status));
     found.extend(alarms(report));
     found.extend(limits(report));
     found.extend(uncontained(report));
-    found.extend(missing_programs(report));
     found.extend(report.ignored.iter().map(|words| {
         let advice = "remove it, or choose the policy that uses it: quorate edit";
         Finding::new(Weight::Notice, Code::SettingIgnored, words, advice)
@@ -44,7 +39,7 @@ pub(super) fn findings(report: &FactsReport, timing: Option<&Timing>) -> Vec<Fin
 fn address(peer: &PeerReport) -> Option<Finding> {
     let PeerReport { id, address, .. } = peer;
     let reported = peer.said.address.as_ref()?;
-    let works = peer.link == "connected" && peer.heard;
+    let works = peer.link_state == LinkState::Connected && peer.heard;
     let weight = if works { Weight::Notice } else { Weight::Warning };
     let message = format!("{id} reports the address {reported}, but cluster.yaml has {address}");
     let advice =
@@ -56,11 +51,10 @@ fn clock(peer: &PeerReport, timing: &Timing) -> Option<Finding> {
     let rate = peer.clock?;
     let surely = rate.off_ppm.unsigned_abs().saturating_sub(rate.within_ppm);
     let is_off = surely > timing.drift_ppm() / 2;
-    if !is_off && !peer.clock_deviant {
+    if !is_off || peer.clock_deviant {
         return None;
     }
     let PeerReport { id, .. } = peer;
-    let weight = if peer.clock_deviant { Weight::Problem } else { Weight::Warning };
     let message = format!(
         "the clock of {id} is {} ppm off this node's, with an uncertainty of {}; drift allows {} \
          for each",
@@ -69,7 +63,7 @@ fn clock(peer: &PeerReport, timing: &Timing) -> Option<Finding> {
         timing.drift_ppm()
     );
     let advice = format!("check the time daemon and the hypervisor of {id}, and of this machine");
-    Some(Finding::new(weight, Code::ClockOff, message, advice))
+    Some(Finding::new(Weight::Warning, Code::ClockOff, message, advice))
 }
 
 fn distance(peer: &PeerReport, timing: &Timing) -> Option<Finding> {
@@ -92,22 +86,6 @@ fn distance(peer: &PeerReport, timing: &Timing) -> Option<Finding> {
 
 fn disk(report: &FactsReport, timing: Option<&Timing>) -> Option<Finding> {
     let writes = &report.writes;
-    if report.status.storage_failed && report.status.withdrawn.is_none() {
-        let message = "the disk failed: this node is inactive until its daemon is restarted";
-        let advice = "repair the disk, then restart the daemon";
-        return Some(Finding::new(Weight::Problem, Code::DiskBad, message, advice));
-    }
-    if let Some(why) = report.status.room.as_ref().and_then(|room| room.refusal.as_ref()) {
-        let message = format!("{why}: this node does not vote until it can record votes again");
-        let advice = "free up space, or remount the disk writable: the daemon then recovers \
-                      without a restart";
-        return Some(Finding::new(Weight::Problem, Code::DiskBad, message, advice));
-    }
-    if let Some(ms) = writes.under_way_ms.filter(|ms| *ms >= WRITE_STALLED_MS) {
-        let message = format!("a write of the state has not finished for {}", span(ms));
-        let advice = "check the system log for errors of that disk";
-        return Some(Finding::new(Weight::Problem, Code::DiskBad, message, advice));
-    }
     let limit = timing?.dead_after().as_micros();
     let [median, worst] = [writes.median_us, writes.worst_us].map(u128::from);
     let weight = match () {
@@ -151,30 +129,7 @@ fn releases(report: &FactsReport) -> Vec<Finding> {
         let advice = "upgrade this node too";
         found.push(Finding::new(Weight::Notice, Code::NewerWords, message, advice));
     }
-    if !report.understands {
-        let message = "cluster.yaml uses a feature of a later release: this node \
-                       votes, but does not become master";
-        let advice = "upgrade this node; `quorate show` prints the document unchanged";
-        found.push(Finding::new(Weight::Warning, Code::NewerWords, message, advice));
-    }
     found
-}
-
-/// Disks that were rolled back, and keys that two processes use.
-fn doubts(report: &FactsReport) -> impl Iterator<Item = Finding> {
-    let advice = with_paths("disaster.md covers every case, with commands");
-    let of = move |words| Finding::new(Weight::Problem, Code::IdentityDoubted, words, &advice);
-    report.status.doubts.iter().map(of)
-}
-
-/// Changed keys of node.yaml that take effect only after a restart.
-fn needs_restart(report: &FactsReport) -> Option<Finding> {
-    let advice = "restart the daemon when convenient; a master hands over first";
-    let keys: Vec<_> = report.status.needs_restart.iter().map(|key| format!("`{key}`")).collect();
-    let keys_text = keys.join(", ");
-    let message = format!("node.yaml was changed after the start: restart needed for {keys_text}");
-    let finding = Finding::new(Weight::Notice, Code::NeedsRestart, message, advice);
-    (!keys.is_empty()).then_some(finding)
 }
 
 /// The cluster was created by a forced recovery. The document says so until an edit removes that
@@ -186,34 +141,12 @@ pub(super) fn recovered(forced: &str) -> Finding {
     Finding::new(Weight::Notice, Code::Recovered, message, advice)
 }
 
-fn held_back(report: &FactsReport) -> Vec<Finding> {
-    let status = &report.status;
-    let mut found = Vec::new();
-    for objection in &status.objections {
-        let advice = "it is master only if no other node can be; fix the problem";
-        found.push(Finding::new(Weight::Warning, Code::HeldBack, objection, advice));
-    }
-    if let Some(left) = status.hold_off_left_ms {
-        let message = format!("{} does not run for election for {}", status.node, span(left));
-        let advice =
-            "a step-down requested this; it ends automatically, or with quorate online NODE";
-        found.push(Finding::new(Weight::Notice, Code::HeldBack, message, advice));
-    }
-    // An older daemon does not report the policy.
-    if !status.ranking.automatic && !status.ranking.policy.is_empty() {
-        let message =
-            "mastership does not move automatically: maintenance, or auto_failover: false";
-        let advice = "nothing, if intended; quorate explain who shows what stops each node";
-        found.push(Finding::new(Weight::Notice, Code::HeldBack, message, advice));
-    }
-    if let Some(words) = status.watchdog.as_ref().filter(|words| words.starts_with("not armed")) {
-        // Only the acting master arms it.
-        let weight = if status.role == "master" { Weight::Problem } else { Weight::Notice };
-        let advice = with_paths("watchdog.md explains how to set it up");
-        let message = format!("hardware watchdog: {words}");
-        found.push(Finding::new(weight, Code::HeldBack, message, advice));
-    }
-    found
+/// Only the acting master arms it, and a node that cannot is unfit.
+fn watchdog(status: &StatusReport) -> Option<Finding> {
+    let words = status.watchdog.as_ref().filter(|_| !status.watchdog_armed)?;
+    let weight = if status.role == "master" { Weight::Problem } else { Weight::Notice };
+    let advice = with_paths("watchdog.md explains how to set it up");
+    Some(Finding::new(weight, Code::HeldBack, format!("hardware watchdog: {words}"), advice))
 }
 
 fn alarms(report: &FactsReport) -> Option<Finding> {
@@ -258,13 +191,4 @@ fn uncontained(report: &FactsReport) -> Option<Finding> {
          Delegate=yes: containment.md",
     );
     Some(Finding::new(Weight::Notice, Code::NoControlGroup, message, advice))
-}
-
-fn missing_programs(report: &FactsReport) -> Option<Finding> {
-    let status = &report.status;
-    let master = status.master.as_ref().filter(|_| !status.missing_programs.is_empty())?;
-    let message = names::missing_programs(&status.missing_programs, &master.id);
-    let advice = "start its service on every node; if it was removed on purpose, run quorate \
-                  forget-programs on the master";
-    Some(Finding::new(Weight::Problem, Code::ProgramNotRunning, message, advice))
 }

@@ -1,13 +1,10 @@
 //! Everything that `quorate doctor` examines, from the daemon, the files and the system.
 
-use schemars::JsonSchema;
-use serde::Serialize;
-
 use crate::daemon::setup::inspect::{FileFacts, Space, Start};
 use crate::protocol::timing::Timing;
 use crate::settings::node::NodeSettings;
-use crate::wire::codes::Code;
 use crate::wire::control::{FactsReport, TimingReport};
+use crate::wire::findings::Finding;
 
 /// All facts.
 #[derive(Debug)]
@@ -65,42 +62,4 @@ fn timing(report: &TimingReport) -> Option<Timing> {
         Timing::new(us(heartbeat_us), us(dead_after_us), us(stop_us), drift_ppm, us(stagger_us))
             .ok()?;
     adapt_us.map_or(Some(timing), |memory| timing.adapting(us(memory)).ok())
-}
-
-/// Severity of a finding.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, JsonSchema)]
-#[serde(rename_all = "lowercase")]
-pub enum Weight {
-    /// For information; nothing has to be done.
-    Notice,
-    /// It works, but should be fixed.
-    Warning,
-    /// It does not work.
-    Problem,
-}
-
-/// A finding.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, JsonSchema)]
-pub struct Finding {
-    /// Its severity.
-    pub weight: Weight,
-    /// Its code; see `quorate explain`.
-    #[schemars(with = "String")]
-    pub code: Code,
-    /// The problem.
-    pub message: String,
-    /// What to do about it.
-    pub advice: String,
-}
-
-impl Finding {
-    /// A finding.
-    pub(super) fn new(
-        weight: Weight,
-        code: Code,
-        message: impl Into<String>,
-        advice: impl Into<String>,
-    ) -> Self {
-        Self { weight, code, message: message.into(), advice: advice.into() }
-    }
 }

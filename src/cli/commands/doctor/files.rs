@@ -1,11 +1,12 @@
 //! Findings about files, node.yaml and disk space, with or without a running daemon.
 
 use super::environment::recovered;
-use super::facts::{Daemon, Facts, Finding, Weight};
+use super::facts::{Daemon, Facts};
 use crate::cli::terminal::style::span;
 use crate::daemon::setup::inspect::{FileFacts, Found, Purpose, Start};
 use crate::system::installation::with_paths;
 use crate::wire::codes::Code;
+use crate::wire::findings::{Finding, Weight};
 
 /// With less, a few documents and a history no longer fit.
 const ROOM_LEAST: u64 = 8 << 20;

@@ -1,20 +1,20 @@
-//! Diagnosis of `quorate doctor`: derives the findings from the facts, the most severe first.
+//! Diagnosis of `quorate doctor`: the findings of the daemon's assessment, and those that only the
+//! doctor has, about files and settings that no promise depends on at the moment.
 
-use core::cmp::Reverse;
-
-use super::connectivity::{self, Connectivity};
-use super::facts::{Daemon, Facts, Finding, Weight};
-use super::what_if::{Consequence, consequences};
-use super::{environment, files, monitoring, services};
+use super::facts::{Daemon, Facts};
+use super::{environment, files};
+use crate::assessment::connectivity::Connectivity;
+use crate::assessment::what_if::{Consequence, consequences};
+use crate::assessment::{self, alerts};
 use crate::cli::timing::Budget;
-use crate::compact::sort::CompactSort;
-use crate::settings::names;
+use crate::system::installation::with_paths;
 use crate::wire::codes::Code;
-use crate::wire::control::{FactsReport, SummaryReport};
+use crate::wire::control::SummaryReport;
+use crate::wire::findings::{Effect, Finding, Weight};
 
 #[derive(Debug)]
 pub struct Diagnosis {
-    /// The findings, the most severe first.
+    /// The findings: causes first, the most severe at the top.
     pub findings: Vec<Finding>,
     /// Which node hears which, if the daemon answers.
     pub connectivity: Option<Connectivity>,
@@ -41,14 +41,25 @@ impl Diagnosis {
         let (mut connectivity, mut outlook) = (None, Vec::new());
         match &facts.daemon {
             Daemon::Up(report) => {
-                let heard = Connectivity::of(report);
+                let status = &report.status;
+                let heard = Connectivity::of(status);
                 let failover_ms = budget.map_or(0, |budget| budget.failover_ms);
-                outlook = consequences(report, &heard, failover_ms);
-                findings.extend(connectivity::findings(report, &heard));
-                findings.extend(cluster(report, &outlook));
+                outlook = consequences(status, &heard, failover_ms);
                 findings.extend(environment::findings(report, facts.timing().as_ref()));
-                findings.extend(services::findings(&report.status.services));
-                findings.extend(monitoring::findings(report));
+                let is_new =
+                    |it: &Finding| status.findings.iter().all(|own| own.message != it.message);
+                let obstacles = report.obstacles.iter().map(alerts::finding).filter(is_new);
+                findings
+                    .extend(obstacles.map(|it| Finding { advice: with_paths(&it.advice), ..it }));
+                for (index, finding) in findings.iter_mut().enumerate() {
+                    // The daemon has its own finding about the space on this disk.
+                    let is_same = |it: &&Finding| it.code == finding.code && it.is_on(&status.node);
+                    let own =
+                        status.findings.iter().filter(|it| it.is(Code::SpaceLow)).find(is_same);
+                    finding.cause = own.map(|it| it.id.clone());
+                    finding.id = format!("{}/doctor-{index}", finding.code);
+                }
+                findings.splice(..0, status.findings.iter().cloned());
                 connectivity = Some(heard);
             }
             Daemon::Down(why, _) => findings.push(Finding::new(
@@ -64,13 +75,13 @@ impl Diagnosis {
                 "run quorate doctor as root or as the daemon's user, from the same release",
             )),
         }
-        findings.sort_compact_by_key(|finding| Reverse(finding.weight));
+        assessment::sort(&mut findings);
         Self { findings, connectivity, outlook, budget }
     }
 
     /// Whether nothing needs attention.
     pub fn is_well(&self) -> bool {
-        self.attention() == 0
+        self.findings.iter().all(|finding| finding.weight == Weight::Notice)
     }
 
     /// The state of the cluster and of this node in one sentence, and how severe it is. Problems of
@@ -81,7 +92,7 @@ impl Diagnosis {
         if let Some(summary) = summary.filter(|summary| is_grave(&summary.level)) {
             return summary.clone();
         }
-        match self.findings.first().filter(|finding| finding.weight > Weight::Notice) {
+        match self.causes().next() {
             Some(Finding { weight, message, advice, .. }) => SummaryReport {
                 level: if *weight == Weight::Problem { "alarm" } else { "warning" }.to_owned(),
                 text: format!("{message}; {advice}"),
@@ -93,74 +104,13 @@ impl Diagnosis {
         }
     }
 
-    /// How many findings need attention.
-    pub fn attention(&self) -> usize {
-        self.findings.iter().filter(|finding| finding.weight > Weight::Notice).count()
+    /// The causes that need attention.
+    pub fn causes(&self) -> impl Iterator<Item = &Finding> {
+        self.findings.iter().filter(|it| it.cause.is_none() && it.weight > Weight::Notice)
     }
-}
 
-/// Findings about the master and the quorum.
-fn cluster(report: &FactsReport, outlook: &[Consequence]) -> Vec<Finding> {
-    let status = &report.status;
-    let mut found = Vec::new();
-    if !status.quorum.ok {
-        let message = format!(
-            "{} is connected to {}, itself included, but the quorum is {}",
-            status.node,
-            names::count(status.quorum.have, "voter"),
-            status.quorum.need
-        );
-        let advice = "restore the missing nodes and links; do not change the number of voters";
-        found.push(Finding::new(Weight::Problem, Code::NoQuorum, message, advice));
+    /// Whether there is evidence for all that "all is well" means.
+    pub fn has_no_effect(&self) -> bool {
+        self.findings.iter().all(|it| it.effect == Effect::None)
     }
-    if status.suspended.is_some() {
-        let message = "maintenance stops everything that runs as master, on all nodes";
-        let advice = "nothing, if intended; quorate maintenance off ends it";
-        found.push(Finding::new(Weight::Warning, Code::Suspended, message, advice));
-    } else if status.master.is_none() {
-        let message = format!("{} knows of no master: {}", status.node, status.reason);
-        let advice = "check quorate status on several nodes; quorate events shows what was tried. \
-                      If the machines have new addresses, give one node the address of another: \
-                      quorate node set NODE address=HOST:PORT";
-        found.push(Finding::new(Weight::Problem, Code::NoMaster, message, advice));
-    }
-    for node in &status.not_undone {
-        let message = format!("{node} was master, and is not known to have cleaned up");
-        let advice = format!(
-            "its log shows a `backup` hook or `stop` that fails. If {node} is off, or you have \
-             removed what is left, run quorate fence-confirm {node} on the master"
-        );
-        found.push(Finding::new(Weight::Problem, Code::NotUndone, message, advice));
-    }
-    for node in &status.unfenced {
-        let message = format!("{node} may have been master, and has not been fenced");
-        let advice = format!(
-            "if the master has a fence hook, quorate events there shows why it fails. If you are \
-             certain that {node} is off, run quorate fence-confirm {node} on the master"
-        );
-        found.push(Finding::new(Weight::Problem, Code::NotFenced, message, advice));
-    }
-    for risk in status.ranking.risks.iter().chain(&status.ranking.lag_blocker) {
-        let message = format!("a failover now is at risk: {risk}");
-        let advice = "repair the replication or the service on the other nodes; quorate explain \
-                      who shows each of them";
-        found.push(Finding::new(Weight::Warning, Code::FailoverRisk, message, advice));
-    }
-    let fatal: Vec<&str> =
-        outlook.iter().filter(|one| one.is_fatal).map(|one| one.event.as_str()).collect();
-    if !fatal.is_empty() && status.quorum.ok {
-        let voters = status.peers.iter().filter(|peer| peer.role != "observer").count()
-            + usize::from(report.member.as_deref().is_some_and(|role| role != "observer"));
-        let message = format!("there would be no master if {}", fatal.join(", or if "));
-        // With one or two voters, no failure is tolerated.
-        let (weight, advice) = match voters {
-            0..=2 => (
-                Weight::Notice,
-                "three voters, one of them possibly a witness, tolerate one failure",
-            ),
-            _ => (Weight::Warning, "restore what is missing before anything else fails"),
-        };
-        found.push(Finding::new(weight, Code::OneFailure, message, advice));
-    }
-    found
 }

@@ -7,6 +7,8 @@ use std::path::Path;
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use crate::assessment::older;
+use crate::assessment::what_if::Consequence;
 use crate::cli::args::Args;
 use crate::cli::client::{self, Answer, ClientError};
 use crate::cli::command::CommandGroup::Query;
@@ -21,20 +23,16 @@ use crate::settings::paths::{Paths, ResolvedPath};
 use crate::system::failure::Exit;
 use crate::system::{installation, procfs, trusted_path};
 use crate::wire::codes::Code;
-use crate::wire::control::{FactsReport, Request, Response, SCHEMA, SummaryReport};
-use facts::{Daemon, Facts, Finding, Weight};
+use crate::wire::control::{FactsReport, LinkState, Request, Response, SCHEMA, SummaryReport};
+use crate::wire::findings::{Finding, Weight};
+use facts::{Daemon, Facts};
 use findings::Diagnosis;
 use names::ResolverSetup;
-use what_if::Consequence;
 
 pub mod facts;
-pub mod connectivity;
 pub mod findings;
 mod files;
-pub mod monitoring;
-mod services;
 pub mod names;
-pub mod what_if;
 pub mod render;
 mod environment;
 
@@ -53,7 +51,7 @@ pub struct DoctorReport<'a> {
     well: bool,
     /// The last line of the page: what matters most, in one sentence.
     summary: SummaryReport,
-    /// The findings, the most severe first.
+    /// The findings: causes first, the most severe at the top.
     findings: &'a [Finding],
     /// The consequences of each single failure.
     outlook: &'a [Consequence],
@@ -68,7 +66,7 @@ pub struct DoctorReport<'a> {
 }
 
 pub(super) const DOCTOR: CommandSpec = CommandSpec {
-    flags: &[switch("all", "also print notices, and everything that was examined"), JSON],
+    flags: &[switch("all", "also print consequences, notices and facts"), JSON],
     about: "Prints what needs attention, with advice. It examines connections in both\n\
             directions, round trips, clocks, disk, keys and permissions, releases, the\n\
             effective timing, the consequences of each single failure, and what keeps this\n\
@@ -163,7 +161,7 @@ fn unresolved(daemon: &Daemon) -> Vec<Finding> {
     let Daemon::Up(report) = daemon else { return Vec::new() };
     let read = |file: &str| std::fs::read_to_string(file).unwrap_or_default();
     let setup = ResolverSetup::of(&read("/etc/resolv.conf"), &read("/etc/nsswitch.conf"));
-    let peers = report.status.peers.iter().filter(|peer| peer.link.contains("does not resolve"));
+    let peers = report.status.peers.iter().filter(|peer| peer.link_state == LinkState::Unresolved);
     peers.filter_map(|peer| setup.judge(&peer.id, &peer.address, inspect::resolves)).collect()
 }
 
@@ -173,7 +171,9 @@ fn ask_daemon(socket: &ResolvedPath) -> Result<Box<FactsReport>, ClientError> {
 
 impl Answer for Box<FactsReport> {
     fn from_response(response: Response) -> Option<Self> {
-        if let Response::Doctor(report) = response { Some(report) } else { None }
+        let Response::Doctor(mut report) = response else { return None };
+        older::interpret(&mut report.status);
+        Some(report)
     }
 }
 

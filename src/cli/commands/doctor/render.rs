@@ -1,26 +1,26 @@
 //! Text output of `quorate doctor`: what needs attention, and with `--all` the facts. That page ends
 //! with what matters most, since its first lines may have scrolled away.
 
-use super::connectivity::Connectivity;
-use super::facts::{Daemon, Facts, Finding, Weight};
+use super::facts::{Daemon, Facts};
 use super::files;
 use super::findings::Diagnosis;
+use crate::assessment::connectivity::Connectivity;
 use crate::cli::query::render::{self, failback_lines};
 use crate::cli::terminal::style::{Style, Tone, round_trip, span};
 use crate::cli::terminal::width;
 use crate::settings::names;
-use crate::wire::control::{FactsReport, PeerReport};
+use crate::wire::control::{FactsReport, LinkState, PeerReport};
+use crate::wire::findings::{Finding, Weight};
 
 /// Longest name that the matrix shows in full.
 const NAME_MAX: usize = 12;
 /// With more members, the matrix omits observers.
 const MATRIX_MAX: usize = 16;
 
-/// Only what needs attention.
+/// Only the causes that need attention.
 pub fn problems(facts: &Facts, diagnosis: &Diagnosis, style: Style) -> String {
     let mut lines = vec![headline(facts, diagnosis, style)];
-    let (problems, notices) = diagnosis.findings.split_at(diagnosis.attention());
-    lines.extend(problems.iter().flat_map(|finding| finding_lines(finding, style)));
+    lines.extend(diagnosis.causes().flat_map(|finding| finding_lines(finding, style)));
     let summary = facts.report().and_then(|report| report.status.summary.as_ref());
     if let Some(summary) = summary.filter(|summary| summary.level != "good") {
         lines.extend(render::summary(summary, style));
@@ -28,8 +28,13 @@ pub fn problems(facts: &Facts, diagnosis: &Diagnosis, style: Style) -> String {
     if facts.files.is_empty() {
         lines.extend(room(facts));
     }
-    if !notices.is_empty() {
-        lines.push(format!("quorate doctor --all shows {}", names::count(notices.len(), "notice")));
+    let consequences = diagnosis.findings.iter().filter(|it| it.cause.is_some()).count();
+    let notices = diagnosis.findings.len() - consequences - diagnosis.causes().count();
+    let more =
+        [(consequences, "consequence"), (notices, "notice")].into_iter().filter(|it| it.0 > 0);
+    let more: Vec<_> = more.map(|(count, noun)| names::count(count, noun)).collect();
+    if !more.is_empty() {
+        lines.push(format!("quorate doctor --all shows {}", more.join(" and ")));
     }
     lines.iter().map(|line| format!("{line}\n")).collect()
 }
@@ -74,8 +79,11 @@ fn headline(facts: &Facts, diagnosis: &Diagnosis, style: Style) -> String {
             Err(_) => "this node".to_owned(),
         },
     };
-    match diagnosis.attention() {
-        0 => format!("{who}: {}", style.paint(Tone::Good, "all is well")),
+    match diagnosis.causes().count() {
+        0 if diagnosis.has_no_effect() => {
+            format!("{who}: {}", style.paint(Tone::Good, "all is well"))
+        }
+        0 => format!("{who}: nothing needs attention"),
         1 => format!("{who}: {}", style.paint(Tone::Bad, "1 thing needs attention")),
         count => {
             format!("{who}: {}", style.paint(Tone::Bad, &format!("{count} things need attention")))
@@ -84,7 +92,8 @@ fn headline(facts: &Facts, diagnosis: &Diagnosis, style: Style) -> String {
 }
 
 fn finding_lines(finding: &Finding, style: Style) -> [String; 2] {
-    let Finding { weight, code, message, advice } = finding;
+    let Finding { weight, code, message, advice, cause, .. } = finding;
+    let advice = cause.as_ref().map_or(advice.clone(), |cause| format!("follows from {cause}"));
     let (mark, tone) = match weight {
         Weight::Problem => ("PROBLEM", Tone::Bad),
         Weight::Warning => ("warning", Tone::Warn),
@@ -146,7 +155,8 @@ fn peer(peer: &PeerReport) -> [String; 2] {
     let release = peer.said.release.as_deref().unwrap_or("unknown");
     let protocol = peer.said.protocol.map_or("unknown".to_owned(), |version| version.to_string());
     let call = peer.said.call.as_deref().unwrap_or("it has never connected");
-    let link = match peer.dial_failure.as_ref().filter(|_| peer.link == "connected") {
+    let link = match peer.dial_failure.as_ref().filter(|_| peer.link_state == LinkState::Connected)
+    {
         Some(why) => format!("connected by its callback, since dialing fails: {why}"),
         None => peer.link.clone(),
     };
@@ -162,12 +172,12 @@ fn peer(peer: &PeerReport) -> [String; 2] {
 /// The failures that change something, and the number of links whose failure does not.
 fn outlook(diagnosis: &Diagnosis, style: Style) -> Vec<String> {
     let mut lines = Vec::new();
-    for one in diagnosis.outlook.iter().filter(|one| one.is_change || !one.event.contains("link")) {
+    for one in diagnosis.outlook.iter().filter(|one| one.is_change || !one.is_link) {
         let line = format!("if {}: {}", one.event, one.outcome);
         let tone = one.is_fatal.then_some(Tone::Bad);
         lines.push(tone.map_or(line.clone(), |tone| style.paint(tone, &line)));
     }
-    let calm = diagnosis.outlook.iter().filter(|one| !one.is_change && one.event.contains("link"));
+    let calm = diagnosis.outlook.iter().filter(|one| !one.is_change && one.is_link);
     let calm = calm.count();
     if calm > 0 {
         lines.push(format!("if any of {calm} other links is cut: the master stays"));

@@ -34,5 +34,7 @@ export function headline() {
   ].filter(([, words]) => words);
   const fine = up.length ? ['up', up.length > 1 ? `All ${up.length} checks are up` : named(up, 'up')] : ['paused', 'All checks are paused'];
   const lesser = [['warning', named(having('warning'), 'up, with a warning')], ['maintenance', named(planned, 'under planned maintenance')]];
-  return [...problems.length ? problems : [lesser.find(([, words]) => words) ?? fine], ...found('maintenance')];
+  if (!problems.length) return [lesser.find(([, words]) => words) ?? fine, ...found('maintenance')];
+  // The size of the cluster is no news during an outage.
+  return [...problems, ...linesOf(all.filter(({ state, code }) => state === 'maintenance' && !['targets-down', 'one-failure'].includes(code)))];
 }

@@ -82,6 +82,30 @@ pub fn send(
     Ok(exchange.response)
 }
 
+/// Opens the connection that `request` would use, and closes it again.
+pub fn reach(client: Client<'_>, request: &HttpRequest<'_>) -> Result<(), ClientError> {
+    let proxy = Proxy::of(client, request.headers)?;
+    connect(client, request.url, proxy, &mut ConnectionTrace::default()).map(drop)
+}
+
+fn connect<'a>(
+    client: Client<'a>,
+    url: &Url,
+    proxy: Option<Proxy>,
+    trace: &mut ConnectionTrace,
+) -> Result<Stream<'a>, ClientError> {
+    let mut stream = match proxy {
+        Some(proxy) if url.is_https => proxy.tunnel(client, &url.host, url.port)?,
+        // Proxies usually refuse a tunnel to port 80.
+        Some(proxy) => proxy.connect(client)?,
+        None => Stream::direct(client, &url.host, url.port)?,
+    };
+    let secured =
+        if url.is_https { stream.start_tls_for(&url.host, &["http/1.1"]) } else { Ok(()) };
+    *trace = std::mem::take(&mut stream.trace);
+    secured.map(|()| stream)
+}
+
 /// A request whose response has begun.
 pub struct Exchange<'a> {
     pub response: HttpResponse,
@@ -99,18 +123,9 @@ impl<'a> Exchange<'a> {
         end: Deadline,
         trace: &mut ConnectionTrace,
     ) -> Result<Self, ClientError> {
-        let (url, proxy) = (request.url, Proxy::of(client, request.headers)?);
+        let proxy = Proxy::of(client, request.headers)?;
         let bytes = encode(request, proxy.as_ref())?;
-        let mut stream = match proxy {
-            Some(proxy) if url.is_https => proxy.tunnel(client, &url.host, url.port)?,
-            // Proxies usually refuse a tunnel to port 80.
-            Some(proxy) => proxy.connect(client)?,
-            None => Stream::direct(client, &url.host, url.port)?,
-        };
-        let secured =
-            if url.is_https { stream.start_tls_for(&url.host, &["http/1.1"]) } else { Ok(()) };
-        *trace = std::mem::take(&mut stream.trace);
-        secured?;
+        let mut stream = connect(client, request.url, proxy, trace)?;
         stream.set_deadline(end);
         let watch = Stopwatch::start();
         stream.write_all(&bytes)?;

@@ -41,7 +41,13 @@ pub fn run(
     Ok(run_as(context, Some(account), words, environment, stdin, timeout))
 }
 
-/// The same without the policy, for a program that quorate itself has chosen.
+/// Whether [`run`] would start `words`.
+pub fn is_permitted(context: &ProbeContext, words: &[String]) -> Result<(), String> {
+    permit(&context.policy, words)?;
+    account(&context.policy.user).map(drop)
+}
+
+/// Like [`run`] without the policy, for a program that quorate itself has chosen.
 pub fn run_as(
     context: &ProbeContext,
     account: Option<Account>,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use base64ct::{Base64, Encoding};
 
-use super::SendContext;
+use super::{SendContext, SendPurpose};
 use crate::daemon::monitor::client::http::{self, HttpRequest, HttpResponse};
 use crate::daemon::monitor::client::redact::redact;
 use crate::daemon::monitor::client::{Client, ClientError};
@@ -59,6 +59,10 @@ impl<'a> Attempt<'a> {
     pub(super) fn interrupted(&self, error: &ClientError) -> SendFailure {
         let temporary = || self.failure(SendFailureKind::Temporary, &error.message);
         self.check_lease().err().unwrap_or_else(temporary)
+    }
+
+    pub(super) fn is_probe(&self) -> bool {
+        self.context.purpose == SendPurpose::Probe
     }
 
     pub(super) fn check_lease(&self) -> Result<(), SendFailure> {
@@ -146,6 +150,10 @@ impl<'a> Attempt<'a> {
         let RequestHead { url, headers, retry_min_ms } = &head;
         let request = HttpRequest { method, url, headers, body: body.as_bytes() };
         let (client, end) = self.client()?;
+        if self.is_probe() {
+            let reached = http::reach(client, &request);
+            return reached.map(|()| String::new()).map_err(|it| self.interrupted(&it));
+        }
         let response = http::send(client, &request, end).map_err(|it| match it.was_sent {
             true => SendFailure {
                 retry_after_ms: *retry_min_ms,

@@ -29,6 +29,10 @@ pub(super) fn run(
     let input = fixed_format(wording, notice) + "\n";
     attempt.check_lease()?;
     let (probes, timeout) = (attempt.context.probes, wording.contact.timeout);
+    if attempt.is_probe() {
+        let permitted = program::is_permitted(probes, words);
+        return permitted.map_err(|why| attempt.failure(SendFailureKind::Temporary, &why));
+    }
     let ran = program::run(probes, words, &environment, input.as_bytes(), timeout)
         .map_err(|why| attempt.failure(SendFailureKind::Temporary, &why))?;
     let (kind, what) = match ran.end {

@@ -63,6 +63,8 @@ pub enum SendPurpose {
     Test,
     /// `quorate checks NAME --rehearse`.
     Rehearsal,
+    /// Nothing is sent: the attempt ends once the server has answered (R194).
+    Probe,
 }
 
 impl SendPurpose {
@@ -71,6 +73,7 @@ impl SendPurpose {
             Self::Alert => "alert",
             Self::Test => "test",
             Self::Rehearsal => "rehearsal",
+            Self::Probe => "probe",
         }
     }
 }

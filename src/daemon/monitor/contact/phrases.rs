@@ -93,8 +93,17 @@ pub(super) fn sentence(notice: &Notice, now: WallTime, limit: usize) -> String {
         Subject::Job(_) if notice.kind == NoticeKind::Down => {
             return format!("{name} did not succeed");
         }
+        Subject::Finding(id) if notice.kind != NoticeKind::Acknowledged => {
+            let id = shortened(id.to_string(), limit);
+            return match notice.kind {
+                NoticeKind::Up => format!("{id} is over after {lasted}"),
+                NoticeKind::StillDown => format!("{id} still needs attention after {lasted}"),
+                NoticeKind::Down | NoticeKind::Acknowledged => format!("{id} needs attention"),
+            };
+        }
         Subject::Check(..)
         | Subject::Contact(_)
+        | Subject::Finding(_)
         | Subject::Job(_)
         | Subject::Node(_)
         | Subject::Service(_)
@@ -140,6 +149,7 @@ pub(super) fn check_name(subject: &Subject) -> String {
         Subject::Contact(_)
         | Subject::Node(_)
         | Subject::Service(_)
+        | Subject::Finding(_)
         | Subject::Job(_)
         | Subject::Failover
         | Subject::Quorum(_) => subject.to_string(),
@@ -165,6 +175,7 @@ pub(super) fn name_to_acknowledge(notice: &Notice) -> Option<&str> {
         | Subject::Unwatched(..)
         | Subject::Node(_)
         | Subject::Service(_)
+        | Subject::Finding(_)
         | Subject::Job(_)
         | Subject::Failover
         | Subject::Quorum(_)) => other.silence_name(),

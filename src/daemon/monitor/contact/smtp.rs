@@ -65,6 +65,9 @@ impl Dialogue<'_> {
             self.start_tls()?;
         }
         self.greeting()?;
+        if self.attempt.is_probe() {
+            return Ok(Vec::new());
+        }
         self.stream.set_deadline(end);
         let extensions = self.open()?;
         if let Some(login) = &email.login {

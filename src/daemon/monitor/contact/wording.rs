@@ -130,7 +130,7 @@ impl<'a> Wording<'a> {
     pub(super) fn marked(&self, text: &str) -> String {
         match self.context.purpose {
             SendPurpose::Alert => text.to_owned(),
-            other @ (SendPurpose::Test | SendPurpose::Rehearsal) => {
+            other @ (SendPurpose::Test | SendPurpose::Rehearsal | SendPurpose::Probe) => {
                 format!("[{}] {text}", other.word())
             }
         }
@@ -297,9 +297,11 @@ impl<'a> Wording<'a> {
         let value = |variable| self.built_in(notice, variable, usize::MAX);
         let (of_end, noun) = match incident.subject {
             Subject::Check(..) | Subject::Contact(_) => ("Reason was", "Check"),
-            Subject::Node(_) | Subject::Service(_) | Subject::Job(_) | Subject::Unwatched(..) => {
-                ("Reason was", "Subject")
-            }
+            Subject::Node(_)
+            | Subject::Service(_)
+            | Subject::Job(_)
+            | Subject::Finding(_)
+            | Subject::Unwatched(..) => ("Reason was", "Subject"),
             Subject::Failover | Subject::Quorum(_) => ("Result", "Subject"),
         };
         let unless = |is_left_out, text| if is_left_out { String::new() } else { text };

@@ -35,6 +35,7 @@ pub(super) fn key_of(subject: &Subject) -> u64 {
         Subject::Contact(name) => ("", &**name),
         Subject::Node(_)
         | Subject::Service(_)
+        | Subject::Finding(_)
         | Subject::Job(_)
         | Subject::Failover
         | Subject::Quorum(_)

@@ -13,6 +13,7 @@ use super::Wake;
 use crate::daemon::events::logger::repeated;
 use crate::daemon::network::backoff::Backoff;
 use crate::daemon::network::callback;
+use crate::daemon::network::link_condition::LinkCondition;
 use crate::daemon::network::outbound::{self, OutboundSession, PeerLink};
 use crate::daemon::network::session::patches::{self, Patch};
 use crate::daemon::network::session::{
@@ -149,7 +150,7 @@ impl Writer {
     pub(super) fn call(
         &mut self,
         shared: &Arc<NetworkState>,
-        on_outcome: impl FnOnce(Result<OutboundSession, String>) + Send + 'static,
+        on_outcome: impl FnOnce(Result<OutboundSession, LinkCondition>) + Send + 'static,
     ) -> bool {
         if !matches!(self.state, State::Waiting) || self.link.outbox.is_closed() {
             return false;
@@ -171,7 +172,7 @@ impl Writer {
     pub(super) fn called(
         &mut self,
         shared: &Arc<NetworkState>,
-        outcome: Result<OutboundSession, String>,
+        outcome: Result<OutboundSession, LinkCondition>,
     ) {
         self.state = match outcome {
             Ok(reached) => {

@@ -2,7 +2,7 @@
 
 use super::{ContactChannel, Provider, SEE_MANUAL};
 use crate::settings::error::ConfigError;
-use crate::settings::keys::{Mapping, Shape, keys, text};
+use crate::settings::keys::{Mapping, Shape, Spelling, keys, text};
 use crate::settings::monitoring::request::{BEARER, HttpReceiver, SERVER};
 use crate::settings::monitoring::secret::Login;
 use crate::settings::reader::Field;
@@ -10,7 +10,11 @@ use crate::settings::reader::Field;
 pub(super) const PROVIDER: Provider = Provider::new(
     "alertmanager",
     "Posts alerts to Alertmanager.",
-    SERVER.format("a URL, a list of them, or a mapping").or_mapping(&MAPPING).parsed_by(read),
+    SERVER
+        .format("a URL, a list of them, or a mapping")
+        .spelled(Spelling::Url)
+        .or_mapping(&MAPPING)
+        .parsed_by(read),
 );
 const MAPPING: Mapping =
     Mapping::new("contacts.alertmanager", &[Alertmanager::KEYS, BEARER, Login::KEYS])
@@ -26,7 +30,7 @@ keys! {
     pub struct Alertmanager {
         /// Each member of its cluster.
         pub members as "url": Vec<HttpReceiver> = SERVER
-            .format("a URL, or a list of them")
+            .format("a URL, or a list of them").spelled(Spelling::Url)
             .shape(Shape::OneOrMore)
             .parsed_by(members)
             .required(SEE_MANUAL),

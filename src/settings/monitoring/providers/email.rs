@@ -2,7 +2,7 @@
 
 use super::{ContactChannel, Provider};
 use crate::settings::error::ConfigError;
-use crate::settings::keys::{Mapping, Type, choice, keys, mapping, text};
+use crate::settings::keys::{Mapping, Spelling, Type, choice, keys, mapping, text};
 use crate::settings::monitoring::secret::Login;
 use crate::settings::reader::Field;
 
@@ -14,13 +14,13 @@ const TLS: Type<MailTls> = choice!["starttls" => MailTls::StartTls, "implicit" =
 keys! {
     struct EmailKeys {
         /// The recipients.
-        to: Vec<String> = text("a mail address, or a list of them", recipients)
+        to: Vec<String> = text("a mail address, or a list of them", recipients).spelled(Spelling::Mailbox)
             .list()
             .required("add `to: ops@example.net`"),
         /// The mail server.
-        server: Server = text("an address", server).required("add `server: \"smtp.example.net:587\"`"),
+        server: Server = text("an address", server).spelled(Spelling::Address).required("add `server: \"smtp.example.net:587\"`"),
         /// The sender.
-        from: Option<String> = text("a mail address", address)
+        from: Option<String> = text("a mail address", address).spelled(Spelling::Mailbox)
             .without("the user if that is an address, else quorate at the first recipient's domain"),
         /// How the connection is encrypted.
         tls: Option<MailTls> = TLS

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::monitor::message::SendFailure;
 use crate::settings::error::ConfigError;
-use crate::settings::keys::{Mapping, Type, keys, whole};
+use crate::settings::keys::{Mapping, Spelling, Type, keys, whole};
 use crate::settings::monitoring::escape::header_text;
 use crate::settings::monitoring::request::{
     BEARER, Confirmation, HttpReceiver, ProviderRequest, RequestHead, SECRET_URL,
@@ -18,7 +18,11 @@ use crate::settings::reader::Field;
 pub(super) const PROVIDER: Provider = Provider::new(
     "ntfy",
     "Publishes to a topic of ntfy.",
-    SECRET_URL.format("a URL, as a secret, or a mapping").or_mapping(&MAPPING).parsed_by(read),
+    SECRET_URL
+        .format("a URL, as a secret, or a mapping")
+        .spelled(Spelling::Url)
+        .or_mapping(&MAPPING)
+        .parsed_by(read),
 );
 const MAPPING: Mapping =
     Mapping::new("contacts.ntfy", &[Ntfy::KEYS, BEARER, Login::KEYS]).or_only("url");

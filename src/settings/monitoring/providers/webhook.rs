@@ -2,7 +2,9 @@
 
 use super::{ContactChannel, Provider, SEE_MANUAL};
 use crate::settings::error::ConfigError;
-use crate::settings::keys::{Mapping, Release, Secrecy, TEXT, Type, keys, mapping, one_of};
+use crate::settings::keys::{
+    Mapping, Release, Secrecy, Spelling, TEXT, Type, keys, mapping, one_of,
+};
 use crate::settings::monitoring::request::{BEARER, HEADERS, HttpReceiver, SECRET_URL};
 use crate::settings::monitoring::secret::{Login, SECRET, Secret};
 use crate::settings::monitoring::text_template::{TEMPLATE, TextTemplate};
@@ -12,7 +14,11 @@ use crate::settings::reader::Field;
 pub(super) const PROVIDER: Provider = Provider::new(
     "webhook",
     "Sends an HTTP request for each notice, or with `combine` for each message.",
-    SECRET_URL.format("a URL, as a secret, or a mapping").or_mapping(&MAPPING).parsed_by(read),
+    SECRET_URL
+        .format("a URL, as a secret, or a mapping")
+        .spelled(Spelling::Url)
+        .or_mapping(&MAPPING)
+        .parsed_by(read),
 );
 const MAPPING: Mapping =
     Mapping::new("contacts.webhook", &[WebhookKeys::KEYS, BEARER, Login::KEYS]).or_only("url");

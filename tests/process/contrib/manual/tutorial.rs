@@ -1,8 +1,8 @@
 //! Plays the tutorial on three machines with real inits, one of each kind, that share a network.
 //! Nothing of quorate is simulated. A shell stands in for nginx, and a fourth machine for ntfy.
 
-use std::fs;
 use std::os::unix::fs::MetadataExt;
+use std::{fs, thread};
 
 use super::lab::{may_repeat, missing};
 use super::script::{Step, steps};
@@ -22,6 +22,19 @@ struct Machines {
     network: Network,
     /// The newest token that was printed.
     token: String,
+}
+
+/// The machines end with the test, and their logs with them.
+#[expect(clippy::print_stderr, reason = "the output of a test that has failed")]
+impl Drop for Machines {
+    fn drop(&mut self) {
+        for (index, machine) in self.machines.iter().enumerate().filter(|_| thread::panicking()) {
+            eprintln!("{} has the address, and runs nginx: {:?}", NAMES[index], self.holds(index));
+            for command in ["quorate status", "quorate events"] {
+                eprintln!("{}", machine.run(command).stdout);
+            }
+        }
+    }
 }
 
 impl Machines {
@@ -80,6 +93,7 @@ impl Machines {
             ["unplug", name] => self.network.unplug(Self::index(name)),
             ["plug", name] => self.network.plug_in(Self::index(name)),
             ["holds", name] => self.await_holder(Self::index(name)),
+            ["replaces", lost, name] => self.await_successor(Self::index(lost), Self::index(name)),
             ["site", "received", words @ ..] => eventually(&format!("{words:?} arrives"), || {
                 (self.site.received(words) > 0).then_some(())
             }),
@@ -98,6 +112,24 @@ impl Machines {
         eventually(&format!("only {} has the service", NAMES[holder]), || {
             (0..NAMES.len()).all(|it| self.holds(it) == [it == holder; 2]).then_some(())
         });
+    }
+
+    /// The preferred successor has a lead of 50 ms, which a busy machine can use up. The page then
+    /// goes on as if it had won.
+    fn await_successor(&self, lost: usize, preferred: usize) {
+        let holder =
+            eventually(&format!("only a successor of {} has the service", NAMES[lost]), || {
+                let all: Vec<_> = (0..NAMES.len()).map(|it| self.holds(it)).collect();
+                let holder = all.iter().position(|it| *it == [true; 2]).filter(|it| *it != lost)?;
+                (all.iter().flatten().filter(|it| **it).count() == 2).then_some(holder)
+            });
+        if holder != preferred {
+            let transfer = format!("quorate transfer {}", NAMES[preferred]);
+            eventually(&transfer, || {
+                (self.machines[holder].run(&transfer).code == 0).then_some(())
+            });
+            self.await_holder(preferred);
+        }
     }
 
     /// Refusals that must leave the token valid.

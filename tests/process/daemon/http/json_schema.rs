@@ -16,6 +16,8 @@ use crate::spec::wire::schema::{Judge, judged, schema};
 const ELSEWHERE: &[(&str, &str)] = &[
     ("Change.silent_ms", "after a master fell silent: the tests of the history read it"),
     ("Document.revoked", "after a revocation"),
+    ("Finding.service", "with services"),
+    ("Status.machines", "while voters share a machine"),
     ("Invite.address", "with `invite --address`"),
     ("Peer.dial_failure", "while a peer is reached by its callback"),
     ("Rank.lagging", "with `max_lag`"),

@@ -5,9 +5,10 @@ use std::fs;
 use quorate::wire::services::ServiceState;
 use rustix::process::Signal;
 
-use super::{ServiceCluster, TIMING};
+use super::{ServiceCluster, TIMING, problems};
 use crate::process::support::cluster::{Cluster, loopback_addresses};
 use crate::process::support::command::{must, run};
+use crate::process::support::findings::await_cause;
 use crate::process::support::network::Holder;
 use crate::process::support::node::Node;
 use crate::process::support::polling::eventually;
@@ -80,7 +81,7 @@ fn a_step_for_another_resource_does_not_replace_a_stop_that_fails() {
 fn a_confirmation_ends_the_attempts_on_a_node_that_is_alive_and_counts_once() {
     let (scene, master) = ServiceCluster::with_failing_stop();
     scene.node(master).ask(&["fence-confirm", scene.name(master)]).printed();
-    scene.until(master, "no node has an obstacle", |it| it.problems().is_empty());
+    scene.until(master, "no node has an obstacle", |it| problems(it).is_empty());
     scene.node(master).ask(&["service", "start", "web"]).printed();
     let next = scene.await_ready();
     scene.order(&format!("fail-{}-a-stop", scene.name(next)));
@@ -151,7 +152,7 @@ fn a_new_daemon_reports_its_node_as_not_cleaned_up_while_the_stop_goes_on_failin
     fs::remove_file(scene.node(old).home.join("services/web.yaml")).unwrap();
     scene.cluster.nodes[old].start();
     let is_failing = |why: &String| why.contains("exited with code 3");
-    scene.until(other, "its runner reports", |it| it.problems().iter().any(is_failing));
+    scene.until(other, "its runner reports", |it| problems(it).iter().any(is_failing));
     assert_eq!(scene.status(other).unwrap().not_undone, [scene.name(old)]);
 }
 
@@ -165,9 +166,9 @@ fn a_failing_stop_of_a_backup_step_keeps_its_node_unfit_until_it_is_confirmed() 
     scene.order(&format!("fail-{}-b-stop", scene.name(other)));
     scene.cluster.hand_to(scene.name(next));
     let remedy = format!("quorate fence-confirm {}", scene.name(other));
-    scene.until(next, "the remedy is shown", |it| {
-        it.problems().iter().any(|it| it.contains(&remedy))
-    });
+    let cause =
+        await_cause(scene.node(next), &format!("cleanup-failed of web on {}", scene.name(other)));
+    assert!(cause.advice.contains(&remedy), "{cause:?}");
     assert_ne!(scene.node(next).ask(&["transfer", scene.name(other)]).code, 0);
     scene.node(next).ask(&["fence-confirm", scene.name(other)]).printed();
     assert_eq!(scene.await_ready(), next);
@@ -182,7 +183,7 @@ fn a_master_that_stays_after_a_failed_stop_reports_it_until_a_stop_succeeds() {
     scene.order(&failure);
     assert_ne!(scene.node(master).ask(&["transfer", scene.name((master + 1) % 3)]).code, 0);
     scene.until(master, "it runs, with a problem", |it| {
-        it.state == ServiceState::Running && !it.problems().is_empty()
+        it.state == ServiceState::Running && !problems(it).is_empty()
     });
     fs::remove_file(scene.file(&failure)).unwrap();
     scene.node(master).ask(&["service", "restart", "web"]).printed();

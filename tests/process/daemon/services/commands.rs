@@ -4,7 +4,7 @@ use std::os::unix::fs::PermissionsExt;
 
 use quorate::wire::services::ServiceState;
 
-use super::ServiceCluster;
+use super::{ServiceCluster, problems};
 use crate::process::monitor::alerting::Shop;
 use crate::process::support::command::{QUORATE, run};
 use crate::process::support::polling::eventually;
@@ -33,7 +33,7 @@ fn a_node_that_lacks_a_service_of_the_master_is_unfit_until_it_is_added_or_remov
     scene.node(lacking).ask(&["services", "--json"]).printed();
     scene.node(master).ask(&["node", "set", scene.name(ready), "role=witness"]).printed();
     scene.until(master, "a witness is not ready, and no problem", |it| {
-        it.nodes.iter().filter(|it| it.obstacle.is_none()).count() == 1 && it.problems().len() == 1
+        it.nodes.iter().filter(|it| it.obstacle.is_none()).count() == 1 && problems(it).len() == 1
     });
     scene.node(master).ask(&["service", "remove", "web"]).printed();
     eventually("it is fit again", || objections(lacking).is_empty().then_some(()));
@@ -161,7 +161,7 @@ fn a_step_down_says_that_the_other_nodes_are_unfit() {
     for other in [(master + 1) % 3, (master + 2) % 3] {
         scene.order(&format!("fail-{}-h-health", scene.name(other)));
     }
-    scene.until(master, "both are unfit", |it| it.problems().len() == 2);
+    scene.until(master, "both are unfit", |it| problems(it).len() == 2);
     let why = "no other node can take over; the best candidate is not healthy";
     scene.node(master).ask(&["step-down"]).refused(1, &[why]);
 }

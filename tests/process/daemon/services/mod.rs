@@ -6,13 +6,14 @@ mod routes;
 mod steps;
 mod cleanup;
 mod commands;
+mod findings;
 mod fitness;
 
 use std::fs;
 use std::path::PathBuf;
 
 use quorate::wire::control::StatusReport;
-use quorate::wire::services::{ServiceReport, ServiceState};
+use quorate::wire::services::{ServiceNodeReport, ServiceProblem, ServiceReport, ServiceState};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::process::support::cluster::Cluster;
@@ -38,6 +39,17 @@ name=$1
 note "$1 $QUORATE_EVENT${QUORATE_STOP:+ $QUORATE_STOP}"
 while [ "${2:-}" = stay ] || [ -e "slow-$1-${QUORATE_STOP:-}" ]; do sleep 0.05; done
 "#;
+
+/// What the nodes report against a service.
+fn problems(service: &ServiceReport) -> Vec<String> {
+    let of_node = |node: &ServiceNodeReport| {
+        let obstacle =
+            node.obstacle.as_ref().filter(|_| node.problem != Some(ServiceProblem::NeverLeads));
+        let differs = node.differs.then(|| "its definition differs".to_owned());
+        node.mistake.as_ref().or(obstacle).or(node.failure.as_ref()).cloned().or(differs)
+    };
+    service.nodes.iter().filter_map(of_node).collect()
+}
 
 /// Three nodes, and a script for their steps.
 struct ServiceCluster {
@@ -107,7 +119,7 @@ impl ServiceCluster {
     /// Waits until `web` runs and all nodes could take over. Returns where it runs.
     fn await_ready(&self) -> usize {
         let is_ready =
-            |it: &ServiceReport| it.state == ServiceState::Running && it.problems().is_empty();
+            |it: &ServiceReport| it.state == ServiceState::Running && problems(it).is_empty();
         let node = self.until(0, "web runs, and every node is ready", is_ready).node.unwrap();
         self.cluster.nodes.iter().position(|it| it.name == node).unwrap()
     }

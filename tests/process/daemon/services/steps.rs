@@ -6,7 +6,7 @@ use quorate::system::cgroup::{Own, place_in};
 use quorate::wire::services::ServiceState;
 use rustix::process::{Signal, kill_process};
 
-use super::ServiceCluster;
+use super::{ServiceCluster, problems};
 use crate::process::support::network::tell_skipped;
 use crate::process::support::polling::eventually;
 
@@ -85,8 +85,8 @@ fn a_file_with_a_mistake_leaves_the_running_service_alone() {
     scene.define(master, "web", "stop: 5s\nrun: {comand: [STEP]}\n");
     scene.node(master).signal(Signal::HUP);
     let report =
-        scene.until((master + 1) % 3, "the mistake is known", |it| !it.problems().is_empty());
-    assert!(report.problems()[0].contains("web.yaml:2:7: unknown key `comand`"), "{report:?}");
+        scene.until((master + 1) % 3, "the mistake is known", |it| !problems(it).is_empty());
+    assert!(problems(&report)[0].contains("web.yaml:2:7: unknown key `comand`"), "{report:?}");
     assert_eq!(report.state, ServiceState::Running);
     assert_eq!(scene.take_steps(master, 1), ["A a start"]);
 }
@@ -103,7 +103,7 @@ fn a_change_that_could_not_run_on_this_machine_leaves_the_running_service_alone(
     ] {
         scene.define(master, "web", text);
         scene.node(master).signal(Signal::HUP);
-        let report = scene.until(master, why, |it| it.problems().iter().any(|it| it.contains(why)));
+        let report = scene.until(master, why, |it| problems(it).iter().any(|it| it.contains(why)));
         assert_eq!(report.state, ServiceState::Running);
     }
     assert_eq!(scene.status(master).unwrap().objections, [""; 0]);
@@ -198,7 +198,7 @@ fn health_makes_a_node_unfit_and_position_is_that_of_the_node() {
     });
     scene.order(&format!("fail-{}-h-health", scene.name(other)));
     scene.until(master, "the node is unfit", |it| {
-        it.problems().iter().any(|why| why.contains("exit code 3"))
+        problems(it).iter().any(|why| why.contains("exit code 3"))
     });
     assert!(scene.status(other).unwrap().objections[0].starts_with("services: web: health"));
 }

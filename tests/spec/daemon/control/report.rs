@@ -38,7 +38,7 @@ fn report_of_a_newcomer() -> StatusReport {
         uncontained: 0,
         missing_programs: Vec::new(),
         services: Vec::new(),
-        monitoring: None,
+        member: None,
         room: None,
     };
     report::status(&status, &around)

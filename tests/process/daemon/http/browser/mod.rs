@@ -77,7 +77,9 @@ fn two_operators_edit_at_once_and_run_the_cluster_across_a_failover() {
 fn many_checks_fit_on_a_screen_as_in_the_picture() {
     let mut cluster = founded(1);
     let contacts = "contacts: [{name: ops, webhook: 'http://127.0.0.1:9/'}]\nnotify: [ops]";
-    start_monitoring(&mut cluster, &format!("checks: [{{name: job, beat: 1h}}]\n{contacts}"));
+    // No server listens for that contact.
+    let lines = format!("checks: [{{name: job, beat: 1h}}]\n{contacts}\nwatch: {{nodes: off}}");
+    start_monitoring(&mut cluster, &lines);
     let is_updated = std::env::var_os("UPDATE_DOCUMENTS").is_some();
     let picture = concat!(env!("CARGO_MANIFEST_DIR"), "/contrib/doc/status-page.png");
     play_signed_in("picture.mjs", &cluster, if is_updated { picture } else { "" });

@@ -5,9 +5,8 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::connectivity::Connectivity;
-use crate::compact::sort::CompactSort;
 use crate::settings::names;
-use crate::wire::control::{FactsReport, RankingReport, StatusReport};
+use crate::wire::control::{RankingReport, StatusReport};
 
 /// The consequence of one failure.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, JsonSchema)]
@@ -22,6 +21,9 @@ pub struct Consequence {
     /// Whether the master would change, or there would be none.
     #[serde(rename = "change")]
     pub is_change: bool,
+    /// Whether the failure is that of a link.
+    #[serde(skip)]
+    pub is_link: bool,
 }
 
 /// The cluster, as the doctor sees it.
@@ -53,45 +55,45 @@ enum Succession {
 /// A failure.
 #[derive(Clone, Copy)]
 enum Loss<'a> {
-    Node(&'a str),
+    /// A machine, with all voters that run on it.
+    Machine(&'a [&'a str]),
     Link(&'a str, &'a str),
 }
 
 impl Loss<'_> {
     fn takes(&self, node: &str) -> bool {
-        matches!(self, Loss::Node(gone) if *gone == node)
+        matches!(self, Loss::Machine(gone) if gone.contains(&node))
     }
 
     fn cuts(&self, one: &str, other: &str) -> bool {
         match self {
-            Loss::Node(_) => self.takes(one) || self.takes(other),
+            Loss::Machine(_) => self.takes(one) || self.takes(other),
             Loss::Link(a, b) => (*a == one && *b == other) || (*a == other && *b == one),
         }
     }
 }
 
-/// The consequences of the failure of each connected voter, and of each link between two of them.
+/// The consequences of the failure of each machine with a connected voter, and of each link between two of them.
 /// None without a master, or without the quorum that could replace it.
 pub fn consequences(
-    report: &FactsReport,
+    status: &StatusReport,
     connectivity: &Connectivity,
     failover_ms: u64,
 ) -> Vec<Consequence> {
-    let StatusReport { node, master, peers, quorum, ranking, .. } = &report.status;
+    let StatusReport { node, master, peers, quorum, ranking, .. } = status;
     let Some(master) = master.as_ref().filter(|_| quorum.ok) else { return Vec::new() };
-    let own = report.member.as_deref().map(|role| (node.as_str(), role));
+    let own = status.member.as_deref().map(|role| (node.as_str(), role));
     let peers = peers.iter().map(|peer| (peer.id.as_str(), peer.role.as_str()));
     let votes = |(_, role): &(&str, &str)| *role != "observer";
     let mut voters: Vec<_> = own.into_iter().chain(peers).filter(votes).collect();
-    voters.sort_compact();
+    voters.sort_unstable();
     let model = Model {
         connectivity,
         voters: voters.iter().map(|(id, role)| (*id, succession(ranking, id, role))).collect(),
-        unready: unready(&report.status),
+        unready: unready(status),
         need: quorum.need,
         master: &master.id,
-        // An older daemon does not report it.
-        is_automatic: ranking.automatic || ranking.policy.is_empty(),
+        is_automatic: ranking.automatic,
         is_lag_fatal: ranking.lag_blocker.is_some(),
         failover_ms,
     };
@@ -100,7 +102,12 @@ pub fn consequences(
     };
     let present: Vec<&str> =
         model.voters.iter().map(|(id, _)| *id).filter(|id| present(id)).collect();
-    let nodes = present.iter().map(|id| model.after(Loss::Node(id)));
+    let machines = present.iter().filter_map(|id| {
+        let shared = status.machines.iter().find(|group| group.iter().any(|it| it == id));
+        let group = shared.map_or(vec![*id], |it| it.iter().map(String::as_str).collect());
+        (group[0] == *id).then_some(group)
+    });
+    let nodes = machines.map(|group| model.after(Loss::Machine(&group)));
     let pairs = present.iter().enumerate();
     let pairs = pairs.flat_map(|(at, one)| present[at + 1..].iter().map(|other| (*one, *other)));
     let links = pairs.filter(|(one, other)| connectivity.is_both_ways(one, other));
@@ -146,21 +153,23 @@ impl Model<'_> {
     fn after(&self, loss: Loss<'_>) -> Consequence {
         let Self { need, master, .. } = self;
         let event = match loss {
-            Loss::Node(node) => format!("{node} fails"),
+            Loss::Machine([node]) => format!("{node} fails"),
+            Loss::Machine(nodes) => format!("the machine of {} fails", names::listed(nodes)),
             Loss::Link(one, other) => format!("the link {one} - {other} is cut"),
         };
+        let is_link = matches!(loss, Loss::Link(..));
         if self.may_lead(master, loss) {
             let left = self.support(master, loss);
             let all = self.voters.len();
             let outcome = format!(
                 "{left} of {all} voters stay connected, {need} needed: {master} stays master"
             );
-            return Consequence { event, outcome, is_fatal: false, is_change: false };
+            return Consequence { event, outcome, is_fatal: false, is_change: false, is_link };
         }
         let successor = self.successor(loss);
         let is_fatal = successor.is_none();
         let outcome = successor.unwrap_or_else(|| self.obstacle(loss));
-        Consequence { event, outcome, is_fatal, is_change: true }
+        Consequence { event, outcome, is_fatal, is_change: true, is_link }
     }
 
     fn may_lead(&self, node: &str, loss: Loss<'_>) -> bool {

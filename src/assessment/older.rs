@@ -1,0 +1,60 @@
+//! The reports of daemons before 0.10, which have sentences in place of states, and no findings.
+//! These are the only texts that are interpreted; their releases no longer change.
+
+use super::SelfReports;
+use crate::wire::control::{LinkState, StatusReport};
+use crate::wire::findings::SelfReport;
+use crate::wire::services::ServiceProblem;
+
+const LINK_STATES: [(&str, LinkState); 10] = [
+    ("does not resolve", LinkState::Unresolved),
+    ("protocol version", LinkState::OtherProtocol),
+    ("key", LinkState::WrongKey),
+    ("refused:", LinkState::OtherNode),
+    ("connection refused", LinkState::Refused),
+    ("connection reset", LinkState::Closed),
+    ("closed by the other side", LinkState::Closed),
+    ("no answer", LinkState::Unanswered),
+    ("no route", LinkState::Unanswered),
+    ("took too long", LinkState::Unanswered),
+];
+
+const SERVICE_PROBLEMS: [(&str, ServiceProblem); 5] = [
+    ("its role cannot be master", ServiceProblem::NeverLeads),
+    ("its release cannot run services", ServiceProblem::OlderRelease),
+    ("it is not reachable", ServiceProblem::Unreachable),
+    ("it lacks services/", ServiceProblem::Missing),
+    ("its file has a mistake", ServiceProblem::Mistake),
+];
+
+/// Completes the status of an older daemon. Its own summary stays, since it knew more than it reports.
+pub fn interpret(status: &mut StatusReport) {
+    if status.vote_ready.is_some() {
+        return;
+    }
+    for peer in &mut status.peers {
+        let known = LINK_STATES.iter().find(|(words, _)| peer.link.contains(words));
+        let is_connected = (peer.link == "connected").then_some(LinkState::Connected);
+        peer.link_state = is_connected.or(known.map(|it| it.1)).unwrap_or_default();
+        peer.said.is_calling =
+            peer.said.call.as_ref().is_some_and(|it| it.starts_with("connected"));
+    }
+    for node in status.services.iter_mut().flat_map(|it| &mut it.nodes) {
+        node.problem = node.obstacle.as_ref().map(|why| {
+            let known = SERVICE_PROBLEMS.iter().find(|(words, _)| why.starts_with(words));
+            known.map_or(ServiceProblem::CannotRun, |it| it.1)
+        });
+    }
+    let heard = status.peers.iter().filter(|it| it.votes() && it.heard).count();
+    status.member = Some(if status.quorum.have > heard { "voter" } else { "observer" }.to_owned());
+    let refuses = status.room.as_ref().is_some_and(|it| it.refusal.is_some());
+    status.vote_ready = Some(!status.storage_failed && !refuses && status.quiet_left_ms.is_none());
+    status.watchdog_armed = status.watchdog.as_ref().is_some_and(|it| it.starts_with("armed"));
+    // The earliest releases report no ranking.
+    status.ranking.automatic |= status.ranking.policy.is_empty();
+    let own = SelfReport { findings: super::disk(status, None), ..SelfReport::default() };
+    let reports = SelfReports::from([(status.node.clone(), own)]);
+    let summary = status.summary.take();
+    super::assess(status, &reports, &[]);
+    status.summary = summary.filter(|it| it.level != "good").or(status.summary.take());
+}

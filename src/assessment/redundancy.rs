@@ -1,0 +1,87 @@
+//! Whether the cluster would survive the loss of any one machine.
+
+use std::collections::BTreeSet;
+
+use super::connectivity::Connectivity;
+use super::mastership::AGAINST_MAJORITY;
+use super::{Assessment, SelfReports, services, what_if};
+use crate::settings::names::listed;
+use crate::wire::codes::Code;
+use crate::wire::findings::{Finding, Weight};
+
+/// The groups of voters that run on one machine.
+pub(super) fn shared_machines(reports: &SelfReports) -> Vec<Vec<String>> {
+    let mut groups: Vec<BTreeSet<String>> = Vec::new();
+    for (node, report) in reports.iter().filter(|(_, it)| !it.same_machine.is_empty()) {
+        let mut group: BTreeSet<_> = report.same_machine.iter().chain([node]).cloned().collect();
+        let joined: Vec<_> = groups.extract_if(.., |it| !it.is_disjoint(&group)).collect();
+        group.extend(joined.into_iter().flatten());
+        groups.push(group);
+    }
+    groups.into_iter().map(Vec::from_iter).collect()
+}
+
+pub(super) fn blocks_failover(finding: &Finding) -> bool {
+    finding.is_trouble() && (finding.is(Code::OneFailure) || finding.is(Code::FailoverRisk))
+}
+
+impl Assessment<'_> {
+    pub(super) fn check_redundancy(&mut self) {
+        let status = self.status;
+        let Some(master) = status.master.as_ref().filter(|_| status.quorum.ok) else { return };
+        let voters = self.voters().count() + usize::from(status.votes());
+        let own = (status.member.as_deref() == Some("voter")).then_some(&status.node);
+        let heirs = self.voters().filter(|it| it.role == "voter").map(|it| &it.id).chain(own);
+        let heirs: Vec<_> = heirs.filter(|id| **id != master.id).collect();
+        if voters < 3 || heirs.is_empty() {
+            let message = match voters {
+                1 => format!("{} is the only voter, so nothing takes over if it fails", master.id),
+                2 => "2 voters tolerate no failure".to_owned(),
+                _ => format!("no node but {} may be master", master.id),
+            };
+            let advice = "two machines and a witness tolerate one failure";
+            self.add(Finding::expected(Code::OneFailure, message, advice));
+        } else {
+            self.check_single_failures(voters);
+        }
+        let is_barred =
+            |id: &str| self.found.iter().find(|it| it.is_on(id) && services::bars(it, None));
+        let bars: Option<Vec<_>> = heirs.iter().map(|id| is_barred(id)).collect();
+        let bar = bars.and_then(|it| it.first().copied());
+        let is_explained = self.find(&[Code::OneFailure]).is_some() || !status.ranking.automatic;
+        let why = status.ranking.risks.iter().chain(&status.ranking.lag_blocker).next().cloned();
+        let why =
+            why.or(bar.filter(|_| !is_explained).map(|_| "no other node is ready".to_owned()));
+        if let Some(why) = why.or(status.blockers.first().filter(|_| !is_explained).cloned()) {
+            let advice = "repair the replication or the service on the other nodes; quorate explain \
+                          who shows each of them";
+            let finding =
+                Finding::risk(Code::FailoverRisk, format!("a failover is at risk: {why}"), advice);
+            self.add(finding.because(bar.or(self.find(&AGAINST_MAJORITY))));
+        }
+    }
+
+    fn check_single_failures(&mut self, voters: usize) {
+        let status = self.status;
+        for group in &status.machines {
+            let message = format!(
+                "{} run on one machine",
+                listed(&Vec::from_iter(group.iter().map(String::as_str)))
+            );
+            let advice = "move one of them to another machine: see two-machines.md";
+            self.add(match voters.saturating_sub(group.len()) < status.quorum.need {
+                true => Finding::risk(Code::SharedMachine, message, advice),
+                false => Finding::new(Weight::Notice, Code::SharedMachine, message, advice),
+            });
+        }
+        let outlook = what_if::consequences(status, &Connectivity::of(status), 0);
+        let fatal: Vec<_> = outlook.iter().filter(|it| it.is_fatal).map(|it| &*it.event).collect();
+        if !fatal.is_empty() {
+            let message = format!("there would be no master if {}", fatal.join(", or if "));
+            let advice = "quorate explain who shows what keeps each node from taking over";
+            let cause = self.find(&[&AGAINST_MAJORITY[..], &[Code::SharedMachine]].concat());
+            let cause = cause.or(self.find(&[Code::NewerWords]));
+            self.add(Finding::risk(Code::OneFailure, message, advice).because(cause));
+        }
+    }
+}

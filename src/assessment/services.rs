@@ -1,0 +1,167 @@
+//! Whether every service runs on the master, and could start on each other node.
+
+use super::Assessment;
+use crate::wire::codes::Code;
+use crate::wire::control::StatusReport;
+use crate::wire::findings::{Finding, Weight};
+use crate::wire::services::{ServiceNodeReport, ServiceProblem, ServiceReport, ServiceState};
+
+/// What keeps every service of a node from running.
+const AGAINST_SERVICES: [Code; 3] = [Code::NodeSilent, Code::NoCarrier, Code::RunnerDown];
+
+impl Assessment<'_> {
+    pub(super) fn check_services_of_nodes(&mut self) {
+        for service in &self.status.services {
+            for node in &service.nodes {
+                self.check_service_on(service, node);
+            }
+        }
+    }
+
+    fn check_service_on(&mut self, service: &ServiceReport, node: &ServiceNodeReport) {
+        let (name, id) = (&service.name, &node.node);
+        let others = service.nodes.iter().filter(|it| it.node != *id && it.digest.is_some());
+        let source =
+            service.node.as_ref().filter(|it| *it != id).or(others.map(|it| &it.node).next());
+        let copy = format!(
+            "copy services/{name}.yaml from {} to {id}, then reload quorate on {id}",
+            source.map_or("another node", String::as_str)
+        );
+        let test = format!("run quorate service test {name} on {id}");
+        let finding = |topic: &str, why: &str, advice: &str| {
+            let message = format!("service {name} on {id}: {why}");
+            Finding::risk(Code::ServiceNotReady, message, advice).about(topic).of(name).on(id)
+        };
+        let why = node.obstacle.as_deref().unwrap_or_default();
+        let obstacle = node.problem.and_then(|problem| match problem {
+            ServiceProblem::NeverLeads | ServiceProblem::Mistake => None,
+            ServiceProblem::Missing => Some(finding("file", why, &copy)),
+            ServiceProblem::OlderRelease => Some(finding("release", why, "see upgrade.md")),
+            ServiceProblem::FailedStop => {
+                let advice = format!(
+                    "correct its `stop`; or clean up by hand, then run quorate fence-confirm {id} \
+                     on the master"
+                );
+                let message = format!("service {name} on {id}: {why}");
+                Some(Finding::fault(Code::CleanupFailed, message, advice).of(name).on(id))
+            }
+            ServiceProblem::Unreachable | ServiceProblem::CannotRun => {
+                let causes = AGAINST_SERVICES.iter().filter_map(|it| self.find_on(id, &[*it]));
+                let is_failed_start = |it: &&Finding| {
+                    it.is(Code::StartFailed) && it.is_on(id) && it.service.as_ref() == Some(name)
+                };
+                let mut causes = causes.chain(self.found.iter().find(is_failed_start));
+                let cause = causes.next().or(self.find_on(id, &[Code::CleanupFailed]));
+                let link = self.find_on(&self.status.node, &[Code::LinkDead]);
+                let link = link.filter(|_| problem == ServiceProblem::Unreachable);
+                Some(finding("run", why, &test).because(cause.or(link)))
+            }
+        });
+        let mistake = node.mistake.as_ref().map(|why| {
+            finding("file", why, &format!("correct that file, then reload quorate on {id}"))
+        });
+        let differs = node
+            .differs
+            .then(|| finding("definition", "its definition differs from the master's", &copy));
+        [mistake, obstacle, differs].into_iter().flatten().for_each(|it| self.add(it));
+        let failure = node.failure.as_ref().filter(|it| node.obstacle.as_ref() != Some(it));
+        let failure = failure.map(|why| {
+            // A service that runs reports no failure but that of its last `stop`.
+            if node.state.is_some_and(|it| it != ServiceState::Idle) {
+                let message = format!("service {name} on {id}: {why}");
+                let advice = format!("correct its `stop`, then run quorate service restart {name}");
+                return Finding::risk(Code::CleanupFailed, message, advice).of(name).on(id);
+            }
+            let advice = format!(
+                "repair its `backup` steps; the log of the service runner on {id} has details"
+            );
+            let cause = self.find_on(id, &AGAINST_SERVICES);
+            finding("steps", why, &advice)
+                .because(cause.or(self.find_on(id, &[Code::CleanupFailed])))
+        });
+        failure.into_iter().for_each(|it| self.add(it));
+    }
+
+    pub(super) fn check_services_of_master(&mut self) {
+        let status = self.status;
+        for service in &status.services {
+            let name = &service.name;
+            let message = |why: &str| format!("service {name}: {why}");
+            let master = status.master.as_ref().map(|it| it.id.as_str());
+            let place = service.node.as_deref().or(master).unwrap_or("the master");
+            let finding = match (service.state, service.outage()) {
+                (ServiceState::Running, _) => None,
+                (ServiceState::Stopped, _) => Some(Finding::expected(
+                    Code::ServiceHeld,
+                    message("it is stopped in the whole cluster"),
+                    format!("quorate service start {name} ends that"),
+                )),
+                (_, Some(why)) => {
+                    let advice = format!(
+                        "run quorate service test {name} on {place}; after the repair, run quorate \
+                         service restart {name}, or quorate transfer"
+                    );
+                    Some(Finding::outage(Code::ServiceDown, message(&why), advice))
+                }
+                (state, None) => Some(Finding::risk(
+                    Code::ServiceDown,
+                    message(&format!("it is {} on {place}", state.word())),
+                    format!("if that lasts, read the log of the service runner on {place}"),
+                )),
+            };
+            if let Some(finding) = finding {
+                let cause = self.cause_of_outage(name, place).filter(|_| finding.is_trouble());
+                self.add(finding.of(name).because(cause));
+            }
+            for warning in &service.warnings {
+                let (code, advice) = (Code::ServiceMayOverlap, "see services.md");
+                self.add(Finding::new(Weight::Notice, code, message(warning), advice).of(name));
+            }
+        }
+    }
+
+    fn cause_of_outage(&self, name: &str, master: &str) -> Option<&Finding> {
+        let is_own = |it: &&Finding| it.is_on(master) && it.service.as_deref() == Some(name);
+        self.find(&[Code::Suspended, Code::MasterStopping, Code::NoMaster])
+            .or(self.find_on(master, &AGAINST_SERVICES))
+            .or(self.found.iter().find(is_own))
+    }
+}
+
+/// Whether `finding` keeps its node from taking over `service`, or anything at all.
+pub fn bars(finding: &Finding, service: Option<&str>) -> bool {
+    let of_node = [
+        Code::CannotVote,
+        Code::NodeSilent,
+        Code::RunnerDown,
+        Code::HookBroken,
+        Code::CleanupFailed,
+        Code::ProgramNotRunning,
+        Code::NewerWords,
+    ];
+    finding.is_trouble()
+        && match &finding.service {
+            Some(own) => service.is_none_or(|it| it == own),
+            // Unfitness that follows from one service says nothing about the others.
+            None if finding.is(Code::HeldBack) => finding.cause.is_none() || service.is_none(),
+            None => of_node.iter().any(|code| finding.is(*code)),
+        }
+}
+
+/// Sets for each service which nodes could take it over.
+pub(super) fn mark_ready(status: &mut StatusReport) {
+    for service in &mut status.services {
+        for node in &mut service.nodes {
+            let is_bar = |it: &&Finding| it.is_on(&node.node) && bars(it, Some(&service.name));
+            // A node whose valid definition differs from its file or the master's would start that.
+            let runs_as_it_is = node.problem.is_none() && node.failure.is_none();
+            let is_about_file = |it: &Finding| it.service.is_some() && !it.is(Code::StartFailed);
+            let mut bars = status.findings.iter().filter(is_bar);
+            if let Some(bar) = bars.find(|it| !runs_as_it_is || !is_about_file(it)) {
+                let root = super::root_of(&status.findings, bar);
+                node.obstacle.get_or_insert_with(|| root.message.clone());
+            }
+            node.ready = node.obstacle.is_none();
+        }
+    }
+}

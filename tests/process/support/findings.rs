@@ -1,0 +1,26 @@
+//! Waits for the verdict of `quorate status`.
+
+use quorate::wire::control::StatusReport;
+use quorate::wire::findings::Finding;
+
+use super::node::Node;
+use super::polling::eventually;
+
+fn status(node: &Node) -> Option<StatusReport> {
+    serde_json::from_str(&node.ask(&["status", "--json"]).stdout).ok()
+}
+
+pub(crate) fn await_all_is_well(node: &Node) {
+    eventually(&format!("{} says that all is well", node.name), || {
+        (status(node)?.summary?.level == "good").then_some(())
+    });
+}
+
+/// Waits until the finding `id` is the only cause that needs action.
+pub(crate) fn await_cause(node: &Node, id: &str) -> Finding {
+    eventually(&format!("the only cause on {} is {id}", node.name), || {
+        let findings = status(node)?.findings.into_iter();
+        let mut causes = findings.filter(|it| it.cause.is_none() && it.is_trouble());
+        causes.next().filter(|it| it.id == id && causes.next().is_none())
+    })
+}

@@ -1,0 +1,494 @@
+//! The assessment: what "all is well" needs, which cause comes first, and what becomes an incident.
+
+use quorate::assessment::{self, SelfReports, older};
+use quorate::daemon::control::assessor::sample;
+use quorate::monitor::record::Subject;
+use quorate::wire::codes::Code;
+use quorate::wire::control::{
+    LinkState, OverrideReport, PeerReport, QuorumReport, RankReport, RankingReport, SaidReport,
+    StatusReport,
+};
+use quorate::wire::findings::{Effect, Finding, SelfReport};
+use quorate::wire::frame::Class;
+use quorate::wire::monitoring::{MonitoringReport, ObstacleReport};
+use quorate::wire::services::{ServiceNodeReport, ServiceProblem, ServiceReport, ServiceState};
+
+use super::reports::{follower, full_disk, peer};
+
+/// bravo, which follows alpha; all hear each other.
+pub(super) fn of(voters: &[&str]) -> StatusReport {
+    let others = voters.iter().filter(|id| **id != "bravo");
+    let peer = |id: &&str| PeerReport {
+        hears: voters.iter().filter(|other| *other != id).map(|id| (*id).into()).collect(),
+        said: SaidReport {
+            is_calling: true,
+            shares_findings: true,
+            protocol: Some(1),
+            release: Some("0.10.0".into()),
+            ..SaidReport::default()
+        },
+        ..peer(id)
+    };
+    let rank = |(index, id): (usize, &&str)| RankReport {
+        lagging: false,
+        id: (*id).into(),
+        rank: u32::try_from(index + 1).ok(),
+        able: true,
+        last_resort: false,
+        reason: String::new(),
+        priority: 0,
+        freshness: None,
+        age_ms: 100_000,
+    };
+    StatusReport {
+        version: "0.10.0".into(),
+        peers: others.map(peer).collect(),
+        quorum: QuorumReport { ok: true, have: voters.len(), need: voters.len() / 2 + 1 },
+        ranking: RankingReport {
+            successor_within_lag: None,
+            lag_blocker: None,
+            risks: Vec::new(),
+            policy: "lowest-id".into(),
+            automatic: true,
+            nodes: voters.iter().enumerate().map(rank).collect(),
+            failback: None,
+        },
+        ..follower()
+    }
+}
+
+/// The status with its findings, where no node has anything to report but its disk.
+pub(super) fn assessed(status: StatusReport) -> StatusReport {
+    Scene::of(status).assessed()
+}
+
+/// What bravo knows.
+struct Scene {
+    status: StatusReport,
+    reports: SelfReports,
+    obstacles: Vec<ObstacleReport>,
+}
+
+impl Scene {
+    fn of(status: StatusReport) -> Self {
+        let ids = status.peers.iter().map(|it| &it.id).chain([&status.node]);
+        let reports = ids.map(|id| (id.clone(), SelfReport::default())).collect();
+        Self { status, reports, obstacles: Vec::new() }
+    }
+
+    /// Three voters, and the service `web` on alpha.
+    fn changed(change: impl FnOnce(&mut Self)) -> Self {
+        let node = |id: &str| ServiceNodeReport {
+            node: id.into(),
+            state: Some(ServiceState::Idle),
+            digest: Some("1".into()),
+            differs: false,
+            ready: true,
+            obstacle: None,
+            problem: None,
+            mistake: None,
+            failure: None,
+        };
+        let web = ServiceReport {
+            name: "web".into(),
+            state: ServiceState::Running,
+            node: Some("alpha".into()),
+            since: None,
+            addresses: Vec::new(),
+            reason: None,
+            nodes: THREE.map(node).into(),
+            warnings: Vec::new(),
+        };
+        let mut scene = Self::of(StatusReport { services: vec![web], ..of(&THREE) });
+        change(&mut scene);
+        scene
+    }
+
+    fn report(&mut self, id: &str) -> &mut SelfReport {
+        self.reports.get_mut(id).unwrap()
+    }
+
+    fn charlie(&mut self) -> &mut PeerReport {
+        &mut self.status.peers[1]
+    }
+
+    fn web_on(&mut self, index: usize) -> &mut ServiceNodeReport {
+        &mut self.status.services[0].nodes[index]
+    }
+
+    /// No node hears `id` any more.
+    fn lose(&mut self, id: &str, link_state: LinkState) {
+        let status = &mut self.status;
+        for peer in &mut status.peers {
+            peer.hears.retain(|it| it != id);
+            if peer.id == id {
+                (peer.heard, peer.hears_us, peer.link_state) = (false, None, link_state);
+                peer.said.is_calling = false;
+            }
+        }
+        status.quorum.have -= 1;
+        status.quorum.ok = status.quorum.have >= status.quorum.need;
+        status.master.take_if(|it| it.id == id);
+        let web = &mut status.services[0];
+        web.state = if status.master.is_some() { web.state } else { ServiceState::Idle };
+        let node = web.nodes.iter_mut().find(|it| it.node == id).unwrap();
+        (node.problem, node.obstacle) = (Some(ServiceProblem::Unreachable), Some("gone".into()));
+    }
+
+    fn fail_disk_of_charlie(&mut self) {
+        self.charlie().vote_ready = Some(false);
+        let theirs = StatusReport { node: "charlie".into(), storage_failed: true, ..follower() };
+        self.report("charlie").findings = assessment::disk(&theirs, None);
+    }
+
+    fn assessed(&mut self) -> StatusReport {
+        let own = assessment::disk(&self.status, None);
+        self.report("bravo").findings.extend(own);
+        let mut status = self.status.clone();
+        assessment::assess(&mut status, &self.reports, &self.obstacles);
+        status
+    }
+
+    /// The level, and the ids of the causes.
+    fn verdict(mut self) -> (String, Vec<String>) {
+        let status = self.assessed();
+        let causes = status.findings.iter().filter(|it| it.cause.is_none());
+        (status.summary.as_ref().unwrap().level.clone(), causes.map(|it| it.id.clone()).collect())
+    }
+
+    /// The subjects of the incidents that would begin.
+    fn incidents(mut self) -> Vec<String> {
+        let found = sample(&self.assessed(), &self.reports).findings.into_iter();
+        let mut subjects: Vec<_> = found.filter(|it| it.is_cause).map(|it| it.subject).collect();
+        subjects.dedup();
+        subjects.iter().map(Subject::to_string).collect()
+    }
+}
+
+const THREE: [&str; 3] = ["alpha", "bravo", "charlie"];
+
+type Change = fn(&mut Scene);
+
+fn standby(node: Option<&str>) -> Vec<OverrideReport> {
+    let what = if node.is_some() { "standby" } else { "maintenance" }.into();
+    vec![OverrideReport { what, node: node.map(Into::into), by: None, since: None, until: None }]
+}
+
+#[track_caller]
+fn has_verdicts(table: &[(Change, &str, &[&str])]) {
+    for (row, (change, level, causes)) in table.iter().enumerate() {
+        let (found_level, found) = Scene::changed(change).verdict();
+        assert!(found_level == *level && found == *causes, "row {row}: {found_level}, {found:?}");
+    }
+}
+
+/// R190
+#[test]
+fn a_condition_without_evidence_is_a_finding_although_no_node_explains_it() {
+    has_verdicts(&[
+        (|_| {}, "good", &[]),
+        (|it| it.charlie().vote_ready = Some(false), "warning", &["cannot-vote on charlie"]),
+        (|it| it.charlie().vote_ready = None, "warning", &["cannot-vote on charlie"]),
+        (|it| it.status.vote_ready = Some(false), "warning", &["cannot-vote on bravo"]),
+        (|it| it.charlie().healthy = Some(false), "warning", &["held-back on charlie"]),
+        (|it| it.status.objections = vec!["why".into()], "warning", &["held-back on bravo"]),
+        (|it| drop(it.reports.remove("charlie")), "warning", &["not-reported on charlie"]),
+        (|it| it.charlie().hears = vec!["bravo".into()], "warning", &["link-dead on charlie"]),
+        (|it| it.charlie().clock_deviant = true, "warning", &["clock-off on charlie"]),
+        (|it| it.status.blockers = vec!["unforeseen".into()], "warning", &["failover-risk"]),
+        (|it| it.report("alpha").hooks_term = Some(11), "warning", &["not-set-up on alpha"]),
+        (|it| it.report("alpha").hooks_term = Some(12), "good", &[]),
+        (
+            |it| it.status.services[0].state = ServiceState::Starting,
+            "warning",
+            &["service-down of web"],
+        ),
+        (
+            |it| it.status.services[0].state = ServiceState::Failed,
+            "alarm",
+            &["service-down of web"],
+        ),
+        (
+            |it| it.status.missing_programs = vec!["writer".into()],
+            "alarm",
+            &["program-not-running on alpha"],
+        ),
+        (
+            |it| it.web_on(2).failure = Some("no stream".into()),
+            "warning",
+            &["service-not-ready/steps of web on charlie"],
+        ),
+        (|it| it.status.master = None, "alarm", &["no-master"]),
+    ]);
+}
+
+/// R190
+#[test]
+fn what_an_operator_has_asked_for_is_shown_and_is_no_incident() {
+    let table: [(Change, &str); 6] = [
+        (
+            |it| {
+                (it.status.master, it.status.stopping) = (None, Some("bravo is stopping".into()));
+                it.status.vote_ready = Some(false);
+                it.status.services[0].state = ServiceState::Stopping;
+            },
+            "cannot-vote on bravo",
+        ),
+        (|it| it.status.overrides = standby(Some("charlie")), "held-back/standby on charlie"),
+        (
+            |it| (it.status.overrides, it.status.ranking.automatic) = (standby(None), false),
+            "held-back",
+        ),
+        (|it| it.status.services[0].state = ServiceState::Stopped, "service-held of web"),
+        (|it| *it = Scene::of(of(&["alpha", "bravo"])), "one-failure"),
+        (
+            |it| {
+                *it = Scene::of(of(&["bravo"]));
+                it.status.master.iter_mut().for_each(|master| master.id = "bravo".into());
+            },
+            "one-failure",
+        ),
+    ];
+    for (change, cause) in table {
+        let (level, causes) = Scene::changed(change).verdict();
+        assert_eq!((level.as_str(), causes[0].as_str()), ("notice", cause));
+        assert_eq!(Scene::changed(change).incidents(), [""; 0]);
+    }
+}
+
+/// R193
+#[test]
+fn one_fault_has_one_cause_whatever_follows_from_it() {
+    has_verdicts(&[
+        (|it| it.lose("charlie", LinkState::Refused), "warning", &["node-silent on charlie"]),
+        (Scene::fail_disk_of_charlie, "warning", &["disk-bad on charlie"]),
+        (
+            |it| {
+                it.fail_disk_of_charlie();
+                it.lose("charlie", LinkState::Connected);
+                it.charlie().said.is_calling = true;
+            },
+            "warning",
+            &["disk-bad on charlie"],
+        ),
+        (
+            |it| (it.status.room, it.status.vote_ready) = (Some(full_disk()), Some(false)),
+            "warning",
+            &["disk-bad on bravo"],
+        ),
+        (
+            |it| {
+                ["alpha", "charlie"].iter().for_each(|id| it.lose(id, LinkState::Unanswered));
+                let carrier = Finding::outage(Code::NoCarrier, "eth0 has no carrier", "plug it in");
+                it.report("bravo").findings.push(carrier.on("bravo"));
+            },
+            "alarm",
+            &["no-carrier on bravo"],
+        ),
+        (
+            |it| ["alpha", "charlie"].iter().for_each(|id| it.lose(id, LinkState::Unanswered)),
+            "alarm",
+            &["no-quorum on bravo"],
+        ),
+        (
+            |it| ["alpha", "charlie"].iter().for_each(|id| it.lose(id, LinkState::Connected)),
+            "alarm",
+            &["link-dead on bravo"],
+        ),
+        (
+            |it| {
+                it.status.peers[0].hears = vec!["bravo".into()];
+                it.status.peers[1].hears = vec!["bravo".into()];
+            },
+            "warning",
+            &["link-dead on alpha"],
+        ),
+    ]);
+}
+
+/// R193
+#[test]
+fn the_summary_is_the_first_cause_with_its_consequence_and_its_remedy() {
+    let text = |change: Change| Scene::changed(change).assessed().summary.unwrap().text;
+    assert_eq!(text(|_| {}), "All is well");
+    assert_eq!(
+        text(|it| it.lose("charlie", LinkState::Refused)),
+        "charlie is down: one more failure stops the cluster; start quorate on charlie"
+    );
+    assert_eq!(
+        text(|it| ["alpha", "charlie"].iter().for_each(|id| it.lose(id, LinkState::Refused))),
+        "No master: alpha is down; start quorate on alpha"
+    );
+    let both = text(|it| {
+        it.status.overrides = standby(Some("bravo"));
+        it.web_on(1).differs = true;
+        it.status.missing_programs = vec!["writer".into()];
+    });
+    assert!(both.starts_with("writer does not run on the master alpha"), "{both}");
+}
+
+/// R193
+#[test]
+fn causes_that_need_different_actions_have_different_remedies() {
+    use LinkState::{
+        Connected, OtherNode, OtherProtocol, Refused, Unanswered, Unresolved, WrongKey,
+    };
+    use ServiceProblem::{CannotRun, FailedStop, Missing, OlderRelease};
+    let first = |mut scene: Scene| scene.assessed().findings.remove(0).advice;
+    let links = [Connected, Refused, Unanswered, Unresolved, WrongKey, OtherNode, OtherProtocol];
+    let links = links.map(|state| {
+        first(Scene::changed(|it| {
+            it.lose("charlie", state);
+            it.charlie().said.is_calling = true;
+        }))
+    });
+    let services = [Missing, OlderRelease, FailedStop, CannotRun].map(|problem| {
+        first(Scene::changed(|it| {
+            (it.web_on(2).problem, it.web_on(2).obstacle) = (Some(problem), Some("why".into()));
+        }))
+    });
+    let all: std::collections::BTreeSet<_> = links.iter().chain(&services).collect();
+    assert_eq!(all.len(), links.len() + services.len(), "{all:#?}");
+}
+
+/// R191
+#[test]
+fn the_report_of_a_silent_node_is_not_taken_for_current() {
+    let scene = Scene::changed(|it| {
+        let stale = Finding::risk(Code::HookBroken, "it failed", "repair it").on("charlie");
+        it.report("charlie").findings.push(stale);
+        it.lose("charlie", LinkState::Unanswered);
+    });
+    assert_eq!(scene.verdict().1, ["node-silent on charlie"]);
+}
+
+/// R191
+#[test]
+fn a_report_fits_its_frame_and_obeys_no_peer() {
+    let long = Finding::risk(Code::HookBroken, "\x1b[2J".repeat(999), "\n".repeat(999)).on("alpha");
+    let payload = SelfReport { findings: vec![long; 99], ..SelfReport::default() }.encode();
+    assert!(payload.len() <= Class::Findings.limit());
+    let findings = SelfReport::decode(&payload).unwrap().findings;
+    assert!(!findings.is_empty() && !findings[0].message.contains('\x1b'));
+    let about_another = Finding::fault(Code::DiskBad, "it lies", "").on("alpha");
+    let scene = Scene::changed(|it| it.report("charlie").findings.push(about_another));
+    assert_eq!(scene.verdict().0, "good");
+}
+
+/// R190
+#[test]
+fn a_node_is_ready_for_a_service_only_if_it_could_take_over() {
+    let is_ready = |change: Change| Scene::changed(change).assessed().services[0].nodes[2].ready;
+    assert!(is_ready(|_| {}) && is_ready(|it| it.web_on(2).differs = true));
+    assert!(!is_ready(Scene::fail_disk_of_charlie));
+    assert!(!is_ready(|it| it.web_on(2).failure = Some("no stream".into())));
+    assert!(!is_ready(|it| {
+        let failed = Finding::risk(Code::StartFailed, "it failed", "repair it");
+        it.report("charlie").findings.push(failed.of("web").on("charlie"));
+    }));
+}
+
+/// R190
+#[test]
+fn voters_on_one_machine_are_lost_together() {
+    let mut scene =
+        Scene::changed(|it| it.report("alpha").same_machine = ["charlie".into()].into());
+    let status = scene.assessed();
+    assert_eq!(
+        status.blockers,
+        ["there would be no master if the machine of alpha and charlie fails"]
+    );
+    assert_eq!(scene.verdict(), ("warning".into(), vec!["shared-machine".into()]));
+    let mut five = Scene::of(of(&["alpha", "bravo", "charlie", "delta", "echo"]));
+    five.report("alpha").same_machine = ["charlie".into()].into();
+    assert_eq!(five.verdict().0, "good");
+}
+
+/// R190
+#[test]
+fn an_address_is_true_if_a_node_dials_it_or_the_machine_has_it() {
+    fn dial(scene: &mut Scene, from: &str, address: Option<&str>) {
+        scene.report(from).dials.insert("charlie".into(), address.map(Into::into));
+    }
+    has_verdicts(&[
+        (|it| dial(it, "alpha", Some("10.0.0.7:9901")), "warning", &["other-address on charlie"]),
+        (
+            |it| it.report("charlie").moved_to = Some("10.0.0.7:9901".into()),
+            "warning",
+            &["other-address on charlie"],
+        ),
+        (
+            |it| {
+                it.report("charlie").moved_to = Some("10.0.0.7:9901".into());
+                dial(it, "alpha", Some("10.0.0.7:9901"));
+                dial(it, "bravo", None);
+            },
+            "good",
+            &[],
+        ),
+    ]);
+}
+
+/// R194
+#[test]
+fn an_alert_that_would_reach_nobody_is_not_hidden_by_a_check_that_is_down() {
+    let scene = Scene::changed(|it| {
+        let down_names = vec!["printer".into()];
+        it.status.monitoring = Some(MonitoringReport { down: 1, down_names, ..Default::default() });
+        it.obstacles.push(ObstacleReport::new(Code::NoContact, Effect::Risk, "nobody".into()));
+    });
+    assert_eq!(
+        scene.verdict(),
+        ("warning".into(), vec!["no-contact".into(), "targets-down".into()])
+    );
+}
+
+/// M25
+#[test]
+fn each_cause_has_one_subject_of_incidents() {
+    let table: [(Change, &[&str]); 7] = [
+        (Scene::fail_disk_of_charlie, &["node charlie"]),
+        (|it| it.charlie().vote_ready = Some(false), &["node charlie"]),
+        // The monitor judges silent voters and services by itself.
+        (|it| it.lose("charlie", LinkState::Refused), &[]),
+        (|it| it.status.services[0].state = ServiceState::Starting, &[]),
+        (
+            |it| (1..3).for_each(|index| it.web_on(index).failure = Some("no stream".into())),
+            &["finding service-not-ready of web"],
+        ),
+        (
+            |it| {
+                (it.charlie().healthy, it.status.overrides) =
+                    (Some(false), standby(Some("charlie")))
+            },
+            &[],
+        ),
+        // An older master could not read the subject.
+        (
+            |it| (it.charlie().healthy, it.charlie().said.shares_findings) = (Some(false), false),
+            &[],
+        ),
+    ];
+    for (row, (change, subjects)) in table.into_iter().enumerate() {
+        assert_eq!(Scene::changed(change).incidents(), subjects, "row {row}");
+    }
+}
+
+#[test]
+fn the_sentences_of_an_older_daemon_become_states() {
+    let table = [
+        ("connection refused (10.0.0.3:9901)", LinkState::Refused),
+        ("no answer (10.0.0.3:9901)", LinkState::Unanswered),
+        ("its name does not resolve: nothing", LinkState::Unresolved),
+        ("refused: wrong key: it presented another", LinkState::WrongKey),
+        ("refused: other cluster: it belongs to x", LinkState::OtherNode),
+        ("connected", LinkState::Connected),
+    ];
+    for (link, state) in table {
+        let mut scene = Scene::changed(|it| it.lose("charlie", LinkState::Other));
+        (scene.charlie().link, scene.status.vote_ready) = (link.into(), None);
+        older::interpret(&mut scene.status);
+        assert_eq!(scene.charlie().link_state, state);
+        assert_eq!(scene.status.summary.unwrap().level, "warning");
+    }
+}
