@@ -29,7 +29,7 @@ impl Control {
         child_limits::restore_priority();
         let (waker, wakeups) = bounded(1);
         self.driver.subscribe(move |notice| {
-            if matches!(notice, Notice::Events | Notice::Committed(_) | Notice::Activity) {
+            if matches!(notice, Notice::Events | Notice::Committed(_)) {
                 // One slot: if it is full, the thread is about to wake anyway.
                 waker.try_send(()).unwrap_or_default();
             }
