@@ -18,17 +18,16 @@
 //!
 //! | module | what it does | may use |
 //! |---|---|---|
-//! | [`compact`] | **sorts** and collects without a copy of the algorithm for each type | nothing |
 //! | [`protocol`] | **decides** who is master: no clock, disk, socket, thread or random source | nothing |
-//! | [`monitor`] | **judges** monitored targets, and decides which alerts are due; as pure as `protocol` | `compact` |
+//! | [`monitor`] | **judges** monitored targets, and decides which alerts are due; as pure as `protocol` | nothing |
 //! | [`runner`] | **decides** which steps of services start and stop; as pure as `protocol` | `protocol` |
-//! | [`system`] | **wraps** the operating system, one file for each interface of the kernel | `compact`, `protocol` |
-//! | [`wire`] | **encodes** messages, the state file, control requests and reports | `compact`, `protocol`, `monitor`, `runner` |
-//! | [`settings`] | **parses** node.yaml and cluster.yaml | `compact`, `protocol`, `monitor`, `runner`, `system::installation`, `system::interfaces::is_link_local`, `system::routes::RT_TABLE_MAIN` |
+//! | [`system`] | **wraps** the operating system, one file for each interface of the kernel | `protocol` |
+//! | [`wire`] | **encodes** messages, the state file, control requests and reports | `protocol`, `monitor`, `runner` |
+//! | [`settings`] | **parses** node.yaml and cluster.yaml | `protocol`, `monitor`, `runner`, `system::installation`, `system::interfaces::is_link_local`, `system::routes::RT_TABLE_MAIN` |
 //! | [`assessment`] | **finds** what keeps a cluster from being well, and why; as pure as `protocol` | `wire`, `settings::names`, `system::installation` |
-//! | [`supervisor`] | **runs** programs that need mastership, and kills them in time | `compact`, `protocol::types`, `system`, `wire` |
-//! | [`daemon`] | **does** what the protocol decides: network, disk, programs, HTTP | `compact`, `protocol`, `monitor`, `runner`, `system`, `wire`, `settings`, `assessment`, `supervisor` |
-//! | [`cli`] | **asks** a daemon and prints its answer | `compact`, `protocol`, `monitor`, `runner`, `system`, `wire`, `settings`, `assessment`, `supervisor`, `daemon::serve`, `daemon::setup`, `daemon::storage::state_file::last_write`, `daemon::hooks::context`, `daemon::network::operator_client`, `daemon::runner` |
+//! | [`supervisor`] | **runs** programs that need mastership, and kills them in time | `protocol::types`, `system`, `wire` |
+//! | [`daemon`] | **does** what the protocol decides: network, disk, programs, HTTP | `protocol`, `monitor`, `runner`, `system`, `wire`, `settings`, `assessment`, `supervisor` |
+//! | [`cli`] | **asks** a daemon and prints its answer | `protocol`, `monitor`, `runner`, `system`, `wire`, `settings`, `assessment`, `supervisor`, `daemon::serve`, `daemon::setup`, `daemon::storage::state_file::last_write`, `daemon::hooks::context`, `daemon::network::operator_client`, `daemon::runner` |
 //!
 //! `tests/tidy/imports.rs` reads this table and checks every import against it. It also checks
 //! that no folders import each other in a cycle.
@@ -60,7 +59,6 @@
 
 extern crate alloc;
 
-pub mod compact;
 pub mod protocol;
 pub mod monitor;
 pub mod runner;

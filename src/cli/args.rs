@@ -2,10 +2,9 @@
 
 use core::fmt;
 use core::time::Duration;
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::PathBuf;
-
-use litemap::LiteMap;
 
 use crate::cli::terminal::console::Format;
 use crate::protocol::types::NodeId;
@@ -19,7 +18,7 @@ pub struct Args {
     /// The name of the command, once it is known.
     pub(super) command: Option<&'static str>,
     /// By long name. A flag without a value has an empty one.
-    pub(super) flags: LiteMap<&'static str, OsString>,
+    pub(super) flags: BTreeMap<&'static str, OsString>,
     pub(super) operands: Vec<OsString>,
 }
 

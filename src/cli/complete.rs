@@ -10,7 +10,6 @@ use std::path::PathBuf;
 use crate::cli::command::{CommandGroup, CommandSpec, Flag, GLOBAL_FLAGS, Operand};
 use crate::cli::commands::{COMMANDS, GROUPS, Group, wait};
 use crate::cli::{client, help};
-use crate::compact::collect::CollectTree;
 use crate::settings::hooks::HookName;
 use crate::settings::monitoring::{self, review};
 use crate::settings::names;
@@ -212,7 +211,7 @@ impl Offers<'_> {
         }
         if placeholder == "GROUP" {
             let checks = settings.iter().flat_map(|it| it.config.checks.values());
-            let groups: BTreeSet<&str> = checks.filter_map(|it| it.group.as_deref()).collect_tree();
+            let groups: BTreeSet<&str> = checks.filter_map(|it| it.group.as_deref()).collect();
             groups.iter().for_each(|it| self.add(it, "a group"));
         }
         if placeholder.contains("CONTACT") {

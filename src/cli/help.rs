@@ -4,7 +4,6 @@ use crate::cli::command::{CommandGroup, CommandSpec, Flag, GLOBAL_FLAGS, Operand
 use crate::cli::commands::{COMMANDS, GROUPS, Group};
 use crate::cli::terminal::style::Style;
 use crate::cli::terminal::width;
-use crate::compact::sort::CompactSort;
 use crate::system::failure::Exit;
 use crate::system::installation::with_paths;
 
@@ -193,7 +192,7 @@ pub fn page(spec: &CommandSpec) -> String {
         text.push_str("  N    CMD's exit code, or 128 plus the signal that killed it\n");
     }
     let mut exits = [&[(0, "done, or yes"), (2, "usage error")], spec.exits].concat();
-    exits.sort_compact();
+    exits.sort();
     for (code, meaning) in exits {
         text.push_str(&format!("  {code:<4} {meaning}\n"));
     }

@@ -1,11 +1,10 @@
 //! Rate limits: for messages of a peer (H26), and for log lines about callers (H03, H22). No
 //! message is dropped; a peer that sends too many is read more slowly.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
-
-use litemap::LiteMap;
 
 use crate::protocol::types::NodeId;
 use crate::system::poll::Deadline;
@@ -62,7 +61,7 @@ const REASONS_MAX: usize = 4096;
 /// members by their name, and about repeated attempts by the reason.
 #[derive(Debug)]
 pub(crate) struct LogThrottle<K> {
-    told: Mutex<LiteMap<Option<K>, Quiet>>,
+    told: Mutex<BTreeMap<Option<K>, Quiet>>,
     quiet: Duration,
     allowed: u64,
     subjects_max: usize,

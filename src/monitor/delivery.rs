@@ -14,7 +14,6 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::compact::sort::CompactSort;
 use crate::monitor::config::{ContactPolicy, MonitorConfig, Name};
 use crate::monitor::message::{ContactMessage, Notice, SEPARATE_MAX};
 use crate::monitor::mutant::{MonitorRule, keeps};
@@ -255,7 +254,7 @@ impl<'a> Outbox<'a> {
             (as_ms(self.now.since(last)) >= retry.pause_ms?).then_some((retry, it))
         });
         let mut due: Vec<_> = due.collect();
-        due.sort_compact_by_key(|(retry, it)| (!it.is_open_outage(), retry.last));
+        due.sort_by_key(|(retry, it)| (!it.is_open_outage(), retry.last));
         let class = |(retry, it): &(&Retry, &Waiting<'_>)| (it.is_open_outage(), retry.rounds);
         let first @ (is_open_outage, rounds) = due.first().map(class)?;
         // New notices that keep failing renew the pause. An open outage waits out only one.
@@ -273,7 +272,7 @@ impl<'a> Outbox<'a> {
             due.retain(|it| class(it) == first);
             due.truncate(due.len().checked_shr(halvings).unwrap_or(0).max(1));
         }
-        due.sort_compact_by_key(|(_, it)| it.incident.number);
+        due.sort_by_key(|(_, it)| it.incident.number);
         Some(self.message_of(due.into_iter().map(|(_, it)| it).collect()))
     }
 

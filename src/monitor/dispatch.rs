@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::compact::collect::CollectTree;
 use crate::monitor::config::{ContactPolicy, MonitorConfig, Name};
 use crate::monitor::delivery::Outbox;
 use crate::monitor::message::{Receipt, SendFailure, SendFailureKind, SendOutcome};
@@ -133,7 +132,7 @@ impl Dispatcher {
                 }
             }
         }
-        let open: BTreeSet<_> = record.attempts().map(|(.., attempt)| attempt.id).collect_tree();
+        let open: BTreeSet<_> = record.attempts().map(|(.., attempt)| attempt.id).collect();
         self.assignments.retain(|id, _| open.contains(id));
     }
 

@@ -10,8 +10,6 @@ use std::mem;
 
 use serde::{Deserialize, Serialize};
 
-use crate::compact::collect::CollectTree;
-use crate::compact::sort::CompactSort;
 use crate::monitor::config::{CheckMode, MonitorConfig, Name};
 use crate::monitor::mutant::{MonitorRule, keeps};
 use crate::monitor::record::{CheckState, Incident, Record, Subject};
@@ -138,7 +136,7 @@ impl Record {
         };
         self.rename(&renames);
         self.identities.contacts =
-            wanted.contacts.iter().map(|(name, it)| (name.clone(), identity(it))).collect_tree();
+            wanted.contacts.iter().map(|(name, it)| (name.clone(), identity(it))).collect();
         let (mut known, mut new) = (known.checks, Vec::new());
         for (old, identity) in &mut known {
             identity.history.get_or_insert_with(|| old.clone());
@@ -196,7 +194,7 @@ impl Record {
     pub fn rename_archived(&self, incidents: &mut [Incident]) {
         let checks = self.identities.checks.iter();
         let present: BTreeMap<&Name, &Name> =
-            checks.map(|(name, it)| (it.history.as_ref().unwrap_or(name), name)).collect_tree();
+            checks.map(|(name, it)| (it.history.as_ref().unwrap_or(name), name)).collect();
         for incident in incidents {
             let mut subject = incident.subject.clone();
             if let Subject::Check(name, _) | Subject::Unwatched(name, _) = &mut subject
@@ -241,7 +239,7 @@ impl Record {
         };
         self.contacts.retain(|state| !is_replaced(&state.name, &renames.contacts));
         self.contacts.iter_mut().for_each(|state| rename(&mut state.name, &renames.contacts));
-        self.contacts.sort_compact_by(|one, other| one.name.cmp(&other.name));
+        self.contacts.sort_by(|one, other| one.name.cmp(&other.name));
         for incident in &mut self.incidents {
             incident.rename(renames.of(&incident.subject));
             // A removed contact may have left a recipient of the same name behind.
@@ -274,8 +272,7 @@ impl Record {
     /// renamed check has that.
     fn give_histories(&mut self, new: &[&Name], now: WallTime) {
         let checks = &mut self.identities.checks;
-        let renamed: BTreeSet<Name> =
-            checks.values().filter_map(|it| it.history.clone()).collect_tree();
+        let renamed: BTreeSet<Name> = checks.values().filter_map(|it| it.history.clone()).collect();
         for &name in new {
             let is_free = |it: &Name| !renamed.contains(it) && !checks.contains_key(it);
             let history = checks[name].was.clone().filter(is_free).or_else(|| {
@@ -297,7 +294,7 @@ fn find_renames(
         return renames;
     }
     // A `was` has its effect once: it may stay in the entry, also through a further rename.
-    let applied: BTreeSet<&Name> = known.values().filter_map(|it| it.was.as_ref()).collect_tree();
+    let applied: BTreeSet<&Name> = known.values().filter_map(|it| it.was.as_ref()).collect();
     let stated = wanted.iter().filter_map(|(name, it)| Some((it.was.as_ref()?, name)));
     renames.extend(
         stated
@@ -318,7 +315,7 @@ fn find_renames(
             alike.entry(identity.fingerprint).or_default().0.push(name);
         }
     }
-    let taken: BTreeSet<Name> = renames.values().cloned().collect_tree();
+    let taken: BTreeSet<Name> = renames.values().cloned().collect();
     for (name, definition) in wanted {
         if !known.contains_key(name) && !taken.contains(name) {
             alike.entry(definition.fingerprint).or_default().1.push(name);

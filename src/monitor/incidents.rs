@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::compact::sort::CompactSort;
 use crate::monitor::beats::{self, Beats};
 use crate::monitor::config::{CheckMode, CheckPolicy, MonitorConfig, Name};
 use crate::monitor::identity::{Renames, rename_keys};
@@ -86,12 +85,12 @@ impl IncidentTracker {
         let open = record.incidents.iter().enumerate().filter(|(_, it)| it.ended.is_none());
         let mut open: Vec<_> =
             open.map(|(index, it)| (it.subject.clone(), it.is_warning, index)).collect();
-        open.sort_compact();
+        open.sort();
         let mut room = record.room_for_outages();
         let mut room_for_warnings = OPEN_MAX.saturating_sub(open.iter().filter(|it| it.1).count());
         // A check needs more checks than any that it needs, so dependencies are judged first.
         let mut checks: Vec<_> = config.checks.iter().collect();
-        checks.sort_compact_by_key(|(name, check)| (check.needs.len(), *name));
+        checks.sort_by_key(|(name, check)| (check.needs.len(), *name));
         for (name, check) in checks {
             for subject in Subject::all_of(name, check) {
                 let find = |subject: &Subject, is_warning: bool| {

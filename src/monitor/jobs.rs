@@ -17,7 +17,6 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::compact::sort::CompactSort;
 use crate::monitor::config::Name;
 use crate::monitor::mutant::{MonitorRule, keeps};
 use crate::monitor::time::{WallTime, as_ms};
@@ -332,7 +331,7 @@ impl JobRecord {
         let all =
             self.jobs.iter().flat_map(|(name, job)| job.runs.iter().map(move |it| (name, it)));
         let mut changed: Vec<_> = all.filter(|(_, run)| run.change > seen).collect();
-        changed.sort_compact_by_key(|(_, run)| run.change);
+        changed.sort_by_key(|(_, run)| run.change);
         changed
     }
 

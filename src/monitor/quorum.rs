@@ -15,7 +15,6 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::compact::sort::CompactSort;
 use crate::monitor::config::{MonitorConfig, Name};
 use crate::monitor::message::{ContactMessage, Notice, SendFailure, SendFailureKind};
 use crate::monitor::mutant::{MonitorRule, keeps};
@@ -166,7 +165,7 @@ impl QuorumWatch {
                 since,
             );
             incident.seen_by = side(roster).cloned().collect();
-            incident.seen_by.sort_compact();
+            incident.seen_by.sort();
             let (uncertain, holders) = (BTreeSet::new(), [roster.node.clone()].into());
             self.replace(QuorumAlert { incident, uncertain, holders }, Some(now.local));
         }

@@ -6,7 +6,6 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use crate::compact::sort::CompactSort;
 use crate::monitor::mutant::{MonitorRule, keeps};
 use crate::monitor::record::Incident;
 
@@ -19,7 +18,7 @@ const OUTAGE_MS: u64 = 300_000;
 pub fn by_priority(incidents: &[Incident]) -> Vec<usize> {
     let ended = incidents.iter().enumerate().filter_map(|(index, it)| Some((it.ended?, index)));
     let mut ended: Vec<_> = ended.map(Reverse).collect();
-    ended.sort_compact();
+    ended.sort();
     let (mut of_subject, mut of_outage) = (BTreeMap::new(), BTreeMap::new());
     let mut ranked = Vec::new();
     for Reverse((_, index)) in ended {
@@ -31,6 +30,6 @@ pub fn by_priority(incidents: &[Incident]) -> Vec<usize> {
         (*own, *outage) = (*own + 1, *outage + 1);
         ranked.push((later / SHARE, index));
     }
-    ranked.sort_compact_by_key(|(rank, _)| *rank);
+    ranked.sort_by_key(|(rank, _)| *rank);
     ranked.into_iter().map(|(_, index)| index).collect()
 }

@@ -16,7 +16,6 @@ use super::error::ConfigError;
 use super::operators::{Operator, Permission};
 use super::pending_members::Invite;
 use super::yaml_edit::{self, YamlEdit, YamlEditError, YamlValue};
-use crate::compact::collect::CollectTree;
 use crate::protocol::membership::{Member, Membership};
 use crate::protocol::types::Pin;
 
@@ -66,7 +65,7 @@ impl Credentials {
     ) -> Vec<Readmission> {
         let added = &self.ids() - &present.ids();
         let mut readmitted: BTreeSet<String> =
-            revoked.iter().filter(|id| added.contains(*id)).cloned().collect_tree();
+            revoked.iter().filter(|id| added.contains(*id)).cloned().collect();
         for text in earlier {
             let mut open = added.difference(&readmitted);
             if open.any(|id| text.contains(&id[..FINGERPRINT_DIGITS])) {

@@ -21,7 +21,6 @@ use super::yaml::{self, YamlNode};
 use super::yaml_edit::YamlValue;
 use super::{assignment, spelling};
 
-use crate::compact::sort::CompactSort;
 use crate::runner::definition::START_TIMEOUT;
 pub use crate::runner::definition::{ScriptStep, Step};
 use crate::system::interfaces::is_link_local;
@@ -620,7 +619,7 @@ fn digest_of(
     parts.extend(addresses.iter().map(|it| format!("{}/{}", it.ip, it.length)));
     let anywhere = |it: &ServiceRoute| ServiceRoute { interface: None, ..it.clone() };
     parts.extend(routes.iter().map(|it| format!("route {}", anywhere(it))));
-    parts.sort_compact();
+    parts.sort();
     let hash = digest(&SHA256, parts.join("\n").as_bytes());
     hash.as_ref()[..4].iter().map(|byte| format!("{byte:02x}")).collect()
 }
@@ -632,7 +631,7 @@ fn canonical(node: &YamlNode) -> String {
                 .iter()
                 .map(|(key, value)| format!("{key:?}:{}", canonical(value)))
                 .collect();
-            parts.sort_compact();
+            parts.sort();
             format!("{{{}}}", parts.join(","))
         }
         YamlNode::List(items) if items.len() == 1 => canonical(&items[0]),

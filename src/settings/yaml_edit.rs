@@ -25,7 +25,6 @@ use super::reader::Respelling;
 use super::spans::{Spans, Step};
 use super::yaml::{self, YamlNode};
 use super::{cluster, cluster::PRIORITY_DEFAULT};
-use crate::compact::sort::CompactSort;
 use crate::protocol::membership::{Member, MemberRole};
 use crate::protocol::types::NodeId;
 
@@ -419,7 +418,7 @@ fn ordered(tree: YamlNode) -> YamlNode {
         YamlNode::Table(entries) => {
             let entries = entries.into_iter().map(|(key, value)| (key, ordered(value)));
             let mut entries: Vec<_> = entries.collect();
-            entries.sort_compact_by(|(one, _), (other, _)| one.cmp(other));
+            entries.sort_by(|(one, _), (other, _)| one.cmp(other));
             YamlNode::Table(entries)
         }
         YamlNode::List(items) => YamlNode::List(items.into_iter().map(ordered).collect()),

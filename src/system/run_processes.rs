@@ -13,8 +13,6 @@ use std::collections::BTreeMap;
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process_group, test_kill_process_group};
 
-use crate::compact::collect::CollectTree;
-use crate::compact::sort::CompactSort;
 use crate::system::environment_scan::Marks;
 use crate::system::procfs::{Process, Snapshot};
 
@@ -36,7 +34,7 @@ impl RunProcesses {
         let is_known = |one: &&Process| seen.contains(&one.id());
         let living: Vec<&Process> = snapshot.processes.iter().filter(is_known).collect();
         let is_held = |pid: i32| living.iter().any(|one| numbers(one).contains(&pid));
-        Self { seen: seen.iter().copied().filter(|(pid, _)| is_held(*pid)).collect_tree() }
+        Self { seen: seen.iter().copied().filter(|(pid, _)| is_held(*pid)).collect() }
     }
 
     /// Remembers `living`, the descendants of the run's supervisors. Forgets ids that are no longer
@@ -46,7 +44,7 @@ impl RunProcesses {
         // For unreadable processes, the kernel still tells group and session.
         let unreadable = snapshot.unreadable.iter();
         taken.extend(unreadable.flat_map(|pid| numbers(&Process::hidden(*pid, 0))));
-        taken.sort_compact();
+        taken.sort();
         // A process that forks and exits repeatedly may be in no snapshot, but is in its group.
         self.seen.retain(|pid, _| taken.binary_search(pid).is_ok() || has_group(*pid));
         for one in living {

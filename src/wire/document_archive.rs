@@ -11,7 +11,6 @@ use rustix::fs::OFlags;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::compact::sort::CompactSort;
 use crate::wire::codec::hash_of;
 use crate::wire::control::{DocumentReport, PositionReport, SCHEMA};
 
@@ -103,7 +102,7 @@ impl Archive {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => return Err(error),
         }
-        revisions.sort_compact();
+        revisions.sort();
         let mut archive = Self::default();
         for revision in &revisions[revisions.len().saturating_sub(DOCUMENTS_MAX)..] {
             match find(state_dir, *revision) {

@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::compact::sort::CompactSort;
 use crate::protocol::meeting::{StartCause, Tag};
 use crate::protocol::membership::{Member, MemberRole};
 use crate::protocol::outlook::MasterPosition;
@@ -106,7 +105,7 @@ impl StateMetadata {
 
     /// Replaces the former clusters with `formers`, given in any order.
     pub fn with_formers(mut self, mut formers: Vec<Former>) -> Self {
-        formers.sort_compact_by_key(|former| Reverse(former.generation));
+        formers.sort_by_key(|former| Reverse(former.generation));
         while formers.len() > FORMERS_MAX {
             // Clusters without members that could return are dropped first.
             let alone = formers.iter().rposition(|former| former.keys.is_empty());

@@ -19,10 +19,6 @@ mod monitor;
 #[allow(dead_code, unreachable_pub, reason = "the library uses all of it; the tests use a part")]
 mod runner;
 
-#[path = "../../src/compact/mod.rs"]
-#[allow(dead_code, unreachable_pub, reason = "the library uses all of it; the tests use a part")]
-mod compact;
-
 #[path = "../sim/mod.rs"]
 mod sim;
 #[path = "../spec"]

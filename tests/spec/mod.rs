@@ -8,7 +8,6 @@ pub(crate) mod supervisor;
 pub(crate) mod support;
 pub(crate) mod system;
 mod cli;
-mod compact;
 pub(crate) mod linearizability;
 pub(crate) mod properties;
 pub(crate) mod settings;

@@ -26,7 +26,6 @@ use crate::cli::terminal::console::{Console, Format, Outcome};
 use crate::cli::terminal::diff::difference;
 use crate::cli::terminal::style::{Style, Tone};
 use crate::cli::terminal::table::TextTable;
-use crate::compact::collect::CollectTree;
 use crate::daemon::runner::trial::{Trial, TrialResult};
 use crate::daemon::runner::unit::Init;
 use crate::daemon::runner::{self, StartedBy, files, helper};
@@ -402,7 +401,7 @@ fn trial(paths: &Paths) -> Result<Trial, Failure> {
         .iter()
         .flat_map(|it| it.members.all())
         .map(|it| (it.id.to_string(), it.address.to_string()));
-    let members: BTreeMap<_, _> = members.collect_tree();
+    let members: BTreeMap<_, _> = members.collect();
     Trial::new(paths, config.as_ref().map_or("", |it| &it.name), members)
         .map_err(|why| Failure::new(Exit::NoInput, why))
 }

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use super::{Control, busy, refusal};
-use crate::compact::sort::CompactSort;
 use crate::daemon::monitor::CommandError;
 use crate::daemon::workload::jobs::time;
 use crate::monitor::jobs::{JOB_RECORD, JobRecord, JobRun};
@@ -43,7 +42,7 @@ impl Control {
             member.may_lead() && (is_heard || member.id == status.node)
         });
         let mut found = self.monitor().time_zones(nodes.map(|it| it.id.as_str().into()).collect());
-        found.sort_compact();
+        found.sort();
         let mut zones: BTreeMap<UtcOffsets, Vec<&str>> = BTreeMap::new();
         found.iter().for_each(|(node, offsets)| zones.entry(*offsets).or_default().push(node));
         let zones =

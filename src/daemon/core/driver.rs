@@ -15,7 +15,6 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, bounded};
-use litemap::LiteMap;
 
 use crate::daemon::core::acting_window::ActingWindow;
 use crate::daemon::core::clock_watch::ClockWatch;
@@ -89,7 +88,7 @@ struct Core {
     name: NodeId,
     clock_watch: ClockWatch,
     due_boot_ns: Option<u64>,
-    waiting: LiteMap<RequestId, Sender<ClientReply>>,
+    waiting: BTreeMap<RequestId, Sender<ClientReply>>,
     requests: u64,
     event_ring: EventRing,
     started_boot_ns: u64,
@@ -197,7 +196,7 @@ impl Driver {
             node,
             clock_watch: ClockWatch::new(clock::read()),
             due_boot_ns: None,
-            waiting: LiteMap::default(),
+            waiting: BTreeMap::default(),
             requests: 0,
             event_ring: EventRing::default(),
             started_boot_ns: clock::now().boot_ns,

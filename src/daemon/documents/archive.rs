@@ -5,7 +5,6 @@
 use std::io;
 
 use super::files::Folder;
-use crate::compact::sort::CompactSort;
 use crate::wire::control::DocumentReport;
 use crate::wire::document_archive::{self, BYTES_MAX, DIRECTORY, DOCUMENTS_MAX};
 
@@ -41,7 +40,7 @@ pub fn surplus(mut kept: Vec<(u64, u64)>, newest: u64) -> Vec<u64> {
     let mut bytes: u64 = kept.iter().map(|(_, size)| size).sum();
     let mut count = kept.len();
     kept.retain(|(revision, _)| *revision != newest);
-    kept.sort_compact();
+    kept.sort();
     let mut gone = Vec::new();
     for (revision, size) in kept {
         if count <= DOCUMENTS_MAX && bytes <= BYTES_MAX {

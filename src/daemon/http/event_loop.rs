@@ -5,12 +5,12 @@
 //! descriptor and no thread until its request is complete. When there are too many, the oldest
 //! connection of the address with the most connections is closed (H48, H56).
 
+use std::collections::BTreeMap;
 use std::io::{self, Read};
 use std::net::{IpAddr, Shutdown, TcpStream};
 use std::sync::Arc;
 use std::time::Duration;
 
-use litemap::LiteMap;
 use rustix::process::{Resource, getrlimit};
 use rustls::{ServerConfig, ServerConnection};
 
@@ -71,7 +71,7 @@ pub(super) struct EventLoop {
     tls: Option<Arc<ServerConfig>>,
     epoll: Epoll,
     callers_max: usize,
-    callers: LiteMap<u64, Caller>,
+    callers: BTreeMap<u64, Caller>,
     /// The last number that was assigned.
     newest: u64,
     slots: Arc<HandshakeSlots>,
@@ -129,7 +129,7 @@ impl EventLoop {
             tls: None,
             epoll,
             callers_max,
-            callers: LiteMap::default(),
+            callers: BTreeMap::default(),
             newest: LISTENER,
             slots: Arc::new(HandshakeSlots::of(SOURCE_MAX)),
             lines: LogThrottle::about_strangers(),
@@ -242,7 +242,7 @@ impl EventLoop {
 
     /// Closes the oldest connection of the address that has the most.
     fn make_room(&mut self) {
-        let mut crowds: LiteMap<IpAddr, usize> = LiteMap::default();
+        let mut crowds: BTreeMap<IpAddr, usize> = BTreeMap::default();
         for caller in self.callers.values() {
             *crowds.entry(caller.source).or_default() += 1;
         }

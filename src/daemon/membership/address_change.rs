@@ -4,11 +4,9 @@
 //!
 //! An address that was only announced is not trusted, and one that changes often is not followed.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use litemap::LiteMap;
-
-use crate::compact::collect::CollectTree;
 use crate::daemon::core::driver::Driver;
 use crate::daemon::events::DaemonEvent;
 use crate::daemon::membership::propose::{self, EditFailure};
@@ -33,14 +31,14 @@ const AGAIN_AFTER: Duration = Duration::from_secs(300);
 pub(crate) struct AddressChanges {
     /// The next check.
     next: Option<Deadline>,
-    elsewhere: LiteMap<NodeId, String>,
-    written: LiteMap<NodeId, Deadline>,
+    elsewhere: BTreeMap<NodeId, String>,
+    written: BTreeMap<NodeId, Deadline>,
     /// A document in which these changes are impossible.
     hopeless: Option<(Hash, Moves)>,
 }
 
 /// Members with their new addresses.
-pub type Moves = LiteMap<NodeId, String>;
+pub type Moves = BTreeMap<NodeId, String>;
 
 /// The changes in `due` that the document can contain together. An address that another member
 /// keeps, or to which two members moved, is left out.
@@ -99,17 +97,17 @@ impl AddressChanges {
 
     fn check(&mut self, driver: &Driver, document: &Document) {
         let connections = driver.connections();
-        let now: LiteMap<NodeId, String> = connections
+        let now: BTreeMap<NodeId, String> = connections
             .iter()
             .filter_map(|(id, seen)| Some((id.clone(), elsewhere(seen)?.to_owned())))
             .chain(moved_here(driver, document))
-            .collect_tree();
+            .collect();
         self.written.retain(|_, until| !until.has_passed());
         let is_due = |(id, address): &(&NodeId, &String)| {
             self.elsewhere.get(*id) == Some(*address) && !self.written.contains_key(*id)
         };
         let due = now.iter().filter(is_due).map(|(id, address)| (id.clone(), address.clone()));
-        let due = writable(&document.config.members, due.collect_tree());
+        let due = writable(&document.config.members, due.collect());
         self.elsewhere = now;
         let is_hopeless = self
             .hopeless

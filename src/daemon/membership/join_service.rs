@@ -1,12 +1,11 @@
 //! Handles join requests: proposes the membership edit, wherever the master is, and rate-limits bad
 //! tokens (H31, H33, H36). [`crate::daemon::membership::admission`] decides who may join.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
-
-use litemap::LiteMap;
 
 use crate::daemon::core::driver::Driver;
 use crate::daemon::events::DaemonEvent;
@@ -157,7 +156,7 @@ const SOURCES_MAX: usize = 32;
 
 /// Recent failures per address.
 #[derive(Debug, Default)]
-struct Failures(Mutex<LiteMap<Option<IpAddr>, (u32, Deadline)>>);
+struct Failures(Mutex<BTreeMap<Option<IpAddr>, (u32, Deadline)>>);
 
 impl Failures {
     fn allow(&self, source: IpAddr) -> bool {

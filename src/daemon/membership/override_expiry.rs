@@ -2,10 +2,10 @@
 //! the clocks of the acting master, it proposes the document without that entry. If the master was
 //! lost during maintenance, the first node in the ranking stands for election at that time.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, TryRecvError};
-use litemap::LiteMap;
 use log::Level;
 
 use crate::daemon::core::driver::{Driver, View};
@@ -66,7 +66,7 @@ impl FirstSeen {
 
 /// The current entries, each with the time when it was first seen.
 #[derive(Debug, Default)]
-struct Seen(LiteMap<String, (Override, FirstSeen)>);
+struct Seen(BTreeMap<String, (Override, FirstSeen)>);
 
 impl Seen {
     fn look(&mut self, config: &ClusterConfig, now: FirstSeen) {

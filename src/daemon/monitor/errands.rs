@@ -1,14 +1,12 @@
 //! Has one voter after another request the heartbeat, or refresh a receiver, until one succeeds
 //! (N6, N8). Both may be repeated at will, so nothing about them is committed.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use log::Level;
 
-use litemap::LiteMap;
-
-use crate::compact::sort::CompactSort;
 use crate::daemon::events::logger::repeated;
 use crate::daemon::monitor::requests::failure_of;
 use crate::daemon::monitor::service::Monitor;
@@ -28,7 +26,7 @@ const RUNNING_MAX: usize = 4;
 #[derive(Default)]
 pub(super) struct Errands {
     /// The voters that have failed at each, the latest last. Each of its threads holds a copy.
-    failed: LiteMap<Errand, Arc<Mutex<Vec<Name>>>>,
+    failed: BTreeMap<Errand, Arc<Mutex<Vec<Name>>>>,
 }
 
 impl Errands {
@@ -50,7 +48,7 @@ impl Errands {
         }
         let (monitor, mut senders) = (Arc::clone(monitor), senders.to_vec());
         let order = lock(&failed).clone();
-        senders.sort_compact_by_key(|node| order.iter().position(|it| it == node));
+        senders.sort_by_key(|node| order.iter().position(|it| it == node));
         let started = spawn("alert", move || {
             let mut reasons = Vec::new();
             for (index, node) in senders.iter().enumerate() {

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use crossbeam_channel::{Receiver, RecvTimeoutError};
 
-use crate::compact::sort::CompactSort;
 use crate::daemon::monitor::committed::ShownState;
 use crate::daemon::monitor::sending;
 use crate::daemon::monitor::service::Monitor;
@@ -43,7 +42,7 @@ pub(super) fn run(monitor: &Arc<Monitor>, stopped: &Receiver<()>) {
             let last = lock(&monitor.relayed).as_ref().map(|copy| copy.peer.clone());
             // The master comes last: it is usually the one that cannot be reached.
             let mut peers = monitor.other_voters();
-            peers.sort_compact_by_key(|it| (Some(it) != last.as_ref(), Some(&**it) == master));
+            peers.sort_by_key(|it| (Some(it) != last.as_ref(), Some(&**it) == master));
             let copy = peers.iter().find_map(|peer| {
                 fetch(monitor, peer).map_err(|why| log::debug!("no record from {peer}: {why}")).ok()
             });

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, unbounded};
 
-use crate::compact::sort::CompactSort;
 use crate::daemon::core::driver::{Driver, Notice};
 use crate::daemon::monitor::committed::{CommittedState, ShownState};
 use crate::daemon::monitor::contact_watch::ContactEvidence;
@@ -102,7 +101,7 @@ impl MonitorView {
         all.retain(|incident| self.record.incident(incident.number).is_none());
         self.record.rename_archived(&mut all);
         all.extend(self.record.incidents.iter().cloned());
-        all.sort_compact_by_key(|incident| incident.number);
+        all.sort_by_key(|incident| incident.number);
         all
     }
 }

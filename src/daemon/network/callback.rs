@@ -13,6 +13,7 @@
 //! A node without a session cannot request anything, so a member *offers* a connection to a node
 //! that was invited with an address, and to a recovery of its cluster.
 
+use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -20,7 +21,6 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
-use litemap::LiteMap;
 use ring::rand::{SystemRandom, generate};
 use rustls::InvalidMessage;
 
@@ -51,9 +51,9 @@ type Accepted = (Arc<TcpStream>, SocketAddr);
 
 #[derive(Default)]
 pub(crate) struct Callbacks {
-    requests: Mutex<LiteMap<Ticket, Request>>,
+    requests: Mutex<BTreeMap<Ticket, Request>>,
     /// Query sessions that voters of former clusters offered, and when each expires.
-    offers: Mutex<LiteMap<(ClusterId, Pin), (Session, Deadline)>>,
+    offers: Mutex<BTreeMap<(ClusterId, Pin), (Session, Deadline)>>,
     dials: AtomicUsize,
 }
 

@@ -7,7 +7,6 @@ use std::io;
 use std::net::{IpAddr, SocketAddr, TcpStream, UdpSocket};
 use std::time::Duration;
 
-use crate::compact::sort::CompactSort;
 use crate::daemon::network::outbox::Outbox;
 use crate::daemon::network::socket::{in_words, prepare, resolved};
 use crate::protocol::types::Label;
@@ -78,7 +77,7 @@ impl AddressHistory {
     pub fn order(&self, found: Vec<SocketAddr>) -> (Vec<SocketAddr>, Vec<SocketAddr>) {
         let is_stranger = |address: &SocketAddr| self.strangers.contains(address);
         let (strangers, mut others): (Vec<_>, Vec<_>) = found.into_iter().partition(is_stranger);
-        others.sort_compact_by_key(|address| Some(*address) != self.worked);
+        others.sort_by_key(|address| Some(*address) != self.worked);
         (others, strangers)
     }
 

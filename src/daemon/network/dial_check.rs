@@ -4,7 +4,6 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use crate::compact::sort::CompactSort;
 use crate::daemon::network::cluster_query::{Found, Origin, Question};
 use crate::daemon::network::observers::CALLS_MAX;
 use crate::daemon::network::outbound::PeerLink;
@@ -48,7 +47,7 @@ fn run(shared: &NetworkState) {
             return;
         }
         drop(is_running);
-        links.sort_compact_by_key(|link| shared.is_observer(&link.peer));
+        links.sort_by_key(|link| shared.is_observer(&link.peer));
         check(shared, &links);
     }
 }

@@ -12,10 +12,8 @@
 //! one left   A | A | A ...             B has been silent for long enough: A is the node again
 //! ```
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
-
-use litemap::LiteMap;
 
 use crate::protocol::types::NodeId;
 use crate::system::poll::Deadline;
@@ -55,7 +53,7 @@ pub enum HelloVerdict {
 
 /// The processes of all peers.
 #[derive(Debug, Default)]
-pub struct DuplicateDetector(LiteMap<NodeId, Life>);
+pub struct DuplicateDetector(BTreeMap<NodeId, Life>);
 
 #[derive(Debug)]
 struct Life {

@@ -5,11 +5,10 @@
 //! cannot keep them out. When all slots are taken, the oldest handshake is dropped if it has had
 //! the time that an honest one needs; otherwise the new connection is refused.
 
+use std::collections::BTreeMap;
 use std::net::{IpAddr, Shutdown, TcpStream};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-
-use litemap::LiteMap;
 
 use crate::protocol::types::NodeId;
 use crate::system::poll::Deadline;
@@ -35,11 +34,11 @@ impl Default for HandshakeSlots {
 struct Inner {
     /// Slots for one address.
     source_max: usize,
-    handshakes: LiteMap<u64, PendingHandshake>,
+    handshakes: BTreeMap<u64, PendingHandshake>,
     /// The next slot number; the lowest number in use is the oldest handshake.
     next: u64,
     /// The address from which each peer last proved its key.
-    proved: LiteMap<NodeId, IpAddr>,
+    proved: BTreeMap<NodeId, IpAddr>,
 }
 
 #[derive(Debug)]

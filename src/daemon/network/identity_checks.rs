@@ -9,17 +9,15 @@
 
 pub(crate) mod recoveries;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, bounded};
-use litemap::LiteMap;
 
 use self::recoveries::Proved;
-use crate::compact::collect::CollectTree;
 use crate::daemon::events::DaemonEvent;
 use crate::daemon::input_sink::InputSink;
 use crate::daemon::network::cluster_query::Found;
@@ -65,7 +63,7 @@ pub(crate) struct IdentityChecks {
 struct Findings {
     duplicate_detector: DuplicateDetector,
     /// Nodes whose disk was rolled back, and the evidence.
-    rolled_back: LiteMap<NodeId, String>,
+    rolled_back: BTreeMap<NodeId, String>,
     /// Peers that see two processes with our name.
     doubled_by: BTreeSet<NodeId>,
     /// Nodes of a cluster that was recovered by force from ours.
@@ -152,8 +150,8 @@ impl IdentityChecks {
     pub(crate) fn follow<'a>(&self, members: impl Iterator<Item = &'a Member> + Clone) {
         let voters = members.clone().filter(|member| member.votes());
         let disks = voters.map(|member| (member.id.clone(), member.storage));
-        self.disk_metadata.set_voters(disks.collect_tree());
-        let names: BTreeSet<_> = members.map(|member| &member.id).collect_tree();
+        self.disk_metadata.set_voters(disks.collect());
+        let names: BTreeSet<_> = members.map(|member| &member.id).collect();
         let mut found = self.lock();
         found.duplicate_detector.keep(|peer| names.contains(peer));
         found.rolled_back.retain(|peer, _| names.contains(peer));

@@ -2,11 +2,11 @@
 //! heartbeat. One is accepted only from the process whose election session has passed the identity
 //! checks, and takes the same route as the election: that address, or a callback.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
-use litemap::LiteMap;
 use rustls::pki_types::CertificateDer;
 
 use crate::daemon::network::connect::{AddressHistory, ConnectOptions, Dialer};
@@ -35,7 +35,7 @@ pub(crate) struct MonitorLinks {
     handler: OnceLock<LinkHandler>,
     sessions: AtomicUsize,
     /// The processes that do not know such sessions. Each call would be a warning in their log.
-    unable: Mutex<LiteMap<NodeId, u64>>,
+    unable: Mutex<BTreeMap<NodeId, u64>>,
 }
 
 impl Network {

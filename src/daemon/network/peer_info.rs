@@ -2,9 +2,8 @@
 //! the state of its own connection to this node. None of it is trusted: the key identifies the
 //! member, and the document says what it may do.
 
+use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
-
-use litemap::LiteMap;
 
 use crate::protocol::types::NodeId;
 use crate::wire::hello::{FeatureLevel, Hello, SPOKEN};
@@ -36,7 +35,7 @@ pub struct PeerInfo {
 
 /// What is known of all members.
 #[derive(Debug, Default)]
-pub(crate) struct PeerDirectory(Mutex<LiteMap<NodeId, PeerInfo>>);
+pub(crate) struct PeerDirectory(Mutex<BTreeMap<NodeId, PeerInfo>>);
 
 impl PeerDirectory {
     /// `peer` sent its hello to `us`. Returns whether it announces a new address.
@@ -88,7 +87,7 @@ impl PeerDirectory {
         self.lock().retain(|peer, _| is_member(peer));
     }
 
-    fn lock(&self) -> MutexGuard<'_, LiteMap<NodeId, PeerInfo>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, PeerInfo>> {
         // A panic aborts the process, so no half-changed state is ever seen.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -9,10 +9,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
-use litemap::LiteMap;
 use ring::rand::{SecureRandom, SystemRandom};
 
-use crate::compact::collect::CollectTree;
 use crate::daemon::events::DaemonEvent;
 use crate::daemon::input_sink::InputSink;
 use crate::daemon::network::callback::Callbacks;
@@ -104,12 +102,12 @@ pub(crate) struct NetworkState {
     visits: LogThrottle<NodeId>,
     /// `dead_after` of the committed document, in nanoseconds.
     dead_after_ns: AtomicU64,
-    links: Mutex<LiteMap<NodeId, Arc<PeerLink>>>,
+    links: Mutex<BTreeMap<NodeId, Arc<PeerLink>>>,
     /// Members that do not vote, in order.
     observers: Mutex<Vec<NodeId>>,
     /// The thread that serves them, once there is one.
     observer_pool: Mutex<Option<Arc<ObserverPool>>>,
-    inbound: Mutex<LiteMap<NodeId, Arc<InboundSession>>>,
+    inbound: Mutex<BTreeMap<NodeId, Arc<InboundSession>>>,
     senders: Mutex<usize>,
     sender_ended: Condvar,
     is_closing: AtomicBool,
@@ -328,7 +326,7 @@ impl NetworkState {
         // If two names have one key, the last one counts: that of a member.
         self.trust.set(former().chain(others()));
         self.identity_checks.follow(others());
-        let mut entries: LiteMap<&NodeId, Vec<&Member>> = LiteMap::default();
+        let mut entries: BTreeMap<&NodeId, Vec<&Member>> = BTreeMap::default();
         others().for_each(|member| entries.entry(&member.id).or_default().push(member));
         self.slots.retain(|peer| entries.contains_key(peer));
         self.peer_directory.retain(|peer| entries.contains_key(peer));
@@ -389,10 +387,8 @@ impl NetworkState {
     /// The state of all connections in both directions, and what each member reported about itself.
     pub(crate) fn connections(&self) -> BTreeMap<NodeId, ConnectionStatus> {
         let inbound = lock(&self.inbound);
-        let by_callback: BTreeMap<NodeId, bool> = inbound
-            .iter()
-            .map(|(peer, session)| (peer.clone(), session.is_callback))
-            .collect_tree();
+        let by_callback: BTreeMap<NodeId, bool> =
+            inbound.iter().map(|(peer, session)| (peer.clone(), session.is_callback)).collect();
         drop(inbound);
         let links = lock(&self.links);
         let of = |(peer, link): (&NodeId, &Arc<PeerLink>)| {
@@ -427,7 +423,7 @@ impl NetworkState {
                 },
             )
         };
-        links.iter().map(of).collect_tree()
+        links.iter().map(of).collect()
     }
 
     /// Has all sessions send `report`, unless they have (R191).
@@ -658,7 +654,7 @@ impl NetworkState {
 
     /// Updates the list of observers, according to all documents that count. A former observer
     /// leaves the observer thread.
-    fn note_observers(&self, entries: &LiteMap<&NodeId, Vec<&Member>>) {
+    fn note_observers(&self, entries: &BTreeMap<&NodeId, Vec<&Member>>) {
         let watches = |(name, lines): (&&NodeId, &Vec<&Member>)| {
             (!lines.iter().any(|member| member.votes())).then(|| NodeId::clone(name))
         };

@@ -15,7 +15,6 @@ use std::time::Duration;
 use rustix::process::{Signal, geteuid};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 
-use crate::compact::collect::CollectTree;
 use crate::daemon::runner::addresses::{Addresses, Lifetime, reset_connections};
 use crate::daemon::runner::helper::{self, HookFailure};
 use crate::daemon::runner::{files, reserved};
@@ -249,7 +248,7 @@ fn keep(
     let own = std::env::var(environment::MASTER)
         .ok()
         .zip(std::env::var(environment::MASTER_ADDRESS).ok());
-    addresses.set_reserved(reserved(&own.into_iter().collect_tree(), &files::gateways()));
+    addresses.set_reserved(reserved(&own.into_iter().collect(), &files::gateways()));
     addresses.configure(NAME, Some(service));
     addresses.hold(NAME);
     let all = addresses.to_record();

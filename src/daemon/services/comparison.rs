@@ -7,7 +7,6 @@ use log::Level;
 
 use super::child::RunnerChild;
 use super::{Services, older_nodes};
-use crate::compact::collect::CollectTree;
 use crate::daemon::core::driver::{CachedRecord, Driver, RecordUpdateError};
 use crate::daemon::core::objections::ObjectionSource;
 use crate::daemon::events::logger::repeated;
@@ -155,12 +154,8 @@ fn has(node: &NodeServices, name: &str) -> bool {
 
 /// Without what would make the record large, or change it often.
 fn bounded(mut node: NodeServices) -> NodeServices {
-    node.services = node
-        .services
-        .into_iter()
-        .filter(|(name, _)| is_name(name))
-        .take(SERVICES_MAX)
-        .collect_tree();
+    node.services =
+        node.services.into_iter().filter(|(name, _)| is_name(name)).take(SERVICES_MAX).collect();
     for service in node.services.values_mut() {
         service.addresses.truncate(RECORDED_ADDRESSES_MAX);
         let texts = [

@@ -17,7 +17,6 @@ use std::path::PathBuf;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use crate::compact::collect::CollectTree;
 use crate::daemon::core::driver::{Driver, Notice};
 use crate::daemon::health::fitness::NodeHealth;
 use crate::daemon::monitor::Monitor;
@@ -259,12 +258,12 @@ impl Services {
                         },
                     )
                 };
-                runner.services.iter().map(hindered).collect_tree()
+                runner.services.iter().map(hindered).collect()
             }
             None => {
                 let unknown =
                     LocalService { obstacle: Some(NO_RUNNER.into()), ..LocalService::default() };
-                state.files.iter().map(|name| (name.clone(), unknown.clone())).collect_tree()
+                state.files.iter().map(|name| (name.clone(), unknown.clone())).collect()
             }
         };
         NodeServices { term, services, is_fenced: self.is_fenced }

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use log::Level;
 
-use crate::compact::collect::CollectTree;
 use crate::daemon::core::driver::{Driver, View};
 use crate::daemon::events::logger::repeated;
 use crate::protocol::effects::ClientRequest;
@@ -21,10 +20,7 @@ const ASK_EVERY: Duration = Duration::from_secs(1);
 pub(super) fn find(driver: &Driver) -> BTreeSet<NodeId> {
     let is_older = |level| level < FeatureLevel::SERVICES;
     let peers = driver.connections().into_iter();
-    peers
-        .filter(|(_, it)| it.peer_info.level.is_some_and(is_older))
-        .map(|(id, _)| id)
-        .collect_tree()
+    peers.filter(|(_, it)| it.peer_info.level.is_some_and(is_older)).map(|(id, _)| id).collect()
 }
 
 /// Asks an older master to hand over to this node, which has a service to run. `next` is the

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use super::session::lease_tail;
-use crate::compact::collect::CollectTree;
 use crate::protocol::membership::{ClusterConfig, Member, MemberRole};
 use crate::protocol::status::Status;
 use crate::protocol::types::NodeId;
@@ -36,7 +35,7 @@ pub fn services(
     older: &BTreeSet<NodeId>,
 ) -> Vec<ServiceReport> {
     let names: BTreeSet<&String> =
-        record.nodes.values().flat_map(|node| node.services.keys()).collect_tree();
+        record.nodes.values().flat_map(|node| node.services.keys()).collect();
     let view = RecordView { record, status, config, older };
     names.into_iter().map(|name| view.service(name, stopped)).collect()
 }

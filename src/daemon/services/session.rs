@@ -8,7 +8,6 @@ use std::time::Duration;
 use crossbeam_channel::{Sender, bounded, select};
 
 use super::Services;
-use crate::compact::collect::CollectTree;
 use crate::daemon::events::DaemonEvent;
 use crate::daemon::input_sink::InputSink;
 use crate::daemon::workload::backup_session::followed;
@@ -122,7 +121,7 @@ impl Services {
             node: status.node.to_string(),
             cluster: status.cluster_name.to_string(),
             cluster_id: status.cluster.to_string(),
-            members: members.collect_tree(),
+            members: members.collect(),
             follows: followed(&status)
                 .or_else(|| stopping_master(&status))
                 .map(|(term, master)| (term.0, master)),

@@ -3,7 +3,6 @@
 use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
 
-use crate::compact::sort::CompactSort;
 use crate::daemon::storage::histogram::Histogram;
 use crate::wire::control::WritesReport;
 
@@ -47,7 +46,7 @@ impl WriteLatency {
         let kept = self.0.lock().unwrap_or_else(PoisonError::into_inner).0.clone();
         let last_us = kept.back().copied().unwrap_or_default();
         let mut sorted = Vec::from(kept);
-        sorted.sort_compact();
+        sorted.sort();
         WritesReport {
             count: sorted.len(),
             last_us,

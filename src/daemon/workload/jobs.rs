@@ -5,14 +5,13 @@
 //! session only leaves its claim in [`LocalJobs`] and reads the committed record, and the thread of
 //! automatic edits commits all claims together.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, bounded};
-use litemap::LiteMap;
 use log::Level;
 
-use crate::compact::collect::CollectTree;
 use crate::daemon::core::driver::{CachedRecord, Driver, RecordUpdateError};
 use crate::daemon::events::DaemonEvent;
 use crate::daemon::events::logger::repeated;
@@ -40,7 +39,7 @@ pub(crate) struct LocalJobs {
 #[derive(Debug, Default)]
 struct Table {
     count: u64,
-    entries: LiteMap<RunId, Entry>,
+    entries: BTreeMap<RunId, Entry>,
 }
 
 #[derive(Debug)]
@@ -78,7 +77,7 @@ impl LocalJobs {
         // Read under the lock, so that a claim which came after a planned end began is not started.
         let (acting, node) = (driver.acting().term_at(clock::now()), driver.name().as_str().into());
         let end = |entry: &Entry| if let Entry::Ended(end) = entry { Some(*end) } else { None };
-        record.settle(&entries.iter().map(|(id, entry)| (*id, end(entry))).collect_tree());
+        record.settle(&entries.iter().map(|(id, entry)| (*id, end(entry))).collect());
         for (id, entry) in entries {
             if let Entry::Wanted(claim) | Entry::Proposed(claim) = entry {
                 let claim = claim.clone();

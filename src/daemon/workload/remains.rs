@@ -5,13 +5,11 @@
 //! to kill, and what to spare: `reaper` for one run of this daemon, `leftovers` for everything that
 //! an earlier daemon left.
 
+use std::collections::btree_map::{BTreeMap, Entry};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use litemap::{Entry, LiteMap};
-
-use crate::compact::sort::CompactSort;
 use crate::daemon::workload::run_record::RecordedRun;
 use crate::protocol::durable::Identity;
 use crate::protocol::types::Term;
@@ -46,7 +44,7 @@ pub(super) struct Remains {
     unverified: Vec<RecordedRun>,
     runs: Vec<KnownRun>,
     /// The processes that were killed, until the kernel reports that they have ended.
-    killed: LiteMap<(i32, u64), Arc<PidFd>>,
+    killed: BTreeMap<(i32, u64), Arc<PidFd>>,
 }
 
 #[derive(Debug)]
@@ -93,7 +91,7 @@ impl Remains {
                 )
             }
         };
-        Self { scan: EnvironmentScan::new(variables), unverified, runs, killed: LiteMap::new() }
+        Self { scan: EnvironmentScan::new(variables), unverified, runs, killed: BTreeMap::new() }
     }
 
     /// Searches /proc once. The process groups of runs without a supervisor are killed on the way,
@@ -109,7 +107,7 @@ impl Remains {
         for list in [&mut found.orphaned, &mut found.supervised] {
             list.retain(|one| !one.is_dead());
             // One process may have been found in several ways.
-            list.sort_compact_by_key(Process::id);
+            list.sort_by_key(Process::id);
             list.dedup_by_key(|one| one.id());
         }
         Ok(Found { snapshot, ..found })

@@ -5,6 +5,7 @@
 //! writes it, since a disk can hang. A client gets no grant before it is listed, so the next daemon
 //! knows everybody who may hold one (R80).
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Write};
 use std::os::fd::{AsFd, OwnedFd};
@@ -14,8 +15,6 @@ use std::time::Duration;
 use log::Level;
 use rustix::fs::{AtFlags, Mode, OFlags, chmodat, fstat, openat, renameat, statat, unlinkat};
 use serde::{Deserialize, Serialize};
-
-use litemap::LiteMap;
 
 use crate::daemon::core::lease_holders::HolderId;
 use crate::daemon::events::logger::repeated;
@@ -89,7 +88,7 @@ pub struct RunRecord {
 
 #[derive(Default, Debug)]
 struct State {
-    runs: LiteMap<HolderId, RecordedRun>,
+    runs: BTreeMap<HolderId, RecordedRun>,
     clients: Vec<ClientId>,
     term: Option<Term>,
     /// The number of changes, and how many of them the writing thread has dealt with.

@@ -1,9 +1,8 @@
 //! What is still alive of masterships that are over, for `status` and `doctor`. Also what all runs
 //! share: a snapshot of the machine's processes, and the record for the next daemon.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
-
-use litemap::LiteMap;
 
 use crate::daemon::core::lease_holders::HolderId;
 use crate::daemon::core::objections::{ObjectionSource, Objections};
@@ -16,13 +15,13 @@ use crate::system::procfs::SharedSnapshot;
 #[derive(Debug)]
 pub(crate) struct Survivors {
     objections: Arc<Objections>,
-    reports: Mutex<LiteMap<HolderId, String>>,
+    reports: Mutex<BTreeMap<HolderId, String>>,
     processes: SharedSnapshot,
     record: RunRecord,
     programs: ConnectedPrograms,
     jobs: Arc<LocalJobs>,
     /// The programs that have no control group.
-    uncontained: Mutex<LiteMap<HolderId, String>>,
+    uncontained: Mutex<BTreeMap<HolderId, String>>,
 }
 
 impl Survivors {

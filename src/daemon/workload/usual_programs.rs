@@ -4,14 +4,13 @@
 //! The master commits the names of the programs that it runs. A master that runs fewer, then or in
 //! a later term, reports the others. Their number decides, since names may differ between nodes.
 
+use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, bounded};
-use litemap::LiteMap;
 use serde::{Deserialize, Serialize};
 
-use crate::compact::sort::CompactSort;
 use crate::daemon::core::driver::{CachedRecord, Driver, RecordUpdateError};
 use crate::daemon::core::lease_holders::HolderId;
 use crate::daemon::events::DaemonEvent;
@@ -56,7 +55,7 @@ impl ProgramRecord {
 /// Jobs that run once have none, and neither have the clients of releases before 0.7.
 #[derive(Debug)]
 pub(crate) struct ConnectedPrograms {
-    clients: Mutex<LiteMap<HolderId, Option<String>>>,
+    clients: Mutex<BTreeMap<HolderId, Option<String>>>,
     changes: (Sender<()>, Receiver<()>),
 }
 
@@ -88,7 +87,7 @@ impl ConnectedPrograms {
     fn read(&self) -> (Vec<String>, usize) {
         let clients = lock(&self.clients);
         let mut names: Vec<String> = clients.values().flatten().cloned().collect();
-        names.sort_compact();
+        names.sort();
         (names, clients.len())
     }
 

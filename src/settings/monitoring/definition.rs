@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use super::NAME;
-use crate::compact::collect::CollectTree;
 use crate::monitor::config::Name;
 use crate::monitor::identity::Definition;
 use crate::settings::cluster::hash;
@@ -55,7 +54,7 @@ pub(super) fn add(
 /// A form that does not depend on the layout or on the order of keys. Fingerprints are stored, so
 /// it has to stay the same in later releases.
 fn write_entries<'a>(entries: impl Iterator<Item = &'a (String, YamlNode)>, text: &mut String) {
-    let sorted: BTreeMap<_, _> = entries.map(|(key, value)| (key, value)).collect_tree();
+    let sorted: BTreeMap<_, _> = entries.map(|(key, value)| (key, value)).collect();
     for (key, value) in sorted {
         text.extend([key, ":"]);
         write(value, text);

@@ -6,11 +6,10 @@
 //! alpha 127.0.0.11 --> proxy port of bravo --> bravo 127.0.0.12
 //! ```
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read, Write};
 use std::net::{IpAddr, Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-
-use litemap::LiteMap;
 
 use crate::protocol::membership::VOTERS_MAX;
 use crate::system::thread;
@@ -27,8 +26,8 @@ type Link = (usize, usize);
 /// The links that are cut, and the open connections.
 #[derive(Debug, Default)]
 struct Links {
-    cut: LiteMap<Link, ()>,
-    open: LiteMap<u64, (Link, [TcpStream; 2])>,
+    cut: BTreeSet<Link>,
+    open: BTreeMap<u64, (Link, [TcpStream; 2])>,
     next: u64,
 }
 
@@ -70,7 +69,7 @@ impl Proxy {
     /// Cuts the link from `from` to `to`. Open connections go silent, as if a cable had been
     /// unplugged.
     pub(super) fn cut(&self, from: usize, to: usize) {
-        lock(&self.links).cut.insert((from, to), ());
+        lock(&self.links).cut.insert((from, to));
     }
 
     /// Restores the link for new connections. The old ones have lost bytes, so they are closed.
@@ -109,7 +108,7 @@ fn connect(
     let Some(from) = (0..VOTERS_MAX).find(|index| IpAddr::V4(home(*index)) == source) else {
         return Err(io::Error::other(format!("{source} is not a node of this demo")));
     };
-    if lock(links).cut.contains_key(&(from, to)) {
+    if lock(links).cut.contains(&(from, to)) {
         return Ok(());
     }
     let called = TcpStream::connect(target)?;
@@ -137,7 +136,7 @@ fn pump(links: &Mutex<Links>, id: u64, link: Link, mut source: TcpStream, mut si
     let mut buffer = [0; 16 * 1024];
     let mut is_broken = false;
     while let Ok(count @ 1..) = source.read(&mut buffer) {
-        is_broken |= lock(links).cut.contains_key(&link);
+        is_broken |= lock(links).cut.contains(&link);
         if !is_broken && sink.write_all(&buffer[..count]).is_err() {
             break;
         }

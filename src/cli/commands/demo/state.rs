@@ -5,7 +5,6 @@ use std::collections::VecDeque;
 
 use crate::cli::commands::demo::watcher::{Observation, Seen};
 use crate::cli::commands::status::is_acting;
-use crate::compact::sort::CompactSort;
 use crate::wire::control::{EventReport, StatusReport};
 use crate::wire::services::{ServiceReport, ServiceState};
 
@@ -141,7 +140,7 @@ impl DemoState {
         let term = |index: usize| self.nodes[index].status.as_ref().map(|status| status.term);
         let acting = |index: &usize| self.nodes[*index].is_acting();
         let mut claims: Vec<usize> = (0..self.nodes.len()).filter(acting).collect();
-        claims.sort_compact_by_key(|claim| term(*claim));
+        claims.sort_by_key(|claim| term(*claim));
         let pair = claims.windows(2).find(|pair| term(pair[0]) == term(pair[1]));
         pair.map(|pair| (pair[0], pair[1]))
     }

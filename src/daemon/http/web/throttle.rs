@@ -6,11 +6,10 @@
 //! (OWASP, "Slow Down Online Guessing Attacks with Device Cookies"). Those browsers go first, then
 //! the clients with the fewest failures.
 
+use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::{Condvar, Mutex, PoisonError};
 use std::time::Duration;
-
-use litemap::LiteMap;
 
 use crate::system::poll::Deadline;
 use crate::system::thread::lock;
@@ -52,7 +51,7 @@ pub struct LoginThrottle {
 #[derive(Debug, Default)]
 struct State {
     /// When the attempts of each client no longer count.
-    paid_at: LiteMap<Guesser, Deadline>,
+    paid_at: BTreeMap<Guesser, Deadline>,
     /// The rank and number of each waiting attempt, the next one first.
     waiting: Vec<(Duration, u64)>,
     newest: u64,

@@ -2,10 +2,10 @@
 //! for it (RFC 9224). Registries limit their clients, so answers are kept however often a check is
 //! probed, and each server gets one request at a time.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
-use litemap::LiteMap;
 use serde_json::Value;
 
 use super::Client;
@@ -50,7 +50,7 @@ impl Registration {
 /// The answers that this node has, by the origin of their server.
 #[derive(Debug, Default)]
 pub(super) struct RdapCache {
-    servers: Mutex<LiteMap<String, RdapServer>>,
+    servers: Mutex<BTreeMap<String, RdapServer>>,
     request_ended: Condvar,
 }
 
@@ -58,8 +58,8 @@ pub(super) struct RdapCache {
 struct RdapServer {
     is_busy: bool,
     /// Until when a path is not requested, and why. The empty path stands for all.
-    pauses: LiteMap<String, (Deadline, String)>,
-    answers: LiteMap<String, (Stopwatch, Arc<RdapAnswer>)>,
+    pauses: BTreeMap<String, (Deadline, String)>,
+    answers: BTreeMap<String, (Stopwatch, Arc<RdapAnswer>)>,
 }
 
 #[derive(Debug)]
@@ -125,7 +125,7 @@ fn cached(
     let or_older = |server: &RdapServer, why: &str| {
         known(server, 1).ok_or_else(|| format!("no answer from {origin}: {why}"))
     };
-    let must_wait = |servers: &mut LiteMap<String, RdapServer>| {
+    let must_wait = |servers: &mut BTreeMap<String, RdapServer>| {
         servers.get(&origin).is_some_and(|it| it.is_busy && known(it, 0).is_none())
     };
     let waited = cache.request_ended.wait_timeout_while(

@@ -11,7 +11,6 @@ use serde_json::{Map, Value};
 use super::attempt::Attempt;
 use super::phrases;
 use super::wording::Wording;
-use crate::compact::collect::CollectTree;
 use crate::monitor::config::Name;
 use crate::monitor::message::{ContactMessage, Notice, NoticeOutcome, SendFailure, SendOutcome};
 use crate::monitor::observation::shortened;
@@ -36,7 +35,7 @@ pub(super) fn send_combined(
 ) -> SendOutcome {
     let Wording { contact, message, context, .. } = *wording;
     let ends = wording.latest.iter().filter(|it| it.kind == NoticeKind::Up);
-    let ended: BTreeSet<_> = ends.map(|it| it.incident.number).collect_tree();
+    let ended: BTreeSet<_> = ends.map(|it| it.incident.number).collect();
     let place = |it: &Notice| {
         usize::from(webhook.recovery.is_none() || !ended.contains(&it.incident.number))
     };
@@ -174,7 +173,7 @@ pub(super) fn fixed_format(wording: &Wording<'_>, notice: &Notice) -> String {
         seen_by: &incident.seen_by,
         cluster,
         repetition: wording.message.is_repetition,
-        optional: optional.collect_tree(),
+        optional: optional.collect(),
     };
     serde_json::to_string(&fields).expect("all keys are strings")
 }

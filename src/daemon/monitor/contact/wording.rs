@@ -10,8 +10,6 @@ use tz::TimeZone;
 
 use super::phrases::{self, VALUE_BYTES_MAX, name, rounded, verb};
 use super::{SendContext, SendPurpose};
-use crate::compact::collect::CollectTree;
-use crate::compact::sort::CompactSort;
 use crate::monitor::delivery::{HOURLY_MAX, SUMMARY_INTERVAL};
 use crate::monitor::message::{ContactMessage, Notice};
 use crate::monitor::mutant::{MonitorRule, keeps};
@@ -55,9 +53,9 @@ impl<'a> Wording<'a> {
         context: &'a SendContext<'a>,
     ) -> Self {
         let last: BTreeMap<_, _> =
-            message.notices.iter().map(|notice| (notice.incident.number, notice)).collect_tree();
+            message.notices.iter().map(|notice| (notice.incident.number, notice)).collect();
         let mut latest: Vec<_> = last.into_values().collect();
-        latest.sort_compact_by_key(|it| {
+        latest.sort_by_key(|it| {
             let place = VERBS.iter().position(|own| *own == verb(it));
             (place, std::cmp::Reverse(phrases::severity(it)), name(it))
         });
@@ -85,7 +83,7 @@ impl<'a> Wording<'a> {
         if let [only] = &ids[..] {
             return only.clone();
         }
-        ids.sort_compact();
+        ids.sort();
         hash(&ids.join(" ")).to_string()[..32].to_owned()
     }
 

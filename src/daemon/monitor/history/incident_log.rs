@@ -3,8 +3,6 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::compact::collect::CollectTree;
-use crate::compact::sort::CompactSort;
 use crate::daemon::monitor::history::block::{HASH_START, hash};
 use crate::monitor::record::{Incident, Record};
 use crate::monitor::retention;
@@ -92,8 +90,7 @@ impl IncidentLog {
     fn prune(&mut self) {
         if self.0.len() > KEPT_MAX {
             let dropped = self.by_priority().split_off(KEPT_MAX);
-            let dropped: BTreeSet<u64> =
-                dropped.into_iter().map(|it| self.0[it].number).collect_tree();
+            let dropped: BTreeSet<u64> = dropped.into_iter().map(|it| self.0[it].number).collect();
             self.0.retain(|incident| !dropped.contains(&incident.number));
         }
     }
@@ -101,7 +98,7 @@ impl IncidentLog {
     fn by_priority(&self) -> Vec<usize> {
         let latest = self.0.last().and_then(|incident| incident.ended).unwrap_or_default();
         let mut order = retention::by_priority(&self.0);
-        order.sort_compact_by_key(|index| self.0[*index].ended < Some(latest.before(OF_INTEREST)));
+        order.sort_by_key(|index| self.0[*index].ended < Some(latest.before(OF_INTEREST)));
         order
     }
 }

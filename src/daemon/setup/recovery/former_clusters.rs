@@ -3,7 +3,6 @@
 
 use std::iter;
 
-use crate::compact::collect::CollectTree;
 use crate::daemon::setup::recovery::recover::Survivor;
 use crate::protocol::types::NodeId;
 use crate::wire::backup::Backup;
@@ -37,9 +36,9 @@ fn of(has: &Backup, me: &NodeId) -> Former {
     Former {
         cluster: has.cluster,
         generation: has.generation,
-        keys: others().map(|member| (member.id.clone(), member.pin)).collect_tree(),
-        addresses: voters.map(|one| (one.id.clone(), one.address.to_string())).collect_tree(),
+        keys: others().map(|member| (member.id.clone(), member.pin)).collect(),
+        addresses: voters.map(|one| (one.id.clone(), one.address.to_string())).collect(),
         undialable: has.undialable.clone(),
-        disks: members.voters().map(|one| (one.id.clone(), one.storage)).collect_tree(),
+        disks: members.voters().map(|one| (one.id.clone(), one.storage)).collect(),
     }
 }

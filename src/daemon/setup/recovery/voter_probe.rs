@@ -9,8 +9,6 @@ use std::sync::Arc;
 
 use crossbeam_channel::unbounded;
 
-use crate::compact::collect::CollectTree;
-use crate::compact::sort::CompactSort;
 use crate::daemon::events::logger;
 use crate::daemon::network::callback::CALLS_WITHIN;
 use crate::daemon::network::cluster_query::{Found, Origin, Question, ask_each};
@@ -78,7 +76,7 @@ pub(super) fn take(
 
 /// The voters that a survivor reached only by callback.
 pub(super) fn undialable(formers: &[Former]) -> BTreeSet<&NodeId> {
-    formers.iter().flat_map(|former| &former.undialable).collect_tree()
+    formers.iter().flat_map(|former| &former.undialable).collect()
 }
 
 /// The first of `voters` that connects to this node's address and proves its key.
@@ -156,7 +154,7 @@ pub(super) fn check_gone(
     let is_known = |(voter, _): &(Member, String)| off.iter().any(|name| voter.id.as_str() == name);
     silent.retain(|silent| !is_known(silent));
     // One voter may have been asked at several addresses.
-    silent.sort_compact_by(|(one, _), (other, _)| one.id.cmp(&other.id));
+    silent.sort_by(|(one, _), (other, _)| one.id.cmp(&other.id));
     silent.dedup_by(|(one, _), (other, _)| one.id == other.id);
     if io::stdin().is_terminal() {
         return silent.iter().try_for_each(|(voter, _)| ask_about(voter));

@@ -13,7 +13,6 @@ use std::time::Duration;
 
 use self::instance::ServiceDraft;
 use self::syntax::{Directive, Parser, ReadFile};
-use crate::compact::collect::CollectTree;
 use crate::settings;
 use crate::settings::service::{self, Step};
 
@@ -148,7 +147,7 @@ fn services<'a>(file: &'a Directive, instances: &[&'a Directive]) -> Vec<Vec<&'a
     let mut single = instances.to_vec();
     let mut services = Vec::new();
     for group in file.all("vrrp_sync_group") {
-        let members: BTreeSet<&str> = group.items("group").map(Directive::keyword).collect_tree();
+        let members: BTreeSet<&str> = group.items("group").map(Directive::keyword).collect();
         let joined = single.extract_if(.., |instance| members.contains(instance.word(1)));
         let blocks: Vec<_> = [group].into_iter().chain(joined).collect();
         services.extend(Some(blocks).filter(|blocks| blocks.len() > 1));
