@@ -19,7 +19,7 @@
 //! | module | what it does | may use |
 //! |---|---|---|
 //! | [`protocol`] | **decides** who is master: no clock, disk, socket, thread or random source | nothing |
-//! | [`monitor`] | **judges** monitored targets, and decides which alerts are due; as pure as `protocol` | nothing |
+//! | [`monitor`] | **judges** monitored targets, and decides which alerts are due; as pure as `protocol` | `protocol` |
 //! | [`runner`] | **decides** which steps of services start and stop; as pure as `protocol` | `protocol` |
 //! | [`system`] | **wraps** the operating system, one file for each interface of the kernel | `protocol` |
 //! | [`wire`] | **encodes** messages, the state file, control requests and reports | `protocol`, `monitor`, `runner` |

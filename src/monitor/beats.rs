@@ -18,14 +18,15 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::monitor::config::{CheckPolicy, Name};
+use crate::monitor::config::CheckPolicy;
 use crate::monitor::identity::{Renames, rename_keys};
 use crate::monitor::mutant::{MonitorRule, keeps};
-use crate::monitor::observation::{REASON_BYTES_MAX, one_line};
 use crate::monitor::record::{CheckState, Record, Subject, SubjectState};
 use crate::monitor::reports::SILENT_AFTER;
-use crate::monitor::time::{LocalTime, Now, WallTime, in_words};
+use crate::monitor::time::{Now, in_words};
 use crate::monitor::verdict::CheckVerdict;
+use crate::protocol::text::{Name, REASON_BYTES_MAX, one_line};
+use crate::protocol::time::{LocalTime, WallTime};
 
 /// A beat that changes nothing is recorded if the recorded one is this much older.
 const RECORD_INTERVAL: Duration = Duration::from_secs(600);

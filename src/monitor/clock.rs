@@ -15,9 +15,10 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::monitor::config::Name;
 use crate::monitor::mutant::{MonitorRule, keeps};
-use crate::monitor::time::{LocalTime, Now, WallTime, as_ms};
+use crate::monitor::time::Now;
+use crate::protocol::text::Name;
+use crate::protocol::time::{LocalTime, WallTime, as_ms};
 
 /// Clocks that differ by at most this much agree.
 pub const TOLERANCE: Duration = Duration::from_secs(2);

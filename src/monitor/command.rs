@@ -7,12 +7,12 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::monitor::beats::{self, Beats};
-use crate::monitor::config::{CheckMode, MonitorConfig, Name};
-use crate::monitor::observation::{REASON_BYTES_MAX, one_line};
+use crate::monitor::config::{CheckMode, MonitorConfig};
 use crate::monitor::record::{Incident, Note, Record, Silence};
 use crate::monitor::roster::Roster;
 use crate::monitor::time::Now;
 use crate::monitor::{outcome, quorum};
+use crate::protocol::text::{Name, REASON_BYTES_MAX, one_line};
 
 /// How many notes are kept.
 pub const NOTES_MAX: usize = 30;

@@ -9,9 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::monitor::beats::BeatPolicy;
 use crate::monitor::identity::{ByEntry, Definition};
-
-/// The name of a check, a contact or a node.
-pub type Name = Arc<str>;
+use crate::protocol::text::Name;
 
 /// Most checks in a document.
 pub const CHECKS_MAX: usize = 1000;

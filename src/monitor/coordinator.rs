@@ -6,19 +6,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::monitor::command::{CommandRefusal, MonitorCommand};
-use crate::monitor::config::{MonitorConfig, Name};
+use crate::monitor::config::MonitorConfig;
 use crate::monitor::dispatch::{Dispatcher, PermitRequest};
 use crate::monitor::incidents::IncidentTracker;
-use crate::monitor::jobs::JobRecord;
 use crate::monitor::message::{ContactMessage, Receipt};
 use crate::monitor::mutant::{MonitorRule, keeps};
 use crate::monitor::record::{Record, SendAttempt};
 use crate::monitor::reports::ReportTable;
 use crate::monitor::roster::Roster;
 use crate::monitor::services;
-use crate::monitor::time::{LocalTime, Now};
+use crate::monitor::time::Now;
 use crate::monitor::voters::VoterTracker;
 use crate::monitor::{delivery, findings, job_incidents, notify, outcome};
+use crate::protocol::jobs::JobRecord;
+use crate::protocol::text::Name;
+use crate::protocol::time::LocalTime;
 
 /// A master whose changes have not been committed for this long cannot alert.
 const STUCK_AFTER: Duration = Duration::from_secs(30);

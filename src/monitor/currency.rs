@@ -8,10 +8,11 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::monitor::config::Name;
 use crate::monitor::mutant::{MonitorRule, keeps};
 use crate::monitor::record::Record;
-use crate::monitor::time::{LocalTime, Now};
+use crate::monitor::time::Now;
+use crate::protocol::text::Name;
+use crate::protocol::time::LocalTime;
 
 /// What a confirmation lasts beyond two heartbeats: time to fetch the next one through a peer.
 const VALIDITY_EXTRA: Duration = Duration::from_secs(3);

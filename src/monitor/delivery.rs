@@ -14,7 +14,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::monitor::config::{ContactPolicy, MonitorConfig, Name};
+use crate::monitor::config::{ContactPolicy, MonitorConfig};
 use crate::monitor::message::{ContactMessage, Notice, SEPARATE_MAX};
 use crate::monitor::mutant::{MonitorRule, keeps};
 use crate::monitor::notify;
@@ -22,7 +22,8 @@ use crate::monitor::outcome::{RETRY_FOR, TOGETHER_FOR};
 use crate::monitor::record::{
     ContactState, Incident, NoticeKind, OpenMessage, Recipient, Record, Retry,
 };
-use crate::monitor::time::{WallTime, as_ms};
+use crate::protocol::text::Name;
+use crate::protocol::time::{WallTime, as_ms};
 
 /// Most messages in an hour for a contact that people read (N4).
 pub const HOURLY_MAX: usize = 20;

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::monitor::config::{ContactPolicy, MonitorConfig, Name};
+use crate::monitor::config::{ContactPolicy, MonitorConfig};
 use crate::monitor::delivery::Outbox;
 use crate::monitor::message::{Receipt, SendFailure, SendFailureKind, SendOutcome};
 use crate::monitor::mutant::{MonitorRule, keeps};
@@ -18,7 +18,9 @@ use crate::monitor::outcome::Recording;
 use crate::monitor::record::{AttemptId, ContactState, OpenMessage, Record, SendAttempt};
 use crate::monitor::reports::ReportTable;
 use crate::monitor::roster::Roster;
-use crate::monitor::time::{LocalTime, Now, as_ms};
+use crate::monitor::time::Now;
+use crate::protocol::text::Name;
+use crate::protocol::time::{LocalTime, as_ms};
 
 /// The longest permit. It ends well before its attempt counts as lost.
 pub const PERMIT_MAX: Duration = Duration::from_secs(2);

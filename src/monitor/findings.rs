@@ -6,11 +6,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::monitor::config::{MonitorConfig, Name, Severity};
+use crate::monitor::config::{MonitorConfig, Severity};
 use crate::monitor::incidents;
 use crate::monitor::record::{Record, Subject};
 use crate::monitor::roster::Roster;
-use crate::monitor::time::{LocalTime, Now};
+use crate::monitor::time::Now;
+use crate::protocol::text::Name;
+use crate::protocol::time::LocalTime;
 
 /// For how long a finding has to be absent before its incident ends.
 const ABSENCE_MIN: Duration = Duration::from_secs(6);

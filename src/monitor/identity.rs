@@ -10,10 +10,11 @@ use std::mem;
 
 use serde::{Deserialize, Serialize};
 
-use crate::monitor::config::{CheckMode, MonitorConfig, Name};
+use crate::monitor::config::{CheckMode, MonitorConfig};
 use crate::monitor::mutant::{MonitorRule, keeps};
 use crate::monitor::record::{CheckState, Incident, Record, Subject};
-use crate::monitor::time::WallTime;
+use crate::protocol::text::Name;
+use crate::protocol::time::WallTime;
 
 /// What identifies an entry of cluster.yaml, apart from its name.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::monitor::beats::{self, Beats};
-use crate::monitor::config::{CheckMode, CheckPolicy, MonitorConfig, Name};
+use crate::monitor::config::{CheckMode, CheckPolicy, MonitorConfig};
 use crate::monitor::identity::{Renames, rename_keys};
 use crate::monitor::mutant::{MonitorRule, keeps};
 use crate::monitor::notify;
@@ -14,10 +14,12 @@ use crate::monitor::observation::ProbeOutcome;
 use crate::monitor::record::{CheckState, Incident, OPEN_MAX, Record, Subject, SubjectState};
 use crate::monitor::reports::{NodeReport, ReportTable};
 use crate::monitor::roster::Roster;
-use crate::monitor::time::{LocalTime, Now, WallTime};
+use crate::monitor::time::Now;
 use crate::monitor::unwatched::{self, UnseenTargets};
 use crate::monitor::verdict::{CheckVerdict, Evidence, Tally};
 use crate::monitor::warnings::{WarningContext, WarningTracker};
+use crate::protocol::text::Name;
+use crate::protocol::time::{LocalTime, WallTime};
 
 /// More changes than this within [`FLAP_INTERVALS`] are flapping (M5).
 const FLAP_CHANGES: usize = 4;

@@ -4,11 +4,12 @@
 use std::collections::BTreeSet;
 
 use crate::monitor::beats::{self, Beats};
-use crate::monitor::config::{CheckMode, CheckPolicy, MonitorConfig, Name};
+use crate::monitor::config::{CheckMode, CheckPolicy, MonitorConfig};
 use crate::monitor::incidents;
-use crate::monitor::jobs::{JobOutcome, JobRecord, JobRun};
 use crate::monitor::record::{Record, Subject};
 use crate::monitor::time::Now;
+use crate::protocol::jobs::{JobOutcome, JobRecord, JobRun};
+use crate::protocol::text::Name;
 
 /// Reports the changes of `jobs` that `record` does not reflect yet.
 pub(super) fn judge(

@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::monitor::config::Name;
 use crate::monitor::record::{AttemptId, CheckState, Incident, NoticeKind};
+use crate::protocol::text::Name;
 
 /// Most notices in one attempt for a contact that gets them one by one. If the sender dies, this
 /// many may be repeated.

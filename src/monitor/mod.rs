@@ -33,7 +33,6 @@ pub mod identity;
 pub mod retention;
 pub mod message;
 pub mod mutant;
-pub mod jobs;
 // on every node
 pub mod schedule;
 pub mod reports;

@@ -182,14 +182,6 @@ pub enum MonitorRule {
     Redaction,
     /// N7: text from targets loses its control characters.
     PlainText,
-    /// R125: a slot that the record has does not start.
-    SlotOnce,
-    /// R126: nor does one that is older than the runs that the record keeps.
-    SlotFloor,
-    /// R127: a slot is skipped while its job runs.
-    OneRunAtATime,
-    /// R128: a run that has lost its client or its master is recorded as interrupted.
-    InterruptedRuns,
 }
 
 #[cfg(any(test, debug_assertions))]

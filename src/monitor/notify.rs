@@ -5,13 +5,14 @@
 
 use std::collections::BTreeSet;
 
-use crate::monitor::config::{ContactPolicy, MonitorConfig, Name};
+use crate::monitor::config::{ContactPolicy, MonitorConfig};
 use crate::monitor::mutant::{MonitorRule, keeps};
 use crate::monitor::record::{
     ENDED_KEPT, Incident, NoticeKind, Recipient, Record, UNDELIVERED_MAX,
 };
 use crate::monitor::retention;
-use crate::monitor::time::WallTime;
+use crate::protocol::text::Name;
+use crate::protocol::time::WallTime;
 
 /// Whether nothing may be sent about `incident`. `windows` are the checks that are in a maintenance
 /// window of cluster.yaml (N5).

@@ -7,19 +7,19 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::monitor::config::{ContactPolicy, Name};
+use crate::monitor::config::ContactPolicy;
 use crate::monitor::delivery::HOURLY_MAX;
 use crate::monitor::incidents;
 use crate::monitor::message::{
     NoticeOutcome, RefusedAddress, SendFailure, SendFailureKind, SendOutcome,
 };
 use crate::monitor::mutant::{MonitorRule, keeps};
-use crate::monitor::observation::{REASON_BYTES_MAX, one_line};
 use crate::monitor::record::{
     AddressFailure, FailureStreak, NoticeKind, OpenMessage, Recipient, Record, Retry, Subject,
     UnableSender,
 };
-use crate::monitor::time::{WallTime, as_ms};
+use crate::protocol::text::{Name, REASON_BYTES_MAX, one_line};
+use crate::protocol::time::{WallTime, as_ms};
 
 const MINUTE: Duration = Duration::from_secs(60);
 /// How long a notice is tried (N3).

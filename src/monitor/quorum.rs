@@ -15,13 +15,15 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::monitor::config::{MonitorConfig, Name};
+use crate::monitor::config::MonitorConfig;
 use crate::monitor::message::{ContactMessage, Notice, SendFailure, SendFailureKind};
 use crate::monitor::mutant::{MonitorRule, keeps};
 use crate::monitor::notify;
 use crate::monitor::record::{Incident, NoticeKind, Record, Subject, WHOLE_CLUSTER};
 use crate::monitor::roster::{KnownVoter, Roster};
-use crate::monitor::time::{LocalTime, Now, WallTime, in_words};
+use crate::monitor::time::{Now, in_words};
+use crate::protocol::text::Name;
+use crate::protocol::time::{LocalTime, WallTime};
 
 /// How long a voter waits for each one before it: more than a request usually takes.
 const TURN: Duration = Duration::from_secs(15);

@@ -10,13 +10,14 @@ use std::{fmt, slice};
 use serde::{Deserialize, Serialize};
 
 use crate::monitor::clock;
-use crate::monitor::config::{CheckMode, CheckPolicy, MonitorConfig, Name, Severity};
+use crate::monitor::config::{CheckMode, CheckPolicy, MonitorConfig, Severity};
 use crate::monitor::identity::{ByEntry, EntryIdentity, FirstNames};
 use crate::monitor::message::SendFailure;
 use crate::monitor::mutant::{MonitorRule, keeps};
 use crate::monitor::observation::ProbeOutcome;
-use crate::monitor::time::WallTime;
 use crate::monitor::voters::WatchRecord;
+use crate::protocol::text::Name;
+use crate::protocol::time::WallTime;
 
 /// Most open outages, and most open warnings. A further one is opened when there is room.
 pub const OPEN_MAX: usize = 1000;

@@ -9,10 +9,11 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::monitor::clock::ClockSample;
-use crate::monitor::config::{CHECKS_MAX, CheckPolicy, NAME_BYTES_MAX, Name};
+use crate::monitor::config::{CHECKS_MAX, CheckPolicy, NAME_BYTES_MAX};
 use crate::monitor::mutant::{MonitorRule, keeps};
 use crate::monitor::observation::{Observation, ProbeOutcome, ProbeResult};
-use crate::monitor::time::LocalTime;
+use crate::protocol::text::Name;
+use crate::protocol::time::LocalTime;
 
 /// A node sends a batch at least this often, even an empty one.
 pub const BATCH_INTERVAL: Duration = Duration::from_secs(1);

@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
-use crate::monitor::config::Name;
 use crate::monitor::findings::FindingTimes;
 use crate::monitor::services::ServiceSample;
-use crate::monitor::time::LocalTime;
+use crate::protocol::text::Name;
+use crate::protocol::time::LocalTime;
 
 /// A shorter mastership has judged nothing.
 const TENURE_MIN: Duration = Duration::from_secs(2);

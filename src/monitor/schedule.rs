@@ -6,7 +6,8 @@ use std::time::Duration;
 use crate::monitor::config::CheckPolicy;
 use crate::monitor::mutant::{MonitorRule, keeps};
 use crate::monitor::observation::{Observation, ProbeOutcome, ProbeResult};
-use crate::monitor::time::{LocalTime, Now, as_ms};
+use crate::monitor::time::Now;
+use crate::protocol::time::{LocalTime, as_ms};
 
 /// The shortest time between two probes out of turn.
 const HURRY_PAUSE: Duration = Duration::from_secs(10);

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use crate::monitor::config::{MonitorConfig, Name};
+use crate::monitor::config::MonitorConfig;
 use crate::monitor::incidents;
 use crate::monitor::record::{Record, Subject};
 use crate::monitor::roster::Roster;
 use crate::monitor::time::Now;
+use crate::protocol::text::Name;
 
 /// A shorter time without a service is a failover or a restart.
 const ABSENCE_MIN: Duration = Duration::from_secs(10);

@@ -5,15 +5,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::monitor::config::{CheckMode, CheckPolicy, Name};
+use crate::monitor::config::{CheckMode, CheckPolicy};
 use crate::monitor::identity::{Renames, rename_keys};
 use crate::monitor::mutant::{MonitorRule, keeps};
-use crate::monitor::observation::{ProbeOutcome, REASON_BYTES_MAX, one_line};
+use crate::monitor::observation::ProbeOutcome;
 use crate::monitor::record::{CheckState, Record, Subject};
 use crate::monitor::roster::Roster;
-use crate::monitor::time::{LocalTime, Now};
+use crate::monitor::time::Now;
 use crate::monitor::verdict::{Evidence, Tally};
 use crate::monitor::voters;
+use crate::protocol::text::{Name, REASON_BYTES_MAX, one_line};
+use crate::protocol::time::LocalTime;
 
 /// However short its interval, a check may be without a verdict for this long.
 const DELAY_MIN: Duration = Duration::from_secs(10);

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use crate::monitor::config::{CheckMode, CheckPolicy, MonitorConfig, Name};
+use crate::monitor::config::{CheckMode, CheckPolicy, MonitorConfig};
 use crate::monitor::mutant::{MonitorRule, keeps};
 use crate::monitor::observation::ProbeOutcome;
 use crate::monitor::record::ReportCounts;
 use crate::monitor::reports::{NodeReport, ReportTable, SILENT_AFTER};
-use crate::monitor::time::LocalTime;
+use crate::protocol::text::Name;
+use crate::protocol::time::LocalTime;
 
 /// How many targets others have to reach before a node that reaches none counts as isolated.
 const ISOLATION_CHECKS_MIN: usize = 2;

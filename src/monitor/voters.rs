@@ -6,13 +6,15 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::monitor::config::{MonitorConfig, Name};
+use crate::monitor::config::MonitorConfig;
 use crate::monitor::mutant::{MonitorRule, keeps};
 use crate::monitor::record::{Record, Subject, WHOLE_CLUSTER};
 use crate::monitor::reports::SILENT_AFTER;
 use crate::monitor::roster::{KnownVoter, Roster};
-use crate::monitor::time::{LocalTime, Now, WallTime, in_words};
+use crate::monitor::time::{Now, in_words};
 use crate::monitor::{incidents, notify};
+use crate::protocol::text::Name;
+use crate::protocol::time::{LocalTime, WallTime};
 
 /// A shorter time without a master is a failover, and is not recorded.
 const VACANCY_MIN: Duration = Duration::from_secs(10);

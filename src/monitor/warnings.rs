@@ -12,15 +12,17 @@
 
 use std::collections::BTreeMap;
 
-use crate::monitor::config::{CheckPolicy, Name};
+use crate::monitor::config::CheckPolicy;
 use crate::monitor::identity::{Renames, rename_keys};
 use crate::monitor::incidents::{Ballot, note_change};
 use crate::monitor::mutant::{MonitorRule, keeps};
 use crate::monitor::observation::ProbeOutcome;
 use crate::monitor::record::{Subject, SubjectState};
 use crate::monitor::reports::NodeReport;
-use crate::monitor::time::{LocalTime, Now};
+use crate::monitor::time::Now;
 use crate::monitor::verdict::{CheckVerdict, Evidence};
+use crate::protocol::text::Name;
+use crate::protocol::time::LocalTime;
 
 /// When this master last decided that the warning of a subject began, ended or has to wait.
 #[derive(Clone, Debug, Default)]

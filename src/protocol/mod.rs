@@ -77,6 +77,8 @@
 
 // data
 pub mod types;
+pub mod time;
+pub mod text;
 pub mod timing;
 pub mod membership;
 pub mod durable;
@@ -139,3 +141,5 @@ pub mod node;
 pub(crate) mod view;
 // what acts under its mastership
 pub mod lease_holders;
+pub mod jobs;
+pub(crate) mod job_mutant;

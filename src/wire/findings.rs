@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::monitor::observation::one_line;
+use crate::protocol::text::one_line;
 use crate::wire::codes::Code;
 use crate::wire::frame::Class;
 

@@ -16,8 +16,8 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::monitor::config::Name;
-use crate::monitor::jobs::{Claim, RunEnd};
+use crate::protocol::jobs::{Claim, RunEnd};
+use crate::protocol::text::Name;
 
 /// The master's refusal to record a slot as missed that a master has started.
 pub const SLOT_STARTED: &str = "a master has started this slot";

@@ -6,12 +6,12 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::monitor::command::MonitorCommand;
-use crate::monitor::config::Name;
 use crate::monitor::dispatch::PermitRequest;
 use crate::monitor::message::Receipt;
 use crate::monitor::observation::ProbeResult;
 use crate::monitor::quorum::QuorumAlert;
 use crate::monitor::reports::ObservationBatch;
+use crate::protocol::text::Name;
 use crate::protocol::types::{Position, Term};
 use crate::wire::codec::{WireError, quoted};
 use crate::wire::jobs::{JobChange, UtcOffsets};

@@ -7,12 +7,12 @@ use std::panic::catch_unwind;
 use std::time::Duration;
 
 use super::random::Draw;
-use crate::monitor::config::Name;
-use crate::monitor::jobs::{
+use crate::protocol::job_mutant::{DISABLED, JobRule};
+use crate::protocol::jobs::{
     ATTEMPTS_MAX, Claim, JobOutcome, JobRecord, RunEnd, RunId, Slot, SlotState,
 };
-use crate::monitor::mutant::{DISABLED, MonitorRule};
-use crate::monitor::time::WallTime;
+use crate::protocol::text::Name;
+use crate::protocol::time::WallTime;
 
 const SEEDS: u64 = 60;
 const NODES: usize = 3;
@@ -276,10 +276,10 @@ fn a_slot_starts_at_most_once_and_the_record_explains_each_that_does_not() {
 #[test]
 fn random_faults_alone_show_that_the_rules_of_jobs_are_needed() {
     let rules = [
-        (MonitorRule::SlotOnce, "a slot starts at most once"),
-        (MonitorRule::SlotFloor, "a slot starts at most once"),
-        (MonitorRule::OneRunAtATime, "a job runs twice at a time"),
-        (MonitorRule::InterruptedRuns, "every "),
+        (JobRule::SlotOnce, "a slot starts at most once"),
+        (JobRule::SlotFloor, "a slot starts at most once"),
+        (JobRule::OneRunAtATime, "a job runs twice at a time"),
+        (JobRule::InterruptedRuns, "every "),
     ];
     for (rule, invariant) in rules {
         DISABLED.set(Some(rule));

@@ -8,7 +8,7 @@ use crossbeam_channel::bounded;
 use crate::daemon::monitor::requests::{ANSWER_LIMIT, CommandError, failure_of};
 use crate::daemon::monitor::service::Monitor;
 use crate::daemon::workload::jobs;
-use crate::monitor::config::Name;
+use crate::protocol::text::Name;
 use crate::protocol::types::NodeId;
 use crate::system::poll::Deadline;
 use crate::system::thread::spawn;

@@ -13,12 +13,14 @@ use crate::daemon::monitor::event_loop::LoopInput;
 use crate::daemon::monitor::report_links::ReportLinks;
 use crate::daemon::monitor::service::Monitor;
 use crate::daemon::monitor::{events, probe};
-use crate::monitor::config::{CheckMode, CheckPolicy, Name};
+use crate::monitor::config::{CheckMode, CheckPolicy};
 use crate::monitor::observation::{ProbeOutcome, ProbeResult};
 use crate::monitor::record::Subject;
 use crate::monitor::reports::ObservationBatch;
 use crate::monitor::schedule::ProbeSchedule;
-use crate::monitor::time::{LocalTime, Now};
+use crate::monitor::time::Now;
+use crate::protocol::text::Name;
+use crate::protocol::time::LocalTime;
 use crate::settings::monitoring::Check;
 use crate::system::thread::ThreadCache;
 

@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use crate::daemon::monitor::history::UptimeHistory;
 use crate::daemon::monitor::{MonitorView, obstacles};
-use crate::monitor::config::{CheckMode, CheckPolicy, Name};
+use crate::monitor::config::{CheckMode, CheckPolicy};
 use crate::monitor::observation::{Observation, ProbeOutcome, ProbeResult};
 use crate::monitor::record::{CheckState, Incident, NoticeKind, Recipient, Subject};
 use crate::monitor::reports::NodeReport;
-use crate::monitor::time::{WallTime, as_ms};
+use crate::protocol::text::Name;
+use crate::protocol::time::{WallTime, as_ms};
 use crate::settings::monitoring::Check;
 use crate::system::clock;
 use crate::wire::control::SCHEMA;

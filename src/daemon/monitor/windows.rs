@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use tz::{TimeZone, UtcDateTime};
 
-use crate::monitor::config::Name;
 use crate::monitor::record::WHOLE_CLUSTER;
-use crate::monitor::time::WallTime;
+use crate::protocol::text::Name;
+use crate::protocol::time::WallTime;
 use crate::settings::monitoring::Monitoring;
 use crate::settings::monitoring::silences::{Window, WindowTime};
 use crate::settings::monitoring::window_time::{Days, Recurrence};

@@ -1,5 +1,5 @@
 //! Jobs of `quorate run --once` on this node: commits their starts and results, by the rules of
-//! [`crate::monitor::jobs`].
+//! [`crate::protocol::jobs`].
 //!
 //! A commit can take seconds, while a session has to pass on the end of its lease at once. So a
 //! session only leaves its claim in [`LocalJobs`] and reads the committed record, and the thread of
@@ -15,11 +15,11 @@ use log::Level;
 use crate::daemon::core::driver::{CachedRecord, Driver, RecordUpdateError};
 use crate::daemon::events::DaemonEvent;
 use crate::daemon::events::logger::repeated;
-use crate::monitor::config::Name;
-use crate::monitor::jobs::{
+use crate::protocol::jobs::{
     self, Claim, JOB_RECORD, JOBS_MAX, JobOutcome, JobRecord, JobRun, RunEnd, RunId, SlotState,
 };
-use crate::monitor::time::WallTime;
+use crate::protocol::text::Name;
+use crate::protocol::time::WallTime;
 use crate::protocol::types::Term;
 use crate::system::clock;
 use crate::system::thread::lock;

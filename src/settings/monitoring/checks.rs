@@ -7,9 +7,9 @@ use super::probes::{self, Probe};
 use super::secret::Secret;
 use super::url::Url;
 use super::{ENTRY_NAME, NAME, beats, definition, transport};
-use crate::monitor::config::{CHECKS_MAX, CheckMode, CheckPolicy, MonitorConfig, Name, Severity};
-use crate::monitor::observation::one_line;
+use crate::monitor::config::{CHECKS_MAX, CheckMode, CheckPolicy, MonitorConfig, Severity};
 use crate::protocol::membership::Membership;
+use crate::protocol::text::{Name, one_line};
 use crate::settings::error::ConfigError;
 use crate::settings::keys::{
     Key, Kind, Mapping, Release, SWITCH, Secrecy, Spelling, TEXT, Type, choice, count, duration,

@@ -10,8 +10,9 @@ use super::text_template::{TEMPLATE, TextTemplate};
 use super::transport::{INSECURE, PROXY, TRUST, Transport};
 use super::window_time::is_zone;
 use super::{ENTRY_NAME, NAME, definition};
-use crate::monitor::config::{CONTACTS_MAX, ContactPolicy, Name};
+use crate::monitor::config::{CONTACTS_MAX, ContactPolicy};
 use crate::monitor::identity::Definition;
+use crate::protocol::text::Name;
 use crate::settings::error::ConfigError;
 use crate::settings::keys::{
     Key, Kind, Mapping, Release, SWITCH, Spelling, Type, column_of, duration, entries, hours, keys,

@@ -16,7 +16,7 @@ use tz::{DateTime, TimeZone};
 use super::window_time::is_zone;
 use crate::monitor::beats::{BeatSchedule, Calendar};
 use crate::monitor::config::MonitorConfig;
-use crate::monitor::time::WallTime;
+use crate::protocol::time::WallTime;
 use crate::settings::duration::LONGEST;
 
 const TEXT_BYTES_MAX: usize = 200;

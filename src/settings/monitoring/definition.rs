@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::NAME;
-use crate::monitor::config::Name;
 use crate::monitor::identity::Definition;
+use crate::protocol::text::Name;
 use crate::settings::cluster::hash;
 use crate::settings::error::ConfigError;
 use crate::settings::keys::Key;

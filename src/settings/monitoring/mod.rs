@@ -31,9 +31,9 @@ use super::cluster::ClusterDocument;
 use super::error::ConfigError;
 use super::keys::{Key, Secrecy, Type, text};
 use super::reader::{Field, Table};
-use crate::monitor::config::{MonitorConfig, NAME_BYTES_MAX, Name};
-use crate::monitor::observation::one_line;
+use crate::monitor::config::{MonitorConfig, NAME_BYTES_MAX};
 use crate::protocol::membership::Membership;
+use crate::protocol::text::{Name, one_line};
 
 pub use super::command_policy::CommandPolicy;
 pub use checks::{CHECK, Check};

@@ -4,7 +4,7 @@ use base64ct::{Base64, Encoding};
 
 use super::NAME;
 use super::url::Url;
-use crate::monitor::config::Name;
+use crate::protocol::text::Name;
 use crate::settings::error::ConfigError;
 use crate::settings::keys::{Key, Mapping, Release, Spelling, Type, keys, mapping, text};
 use crate::settings::reader::{Field, Table};

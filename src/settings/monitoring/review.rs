@@ -7,8 +7,8 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use super::Monitoring;
 use super::silences::WindowTime;
-use crate::monitor::config::{NAME_BYTES_MAX, Name};
-use crate::monitor::observation::one_line;
+use crate::monitor::config::NAME_BYTES_MAX;
+use crate::protocol::text::{Name, one_line};
 use crate::settings::spans::Step;
 use crate::settings::yaml::{self, YamlNode};
 use crate::settings::yaml_edit::entries;

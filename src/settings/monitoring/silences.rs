@@ -4,8 +4,9 @@ use std::time::SystemTime;
 
 use super::checks;
 use super::window_time::Recurrence;
-use crate::monitor::config::{MonitorConfig, Name};
-use crate::monitor::time::{WallTime, as_ms};
+use crate::monitor::config::MonitorConfig;
+use crate::protocol::text::Name;
+use crate::protocol::time::{WallTime, as_ms};
 use crate::settings::error::ConfigError;
 use crate::settings::keys::{Key, Mapping, Release, Spelling, TEXT, entries, keys, text};
 use crate::settings::reader::{Field, Table};

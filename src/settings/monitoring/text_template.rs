@@ -5,7 +5,7 @@
 use super::escape::Syntax;
 use super::template_condition::TemplateCondition;
 use super::template_variable::{VARIABLES, Values, Variable, first_word};
-use crate::monitor::observation::shortened;
+use crate::protocol::text::shortened;
 use crate::settings::error::ConfigError;
 use crate::settings::keys::{Release, Type, ValueType};
 use crate::settings::reader::Field;

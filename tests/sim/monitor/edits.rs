@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::world::{World, index_of};
-use crate::monitor::config::{CheckMode, Name};
+use crate::monitor::config::CheckMode;
 use crate::monitor::identity::Definition;
+use crate::protocol::text::Name;
 
 /// What an edit changes beside the name.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::world::{Provider, RETRY_AFTER, Route, World};
-use crate::monitor::config::Name;
 use crate::monitor::delivery::HOURLY_MAX;
 use crate::monitor::message::Notice;
 use crate::monitor::record::{Incident, NoticeKind};
+use crate::protocol::text::Name;
 
 /// The seconds until a notice arrives from the first voter that tries. A commit takes a whole
 /// second here, and so does every request.

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use super::guarantee::Guarantee;
 use super::world::{Arrival, World};
-use crate::monitor::config::Name;
 use crate::monitor::record::{AttemptId, CheckState, NoticeKind, Record};
+use crate::protocol::text::Name;
 
 /// An outage that a stable cluster sees for this many seconds is an incident.
 const DETECTED_WITHIN: u64 = 24;

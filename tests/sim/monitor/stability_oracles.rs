@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use super::stability::BEAT_LIMIT;
 use super::world::{World, check_name, index_of, true_time};
-use crate::monitor::config::{CheckMode, Name};
+use crate::monitor::config::CheckMode;
 use crate::monitor::record::{CheckState, Incident, NoticeKind, Record, Silence, Subject};
-use crate::monitor::time::WallTime;
+use crate::protocol::text::Name;
+use crate::protocol::time::WallTime;
 
 /// No observation counts for longer than this many seconds.
 const FORGOTTEN_AFTER: u64 = 20;

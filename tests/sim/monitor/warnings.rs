@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use super::faults::{may_lead, repair_nodes};
 use super::world::{self, World, check_name, contact_name, index_of, node_name};
-use crate::monitor::config::Name;
 use crate::monitor::delivery::HOURLY_MAX;
 use crate::monitor::record::{AttemptId, CheckState, Incident, NoticeKind, Record, Subject};
 use crate::monitor::roster::{ClusterSample, Roster};
-use crate::monitor::time::WallTime;
+use crate::protocol::text::Name;
+use crate::protocol::time::WallTime;
 use crate::protocol::types::Rng;
 
 /// What a stable cluster sees for this many seconds is its verdict.

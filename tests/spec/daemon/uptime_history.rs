@@ -9,7 +9,7 @@ use quorate::daemon::monitor::history::exchange::PeerListing;
 use quorate::daemon::monitor::history::{SampleStep, Uptime, UptimeHistory};
 use quorate::monitor::record::CheckState::{self, Down, Partly, Paused, Unknown, Unreachable, Up};
 use quorate::monitor::record::{Incident, Record, Subject, SubjectState};
-use quorate::monitor::time::WallTime;
+use quorate::protocol::time::WallTime;
 use tempfile::TempDir;
 
 const HOUR: u64 = 3600;

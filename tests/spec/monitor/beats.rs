@@ -9,7 +9,7 @@ use crate::monitor::command::MonitorCommand;
 use crate::monitor::config::{CheckMode, CheckPolicy};
 use crate::monitor::mutant::MonitorRule;
 use crate::monitor::record::{CheckState, Subject};
-use crate::monitor::time::WallTime;
+use crate::protocol::time::WallTime;
 use crate::sim::monitor::edits::Rename;
 use crate::sim::monitor::world::{World, config, true_time};
 

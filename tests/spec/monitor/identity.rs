@@ -9,7 +9,7 @@ use crate::monitor::identity::Definition;
 use crate::monitor::mutant::MonitorRule;
 use crate::monitor::record::{Incident, Record, Subject};
 use crate::monitor::retention;
-use crate::monitor::time::WallTime;
+use crate::protocol::time::WallTime;
 use crate::sim::monitor::edits::Rename;
 use crate::sim::monitor::world::{check_name, config};
 

@@ -5,12 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::monitor::coordinator::Coordinator;
-use crate::monitor::jobs::{
-    ATTEMPTS_MAX, Claim, JOBS_MAX, JobOutcome, JobRecord, RUNS_MAX, RunEnd, Slot, SlotState,
-};
 use crate::monitor::record::{Record, Subject};
 use crate::monitor::reports::ReportTable;
-use crate::monitor::time::{LocalTime, Now, WallTime};
+use crate::monitor::time::Now;
+use crate::protocol::jobs::{
+    ATTEMPTS_MAX, Claim, JOBS_MAX, JobOutcome, JobRecord, RUNS_MAX, RunEnd, Slot, SlotState,
+};
+use crate::protocol::time::{LocalTime, WallTime};
 use crate::sim::monitor::watching::config;
 
 const DAY: u64 = 24 * 60;

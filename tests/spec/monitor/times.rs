@@ -7,7 +7,8 @@ use crate::monitor::clock::{BEHIND_RECORD_MAX, ClockSample, ClusterClock};
 use crate::monitor::command::MonitorCommand;
 use crate::monitor::config::CheckMode;
 use crate::monitor::mutant::MonitorRule;
-use crate::monitor::time::{LocalTime, Now};
+use crate::monitor::time::Now;
+use crate::protocol::time::LocalTime;
 use crate::sim::monitor::world::{World, check_name, config, true_time};
 
 const MONTH_MS: i64 = 30 * 86_400_000;

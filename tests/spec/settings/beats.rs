@@ -6,7 +6,7 @@ use quorate::daemon::http::beat_command;
 use quorate::monitor::beats::due_after;
 use quorate::monitor::command::MonitorCommand;
 use quorate::monitor::config::{CheckMode, CheckPolicy};
-use quorate::monitor::time::{WallTime, as_ms};
+use quorate::protocol::time::{WallTime, as_ms};
 use quorate::settings::monitoring::cron;
 use quorate::system::time_zone;
 

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 use quorate::daemon::documents::voter_support;
 use quorate::daemon::monitor::windows::Windows;
 use quorate::monitor::config::CheckMode;
-use quorate::monitor::time::{WallTime, as_ms};
+use quorate::protocol::time::{WallTime, as_ms};
 use quorate::protocol::types::NodeId;
 use quorate::settings::cluster;
 use quorate::settings::monitoring::url::Url;

@@ -4,8 +4,8 @@ use base64ct::{Base64, Encoding};
 use miniz_oxide::inflate::decompress_to_vec_zlib;
 use quorate::monitor::config::CHECKS_MAX;
 use quorate::monitor::record::{CheckState, NoticeKind, Record, Subject, SubjectState};
-use quorate::monitor::time::WallTime;
 use quorate::protocol::message::{Message, Offer};
+use quorate::protocol::time::WallTime;
 use quorate::protocol::types::Rng;
 use quorate::wire::attachment::{
     attach, decode_record, encode_record, has_incident_record, inherit, named, with_named,

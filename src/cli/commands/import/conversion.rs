@@ -7,7 +7,7 @@ use super::draft::EntryDraft;
 use super::foreign::{Foreign, is_among};
 use super::notes::{NOTE_BYTES_MAX, Notes};
 use crate::monitor::config::{CHECKS_MAX, CONTACTS_MAX, NAME_BYTES_MAX};
-use crate::monitor::observation::one_line;
+use crate::protocol::text::one_line;
 use crate::settings::monitoring::DOCUMENT_BYTES_MAX;
 use crate::settings::monitoring::silences::SILENCES_MAX;
 use crate::settings::names::count;

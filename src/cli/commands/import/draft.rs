@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::foreign::Foreign;
 use super::templates::TemplateDraft;
 use crate::monitor::config::NAME_BYTES_MAX;
-use crate::monitor::observation::one_line;
+use crate::protocol::text::one_line;
 use crate::settings::duration;
 use crate::settings::monitoring::url::split_login;
 use crate::settings::yaml_edit::YamlValue;

@@ -42,7 +42,7 @@ use crate::cli::command::CommandGroup::Configure;
 use crate::cli::command::{CommandSpec, Operand, Parsed, action, spec};
 use crate::cli::input;
 use crate::cli::terminal::console::{Console, Outcome};
-use crate::monitor::observation::one_line;
+use crate::protocol::text::one_line;
 use crate::settings::paths::Paths;
 use crate::settings::{fragment, masks};
 use crate::system::failure::{Exit, Failure};

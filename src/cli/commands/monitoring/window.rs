@@ -7,7 +7,7 @@ use super::meant;
 use crate::cli::args::{Args, UsageError};
 use crate::cli::command::{Parsed, action};
 use crate::cli::edit::change::{self, Change, ChangeFlags};
-use crate::monitor::time::as_ms;
+use crate::protocol::time::as_ms;
 use crate::settings::monitoring::review;
 use crate::settings::monitoring::silences::SILENCE;
 use crate::settings::yaml_edit::{YamlEdit, YamlValue};

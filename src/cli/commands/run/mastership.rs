@@ -14,7 +14,7 @@ use crate::cli::client::Client;
 use crate::cli::commands::run::events::{self, EventSource, RunEvent};
 use crate::cli::commands::run::restarts::{After, Restarts};
 use crate::cli::commands::run::{Ending, print, refuse};
-use crate::monitor::jobs::RunEnd;
+use crate::protocol::jobs::RunEnd;
 use crate::protocol::types::Moment;
 use crate::supervisor::handle::{
     Leftovers, ReadySupervisor, RunSpec, RunSupervisorHandle, SupervisorEvent,

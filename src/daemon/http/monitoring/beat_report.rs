@@ -10,8 +10,7 @@
 use serde_json::Value;
 
 use crate::monitor::command::MonitorCommand;
-use crate::monitor::config::Name;
-use crate::monitor::observation::{REASON_BYTES_MAX, one_line, without_colors};
+use crate::protocol::text::{Name, REASON_BYTES_MAX, one_line, without_colors};
 use crate::wire::http::percent_decoded;
 
 /// The fields that have a meaning, in the query or in a body.

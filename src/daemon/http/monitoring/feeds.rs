@@ -9,7 +9,7 @@ use serde::Serialize;
 use crate::daemon::http::monitoring::public_status::{PublicState, PublicStatus};
 use crate::daemon::http::static_files::escaped;
 use crate::daemon::monitor::report::time;
-use crate::monitor::time::WallTime;
+use crate::protocol::time::WallTime;
 use crate::wire::http::HttpResponse;
 use crate::wire::json;
 

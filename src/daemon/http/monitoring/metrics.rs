@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::daemon::monitor::{MonitorView, report};
 use crate::monitor::observation::{ProbeOutcome, ProbeResult};
 use crate::monitor::record::{CheckState, ContactState, Subject};
-use crate::monitor::time::WallTime;
+use crate::protocol::time::WallTime;
 use crate::wire::prometheus::Kind::{Counter, Gauge};
 use crate::wire::prometheus::{PrometheusText, seconds, truth};
 

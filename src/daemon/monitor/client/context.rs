@@ -12,7 +12,7 @@ use rustix::fs::{Mode, OFlags};
 use super::ClientError;
 use super::rdap::RdapCache;
 use super::trust::{KnownSignatures, Roots};
-use crate::monitor::time::WallTime;
+use crate::protocol::time::WallTime;
 use crate::settings::monitoring::CommandPolicy;
 use crate::settings::monitoring::secret::Secret;
 use crate::settings::node::NodeSettings;

@@ -11,7 +11,7 @@ use super::wording::Wording;
 use crate::monitor::config::Severity;
 use crate::monitor::message::{Notice, SendFailure, SendFailureKind};
 use crate::monitor::record::NoticeKind;
-use crate::monitor::time::WallTime;
+use crate::protocol::time::WallTime;
 use crate::settings::monitoring::providers::alertmanager::Alertmanager;
 use crate::settings::monitoring::providers::pagerduty::{PagerDuty, SEVERITIES};
 use crate::settings::monitoring::request::{Confirmation, ProviderRequest};

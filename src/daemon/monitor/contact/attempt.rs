@@ -12,7 +12,7 @@ use crate::daemon::monitor::client::redact::redact;
 use crate::daemon::monitor::client::{Client, ClientError};
 use crate::monitor::message::{SendFailure, SendFailureKind};
 use crate::monitor::mutant::{MonitorRule, keeps};
-use crate::monitor::observation::{REASON_BYTES_MAX, one_line};
+use crate::protocol::text::{REASON_BYTES_MAX, one_line};
 use crate::settings::masks;
 use crate::settings::monitoring::request::{HttpReceiver, ProviderRequest, RequestHead};
 use crate::settings::monitoring::secret::Secret;

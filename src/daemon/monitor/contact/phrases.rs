@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use crate::monitor::config::Severity;
 use crate::monitor::message::Notice;
-use crate::monitor::observation::{one_line, shortened};
 use crate::monitor::record::{CheckState, NoticeKind, ReportCounts, Subject};
-use crate::monitor::time::WallTime;
+use crate::protocol::text::{one_line, shortened};
+use crate::protocol::time::WallTime;
 use crate::settings::monitoring::providers::{MessageColor, Urgency};
 use crate::settings::monitoring::template_variable::VERBS;
 use crate::system::clock;

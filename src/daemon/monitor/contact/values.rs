@@ -3,9 +3,9 @@
 use super::phrases::{self, VALUE_BYTES_MAX};
 use super::wording::{SUBJECT_BYTES_MAX, TEXT_BYTES_MAX, Wording};
 use crate::monitor::message::Notice;
-use crate::monitor::observation::one_line;
 use crate::monitor::record::ReportCounts;
-use crate::monitor::time::WallTime;
+use crate::protocol::text::one_line;
+use crate::protocol::time::WallTime;
 use crate::settings::monitoring::Check;
 use crate::settings::monitoring::escape::Syntax;
 use crate::settings::monitoring::template_variable::Variable;

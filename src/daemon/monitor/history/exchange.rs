@@ -5,7 +5,7 @@
 use crate::daemon::monitor::history::UptimeHistory;
 use crate::daemon::monitor::history::block::{Block, BlockId};
 use crate::daemon::monitor::history::incident_log::INCIDENTS_FILE;
-use crate::monitor::time::WallTime;
+use crate::protocol::time::WallTime;
 
 const LIST: &str = "list";
 /// Most files that are fetched from one peer in one round: all that a node keeps.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::daemon::monitor::history::block::{HASH_START, hash};
 use crate::monitor::record::{Incident, Record};
 use crate::monitor::retention;
-use crate::monitor::time::WallTime;
+use crate::protocol::time::WallTime;
 use crate::wire::json;
 
 /// The name of the file.

@@ -23,9 +23,9 @@ use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use crate::daemon::monitor::history::block::{Block, BlockId, Tier, key_of};
 use crate::daemon::monitor::history::blocks::Blocks;
 use crate::daemon::monitor::history::incident_log::{INCIDENTS_FILE, IncidentLog};
-use crate::monitor::config::Name;
 use crate::monitor::record::{CheckState, Incident, Record, Subject};
-use crate::monitor::time::WallTime;
+use crate::protocol::text::Name;
+use crate::protocol::time::WallTime;
 use crate::system::atomic_file;
 
 pub use sample::Uptime;

@@ -7,8 +7,9 @@ use crate::daemon::monitor::client::redact::redact;
 use crate::daemon::monitor::client::stream::ConnectionTrace;
 use crate::daemon::monitor::client::trust::ChainEnd;
 use crate::daemon::monitor::client::{ClientError, certificate};
-use crate::monitor::observation::{DETAIL_BYTES_MAX, Measurement, shortened};
-use crate::monitor::time::WallTime;
+use crate::monitor::observation::{DETAIL_BYTES_MAX, Measurement};
+use crate::protocol::text::shortened;
+use crate::protocol::time::WallTime;
 use crate::settings::monitoring::Probe;
 
 /// How much of an answer is quoted.

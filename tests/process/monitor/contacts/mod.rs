@@ -25,7 +25,7 @@ use quorate::daemon::monitor::contact::{self, SendContext, SendPurpose};
 use quorate::monitor::config::Severity;
 use quorate::monitor::message::{ContactMessage, Notice, SendFailure, SendOutcome};
 use quorate::monitor::record::{Incident, NoticeKind, ReportCounts, Subject};
-use quorate::monitor::time::WallTime;
+use quorate::protocol::time::WallTime;
 use quorate::settings::monitoring::{self, Monitoring};
 use quorate::settings::{cluster, node};
 use quorate::supervisor::child_limits::ChildLimits;

@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::net::TcpStream;
 
 use quorate::daemon::monitor::probe::ProbeContext;
-use quorate::monitor::time::WallTime;
+use quorate::protocol::time::WallTime;
 use tempfile::TempDir;
 
 use super::{Probed, is_installed, node, probe_on};

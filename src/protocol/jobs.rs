@@ -12,14 +12,14 @@
 //!
 //! Its serialized form is stored and sent between releases: a new field needs a default.
 
-use std::collections::BTreeMap;
-use std::time::Duration;
+use alloc::collections::BTreeMap;
+use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::monitor::config::Name;
-use crate::monitor::mutant::{MonitorRule, keeps};
-use crate::monitor::time::{WallTime, as_ms};
+use crate::protocol::job_mutant::{JobRule, keeps};
+use crate::protocol::text::Name;
+use crate::protocol::time::{WallTime, as_ms};
 
 /// Its name among the named records (R94).
 pub const JOB_RECORD: &str = "jobs";
@@ -118,8 +118,7 @@ impl JobRun {
     /// What went wrong, in one line.
     pub fn failure(&self) -> Option<String> {
         let node = &self.node;
-        let since_1970 = Duration::from_millis(self.slot.from.0.min(LAST_PRINTABLE_MS));
-        let slot = humantime::format_rfc3339_seconds(std::time::UNIX_EPOCH + since_1970);
+        let slot = self.slot.from.rfc3339();
         let what = match (self.outcome, self.end.map(|end| end.code)) {
             (JobOutcome::Running | JobOutcome::Succeeded, _) => return None,
             (JobOutcome::Failed, Some(Some(code))) => format!("failed on {node}: exit code {code}"),
@@ -136,9 +135,6 @@ impl JobRun {
         Some(format!("the run of {slot} {what}"))
     }
 }
-
-/// The end of the year 9999.
-const LAST_PRINTABLE_MS: u64 = 253_402_300_799_000;
 
 /// How a run ended, as its own node saw it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -161,7 +157,7 @@ impl Job {
     /// The last attempt at `slot`. A missed slot may still start.
     fn attempt_at(&self, slot: Slot) -> Option<&JobRun> {
         let is_it = |run: &&JobRun| run.slot.overlaps(slot) && run.outcome != JobOutcome::Missed;
-        self.runs.iter().rfind(is_it).filter(|_| keeps(MonitorRule::SlotOnce))
+        self.runs.iter().rfind(is_it).filter(|_| keeps(JobRule::SlotOnce))
     }
 
     fn is_running(&self) -> bool {
@@ -190,7 +186,7 @@ impl Job {
     fn drop_run(&mut self, now: WallTime) -> bool {
         let Some(index) = self.droppable(now) else { return false };
         let run = self.runs.remove(index);
-        if run.outcome != JobOutcome::Missed && keeps(MonitorRule::SlotFloor) {
+        if run.outcome != JobOutcome::Missed && keeps(JobRule::SlotFloor) {
             self.floor = self.floor.max(run.slot.until);
         }
         true
@@ -262,7 +258,7 @@ impl JobRecord {
         let job = self.jobs.get(&claim.job);
         let attempt =
             job.and_then(|job| job.attempt_at(claim.slot)).map_or(0, |run| run.attempt) + 1;
-        let outcome = match job.is_some_and(Job::is_running) && keeps(MonitorRule::OneRunAtATime) {
+        let outcome = match job.is_some_and(Job::is_running) && keeps(JobRule::OneRunAtATime) {
             true if attempt > 1 => return,
             true => JobOutcome::Skipped,
             false => JobOutcome::Running,
@@ -292,7 +288,7 @@ impl JobRecord {
         for run in runs.filter(|run| run.outcome == JobOutcome::Running) {
             run.end = match run.id.and_then(|id| local.get(&id)) {
                 Some(None) => continue,
-                None if !keeps(MonitorRule::InterruptedRuns) => continue,
+                None if !keeps(JobRule::InterruptedRuns) => continue,
                 Some(end) => *end,
                 None => None,
             };
