@@ -165,8 +165,8 @@ def spelled(told):
 
 def judge(file):
     """What the checker in the test binary has against the record; None if nothing."""
-    test = "process::protocol::linearizability::kept_records_of_edits_have_one_order"
-    line = ["cargo", "test", "--quiet", "--test", "quorate", test, "--", "--exact"]
+    test = "lab::protocol::linearizability::kept_records_of_edits_have_one_order"
+    line = ["cargo", "test", "--quiet", "--test", "lab", test, "--", "--exact"]
     environment = os.environ | {"EDITS_RECORD": str(file)}
     done = subprocess.run(
         line, cwd=lab.ROOT, env=environment, capture_output=True, text=True, check=False

@@ -10,12 +10,12 @@ use std::path::{Path, PathBuf};
 use quorate::wire::control::StatusReport;
 use quorate::wire::services::ServiceState;
 
-use super::monitor::alerting::{Shop, has_recorded_delivery};
-use super::support::cluster::Cluster;
-use super::support::command::{QUORATE, must, run};
-use super::support::network::{Holder, require};
-use super::support::node::Node;
-use super::support::polling::eventually;
+use crate::lab::support::network::{Holder, require};
+use crate::support::cluster::Cluster;
+use crate::support::command::{QUORATE, must, run};
+use crate::support::node::Node;
+use crate::support::polling::eventually;
+use crate::support::shop::{Shop, has_recorded_delivery};
 
 const OTHER: &str = "QUORATE_OTHER_BINARY";
 
@@ -225,7 +225,7 @@ fn a_slot_starts_once_although_a_master_without_jobs_comes_in_between() {
 
 /// What build f9d3130 stored: alpha and bravo, whose key was changed, the witness charlie, eleven
 /// revisions, their history, `shop.backup`, and an invitation for echo that is good until 2126.
-const STORED: &str = "tests/process/state-of-f9d3130.tar.gz";
+const STORED: &str = "tests/lab/state-of-f9d3130.tar.gz";
 const REVISIONS: u64 = 11;
 const TERM: u64 = 5;
 

@@ -23,8 +23,11 @@ mod runner;
 mod sim;
 #[path = "../spec"]
 mod spec {
-    #[allow(dead_code, reason = "the check of real daemons uses the rest")]
-    pub(crate) mod linearizability;
     mod monitor;
     pub(crate) mod protocol;
+}
+#[path = "../support"]
+mod support {
+    #[allow(dead_code, reason = "the check of real daemons uses the rest")]
+    pub(crate) mod linearizability;
 }

@@ -7,7 +7,7 @@ use crate::protocol::durable::Document;
 use crate::protocol::edit::Rejection;
 use crate::protocol::effects::{ClientReply, EditOutcome};
 use crate::protocol::types::RequestId;
-use crate::spec::linearizability::{Edit, Look, Outcome, Record, Text};
+use crate::support::linearizability::{Edit, Look, Outcome, Record, Text};
 
 /// The edits of a run, and what was seen of the document where it cannot be outdated.
 pub(crate) struct Editing {

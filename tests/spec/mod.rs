@@ -8,7 +8,7 @@ pub(crate) mod supervisor;
 pub(crate) mod support;
 pub(crate) mod system;
 mod cli;
-pub(crate) mod linearizability;
+mod linearizability;
 pub(crate) mod properties;
 pub(crate) mod settings;
 pub(crate) mod wire;

@@ -16,27 +16,8 @@ mod spelling;
 mod fragments;
 mod values;
 
+pub(super) use crate::support::documents::SHOP;
 use quorate::settings::ConfigError;
-
-/// A valid document; each test changes one thing in it.
-pub(super) const SHOP: &str = r#"# our shop
-cluster: shop
-id: "7d1c0000000000000000000000000001"
-generation: 1
-timing: {heartbeat: 500ms, dead_after: 4s, stop: 500ms, drift: 1%}
-election: {policy: lowest-id, failback: 2m, auto_failover: true, require_freshest: false}
-nodes:
-  - {id: alpha, address: "10.0.0.1:9901", role: voter, priority: 100,
-     key: "SHA256:aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa",
-     storage: "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"}
-  - {id: bravo, address: "10.0.0.2:9901",
-     key: "SHA256:bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb",
-     storage: "bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb"}
-  - id: charlie
-    address: "[2001:db8::3]:9901"
-    key: "SHA256:cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc"
-    storage: "cccccccccccccccccccccccccccccccc"
-"#;
 
 /// `SHOP` with the only `old` in it replaced.
 fn shop_with(old: &str, new: &str) -> String {

@@ -11,7 +11,7 @@ use tempfile::TempDir;
 
 use quorate::wire::control::StatusReport;
 
-use super::checkers::check;
+use super::acting_logs::faults_in;
 use super::load::await_room;
 use super::master_poller::{View, Watch};
 use super::node::Node;
@@ -162,6 +162,7 @@ impl Cluster {
     }
 
     /// From now on asks the nodes as often as possible: for states that last only a moment.
+    #[allow(dead_code, reason = "the lab uses it")]
     pub(crate) fn watch_closely(&self) {
         self.watch.as_ref().expect("the cluster was started").keep_close();
     }
@@ -218,11 +219,10 @@ impl Cluster {
     /// Asserts by the nodes' own acting logs, to the nanosecond, what the watch saw by asking.
     fn acted_one_at_a_time(&self) {
         let logs: Vec<PathBuf> = self.nodes.iter().map(Node::acting_log).collect();
-        let kept: Vec<&Path> =
-            logs.iter().map(PathBuf::as_path).filter(|log| log.exists()).collect();
-        if let Some(verdict) = check(&kept) {
-            assert_eq!(verdict.code, 0, "{}", verdict.words);
-        }
+        let read = |log: &PathBuf| std::fs::read_to_string(log).expect("an acting log is text");
+        let kept: Vec<String> = logs.iter().filter(|log| log.exists()).map(read).collect();
+        let faults = faults_in(&kept);
+        assert!(faults.is_empty(), "{faults:#?}");
     }
 
     /// Where this cluster's files are.

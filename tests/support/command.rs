@@ -5,13 +5,11 @@ use std::fs::{self, File, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::LazyLock;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::thread::Builder;
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::network::skip;
 use super::time_scale::PATIENCE;
 
 /// The program under test.
@@ -85,19 +83,6 @@ pub(crate) fn run<A: Into<OsString>>(
         stdout: String::from_utf8_lossy(&output.stdout).into_owned(),
         stderr: String::from_utf8_lossy(&output.stderr).into_owned(),
     }
-}
-
-/// The command that starts Python, if there is one. It is resolved once: a version manager's
-/// `python3` takes longer than the scripts do.
-pub(crate) fn python() -> Option<&'static [String]> {
-    static PYTHON: LazyLock<Option<[String; 2]>> = LazyLock::new(|| {
-        let found = run(&[], ["env", "python3", "-c", "import sys; print(sys.executable)"]);
-        (found.code == 0).then(|| [found.stdout.trim().to_owned(), "-S".to_owned()])
-    });
-    if PYTHON.is_none() {
-        skip("there is no python3");
-    }
-    PYTHON.as_ref().map(|words| &words[..])
 }
 
 /// Copies a file that may be executed next. If this process wrote it, a child that another test is

@@ -11,7 +11,7 @@ use tempfile::TempDir;
 
 use super::cluster::{Cluster, loopback_addresses};
 use super::command::run;
-use super::network::{Network, skip};
+use super::skipping::skip;
 
 /// What stands between one daemon and the kernel.
 #[derive(Debug)]
@@ -112,6 +112,7 @@ impl Frail {
     }
 
     /// The same under another timing.
+    #[allow(dead_code, reason = "the lab uses it")]
     pub(crate) fn timed(count: usize, timing: &str) -> Option<Self> {
         Self::made(count, |prefixes| {
             let addresses = loopback_addresses(count);
@@ -131,17 +132,6 @@ impl Frail {
         frail.cluster.start();
         let (master, term) = frail.cluster.settles();
         Some((frail, master, term))
-    }
-
-    /// The same, each on a machine of its own.
-    pub(crate) fn networked() -> Option<(Self, Network)> {
-        let faults = Faults::for_each_of(3)?;
-        let network = Network::of(3)?;
-        let inside = network.prefixes().into_iter();
-        let prefixes: Vec<_> =
-            inside.zip(&faults).map(|(enter, faults)| [enter, faults.prefix()].concat()).collect();
-        let cluster = Cluster::at(&network.addresses(), &prefixes, "never");
-        Some((Self { cluster, faults }, network))
     }
 
     /// What that daemon said so far.

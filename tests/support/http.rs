@@ -1,38 +1,22 @@
-//! The HTTP server, with requests of load balancers, browsers and attackers, written byte by byte.
-
-mod pages;
-mod balancers;
-mod beats;
-mod browser;
-mod checks;
-mod exposition;
-mod hostile;
-mod metrics;
-mod nginx;
-mod status_page;
-mod prometheus;
-mod role_check;
-mod json_schema;
-mod traefik;
-mod web;
+//! Clusters that answer over HTTP, and a client whose requests are written byte by byte.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
 
 use serde_json::Value;
 
-use crate::process::support::cluster::{Cluster, loopback_addresses};
-use crate::process::support::polling::eventually;
-use crate::process::support::time_scale::PATIENCE;
-use crate::spec::wire::schema::assert_described;
+use super::cluster::{Cluster, loopback_addresses};
+use super::polling::eventually;
+use super::schema::assert_described;
+use super::time_scale::PATIENCE;
 
 /// Some nodes that answer over HTTP, each at an address of its own; nothing is started yet.
-fn founded(count: usize) -> Cluster {
+pub(crate) fn founded(count: usize) -> Cluster {
     founded_with(count, |_| String::new())
 }
 
 /// The same; `more` is what else each node.yaml says.
-fn founded_with(count: usize, more: impl Fn(&str) -> String) -> Cluster {
+pub(crate) fn founded_with(count: usize, more: impl Fn(&str) -> String) -> Cluster {
     let addresses = loopback_addresses(count);
     Cluster::prepared(&addresses, &vec![Vec::new(); count], "never", |nodes| {
         for node in nodes {
@@ -45,7 +29,7 @@ fn founded_with(count: usize, more: impl Fn(&str) -> String) -> Cluster {
 }
 
 /// Starts the cluster, and adds `text` to its document.
-fn start_monitoring(cluster: &mut Cluster, text: &str) {
+pub(crate) fn start_monitoring(cluster: &mut Cluster, text: &str) {
     cluster.start();
     cluster.settles();
     let file = cluster.place().join("monitoring.yaml");
@@ -59,53 +43,45 @@ fn start_monitoring(cluster: &mut Cluster, text: &str) {
     }
 }
 
-/// The JSON at `path`, once it has that value at `pointer`.
-fn shows(address: &str, path: &str, pointer: &str, value: &str) -> Value {
-    eventually(&format!("{path} has {value} at {pointer}"), || {
-        let found: Value = serde_json::from_str(&get(address, path).body).ok()?;
-        (found.pointer(pointer)? == value).then_some(found)
-    })
-}
-
 /// The node's address for HTTP.
-fn door(cluster: &Cluster, name: &str) -> String {
+pub(crate) fn door(cluster: &Cluster, name: &str) -> String {
     let node = cluster.nodes.iter().find(|node| node.name == name);
     node.expect("the test names a node of its cluster").http.clone()
 }
 
 /// Waits until somebody takes calls there.
-fn answers(address: &str) {
+pub(crate) fn answers(address: &str) {
     eventually(&format!("{address} answers"), || TcpStream::connect(address).ok());
 }
 
 /// What came back.
 #[derive(Clone, Debug)]
-struct Reply {
-    status: u16,
-    head: String,
-    body: String,
+pub(crate) struct Reply {
+    pub(crate) status: u16,
+    pub(crate) head: String,
+    pub(crate) body: String,
 }
 
 impl Reply {
-    fn of(text: &str) -> Option<Self> {
+    pub(crate) fn of(text: &str) -> Option<Self> {
         let (head, body) = text.split_once("\r\n\r\n")?;
         let status = head.strip_prefix("HTTP/1.1 ")?.get(..3)?.parse().ok()?;
         Some(Self { status, head: head.to_owned(), body: body.to_owned() })
     }
 
     /// The value of a line of its head.
-    fn line(&self, name: &str) -> Option<&str> {
+    pub(crate) fn line(&self, name: &str) -> Option<&str> {
         let mut lines = self.head.lines().filter_map(|line| line.split_once(": "));
         lines.find(|(known, _)| *known == name).map(|(_, value)| value)
     }
 
-    fn json(&self) -> Value {
+    pub(crate) fn json(&self) -> Value {
         serde_json::from_str(&self.body).unwrap_or_else(|error| panic!("{error}: {self:?}"))
     }
 }
 
 /// A connection on which nobody waits for ever.
-fn connect(address: &str) -> TcpStream {
+pub(crate) fn connect(address: &str) -> TcpStream {
     let stream = TcpStream::connect(address).unwrap();
     stream.set_read_timeout(Some(PATIENCE)).unwrap();
     stream.set_write_timeout(Some(PATIENCE)).unwrap();
@@ -113,7 +89,7 @@ fn connect(address: &str) -> TcpStream {
 }
 
 /// Everything that still comes; nothing if the connection was reset.
-fn rest(mut stream: TcpStream) -> String {
+pub(crate) fn rest(mut stream: TcpStream) -> String {
     let mut bytes = Vec::new();
     match stream.read_to_end(&mut bytes) {
         Ok(_) => {}
@@ -124,7 +100,7 @@ fn rest(mut stream: TcpStream) -> String {
 }
 
 /// What comes back for these bytes; nothing if the connection is just closed.
-fn sent(address: &str, bytes: &[u8]) -> Option<Reply> {
+pub(crate) fn sent(address: &str, bytes: &[u8]) -> Option<Reply> {
     let mut stream = connect(address);
     // It may be refused before all of it was said.
     stream.write_all(bytes).ok();
@@ -133,14 +109,14 @@ fn sent(address: &str, bytes: &[u8]) -> Option<Reply> {
 }
 
 /// What comes back for a sound request.
-fn asked(address: &str, method: &str, path: &str) -> Reply {
+pub(crate) fn asked(address: &str, method: &str, path: &str) -> Reply {
     let request = format!("{method} {path} HTTP/1.1\r\nHost: {address}\r\n\r\n");
     let reply = sent(address, request.as_bytes());
     reply.unwrap_or_else(|| panic!("no answer to {method} {path}"))
 }
 
 /// What comes back for GET; if it is JSON, it is what the schema describes.
-fn get(address: &str, path: &str) -> Reply {
+pub(crate) fn get(address: &str, path: &str) -> Reply {
     let reply = asked(address, "GET", path);
     if reply.line("Content-Type") == Some("application/json") {
         assert_described(&["GET", row(path, &reply)], &reply.body);
@@ -149,7 +125,7 @@ fn get(address: &str, path: &str) -> Reply {
 }
 
 /// By what the page about JSON calls that answer.
-fn row<'a>(path: &'a str, reply: &Reply) -> &'a str {
+pub(crate) fn row<'a>(path: &'a str, reply: &Reply) -> &'a str {
     match path.split('?').next().unwrap_or(path) {
         page @ ("/status" | "/cluster" | "/history" | "/config") if reply.status == 200 => page,
         "/status" | "/cluster" | "/history" | "/config" => "503",

@@ -40,10 +40,10 @@ struct Reign {
 }
 
 #[derive(Debug, Default)]
-struct Seen {
+pub(crate) struct Seen {
     latest: BTreeMap<String, (Duration, Option<StatusReport>)>,
     reigns: Vec<Reign>,
-    wrong: Vec<String>,
+    pub(crate) wrong: Vec<String>,
     /// When a test last began to wait.
     awaited: Duration,
     /// Whether the pause between questions stays at its minimum.
@@ -143,7 +143,7 @@ impl Seen {
         self.latest.insert(node.to_owned(), (before, report));
     }
 
-    fn acted(&mut self, node: &str, term: u64, before: Duration, after: Duration) {
+    pub(crate) fn acted(&mut self, node: &str, term: u64, before: Duration, after: Duration) {
         let known = self.reigns.iter().position(|r| r.node == node && r.term == term);
         let index = known.unwrap_or_else(|| {
             let node = node.to_owned();
@@ -181,17 +181,4 @@ pub(crate) fn ask(socket: &Path) -> Option<StatusReport> {
 fn lock(seen: &Mutex<Seen>) -> MutexGuard<'_, Seen> {
     // A failed assertion poisons it, and a second panic during cleanup would abort all tests.
     seen.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
-}
-
-#[test]
-fn two_overlapping_masterships_are_noticed_and_two_successive_ones_are_not() {
-    let at = Duration::from_millis;
-    let mut seen = Seen::default();
-    seen.acted("a", 1, at(0), at(1));
-    seen.acted("a", 1, at(10), at(11));
-    seen.acted("b", 2, at(9), at(12));
-    seen.acted("b", 2, at(20), at(21));
-    assert_eq!(seen.wrong, Vec::<String>::new());
-    seen.acted("a", 1, at(18), at(19));
-    assert_eq!(seen.wrong.len(), 1, "{:?}", seen.wrong);
 }

@@ -1,23 +1,34 @@
-//! What the process tests share: clusters, nodes, networks, servers and fault injection.
+//! What both tiers share: clusters, nodes, servers, fault injection, and readers of the repository.
 
-pub(crate) mod checkers;
+pub(crate) mod acting_logs;
+pub(crate) mod cloning;
 pub(crate) mod cluster;
 pub(crate) mod command;
+pub(crate) mod contacts;
+pub(crate) mod documents;
 pub(crate) mod fault_injection;
-pub(crate) mod findings;
-pub(crate) mod frozen_file_system;
+pub(crate) mod generated;
 pub(crate) mod hooked_cluster;
+pub(crate) mod http;
+pub(crate) mod importing;
+pub(crate) mod installing;
+pub(crate) mod jobs;
+pub(crate) mod linearizability;
 pub(crate) mod load;
-pub(crate) mod mail_server;
 pub(crate) mod master_poller;
-pub(crate) mod namespace_cluster;
-pub(crate) mod network;
-pub(crate) mod own_network;
+pub(crate) mod mock;
 pub(crate) mod node;
-pub(crate) mod overlap;
+pub(crate) mod pages;
 pub(crate) mod polling;
+pub(crate) mod probes;
 pub(crate) mod rejoining;
 pub(crate) mod relay;
 pub(crate) mod run_cluster;
-pub(crate) mod stub_site;
+pub(crate) mod schema;
+pub(crate) mod services;
+pub(crate) mod shell;
+pub(crate) mod shop;
+pub(crate) mod skip_list;
+pub(crate) mod skipping;
+pub(crate) mod source;
 pub(crate) mod time_scale;

@@ -9,7 +9,7 @@ use rustix::process::{Pid, Signal};
 use super::command::{Outcome, QUORATE, Running, run};
 use super::master_poller::ask;
 use super::polling::eventually;
-use crate::spec::wire::schema::assert_described;
+use super::schema::assert_described;
 
 /// One node.
 #[derive(Debug)]

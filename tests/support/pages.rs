@@ -7,7 +7,7 @@ use super::source::{all_files, root};
 /// What makes lines code without fences.
 const INDENT: &str = "    ";
 /// The language of such a block.
-const INDENTED: &str = "indented";
+pub(crate) const INDENTED: &str = "indented";
 
 /// One document.
 pub(crate) struct Page {
@@ -151,30 +151,4 @@ fn prompt(line: &str) -> Option<(&str, &str)> {
     let (machine, typed) = line.split_once("# ")?;
     let is_name = !machine.is_empty() && machine.bytes().all(|byte| byte.is_ascii_lowercase());
     is_name.then_some((machine, typed))
-}
-
-#[test]
-fn a_page_is_taken_apart_in_order() {
-    let text = "On `a`:\nmore\n\n```sh\none\n```\n<!-- lab: end -->\n[b](c.md)\n\n    d\n    e\n";
-    let pieces = pieces(text);
-    let wanted = [
-        Piece::Prose(1, "On `a`:\nmore\n"),
-        Piece::Block(5, "sh", vec!["one"]),
-        Piece::Hidden(7, "lab: end"),
-        Piece::Prose(8, "[b](c.md)\n"),
-        Piece::Block(10, INDENTED, vec!["d", "e"]),
-    ];
-    assert_eq!(pieces, wanted);
-    assert_eq!(code_in("`x\ny` z `w`").collect::<Vec<_>>(), ["x y", "w"]);
-    assert_eq!(links_in("[b](c.md) [d](e)").collect::<Vec<_>>(), ["c.md", "e"]);
-}
-
-#[test]
-fn what_is_typed_is_told_from_what_is_answered() {
-    let block = ["alpha# echo 'a", "b'", "a", "", "bravo# true \\", "  x"];
-    let [first, second] = typed(&block).try_into().expect("two prompts");
-    assert_eq!((first.machine, first.text().as_str()), (Some("alpha"), "echo 'a\nb'"));
-    assert_eq!(first.answer, ["a", ""]);
-    assert_eq!((second.machine, second.text().as_str()), (Some("bravo"), "true \\\n  x"));
-    assert_eq!(typed(&["true", "", "false"]).len(), 2);
 }

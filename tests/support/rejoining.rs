@@ -66,3 +66,14 @@ pub(crate) fn follows(node: &Node) {
         (report.role == "follower" && report.master.is_some()).then_some(())
     });
 }
+
+/// Stops all, and starts them at other addresses, which nobody knows.
+pub(crate) fn move_all(cluster: &mut Cluster, addresses: &[String]) {
+    let names: Vec<String> = cluster.nodes.iter().map(|node| node.name.clone()).collect();
+    names.iter().for_each(|name| cluster.stop(name));
+    for (node, address) in cluster.nodes.iter_mut().zip(addresses) {
+        (node.address, node.listen) = (address.clone(), address.clone());
+        node.settle();
+        node.start();
+    }
+}

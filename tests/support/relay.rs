@@ -19,6 +19,7 @@ use std::time::Duration;
 
 use quorate::supervisor::child_limits::run_ahead;
 
+use super::cluster::{Cluster, loopback_addresses};
 use super::time_scale::now;
 
 /// Chunks under way on one connection in one direction.
@@ -64,6 +65,7 @@ impl Relay {
     }
 
     /// The same for every link.
+    #[allow(dead_code, reason = "the lab uses it")]
     pub(crate) fn delay_all(&self, span: &Range<Duration>) {
         let count = self.doors.len();
         for (from, to) in (0..count).flat_map(|from| (0..count).map(move |to| (from, to))) {
@@ -167,4 +169,17 @@ fn deliver(chunks: &Receiver<(Duration, Vec<u8>)>, mut sink: TcpStream) {
     }
     // Both directions: nobody here half-closes. It may be closed already, which is what is wanted.
     drop(sink.shutdown(Shutdown::Both));
+}
+
+/// Three nodes that reach each other through a relay.
+pub(crate) fn behind_a_relay() -> (Cluster, Relay) {
+    let listens = loopback_addresses(3);
+    let relay = Relay::to(&listens);
+    let mut cluster = Cluster::prepared(&relay.doors(), &vec![Vec::new(); 3], "never", |nodes| {
+        for (node, listen) in nodes.iter_mut().zip(&listens) {
+            node.listen.clone_from(listen);
+        }
+    });
+    cluster.start();
+    (cluster, relay)
 }

@@ -142,6 +142,7 @@ impl RunCluster {
 }
 
 /// Sends SIGSTOP to a client and its supervisor, and returns both.
+#[allow(dead_code, reason = "the lab uses it")]
 pub(crate) fn freeze_run(client: Pid) -> [Pid; 2] {
     let both = [client, keeper_of(client)];
     both.iter().for_each(|pid| kill_process(*pid, Signal::STOP).unwrap());

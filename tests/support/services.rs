@@ -1,13 +1,4 @@
-//! Services on real daemons, each of which starts its own runner.
-
-mod addresses;
-mod holders;
-mod routes;
-mod steps;
-mod cleanup;
-mod commands;
-mod findings;
-mod fitness;
+//! A cluster with services, whose steps note what they do.
 
 use std::fs;
 use std::path::PathBuf;
@@ -16,17 +7,17 @@ use quorate::wire::control::StatusReport;
 use quorate::wire::services::{ServiceNodeReport, ServiceProblem, ServiceReport, ServiceState};
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::process::support::cluster::Cluster;
-use crate::process::support::command::make_executable;
-use crate::process::support::node::Node;
-use crate::process::support::polling::{child_of, eventually};
+use super::cluster::Cluster;
+use super::command::make_executable;
+use super::node::Node;
+use super::polling::{child_of, eventually};
 
 /// Long enough for the lifetime of an address, and for a busy machine.
-const TIMING: &str = "{heartbeat: 250ms, dead_after: 6s, stop: 2s}";
+pub(crate) const TIMING: &str = "{heartbeat: 250ms, dead_after: 6s, stop: 2s}";
 
 /// Every step: `step NAME` notes its event, and fails while the file `fail-NODE-NAME-EVENT` exists.
 /// With `stay` it is a command.
-const STEP: &str = r#"#!/bin/sh
+pub(crate) const STEP: &str = r#"#!/bin/sh
 cd PLACE
 note() { echo "$QUORATE_NODE $1" >> steps; }
 [ ! -e "fail-$QUORATE_NODE-$1-$QUORATE_EVENT" ] || { echo "as ordered" >&2; exit 3; }
@@ -41,7 +32,7 @@ while [ "${2:-}" = stay ] || [ -e "slow-$1-${QUORATE_STOP:-}" ]; do sleep 0.05; 
 "#;
 
 /// What the nodes report against a service.
-fn problems(service: &ServiceReport) -> Vec<String> {
+pub(crate) fn problems(service: &ServiceReport) -> Vec<String> {
     let of_node = |node: &ServiceNodeReport| {
         let obstacle =
             node.obstacle.as_ref().filter(|_| node.problem != Some(ServiceProblem::NeverLeads));
@@ -52,16 +43,16 @@ fn problems(service: &ServiceReport) -> Vec<String> {
 }
 
 /// Three nodes, and a script for their steps.
-struct ServiceCluster {
-    cluster: Cluster,
+pub(crate) struct ServiceCluster {
+    pub(crate) cluster: Cluster,
 }
 
 impl ServiceCluster {
-    fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self::of(Cluster::timed(3, TIMING))
     }
 
-    fn of(cluster: Cluster) -> Self {
+    pub(crate) fn of(cluster: Cluster) -> Self {
         let scene = Self { cluster };
         fs::write(
             scene.file("step"),
@@ -73,39 +64,39 @@ impl ServiceCluster {
     }
 
     /// Gives every node the service `web`, starts them, and returns the one that runs it.
-    fn start(&mut self, text: &str) -> usize {
+    pub(crate) fn start(&mut self, text: &str) -> usize {
         (0..3).for_each(|index| self.define(index, "web", text));
         self.cluster.start();
         self.cluster.settles();
         self.await_ready()
     }
 
-    fn file(&self, name: &str) -> PathBuf {
+    pub(crate) fn file(&self, name: &str) -> PathBuf {
         self.cluster.place().join(name)
     }
 
-    fn node(&self, index: usize) -> &Node {
+    pub(crate) fn node(&self, index: usize) -> &Node {
         &self.cluster.nodes[index]
     }
 
-    fn name(&self, index: usize) -> &str {
+    pub(crate) fn name(&self, index: usize) -> &str {
         &self.node(index).name
     }
 
     /// `STEP` in the text stands for the script.
-    fn define(&self, index: usize, service: &str, text: &str) {
+    pub(crate) fn define(&self, index: usize, service: &str, text: &str) {
         let directory = self.node(index).home.join("services");
         fs::create_dir_all(&directory).unwrap();
         let text = text.replace("STEP", self.file("step").to_str().unwrap());
         fs::write(directory.join(format!("{service}.yaml")), text).unwrap();
     }
 
-    fn status(&self, index: usize) -> Option<StatusReport> {
+    pub(crate) fn status(&self, index: usize) -> Option<StatusReport> {
         serde_json::from_str(&self.node(index).ask(&["status", "--json"]).stdout).ok()
     }
 
     /// Waits until that node reports `web` as `is_so` wants it.
-    fn until(
+    pub(crate) fn until(
         &self,
         index: usize,
         what: &str,
@@ -117,14 +108,15 @@ impl ServiceCluster {
     }
 
     /// Waits until `web` runs and all nodes could take over. Returns where it runs.
-    fn await_ready(&self) -> usize {
+    pub(crate) fn await_ready(&self) -> usize {
         let is_ready =
             |it: &ServiceReport| it.state == ServiceState::Running && problems(it).is_empty();
         let node = self.until(0, "web runs, and every node is ready", is_ready).node.unwrap();
         self.cluster.nodes.iter().position(|it| it.name == node).unwrap()
     }
 
-    fn await_running_on(&self, index: usize) {
+    #[allow(dead_code, reason = "the lab uses it")]
+    pub(crate) fn await_running_on(&self, index: usize) {
         let is_there = |it: &ServiceReport| {
             it.state == ServiceState::Running && it.node.as_deref() == Some(self.name(index))
         };
@@ -132,7 +124,7 @@ impl ServiceCluster {
     }
 
     /// What the steps have noted since the last call, with A for the node `a` and B for all others.
-    fn take_steps(&self, a: usize, count: usize) -> Vec<String> {
+    pub(crate) fn take_steps(&self, a: usize, count: usize) -> Vec<String> {
         let text = eventually("the steps have run", || {
             fs::read_to_string(self.file("steps")).ok().filter(|text| text.lines().count() >= count)
         });
@@ -144,16 +136,16 @@ impl ServiceCluster {
         text.lines().map(short).collect()
     }
 
-    fn order(&self, file: &str) {
+    pub(crate) fn order(&self, file: &str) {
         fs::write(self.file(file), "").unwrap();
     }
 
-    fn runner(&self, index: usize) -> Pid {
+    pub(crate) fn runner(&self, index: usize) -> Pid {
         child_of(self.node(index).pid(), "service-runner")
     }
 
     /// Kills the daemon and all its descendants at once.
-    fn kill_everything(&mut self, index: usize) {
+    pub(crate) fn kill_everything(&mut self, index: usize) {
         let (mut all, mut done) = (vec![self.node(index).pid()], 0);
         while let Some(&pid) = all.get(done) {
             kill_process(pid, Signal::STOP).ok();

@@ -119,18 +119,3 @@ impl Reader {
         1
     }
 }
-
-#[test]
-fn calls_are_found_where_a_shell_would_run_them() {
-    let found =
-        |text: &str| calls(text).iter().map(|words| words.join(" ")).collect::<Vec<_>>().join("; ");
-    assert_eq!(found("quorate is-master && exit 0  # quorate x"), "is-master");
-    assert_eq!(found("*/5 * * * *  quorate run --no-wait -- job"), "run --no-wait -- job");
-    assert_eq!(found("ssh delta quorate init | quorate node add -"), "init; node add -");
-    assert_eq!(found("term=$(quorate status --json | jq .term)"), "status --json");
-    assert_eq!(found("source <(quorate completions bash)"), "completions bash");
-    assert_eq!(found("quorate serve 2>/dev/null >log --socket s"), "serve --socket s");
-    assert_eq!(found("flock l sh -c '\n  quorate master && x'"), "master");
-    assert_eq!(found("systemctl stop quorate; rc-service quorate stop"), "");
-    assert_eq!(found("QUORATE_DIR=x sudo /usr/local/bin/quorate \\\n init"), "init");
-}

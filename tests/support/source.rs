@@ -4,32 +4,32 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// One file of the repository.
-pub(super) struct Source {
+pub(crate) struct Source {
     /// Relative to the repository, with forward slashes.
-    pub(super) path: String,
+    pub(crate) path: String,
     /// Its text.
-    pub(super) text: String,
+    pub(crate) text: String,
 }
 
 impl Source {
     /// The text with comments and the insides of strings blanked out, line by line as before.
-    pub(super) fn code(&self) -> String {
+    pub(crate) fn code(&self) -> String {
         code_of(&self.text)
     }
 }
 
 /// The folder that holds `Cargo.toml`.
-pub(super) fn root() -> PathBuf {
+pub(crate) fn root() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR"))
 }
 
 /// Every Rust file below `folder`, ordered by path.
-pub(super) fn rust_files(folder: &str) -> Vec<Source> {
+pub(crate) fn rust_files(folder: &str) -> Vec<Source> {
     all_files(folder).into_iter().filter(|source| source.path.ends_with(".rs")).collect()
 }
 
 /// Every text file below `folder` but what is built or belongs to git.
-pub(super) fn all_files(folder: &str) -> Vec<Source> {
+pub(crate) fn all_files(folder: &str) -> Vec<Source> {
     let root = root();
     let mut found = Vec::new();
     visit(&root.join(folder), &mut found);
@@ -60,7 +60,7 @@ fn read(root: &Path, path: &Path) -> Option<Source> {
 }
 
 /// The strings of Rust code as they are said: lines that are folded in the source are one.
-pub(super) fn strings_of(text: &str) -> Vec<String> {
+pub(crate) fn strings_of(text: &str) -> Vec<String> {
     let mut strings = Vec::new();
     let mut rest = text;
     while let Some(first) = rest.chars().next() {
@@ -82,7 +82,7 @@ fn unfolded(string: &str) -> String {
 }
 
 /// Blanks comments, strings and character literals; every line keeps its number.
-pub(super) fn code_of(text: &str) -> String {
+pub(crate) fn code_of(text: &str) -> String {
     let mut code = String::with_capacity(text.len());
     let mut rest = text;
     while let Some(first) = rest.chars().next() {
@@ -141,19 +141,4 @@ fn raw_string_bytes(rest: &str) -> usize {
     let close = format!("\"{}", "#".repeat(hashes));
     let body = 2 + hashes;
     rest[body..].find(&close).map_or(rest.len(), |end| body + end + close.len())
-}
-
-#[test]
-fn strings_are_read_as_they_are_said() {
-    let text = "f(\"a \\\n     b\"); // \"c\"\nlet d = '\"'; g(\"e \\\"f\\\"\")";
-    assert_eq!(strings_of(text), ["a b", "e \"f\""]);
-}
-
-#[test]
-fn comments_and_strings_are_not_code() {
-    let text = "let a = \"crate::b\"; // crate::c\nlet d = 'x'; r#\"crate::e\"#;\n&'a str '\"' f";
-    let code = code_of(text);
-    assert!(!code.contains("crate"), "{code}");
-    assert!(code.contains("&'a str") && code.ends_with('f'), "{code}");
-    assert_eq!(code.lines().count(), text.lines().count());
 }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
 use super::source::{Source, all_files, root, rust_files};
-use crate::spec::support::generated::assert_written;
+use crate::support::generated::assert_written;
 
 pub(super) const RULES: &str = "contrib/doc/internals/rules.md";
 const PAGES: [&str; 3] =
@@ -74,7 +74,9 @@ impl Row {
         let id = cells.first().filter(|id| is_id(id))?.clone();
         assert_eq!(cells.len(), 4, "{id} must have four cells");
         let is_generated = |part: &&str| {
-            ["`spec::", "`process::", "`sim::", "`tidy::"].iter().any(|room| part.starts_with(room))
+            ["`spec::", "`process::", "`sim::", "`tidy::", "`lab::"]
+                .iter()
+                .any(|room| part.starts_with(room))
         };
         let last = cells.pop()?;
         let parts = last.split("; ").filter(|part| !part.is_empty() && !is_generated(part));

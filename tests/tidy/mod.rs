@@ -3,13 +3,13 @@
 mod commands;
 mod evidence;
 mod imports;
-pub(crate) mod pages;
+mod parsers;
 mod pointers;
 mod promises;
 mod quotes;
 mod rules;
 mod samples;
 mod shape;
-pub(crate) mod shell;
-mod source;
 mod words;
+
+use crate::support::{pages, shell, source};

@@ -7,9 +7,9 @@ use quorate::cli::command::CommandGroup;
 use quorate::cli::commands::COMMANDS;
 use quorate::cli::help;
 
-use crate::process::support::cluster::Cluster;
-use crate::process::support::command::{Outcome, QUORATE, run};
-use crate::process::support::network::tell_skipped;
+use crate::support::cluster::Cluster;
+use crate::support::command::{Outcome, QUORATE, run};
+use crate::support::skipping::tell_skipped;
 
 const NOWHERE: &str = "/nonexistent/quorate.sock";
 

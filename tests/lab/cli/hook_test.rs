@@ -7,10 +7,10 @@ use std::path::PathBuf;
 
 use serde_json::Value;
 
-use crate::process::support::cluster::Cluster;
-use crate::process::support::command::{make_executable, run};
-use crate::process::support::network::apart;
-use crate::process::support::node::Node;
+use crate::lab::support::network::apart;
+use crate::support::cluster::Cluster;
+use crate::support::command::{make_executable, run};
+use crate::support::node::Node;
 
 /// One node, not started, with a script as each of these hooks.
 fn hooked(names: &[&str], script: &str, more: &str) -> Cluster {
@@ -86,7 +86,7 @@ fn a_hook_runs_with_what_was_shown_and_with_nothing_else() {
 fn a_node_whose_session_began_outside_its_process_namespace_acts_and_runs_its_hooks() {
     let Some(prefix) = apart() else { return };
     let mut line = vec![current_exe().unwrap().to_str().unwrap().to_owned(), "--exact".to_owned()];
-    let again = "process::cli::hook_test::a_hook_runs_with_what_was_shown_and_with_nothing_else";
+    let again = "lab::cli::hook_test::a_hook_runs_with_what_was_shown_and_with_nothing_else";
     line.push(again.to_owned());
     let told = run(&prefix, line).printed();
     assert!(told.contains(" 1 passed; 0 failed"), "{told}");

@@ -4,8 +4,8 @@ use quorate::cli::command::CommandGroup;
 use quorate::cli::commands::COMMANDS;
 use quorate::settings::keys;
 
-use crate::process::support::command::{QUORATE, run};
-use crate::process::support::network::tell_skipped;
+use crate::support::command::{QUORATE, run};
+use crate::support::skipping::tell_skipped;
 
 fn page(section: &str) -> String {
     run(&[], [QUORATE, "man", section]).printed()

@@ -6,11 +6,11 @@ use quorate::wire::control::CONTROL_FRAME_MAX;
 use serde_json::{Value, json};
 
 use super::completions::in_bash;
-use crate::process::support::cluster::{Cluster, unused_address};
-use crate::process::support::command::{Outcome, QUORATE, run};
-use crate::process::support::node::Node;
-use crate::process::support::polling::eventually;
-use crate::process::support::stub_site::StubSite;
+use crate::lab::support::stub_site::StubSite;
+use crate::support::cluster::{Cluster, unused_address};
+use crate::support::command::{Outcome, QUORATE, run};
+use crate::support::node::Node;
+use crate::support::polling::eventually;
 
 const QUICK: &str = "every=1s confirm=100ms";
 /// No master is lost while the machine is busy.
@@ -247,8 +247,7 @@ fn edits_between_commits_of_the_record(node: &Node) {
     let script = "while \"$0\" --socket \"$1\" silence shop --for 1h; do :; done";
     let (socket, log) = (node.socket().display().to_string(), node.home.join("silences"));
     let words = ["sh", "-c", script, QUORATE, &socket];
-    let _commits =
-        crate::process::support::command::Running::start(&[], words, File::create(&log).unwrap());
+    let _commits = crate::support::command::Running::start(&[], words, File::create(&log).unwrap());
     let commits = || fs::read_to_string(&log).unwrap().matches("no alerts").count();
     let before = eventually("the record changes", || Some(commits()).filter(|count| *count > 0));
     let apply = format!("apply {}", file(node, &(ask(node, "show").printed() + "# applied\n")));

@@ -11,10 +11,10 @@ use quorate::wire::control::{Request, Response};
 use quorate::wire::monitoring::MonitorRequest;
 use quorate::wire::run_session::RunWhile;
 
-use crate::process::support::cluster::Cluster;
-use crate::process::support::command::{Outcome, QUORATE, run};
-use crate::process::support::polling::eventually;
-use crate::process::support::time_scale::PATIENCE;
+use crate::support::cluster::Cluster;
+use crate::support::command::{Outcome, QUORATE, run};
+use crate::support::polling::eventually;
+use crate::support::time_scale::PATIENCE;
 
 /// A machine that has nothing but a key file.
 struct Desk(PathBuf);
@@ -283,7 +283,7 @@ fn a_node_forwards_no_edit_of_a_revision_whose_operators_it_does_not_know() {
 fn the_client_trusts_only_a_private_key_file_and_the_node_that_it_names() {
     let cluster = with_master(2);
     let anna = Desk::of(&cluster, "anna", "read");
-    if let Some(offline) = crate::process::support::network::Holder::try_new(&["--net"]) {
+    if let Some(offline) = crate::lab::support::network::Holder::try_new(&["--net"]) {
         let line =
             [QUORATE, "--host", "nobody", "--operator-key", anna.0.to_str().unwrap(), "status"];
         run(&offline.prefix, line).refused(69, &["no such node, only alpha and bravo"]);

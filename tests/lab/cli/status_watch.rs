@@ -3,8 +3,9 @@
 //!
 //! A small terminal emulator interprets the output.
 
-use crate::process::support::cluster::Cluster;
-use crate::process::support::command::{QUORATE, python, run};
+use crate::lab::support::host::python;
+use crate::support::cluster::Cluster;
+use crate::support::command::{QUORATE, run};
 
 /// A terminal in which the rest of the line runs, by its first word: `WIDTHxHEIGHT` gives it that
 /// size, `<TEXT` waits until TEXT is on the screen, `+TEXT` until TEXT is written after the mark,

@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use super::checkers::{Verdict, check, check_shared};
+use crate::lab::support::checkers::{Verdict, check, check_shared};
 
 /// Writes logs into a fresh place and checks them.
 fn verdict(logs: &[&str]) -> Option<Verdict> {

@@ -5,13 +5,13 @@ use std::net::TcpListener;
 
 use rustix::process::Signal;
 
-use crate::process::monitor::alerting::Shop;
-use crate::process::support::cluster::{Cluster, unused_address};
-use crate::process::support::command::{make_executable, must};
-use crate::process::support::fault_injection::Frail;
-use crate::process::support::findings::{await_all_is_well, await_cause};
-use crate::process::support::network::Network;
-use crate::process::support::polling::eventually;
+use crate::lab::support::findings::{await_all_is_well, await_cause};
+use crate::lab::support::network::Network;
+use crate::support::cluster::{Cluster, unused_address};
+use crate::support::command::{make_executable, must};
+use crate::support::fault_injection::Frail;
+use crate::support::polling::eventually;
+use crate::support::shop::Shop;
 
 /// R91, R191, M25
 #[test]

@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 
 use quorate::wire::control::StatusReport;
 
-use crate::process::support::cluster::{Cluster, acting, loopback_addresses, report};
-use crate::process::support::command::make_executable;
-use crate::process::support::network::apart;
-use crate::process::support::node::Node;
-use crate::process::support::polling::{eventually, pids};
+use crate::lab::support::network::apart;
+use crate::support::cluster::{Cluster, acting, loopback_addresses, report};
+use crate::support::command::make_executable;
+use crate::support::node::Node;
+use crate::support::polling::{eventually, pids};
 
 /// Fast enough for a test, slow enough for a busy machine.
 const RHYTHM: &str = "interval: 1s, timeout: 1s";

@@ -8,10 +8,10 @@ use std::path::Path;
 
 use rustix::process::Signal;
 
-use crate::process::support::cluster::{Cluster, loopback_addresses};
-use crate::process::support::node::Node;
-use crate::process::support::polling::{eventually, pids};
-use crate::process::support::time_scale::PATIENCE;
+use crate::support::cluster::{Cluster, loopback_addresses};
+use crate::support::node::Node;
+use crate::support::polling::{eventually, pids};
+use crate::support::time_scale::PATIENCE;
 
 /// Whoever started a daemon.
 pub(crate) struct Supervisor {

@@ -5,10 +5,10 @@ use std::fs;
 use quorate::wire::attachment;
 use serde_json::Value;
 
-use super::alerting::Shop;
-use crate::process::support::cluster::Cluster;
-use crate::process::support::polling::eventually;
-use crate::process::support::rejoining::stored;
+use crate::support::cluster::Cluster;
+use crate::support::polling::eventually;
+use crate::support::rejoining::stored;
+use crate::support::shop::Shop;
 
 /// A cluster with a default contact and these lines, once every node knows that it is watched.
 fn watched(count: usize, lines: &str) -> (Cluster, Shop) {

@@ -2,7 +2,7 @@
 
 use rustix::process::Signal;
 
-use crate::process::support::cluster::{Cluster, acting};
+use crate::support::cluster::{Cluster, acting};
 
 #[test]
 fn promises_shrink_grow_when_a_voter_stalls_and_say_why() {

@@ -6,9 +6,9 @@ use std::os::unix::fs::PermissionsExt;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::process::support::cluster::{Cluster, loopback_addresses, report};
-use crate::process::support::polling::eventually;
-use crate::process::support::run_cluster::RunCluster;
+use crate::support::cluster::{Cluster, loopback_addresses, report};
+use crate::support::polling::eventually;
+use crate::support::run_cluster::RunCluster;
 
 /// No test waits until such a promise has expired.
 const TIMING: &str = "{heartbeat: 1500ms, dead_after: 300s, stop: 100ms, stagger: 20ms}";

@@ -3,8 +3,8 @@
 //!
 //! A machine without namespaces skips these tests and says so in one line.
 
-use crate::process::support::cluster::report;
-use crate::process::support::namespace_cluster::NamespaceCluster;
+use crate::lab::support::namespace_cluster::NamespaceCluster;
+use crate::support::cluster::report;
 
 /// F04, G6
 #[test]

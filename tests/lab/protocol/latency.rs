@@ -3,21 +3,8 @@
 
 use std::time::Duration;
 
-use crate::process::support::cluster::{Cluster, acting, loopback_addresses, report};
-use crate::process::support::relay::Relay;
-
-/// Three nodes that reach each other through a relay.
-pub(crate) fn behind_a_relay() -> (Cluster, Relay) {
-    let listens = loopback_addresses(3);
-    let relay = Relay::to(&listens);
-    let mut cluster = Cluster::prepared(&relay.doors(), &vec![Vec::new(); 3], "never", |nodes| {
-        for (node, listen) in nodes.iter_mut().zip(&listens) {
-            node.listen.clone_from(listen);
-        }
-    });
-    cluster.start();
-    (cluster, relay)
-}
+use crate::support::cluster::{acting, report};
+use crate::support::relay::behind_a_relay;
 
 /// F14
 #[test]

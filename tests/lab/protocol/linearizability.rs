@@ -16,11 +16,11 @@ use std::time::Duration;
 use quorate::wire::control::{DocumentReport, EditReport, Request, Response};
 use quorate::wire::control_frame;
 
-use crate::process::support::cluster::{Cluster, loopback_addresses};
-use crate::process::support::network::Network;
-use crate::process::support::polling::eventually;
-use crate::process::support::time_scale::now;
-use crate::spec::linearizability::{Edit, Outcome, Record};
+use crate::lab::support::network::Network;
+use crate::support::cluster::{Cluster, loopback_addresses};
+use crate::support::linearizability::{Edit, Outcome, Record};
+use crate::support::polling::eventually;
+use crate::support::time_scale::now;
 
 /// Short, so that much happens.
 const LAN: &str = "{heartbeat: 100ms, dead_after: 600ms, stop: 150ms}";
@@ -250,7 +250,7 @@ fn edits_from_all_nodes_under_faults_have_one_order() {
 #[test]
 fn kept_records_of_edits_have_one_order() {
     let kept =
-        concat!(env!("CARGO_MANIFEST_DIR"), "/tests/process/protocol/linearizability/kept.jsonl");
+        concat!(env!("CARGO_MANIFEST_DIR"), "/tests/lab/protocol/linearizability/kept.jsonl");
     let file = std::env::var("EDITS_RECORD").unwrap_or_else(|_| kept.to_owned());
     let text = fs::read_to_string(&file).unwrap_or_else(|error| panic!("{file}: {error}"));
     let records: Vec<Record> =

@@ -1,8 +1,8 @@
 //! Partitions of larger networks: mastership stays with the majority, and an even split has no
 //! master.
 
-use crate::process::support::cluster::report;
-use crate::process::support::namespace_cluster::NamespaceCluster;
+use crate::lab::support::namespace_cluster::NamespaceCluster;
+use crate::support::cluster::report;
 
 /// How often the network changes its shape in the flapping test.
 const FLIPS: u64 = 8;

@@ -8,9 +8,9 @@ use quorate::wire::{holder_record, record};
 use rustix::fs::{CWD, Mode, mkfifoat};
 use rustix::process::{Signal, kill_process};
 
-use crate::process::support::hooked_cluster::HookedCluster;
-use crate::process::support::polling::eventually;
-use crate::spec::support::fixtures::parse_config;
+use crate::support::documents::parse_config;
+use crate::support::hooked_cluster::HookedCluster;
+use crate::support::polling::eventually;
 
 const STOP: [&str; 5] = ["maintenance", "on", "--stop", "--wait", "60s"];
 

@@ -1,7 +1,7 @@
 //! `quorate maintenance on --stop`, with real programs.
 
-use crate::process::support::polling::eventually;
-use crate::process::support::run_cluster::RunCluster;
+use crate::support::polling::eventually;
+use crate::support::run_cluster::RunCluster;
 
 /// R77, G17
 #[test]

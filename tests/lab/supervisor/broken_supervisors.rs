@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 use quorate::system::cgroup::Own;
 use rustix::process::{Pid, Resource, Rlimit, Signal, kill_process, prlimit};
 
-use crate::process::support::network::skip;
-use crate::process::support::polling::{eventually, mentions};
-use crate::process::support::run_cluster::{RunCluster, freeze_run, keeper_of};
+use crate::support::polling::{eventually, mentions};
+use crate::support::run_cluster::{RunCluster, freeze_run, keeper_of};
+use crate::support::skipping::skip;
 
 /// A control group whose processes stand still whatever they are sent, until dropped.
 struct Freezer {

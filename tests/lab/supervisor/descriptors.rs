@@ -13,13 +13,13 @@ use quorate::wire::control_frame;
 use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, SendFlags, sendmsg};
 use rustix::process::Pid;
 
-use crate::process::support::cluster::Cluster;
-use crate::process::support::command::{make_executable, run};
-use crate::process::support::hooked_cluster::HookedCluster;
-use crate::process::support::network::require;
-use crate::process::support::polling::eventually;
-use crate::process::support::run_cluster::RunCluster;
-use crate::process::support::time_scale::PATIENCE;
+use crate::lab::support::network::require;
+use crate::support::cluster::Cluster;
+use crate::support::command::{make_executable, run};
+use crate::support::hooked_cluster::HookedCluster;
+use crate::support::polling::eventually;
+use crate::support::run_cluster::RunCluster;
+use crate::support::time_scale::PATIENCE;
 
 /// The file that a careless caller has open.
 const MARK: &str = "left-open";

@@ -2,11 +2,11 @@
 
 use std::fs;
 
-use crate::process::support::cluster::{Cluster, acting};
-use crate::process::support::command::{Running, run};
-use crate::process::support::network::tell_skipped;
-use crate::process::support::polling::eventually;
-use crate::process::support::run_cluster::{RunCluster, keeper_of};
+use crate::support::cluster::{Cluster, acting};
+use crate::support::command::{Running, run};
+use crate::support::polling::eventually;
+use crate::support::run_cluster::{RunCluster, keeper_of};
+use crate::support::skipping::tell_skipped;
 
 #[test]
 fn twenty_programs_run_at_once_and_are_dead_when_their_node_gives_mastership_up() {
@@ -50,7 +50,7 @@ fn all_begin(stage: &RunCluster, term: u64) -> bool {
     let start = |_| Running::start(&prefix, line.clone(), log.try_clone().unwrap());
     let _fronts: Vec<Running> = (0..MANY).map(start).collect();
     let lasts = || {
-        let acts_in = |view: &crate::process::support::master_poller::View| {
+        let acts_in = |view: &crate::support::master_poller::View| {
             Some(acting(view, "alpha").map(|now| now.term))
         };
         stage.cluster.until("it answers", acts_in) == Some(term)

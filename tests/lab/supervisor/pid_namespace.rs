@@ -7,11 +7,11 @@ use rustix::process::geteuid;
 
 use super::containment::AS_NOBODY;
 use super::without_cgroups::{kill_all, start};
-use crate::process::support::cluster::{Cluster, loopback_addresses};
-use crate::process::support::command::{Running, run};
-use crate::process::support::network::skip;
-use crate::process::support::run_cluster::RunCluster;
-use crate::tidy::pages::page;
+use crate::support::cluster::{Cluster, loopback_addresses};
+use crate::support::command::{Running, run};
+use crate::support::pages::page;
+use crate::support::run_cluster::RunCluster;
+use crate::support::skipping::skip;
 
 /// `stop` is long enough for a shell on a busy machine.
 const TIMING: &str = "{heartbeat: 500ms, dead_after: 6s, stop: 2s}";

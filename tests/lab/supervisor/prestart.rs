@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::process::support::command::Running;
-use crate::process::support::polling::eventually;
-use crate::process::support::run_cluster::{RunCluster, keeper_of};
-use crate::process::support::time_scale::now;
+use crate::support::command::Running;
+use crate::support::polling::eventually;
+use crate::support::run_cluster::{RunCluster, keeper_of};
+use crate::support::time_scale::now;
 
 /// Longer than any lease of these clusters: no span of the time when a keeper got ready holds.
 const LONG: Duration = Duration::from_secs(3);

@@ -4,10 +4,11 @@ use std::fs::{self, File};
 
 use rustix::process::Signal;
 
-use crate::process::support::command::{Outcome, Running, python, run};
-use crate::process::support::network::apart;
-use crate::process::support::polling::eventually;
-use crate::process::support::run_cluster::RunCluster;
+use crate::lab::support::host::python;
+use crate::lab::support::network::apart;
+use crate::support::command::{Outcome, Running, run};
+use crate::support::polling::eventually;
+use crate::support::run_cluster::RunCluster;
 
 /// Runs the rest of the line in a terminal of its own, by its first word: `<TEXT` waits for TEXT,
 /// `>TEXT` types it, `^` and a number types that key, `close` closes the terminal. At the

@@ -6,14 +6,14 @@ use std::fs::{self, File};
 
 use rustix::process::Signal;
 
-use crate::process::daemon::sd_notify::Supervisor;
-use crate::process::support::cluster::{Cluster, acting, report};
-use crate::process::support::command::Running;
-use crate::process::support::frozen_file_system::{FreezableMount, hanging, hangs};
-use crate::process::support::hooked_cluster::HookedCluster;
-use crate::process::support::node::Node;
-use crate::process::support::polling::eventually;
-use crate::process::support::run_cluster::RunCluster;
+use crate::lab::daemon::sd_notify::Supervisor;
+use crate::lab::support::frozen_file_system::{FreezableMount, hanging, hangs};
+use crate::support::cluster::{Cluster, acting, report};
+use crate::support::command::Running;
+use crate::support::hooked_cluster::HookedCluster;
+use crate::support::node::Node;
+use crate::support::polling::eventually;
+use crate::support::run_cluster::RunCluster;
 
 /// A file system that can be frozen, which all nodes of the cluster see. They are not started yet.
 fn icy(cluster: &mut Cluster) -> Option<FreezableMount> {

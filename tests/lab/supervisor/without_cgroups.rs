@@ -12,12 +12,12 @@ use quorate::system::procfs::{Process, SharedSnapshot, children_of};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-use crate::process::support::cluster::{Cluster, loopback_addresses, report};
-use crate::process::support::command::{Running, make_executable, run};
-use crate::process::support::namespace_cluster::NamespaceCluster;
-use crate::process::support::network::skip;
-use crate::process::support::polling::eventually;
-use crate::process::support::run_cluster::{RunCluster, keeper_of};
+use crate::lab::support::namespace_cluster::NamespaceCluster;
+use crate::support::cluster::{Cluster, loopback_addresses, report};
+use crate::support::command::{Running, make_executable, run};
+use crate::support::polling::eventually;
+use crate::support::run_cluster::{RunCluster, keeper_of};
+use crate::support::skipping::skip;
 
 /// What starts a program that finds no control groups of version 2.
 pub(crate) fn uncontained() -> Option<Vec<String>> {

@@ -3,7 +3,8 @@
 use std::ffi::OsStr;
 use std::path::Path;
 
-use super::command::{python, run};
+use super::host::python;
+use crate::support::command::run;
 
 const OVERLAP: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/contrib/chaos/overlap");
 const INTERLEAVED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/contrib/chaos/interleaved");

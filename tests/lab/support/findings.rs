@@ -3,8 +3,8 @@
 use quorate::wire::control::StatusReport;
 use quorate::wire::findings::Finding;
 
-use super::node::Node;
-use super::polling::eventually;
+use crate::support::node::Node;
+use crate::support::polling::eventually;
 
 fn status(node: &Node) -> Option<StatusReport> {
     serde_json::from_str(&node.ask(&["status", "--json"]).stdout).ok()

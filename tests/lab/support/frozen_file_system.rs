@@ -9,9 +9,10 @@ use std::path::{Path, PathBuf};
 use rustix::fs::symlink;
 use tempfile::TempDir;
 
-use super::command::{Running, must, run};
-use super::network::{Holder, skip};
-use super::polling::eventually;
+use super::network::Holder;
+use crate::support::command::{Running, must, run};
+use crate::support::polling::eventually;
+use crate::support::skipping::skip;
 
 /// Large enough for any file system.
 const BYTES: u64 = 16 << 20;

@@ -6,10 +6,10 @@ use std::net::TcpStream;
 
 use tempfile::TempDir;
 
-use super::cluster::unused_address;
-use super::command::{Running, must, run};
-use super::network::tell_skipped;
-use super::polling::eventually;
+use crate::support::cluster::unused_address;
+use crate::support::command::{Running, must, run};
+use crate::support::polling::eventually;
+use crate::support::skipping::tell_skipped;
 
 pub(crate) const USER: &str = "quorate";
 pub(crate) const PASSWORD: &str = "postage";

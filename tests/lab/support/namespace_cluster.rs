@@ -2,8 +2,8 @@
 //!
 //! A machine without namespaces skips these tests and says so in one line.
 
-use super::cluster::{Cluster, acting, report};
 use super::network::Network;
+use crate::support::cluster::{Cluster, acting, report};
 
 /// Nodes each on a machine of its own; alpha is made the master.
 pub(crate) struct NamespaceCluster {

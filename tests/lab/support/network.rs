@@ -3,22 +3,17 @@
 //!
 //! Every namespace is held by a process that ends with the test.
 
-use std::fs::{File, OpenOptions};
-use std::io::{self, Read, Write};
+use std::fs::File;
+use std::io::{self, Read};
 use std::net::TcpListener;
 use std::os::fd::AsFd;
-use std::os::unix::process::parent_id;
 use std::path::Path;
 use std::process::{Child, ChildStdin, Command, Stdio};
 
 use rustix::thread::move_into_link_name_space;
 
-use super::command::{must, run};
-
-/// Whether a test that cannot run is a failure: set where all of them must.
-const STRICT: &str = "QUORATE_CI";
-/// What could not run, one line each.
-const SKIPPED: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/skipped");
+use crate::support::command::{must, run};
+use crate::support::skipping::skip;
 
 /// A process that only holds namespaces open, until its input closes.
 #[derive(Debug)]
@@ -120,24 +115,6 @@ pub(crate) fn require(programs: &[&str]) -> Option<()> {
     let Some(missing) = programs.iter().find(|name| !has(name)) else { return Some(()) };
     skip(&format!("there is no {missing} here"));
     None
-}
-
-/// Says in one visible line that a test could not run here and why; fails where it must run.
-pub(crate) fn skip(why: &str) {
-    assert!(std::env::var_os(STRICT).is_none(), "{STRICT} is set, and {why}");
-    tell_skipped(why);
-}
-
-/// The same for what needs more than namespaces: nowhere must that run.
-pub(crate) fn tell_skipped(why: &str) {
-    let why = why.trim();
-    // Not by the printing macros, whose output a passing test swallows.
-    let line = format!("SKIPPED: {why}\n");
-    io::stderr().write_all(line.as_bytes()).expect("standard error is open");
-    // tests/protocol/skipped.rs prints all of them in one line.
-    let line = format!("{} {}\n", parent_id(), why.replace('\n', " "));
-    let file = OpenOptions::new().create(true).append(true).open(SKIPPED);
-    file.and_then(|mut file| file.write_all(line.as_bytes())).expect("target/tmp is writable");
 }
 
 impl Drop for Holder {

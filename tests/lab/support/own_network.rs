@@ -1,6 +1,6 @@
 //! A machine with a network configuration that addresses are apt to disturb, and its comparison.
 
-use super::command::{must, run};
+use crate::support::command::{must, run};
 
 /// `lan` has addresses, and routes with and without lifetimes. `wan` has routes but no address.
 const SET_UP: &str = "

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 
 use quorate::system::thread::spawn;
 
-use super::time_scale::PATIENCE;
+use crate::support::time_scale::PATIENCE;
 
 /// GET answers 200, or 503 during an outage. POST is recorded; to `/refuse`, it answers 403.
 pub(crate) struct StubSite {

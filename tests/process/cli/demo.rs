@@ -1,6 +1,6 @@
 //! `quorate demo` without a terminal, as a new user may run it first.
 
-use crate::process::support::command::{QUORATE, run};
+use crate::support::command::{QUORATE, run};
 
 #[test]
 fn the_demo_tells_its_story_to_the_end() {

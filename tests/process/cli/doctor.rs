@@ -8,9 +8,9 @@ use std::os::unix::fs::PermissionsExt;
 
 use serde_json::Value;
 
-use crate::process::support::cluster::Cluster;
-use crate::process::support::command::Outcome;
-use crate::process::support::polling::eventually;
+use crate::support::cluster::Cluster;
+use crate::support::command::Outcome;
+use crate::support::polling::eventually;
 
 /// What a machine that is busy with other tests may bring about.
 const OF_THE_MACHINE: [&str; 5] =

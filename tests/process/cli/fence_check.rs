@@ -8,10 +8,10 @@ use std::time::Duration;
 use rustix::process::Signal;
 use tempfile::TempDir;
 
-use crate::process::support::command::{Outcome, QUORATE, Running, run};
-use crate::process::support::fault_injection::Faults;
-use crate::process::support::time_scale::now;
 use crate::spec::daemon::storage::power_cuts::{NEW_FILE_STEPS, Step};
+use crate::support::command::{Outcome, QUORATE, Running, run};
+use crate::support::fault_injection::Faults;
+use crate::support::time_scale::now;
 
 /// How many ask at once.
 const CROWD: u64 = 100;

@@ -3,9 +3,9 @@
 use quorate::wire::control::{EventReport, ReignReport, StatusReport};
 use serde::de::DeserializeOwned;
 
-use crate::process::support::cluster::Cluster;
-use crate::process::support::fault_injection::Frail;
-use crate::process::support::node::Node;
+use crate::support::cluster::Cluster;
+use crate::support::fault_injection::Frail;
+use crate::support::node::Node;
 
 /// What that node tells, one value a line.
 fn history<T: DeserializeOwned>(node: &Node, words: &[&str]) -> Vec<T> {

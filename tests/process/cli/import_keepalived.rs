@@ -4,7 +4,7 @@ use std::fs;
 
 use quorate::settings::service;
 
-use crate::process::support::command::{Outcome, QUORATE, run};
+use crate::support::command::{Outcome, QUORATE, run};
 
 /// Imports the first of `files`, which are written to one directory.
 fn import_files(files: &[(&str, &[u8])]) -> Outcome {

@@ -6,10 +6,10 @@ use std::fs;
 
 use serde_json::Value;
 
-use crate::process::support::cluster::{Cluster, acting, loopback_addresses, report};
-use crate::process::support::command::Outcome;
-use crate::process::support::node::Node;
-use crate::process::support::polling::eventually;
+use crate::support::cluster::{Cluster, acting, loopback_addresses, report};
+use crate::support::command::Outcome;
+use crate::support::node::Node;
+use crate::support::polling::eventually;
 
 /// Three nodes led by alpha whose document has remarks, and a fourth that has an identity only.
 fn remarked() -> (Cluster, Node, String) {

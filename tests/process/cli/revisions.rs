@@ -8,8 +8,8 @@ use std::path::PathBuf;
 
 use serde_json::Value;
 
-use crate::process::support::cluster::Cluster;
-use crate::process::support::polling::eventually;
+use crate::support::cluster::Cluster;
+use crate::support::polling::eventually;
 
 fn with_master() -> Cluster {
     let cluster = Cluster::of(3);

@@ -4,8 +4,8 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use crate::process::support::command::{Outcome, QUORATE, Running, run};
-use crate::process::support::polling::eventually;
+use crate::support::command::{Outcome, QUORATE, Running, run};
+use crate::support::polling::eventually;
 
 /// Every file, its mode, and where the repository has it.
 const FILES: [(&str, &str, u32, &str); 14] = [

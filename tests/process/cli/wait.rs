@@ -3,11 +3,11 @@
 use std::fs;
 use std::fs::File;
 
-use crate::process::support::cluster::Cluster;
-use crate::process::support::polling::eventually;
+use crate::support::cluster::Cluster;
+use crate::support::polling::eventually;
 
 /// Begins to wait for `goal` at bravo.
-fn waiting(cluster: &mut Cluster, goal: &str) -> crate::process::support::command::Running {
+fn waiting(cluster: &mut Cluster, goal: &str) -> crate::support::command::Running {
     let log = File::create(cluster.place().join("waits")).unwrap();
     let words = ["wait", "--for", goal, "--timeout", "60s"];
     cluster.node("bravo").start_words(&words, log)

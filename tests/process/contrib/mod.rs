@@ -1,5 +1,3 @@
-//! What is shipped beside the binary: installer, hooks, service files and the manual.
+//! What is shipped beside the binary and needs no init: the installer.
 
 pub(crate) mod install;
-pub(crate) mod manual;
-pub(crate) mod recipes;

@@ -1,13 +1,10 @@
 //! The parts of the daemon, as in `src/daemon`.
 
 pub(crate) mod documents;
-pub(crate) mod health;
-mod findings;
 pub(crate) mod hooks;
 pub(crate) mod http;
 pub(crate) mod membership;
 pub(crate) mod network;
-pub(crate) mod sd_notify;
 pub(crate) mod services;
 pub(crate) mod setup;
 pub(crate) mod storage;

@@ -1,75 +1,14 @@
 //! `quorate run --once` on real daemons: one start for each slot, and a report of everything else.
 
-use std::fs::{self, File};
-use std::path::{Path, PathBuf};
+use std::fs::File;
 
-use quorate::wire::jobs::{JobRunReport, JobsReport};
 use rustix::process::Signal;
 
-use super::alerting::Shop;
-use crate::process::support::cluster::{Cluster, loopback_addresses};
-use crate::process::support::command::{Outcome, Running, run};
-use crate::process::support::network::tell_skipped;
-use crate::process::support::polling::eventually;
-use crate::process::support::run_cluster::RunCluster;
-
-/// Notes its start, and ends once a file exists.
-const JOB: &str = r#"echo "$QUORATE_NODE $QUORATE_JOB $QUORATE_SLOT" >>"$0/starts"
-until [ -e "$0/finish" ]; do sleep 0.05; done"#;
-/// A slot that no test outlasts.
-const ONE_SLOT: [&str; 4] = ["--once", "invoices", "--per", "366d"];
-
-impl RunCluster {
-    /// Starts what cron would on that node.
-    fn fire(&self, node: &str, flags: &[&str]) -> Running {
-        let place = self.cluster.place().to_str().unwrap();
-        let (prefix, line) = self.line(node, flags, &["sh", "-c", JOB, place]);
-        let mail = File::options().create(true).append(true).open(self.mail_file(node)).unwrap();
-        Running::start(&prefix, line, mail)
-    }
-
-    fn mail_file(&self, node: &str) -> PathBuf {
-        self.cluster.place().join(format!("{node}.mail"))
-    }
-
-    fn mail(&self, node: &str) -> String {
-        fs::read_to_string(self.mail_file(node)).unwrap()
-    }
-
-    fn let_finish(&self) {
-        fs::write(self.cluster.place().join("finish"), "").unwrap();
-    }
-
-    /// Waits for that many starts, and returns the nodes of all.
-    fn starts(&self, count: usize) -> Vec<String> {
-        eventually("the job starts", || {
-            let text = fs::read_to_string(self.cluster.place().join("starts")).ok()?;
-            let nodes = text.lines().filter_map(|line| Some(line.split_once(" invoices 2")?.0));
-            Some(nodes.map(str::to_owned).collect()).filter(|it: &Vec<_>| it.len() >= count)
-        })
-    }
-
-    fn ask(&self, node: &str, words: &[&str]) -> Outcome {
-        self.cluster.nodes.iter().find(|it| it.name == node).unwrap().ask(words)
-    }
-
-    /// Waits until `node` lists these results, newest first.
-    fn lists(&self, node: &str, results: &[&str]) -> Vec<JobRunReport> {
-        eventually(&format!("{node} lists {results:?}"), || {
-            let json = self.ask(node, &["jobs", "--json"]).printed();
-            let runs = serde_json::from_str::<JobsReport>(&json).unwrap().jobs.pop()?.runs;
-            runs.iter().map(|run| &run.result).eq(results).then_some(runs)
-        })
-    }
-
-    /// The master, and the two others.
-    fn roles(&self) -> [String; 3] {
-        let (master, _) = self.cluster.settles();
-        let names = self.cluster.nodes.iter().map(|node| node.name.clone());
-        let mut others = names.filter(|name| *name != master);
-        [master.clone(), others.next().unwrap(), others.next().unwrap()]
-    }
-}
+use crate::support::cluster::Cluster;
+use crate::support::jobs::ONE_SLOT;
+use crate::support::polling::eventually;
+use crate::support::run_cluster::RunCluster;
+use crate::support::shop::Shop;
 
 fn again() -> Vec<&'static str> {
     [&ONE_SLOT[..], &["--again"]].concat()
@@ -280,27 +219,4 @@ fn a_slot_that_a_run_of_another_length_covers_says_why_it_does_not_start() {
     stage
         .run("alpha", &["--once", "invoices"], &["true"])
         .refused(75, &["another --per", "quorate jobs forget invoices"]);
-}
-
-/// F171
-#[test]
-fn doctor_names_differing_time_zones_once_there_is_a_job() {
-    let in_zone = |zone: &str| {
-        let script =
-            format!("mount --bind /usr/share/zoneinfo/{zone} /etc/localtime && exec \"$@\"");
-        ["unshare", "--mount", "sh", "-c", &script, "sh"].map(str::to_owned).to_vec()
-    };
-    let prefixes = [in_zone("Europe/Berlin"), in_zone("Asia/Kolkata"), in_zone("Europe/Paris")];
-    if !Path::new("/usr/bin/unshare").exists() || run(&prefixes[0], ["true"]).code != 0 {
-        return tell_skipped("no mount namespace with another /etc/localtime");
-    }
-    let mut stage = RunCluster::over(Cluster::at(&loopback_addresses(3), &prefixes, "never"));
-    stage.cluster.start();
-    let [master, ..] = stage.roles();
-    assert!(!stage.ask(&master, &["doctor", "--all"]).stdout.contains("UTC+"));
-    stage.run(&master, &ONE_SLOT, &["true"]).printed();
-    let zones = "UTC+01:00 (UTC+02:00 in July) on alpha and charlie; UTC+05:30 on bravo";
-    eventually("doctor names the zones", || {
-        stage.ask(&master, &["doctor", "--json"]).stdout.contains(zones).then_some(())
-    });
 }

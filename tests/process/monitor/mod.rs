@@ -2,6 +2,5 @@
 
 pub(crate) mod alerting;
 pub(crate) mod contacts;
-mod jobs;
+pub(crate) mod jobs;
 pub(crate) mod probes;
-pub(crate) mod self_watch;

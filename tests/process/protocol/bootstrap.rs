@@ -4,9 +4,9 @@ use std::fs;
 use std::path::PathBuf;
 
 use crate::process::cli::node_commands::words_of;
-use crate::process::support::cluster::Cluster;
-use crate::process::support::polling::eventually;
-use crate::process::support::rejoining::told;
+use crate::support::cluster::Cluster;
+use crate::support::polling::eventually;
+use crate::support::rejoining::told;
 
 /// F13
 #[test]

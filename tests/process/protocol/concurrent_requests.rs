@@ -9,8 +9,8 @@ use quorate::cli::client;
 use quorate::settings::paths::ResolvedPath;
 use quorate::wire::control::{HandoverReport, Request, Response};
 
-use crate::process::support::cluster::Cluster;
-use crate::process::support::time_scale::PATIENCE;
+use crate::support::cluster::Cluster;
+use crate::support::time_scale::PATIENCE;
 
 /// How many ask at once, and how often each.
 const ASKERS: usize = 6;

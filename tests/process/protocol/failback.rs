@@ -1,6 +1,6 @@
 //! Failback to the preferred node: after the delay, not before, and at once if there is no master.
 
-use crate::process::support::cluster::{Cluster, acting, report};
+use crate::support::cluster::{Cluster, acting, report};
 
 /// Three nodes whose master is alpha, with a cooldown of three seconds.
 fn led_by_alpha() -> (Cluster, u64) {

@@ -2,9 +2,9 @@
 
 use rustix::process::Signal;
 
-use crate::process::support::cluster::{Cluster, acting, report};
-use crate::process::support::fault_injection::Frail;
-use crate::process::support::polling::eventually;
+use crate::support::cluster::{Cluster, acting, report};
+use crate::support::fault_injection::Frail;
+use crate::support::polling::eventually;
 
 const INVALID: i32 = 22;
 const INTERRUPTED: i32 = 4;
@@ -96,7 +96,7 @@ fn a_cluster_that_was_killed_whole_comes_back_with_a_higher_term() {
     for name in others(&cluster, "") {
         cluster.crash(&name);
     }
-    cluster.nodes.iter_mut().for_each(crate::process::support::node::Node::start);
+    cluster.nodes.iter_mut().for_each(crate::support::node::Node::start);
     let (_, later) = cluster.settles();
     assert!(later > term, "term {later} is not above {term}");
 }

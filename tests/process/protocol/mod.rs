@@ -1,16 +1,8 @@
 //! Elections, leases and handovers among real daemons.
 
-pub(crate) mod auto_timing;
 pub(crate) mod bootstrap;
 pub(crate) mod clocks;
 pub(crate) mod concurrent_requests;
-pub(crate) mod crash_release;
-pub(crate) mod cut_links;
 pub(crate) mod failback;
 pub(crate) mod failover;
-pub(crate) mod latency;
-pub(crate) mod linearizability;
 pub(crate) mod operator_moves;
-pub(crate) mod partitions;
-pub(crate) mod planned_ends;
-pub(crate) mod suspension;

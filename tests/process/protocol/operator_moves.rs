@@ -7,10 +7,10 @@ use std::time::Duration;
 use quorate::system::clock::Stopwatch;
 use rustix::process::Signal;
 
-use crate::process::support::cluster::{Cluster, acting, report};
-use crate::process::support::command::Running;
-use crate::process::support::polling::eventually;
-use crate::process::support::run_cluster::RunCluster;
+use crate::support::cluster::{Cluster, acting, report};
+use crate::support::command::Running;
+use crate::support::polling::eventually;
+use crate::support::run_cluster::RunCluster;
 
 /// G13
 #[test]

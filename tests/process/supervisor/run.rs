@@ -6,12 +6,11 @@ use std::path::Path;
 
 use rustix::process::{Signal, kill_process};
 
-use crate::process::support::cluster::{Cluster, acting};
-use crate::process::support::command::{QUORATE, Running, run};
-use crate::process::support::namespace_cluster::NamespaceCluster;
-use crate::process::support::node::Node;
-use crate::process::support::polling::eventually;
-use crate::process::support::run_cluster::{RunCluster, keeper_of};
+use crate::support::cluster::{Cluster, acting};
+use crate::support::command::{QUORATE, Running, run};
+use crate::support::node::Node;
+use crate::support::polling::eventually;
+use crate::support::run_cluster::{RunCluster, keeper_of};
 
 #[test]
 fn a_program_on_every_node_runs_on_the_master_only_and_moves_with_a_transfer() {
@@ -62,17 +61,6 @@ fn a_stubborn_program_is_dead_before_the_next_begins_when_its_daemon_stands_stil
 #[test]
 fn a_stubborn_program_is_dead_before_the_next_begins_when_its_daemon_is_stopped() {
     RunCluster::of(3).succeeds_after(Cluster::stop);
-}
-
-/// G26
-#[test]
-fn a_stubborn_program_is_dead_before_the_next_begins_when_its_node_is_cut_off() {
-    let Some(led) = NamespaceCluster::of(3) else { return };
-    let NamespaceCluster { network, cluster, .. } = led;
-    RunCluster::over(cluster).succeeds_after(|_, master| {
-        assert_eq!(master, "alpha");
-        [1, 2].iter().for_each(|other| network.cut(0, *other));
-    });
 }
 
 /// F98: only the front is left, which kills what the keeper cannot any more.

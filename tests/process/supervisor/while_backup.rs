@@ -5,9 +5,9 @@ use std::fs::{self, File};
 
 use rustix::process::Signal;
 
-use crate::process::support::command::Running;
-use crate::process::support::polling::eventually;
-use crate::process::support::run_cluster::RunCluster;
+use crate::support::command::Running;
+use crate::support::polling::eventually;
+use crate::support::run_cluster::RunCluster;
 
 /// What the runs wrote: node, role, master, term.
 fn written(stage: &RunCluster) -> Vec<String> {
@@ -23,7 +23,7 @@ fn say_everywhere(stage: &RunCluster, flags: &[&str]) -> Vec<Running> {
          >> {}; exec sleep 600",
         shared.display()
     );
-    let start = |node: &crate::process::support::node::Node| {
+    let start = |node: &crate::support::node::Node| {
         let (prefix, line) = stage.line(&node.name, flags, &["sh", "-c", &say]);
         let log = File::create(stage.cluster.place().join(format!("{}.run", node.name))).unwrap();
         Running::start(&prefix, line, log)

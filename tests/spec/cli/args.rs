@@ -300,7 +300,7 @@ fn the_help_of_every_command_begins_with_examples_of_it_that_the_parser_accepts(
         assert_eq!(page.lines().nth(2), Some("Examples"), "{page}");
         assert!(!page.contains("\n  --state-dir"), "{page}");
         for example in topic.examples.replace("\\\n", "").lines() {
-            let commands = crate::tidy::shell::calls(example).into_iter().map(|words| {
+            let commands = crate::support::shell::calls(example).into_iter().map(|words| {
                 let call = quorate::cli::parse::parse(words.iter().map(OsString::from));
                 call.unwrap_or_else(|error| panic!("{example}: {error}")).command
             });

@@ -7,7 +7,7 @@ use quorate::cli::help::GROUP_TITLES;
 use quorate::cli::terminal::width::wrapped;
 use quorate::wire::codes;
 
-use crate::spec::support::generated::assert_written;
+use crate::support::generated::assert_written;
 
 const INTRODUCTION: &str = "\
 This page is generated from the program's own tables; `quorate COMMAND --help` and `quorate man` \

@@ -33,8 +33,8 @@ use quorate::wire::frame::{Class, header};
 use quorate::wire::hello::Hello;
 use rustls::{ClientConnection, ServerConnection, StreamOwned};
 
-use crate::process::support::cluster::unused_address;
 use crate::spec::wire::{document, id, parse_config};
+use crate::support::cluster::unused_address;
 
 /// Whatever does not happen within this does not happen.
 const PATIENCE: Duration = Duration::from_secs(15);

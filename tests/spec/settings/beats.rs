@@ -53,7 +53,7 @@ fn a_schedule_means_what_it_means_in_a_crontab() {
 #[test]
 fn a_fixed_time_comes_once_on_the_days_on_which_the_clocks_change() {
     if time_zone::named("Europe/Berlin").is_none() {
-        return crate::process::support::network::skip("tzdata is missing");
+        return crate::support::skipping::skip("tzdata is missing");
     }
     for (schedule, from, next) in [
         ("30 2 * * * Europe/Berlin", "03-27 00:00", "03-27 01:30, 03-28 01:00, 03-29 00:30"),

@@ -8,22 +8,15 @@ use quorate::monitor::config::CheckMode;
 use quorate::protocol::time::{WallTime, as_ms};
 use quorate::protocol::types::NodeId;
 use quorate::settings::cluster;
+use quorate::settings::monitoring;
 use quorate::settings::monitoring::url::Url;
-use quorate::settings::monitoring::{self, Monitoring};
 use quorate::settings::yaml_edit::{self, YamlEdit};
 use quorate::wire::hello::FeatureLevel;
 
 use super::{SHOP, assert_refused, refusal};
+pub(crate) use crate::support::documents::monitoring;
 
 const CONTACTS: &str = "contacts: [{name: ops, ntfy: http://a/b}, {name: phone, ntfy: http://a/c}]";
-
-/// What a valid document with these further lines says, once it is committed.
-pub(crate) fn monitoring(lines: &str) -> Monitoring {
-    let body = cluster::usual_spelling(&format!("{SHOP}{lines}\n"), "cluster.yaml");
-    let body = body.unwrap_or_else(|problem| panic!("{problem}\n{lines}"));
-    assert!(cluster::parse_agreed(&body, "").unwrap().is_understood);
-    monitoring::parse(&body).unwrap().unwrap()
-}
 
 #[test]
 fn every_recipe_for_a_check_is_valid() {

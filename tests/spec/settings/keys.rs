@@ -12,7 +12,7 @@ use quorate::settings::node::{self, NodeSettings};
 use quorate::settings::service::{self, Service};
 use quorate::settings::{ConfigError, duration};
 
-use crate::spec::support::generated::assert_written;
+use crate::support::generated::assert_written;
 
 #[derive(PartialEq, Debug)]
 enum Parsed {

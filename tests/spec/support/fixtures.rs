@@ -1,11 +1,12 @@
 //! Helpers of the daemon's tests: a directory for each test, documents, records, settings.
 
+pub(crate) use crate::support::documents::parse_config;
 use std::path::{Path, PathBuf};
 
 use quorate::daemon::storage::state_dir::StateDir;
 use quorate::daemon::storage::state_file::StateFile;
 use quorate::protocol::durable::{Document, Durable, Identity};
-use quorate::protocol::membership::{ClusterConfig, Member, MemberRole};
+use quorate::protocol::membership::{Member, MemberRole};
 use quorate::protocol::types::{ClusterId, NodeId, Pin, Position, StorageId, Term};
 use quorate::settings::cluster;
 use quorate::settings::paths::{Paths, ResolvedPath};
@@ -94,10 +95,6 @@ pub(crate) fn alone() -> Durable {
 pub(crate) fn later(record: &Durable) -> Durable {
     let term = record.term.next().expect("a next term");
     Durable { sequence: record.sequence + 1, term, vote: None, ..record.clone() }
-}
-
-pub(crate) fn parse_config(body: &str) -> Result<ClusterConfig, String> {
-    cluster::parse(body, "cluster.yaml").map_err(|problem| problem.to_string())
 }
 
 pub(crate) fn chmod(path: &Path, mode: u32) {

@@ -1,4 +1,3 @@
 //! What the spec tests share.
 
 pub(crate) mod fixtures;
-pub(crate) mod generated;

@@ -1,14 +1,9 @@
-//! The JSON Schema of all output for programs, and the validator that other tests use.
+//! The JSON Schema of all output for programs.
 //!
 //! contrib/doc/quorate.schema.json is generated from the types: `UPDATE_DOCUMENTS=1 cargo
 //! test spec::wire::schema`.
 
-mod generate;
-mod judge;
-
 use std::collections::BTreeSet;
-use std::path::Path;
-use std::sync::OnceLock;
 
 use log::Level;
 use quorate::cli::command::CommandGroup;
@@ -17,71 +12,8 @@ use quorate::daemon::events::logger::{self as lines, Shape};
 use quorate::protocol::types::NodeId;
 use serde_json::Value;
 
-pub(crate) use judge::Judge;
-
-use crate::spec::support::generated::assert_written;
-
-/// The page that says which output is which definition.
-const PAGE: &str = "contrib/doc/json.md";
-
-/// The schema.
-pub(crate) fn schema() -> &'static Value {
-    static SCHEMA: OnceLock<Value> = OnceLock::new();
-    SCHEMA.get_or_init(generate::schema)
-}
-
-/// What is asked, in words, and the definition of what comes: the rows of the page's tables.
-fn rows() -> &'static [(Vec<String>, String)] {
-    static ROWS: OnceLock<Vec<(Vec<String>, String)>> = OnceLock::new();
-    ROWS.get_or_init(|| {
-        let page = Path::new(env!("CARGO_MANIFEST_DIR")).join(PAGE);
-        let page = std::fs::read_to_string(page).expect("the page is there");
-        let row = |line: &str| {
-            let (asked, told) = line.strip_prefix("| `")?.split_once("` | ")?;
-            let definition = told.split('`').nth(1)?.to_owned();
-            let asked = asked.strip_prefix("quorate ").unwrap_or(asked);
-            let words = asked.split(' ').filter(|word| !["--json", "…"].contains(word));
-            Some((words.map(str::to_owned).collect(), definition))
-        };
-        page.lines().filter_map(row).collect()
-    })
-}
-
-/// The definition of what comes for `asked`: that of the row with the most words of it.
-fn definition(asked: &[&str]) -> Option<&'static str> {
-    let is_flag = |word: &&&str| word.starts_with("--");
-    let given: Vec<&str> = asked.iter().filter(|word| !is_flag(word)).copied().collect();
-    let stands_for_any = |word: &str| word.chars().all(|letter| letter.is_ascii_uppercase());
-    let fits = |words: &[String]| {
-        let (flags, plain): (Vec<&str>, Vec<&str>) =
-            words.iter().map(String::as_str).partition(|word| word.starts_with("--"));
-        let is_same = |(word, given): (&&str, &&str)| {
-            word == given || (stands_for_any(word) && *word != "GET")
-        };
-        plain.len() <= given.len()
-            && plain.iter().zip(&given).all(is_same)
-            && flags.iter().all(|flag| asked.contains(flag))
-    };
-    let fitting = rows().iter().filter(|(words, _)| fits(words));
-    fitting.max_by_key(|(words, _)| words.len()).map(|(_, definition)| definition.as_str())
-}
-
-/// Has `judge` judge what came for `asked`, one value a line.
-pub(crate) fn judged(judge: &mut Judge<'_>, asked: &[&str], told: &str) {
-    let definition = definition(asked).unwrap_or_else(|| panic!("{PAGE} has no row of {asked:?}"));
-    for line in told.lines() {
-        let value = serde_json::from_str(line).unwrap_or_else(|why| panic!("{why}: {line}"));
-        judge.judge(definition, &value);
-    }
-}
-
-/// That what came for `asked` is what the schema describes.
-#[track_caller]
-pub(crate) fn assert_described(asked: &[&str], told: &str) {
-    let mut judge = Judge::by(schema());
-    judged(&mut judge, asked, told);
-    assert!(judge.wrong.is_empty(), "{asked:?}: {:#?}\n{told}", judge.wrong);
-}
+use crate::support::generated::assert_written;
+use crate::support::schema::{Judge, assert_described, definition, generate, rows, schema};
 
 #[test]
 fn the_schema_is_what_the_program_declares() {

@@ -15,7 +15,7 @@ const UNITS: [(&str, &str); 4] = [
     ("_bytes", "bytes"),
 ];
 
-pub(super) fn schema() -> Value {
+pub(crate) fn schema() -> Value {
     let mut generator = SchemaSettings::draft2020_12().for_serialize().into_generator();
     // Every whole output; the types of their fields follow from these.
     let outputs = [
@@ -111,7 +111,7 @@ fn normalize(schema: &mut Schema) {
 }
 
 /// The schema as text, with one line for each field.
-pub(super) fn text(schema: &Value) -> String {
+pub(crate) fn text(schema: &Value) -> String {
     /// Below this a value is one line.
     const DEPTH: usize = 4;
     fn put(text: &mut String, value: &Value, depth: usize) {

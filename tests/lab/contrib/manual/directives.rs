@@ -5,12 +5,12 @@ use std::fs;
 use rustix::process::Signal;
 
 use super::lab::Lab;
-use crate::process::support::cluster::unused_address;
-use crate::process::support::command::must;
-use crate::process::support::node::Node;
-use crate::process::support::polling::eventually;
-use crate::process::support::rejoining::{comes_back, told};
-use crate::process::support::stub_site::StubSite;
+use crate::lab::support::stub_site::StubSite;
+use crate::support::cluster::unused_address;
+use crate::support::command::must;
+use crate::support::node::Node;
+use crate::support::polling::eventually;
+use crate::support::rejoining::{comes_back, told};
 
 impl Lab {
     /// What happens, or has to be so.

@@ -8,13 +8,13 @@ use std::path::{Path, PathBuf};
 
 use rustix::process::Signal;
 
-use crate::process::support::cluster::Cluster;
-use crate::process::support::command::{QUORATE, make_executable, run};
-use crate::process::support::network::require;
-use crate::process::support::node::Node;
-use crate::process::support::polling::eventually;
-use crate::process::support::rejoining::told;
-use crate::process::support::stub_site::StubSite;
+use crate::lab::support::network::require;
+use crate::lab::support::stub_site::StubSite;
+use crate::support::cluster::Cluster;
+use crate::support::command::{QUORATE, make_executable, run};
+use crate::support::node::Node;
+use crate::support::polling::eventually;
+use crate::support::rejoining::told;
 
 /// Quick, and slow enough for a busy machine.
 const TIMING: &str = "{heartbeat: 100ms, dead_after: 1s, stop: 100ms}";

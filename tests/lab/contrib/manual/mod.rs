@@ -22,8 +22,8 @@ mod tutorial;
 use lab::Lab;
 use script::{Step, steps};
 
-use crate::tidy::pages;
-use crate::tidy::shell::calls;
+use crate::support::pages;
+use crate::support::shell::calls;
 
 /// Plays every story of the document at that path.
 fn play_page(path: &str) {

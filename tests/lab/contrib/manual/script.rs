@@ -1,6 +1,6 @@
 //! Parses the commands and the hidden lines of a page into steps.
 
-use crate::tidy::pages::{Piece, Typed, pieces, typed};
+use crate::support::pages::{Piece, Typed, pieces, typed};
 
 /// One step.
 #[derive(Debug)]

@@ -6,12 +6,12 @@ use std::{fs, thread};
 
 use super::lab::{may_repeat, missing};
 use super::script::{Step, steps};
-use crate::process::contrib::recipes::inits::{INITS, Machine, WILLING};
-use crate::process::support::command::run;
-use crate::process::support::network::Network;
-use crate::process::support::polling::eventually;
-use crate::process::support::stub_site::StubSite;
-use crate::tidy::pages::{self, Piece};
+use crate::lab::contrib::recipes::inits::{INITS, Machine, WILLING};
+use crate::lab::support::network::Network;
+use crate::lab::support::stub_site::StubSite;
+use crate::support::command::run;
+use crate::support::pages::{self, Piece};
+use crate::support::polling::eventually;
 
 const PAGE: &str = "contrib/doc/tutorial.md";
 const NAMES: [&str; 3] = ["alpha", "bravo", "charlie"];

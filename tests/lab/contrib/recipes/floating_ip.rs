@@ -4,7 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use super::{Bench, shipped};
-use crate::process::support::command::{Outcome, make_executable, run};
+use crate::support::command::{Outcome, make_executable, run};
 
 /// A cloud with one address: `owner` says who has it, `theft` who takes it after the next order.
 const CURL: &str = r#"

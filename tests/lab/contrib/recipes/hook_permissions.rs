@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::inits::Machine;
 use super::{eventually, shipped};
-use crate::process::support::command::QUORATE;
+use crate::support::command::QUORATE;
 
 const VIP: &str = "[/etc/quorate/hooks/vip, 192.0.2.10, \"2001:db8::10\", dev, eth0]";
 

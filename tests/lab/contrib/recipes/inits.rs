@@ -9,9 +9,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin};
 
 use super::{eventually, shipped};
-use crate::process::support::command::{Outcome, copy_program, make_executable, must, run};
-use crate::process::support::load::await_room;
-use crate::process::support::network::{held, require, tell_skipped};
+use crate::lab::support::network::{held, require};
+use crate::support::command::{Outcome, copy_program, make_executable, must, run};
+use crate::support::load::await_room;
+use crate::support::skipping::tell_skipped;
 
 pub(crate) const INITS: [&str; 3] = ["openrc", "runit", "systemd"];
 
@@ -68,8 +69,7 @@ impl Machine {
         let root = format!("/proc/{first}/root").into();
         let machine = Self { init, child, input, prefix: enter.into(), root };
         machine.install("etc/quorate/hooks/service", &shipped("service"));
-        machine
-            .install("usr/local/bin/quorate", Path::new(crate::process::support::command::QUORATE));
+        machine.install("usr/local/bin/quorate", Path::new(crate::support::command::QUORATE));
         Some(machine)
     }
 

@@ -7,8 +7,8 @@ use std::path::Path;
 
 use super::eventually;
 use super::inits::{Machine, command};
-use crate::process::contrib::install::{SHIPPED, copy};
-use crate::process::support::command::{Outcome, QUORATE};
+use crate::support::command::{Outcome, QUORATE};
+use crate::support::installing::{SHIPPED, copy};
 
 /// What the system's own tools leave where users were made, and what belongs to the other nodes.
 const TRACES: [&str; 10] = [

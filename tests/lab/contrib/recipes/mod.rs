@@ -23,9 +23,9 @@ use std::path::{Path, PathBuf};
 
 use tempfile::TempDir;
 
-use crate::process::support::command::{Outcome, QUORATE, make_executable, run};
-use crate::process::support::network::skip;
-use crate::process::support::polling;
+use crate::support::command::{Outcome, QUORATE, make_executable, run};
+use crate::support::polling;
+use crate::support::skipping::skip;
 
 /// Where the system's programs are looked for.
 const FOLDERS: [&str; 6] =

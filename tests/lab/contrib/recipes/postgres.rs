@@ -2,8 +2,8 @@
 //! contrib/lab/postgres does the work, and has many more faults.
 
 use super::inits::Machine;
-use crate::process::support::command::{QUORATE, run};
-use crate::process::support::network::require;
+use crate::lab::support::network::require;
+use crate::support::command::{QUORATE, run};
 
 #[test]
 fn postgresql_keeps_every_commit_through_a_transfer_and_a_lost_primary() {

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::eventually;
 use super::inits::Machine;
-use crate::process::support::command::QUORATE;
+use crate::support::command::QUORATE;
 
 const UNIT: &str = "/etc/systemd/system";
 

@@ -3,8 +3,8 @@
 use std::fs;
 
 use super::Bench;
-use crate::process::support::command::must;
-use crate::process::support::network::Holder;
+use crate::lab::support::network::Holder;
+use crate::support::command::must;
 
 const SYSTEMCTL: &str = r#"
 case $* in

@@ -6,12 +6,12 @@ use std::path::Path;
 
 use super::eventually;
 use super::inits::{INITS, Machine, WILLING};
-use crate::process::support::checkers::check;
-use crate::process::support::cluster::acting;
-use crate::process::support::command::QUORATE;
-use crate::process::support::hooked_cluster;
-use crate::process::support::master_poller::Watch;
-use crate::process::support::network::Network;
+use crate::lab::support::checkers::check;
+use crate::lab::support::network::Network;
+use crate::support::cluster::acting;
+use crate::support::command::QUORATE;
+use crate::support::hooked_cluster;
+use crate::support::master_poller::Watch;
 
 const NAMES: [&str; 3] = ["alpha", "bravo", "charlie"];
 

@@ -3,7 +3,7 @@
 
 use super::eventually;
 use super::inits::{Machine, STUBBORN, WILLING};
-use crate::process::support::command::Outcome;
+use crate::support::command::Outcome;
 
 const UMBRELLA: &str = "[Service]\nType=oneshot\nExecStart=/bin/true\nRemainAfterExit=on\n";
 /// Ends a second after it is asked to.

@@ -8,9 +8,9 @@ use std::fs::{self, File};
 use rustix::process::Signal;
 
 use super::{Bench, eventually, shipped};
-use crate::process::support::command::{Running, must};
-use crate::process::support::network::Network;
-use crate::process::support::own_network::{self, AWKWARD_ADDRESSES};
+use crate::lab::support::network::Network;
+use crate::lab::support::own_network::{self, AWKWARD_ADDRESSES};
+use crate::support::command::{Running, must};
 
 const ADDRESSES: [&str; 2] = ["10.99.0.100", "fd00:99::100"];
 const WORDS: &str = "10.99.0.100 fd00:99::100 dev wire announce 2";

@@ -6,10 +6,11 @@ use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 
 use super::{eventually, shipped};
-use crate::process::support::cluster::Cluster;
-use crate::process::support::command::{copy_program, must};
-use crate::process::support::hooked_cluster;
-use crate::process::support::network::{Network, skip};
+use crate::lab::support::network::Network;
+use crate::support::cluster::Cluster;
+use crate::support::command::{copy_program, must};
+use crate::support::hooked_cluster;
+use crate::support::skipping::skip;
 
 const ADDRESS: &str = "10.99.0.100";
 const NODES: usize = 3;

@@ -10,11 +10,11 @@ use std::path::{Path, PathBuf};
 use rustix::process::Signal;
 
 use super::{Reply, connect, door, founded_with, rest};
-use crate::process::support::cluster::{Cluster, loopback_addresses, unused_address};
-use crate::process::support::command::Running;
-use crate::process::support::network::skip;
-use crate::process::support::polling::eventually;
-use crate::process::support::time_scale::PATIENCE;
+use crate::support::cluster::{Cluster, loopback_addresses, unused_address};
+use crate::support::command::Running;
+use crate::support::polling::eventually;
+use crate::support::skipping::skip;
+use crate::support::time_scale::PATIENCE;
 
 const DOCUMENTS: [&str; 2] = ["contrib/doc/load-balancers.md", "contrib/doc/status-pages.md"];
 
@@ -78,7 +78,7 @@ pub(super) fn follow_a_failover(cluster: &mut Cluster, doors: &[String], log: &P
         ["alpha", "bravo", "charlie"].into_iter().filter(|name| *name != first).collect();
     cluster.crash(&first);
     let next = cluster.until("another acts", |view| {
-        let acts = |name: &&&str| crate::process::support::cluster::acting(view, name).is_some();
+        let acts = |name: &&&str| crate::support::cluster::acting(view, name).is_some();
         others.iter().find(acts).map(|name| (*name).to_owned())
     });
     reached(&next);

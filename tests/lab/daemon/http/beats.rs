@@ -2,7 +2,7 @@
 
 use super::balancers::found;
 use super::{asked, door, founded, get, sent, shows, start_monitoring};
-use crate::process::support::command::run;
+use crate::support::command::run;
 
 const CHECKS: &str = "checks:
   - {name: nightly backup, beat: 1h}

@@ -10,11 +10,12 @@ use super::balancers::{found, recipe};
 use super::browser;
 use super::nginx::start_nginx;
 use super::{Reply, connect, door, founded, get, rest, shows, start_monitoring};
-use crate::process::support::cluster::{Cluster, unused_address};
-use crate::process::support::command::{python, run};
-use crate::process::support::namespace_cluster::NamespaceCluster;
-use crate::process::support::polling::eventually;
-use crate::process::support::stub_site::StubSite;
+use crate::lab::support::host::python;
+use crate::lab::support::namespace_cluster::NamespaceCluster;
+use crate::lab::support::stub_site::StubSite;
+use crate::support::cluster::{Cluster, unused_address};
+use crate::support::command::run;
+use crate::support::polling::eventually;
 
 const CHECKS: &str = r#"public:
   title: "R&D </title><u> @@headline@@"

@@ -10,10 +10,10 @@ use rustix::process::Signal;
 use super::answers;
 use super::exposition::{Family, read};
 use super::{door, founded, founded_with, get, start_monitoring};
-use crate::process::support::cluster::acting;
-use crate::process::support::command::{Outcome, run};
-use crate::process::support::network::skip;
-use crate::process::support::polling::eventually;
+use crate::support::cluster::acting;
+use crate::support::command::{Outcome, run};
+use crate::support::polling::eventually;
+use crate::support::skipping::skip;
 
 pub(super) fn scraped(address: &str) -> BTreeMap<String, Family> {
     let reply = get(address, "/metrics");

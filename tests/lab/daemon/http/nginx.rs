@@ -10,9 +10,9 @@ use rustix::process::Signal;
 
 use super::balancers::{follow_a_failover, found, moved, recipe, served_by, start};
 use super::{Reply, connect, door, founded, rest};
-use crate::process::support::cluster::{Cluster, loopback_addresses, unused_address};
-use crate::process::support::command::Running;
-use crate::process::support::polling::eventually;
+use crate::support::cluster::{Cluster, loopback_addresses, unused_address};
+use crate::support::command::Running;
+use crate::support::polling::eventually;
 
 /// A request to this path is carried out, and its connection is then closed without an answer.
 const LOST: &str = "/lost";

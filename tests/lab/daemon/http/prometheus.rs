@@ -7,9 +7,9 @@ use super::balancers::{found, recipe, start};
 use super::exposition::read;
 use super::metrics::{promtool, scraped, shipped, value};
 use super::{door, founded_with, get, sent, shows, start_monitoring};
-use crate::process::support::cluster::{Cluster, unused_address};
-use crate::process::support::command::run;
-use crate::process::support::polling::eventually;
+use crate::support::cluster::{Cluster, unused_address};
+use crate::support::command::run;
+use crate::support::polling::eventually;
 
 const CHECKS: &str = r#"checks:
   - {name: web, http: "http://DOOR/liveness", every: 1s}

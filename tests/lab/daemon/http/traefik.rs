@@ -5,9 +5,9 @@ use std::{env, fs, slice};
 
 use super::balancers::{follow_a_failover, recipe, serve, served_by, start};
 use super::founded;
-use crate::process::support::cluster::{loopback_addresses, unused_address};
-use crate::process::support::network::tell_skipped;
-use crate::process::support::polling::eventually;
+use crate::support::cluster::{loopback_addresses, unused_address};
+use crate::support::polling::eventually;
+use crate::support::skipping::tell_skipped;
 
 #[test]
 fn traefik_leads_to_the_service_of_the_master_only_and_nowhere_without_one() {

@@ -2,9 +2,9 @@
 
 use std::fs;
 
-use crate::process::daemon::network::reachability::move_all;
-use crate::process::support::cluster::{Cluster, loopback_addresses};
-use crate::process::support::polling::eventually;
+use crate::support::cluster::{Cluster, loopback_addresses};
+use crate::support::polling::eventually;
+use crate::support::rejoining::move_all;
 
 /// F111: founded as three; charlie moves to the fourth address while it is down.
 #[test]

@@ -4,8 +4,8 @@ use std::fs;
 
 use serde_json::Value;
 
-use crate::process::support::cluster::Cluster;
-use crate::process::support::polling::eventually;
+use crate::support::cluster::Cluster;
+use crate::support::polling::eventually;
 
 fn shown(cluster: &mut Cluster, node: &str) -> Value {
     serde_json::from_str(&cluster.node(node).ask(&["show", "--json"]).printed()).unwrap()

@@ -6,10 +6,10 @@ use std::path::PathBuf;
 use quorate::wire::control::StatusReport;
 use serde_json::Value;
 
-use crate::process::support::cluster::{Cluster, loopback_addresses, report};
-use crate::process::support::command::Outcome;
-use crate::process::support::node::Node;
-use crate::process::support::polling::eventually;
+use crate::support::cluster::{Cluster, loopback_addresses, report};
+use crate::support::command::Outcome;
+use crate::support::node::Node;
+use crate::support::polling::eventually;
 
 /// Applies the committed text as `change` makes it, at that node.
 fn apply(cluster: &mut Cluster, at: &str, change: impl Fn(&str) -> String) -> Outcome {

@@ -7,10 +7,10 @@ use std::path::PathBuf;
 use quorate::wire::control::StatusReport;
 use tempfile::TempDir;
 
-use crate::process::support::command::must;
-use crate::process::support::network::{Holder, Network};
-use crate::process::support::node::Node;
-use crate::process::support::polling::eventually;
+use crate::lab::support::network::{Holder, Network};
+use crate::support::command::must;
+use crate::support::node::Node;
+use crate::support::polling::eventually;
 
 /// Machines in one network, on which nothing was done yet, and what each one's names are.
 struct Machines {

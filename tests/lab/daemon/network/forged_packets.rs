@@ -1,10 +1,10 @@
 //! Forged packets in the name of a member's machine: TCP resets, and ICMP messages that it is
 //! unreachable.
 
-use crate::process::support::cluster::{Cluster, report};
-use crate::process::support::command::run;
-use crate::process::support::network::{Network, require};
-use crate::process::support::polling::eventually;
+use crate::lab::support::network::{Network, require};
+use crate::support::cluster::{Cluster, report};
+use crate::support::command::run;
+use crate::support::polling::eventually;
 
 /// Run at a member's machine: throws that many resets at the other side of its sessions with the
 /// address given, by numbers drawn at random, as somebody would who does not see what they say.

@@ -8,11 +8,11 @@ use std::io::{Read, Write};
 use std::net::{IpAddr, TcpListener};
 use std::path::PathBuf;
 
-use crate::process::support::cluster::{Cluster, acting, loopback_addresses, report};
-use crate::process::support::command::must;
-use crate::process::support::network::Holder;
-use crate::process::support::polling::eventually;
-use crate::process::support::time_scale::PATIENCE;
+use crate::lab::support::network::Holder;
+use crate::support::cluster::{Cluster, acting, loopback_addresses, report};
+use crate::support::command::must;
+use crate::support::polling::eventually;
+use crate::support::time_scale::PATIENCE;
 
 const NODES: [&str; 3] = ["alpha", "bravo", "charlie"];
 

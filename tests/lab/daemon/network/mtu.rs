@@ -4,8 +4,8 @@ use std::fs;
 
 use quorate::wire::codec::hash_of;
 
-use crate::process::support::cluster::report;
-use crate::process::support::namespace_cluster::NamespaceCluster;
+use crate::lab::support::namespace_cluster::NamespaceCluster;
+use crate::support::cluster::report;
 
 /// What passes: a heartbeat and its answer, and no page of a document.
 const PACKET_BYTES: u32 = 1_000;

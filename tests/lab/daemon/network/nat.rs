@@ -6,12 +6,12 @@ use std::os::unix::fs::PermissionsExt;
 use quorate::wire::token::Token;
 use rustix::process::Signal;
 
-use crate::process::support::cluster::{Cluster, report};
-use crate::process::support::command::must;
-use crate::process::support::network::{Nat, Side};
-use crate::process::support::node::Node;
-use crate::process::support::polling::eventually;
-use crate::process::support::rejoining::told;
+use crate::lab::support::network::{Nat, Side};
+use crate::support::cluster::{Cluster, report};
+use crate::support::command::must;
+use crate::support::node::Node;
+use crate::support::polling::eventually;
+use crate::support::rejoining::told;
 
 use Side::{Inside, Outside};
 

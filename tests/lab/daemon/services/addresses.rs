@@ -4,10 +4,12 @@
 use std::fs::{self, File};
 
 use super::{ServiceCluster, TIMING};
-use crate::process::support::cluster::Cluster;
-use crate::process::support::command::{Running, must, python};
-use crate::process::support::network::{Network, skip};
-use crate::process::support::polling::eventually;
+use crate::lab::support::host::python;
+use crate::lab::support::network::Network;
+use crate::support::cluster::Cluster;
+use crate::support::command::{Running, must};
+use crate::support::polling::eventually;
+use crate::support::skipping::skip;
 
 const ADDRESSES: [&str; 2] = ["10.99.0.100", "fd00:99::100"];
 const BOTH: &str = "address: [10.99.0.100, \"fd00:99::100\"]\n";

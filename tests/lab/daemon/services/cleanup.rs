@@ -6,12 +6,12 @@ use quorate::wire::services::ServiceState;
 use rustix::process::Signal;
 
 use super::{ServiceCluster, TIMING, problems};
-use crate::process::support::cluster::{Cluster, loopback_addresses};
-use crate::process::support::command::{must, run};
-use crate::process::support::findings::await_cause;
-use crate::process::support::network::Holder;
-use crate::process::support::node::Node;
-use crate::process::support::polling::eventually;
+use crate::lab::support::findings::await_cause;
+use crate::lab::support::network::Holder;
+use crate::support::cluster::{Cluster, loopback_addresses};
+use crate::support::command::{must, run};
+use crate::support::node::Node;
+use crate::support::polling::eventually;
 
 const ONE: &str = "run: {start: [STEP, a], stop: [STEP, a], check: [STEP, a]}\n";
 

@@ -5,9 +5,9 @@ use std::os::unix::fs::PermissionsExt;
 use quorate::wire::services::ServiceState;
 
 use super::{ServiceCluster, problems};
-use crate::process::monitor::alerting::Shop;
-use crate::process::support::command::{QUORATE, run};
-use crate::process::support::polling::eventually;
+use crate::support::command::{QUORATE, run};
+use crate::support::polling::eventually;
+use crate::support::shop::Shop;
 
 #[test]
 fn a_node_that_lacks_a_service_of_the_master_is_unfit_until_it_is_added_or_removed() {

@@ -5,8 +5,8 @@ use std::fs;
 use rustix::process::{Signal, kill_process};
 
 use super::ServiceCluster;
-use crate::process::monitor::alerting::Shop;
-use crate::process::support::findings::{await_all_is_well, await_cause};
+use crate::lab::support::findings::{await_all_is_well, await_cause};
+use crate::support::shop::Shop;
 
 /// R192, M25
 #[test]

@@ -4,7 +4,7 @@ use std::fs::{self, OpenOptions};
 use std::io::Write;
 
 use super::ServiceCluster;
-use crate::process::support::polling::eventually;
+use crate::support::polling::eventually;
 
 const WITH_STOP: &str = "run: {start: [STEP, a], stop: [STEP, a]}\n";
 

@@ -6,11 +6,12 @@ use std::fs;
 use quorate::wire::services::ServiceState;
 
 use super::{ServiceCluster, TIMING};
-use crate::process::support::cluster::Cluster;
-use crate::process::support::command::must;
-use crate::process::support::network::{Network, skip};
-use crate::process::support::own_network::{self, AWKWARD_ADDRESSES};
-use crate::process::support::polling::eventually;
+use crate::lab::support::network::Network;
+use crate::lab::support::own_network::{self, AWKWARD_ADDRESSES};
+use crate::support::cluster::Cluster;
+use crate::support::command::must;
+use crate::support::polling::eventually;
+use crate::support::skipping::skip;
 
 /// The first two routes end with the address, the third by its lifetime.
 const ROUTER: &str = "address: [203.0.113.2/29 dev wan, \"2001:db8:2::2/64 dev wan\"]\n\

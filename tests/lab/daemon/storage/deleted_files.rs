@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use crate::process::support::cluster::Cluster;
-use crate::process::support::polling::eventually;
+use crate::support::cluster::Cluster;
+use crate::support::polling::eventually;
 
 #[test]
 fn a_control_socket_that_was_removed_is_there_again_and_is_not_left_behind() {

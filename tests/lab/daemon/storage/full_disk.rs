@@ -5,11 +5,11 @@
 
 use std::fs;
 
-use crate::process::support::cluster::{Cluster, loopback_addresses, report};
-use crate::process::support::command::{must, run};
-use crate::process::support::network::Holder;
-use crate::process::support::node::Node;
-use crate::process::support::polling::eventually;
+use crate::lab::support::network::Holder;
+use crate::support::cluster::{Cluster, loopback_addresses, report};
+use crate::support::command::{must, run};
+use crate::support::node::Node;
+use crate::support::polling::eventually;
 
 /// F48, G35
 #[test]

@@ -8,12 +8,11 @@ use std::os::fd::OwnedFd;
 use rustix::fs::{OFlags, fcntl_setfl};
 use rustix::process::Signal;
 
-use crate::process::support::cluster::{
-    Cluster, acting, loopback_addresses, report, unused_address,
-};
-use crate::process::support::command::{must, run};
-use crate::process::support::network::{Holder, skip};
-use crate::process::support::node::Node;
+use crate::lab::support::network::Holder;
+use crate::support::cluster::{Cluster, acting, loopback_addresses, report, unused_address};
+use crate::support::command::{must, run};
+use crate::support::node::Node;
+use crate::support::skipping::skip;
 
 /// A founded cluster whose first node sees mounts that only it sees.
 fn mounting(count: usize) -> Option<(Cluster, Holder)> {

@@ -1,8 +1,8 @@
 //! The disk of a master fails or hangs while its network works. The master notices this by itself,
 //! before an election needs the disk.
 
-use crate::process::support::cluster::{acting, report};
-use crate::process::support::fault_injection::Frail;
+use crate::support::cluster::{acting, report};
+use crate::support::fault_injection::Frail;
 
 impl Frail {
     /// Waits until a node other than `name` acts; gives its term.

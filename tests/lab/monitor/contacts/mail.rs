@@ -5,9 +5,10 @@ use std::io::{BufRead, BufReader, Write};
 use quorate::monitor::message::SendFailureKind::{LeaseEnded, Rejected, Temporary, Unanswered};
 use serde_json::Value;
 
-use super::mock::Mock;
 use super::{Sender, about, assert_has, down, many, message, up};
-use crate::process::support::command::{python, run};
+use crate::lab::support::host::python;
+use crate::support::command::run;
+use crate::support::mock::Mock;
 
 /// A server that offers only AUTH LOGIN, records complete mails, and answers the command that
 /// starts with `special` with `reply`. An empty reply closes the connection.

@@ -1,31 +1,25 @@
 //! Contacts against the real Alertmanager, ntfy and Exim.
 
 use std::fs::{self, File};
-use std::io::{Read, Write};
-use std::net::TcpStream;
 
 use quorate::monitor::message::{Notice, SendFailureKind};
 use quorate::monitor::record::NoticeKind;
 use serde_json::Value;
 use tempfile::TempDir;
 
+use super::get;
 use super::mail::parsed;
-use super::{Sender, about, assert_has, down, many, mock, up};
-use crate::process::support::cluster::unused_address;
-use crate::process::support::command::{Running, python, run};
-use crate::process::support::mail_server::{MailServer, PASSWORD, USER};
-use crate::process::support::network::{skip, tell_skipped};
-use crate::process::support::polling::eventually;
+use super::{Sender, about, assert_has, down, many, up};
+use crate::lab::support::host::python;
+use crate::lab::support::mail_server::{MailServer, PASSWORD, USER};
+use crate::support::cluster::unused_address;
+use crate::support::command::{Running, run};
+use crate::support::mock;
+use crate::support::polling::eventually;
+use crate::support::skipping::{skip, tell_skipped};
 
 fn is_installed(program: &str) -> bool {
     run(&[], ["sh", "-c", "command -v \"$0\"", program]).code == 0
-}
-
-pub(super) fn get(address: &str, path: &str) -> Option<String> {
-    let (mut stream, mut answer) = (TcpStream::connect(address).ok()?, String::new());
-    stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes()).ok()?;
-    stream.read_to_string(&mut answer).ok()?;
-    Some(answer.split_once("\r\n\r\n")?.1.to_owned())
 }
 
 /// Starts `line`, in which `HOME` is a directory with the file `config`, and waits for `ADDRESS`.

@@ -8,9 +8,10 @@ use std::time::Duration;
 use miniz_oxide::deflate::{compress_to_vec, compress_to_vec_zlib};
 use quorate::system::clock::pause;
 
-use super::{Probed, answering, is_installed, node, page, probe, probe_on, request, server, site};
-use crate::process::support::command::must;
-use crate::process::support::polling::eventually;
+use super::{Probed, answering, node, page, probe, probe_on, request, server, site};
+use crate::lab::support::host::is_installed;
+use crate::support::command::must;
+use crate::support::polling::eventually;
 
 const TEXT: &str = "<p>Störung der Datenbank</p>";
 

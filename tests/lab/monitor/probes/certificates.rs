@@ -4,7 +4,7 @@ use quorate::protocol::time::WallTime;
 
 use super::nginx::Nginx;
 use super::{node, probe_on};
-use crate::process::support::command::must;
+use crate::support::command::must;
 
 #[test]
 fn a_certificate_needs_a_trusted_issuer_the_right_name_and_time_left() {

@@ -8,10 +8,11 @@ use quorate::daemon::monitor::probe::ProbeContext;
 use quorate::protocol::time::WallTime;
 use tempfile::TempDir;
 
-use super::{Probed, is_installed, node, probe_on};
-use crate::process::support::cluster::loopback_addresses;
-use crate::process::support::command::{Running, must};
-use crate::process::support::polling::eventually;
+use super::{Probed, node, probe_on};
+use crate::lab::support::host::is_installed;
+use crate::support::cluster::loopback_addresses;
+use crate::support::command::{Running, must};
+use crate::support::polling::eventually;
 
 /// `issue NAME ISSUER DAYS EXTENSIONS [KEY]` makes a certificate with the subject of its key.
 const SCRIPT: &str = r#"set -e; cd "$(dirname "$0")"

@@ -5,8 +5,8 @@ use std::fs;
 use rustix::process::geteuid;
 use serde_json::Value;
 
-use super::is_installed;
-use crate::process::support::cluster::{Cluster, loopback_addresses};
+use crate::lab::support::host::is_installed;
+use crate::support::cluster::{Cluster, loopback_addresses};
 
 const PLUGINS: &str = "/usr/lib/nagios/plugins";
 /// The end of a check, its outcome, and a part of its reason.

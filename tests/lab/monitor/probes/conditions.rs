@@ -5,9 +5,10 @@ use std::net::{Shutdown, SocketAddr};
 
 use quorate::monitor::observation::ProbeOutcome;
 
-use super::{Probed, answering, is_isolated, node, probe, request, server};
-use crate::process::support::command::{QUORATE, must, run};
-use crate::spec::settings::checks::monitoring;
+use super::{Probed, answering, node, probe, request, server};
+use crate::lab::support::host::is_isolated;
+use crate::support::command::{QUORATE, must, run};
+use crate::support::documents::monitoring;
 
 const HEALTH: &str = r#"{"status": "UP", "load": 0.75, "cold": -20, "queue": "12", "none": null,
     "id": 9007199254740993, "name": "grün", "errors": [], "a/b": {"*": 1, "c": 2},
@@ -159,7 +160,7 @@ fn imported_for(text: &str, target: SocketAddr) -> ProbeOutcome {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, text.replace('@', &target.to_string())).unwrap();
     let lines = run(&[], [QUORATE, "import", file.path().to_str().unwrap()]).printed();
-    probe::run(&monitoring(&lines).checks[0], &node("")).outcome
+    quorate::daemon::monitor::probe::run(&monitoring(&lines).checks[0], &node("")).outcome
 }
 
 #[test]

@@ -4,9 +4,10 @@ use std::fs;
 use std::net::{TcpListener, TcpStream, UdpSocket};
 use std::thread;
 
-use super::{is_installed, is_isolated, probe};
-use crate::process::support::command::{Running, must};
-use crate::process::support::polling::eventually;
+use super::probe;
+use crate::lab::support::host::{is_installed, is_isolated};
+use crate::support::command::{Running, must};
+use crate::support::polling::eventually;
 
 const DNSMASQ: &str = "/usr/sbin/dnsmasq --no-daemon --conf-file=/dev/null --no-resolv --no-hosts \
     --bind-interfaces --listen-address=127.0.0.53 --local=/test/ \

@@ -10,9 +10,10 @@ use std::thread;
 use quorate::wire::http::percent_decoded;
 use serde_json::{Value, json};
 
-use super::{Probed, is_installed, is_isolated, node, probe};
-use crate::process::support::command::Running;
-use crate::process::support::polling::eventually;
+use super::{Probed, node, probe};
+use crate::lab::support::host::{is_installed, is_isolated};
+use crate::support::command::Running;
+use crate::support::polling::eventually;
 
 /// The name, `State` and `Status` of each container.
 const CONTAINERS: [[&str; 3]; 8] = [
@@ -67,8 +68,8 @@ fn a_container_is_up_while_it_runs_and_is_healthy_and_the_proxy_allows_nothing_e
     eventually("nginx listens", || TcpStream::connect("127.0.0.1:8375").ok());
     let container = |name: &str| {
         let lines = block("```yaml\n").replace("8375/web", &format!("8375/{name}"));
-        let settings = crate::spec::settings::checks::monitoring(&lines);
-        Probed(probe::run(&settings.checks[0], &node("")))
+        let settings = crate::support::documents::monitoring(&lines);
+        Probed(quorate::daemon::monitor::probe::run(&settings.checks[0], &node("")))
     };
     container("plain").up("");
     container("sick").down("(unhealthy)");

@@ -12,8 +12,9 @@ use rustls::pki_types::PrivateKeyDer;
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use serde_json::json;
 
-use super::{is_isolated, node, probe_on};
-use crate::process::support::command::must;
+use super::{node, probe_on};
+use crate::lab::support::host::is_isolated;
+use crate::support::command::must;
 
 const REGISTRY: &str = "127.0.0.1:8080";
 

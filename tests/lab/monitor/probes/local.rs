@@ -9,8 +9,9 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use rustix::thread::{CapabilitySet, capabilities, set_capabilities};
 use tempfile::TempDir;
 
-use super::{is_isolated, node, probe, probe_on};
-use crate::process::support::command::must;
+use super::{node, probe, probe_on};
+use crate::lab::support::host::is_isolated;
+use crate::support::command::must;
 
 fn give_up(capability: CapabilitySet) {
     let mut sets = capabilities(None).unwrap();

@@ -8,10 +8,11 @@ use std::thread;
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, date_time_ymd};
 use tempfile::TempDir;
 
-use super::{Probed, is_installed, node, probe_on, request, server};
-use crate::process::support::cluster::loopback_addresses;
-use crate::process::support::command::{Running, must};
-use crate::process::support::polling::eventually;
+use super::{Probed, node, probe_on, request, server};
+use crate::lab::support::host::is_installed;
+use crate::support::cluster::loopback_addresses;
+use crate::support::command::{Running, must};
+use crate::support::polling::eventually;
 
 const CONFIG: &str = r#"daemon off; master_process off; pid pid; events {}
 http {

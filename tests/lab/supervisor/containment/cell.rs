@@ -11,13 +11,14 @@ use rustix::process::{Pid, Signal, geteuid, kill_process};
 
 use super::platforms::{move_in, start_services, words};
 use super::table::{Failure, PROGRAMS_SH, Platform, Victim};
-use crate::process::contrib::recipes::inits::Machine;
-use crate::process::support::cluster::{Cluster, acting, loopback_addresses};
-use crate::process::support::command::{Running, run};
-use crate::process::support::network::{Network, skip};
-use crate::process::support::node::Node;
-use crate::process::support::polling::{child_of, eventually, mentions, pids};
-use crate::process::support::run_cluster::{RunCluster, keeper_of};
+use crate::lab::contrib::recipes::inits::Machine;
+use crate::lab::support::network::Network;
+use crate::support::cluster::{Cluster, acting, loopback_addresses};
+use crate::support::command::{Running, run};
+use crate::support::node::Node;
+use crate::support::polling::{child_of, eventually, mentions, pids};
+use crate::support::run_cluster::{RunCluster, keeper_of};
+use crate::support::skipping::skip;
 
 /// The default, for which the restart delays of the shipped services are chosen.
 const TIMING: &str = "{heartbeat: 500ms, dead_after: 4s, stop: 500ms}";

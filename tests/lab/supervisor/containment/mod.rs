@@ -14,7 +14,7 @@ mod table;
 use std::panic::catch_unwind;
 use std::sync::Mutex;
 
-use crate::process::support::load::await_room;
+use crate::support::load::await_room;
 use cell::Cell;
 pub(crate) use platforms::AS_NOBODY;
 use table::{FAILURES, Failure, PLATFORMS, PROGRAMS, Platform};

@@ -5,11 +5,11 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 
 use super::table::Platform;
-use crate::process::contrib::install::SHIPPED;
-use crate::process::contrib::recipes::inits::Machine;
-use crate::process::support::command::{QUORATE, run};
-use crate::process::support::network::{skip, tell_skipped};
-use crate::process::support::node::Node;
+use crate::lab::contrib::recipes::inits::Machine;
+use crate::support::command::{QUORATE, run};
+use crate::support::installing::SHIPPED;
+use crate::support::node::Node;
+use crate::support::skipping::{skip, tell_skipped};
 
 pub(crate) const AS_NOBODY: &str = "setpriv --reuid 65534 --regid 65534 --clear-groups";
 

@@ -5,9 +5,9 @@ use std::path::PathBuf;
 
 use serde_json::Value;
 
-use crate::process::support::cluster::{Cluster, loopback_addresses};
-use crate::process::support::command::{QUORATE, Running, make_executable};
-use crate::process::support::polling::eventually;
+use crate::support::cluster::{Cluster, loopback_addresses};
+use crate::support::command::{QUORATE, Running, make_executable};
+use crate::support::polling::eventually;
 
 /// A cluster of that many nodes, led by alpha, where `edit` runs the script `editor` of the place.
 fn with_master(count: usize) -> Cluster {

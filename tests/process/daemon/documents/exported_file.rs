@@ -6,8 +6,8 @@ use std::path::PathBuf;
 
 use serde_json::Value;
 
-use crate::process::support::cluster::Cluster;
-use crate::process::support::polling::eventually;
+use crate::support::cluster::Cluster;
+use crate::support::polling::eventually;
 
 const FAILBACK: &str = "failback: never";
 

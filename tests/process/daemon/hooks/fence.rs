@@ -6,10 +6,10 @@ use std::io::Write;
 
 use rustix::process::Signal;
 
-use crate::process::support::cluster::{Cluster, report};
-use crate::process::support::command::Running;
-use crate::process::support::hooked_cluster::{Deed, HookedCluster};
-use crate::process::support::polling::eventually;
+use crate::support::cluster::{Cluster, report};
+use crate::support::command::Running;
+use crate::support::hooked_cluster::{Deed, HookedCluster};
+use crate::support::polling::eventually;
 
 /// Three nodes with all hooks, the `fence` hook included, and who leads them.
 fn fenced() -> (HookedCluster, String) {

@@ -7,11 +7,11 @@ use std::os::unix::fs::PermissionsExt;
 use rustix::process::{Signal, kill_process};
 use serde_json::Value;
 
-use crate::process::support::cluster::{acting, report};
-use crate::process::support::command::make_executable;
-use crate::process::support::hooked_cluster::HookedCluster;
-use crate::process::support::node::Node;
-use crate::process::support::polling::eventually;
+use crate::support::cluster::{acting, report};
+use crate::support::command::make_executable;
+use crate::support::hooked_cluster::HookedCluster;
+use crate::support::node::Node;
+use crate::support::polling::eventually;
 
 /// The first master acts and leaves something stubborn behind; then mastership breaks, and the
 /// next master's hook must find everything of it dead and undone.

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use super::{connect, door, founded, get, rest, sent};
-use crate::process::support::cluster::{Cluster, acting};
-use crate::process::support::node::Node;
-use crate::process::support::polling::eventually;
+use crate::support::cluster::{Cluster, acting};
+use crate::support::node::Node;
+use crate::support::polling::eventually;
 
 /// One node that leads, and where it answers.
 fn alone() -> (Cluster, String) {

@@ -8,9 +8,9 @@ use std::fs;
 use serde_json::Value;
 
 use super::{door, founded_with, get, row};
-use crate::process::support::cluster::Cluster;
-use crate::process::support::polling::eventually;
-use crate::spec::wire::schema::{Judge, judged, schema};
+use crate::support::cluster::Cluster;
+use crate::support::polling::eventually;
+use crate::support::schema::{Judge, judged, schema};
 
 /// What has no value here, and why: a field, or all of a definition.
 const ELSEWHERE: &[(&str, &str)] = &[
@@ -214,10 +214,10 @@ fn a_path_that_is_no_text_is_told_all_the_same() {
     use std::os::unix::ffi::OsStrExt;
     let place = std::ffi::OsStr::from_bytes(b"/nonexistent/\xff");
     for words in [&["doctor", "--json"][..], &["config", "origin", "--json"]] {
-        let line = [crate::process::support::command::QUORATE].iter().chain(words);
+        let line = [crate::support::command::QUORATE].iter().chain(words);
         let line = line.map(std::ffi::OsString::from);
         let places = ["--state-dir".into(), place.to_owned()];
-        let told = crate::process::support::command::run(&[], line.chain(places)).stdout;
+        let told = crate::support::command::run(&[], line.chain(places)).stdout;
         let mut judge = Judge::by(schema());
         judged(&mut judge, words, &told);
         assert!(told.contains('\u{fffd}') && judge.wrong.is_empty(), "{:?} {told}", judge.wrong);

@@ -9,8 +9,8 @@ use rustix::process::Signal;
 use super::Reply;
 use super::answers;
 use super::{asked, connect, door, founded, founded_with, get, rest};
-use crate::process::support::cluster::{acting, report};
-use crate::process::support::polling::eventually;
+use crate::support::cluster::{acting, report};
+use crate::support::polling::eventually;
 
 const MASTER: [&str; 5] = ["/master", "/leader", "/primary", "/read-write", "/read_write"];
 const BACKUP: [&str; 3] = ["/backup", "/replica", "/standby"];

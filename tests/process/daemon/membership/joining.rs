@@ -14,10 +14,10 @@ use quorate::wire::token::{Secret, Token};
 use serde_json::Value;
 
 use crate::process::daemon::network::hostile::{Session, call, framed};
-use crate::process::support::cluster::{Cluster, loopback_addresses};
-use crate::process::support::command::Outcome;
-use crate::process::support::node::Node;
-use crate::process::support::polling::eventually;
+use crate::support::cluster::{Cluster, loopback_addresses};
+use crate::support::command::Outcome;
+use crate::support::node::Node;
+use crate::support::polling::eventually;
 
 /// A cluster of that many nodes led by alpha, and the addresses of others that may join.
 fn with_master(count: usize, guests: usize) -> (Cluster, Vec<String>) {

@@ -12,8 +12,8 @@ use quorate::settings::cluster;
 use quorate::wire::control::KeyReport;
 
 use crate::process::daemon::network::hostile::{Session, call};
-use crate::process::support::cluster::{Cluster, acting, report};
-use crate::process::support::polling::eventually;
+use crate::support::cluster::{Cluster, acting, report};
+use crate::support::polling::eventually;
 
 fn keys_of(cluster: &mut Cluster, name: &str) -> PathBuf {
     cluster.node(name).state().join("keys")
@@ -24,11 +24,7 @@ fn key(cluster: &mut Cluster, name: &str) -> KeyReport {
     serde_json::from_str(&printed).unwrap()
 }
 
-fn rotate(
-    cluster: &mut Cluster,
-    name: &str,
-    timeout: &str,
-) -> crate::process::support::command::Outcome {
+fn rotate(cluster: &mut Cluster, name: &str, timeout: &str) -> crate::support::command::Outcome {
     cluster.node(name).ask(&["key", "rotate", "--wait", timeout, "--json"])
 }
 

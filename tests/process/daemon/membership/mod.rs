@@ -1,7 +1,4 @@
 //! Nodes that join, leave, move and change their keys.
 
-pub(crate) mod address_change;
 pub(crate) mod joining;
 pub(crate) mod key_rotation;
-pub(crate) mod revocations;
-pub(crate) mod roles;

@@ -1,9 +1,4 @@
 //! Connections between nodes.
 
-pub(crate) mod addresses;
-pub(crate) mod forged_packets;
-pub(crate) mod host_names;
 pub(crate) mod hostile;
-pub(crate) mod mtu;
-pub(crate) mod nat;
 pub(crate) mod reachability;

@@ -8,9 +8,9 @@ use quorate::wire::services::{ServiceReport, ServiceState};
 use rustix::process::{Signal, kill_process};
 
 use super::ServiceCluster;
-use crate::process::support::cluster::Cluster;
-use crate::process::support::command::Running;
-use crate::process::support::polling::eventually;
+use crate::support::cluster::Cluster;
+use crate::support::command::Running;
+use crate::support::polling::eventually;
 
 const WEB: &str = "run: {start: [STEP, a], stop: [STEP, a]}\n";
 const HEALTH: &str = "health: {command: [STEP, NAME], every: 1s, fails: 1}\n";

@@ -2,13 +2,11 @@
 
 use std::fs;
 
-use quorate::system::cgroup::{Own, place_in};
-use quorate::wire::services::ServiceState;
+use quorate::wire::services::{ServiceReport, ServiceState};
 use rustix::process::{Signal, kill_process};
 
 use super::{ServiceCluster, problems};
-use crate::process::support::network::tell_skipped;
-use crate::process::support::polling::eventually;
+use crate::support::polling::eventually;
 
 const ONE: &str = "run: {start: [STEP, a], stop: [STEP, a], check: [STEP, a]}\n";
 const THREE: &str = "run:\n  - {start: [STEP, a], stop: [STEP, a]}\n  - {start: [STEP, b], stop: \
@@ -117,7 +115,7 @@ fn a_new_file_with_a_mistake_makes_no_node_unfit() {
     scene.define(master, "new", "adress: 192.0.2.10");
     scene.node(master).signal(Signal::HUP);
     for index in 0..3 {
-        let is_known = |it: &super::ServiceReport| {
+        let is_known = |it: &ServiceReport| {
             it.name == "new" && it.reason.as_deref() == Some("its file has a mistake")
         };
         eventually("it is known", || scene.status(index)?.services.into_iter().find(is_known));
@@ -135,7 +133,7 @@ fn a_service_that_fails_its_check_is_restarted_once_and_then_moves() {
         [STEP, web], every: 100ms}",
     );
     scene.order(&format!("fail-{}-web-check", scene.name(old)));
-    let is_elsewhere = |it: &super::ServiceReport| {
+    let is_elsewhere = |it: &ServiceReport| {
         it.state == ServiceState::Running && it.node.as_deref() != Some(scene.name(old))
     };
     scene.until(old, "it runs on another node", is_elsewhere);
@@ -201,26 +199,4 @@ fn health_makes_a_node_unfit_and_position_is_that_of_the_node() {
         problems(it).iter().any(|why| why.contains("exit code 3"))
     });
     assert!(scene.status(other).unwrap().objections[0].starts_with("services: web: health"));
-}
-
-#[test]
-fn the_control_group_of_a_step_has_the_name_of_its_service_and_goes_with_the_step() {
-    if Own::check().is_err() {
-        return tell_skipped("no control group can be made here");
-    }
-    let mut scene = ServiceCluster::new();
-    let note = |name: &str, rest: &str| {
-        format!("[/bin/sh, -c, 'cat /proc/self/cgroup >{}; {rest}']", scene.file(name).display())
-    };
-    let (start, command) = (note("start", ""), note("command", "exec sleep 1000"));
-    let master =
-        scene.start(&format!("run: [{{start: {start}, stop: [STEP, a]}}, {{command: {command}}}]"));
-    let mounts = fs::read("/proc/self/mountinfo").unwrap();
-    let groups = ["start", "command"].map(|name| {
-        eventually("it has run", || place_in(fs::read(scene.file(name)).ok()?, &mounts))
-    });
-    assert!(groups.iter().all(|it| it.ends_with("service-web") && it.exists()), "{groups:?}");
-    scene.node(master).ask(&["service", "stop", "web"]).printed();
-    let is_gone = || groups.iter().all(|it| !it.parent().unwrap().exists());
-    eventually("the groups are gone", || is_gone().then_some(()));
 }

@@ -4,10 +4,10 @@ use std::fs;
 
 use rustix::process::Signal;
 
-use crate::process::support::cluster::Cluster;
-use crate::process::support::command::{QUORATE, run};
-use crate::process::support::node::Node;
-use crate::process::support::polling::eventually;
+use crate::support::cluster::Cluster;
+use crate::support::command::{QUORATE, run};
+use crate::support::node::Node;
+use crate::support::polling::eventually;
 
 /// Gives the node these variables, and those for its own name and addresses.
 fn with(node: &mut Node, variables: &[&str]) {

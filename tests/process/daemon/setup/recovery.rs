@@ -4,10 +4,10 @@ use std::fs;
 
 use rustix::process::Signal;
 
-use crate::process::support::cluster::{Cluster, report};
-use crate::process::support::node::Node;
-use crate::process::support::polling::eventually;
-use crate::process::support::rejoining::told;
+use crate::support::cluster::{Cluster, report};
+use crate::support::node::Node;
+use crate::support::polling::eventually;
+use crate::support::rejoining::told;
 
 const RECOVER: [&str; 4] = ["recover", "--generation", "--cluster", "shop"];
 

@@ -3,11 +3,11 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
-use crate::process::support::cluster::Cluster;
-use crate::process::support::command::{QUORATE, run};
-use crate::process::support::node::Node;
-use crate::process::support::polling::eventually;
-use crate::process::support::rejoining::{comes_back, told};
+use crate::support::cluster::Cluster;
+use crate::support::command::{QUORATE, run};
+use crate::support::node::Node;
+use crate::support::polling::eventually;
+use crate::support::rejoining::{comes_back, told};
 
 /// R60, F75, H72, G39
 #[test]

@@ -10,9 +10,9 @@ use std::path::Path;
 
 use rustix::fs::{OFlags, fcntl_setfl};
 
-use crate::process::support::cluster::{Cluster, acting, unused_address};
-use crate::process::support::command::{QUORATE, Running};
-use crate::process::support::node::Node;
+use crate::support::cluster::{Cluster, acting, unused_address};
+use crate::support::command::{QUORATE, Running};
+use crate::support::node::Node;
 
 #[test]
 fn a_directory_without_an_identity_is_not_served() {

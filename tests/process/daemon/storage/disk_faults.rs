@@ -10,10 +10,10 @@ use quorate::settings::cluster;
 use quorate::wire::record;
 use rustix::io::Errno;
 
-use crate::process::support::cluster::{acting, report};
-use crate::process::support::fault_injection::Frail;
-use crate::process::support::load::side_by_side;
 use crate::spec::daemon::storage::power_cuts::{STEPS, Step as Played};
+use crate::support::cluster::{acting, report};
+use crate::support::fault_injection::Frail;
+use crate::support::load::side_by_side;
 
 const NO_SPACE: i32 = 28;
 const READ_ONLY: i32 = 30;

@@ -1,7 +1,3 @@
 //! The state directory, and disks that fail.
 
-pub(crate) mod deleted_files;
 pub(crate) mod disk_faults;
-pub(crate) mod full_disk;
-pub(crate) mod mounts;
-pub(crate) mod stalled_disk;

@@ -8,8 +8,8 @@ use std::path::PathBuf;
 use rustix::fs::{CWD, FileType, Mode, OFlags, mknodat};
 use rustix::process::Signal;
 
-use crate::process::support::cluster::{Cluster, acting, report};
-use crate::process::support::node::Node;
+use crate::support::cluster::{Cluster, acting, report};
+use crate::support::node::Node;
 
 /// Makes the node's stand-in, which nobody has open.
 fn equip(node: &Node) -> PathBuf {

@@ -1,7 +1,7 @@
 //! A master on which the usual program of `quorate run --restart` does not run is reported.
 
-use crate::process::support::polling::eventually;
-use crate::process::support::run_cluster::RunCluster;
+use crate::support::polling::eventually;
+use crate::support::run_cluster::RunCluster;
 
 #[test]
 fn every_node_reports_a_master_without_the_usual_program_until_that_is_forgotten() {

@@ -4,8 +4,8 @@ use quorate::monitor::message::Notice;
 use quorate::monitor::record::NoticeKind;
 use serde_json::json;
 
-use super::mock::{self, Request, response};
 use super::{Sender, about, about_contact, assert_has, down, many, up};
+use crate::support::mock::{self, Request, response};
 
 const SLACK: &str = "slack: \"URL/hook\"";
 const DISCORD: &str = "discord: \"URL/hook\"";

@@ -4,11 +4,11 @@ use std::fs;
 
 use quorate::monitor::message::SendFailureKind::{LeaseEnded, Rejected, Temporary, Unanswered};
 
-use super::mock::{self, SILENCE, response};
 use super::providers::{PROVIDERS, TOKEN};
 use super::{Sender, assert_has, down, message};
-use crate::process::support::cluster::unused_address;
-use crate::process::support::polling::eventually;
+use crate::support::cluster::unused_address;
+use crate::support::mock::{self, SILENCE, response};
+use crate::support::polling::eventually;
 
 #[test]
 fn a_status_decides_whether_to_try_again_and_no_reason_quotes_a_credential() {

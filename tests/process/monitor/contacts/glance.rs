@@ -5,8 +5,8 @@ use quorate::monitor::message::Notice;
 use quorate::monitor::record::{CheckState, NoticeKind, ReportCounts};
 use serde_json::json;
 
-use super::mock::{self, Request, response};
 use super::{Sender, WEB, about, acknowledged, assert_has, down, up, warning};
+use crate::support::mock::{self, Request, response};
 
 const LINK: &str = "https://status.example.net/checks/shop";
 const RUNBOOK: &str = "https://wiki.example.net/@ops/db#a";

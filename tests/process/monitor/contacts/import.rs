@@ -1,15 +1,11 @@
 //! `quorate import` on a sample for each tool. `UPDATE_DOCUMENTS=1` writes the expected output.
 
-use std::fs;
-use std::path::Path;
-
 use quorate::settings::config_check;
 use quorate::settings::monitoring::Probe;
 
 use super::{assert_has, document};
-use crate::process::support::command::{Outcome, QUORATE, make_executable, run};
-use crate::process::support::network::skip;
-use crate::spec::support::generated::assert_written;
+use crate::support::command::make_executable;
+use crate::support::importing::{assert_expected, directory_with, import, import_in};
 
 const SAMPLES: [(&str, &str); 6] = [
     ("quptime", include_str!("samples/quptime.yaml")),
@@ -19,35 +15,6 @@ const SAMPLES: [(&str, &str); 6] = [
     ("blackbox", include_str!("samples/blackbox.yaml")),
     ("urls", include_str!("samples/urls.txt")),
 ];
-
-fn import(bytes: impl AsRef<[u8]>) -> Outcome {
-    let file = tempfile::NamedTempFile::new().unwrap();
-    fs::write(&file, bytes).unwrap();
-    run(&[], [QUORATE, "import", file.path().to_str().unwrap()])
-}
-
-/// Imports `operands` in `directory`, with `variables` of the form `NAME=VALUE`.
-fn import_in(directory: &Path, variables: &[&str], operands: &[&str]) -> Outcome {
-    let start = ["env", "-C", directory.to_str().unwrap()];
-    run(&[], [&start, variables, &[QUORATE, "import"], operands].concat())
-}
-
-fn directory_with(files: &[(&str, &str)]) -> tempfile::TempDir {
-    let directory = tempfile::tempdir().unwrap();
-    for (name, text) in files {
-        let path = directory.path().join(name);
-        fs::create_dir_all(path.parent().unwrap()).unwrap();
-        fs::write(path, text).unwrap();
-    }
-    directory
-}
-
-fn assert_expected(name: &str, Outcome { code, stdout, stderr }: Outcome) {
-    assert!(code == 0 && !stderr.contains("s3cret"), "{stderr}");
-    config_check(&document(&stdout), name).unwrap();
-    let path = format!("tests/process/monitor/contacts/samples/{name}.out");
-    assert_written(&path, &(stdout + &stderr));
-}
 
 #[test]
 fn each_tool_is_recognized_and_what_is_lost_is_named() {
@@ -111,45 +78,6 @@ fn a_backup_beyond_the_limit_of_checks_names_those_that_are_left_out() {
     let outcome = import(format!("{{\"monitorList\": [{}]}}", monitors.join(",")));
     assert_has(&outcome.stderr, &["`m1000`: left out", "1000 checks"]);
     config_check(&document(&outcome.printed()), "f").unwrap();
-}
-
-#[test]
-fn the_database_of_uptime_kuma_is_read_in_use_as_a_copy_and_closed_and_no_file_changes() {
-    if run(&[], ["env", "sqlite3", "-version"]).code != 0 {
-        return skip("there is no sqlite3");
-    }
-    let directory =
-        directory_with(&[("kuma.sql", include_str!("samples/kuma.sql")), ("a ?#%/x", "")]);
-    let path = directory.path();
-    let sqlite = |words: &[&str]| {
-        run(&[], [&["env", "-C", path.to_str().unwrap(), "sqlite3"], words].concat()).printed()
-    };
-    // While this sqlite3 runs, all rows are in the log.
-    let (live, copy) =
-        (format!(".system {QUORATE} import kuma.db >live"), ".system cp kuma.db kuma.db-wal a*");
-    sqlite(&[
-        "kuma.db",
-        "pragma journal_mode = wal",
-        "begin",
-        ".read kuma.sql",
-        "commit",
-        &live,
-        copy,
-    ]);
-    let state = || run(&[], ["find", path.to_str().unwrap(), "-printf", "%p %s %T@\n"]).printed();
-    let before = state();
-    assert_expected("kuma.db", import_in(path, &[], &["kuma.db"]));
-    let expected = fs::read_to_string(path.join("live")).unwrap();
-    for operand in ["kuma.db", "a ?#%"] {
-        assert_eq!(import_in(path, &[], &[operand]).printed(), expected);
-    }
-    assert_eq!(state(), before);
-    let rows = import(sqlite(&["-json", "kuma.db", "select * from monitor"]));
-    assert_has(&rows.stderr, &["no notifications", "`api`: paused, because it lacks its proxy"]);
-    assert_has(&rows.printed(), &["status: [200-299, \"401\"], body: Cart", "Läden / Nord"]);
-    sqlite(&["other.db", "create table monitor (id)"]);
-    import_in(path, &[], &["other.db"]).refused(65, &["no monitors of uptime-kuma"]);
-    import("SQLite format 3\0 and no more").refused(65, &["sqlite3 cannot read", "not a database"]);
 }
 
 #[test]

@@ -6,10 +6,10 @@ use std::os::unix::fs::PermissionsExt;
 use quorate::monitor::message::ContactMessage;
 use serde_json::json;
 
-use super::{Sender, about, assert_has, down, message, mock, up};
-use crate::process::support::cluster::{Cluster, loopback_addresses};
-use crate::process::support::command::{python, run};
-use crate::process::support::polling::eventually;
+use super::{Sender, about, assert_has, down, message, up};
+use crate::support::cluster::{Cluster, loopback_addresses};
+use crate::support::mock;
+use crate::support::polling::eventually;
 
 #[test]
 fn the_format_of_the_webhook_is_fixed() {
@@ -42,23 +42,6 @@ fn the_values_in_a_body_are_escaped_for_its_content_type() {
     assert_eq!(typed("application/x-www-form-urlencoded").field("a"), reason);
     assert_eq!(typed("text/html").body, "a=&quot;a&quot; \\ &lt;b&gt;&amp;c=ü");
     assert_eq!(typed("text/plain").line(), "PUT /");
-}
-
-#[test]
-fn another_implementation_computes_the_same_signature() {
-    let Some(python) = python() else { return };
-    let mock = mock::accepting();
-    for (secret, key) in [("whsec_YWI=", "ab"), ("whsec_YWI", "ab"), ("YWJj", "YWJj")] {
-        let keys = mock.at(&format!("webhook: {{url: \"URL\", secret: {secret}}}"));
-        Sender::to(&keys).delivers(&[down(1)]);
-        let it = mock.only();
-        let signed = [it.header("webhook-id"), it.header("webhook-timestamp"), &it.body].join(".");
-        let script = "import base64, hmac, sys\n\
-            mac = hmac.digest(sys.argv[2].encode(), sys.argv[1].encode(), 'sha256')\n\
-            print('v1,' + base64.b64encode(mac).decode())";
-        let expected = run(python, ["-c", script, &signed, key]).printed();
-        assert_eq!(it.header("webhook-signature"), expected.trim());
-    }
 }
 
 #[test]

@@ -5,8 +5,8 @@ use quorate::monitor::message::Notice;
 use quorate::monitor::record::NoticeKind;
 use serde_json::{Value, json};
 
-use super::mock::{self, Mock, Request, response};
 use super::{Sender, about, about_contact, assert_has, down, many, up};
+use crate::support::mock::{self, Mock, Request, response};
 
 /// The credential of every provider; 32 characters, as PagerDuty's.
 pub(super) const TOKEN: &str = "c4n4ry0123456789c4n4ry0123456789";

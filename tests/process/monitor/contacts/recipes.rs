@@ -6,8 +6,8 @@ use std::fs;
 use quorate::monitor::message::{Notice, SendFailureKind};
 use serde_json::json;
 
-use super::mock::{self, Mock, Request, response};
 use super::{Sender, WEB, about, acknowledged, assert_has, down, many, up, warning};
+use crate::support::mock::{self, Mock, Request, response};
 
 const PAGE: &str = include_str!("../../../../contrib/doc/contacts.md");
 const SECRET: &str = "c4n4ry";

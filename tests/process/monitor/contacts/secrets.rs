@@ -8,11 +8,12 @@ use quorate::settings::cluster;
 use quorate::settings::keys::{FILES, Secrecy};
 use quorate::settings::masks::{in_words, masked, restored};
 
-use super::real_receivers::get;
-use super::{Sender, assert_has, document, mock};
-use crate::process::support::cluster::{Cluster, loopback_addresses};
-use crate::process::support::command::{Outcome, QUORATE, run};
-use crate::process::support::polling::eventually;
+use super::get;
+use super::{Sender, assert_has, document};
+use crate::support::cluster::{Cluster, loopback_addresses};
+use crate::support::command::{Outcome, QUORATE, run};
+use crate::support::mock;
+use crate::support::polling::eventually;
 
 const CANARY: &str = "c4n4ry";
 

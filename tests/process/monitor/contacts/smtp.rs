@@ -7,9 +7,9 @@ use quorate::monitor::message::ContactMessage;
 use quorate::monitor::message::SendFailureKind::{Rejected, Temporary};
 use quorate::system::clock::pause;
 
-use super::mock::Mock;
 use super::{Sender, assert_has, down, message};
-use crate::process::support::polling::eventually;
+use crate::support::mock::Mock;
+use crate::support::polling::eventually;
 
 /// A server that records each command, and accepts those for which `special` has no reply.
 fn server(special: fn(&str) -> Option<&'static str>) -> Mock<String> {

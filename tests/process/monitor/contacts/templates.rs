@@ -5,8 +5,8 @@ use quorate::monitor::record::CheckState;
 use quorate::settings::cluster;
 use serde_json::json;
 
-use super::mock::{self, Request, response};
 use super::{Sender, about, assert_has, document, down, many, message, up, warning};
+use crate::support::mock::{self, Request, response};
 
 fn sent(keys: &str, notices: &[Notice]) -> Vec<Request> {
     let mock = mock::accepting();

@@ -5,7 +5,8 @@ use quorate::monitor::message::{ContactMessage, Notice};
 use quorate::monitor::record::NoticeKind;
 use quorate::settings::cluster;
 
-use super::{Sender, about, assert_has, document, down, many, message, mock, up};
+use super::{Sender, about, assert_has, document, down, many, message, up};
+use crate::support::mock;
 
 /// Title and text of `message` for a contact with `more` keys.
 fn said(more: &str, purpose: SendPurpose, message: &ContactMessage) -> String {

@@ -1,7 +1,6 @@
 //! The `http` probe.
 
 use std::cell::Cell;
-use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpListener;
 use std::time::Duration;
@@ -12,75 +11,9 @@ use quorate::monitor::observation::ProbeOutcome;
 use quorate::system::clock::pause;
 use quorate::system::poll::Deadline;
 
-use super::nginx::Nginx;
 use super::{answering, node, probe, request, server};
-use crate::process::support::time_scale::PATIENCE;
 use crate::spec::properties::any::Any;
-
-#[test]
-fn each_expectation_of_a_response_is_judged() {
-    let Some(nginx) = Nginx::start() else { return };
-    let health = |it: &str| nginx.probe(&format!("http: https://@tls/health, @ca, expect: {it}"));
-    for (good, bad, reason) in [
-        ("grün", "rot", "lacks \"rot\""),
-        ("{status: [404, 2xx]}", "{status: [201, 400-404]}", "status 200, expected 201, 400-404"),
-        ("{absent: rot}", "{absent: [rot, db]}", "contains \"db\""),
-        ("{json: {/db/ok: true, /db/n: 1}}", "{json: {/db/ok: false}}", "/db/ok is \"true\""),
-        ("{json: {/list/0: grün}}", "{json: {/list/1: a}}", "has no /list/1"),
-        ("{headers: {content-type: json}}", "{headers: {Server: json}}", "no header Server"),
-        ("{latency: 1m}", "{latency: 1us, body: rot}", "lacks \"rot\""),
-    ] {
-        assert_eq!(health(good).up("status 200").measured("probe_http_ssl"), 1.0);
-        health(bad).down(reason);
-    }
-    health("{latency: 1us}").warning("expected at most");
-    let broken = nginx.probe("http: http://@plain/broken").down("status 503");
-    assert!(broken.0.detail.ends_with("< HTTP/1.1 503\n< no database"), "{broken:?}");
-    let chunked = nginx.probe("http: http://@plain/chunked, expect: in chunks").up("");
-    assert_eq!(chunked.measured("probe_http_content_length"), -1.0);
-    nginx.probe("http: http://@plain/health, method: head").up("");
-    nginx.probe("http: http://a.localhost/echo, proxy: http://@plain, expect: a.localhost").up("");
-    fs::write(nginx.home.path().join("große Datei"), vec![b'a'; 2 << 20]).unwrap();
-    let large = nginx.probe("http: https://@tls/große Datei, @ca").up("");
-    assert_eq!(large.measured("probe_http_uncompressed_body_length"), 1_048_576.0);
-}
-
-#[test]
-fn redirects_are_followed_or_expected_and_credentials_stay_with_their_origin() {
-    let Some(nginx) = Nginx::start() else { return };
-    let get = |rest: &str| nginx.probe(&format!("@ca, http: http://@plain{rest}"));
-    let looped = get("/loop").down("more than 20 redirects");
-    assert_eq!(looped.measured("probe_http_redirects"), 20.0);
-    get("/a/moved, redirects: 0").down("status 302");
-    get("/a/moved, expect: {status: 302}").up("302");
-    get("/a/moved, expect: {redirect: /echo}").up("302");
-    get("/a/moved, expect: {redirect: /login}").down("expected /login");
-    get("/a/moved, body: abc, expect: [GET, '[] [] []']").up("");
-    get("/kept, body: abc, expect: [POST, '[3]']").up("");
-    get("/kept, bearer: t, headers: {X-Key: k}, expect: '[Bearer t] [k]'").up("");
-    get("/away, bearer: t, headers: {X-Key: k}, expect: '[] [] []'").up("");
-    get("/away, body: abc").down("another host");
-}
-
-#[test]
-fn secrets_are_sent_and_never_shown_even_if_the_target_echoes_them() {
-    let Some(nginx) = Nginx::start() else { return };
-    fs::write(nginx.home.path().join("word"), "\u{feff}s3same\r\n").unwrap();
-    nginx.probe("http: http://@plain/private, user: ada, password: {file: @home/word}").up("");
-    nginx.probe("http: http://@plain/private, user: ada, password: wrong").down("401");
-    nginx.probe("http: http://@plain/, bearer: {file: @home/key}").error("several lines");
-    for keys in [
-        "', bearer: {file: @home/word}",
-        "', user: ada, password: s3same",
-        "', headers: {X-Key: s3same}",
-        "?token=s3same'",
-    ] {
-        let echoed = nginx.probe(&format!("expect: other, http: 'http://@plain/echo{keys}"));
-        let shown = format!("{echoed:?}");
-        assert!(shown.contains("<secret>"), "{shown}");
-        assert!(!shown.contains("s3same") && !shown.contains("YWRhOnMz"), "{shown}");
-    }
-}
+use crate::support::time_scale::PATIENCE;
 
 #[test]
 fn a_server_that_is_silent_slow_or_endless_does_not_hold_a_probe() {

@@ -11,7 +11,7 @@ use quorate::daemon::monitor::probe::unit;
 use tempfile::tempdir;
 
 use super::probe;
-use crate::process::support::polling::eventually;
+use crate::support::polling::eventually;
 
 /// A shell with a name of its own, which ends with its standard input.
 #[expect(clippy::disallowed_methods, reason = "the test decides when it is reaped")]

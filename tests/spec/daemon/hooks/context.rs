@@ -5,7 +5,7 @@ use quorate::settings::hooks::ArgvStyle;
 use quorate::wire::environment;
 use serde_json::{Value, json};
 
-use crate::spec::wire::schema::assert_described;
+use crate::support::schema::assert_described;
 
 fn hook_context() -> HookContext {
     HookContext {

@@ -20,8 +20,8 @@ use quorate::settings::cluster;
 use quorate::system::clock;
 use quorate::wire::state_metadata::StateMetadata;
 
-use crate::process::support::cluster::unused_address;
 use crate::spec::support::fixtures::{TestDir, alone, parse_config};
+use crate::support::cluster::unused_address;
 
 const NAMES: [&str; 3] = ["alpha", "bravo", "charlie"];
 /// How many stories are played, and how long each is.

@@ -10,8 +10,8 @@ use quorate::protocol::types::Term;
 use quorate::settings::cluster;
 use quorate::system::failure::{Exit, Failure};
 
-use crate::process::support::cluster::unused_address;
 use crate::spec::support::fixtures::{TestDir, parse_config};
+use crate::support::cluster::unused_address;
 
 fn options(test_dir: &TestDir) -> InitOptions {
     InitOptions {

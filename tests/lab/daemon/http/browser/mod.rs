@@ -8,11 +8,12 @@ use serde_json::json;
 
 use super::web::{address_of, started};
 use super::{founded, start_monitoring};
-use crate::process::support::cluster::Cluster;
-use crate::process::support::command::run;
-use crate::process::support::network::{require, skip};
+use crate::lab::support::network::require;
+use crate::support::cluster::Cluster;
+use crate::support::command::run;
+use crate::support::skipping::skip;
 
-const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/process/daemon/http/browser");
+const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/lab/daemon/http/browser");
 const MODULES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/target/browser/node_modules");
 
 /// A browser takes a whole core, which the daemons of all tests need too.
@@ -24,7 +25,7 @@ pub(super) fn play(script: &str, cluster: &Cluster, arguments: &[&str]) {
         return;
     }
     if !Path::new(MODULES).join("playwright-core").exists() {
-        return skip("no browser opens the pages before tests/process/daemon/http/browser/install");
+        return skip("no browser opens the pages before tests/lab/daemon/http/browser/install");
     }
     let nodes = cluster.nodes.iter().map(|node| {
         let line = node.line(&[]);

@@ -5,9 +5,9 @@ use std::thread::scope;
 use serde_json::{Value, json};
 
 use super::{Browser, colleague, signed_in};
-use crate::process::support::cluster::Cluster;
-use crate::process::support::polling::eventually;
-use crate::process::support::stub_site::StubSite;
+use crate::lab::support::stub_site::StubSite;
+use crate::support::cluster::Cluster;
+use crate::support::polling::eventually;
 
 const SECRET: &str = "s3cr3t-of-the-shop";
 

@@ -6,9 +6,9 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use super::{Browser, address_of, enable, is_open, started, token_in};
-use crate::process::daemon::http::{asked, connect, get};
-use crate::process::support::node::Node;
-use crate::process::support::polling::eventually;
+use crate::support::http::{asked, connect, get};
+use crate::support::node::Node;
+use crate::support::polling::eventually;
 
 #[test]
 fn one_command_opens_it_on_every_voter_that_allows_it_and_another_closes_it() {

@@ -15,9 +15,9 @@ use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 use serde_json::{Value, json};
 
 use super::{Reply, connect, founded_with};
-use crate::process::support::cluster::Cluster;
-use crate::process::support::node::Node;
-use crate::process::support::polling::eventually;
+use crate::support::cluster::Cluster;
+use crate::support::node::Node;
+use crate::support::polling::eventually;
 
 const PASSWORD: &str = "correct horse battery staple";
 

@@ -7,8 +7,8 @@ use quorate::daemon::http::web::throttle::ATTEMPTS_MAX;
 use serde_json::json;
 
 use super::{Browser, PASSWORD, colleague, enable, signed_in, started, token_in};
-use crate::process::support::cluster::report;
-use crate::process::support::polling::eventually;
+use crate::support::cluster::report;
+use crate::support::polling::eventually;
 
 #[test]
 fn a_link_sets_a_password_once_and_only_its_slow_hash_is_stored() {

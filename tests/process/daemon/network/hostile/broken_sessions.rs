@@ -19,7 +19,7 @@ use super::peer::Peer;
 use super::session::{Session, call, framed, heard_until_closed, id, spelled};
 use super::setup::without;
 use super::unknown_keys::source;
-use crate::process::support::cluster::Cluster;
+use crate::support::cluster::Cluster;
 
 /// What a caller with charlie's key says: all of it before, or after, the hello.
 struct Intruder {

@@ -9,8 +9,8 @@ use std::fs;
 
 use quorate::wire::control::StatusReport;
 
-use crate::process::support::cluster::{Cluster, report};
-use crate::process::support::time_scale::{PATIENCE, now};
+use crate::support::cluster::{Cluster, report};
+use crate::support::time_scale::{PATIENCE, now};
 
 /// The most memory a daemon may ever have had, in KiB: more than twice what a full house of
 /// callers takes in a debug build.

@@ -15,7 +15,7 @@ use super::canary::{Canary, log, wait_for_line};
 use super::correct_replies::parse_config;
 use super::session::framed;
 use super::setup::HostileCluster;
-use crate::process::support::cluster::acting;
+use crate::support::cluster::acting;
 
 /// The newest document the master handed out.
 fn document_of(scene: &HostileCluster) -> Document {

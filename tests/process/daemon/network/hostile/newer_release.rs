@@ -15,7 +15,7 @@ use super::canary::wait_for_line;
 use super::correct_replies::parse_config;
 use super::session::framed;
 use super::setup::HostileCluster;
-use crate::process::support::polling::eventually;
+use crate::support::polling::eventually;
 
 /// The document of a later release: keys, words and comments that nobody here knows.
 fn newer_than(document: &Document, term: Term) -> Document {

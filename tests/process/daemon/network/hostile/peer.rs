@@ -20,8 +20,8 @@ use rustls::{ClientConfig, ServerConfig, ServerConnection, StreamOwned};
 
 use super::correct_replies::{Actor, parse_config};
 use super::session::{Session, framed, id, spelled, try_call};
-use crate::process::support::cluster::Cluster;
-use crate::process::support::time_scale::{PATIENCE, now};
+use crate::support::cluster::Cluster;
+use crate::support::time_scale::{PATIENCE, now};
 
 /// What it says to the sender of a message; it may change what it believes.
 pub(super) type Script = Box<dyn FnMut(&mut Actor, &NodeId, &Message) -> Vec<Message> + Send>;

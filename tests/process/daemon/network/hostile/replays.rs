@@ -12,7 +12,7 @@ use super::canary::{Canary, fresh, wait_for_line};
 use super::peer::{Peer, honest};
 use super::session::spelled;
 use super::setup::HostileCluster;
-use crate::process::support::cluster::report;
+use crate::support::cluster::report;
 
 /// Answers that are said again later: more than a lease is long.
 const OLD_MAX: usize = 40;

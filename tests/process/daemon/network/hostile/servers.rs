@@ -17,8 +17,8 @@ use super::canary::{Canary, fresh, log, wait_for_line};
 use super::peer::Peer;
 use super::session::{framed, heard_until_closed, spelled};
 use super::setup::without;
-use crate::process::support::cluster::Cluster;
-use crate::process::support::time_scale::{PATIENCE, now};
+use crate::support::cluster::Cluster;
+use crate::support::time_scale::{PATIENCE, now};
 
 /// Two daemons, and a listener at the address where they call charlie.
 struct Door {

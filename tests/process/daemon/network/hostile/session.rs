@@ -13,7 +13,7 @@ use rustix::net::{AddressFamily, SocketFlags, SocketType, ipproto, socket_with};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
 
-use crate::process::support::time_scale::{PATIENCE, now};
+use crate::support::time_scale::{PATIENCE, now};
 
 /// Calls that address, from `source` if there is one: the daemon tells callers apart by it.
 pub(crate) fn call(target: &str, source: Option<&str>) -> TcpStream {

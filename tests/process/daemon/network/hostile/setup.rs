@@ -5,7 +5,7 @@ use quorate::protocol::types::Term;
 
 use super::canary::Canary;
 use super::peer::{Peer, honest};
-use crate::process::support::cluster::{Cluster, acting, report};
+use crate::support::cluster::{Cluster, acting, report};
 
 /// Three founded nodes, two of them running.
 pub(super) struct HostileCluster {
@@ -111,7 +111,7 @@ pub(super) fn without(count: usize, absent: &[&str]) -> Cluster {
     cluster
 }
 
-fn hears_charlie(view: &crate::process::support::master_poller::View, name: &str) -> bool {
+fn hears_charlie(view: &crate::support::master_poller::View, name: &str) -> bool {
     let peers = report(view, name).map(|report| &report.peers);
     peers.is_some_and(|peers| peers.iter().any(|peer| peer.id == "charlie" && peer.heard))
 }

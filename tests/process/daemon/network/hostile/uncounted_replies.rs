@@ -8,7 +8,7 @@ use quorate::protocol::types::{Nonce, Position, StorageId, Term};
 use super::canary::Canary;
 use super::peer::{Peer, Script, honest};
 use super::setup::{HostileCluster, without};
-use crate::process::support::cluster::{acting, report};
+use crate::support::cluster::{acting, report};
 
 /// F114
 #[test]

@@ -24,7 +24,7 @@ use super::correct_replies::Actor;
 use super::peer::{Peer, honest};
 use super::session::{Session, call, framed, heard_until_closed, id};
 use super::setup::without;
-use crate::process::support::cluster::Cluster;
+use crate::support::cluster::Cluster;
 
 /// HTTP tells the cluster's id to whoever may ask; which disk a document lists stands only there.
 #[test]

@@ -1,0 +1,11 @@
+//! The parts of the daemon, as in `src/daemon`.
+
+pub(crate) mod findings;
+pub(crate) mod health;
+pub(crate) mod http;
+pub(crate) mod membership;
+pub(crate) mod network;
+pub(crate) mod sd_notify;
+pub(crate) mod services;
+pub(crate) mod setup;
+pub(crate) mod storage;

@@ -1,0 +1,11 @@
+//! Services with addresses and routes, after crashes, and under their commands.
+
+mod addresses;
+mod cleanup;
+mod commands;
+mod findings;
+mod holders;
+mod routes;
+mod steps;
+
+use crate::support::services::*;

@@ -1,0 +1,3 @@
+//! Creating, starting and recovering a node.
+
+pub(crate) mod identity;

@@ -1,0 +1,6 @@
+//! The state directory, and disks that fail.
+
+pub(crate) mod deleted_files;
+pub(crate) mod full_disk;
+pub(crate) mod mounts;
+pub(crate) mod stalled_disk;

@@ -1,0 +1,10 @@
+//! The second tier: tests that need root, namespaces or other programs, and those that take long.
+
+pub(crate) mod cli;
+pub(crate) mod contrib;
+pub(crate) mod daemon;
+pub(crate) mod monitor;
+pub(crate) mod protocol;
+pub(crate) mod supervisor;
+pub(crate) mod support;
+pub(crate) mod upgrade;

@@ -1,0 +1,49 @@
+//! Imports from a database that sqlite3 wrote.
+
+use std::fs;
+
+use super::assert_has;
+use crate::support::command::{QUORATE, run};
+use crate::support::importing::{assert_expected, directory_with, import, import_in};
+use crate::support::skipping::skip;
+
+#[test]
+fn the_database_of_uptime_kuma_is_read_in_use_as_a_copy_and_closed_and_no_file_changes() {
+    if run(&[], ["env", "sqlite3", "-version"]).code != 0 {
+        return skip("there is no sqlite3");
+    }
+    let directory = directory_with(&[
+        ("kuma.sql", include_str!("../../../process/monitor/contacts/samples/kuma.sql")),
+        ("a ?#%/x", ""),
+    ]);
+    let path = directory.path();
+    let sqlite = |words: &[&str]| {
+        run(&[], [&["env", "-C", path.to_str().unwrap(), "sqlite3"], words].concat()).printed()
+    };
+    // While this sqlite3 runs, all rows are in the log.
+    let (live, copy) =
+        (format!(".system {QUORATE} import kuma.db >live"), ".system cp kuma.db kuma.db-wal a*");
+    sqlite(&[
+        "kuma.db",
+        "pragma journal_mode = wal",
+        "begin",
+        ".read kuma.sql",
+        "commit",
+        &live,
+        copy,
+    ]);
+    let state = || run(&[], ["find", path.to_str().unwrap(), "-printf", "%p %s %T@\n"]).printed();
+    let before = state();
+    assert_expected("kuma.db", import_in(path, &[], &["kuma.db"]));
+    let expected = fs::read_to_string(path.join("live")).unwrap();
+    for operand in ["kuma.db", "a ?#%"] {
+        assert_eq!(import_in(path, &[], &[operand]).printed(), expected);
+    }
+    assert_eq!(state(), before);
+    let rows = import(sqlite(&["-json", "kuma.db", "select * from monitor"]));
+    assert_has(&rows.stderr, &["no notifications", "`api`: paused, because it lacks its proxy"]);
+    assert_has(&rows.printed(), &["status: [200-299, \"401\"], body: Cart", "Läden / Nord"]);
+    sqlite(&["other.db", "create table monitor (id)"]);
+    import_in(path, &[], &["other.db"]).refused(65, &["no monitors of uptime-kuma"]);
+    import("SQLite format 3\0 and no more").refused(65, &["sqlite3 cannot read", "not a database"]);
+}

@@ -1,0 +1,23 @@
+//! The signature of a webhook, compared with that of Python.
+
+use super::{Sender, down};
+use crate::lab::support::host::python;
+use crate::support::command::run;
+use crate::support::mock;
+
+#[test]
+fn another_implementation_computes_the_same_signature() {
+    let Some(python) = python() else { return };
+    let mock = mock::accepting();
+    for (secret, key) in [("whsec_YWI=", "ab"), ("whsec_YWI", "ab"), ("YWJj", "YWJj")] {
+        let keys = mock.at(&format!("webhook: {{url: \"URL\", secret: {secret}}}"));
+        Sender::to(&keys).delivers(&[down(1)]);
+        let it = mock.only();
+        let signed = [it.header("webhook-id"), it.header("webhook-timestamp"), &it.body].join(".");
+        let script = "import base64, hmac, sys\n\
+            mac = hmac.digest(sys.argv[2].encode(), sys.argv[1].encode(), 'sha256')\n\
+            print('v1,' + base64.b64encode(mac).decode())";
+        let expected = run(python, ["-c", script, &signed, key]).printed();
+        assert_eq!(it.header("webhook-signature"), expected.trim());
+    }
+}

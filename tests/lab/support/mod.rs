@@ -1,0 +1,11 @@
+//! What only the lab uses: namespaces, other programs and their stand-ins.
+
+pub(crate) mod checkers;
+pub(crate) mod findings;
+pub(crate) mod frozen_file_system;
+pub(crate) mod host;
+pub(crate) mod mail_server;
+pub(crate) mod namespace_cluster;
+pub(crate) mod network;
+pub(crate) mod own_network;
+pub(crate) mod stub_site;

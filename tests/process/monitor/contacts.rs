@@ -1,0 +1,15 @@
+//! Messages to contacts, against mocks that follow the providers' documentation.
+
+mod chat;
+mod failures;
+mod glance;
+mod import;
+mod programs;
+mod providers;
+mod recipes;
+mod secrets;
+mod smtp;
+mod templates;
+mod texts;
+
+use crate::support::contacts::*;

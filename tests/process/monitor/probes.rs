@@ -1,0 +1,9 @@
+//! Probes against servers that misbehave.
+
+mod http;
+mod processes;
+mod resolver;
+mod tcp;
+mod udp;
+
+use crate::support::probes::*;

@@ -1,0 +1,119 @@
+//! A monitored web shop, and the webhook that gets the alerts about it.
+
+use std::fs;
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::sync::{Arc, Mutex};
+
+use quorate::system::thread::spawn;
+use quorate::wire::attachment;
+use serde_json::Value;
+
+use super::node::Node;
+use super::polling::eventually;
+use super::rejoining::stored;
+
+/// A web shop, and the webhook that is told about it.
+pub(crate) struct Shop {
+    pub(crate) url: String,
+    pub(crate) state: Arc<Mutex<ShopState>>,
+}
+
+#[derive(Default)]
+pub(crate) struct ShopState {
+    pub(crate) is_down: bool,
+    /// Whether the next message stays unanswered, and its connection then.
+    pub(crate) holds: bool,
+    pub(crate) held: Option<TcpStream>,
+    /// Each with its `webhook-id`.
+    pub(crate) messages: Vec<(String, Value)>,
+}
+
+impl Shop {
+    /// Starts to serve, and adds check and contact to the cluster of `node`.
+    pub(crate) fn watched_by(node: &Node) -> Self {
+        Self::told_by(node, |url| {
+            format!("checks:\n  - {{name: läden, http: \"{url}/\", every: 1s, confirm: 200ms}}\n")
+        })
+    }
+
+    /// Starts to serve, and adds the contact and what `lines` makes of the shop's URL.
+    pub(crate) fn told_by(node: &Node, lines: impl FnOnce(&str) -> String) -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        let shop = Self { url, state: Arc::default() };
+        let state = Arc::clone(&shop.state);
+        spawn("shop", move || listener.incoming().flatten().for_each(|it| _ = serve(it, &state)))
+            .unwrap();
+        let (url, lines) = (&shop.url, lines(&shop.url));
+        edit(node, |text| {
+            format!(
+                "{text}{lines}contacts:\n  - {{name: hook, webhook: \"{url}/hook\"}}\n\
+                 notify: [hook]\n"
+            )
+        });
+        shop
+    }
+
+    pub(crate) fn set_down(&self, is_down: bool) {
+        self.state.lock().unwrap().is_down = is_down;
+    }
+
+    /// Waits until the webhook has one message with that state about `subject`.
+    #[allow(dead_code, reason = "the lab uses it")]
+    pub(crate) fn await_message(&self, subject: &str, state: &str) {
+        let count = eventually(&format!("the webhook is told that {subject} is {state}"), || {
+            let messages = &self.state.lock().unwrap().messages;
+            let is_it = |it: &&(String, Value)| it.1["check"] == subject && it.1["state"] == state;
+            Some(messages.iter().filter(is_it).count()).filter(|count| *count > 0)
+        });
+        assert_eq!(count, 1);
+    }
+
+    /// Waits for as many messages, which have to be these, about one incident.
+    pub(crate) fn is_told(&self, states: &[&str]) -> Vec<(String, Value)> {
+        let messages = eventually(&format!("the webhook is told {states:?}"), || {
+            let messages = self.state.lock().unwrap().messages.clone();
+            (messages.len() >= states.len()).then_some(messages)
+        });
+        let told: Vec<_> = messages.iter().map(|(_, it)| it["state"].as_str().unwrap()).collect();
+        assert_eq!(told, states);
+        assert!(messages.iter().all(|(_, it)| it["incident"] == messages[0].1["incident"]));
+        messages
+    }
+}
+
+/// Returns `None` if the caller is gone.
+pub(crate) fn serve(mut stream: TcpStream, state: &Mutex<ShopState>) -> Option<()> {
+    let mut reader = BufReader::new(stream.try_clone().unwrap());
+    let lines = (&mut reader).lines().map_while(Result::ok).take_while(|line| !line.is_empty());
+    let head: Vec<String> = lines.map(|line| line.to_lowercase()).collect();
+    let header = |name: &str| head.iter().find_map(|line| line.strip_prefix(name));
+    let mut state = state.lock().unwrap();
+    let mut status = if state.is_down { 503 } else { 200 };
+    if let Some(id) = header("webhook-id: ") {
+        let body = reader.take(header("content-length: ")?.parse().unwrap());
+        state.messages.push((id.to_owned(), serde_json::from_reader(body).ok()?));
+        if std::mem::take(&mut state.holds) {
+            state.held = Some(stream);
+            return Some(());
+        }
+        status = 200;
+    }
+    write!(stream, "HTTP/1.1 {status} Is so\r\nContent-Length: 0\r\n\r\n").ok()
+}
+
+pub(crate) fn edit(node: &Node, change: impl FnOnce(&str) -> String) {
+    let file = node.home.join("next.yaml");
+    fs::write(&file, change(&node.ask(&["show"]).printed())).unwrap();
+    node.ask(&["apply", file.to_str().unwrap(), "--wait", "60s"]).printed();
+}
+
+/// Waits until the state file of `node` says that the beginning of an incident was delivered.
+pub(crate) fn has_recorded_delivery(node: &Node) {
+    eventually("the delivery is on that disk", || {
+        let state = stored(node)?;
+        let record = attachment::decode_record(state.committed.attached()).unwrap();
+        record.incidents.first()?.recipients.first()?.told
+    });
+}

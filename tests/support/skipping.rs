@@ -1,0 +1,26 @@
+//! Notes the tests that cannot do their job on this machine. `skip_list` prints them.
+
+use std::fs::OpenOptions;
+use std::io::{self, Write};
+
+use super::skip_list;
+
+/// Whether a test that cannot run is a failure: set where all of them must.
+const STRICT: &str = "QUORATE_CI";
+
+/// Says in one visible line that a test could not run here and why; fails where it must run.
+pub(crate) fn skip(why: &str) {
+    assert!(std::env::var_os(STRICT).is_none(), "{STRICT} is set, and {why}");
+    tell_skipped(why);
+}
+
+/// The same for what needs more than namespaces: nowhere must that run.
+pub(crate) fn tell_skipped(why: &str) {
+    let why = why.trim().replace('\n', " ");
+    // Not by the printing macros, whose output a passing test swallows.
+    io::stderr().write_all(format!("SKIPPED: {why}\n").as_bytes()).expect("standard error is open");
+    let thread = std::thread::current();
+    let line = format!("{}: {why}\n", thread.name().unwrap_or("a case of some test"));
+    let file = OpenOptions::new().create(true).append(true).open(skip_list::file());
+    file.and_then(|mut file| file.write_all(line.as_bytes())).expect("target/tmp is writable");
+}
