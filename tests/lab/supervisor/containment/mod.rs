@@ -2,9 +2,10 @@
 //! append their term to one shared log; after the failure the next term acts, and no earlier one
 //! ever again.
 //!
-//! `cargo test containment` tries each platform, program and failure at least once.
-//! `CONTAINMENT=all cargo test containment::every -- --nocapture` tries every cell, prints each
-//! result and then a table. `CONTAINMENT='runit, kill all'` tries the cells with all these names;
+//! `cargo test --test lab containment` tries each platform, program and failure at least once.
+//! `CONTAINMENT=all cargo test --test lab containment::every -- --nocapture` tries every cell,
+//! prints each result and then a table.
+//! `CONTAINMENT='runit, kill all'` tries the cells with all these names;
 //! semicolons separate several such choices.
 
 mod cell;
