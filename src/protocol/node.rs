@@ -364,6 +364,11 @@ impl Node {
         voter.peers.get(master)?.presence.is_stopping.then_some(master)
     }
 
+    /// Whether this master has planned a handover, and waits for the replies that let it begin.
+    pub fn plans_handover(&self) -> bool {
+        matches!(&self.role, Role::Master(master) if master.plan.is_some())
+    }
+
     /// The term whose release waits for `Input::EndRecorded` (R169).
     pub fn unrecorded_end(&self, now: Moment) -> Option<Term> {
         let Role::Master(master) = &self.role else { return None };

@@ -622,6 +622,11 @@ impl Driver {
         self.lock().holders.job_wait()
     }
 
+    /// Whether this master has planned a handover that has not begun yet.
+    pub fn plans_handover(&self) -> bool {
+        self.lock().node.plans_handover()
+    }
+
     /// What a planned end of this node's mastership is waiting for, for people.
     pub fn waits_for(&self) -> Option<String> {
         let (what, limit) = match self.lock().holders.waits_for()? {

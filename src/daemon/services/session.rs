@@ -8,17 +8,20 @@ use std::time::Duration;
 use crossbeam_channel::{Sender, bounded, select};
 
 use super::Services;
+use crate::daemon::core::objections::ObjectionSource;
 use crate::daemon::events::DaemonEvent;
 use crate::daemon::input_sink::InputSink;
 use crate::daemon::workload::backup_session::followed;
 use crate::daemon::workload::connection::{Limited, send};
 use crate::protocol::effects::Input;
+use crate::protocol::fitness::Unfitness;
 use crate::protocol::status::Status;
 use crate::protocol::timing::Timing;
 use crate::protocol::types::Term;
+use crate::protocol::undo::UndoState;
 use crate::runner::messages::MaintenanceKind;
 use crate::system::peer_credentials::Credentials;
-use crate::system::poll::{Interest, wait_with_waker};
+use crate::system::poll::{Deadline, Interest, wait_with_waker};
 use crate::system::thread::spawn;
 use crate::wire::codes::Code;
 use crate::wire::control::Response;
@@ -31,6 +34,8 @@ use crate::wire::services::{
 /// A lease must have this much left after two heartbeats: a lifetime of one second, and the second
 /// by which the kernel may be late.
 const LIFETIME_ROOM: Duration = Duration::from_millis(2200);
+/// The interval between checks whether a handover is decided. Not every outcome has an event.
+const HANDOVER_CHECK_EVERY: Duration = Duration::from_millis(50);
 
 /// How long a lease lasts beyond its kill deadline; none if the lifetime of an address does not fit
 /// into every lease.
@@ -57,7 +62,8 @@ impl Services {
             return Err("another service runner is connected to this daemon".into());
         }
         let mut sampler = None;
-        if let Err(error) = self.serve(stream, &mut sampler) {
+        let awaited = self.await_handover(stream).map_err(ControlFrameError::Stream);
+        if let Err(error) = awaited.and_then(|()| self.serve(stream, &mut sampler)) {
             log::info!("the service runner has disconnected: {error}");
         }
         self.follow_position(None, &mut sampler);
@@ -68,6 +74,35 @@ impl Services {
         drop(state);
         self.object();
         self.comparison_waker.wake();
+        Ok(())
+    }
+
+    /// Delays a new runner until the handover that the last runner has caused is decided (R139).
+    ///
+    /// A new runner counts as not cleaned up until it has read its files and stopped their units
+    /// (R134). Such a report would call the handover off, although the runner that held the lease
+    /// has stopped everything. A runner without a situation starts nothing.
+    fn await_handover(&self, stream: &UnixStream) -> io::Result<()> {
+        let unfitness = self.health.objections().unfitness_by(ObjectionSource::ServiceRunner);
+        let (_, undo) = self.driver.undo_states();
+        if unfitness != Some(Unfitness::Leaving) || undo != UndoState::Done {
+            return Ok(());
+        }
+        // One plan waits no longer than this, but the master may plan again and again.
+        let planned_by = Deadline::after(self.driver.committed().config.timing.heartbeat() * 2);
+        let is_undecided = || {
+            self.driver.plans_handover() && !planned_by.has_passed()
+                || self.driver.status().stopping_master.as_ref() == Some(self.driver.name())
+        };
+        if is_undecided() {
+            log::info!("a new service runner waits for the end of the handover");
+        }
+        while is_undecided() {
+            let again = Some(Deadline::after(HANDOVER_CHECK_EVERY));
+            if wait_with_waker(stream, Interest::Ending, &self.session_waker, again)?.socket {
+                break;
+            }
+        }
         Ok(())
     }
 

@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::net::TcpStream;
 
+use quorate::wire::codes::Code;
 use quorate::wire::services::{ServiceReport, ServiceState};
 use rustix::process::{Signal, kill_process};
 
@@ -28,6 +29,24 @@ impl ServiceCluster {
         assert_eq!(self.take_steps(old, 1), ["B a start"]);
     }
 
+    fn start_runner(&self, index: usize) -> Running {
+        let node = self.node(index);
+        let mut line = node.line(&["service-runner"]);
+        let state = line.iter_mut().find(|it| **it == *node.state()).unwrap();
+        *state = node.state().join("services").into();
+        Running::start(&node.prefix, line, File::create(node.home.join("runner.log")).unwrap())
+    }
+
+    /// Starts a program that delays the end of mastership until the file `finish` exists.
+    fn start_slow_program(&self, index: usize) -> Running {
+        let script = r#"trap "" TERM; echo "$QUORATE_NODE program start" >>"$0/steps"
+            until [ -e "$0/finish" ]; do sleep 0.05; done"#;
+        let (node, place) = (self.node(index), self.cluster.place().to_str().unwrap());
+        let mut line = node.line(&["run", "--grace", "5m"]);
+        line.extend(["--", "sh", "-c", script, place].map(Into::into));
+        Running::start(&node.prefix, line, File::create(self.file("clients.log")).unwrap())
+    }
+
     fn has_event(&self, index: usize, code: &str) -> bool {
         self.node(index).ask(&["events", "--json"]).stdout.contains(&format!("\"{code}\""))
     }
@@ -42,6 +61,45 @@ fn a_runner_that_is_told_to_exit_ends_mastership_and_stops_in_its_own_time() {
     kill_process(scene.runner(old), Signal::TERM).unwrap();
     scene.outlast_a_fault(old);
     assert!(scene.has_event(old, "ended-runner-leaving"));
+}
+
+/// R139
+#[test]
+fn a_new_runner_does_not_call_off_the_handover_of_one_that_has_cleaned_up() {
+    // The test starts the runners, as an init does.
+    let mut scene = ServiceCluster::new();
+    for index in 0..3 {
+        scene.define(index, "web", WEB);
+        let prefix = ["env", "QUORATE_SERVICE_RUNNER=init"].map(String::from);
+        scene.cluster.nodes[index].prefix.extend(prefix);
+    }
+    scene.cluster.start();
+    let mut runners: Vec<_> = (0..3).map(|index| scene.start_runner(index)).collect();
+    scene.cluster.settles();
+    let old = scene.await_ready();
+    let _program = scene.start_slow_program(old);
+    assert_eq!(scene.take_steps(old, 2), ["A a start", "A program start"]);
+    runners[old].signal(Signal::TERM);
+    assert_eq!(runners[old].wait(), 0);
+    assert_eq!(scene.take_steps(old, 1), ["A a stop planned"]);
+
+    // Without a record the new runner stops every step, as it always does with units.
+    fs::remove_dir_all(scene.node(old).state().join("services")).unwrap();
+    scene.order("slow-a-lost");
+    runners[old] = scene.start_runner(old);
+    eventually("the daemon delays the new runner, or serves it", || {
+        let is_served = !fs::read_to_string(scene.file("steps")).unwrap().is_empty();
+        (is_served || scene.node(old).log().contains("runner waits")).then_some(())
+    });
+    scene.order("finish");
+    let is_called_off = || scene.has_event(old, Code::HandoverCalledOff.name());
+    let has_moved = || fs::read_to_string(scene.file("steps")).unwrap().contains("a start");
+    eventually("the handover is decided", || (is_called_off() || has_moved()).then_some(()));
+    assert!(!is_called_off());
+    let mut steps = scene.take_steps(old, 2);
+    steps.sort();
+    assert_eq!(steps, ["A a stop lost", "B a start"]);
+    fs::remove_file(scene.file("slow-a-lost")).unwrap();
 }
 
 /// R176, R178
