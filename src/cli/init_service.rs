@@ -6,7 +6,8 @@ use std::path::Path;
 
 use rustix::fs::{Access, access};
 
-use crate::daemon::runner::unit::{self, Init, RUNIT_DIRECTORIES};
+use crate::daemon::runner::unit::{self, RUNIT_DIRECTORIES};
+use crate::system::init::Init;
 
 pub(super) const DAEMON: &str = "quorate";
 pub(super) const RUNNER: &str = "quorate-services";

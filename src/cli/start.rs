@@ -9,13 +9,13 @@ use std::path::Path;
 use crate::cli::client::{self, ANSWER_LIMIT};
 use crate::cli::init_service::{self, DAEMON, InitService};
 use crate::cli::terminal::console::{Console, Outcome};
-use crate::daemon::runner::unit::Init;
 use crate::daemon::setup::init::own_address;
 use crate::settings::cluster::parse_agreed;
 use crate::settings::names;
 use crate::settings::paths::{Paths, SYSTEM_CONFIG, SYSTEM_SOCKET, SYSTEM_STATE_DIR};
 use crate::system::clock::{Stopwatch, pause};
 use crate::system::failure::{Exit, Failure};
+use crate::system::init::Init;
 use crate::system::procfs::{Snapshot, name_of};
 use crate::wire::control::StatusReport;
 

@@ -8,6 +8,7 @@ pub mod connect;
 pub(crate) mod epoll;
 pub mod environment_scan;
 pub mod failure;
+pub mod init;
 pub mod installation;
 pub mod interfaces;
 pub mod journal;

@@ -27,7 +27,6 @@ use crate::cli::terminal::diff::difference;
 use crate::cli::terminal::style::{Style, Tone};
 use crate::cli::terminal::table::TextTable;
 use crate::daemon::runner::trial::{Trial, TrialResult};
-use crate::daemon::runner::unit::Init;
 use crate::daemon::runner::{self, StartedBy, files, helper};
 use crate::settings::cluster::ClusterDocument;
 use crate::settings::paths::{Paths, ResolvedPath, SYSTEM_CONFIG};
@@ -38,6 +37,7 @@ use crate::settings::{ConfigError, assignment, cluster, names};
 use crate::system::atomic_file;
 use crate::system::clock::{Stopwatch, pause};
 use crate::system::failure::{Exit, Failure};
+use crate::system::init::Init;
 use crate::wire::control::{Request, SCHEMA, StatusReport};
 use crate::wire::findings::Finding;
 use crate::wire::services::{

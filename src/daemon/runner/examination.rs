@@ -10,11 +10,12 @@ use std::sync::Arc;
 use crate::daemon::runner::addresses::Addresses;
 use crate::daemon::runner::files::{self, Definitions};
 use crate::daemon::runner::trial::TrialResult;
-use crate::daemon::runner::unit::{Init, Unit};
+use crate::daemon::runner::unit::Unit;
 use crate::daemon::runner::{helper, reserved};
 use crate::daemon::storage::config_files;
 use crate::settings::service::{Service, ServiceTest, Step};
 use crate::settings::users;
+use crate::system::init::Init;
 
 /// A result, after the word of the file that it is about.
 type Examined = (String, TrialResult);

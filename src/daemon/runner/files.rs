@@ -11,9 +11,10 @@ use crossbeam_channel::{Receiver, Sender, bounded};
 
 use crate::daemon::runner::examination::{self, InForce};
 use crate::daemon::runner::record_file::{Applied, RecordFile};
-use crate::daemon::runner::unit::{self, Init, Unit};
+use crate::daemon::runner::unit::{self, Unit};
 use crate::daemon::storage::config_files;
 use crate::settings::service::{self, NAME_RULE, SERVICES_MAX, Service, Step};
+use crate::system::init::Init;
 use crate::system::poll::Waker;
 use crate::system::routes::{self, Gateway};
 use crate::system::thread::spawn;

@@ -13,11 +13,12 @@ use rustix::fs::Mode;
 use rustix::process::{Signal, geteuid, getppid, set_parent_process_death_signal, setsid, umask};
 
 use crate::daemon::runner::step::StepHost;
-use crate::daemon::runner::unit::{Init, JobOrder, Unit};
+use crate::daemon::runner::unit::{JobOrder, Unit};
 use crate::daemon::runner::{each, vip};
 use crate::settings::users;
 use crate::supervisor::{child_limits, exec};
 use crate::system::account::Account;
+use crate::system::init::Init;
 use crate::system::trusted_path;
 use crate::wire::environment;
 

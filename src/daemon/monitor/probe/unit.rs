@@ -7,22 +7,21 @@ use super::{Finding, process};
 use crate::daemon::monitor::client::context::system_file;
 use crate::daemon::monitor::client::{Client, ClientError, program};
 use crate::supervisor::oneshot::End;
+use crate::system::init::Init;
 
 const PROGRAM_DIRECTORIES: [&str; 5] = ["/usr/bin", "/bin", "/usr/sbin", "/sbin", "/usr/local/bin"];
 
 pub(super) fn probe(client: Client<'_>, unit: &str, evidence: &mut Evidence<'_>) -> Finding {
-    // A machine may have the programs of several init systems. Only the running one creates its
-    // directory (sd_booted(3); `RC_SVCDIR` of librc).
-    let has = |directory| Path::new(directory).is_dir();
-    if has("/run/systemd/system") {
-        let arguments = ["show", "--property=LoadState,ActiveState,SubState", "--", unit];
-        systemd(unit, &run(client, "systemctl", &arguments, evidence)?)
-    } else if has("/run/openrc") {
-        openrc(unit, Path::new("/run/openrc"))
-    } else if has("/run/runit") || has("/etc/runit/runsvdir") {
-        runit(unit, &run(client, "sv", &["status", unit], evidence)?)
-    } else {
-        Err(ClientError::local("this node runs none of systemd, OpenRC and runit; use `process`"))
+    match Init::running() {
+        Some(Init::Systemd) => {
+            let arguments = ["show", "--property=LoadState,ActiveState,SubState", "--", unit];
+            systemd(unit, &run(client, "systemctl", &arguments, evidence)?)
+        }
+        Some(Init::OpenRc) => openrc(unit, Path::new("/run/openrc")),
+        Some(Init::Runit) => runit(unit, &run(client, "sv", &["status", unit], evidence)?),
+        None => Err(ClientError::local(
+            "this node runs none of systemd, OpenRC and runit; use `process`",
+        )),
     }
 }
 

@@ -22,6 +22,7 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use crate::system::cgroup::Cgroup;
 use crate::system::clock::{Stopwatch, pause};
+use crate::system::init::Init;
 
 /// The kernel and the init need a moment after a kill. What takes longer is reported.
 const KILLED_WITHIN: Duration = Duration::from_secs(1);
@@ -32,38 +33,6 @@ pub const RUNIT_DIRECTORIES: [&str; 4] =
 const OWN_UNITS: [&str; 2] = ["quorate", "quorate-services"];
 const POLL_MIN: Duration = Duration::from_millis(5);
 const POLL_MAX: Duration = Duration::from_millis(250);
-
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Init {
-    Systemd,
-    OpenRc,
-    Runit,
-}
-
-impl Init {
-    /// The init that is running. Having its programs is not enough.
-    pub fn running() -> Option<Self> {
-        let marks = [
-            ("/run/systemd/system", Self::Systemd),
-            ("/run/openrc", Self::OpenRc),
-            ("/run/runit", Self::Runit),
-            ("/etc/runit/runsvdir", Self::Runit),
-        ];
-        marks.into_iter().find(|(mark, _)| Path::new(mark).is_dir()).map(|(_, init)| init)
-    }
-
-    pub fn word(self) -> &'static str {
-        match self {
-            Self::Systemd => "systemd",
-            Self::OpenRc => "openrc",
-            Self::Runit => "runit",
-        }
-    }
-
-    pub(super) fn named(word: &str) -> Option<Self> {
-        [Self::Systemd, Self::OpenRc, Self::Runit].into_iter().find(|init| init.word() == word)
-    }
-}
 
 /// Whether systemd keeps to the order of other units when it stops one.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -11,10 +11,10 @@ use rustix::fs::{FlockOperation, flock};
 use rustix::process::Signal;
 
 use super::{
-    Init, OWN_UNITS, UnitState, UnitStop, cannot_run, capture, command, complaint,
-    depends_on_quorate, has_no_parts, missing, outlives, processes_in, signal_all, starts_at_boot,
-    stdout, succeeds,
+    OWN_UNITS, UnitState, UnitStop, cannot_run, capture, command, complaint, depends_on_quorate,
+    has_no_parts, missing, outlives, processes_in, signal_all, starts_at_boot, stdout, succeeds,
 };
+use crate::system::init::Init;
 use crate::system::procfs::{Process, environment_of};
 
 /// The exit codes of `status` (openrc-run(8), sh/supervise-daemon.sh).

@@ -8,9 +8,10 @@ use std::path::{Path, PathBuf};
 use rustix::process::Signal;
 
 use super::{
-    Init, RUNIT_DIRECTORIES, UnitState, UnitStop, capture, complaint, missing, signal_all,
+    RUNIT_DIRECTORIES, UnitState, UnitStop, capture, complaint, missing, signal_all,
     starts_at_boot, stdout, succeeds,
 };
+use crate::system::init::Init;
 use crate::system::procfs::{Process, Snapshot, name_of};
 
 /// `sv start` waits 7 s for `./check` (sv(8)). A process of this age has outlasted the wait.

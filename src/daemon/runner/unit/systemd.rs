@@ -13,11 +13,12 @@ use std::time::Duration;
 use rustix::process::Signal;
 
 use super::{
-    Init, JobOrder, OWN_UNITS, UnitState, UnitStop, capture, complaint, depends_on_quorate,
-    has_no_parts, missing, outlives, processes_in, signal_all, starts_at_boot, stdout, succeeds,
+    JobOrder, OWN_UNITS, UnitState, UnitStop, capture, complaint, depends_on_quorate, has_no_parts,
+    missing, outlives, processes_in, signal_all, starts_at_boot, stdout, succeeds,
 };
 use crate::system::cgroup;
 use crate::system::clock::pause;
+use crate::system::init::Init;
 use crate::system::procfs::Snapshot;
 
 /// The units that stop with a unit, those that it activates, and those that activate it.
