@@ -98,6 +98,7 @@ pub mod status;
 pub mod encoding;
 // rules
 pub mod mutant;
+pub mod backoff;
 pub mod quorum;
 pub mod lease;
 pub(crate) mod deadline;

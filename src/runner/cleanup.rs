@@ -4,26 +4,13 @@
 //! that nothing is left (R138), or this node, as master, starts the same step again (R85). Until then a
 //! corrected service file can replace its `stop` (R137).
 
-use std::time::Duration;
-
+use crate::protocol::backoff::restart_pause;
 use crate::protocol::types::Moment;
 use crate::runner::definition::{Definition, Role, Step};
 use crate::runner::effects::{FailureCause, RunId, StepFailure, StepOrder};
 use crate::runner::mutant::{RunnerRule, keeps};
 use crate::runner::record::AppliedStep;
 use crate::runner::round::Round;
-
-const PAUSE_FIRST: Duration = Duration::from_millis(100);
-const PAUSE_SECOND: Duration = Duration::from_secs(1);
-const PAUSE_MAX: Duration = Duration::from_secs(30);
-
-/// The pause after that many failures in a row.
-pub(super) fn pause(failures: u32) -> Duration {
-    match failures.checked_sub(2) {
-        None => PAUSE_FIRST,
-        Some(doublings) => (PAUSE_SECOND * (1 << doublings.min(8))).min(PAUSE_MAX),
-    }
-}
 
 #[derive(Debug, Default)]
 pub(super) struct Cleanup {
@@ -158,7 +145,7 @@ impl Cleanup {
             next.attempt = Attempt::Running(id);
         }
         if self.retry_at.is_none() && !self.is_empty() && self.is_idle() {
-            self.retry_at = Some(round.now.after(pause(self.failures + 1)));
+            self.retry_at = Some(round.now.after(restart_pause(self.failures + 1)));
         }
     }
 

@@ -4,8 +4,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::protocol::backoff::{Backoff, restart_pause};
 use crate::protocol::types::Moment;
-use crate::runner::cleanup::{Cleanup, master_term, pause};
+use crate::runner::cleanup::{Cleanup, master_term};
 use crate::runner::definition::{Definition, Role, Step};
 use crate::runner::effects::{FailureCause, ServiceObservation, ServiceOrder, Verdict};
 use crate::runner::lease::Limits;
@@ -17,9 +18,8 @@ use crate::runner::sequence::Sequence;
 
 /// Failures within this time of each other count as a row.
 const ROW_WITHIN: Duration = Duration::from_secs(600);
-/// How long a node is ineligible after the second failure in a row. It doubles with each further
-/// one.
-const INELIGIBLE_FIRST: Duration = Duration::from_secs(60);
+/// How long a node is ineligible, from the second failure in a row on.
+const INELIGIBLE: Backoff = Backoff::from_secs(60, 480);
 /// How long the stop of a failed service may take: it may hang.
 const FAILED_STOP_MAX: Duration = Duration::from_secs(5);
 /// The time between the request to end and the kill, for steps that need no lease.
@@ -188,12 +188,12 @@ impl ServiceRun {
             failures.last.replace(now).is_some_and(|last| now.waited_since(last) < ROW_WITHIN);
         failures.in_a_row = if is_in_row { failures.in_a_row.saturating_add(1) } else { 1 };
         let count = failures.in_a_row;
-        failures.restart_at = has_steps.then(|| now.after(pause(count)));
+        failures.restart_at = has_steps.then(|| now.after(restart_pause(count)));
         if failures.reason.replace(why.clone()).is_none() || has_steps {
             round.effects.warnings.push(format!("service {}: {why}", self.name));
         }
         if role == Role::Master && moves && (count > 1 || !has_steps) {
-            let span = INELIGIBLE_FIRST * (1 << count.saturating_sub(2).min(3));
+            let span = INELIGIBLE.pause(count.saturating_sub(2));
             self.ineligible = Some((now.after(span), why));
         }
     }

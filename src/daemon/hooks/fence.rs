@@ -21,6 +21,7 @@ use crate::daemon::hooks::fence_target::FenceTarget;
 use crate::daemon::hooks::invocation::{HookTrigger, InvocationBuilder};
 use crate::daemon::hooks::outcome::{self, HookOutcome};
 use crate::daemon::hooks::runner::HookRunner;
+use crate::daemon::hooks::scheduler::RETRIES;
 use crate::protocol::holders::{HolderRecord, HolderReports, Target};
 use crate::protocol::types::{NodeId, Term};
 use crate::protocol::undo::UndoState;
@@ -33,10 +34,6 @@ use crate::wire::history::EventLog;
 
 /// How often to check whether the former master follows this node now.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
-/// The first pause after a failure; it doubles each time.
-const PAUSE_MIN: Duration = Duration::from_secs(1);
-/// The longest such pause.
-const PAUSE_MAX: Duration = Duration::from_secs(60);
 /// How long the thread sleeps if nothing is held back.
 const IDLE: Duration = Duration::from_secs(3600);
 
@@ -170,8 +167,7 @@ impl Fence {
             } else if !next_run.has_passed() {
                 self.rest(LOOK_EVERY * 10);
             } else if self.commit(won, |_| {}) && self.has_failed_run(won, &record) {
-                let doubled = 1_u32.checked_shl(failed).unwrap_or(u32::MAX);
-                next_run = Deadline::after(PAUSE_MIN.saturating_mul(doubled).min(PAUSE_MAX));
+                next_run = Deadline::after(RETRIES.pause(failed));
                 if failed == hooks.retries {
                     self.give_up(hooks.on_fail);
                 }

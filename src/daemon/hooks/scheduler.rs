@@ -15,17 +15,18 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use crate::protocol::backoff::Backoff;
 use crate::protocol::types::{Moment, Term};
 use crate::protocol::undo::UndoState;
 use crate::settings::hooks::{HookName, OnFail};
 use crate::supervisor::hooks::messages::HookExit;
 
-/// The first pause before a failed hook runs again; it doubles each time.
-pub const PAUSE_MIN: Duration = Duration::from_secs(1);
-/// The longest such pause.
-pub const PAUSE_MAX: Duration = Duration::from_secs(60);
+/// The pauses before a failed hook runs again.
+pub(super) const RETRIES: Backoff = Backoff::from_secs(1, 60);
 /// The interval between runs of `check`.
 pub const CHECK_EVERY: Duration = Duration::from_secs(3);
+/// The pauses before `master` runs again while `check` goes on failing.
+const REPAIRS: Backoff = Backoff { first: CHECK_EVERY, ..RETRIES };
 /// How many pauses in a row are skipped for links that came up during a run. The hook itself may
 /// bring them up.
 const SKIPPED_PAUSES_MAX: u32 = 3;
@@ -773,8 +774,7 @@ impl Upkeep {
             return Verdict::Well;
         }
         self.failed = self.failed.saturating_add(1);
-        let doubled = 1_u32.checked_shl(self.failed.saturating_sub(2)).unwrap_or(u32::MAX);
-        let pause = CHECK_EVERY.saturating_mul(doubled).min(PAUSE_MAX);
+        let pause = REPAIRS.pause(self.failed.saturating_sub(2));
         Verdict::RunAgain { at: self.is_lost().then(|| now.after(pause)) }
     }
 
@@ -795,6 +795,5 @@ impl Upkeep {
 }
 
 fn pause(failed: u32) -> Duration {
-    let doubled = 1_u32.checked_shl(failed.saturating_sub(1)).unwrap_or(u32::MAX);
-    PAUSE_MIN.saturating_mul(doubled).min(PAUSE_MAX)
+    RETRIES.pause(failed.saturating_sub(1))
 }

@@ -22,6 +22,7 @@ use crate::daemon::membership::propose;
 use crate::daemon::network::Network;
 use crate::daemon::network::keys::{KeyError, Keys};
 use crate::daemon::network::next_key::SpareKeys;
+use crate::protocol::backoff::Backoff;
 use crate::protocol::durable::Document;
 use crate::protocol::membership::Member;
 use crate::protocol::types::{NodeId, Pin};
@@ -31,15 +32,13 @@ use crate::system::poll::Deadline;
 use crate::wire::codes::Code;
 use crate::wire::control::{KeyReport, SCHEMA};
 
-/// The first pause before a step is retried; each further one is twice as long.
-const PAUSE_MIN: Duration = Duration::from_millis(100);
-/// The longest pause.
-const PAUSE_MAX: Duration = Duration::from_secs(2);
+/// The pauses before a step is retried.
+const RETRIES: Backoff = Backoff::from_millis(100, 2_000);
 /// At most this many absent observers are named.
 const AWAY_NAMED_MAX: usize = 8;
-/// The longest pause before reconnecting with the new key to voters that refused it. A voter whose
+/// The pauses before reconnecting with the new key to voters that refused it. A voter whose
 /// release does not support next keys must not lose its connection all the time.
-const OFFER_PAUSE_MAX: Duration = Duration::from_secs(60);
+const OFFERS: Backoff = Backoff::from_millis(100, 60_000);
 
 /// The rotation of this node's key.
 pub struct KeyRotation {
@@ -74,14 +73,14 @@ struct Offers {
 
 impl Offers {
     fn begin() -> Self {
-        Self { due: Deadline::now(), pause: PAUSE_MIN }
+        Self { due: Deadline::now(), pause: OFFERS.first }
     }
 
     fn is_due(&mut self) -> bool {
         let is_due = self.due.has_passed();
         if is_due {
             self.due = Deadline::after(self.pause);
-            self.pause = (self.pause * 2).min(OFFER_PAUSE_MAX);
+            self.pause = OFFERS.after(self.pause);
         }
         is_due
     }
@@ -149,7 +148,7 @@ impl KeyRotation {
 
     /// Continues rotations, including one from before this start; never returns.
     pub fn run(&self) {
-        let mut pause = PAUSE_MIN;
+        let mut pause = RETRIES.first;
         let mut offers = Offers::begin();
         loop {
             let turn = self.turn(&mut offers).unwrap_or_else(|error| {
@@ -157,7 +156,7 @@ impl KeyRotation {
             });
             let waited = match turn {
                 RotationStep::On => {
-                    (pause, offers) = (PAUSE_MIN, Offers::begin());
+                    (pause, offers) = (RETRIES.first, Offers::begin());
                     self.stand(Standing::default());
                     continue;
                 }
@@ -168,12 +167,12 @@ impl KeyRotation {
                 RotationStep::Wait(standing) => {
                     self.stand(standing);
                     let waited = self.wake.1.recv_timeout(pause);
-                    pause = (pause * 2).min(PAUSE_MAX);
+                    pause = RETRIES.after(pause);
                     waited
                 }
             };
             match waited {
-                Ok(()) => (pause, offers) = (PAUSE_MIN, Offers::begin()),
+                Ok(()) => (pause, offers) = (RETRIES.first, Offers::begin()),
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,
             }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::protocol::backoff::Backoff;
 use crate::protocol::types::Rng;
 use crate::system::poll::Deadline;
 
@@ -15,12 +16,12 @@ const AWAY_BACKOFF_MAX: Duration = Duration::from_secs(60);
 
 /// Exponential backoff with a random part, so that a restarted peer is not called by all others at
 /// once.
-pub(crate) struct Backoff {
+pub(crate) struct DialBackoff {
     pause: Duration,
     rng: Rng,
 }
 
-impl Backoff {
+impl DialBackoff {
     pub(crate) fn new(seed: u64) -> Self {
         Self { pause: BACKOFF_MIN, rng: Rng::new(seed) }
     }
@@ -41,7 +42,7 @@ impl Backoff {
 
     fn next_within(&mut self, longest: Duration) -> Deadline {
         let pause = self.pause.min(longest);
-        self.pause = (pause * 2).min(longest);
+        self.pause = Backoff { first: BACKOFF_MIN, max: longest }.after(pause);
         Deadline::after(pause / 2 + self.rng.span_below(pause / 2))
     }
 }

@@ -8,14 +8,14 @@ use crate::daemon::network::cluster_query::{Found, Origin, Question};
 use crate::daemon::network::observers::CALLS_MAX;
 use crate::daemon::network::outbound::PeerLink;
 use crate::daemon::network::state::NetworkState;
+use crate::protocol::backoff::Backoff;
 use crate::protocol::membership::Member;
 use crate::system::clock::pause;
 use crate::system::thread::{lock, spawn};
 use crate::wire::cluster_query::ClusterAnswer;
 
-/// The first pause between two checks of one peer; each further one is twice as long.
-pub(crate) const PAUSE_MIN: Duration = Duration::from_secs(1);
-pub(crate) const PAUSE_MAX: Duration = Duration::from_secs(60);
+/// The pauses between the checks of one peer.
+pub(crate) const PAUSES: Backoff = Backoff::from_secs(1, 60);
 /// Longer than a query can take.
 const ROUND_MAX: Duration = Duration::from_secs(10);
 
@@ -39,7 +39,7 @@ pub(crate) fn start(shared: &Arc<NetworkState>) {
 
 fn run(shared: &NetworkState) {
     loop {
-        pause(PAUSE_MIN);
+        pause(PAUSES.first);
         let mut is_running = lock(&shared.dial_check.is_running);
         let mut links = shared.links_by_callback();
         if links.is_empty() || shared.is_closing() {

@@ -11,7 +11,7 @@ use std::time::Duration;
 use crossbeam_channel::bounded;
 use log::Level;
 
-use crate::daemon::network::backoff::{BACKOFF_MAX, Backoff};
+use crate::daemon::network::backoff::{BACKOFF_MAX, DialBackoff};
 use crate::daemon::network::connect::{AddressHistory, ConnectError, ConnectOptions, Dialer};
 use crate::daemon::network::keyring::{Keyring, Way};
 use crate::daemon::network::link_condition::LinkCondition;
@@ -118,7 +118,7 @@ impl PeerLink {
             elsewhere: Vec::new(),
             connected: None,
             dial_failure: None,
-            dial_check: (Deadline::now(), dial_check::PAUSE_MIN),
+            dial_check: (Deadline::now(), dial_check::PAUSES.first),
             history: AddressHistory::default(),
             pins,
             way: None,
@@ -190,7 +190,7 @@ impl PeerLink {
     pub(crate) fn begin_dial_check(&self) -> Option<Label> {
         self.with(|inner| {
             let (due, pause) = inner.dial_check;
-            let next = (Deadline::after(pause), (pause * 2).min(dial_check::PAUSE_MAX));
+            let next = (Deadline::after(pause), dial_check::PAUSES.after(pause));
             due.has_passed().then(|| inner.dial_check = next)
         })?;
         Some(self.next_address())
@@ -231,7 +231,7 @@ impl PeerLink {
             let Some(place) = place else { return false };
             inner.next = Some(Arc::clone(&place));
             inner.elsewhere.push((source, place));
-            inner.dial_check = (Deadline::now(), dial_check::PAUSE_MIN);
+            inner.dial_check = (Deadline::now(), dial_check::PAUSES.first);
             inner.connected.is_none()
         });
         if is_worth_a_call {
@@ -261,7 +261,7 @@ impl PeerLink {
                 inner.next = Some(Arc::clone(address));
                 inner.history.worked = Some(*target);
                 inner.dial_failure = None;
-                inner.dial_check = (Deadline::now(), dial_check::PAUSE_MIN);
+                inner.dial_check = (Deadline::now(), dial_check::PAUSES.first);
             }
             inner.connected = route;
         });
@@ -329,7 +329,7 @@ impl PeerLink {
             inner.elsewhere.retain(|(_, place)| *place != last.address);
             if inner.address != last.address {
                 inner.next = Some(Arc::clone(&last.address));
-                inner.dial_check = (Deadline::now(), dial_check::PAUSE_MIN);
+                inner.dial_check = (Deadline::now(), dial_check::PAUSES.first);
             }
             let has_lost_a_key = inner.pins.iter().any(|pin| !pins.contains(pin));
             inner.address = Arc::clone(&last.address);
@@ -387,7 +387,7 @@ pub(crate) fn run(
     mut handed_over: Option<(OutboundSession, PartialWrite)>,
 ) {
     let peer = &link.peer;
-    let mut backoff = Backoff::new(shared.hello.instance);
+    let mut backoff = DialBackoff::new(shared.hello.instance);
     while handed_over.is_some() || !link.outbox.is_closed() {
         let found = match handed_over.take() {
             Some(found) => Ok(found),
@@ -446,7 +446,7 @@ pub(crate) fn disconnected(
     link: &PeerLink,
     reached: &mut OutboundSession,
     ending: Option<&SessionError>,
-    backoff: &mut Backoff,
+    backoff: &mut DialBackoff,
 ) {
     let (peer, route) = (&link.peer, &reached.route);
     reached.session.goodbye();

@@ -11,6 +11,7 @@ use crate::daemon::core::driver::{CachedRecord, Driver, RecordUpdateError};
 use crate::daemon::core::objections::ObjectionSource;
 use crate::daemon::events::logger::repeated;
 use crate::monitor::services::{ServiceCondition, ServiceSample};
+use crate::protocol::backoff::Backoff;
 use crate::protocol::membership::{ClusterConfig, MemberRole, Membership};
 use crate::protocol::text::one_line;
 use crate::settings::names;
@@ -24,7 +25,7 @@ use crate::wire::services::{
 
 /// How long the record lags behind a change. A commit in the middle of a handover would delay that.
 const SETTLE: Duration = Duration::from_millis(300);
-const RETRY_MAX: Duration = Duration::from_secs(5);
+const RETRIES: Backoff = Backoff { first: SETTLE, max: Duration::from_secs(5) };
 const IDLE: Duration = Duration::from_secs(3600);
 /// What the record keeps of one service on one node.
 const TEXT_BYTES_MAX: usize = 200;
@@ -71,7 +72,7 @@ pub(super) fn run(services: &Services, mut child: RunnerChild) {
             if let Err(why) = services.ask_master(&LinkRequest::Services(own)) {
                 log::debug!("the services of this node are recorded later: {why}");
             }
-            pause = (pause * 2).min(RETRY_MAX);
+            pause = RETRIES.after(pause);
             due = Some(Deadline::after(pause));
         }
         let state = services.lock();

@@ -28,6 +28,7 @@ use rustix::process::Signal;
 use crate::daemon::core::lease_holders::KillDeadline;
 use crate::daemon::workload::remains::{self, Found, Remains, Selector};
 use crate::daemon::workload::run_record::RecordedRun;
+use crate::protocol::backoff::Backoff;
 use crate::protocol::durable::Identity;
 use crate::protocol::types::{Moment, Term};
 use crate::system::cgroup::Cgroup;
@@ -40,10 +41,8 @@ use crate::system::{clock, kill};
 const WOKEN_WITHIN: Duration = Duration::from_secs(1);
 /// What lives longer after SIGKILL cannot be killed.
 const KILLED_WITHIN: Duration = Duration::from_secs(1);
-/// When the processes of a run are first observed; each further pause is twice as long.
-const OBSERVED_FIRST: Duration = Duration::from_millis(100);
-/// The longest pause between two such observations, which cost some milliseconds.
-const OBSERVED_LATER: Duration = Duration::from_secs(10);
+/// The pauses between observations of the processes of a run, which cost some milliseconds.
+const OBSERVATIONS: Backoff = Backoff::from_millis(100, 10_000);
 
 /// The processes of a run under mastership, as the system shows them.
 #[derive(Debug)]
@@ -89,7 +88,7 @@ impl TrackedRun {
 
     /// A program is being started, so there will soon be something new to observe.
     pub fn observe_soon(&mut self) {
-        self.next_look = Some((clock::now().after(OBSERVED_FIRST), OBSERVED_FIRST));
+        self.next_look = Some((clock::now().after(OBSERVATIONS.first), OBSERVATIONS.first));
     }
 
     /// Finds the youngest supervisor below the client. The kernel shows no command line while a
@@ -126,7 +125,7 @@ impl TrackedRun {
         self.was_contained |= has_group;
         // Many runs may be observed at once, and reading all processes costs milliseconds.
         let snapshot = machine.recent(now, pause / 4);
-        let pause = (pause * 2).min(OBSERVED_LATER);
+        let pause = OBSERVATIONS.after(pause);
         self.next_look = Some((now.after(pause), pause));
         let (Some(root), Ok(snapshot)) = (self.root(), snapshot) else { return true };
         let supervisor = self.supervisor.as_ref().map(|supervisor| supervisor.pid);
@@ -141,7 +140,7 @@ impl TrackedRun {
 
     /// The client, if its program was looked at and no control group of it was found.
     pub fn uncontained(&self) -> Option<String> {
-        let was_observed = self.next_look.is_some_and(|(_, pause)| pause > OBSERVED_FIRST);
+        let was_observed = self.next_look.is_some_and(|(_, pause)| pause > OBSERVATIONS.first);
         let is_known = was_observed && self.supervisor.is_some();
         (is_known && !self.was_contained).then(|| self.client.to_string())
     }

@@ -15,6 +15,7 @@ use crate::cli::command::CommandGroup::{Internal, Run};
 use crate::cli::command::{
     CommandSpec, DENIED, Operand, Parsed, UNREACHABLE, action, option, spec, switch,
 };
+use crate::protocol::backoff::RESTARTS;
 use crate::protocol::types::Moment;
 use crate::settings::paths::ResolvedPath;
 use crate::supervisor::handle::{RunSpec, check_cgroup, is_by_our_clocks};
@@ -29,7 +30,7 @@ use job::JobClient;
 pub use job::JobOptions;
 use mastership::{MasterRun, Outcome};
 use prestart::PrestartedSupervisor;
-use restarts::{PAUSE_MAX, Restarts};
+use restarts::Restarts;
 
 mod events;
 mod job;
@@ -408,11 +409,11 @@ impl<'a> RunClient<'a> {
                     "giving mastership away; this node will not stand for {} s",
                     away.as_secs()
                 ),
-                Err(why) => format!("{why}; trying again in {} s", PAUSE_MAX.as_secs()),
+                Err(why) => format!("{why}; trying again in {} s", RESTARTS.max.as_secs()),
             };
             print(Level::Warn, &format!("CMD keeps failing: {words}"));
         }
-        match self.pause(PAUSE_MAX, None) {
+        match self.pause(RESTARTS.max, None) {
             Ok(()) => Next::Reconnect,
             Err(code) => Next::Exit(code),
         }

@@ -2,20 +2,14 @@
 
 use core::time::Duration;
 
+use crate::protocol::backoff::{Backoff, restart_pause};
+
 /// A program that ends earlier than this after its start has failed quickly.
 const QUICK: Duration = Duration::from_secs(10);
 /// The number of quick failures in a row, in one mastership, after which the node gives up.
 const QUICK_MAX: u32 = 5;
-/// The pause before the first restart.
-const PAUSE_FIRST: Duration = Duration::from_millis(100);
-/// The pause before the second restart. It doubles from then on.
-const PAUSE_SECOND: Duration = Duration::from_secs(1);
-/// The longest pause.
-pub(super) const PAUSE_MAX: Duration = Duration::from_secs(30);
-/// How long this node does not stand after it gave up mastership for the first time. It doubles.
-const AWAY_FIRST: Duration = Duration::from_secs(60);
-/// The maximum of that time.
-const AWAY_MAX: Duration = Duration::from_secs(600);
+/// How long this node does not stand after it has given up mastership.
+const AWAY: Backoff = Backoff::from_secs(60, 600);
 
 /// What to do after the program has ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -44,7 +38,7 @@ impl Restarts {
     pub(super) fn ended(&mut self, lived: Duration, has_failed: bool) -> After {
         if lived >= QUICK {
             *self = Self::default();
-            return After::Pause(PAUSE_FIRST);
+            return After::Pause(restart_pause(1));
         }
         self.deaths = if has_failed { self.deaths + 1 } else { 0 };
         if self.deaths >= QUICK_MAX {
@@ -52,14 +46,13 @@ impl Restarts {
             return After::GiveAway;
         }
         self.quick += 1;
-        let doubled = PAUSE_SECOND * 2_u32.saturating_pow(self.quick.saturating_sub(2).min(16));
-        After::Pause(if self.quick == 1 { PAUSE_FIRST } else { doubled.min(PAUSE_MAX) })
+        After::Pause(restart_pause(self.quick))
     }
 
     /// How long this node must not stand, now that it gives up mastership.
     pub(super) fn away(&mut self) -> Duration {
-        let away = AWAY_FIRST * 2_u32.pow(self.given_away.min(4));
+        let away = AWAY.pause(self.given_away);
         self.given_away += 1;
-        away.min(AWAY_MAX)
+        away
     }
 }

@@ -11,7 +11,7 @@ use log::Level;
 
 use super::Wake;
 use crate::daemon::events::logger::repeated;
-use crate::daemon::network::backoff::Backoff;
+use crate::daemon::network::backoff::DialBackoff;
 use crate::daemon::network::callback;
 use crate::daemon::network::link_condition::LinkCondition;
 use crate::daemon::network::outbound::{self, OutboundSession, PeerLink};
@@ -39,7 +39,7 @@ pub(crate) enum Next {
 /// The connection to one observer.
 pub(super) struct Writer {
     pub(super) link: Arc<PeerLink>,
-    backoff: Backoff,
+    backoff: DialBackoff,
     state: State,
 }
 
@@ -62,7 +62,7 @@ struct Open {
 
 impl Writer {
     pub(super) fn new(shared: &NetworkState, link: Arc<PeerLink>) -> Self {
-        let backoff = Backoff::new(shared.hello.instance);
+        let backoff = DialBackoff::new(shared.hello.instance);
         Self { link, backoff, state: State::Waiting }
     }
 
