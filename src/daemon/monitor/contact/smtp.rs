@@ -20,7 +20,6 @@ const MORE: char = '3';
 const FINAL_REPLY_WITHIN: Duration = Duration::from_secs(3 * 60);
 /// The wait for the reply to QUIT, on which nothing depends.
 const QUIT_WITHIN: Duration = Duration::from_millis(500);
-const NO_REPLY: &str = "no reply";
 
 struct Dialogue<'a> {
     attempt: &'a Attempt<'a>,
@@ -31,6 +30,21 @@ struct Dialogue<'a> {
     is_complete: bool,
     /// Whether the server has answered all that was sent, and waits for a command.
     is_ready: bool,
+}
+
+/// Why a reply does not allow the dialogue to continue.
+enum ReplyError {
+    /// The connection has ended or timed out.
+    Missing(SendFailure),
+    /// The reply is a refusal, or is not SMTP.
+    Negative(SendFailure),
+}
+
+impl From<ReplyError> for SendFailure {
+    fn from(error: ReplyError) -> Self {
+        let (ReplyError::Missing(failure) | ReplyError::Negative(failure)) = error;
+        failure
+    }
 }
 
 /// Delivers the result of `mail::compose` to at least one of `recipients`. Returns the others.
@@ -85,12 +99,14 @@ impl Dialogue<'_> {
 
     /// A port that begins with TLS, such as 2465 of Amazon SES, sends no greeting in plain text.
     fn greeting(&mut self) -> Result<(), SendFailure> {
-        let Err(failure) = self.reply("the connection", DONE) else { return Ok(()) };
-        if !failure.reason.starts_with(NO_REPLY) || self.email.tls == MailTls::Implicit {
-            return Err(failure);
+        match self.reply("the connection", DONE) {
+            Ok(_) => Ok(()),
+            Err(ReplyError::Missing(failure)) if self.email.tls != MailTls::Implicit => {
+                let reason = format!("{}; a port with TLS needs `tls: implicit`", failure.reason);
+                Err(self.attempt.failure(failure.kind, &reason))
+            }
+            Err(error) => Err(error.into()),
         }
-        let reason = format!("{}; a port with TLS needs `tls: implicit`", failure.reason);
-        Err(self.attempt.failure(failure.kind, &reason))
     }
 
     /// Greets and encrypts. Returns the server's extensions.
@@ -186,7 +202,7 @@ impl Dialogue<'_> {
 
     fn ask(&mut self, command: &str, what: &str, class: char) -> Result<String, SendFailure> {
         self.write(command)?;
-        self.reply(what, class)
+        Ok(self.reply(what, class)?)
     }
 
     fn write(&mut self, line: &str) -> Result<(), SendFailure> {
@@ -196,7 +212,7 @@ impl Dialogue<'_> {
     }
 
     /// The lines of the reply to `what`, without their code, which must start with `class`.
-    fn reply(&mut self, what: &str, class: char) -> Result<String, SendFailure> {
+    fn reply(&mut self, what: &str, class: char) -> Result<String, ReplyError> {
         let (attempt, host) = (self.attempt, &self.email.host);
         let unclear = match self.is_complete {
             true => SendFailureKind::Unanswered,
@@ -205,8 +221,8 @@ impl Dialogue<'_> {
         let mut text = String::new();
         for _ in 0..LINES_MAX {
             let line = self.stream.read_line().map_err(|error| {
-                attempt
-                    .failure(unclear, &format!("{NO_REPLY} of {host} to {what}: {}", error.message))
+                let reason = format!("no reply of {host} to {what}: {}", error.message);
+                ReplyError::Missing(attempt.failure(unclear, &reason))
             })?;
             let Some(code) = line.get(..3).filter(|it| it.parse::<u16>().is_ok()) else { break };
             text += line.get(4..).unwrap_or_default().trim_end();
@@ -221,8 +237,10 @@ impl Dialogue<'_> {
                 Some('5') => SendFailureKind::Rejected,
                 _ => SendFailureKind::Temporary,
             };
-            return Err(attempt.failure(kind, &format!("{host} refused {what}: {code} {text}")));
+            let reason = format!("{host} refused {what}: {code} {text}");
+            return Err(ReplyError::Negative(attempt.failure(kind, &reason)));
         }
-        Err(attempt.failure(unclear, &format!("the reply of {host} is not SMTP; check the port")))
+        let reason = format!("the reply of {host} is not SMTP; check the port");
+        Err(ReplyError::Negative(attempt.failure(unclear, &reason)))
     }
 }
