@@ -9,7 +9,7 @@ use rustix::net::SocketType;
 
 use super::dns_message::{self, A, DnsResponse, NXDOMAIN};
 use super::stream::Stream;
-use super::{Client, ClientError, nonce};
+use super::{Client, ClientError, FailedAttempt, nonce};
 use crate::system::connect;
 use crate::system::poll::{Deadline, Interest, wait_for_first};
 
@@ -20,8 +20,6 @@ const DATAGRAM_BYTES_MAX: usize = 4096;
 /// The response codes of a server that does not know EDNS (RFC 6891, section 7).
 const FORMERR: u8 = 1;
 const NOTIMP: u8 = 4;
-/// How the error ends if a server has sent something that is no response to the query.
-pub const MALFORMED: &str = "with a malformed message";
 
 /// How queries are sent.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -65,8 +63,8 @@ pub(super) fn ask(
     }
     let servers: Vec<_> = servers.iter().map(SocketAddr::to_string).collect();
     let silent = format!("timed out waiting for name server {}", servers.join(", "));
-    let junk = lookup.junk.map(|server| failure(server, MALFORMED));
-    Err(junk.or(lookup.failure).unwrap_or(ClientError::remote(silent)))
+    let junk = lookup.junk.map(malformed);
+    Err(junk.or(lookup.failure).unwrap_or(ClientError::remote(silent).of(FailedAttempt::Query)))
 }
 
 struct Query {
@@ -158,7 +156,8 @@ impl Lookup<'_> {
     fn give_up(&mut self, server: SocketAddr, error: &io::Error) {
         self.sockets.retain(|(other, _)| *other != server);
         self.queries.iter_mut().for_each(|query| query.failed.push(server));
-        let failure = ClientError::io(&format!("name server {server}"), error);
+        let failure =
+            ClientError::io(&format!("name server {server}"), error).of(FailedAttempt::Query);
         self.failure = Some(failure.or_earlier(self.failure.take()));
     }
 
@@ -215,7 +214,7 @@ fn over_tcp(
     stream.write_all(&[&length, query].concat())?;
     let length = stream.read_exact(2)?;
     let message = stream.read_exact(u16::from_be_bytes([length[0], length[1]]).into())?;
-    dns_message::response(&message, query).ok_or_else(|| failure(server, MALFORMED))
+    dns_message::response(&message, query).ok_or_else(|| malformed(server))
 }
 
 /// The response, unless it reports a failure of the server.
@@ -233,5 +232,10 @@ fn accepted(server: SocketAddr, response: DnsResponse) -> Result<DnsResponse, Cl
 }
 
 fn failure(server: SocketAddr, what: &str) -> ClientError {
-    ClientError::remote(format!("name server {server} answers {what}"))
+    ClientError::remote(format!("name server {server} answers {what}")).of(FailedAttempt::Query)
+}
+
+/// Such a message does not show whether the server would answer a query.
+fn malformed(server: SocketAddr) -> ClientError {
+    ClientError { attempt: None, ..failure(server, "with a malformed message") }
 }

@@ -53,12 +53,31 @@ pub struct ClientError {
     pub was_sent: bool,
     /// Whether there is no route to the server's network, so that nothing has arrived there.
     pub lacks_route: bool,
+    /// The attempt that has failed, if it is one that can show that a server does not serve.
+    pub attempt: Option<FailedAttempt>,
+}
+
+/// An attempt to reach a server.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum FailedAttempt {
+    /// No TCP connection was established.
+    Connect,
+    /// No echo reply has arrived.
+    Ping,
+    /// A name server has not answered, or has reported its own failure.
+    Query,
 }
 
 impl ClientError {
     /// A failure of the server, or of the network.
     pub fn remote(message: impl Into<String>) -> Self {
-        Self { message: message.into(), is_local: false, was_sent: false, lacks_route: false }
+        Self {
+            message: message.into(),
+            is_local: false,
+            was_sent: false,
+            lacks_route: false,
+            attempt: None,
+        }
     }
 
     /// A problem of this node.
@@ -80,6 +99,11 @@ impl ClientError {
             }
         };
         Self::local(format!("{what}: {error}; {remedy}"))
+    }
+
+    /// Marks it as the failure of `attempt`.
+    pub fn of(self, attempt: FailedAttempt) -> Self {
+        Self { attempt: Some(attempt), ..self }
     }
 
     /// The more informative of this and an `earlier` failure, at another address of one server.

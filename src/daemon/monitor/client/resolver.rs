@@ -27,6 +27,7 @@ pub fn resolve(client: Client<'_>, host: &str, port: u16) -> Result<Vec<SocketAd
         Ok(_) => return Err(ClientError::local(format!("`family` excludes {host}; remove it"))),
         Err(_) => Resolver::of(client)?.addresses(client, host).map_err(|error| ClientError {
             message: format!("cannot resolve {host}: {error}"),
+            attempt: None,
             ..error
         })?,
     };

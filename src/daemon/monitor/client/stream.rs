@@ -9,7 +9,7 @@ use rustls::{ClientConnection, ProtocolVersion};
 
 use super::proxy::Proxy;
 use super::trust::ChainEnd;
-use super::{Client, ClientError, resolver, tls};
+use super::{Client, ClientError, FailedAttempt, resolver, tls};
 use crate::system::clock::Stopwatch;
 use crate::system::connect::{Race, RaceEvent};
 use crate::system::poll::{self, Deadline, Interest};
@@ -373,11 +373,12 @@ fn connect(
         match race.step(|socket, _| socket.set_nodelay(true).map(|()| deadline), None) {
             RaceEvent::Connected(socket, address) => return Ok((address, socket)),
             RaceEvent::Failed(address, _) if deadline.has_passed() => {
-                return Err(ClientError::remote(format!("timed out connecting to {address}")));
+                let error = ClientError::remote(format!("timed out connecting to {address}"));
+                return Err(error.of(FailedAttempt::Connect));
             }
             RaceEvent::Failed(address, error) => {
                 let error = ClientError::io(&format!("cannot connect to {address}"), &error);
-                failure = Some(error.or_earlier(failure));
+                failure = Some(error.of(FailedAttempt::Connect).or_earlier(failure));
             }
             RaceEvent::Woken | RaceEvent::Exhausted => {
                 return Err(failure.unwrap_or(ClientError::remote("the name has no address")));

@@ -5,8 +5,7 @@
 
 use super::evidence::Evidence;
 use super::{Finding, json};
-use crate::daemon::monitor::client::ClientError;
-use crate::daemon::monitor::client::dns_query::MALFORMED;
+use crate::daemon::monitor::client::{ClientError, FailedAttempt};
 use crate::settings::monitoring::expect::Expectation;
 use crate::settings::monitoring::probes::ProbeTarget;
 
@@ -101,24 +100,19 @@ pub(super) fn invert(finding: Finding, evidence: &Evidence<'_>) -> Finding {
 
 /// Whether a failure without an answer shows that the target does not serve this node.
 fn is_conclusive(error: &ClientError, evidence: &Evidence<'_>) -> bool {
-    let begins = |words| error.message.starts_with(words);
+    let has_failed = |attempt| error.attempt == Some(attempt);
     match &evidence.probe.target {
         ProbeTarget::Http(_) | ProbeTarget::Tcp(_) | ProbeTarget::Tls(_) => {
-            evidence.probe.transport.proxy.is_none()
-                && (begins("cannot connect to ") || begins("timed out connecting to "))
+            evidence.probe.transport.proxy.is_none() && has_failed(FailedAttempt::Connect)
         }
-        ProbeTarget::Ping(_) => begins("no reply from ") || begins("cannot ping "),
+        ProbeTarget::Ping(_) => has_failed(FailedAttempt::Ping),
         ProbeTarget::Command(_) => evidence
             .measurements
             .iter()
             .any(|it| it.metric == "probe_command_exit_code" && it.value != 0.0 && it.value != 3.0),
         ProbeTarget::Process(_) | ProbeTarget::Unit(_) => true,
         // The failure of the usual name servers says nothing about the target.
-        ProbeTarget::Dns(query) => {
-            query.server.is_some()
-                && (begins("timed out waiting for name server ") || begins("name server "))
-                && !error.message.contains(MALFORMED)
-        }
+        ProbeTarget::Dns(query) => query.server.is_some() && has_failed(FailedAttempt::Query),
         ProbeTarget::Udp(_) | ProbeTarget::Domain(_) => false,
     }
 }

@@ -41,7 +41,11 @@ pub(super) fn probe(client: Client<'_>, first: &HttpProbe, evidence: &mut Eviden
             // It may name a host that the target chose.
             _ => {
                 let quoted = evidence.quote(error.message.as_bytes());
-                ClientError { message: format!("after a redirect: {quoted}"), ..error }
+                ClientError {
+                    message: format!("after a redirect: {quoted}"),
+                    attempt: None,
+                    ..error
+                }
             }
         })?;
         let Some(next) = location(url, &exchange.response).filter(|_| first.redirects > 0) else {

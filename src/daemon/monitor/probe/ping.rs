@@ -12,7 +12,7 @@ use rustix::net::{SocketType, ipproto};
 
 use super::Finding;
 use super::evidence::Evidence;
-use crate::daemon::monitor::client::{Client, ClientError, nonce, resolver};
+use crate::daemon::monitor::client::{Client, ClientError, FailedAttempt, nonce, resolver};
 use crate::system::clock::Stopwatch;
 use crate::system::connect;
 use crate::system::poll::{Deadline, Interest, wait_for_first};
@@ -66,7 +66,8 @@ pub(super) fn probe(client: Client<'_>, host: &str, evidence: &mut Evidence<'_>)
         }
     }
     let silent = format!("no reply from {host} to {REQUESTS_MAX} echo requests");
-    Err(failure.filter(|_| sockets.is_empty()).unwrap_or(ClientError::remote(silent)))
+    let silent = ClientError::remote(silent).of(FailedAttempt::Ping);
+    Err(failure.filter(|_| sockets.is_empty()).unwrap_or(silent))
 }
 
 fn open(address: SocketAddr) -> Result<UdpSocket, ClientError> {
@@ -87,7 +88,7 @@ fn open(address: SocketAddr) -> Result<UdpSocket, ClientError> {
 }
 
 fn cannot_ping(address: SocketAddr, error: &io::Error) -> ClientError {
-    ClientError::io(&format!("cannot ping {}", address.ip()), error)
+    ClientError::io(&format!("cannot ping {}", address.ip()), error).of(FailedAttempt::Ping)
 }
 
 fn request(address: SocketAddr, number: u8, payload: &[u8; 16]) -> Vec<u8> {
