@@ -17,6 +17,7 @@ pub mod environment;
 pub mod prometheus;
 pub mod holder_record;
 pub mod findings;
+pub mod objections;
 pub mod frame;
 pub mod hello;
 pub mod history;

@@ -8,6 +8,7 @@ use crate::wire::control::{
     EventReport, FailbackReport, NewcomerReport, OverrideReport, StatusReport, SummaryReport,
 };
 use crate::wire::findings::Finding;
+use crate::wire::objections::ObjectionSource;
 use crate::wire::services::ServiceState;
 
 /// Column at which the text after a label starts.
@@ -372,7 +373,8 @@ fn fitness(report: &StatusReport, style: Style) -> Vec<(&'static str, String)> {
         let tone = if is_fine { Tone::Good } else { Tone::Warn };
         lines.push(("health", style.paint(tone, &fold(&parts))));
     }
-    let others = report.objections.iter().filter(|what| !what.starts_with("health: "));
+    let others =
+        report.objections.iter().filter(|what| !ObjectionSource::Health.is_source_of(what));
     let others: Vec<_> = others.cloned().collect();
     if !others.is_empty() {
         lines.push(("unfit", style.paint(Tone::Warn, &fold(&others))));

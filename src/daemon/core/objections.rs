@@ -9,38 +9,7 @@ use std::sync::{Mutex, MutexGuard};
 
 use crate::protocol::fitness::{Fitness, ServiceFitness, Unfitness};
 use crate::protocol::types::Label;
-
-/// A source of objections to this node as master.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum ObjectionSource {
-    /// The health command.
-    Health,
-    /// The hooks: what ran as master earlier has not been undone.
-    Hooks,
-    /// The hardware watchdog: it cannot be armed.
-    Watchdog,
-    /// Processes of an earlier mastership that are still alive.
-    Processes,
-    /// The service runner: it is missing, starting, or has not undone a mastership.
-    ServiceRunner,
-    /// Services that this node could not run.
-    Services,
-    /// Services of the master that this node lacks.
-    MissingServices,
-}
-
-impl ObjectionSource {
-    /// The name in `status`.
-    pub fn word(self) -> &'static str {
-        match self {
-            Self::Health => "health",
-            Self::Hooks => "hooks",
-            Self::Watchdog => "watchdog",
-            Self::Processes => "processes",
-            Self::ServiceRunner | Self::Services | Self::MissingServices => "services",
-        }
-    }
-}
+pub use crate::wire::objections::ObjectionSource;
 
 /// One objection to this node as master.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -143,7 +112,7 @@ impl Objections {
     pub fn objections(&self) -> Vec<String> {
         let state = self.lock();
         let shown = state.objections.iter();
-        shown.map(|(source, it)| format!("{}: {}", source.word(), it.reason)).collect()
+        shown.map(|(source, it)| source.entry(&it.reason)).collect()
     }
 
     /// The reason of each source that objects.
