@@ -24,7 +24,16 @@ pub struct Args {
 
 impl Args {
     pub fn error(&self, message: impl Into<String>) -> UsageError {
-        UsageError { command: self.command, message: message.into(), suggestion: None }
+        UsageError {
+            command: self.command,
+            message: message.into(),
+            suggestion: None,
+            lacks_command: false,
+        }
+    }
+
+    pub(super) fn missing_command(&self) -> UsageError {
+        UsageError { lacks_command: true, ..self.error("a command is missing") }
     }
 
     pub fn has(&self, long: &str) -> bool {
@@ -136,9 +145,6 @@ impl Args {
     }
 }
 
-/// The error for an empty command line.
-pub(super) const NO_COMMAND: &str = "a command is missing";
-
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct UsageError {
     /// The command, if it was recognized.
@@ -146,6 +152,7 @@ pub struct UsageError {
     message: String,
     /// What was probably meant.
     suggestion: Option<String>,
+    lacks_command: bool,
 }
 
 impl UsageError {
@@ -155,7 +162,7 @@ impl UsageError {
 
     /// Whether the command line was empty: then the overview is the best answer.
     pub fn is_empty(&self) -> bool {
-        self.command.is_none() && self.message == NO_COMMAND
+        self.command.is_none() && self.lacks_command
     }
 }
 

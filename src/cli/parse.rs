@@ -4,7 +4,7 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use crate::cli::args::{Args, NO_COMMAND, UsageError};
+use crate::cli::args::{Args, UsageError};
 use crate::cli::command::{
     Access, Action, CommandGroup, CommandSpec, Flag, GLOBAL_FLAGS, Operand, print,
 };
@@ -50,7 +50,7 @@ pub fn parse(words: impl IntoIterator<Item = OsString>) -> Result<Invocation, Us
     } else if args.has("version") {
         ("version", Access::Local, print(help::version())?)
     } else {
-        let spec = spec.ok_or_else(|| args.error(NO_COMMAND))?;
+        let spec = spec.ok_or_else(|| args.missing_command())?;
         (spec.name, access_of(spec, &args), (spec.parse)(&mut args)?)
     };
     Ok(Invocation { command, access, paths, action })
