@@ -17,6 +17,7 @@
 //! Nothing here reads a clock, a file or a socket, and only `older` reads text.
 
 pub mod alerts;
+mod causes;
 pub mod connectivity;
 mod links;
 mod mastership;
@@ -34,6 +35,7 @@ use crate::wire::codes::Code;
 use crate::wire::control::{PeerReport, StatusReport, SummaryReport};
 use crate::wire::findings::{Effect, Finding, SelfReport, Weight};
 use crate::wire::monitoring::ObstacleReport;
+pub use causes::Causes;
 pub use services::bars;
 pub use voters::disk;
 
@@ -78,36 +80,17 @@ pub fn assess(status: &mut StatusReport, reports: &SelfReports, obstacles: &[Obs
 /// Why this node is cut off. What it then sees of the others says nothing about them.
 fn isolation(status: &StatusReport) -> Option<&Finding> {
     let is_isolated = |it: &&Finding| it.is(Code::NoQuorum) && it.is_on(&status.node);
-    Some(root_of(&status.findings, status.findings.iter().find(is_isolated)?))
+    status.findings.iter().find(is_isolated).map(|it| Causes::of(&status.findings).root_of(it))
 }
 
 /// Puts the causes first, the gravest at the top. A cause is as grave as its consequences (R193).
 pub fn sort(findings: &mut [Finding]) {
     let all = findings.to_vec();
+    let causes = Causes::of(&all);
     findings.sort_by_cached_key(|it| {
         let is_trouble = it.is_trouble() || it.weight > Weight::Notice;
-        (it.cause.is_some(), Reverse((is_trouble, gravity(&all, it), it.weight)))
+        (it.cause.is_some(), Reverse((is_trouble, causes.gravity(it), it.weight)))
     });
-}
-
-/// The first cause of `finding`, which may be that finding itself.
-pub fn root_of<'a>(all: &'a [Finding], finding: &'a Finding) -> &'a Finding {
-    let cause = |it: &&Finding| all.iter().find(|other| Some(&other.id) == it.cause.as_ref());
-    let chain = std::iter::successors(Some(finding), cause);
-    chain.take(all.len()).last().unwrap_or(finding)
-}
-
-/// `root`, and all findings that follow from it.
-pub fn with_consequences<'a>(
-    all: &'a [Finding],
-    root: &'a Finding,
-) -> impl Iterator<Item = &'a Finding> + Clone {
-    all.iter().filter(move |it| root_of(all, it).id == root.id)
-}
-
-/// The gravest effect of `root` and its consequences.
-pub fn gravity(all: &[Finding], root: &Finding) -> Effect {
-    with_consequences(all, root).map(|it| it.effect).fold(root.effect, Effect::max)
 }
 
 /// The first of the sorted `findings` that has an effect, with its gravest consequence and its
@@ -116,28 +99,13 @@ pub fn summary(findings: &[Finding]) -> SummaryReport {
     let Some(first) = findings.iter().find(|it| it.effect != Effect::None) else {
         return SummaryReport { level: "good".into(), text: "All is well".into() };
     };
-    let level = match gravity(findings, first) {
+    let causes = Causes::of(findings);
+    let level = match causes.gravity(first) {
         Effect::Outage => "alarm",
         Effect::Risk => "warning",
         Effect::Expected | Effect::None => "notice",
     };
-    SummaryReport { level: level.into(), text: sentence(findings, first) }
-}
-
-/// A cause, its gravest consequence, and its remedy.
-pub fn sentence(all: &[Finding], root: &Finding) -> String {
-    let consequences = with_consequences(all, root).filter(|it| it.id != root.id);
-    let find = |code| consequences.clone().find(|it| it.is(code) && it.is_trouble());
-    let is_isolated = find(Code::NoQuorum).is_some_and(|it| it.node.is_some());
-    // The others may well have a master while this node is cut off.
-    let has_no_master = find(Code::NoMaster).is_some() && !is_isolated && !root.is(Code::NoQuorum);
-    let prefix = if has_no_master { "No master: " } else { "" };
-    let consequence = match (find(Code::NotUndone), find(Code::OneFailure)) {
-        (Some(holder), _) if holder.node == root.node => format!("; {}", holder.message),
-        (_, Some(_)) if !has_no_master => ": one more failure stops the cluster".to_owned(),
-        _ => String::new(),
-    };
-    format!("{prefix}{}{consequence}; {}", root.message, root.advice)
+    SummaryReport { level: level.into(), text: causes.sentence(first) }
 }
 
 struct Assessment<'a> {

@@ -1,6 +1,6 @@
 //! Whether every service runs on the master, and could start on each other node.
 
-use super::Assessment;
+use super::{Assessment, Causes};
 use crate::wire::codes::Code;
 use crate::wire::control::StatusReport;
 use crate::wire::findings::{Finding, Weight};
@@ -150,6 +150,7 @@ pub fn bars(finding: &Finding, service: Option<&str>) -> bool {
 
 /// Sets for each service which nodes could take it over.
 pub(super) fn mark_ready(status: &mut StatusReport) {
+    let causes = Causes::of(&status.findings);
     for service in &mut status.services {
         for node in &mut service.nodes {
             let is_bar = |it: &&Finding| it.is_on(&node.node) && bars(it, Some(&service.name));
@@ -158,7 +159,7 @@ pub(super) fn mark_ready(status: &mut StatusReport) {
             let is_about_file = |it: &Finding| it.service.is_some() && !it.is(Code::StartFailed);
             let mut bars = status.findings.iter().filter(is_bar);
             if let Some(bar) = bars.find(|it| !runs_as_it_is || !is_about_file(it)) {
-                let root = super::root_of(&status.findings, bar);
+                let root = causes.root_of(bar);
                 node.obstacle.get_or_insert_with(|| root.message.clone());
             }
             node.ready = node.obstacle.is_none();

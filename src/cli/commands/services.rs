@@ -246,9 +246,9 @@ fn remarks(status: &StatusReport, service: &ServiceReport) -> Vec<String> {
             }
         }
     };
-    let mut remarks = Vec::new();
+    let (causes, mut remarks) = (assessment::Causes::of(all), Vec::new());
     for finding in all.iter().filter(|it| it.is_trouble()).filter(is_relevant) {
-        let root = assessment::root_of(all, finding);
+        let root = causes.root_of(finding);
         let remark = format!("{}: {}", root.message, root.advice);
         remarks.extend(Some(remark).filter(|it| !remarks.contains(it)));
     }

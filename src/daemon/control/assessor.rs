@@ -6,7 +6,7 @@ use std::time::Duration;
 use crossbeam_channel::bounded;
 
 use super::Control;
-use crate::assessment::{self, SelfReports};
+use crate::assessment::{self, Causes, SelfReports};
 use crate::daemon::core::driver::Notice;
 use crate::monitor::findings::{FindingSample, FindingsSample};
 use crate::monitor::record::Subject;
@@ -66,14 +66,15 @@ impl Control {
 /// The findings that can become incidents, and the voters whose findings are known (M25).
 pub fn sample(status: &StatusReport, reports: &SelfReports) -> FindingsSample {
     let all = &status.findings;
+    let causes = Causes::of(all);
     let voters = status.peers.iter().filter(|it| it.votes());
     let is_observer = |id: &String| status.peers.iter().any(|it| it.id == *id && !it.votes());
     // An older master would withdraw an incident whose subject it does not know.
     let is_upgraded =
         voters.clone().all(|it| it.said.shares_findings || it.said.protocol.is_none());
     let sample = |finding: &Finding| {
-        let root = assessment::root_of(all, finding);
-        let mut family = assessment::with_consequences(all, root);
+        let root = causes.root_of(finding);
+        let mut family = causes.family(root).iter().copied();
         let is_lost = |it: &Finding| {
             it.node == finding.node && (it.is(Code::CannotVote) || it.is(Code::NodeSilent))
         };
@@ -94,7 +95,7 @@ pub fn sample(status: &StatusReport, reports: &SelfReports) -> FindingsSample {
         Some(FindingSample {
             subject,
             node: finding.node.as_deref().map(Into::into),
-            reason: one_line(&assessment::sentence(all, finding), REASON_BYTES_MAX).into(),
+            reason: one_line(&causes.sentence(finding), REASON_BYTES_MAX).into(),
             is_cause: root.id == finding.id && is_reported && !is_excused,
             is_outage: family.any(|it| it.effect == Effect::Outage),
         })

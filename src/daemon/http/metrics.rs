@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use crate::assessment;
+use crate::assessment::Causes;
 use crate::daemon::core::counters::Counts;
 use crate::daemon::hooks::outcome::RESULTS;
 use crate::daemon::http::process_stats::{self, ProcessStats};
@@ -198,9 +198,10 @@ impl Measured<'_> {
         let findings = &self.report.findings;
         let help = "Findings that are causes, by their effect; all is well if there are none.";
         text.family("quorate_findings", Gauge, help);
+        let causes = Causes::of(findings);
         for effect in [Effect::Outage, Effect::Risk, Effect::Expected] {
-            let causes = findings.iter().filter(|it| it.cause.is_none());
-            let count = causes.filter(|it| assessment::gravity(findings, it) == effect).count();
+            let roots = findings.iter().filter(|it| it.cause.is_none());
+            let count = roots.filter(|it| causes.gravity(it) == effect).count();
             text.sample(&[("effect", effect.word())], &count.to_string());
         }
     }
