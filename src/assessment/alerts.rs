@@ -10,11 +10,18 @@ use crate::wire::monitoring::ObstacleReport;
 impl Assessment<'_> {
     pub(super) fn check_alerts(&mut self, obstacles: &[ObstacleReport]) {
         let Some(monitoring) = &self.status.monitoring else { return };
+        // A link that is coming up keeps verdicts from this node only if it leads to the master.
+        let master = self.status.master.as_ref();
+        let explains = |it: &Finding| {
+            it.is_trouble()
+                || !it.is(Code::LinkDead)
+                || master.is_some_and(|master| it.is_on(&master.id))
+        };
         for obstacle in obstacles {
             let finding = finding(obstacle);
             let causes = [Code::NoMaster, Code::NoQuorum, Code::MasterStopping, Code::LinkDead];
             self.add(match finding.is(Code::NoAlerts) {
-                true => finding.because(self.find(&causes)),
+                true => finding.because(self.find_among(&causes, explains)),
                 false => finding,
             });
         }

@@ -117,7 +117,8 @@ struct Assessment<'a> {
 }
 
 impl<'a> Assessment<'a> {
-    /// Adds a finding. What follows from an expected state is expected too.
+    /// Adds a finding. What follows from an expected state is expected too, so an expected cause
+    /// has to be one that explains the finding completely.
     fn add(&mut self, mut finding: Finding) {
         let peers = &self.status.peers;
         if self.about_observers == OBSERVER_FINDINGS_MAX && finding.node.is_some() {
@@ -151,11 +152,16 @@ impl<'a> Assessment<'a> {
     /// The finding about the cluster or one of its voters that has the first of `codes`. One that
     /// needs action explains more than an expected one.
     fn find(&self, codes: &[Code]) -> Option<&Finding> {
+        self.find_among(codes, |_| true)
+    }
+
+    /// The same among the findings that `explains` accepts.
+    fn find_among(&self, codes: &[Code], explains: impl Fn(&Finding) -> bool) -> Option<&Finding> {
         let is_voter = |id: &str| {
             id == self.status.node && self.status.votes() || self.voters().any(|it| it.id == id)
         };
         let all = codes.iter().flat_map(|code| self.found.iter().filter(|it| it.is(*code)));
-        let mut all = all.filter(|it| it.node.as_deref().is_none_or(is_voter));
+        let mut all = all.filter(|it| it.node.as_deref().is_none_or(is_voter) && explains(it));
         all.clone().find(|it| it.is_trouble()).or(all.find(|it| it.effect == Effect::Expected))
     }
 

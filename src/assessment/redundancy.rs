@@ -50,6 +50,7 @@ impl Assessment<'_> {
         let bar = bars.and_then(|it| it.first().copied());
         let is_explained = self.find(&[Code::OneFailure]).is_some() || !status.ranking.automatic;
         let why = status.ranking.risks.iter().chain(&status.ranking.lag_blocker).next().cloned();
+        let is_about_heirs = why.is_some();
         let why =
             why.or(bar.filter(|_| !is_explained).map(|_| "no other node is ready".to_owned()));
         if let Some(why) = why.or(status.blockers.first().filter(|_| !is_explained).cloned()) {
@@ -57,7 +58,12 @@ impl Assessment<'_> {
                           who shows each of them";
             let finding =
                 Finding::risk(Code::FailoverRisk, format!("a failover is at risk: {why}"), advice);
-            self.add(finding.because(bar.or(self.find(&AGAINST_MAJORITY))));
+            // A witness that has just started explains a missing vote, but not the state of the
+            // data or the health of other nodes.
+            let may_lead =
+                |it: &Finding| it.is_on(&master.id) || heirs.iter().any(|id| it.is_on(id));
+            let explains = |it: &Finding| it.is_trouble() || !is_about_heirs || may_lead(it);
+            self.add(finding.because(bar.or(self.find_among(&AGAINST_MAJORITY, explains))));
         }
     }
 

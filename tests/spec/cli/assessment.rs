@@ -308,6 +308,37 @@ fn one_fault_has_one_cause_whatever_follows_from_it() {
 
 /// R193
 #[test]
+fn an_expected_state_excuses_only_what_it_explains() {
+    let effect_of = |code: Code, change: &dyn Fn(&mut Scene)| {
+        let findings = Scene::changed(change).assessed().findings;
+        findings.iter().find(|it| it.is(code)).unwrap().effect
+    };
+    let lag_beside_a_new = |role: &str| {
+        effect_of(Code::FailoverRisk, &|it| {
+            it.status.ranking.risks = vec!["bravo lags".into()];
+            let charlie = it.charlie();
+            (charlie.role, charlie.vote_ready) = (role.into(), Some(false));
+            charlie.streak_ms = Some(0);
+        })
+    };
+    assert_eq!(lag_beside_a_new("witness"), Effect::Risk);
+    assert_eq!(lag_beside_a_new("voter"), Effect::Expected);
+
+    let no_alerts_beside_a_new_link_to = |listener: usize| {
+        effect_of(Code::NoAlerts, &|it| {
+            it.status.monitoring = Some(MonitoringReport::default());
+            it.obstacles = vec![ObstacleReport::new(Code::NoAlerts, Effect::Risk, "none".into())];
+            it.status.peers[listener].hears = vec!["bravo".into()];
+            it.charlie().streak_ms = Some(0);
+        })
+    };
+    let (master, follower) = (0, 1);
+    assert_eq!(no_alerts_beside_a_new_link_to(follower), Effect::Risk);
+    assert_eq!(no_alerts_beside_a_new_link_to(master), Effect::Expected);
+}
+
+/// R193
+#[test]
 fn the_summary_is_the_first_cause_with_its_consequence_and_its_remedy() {
     let text = |change: Change| Scene::changed(change).assessed().summary.unwrap().text;
     assert_eq!(text(|_| {}), "All is well");
