@@ -25,6 +25,19 @@ pub struct Space {
     pub free_files: Option<u64>,
 }
 
+impl Space {
+    /// How little space is left, if it is scarce.
+    pub fn scarcity(self) -> Option<String> {
+        match self.free_files {
+            Some(files) if files < FILES_WANTED => {
+                Some(format!("only {files} more files can be created"))
+            }
+            Some(_) | None => (self.free_bytes < BYTES_WANTED)
+                .then(|| format!("only {} KiB are free", self.free_bytes >> 10)),
+        }
+    }
+}
+
 impl From<StatVfs> for Space {
     fn from(found: StatVfs) -> Self {
         Self {
@@ -63,8 +76,8 @@ impl Volume {
     /// Notes the free space.
     pub fn note_space(&self, space: Space) -> Option<News> {
         let mut seen = self.lock();
-        let before = seen.space.replace(space).and_then(scarcity);
-        match (before, scarcity(space)) {
+        let before = seen.space.replace(space).and_then(Space::scarcity);
+        match (before, space.scarcity()) {
             (None, Some(words)) => Some(News::Scarce(words)),
             (Some(_), None) => Some(News::Enough),
             (None, None) | (Some(_), Some(_)) => None,
@@ -86,7 +99,7 @@ impl Volume {
         Some(RoomReport {
             free_bytes: space.free_bytes,
             free_files: space.free_files,
-            scarcity: scarcity(space),
+            scarcity: space.scarcity(),
             refusal,
         })
     }
@@ -94,16 +107,5 @@ impl Volume {
     fn lock(&self) -> MutexGuard<'_, Seen> {
         // A panic aborts the process, so no half-changed state is ever seen.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-/// How little space is left, if it is scarce.
-pub fn scarcity(space: Space) -> Option<String> {
-    match space.free_files {
-        Some(files) if files < FILES_WANTED => {
-            Some(format!("only {files} more files can be created"))
-        }
-        Some(_) | None => (space.free_bytes < BYTES_WANTED)
-            .then(|| format!("only {} KiB are free", space.free_bytes >> 10)),
     }
 }

@@ -13,13 +13,13 @@ use quorate::protocol::types::NodeId;
 use quorate::settings::node::NodeSettings;
 use quorate::wire::codes::Code;
 use quorate::wire::control::{
-    AlarmReport, ClockReport, FactsReport, LinkState, PeerReport, RankingReport, SaidReport,
-    StatusReport, TimingReport, WritesReport,
+    AlarmReport, ClockReport, FactsReport, LinkState, PeerReport, RankingReport, RoomReport,
+    SaidReport, StatusReport, TimingReport, WritesReport,
 };
 use quorate::wire::findings::{Finding, Weight};
 
 use super::assessment::assessed;
-use super::reports::{alone, follower, peer};
+use super::reports::{alone, follower, full_disk, peer};
 
 /// A voter that hears all others, as each says.
 fn whole(id: &str, others: &[&str]) -> PeerReport {
@@ -108,6 +108,19 @@ fn message(facts: &Facts, code: &str) -> String {
     let findings: Vec<Finding> = Diagnosis::of(facts).findings;
     let one = findings.iter().find(|one| one.code == code);
     one.unwrap_or_else(|| panic!("no {code} in {findings:?}")).message.clone()
+}
+
+#[test]
+fn low_space_is_one_finding_whether_or_not_the_daemon_has_noticed_it() {
+    let with = |free_bytes, free_files, room: Option<RoomReport>| {
+        let space = Ok(Space { free_bytes, free_files });
+        found(&Facts { space, ..facts(|it| it.status.room = room) })
+    };
+    let low = [(Weight::Warning, "space-low")];
+    assert_eq!(with(64 << 20, Some(100), None), []);
+    assert_eq!(with((64 << 20) - 1, None, None), low);
+    assert_eq!(with(1 << 40, Some(99), None), low);
+    assert_eq!(with(0, None, Some(RoomReport { refusal: None, ..full_disk() })), low);
 }
 
 #[test]
@@ -327,13 +340,6 @@ fn room_and_settings_are_judged_with_and_without_a_daemon() {
             problem("daemon-down")
         ]
     );
-    let mut full = facts(|_| {});
-    full.space = Ok(Space { free_bytes: 1 << 20, free_files: None });
-    assert_eq!(found(&full), [problem("space-low")]);
-    full.space = Ok(Space { free_bytes: 32 << 20, free_files: None });
-    assert_eq!(found(&full), [(Weight::Warning, "space-low")]);
-    full.space = Ok(Space { free_bytes: 1 << 40, free_files: Some(3) });
-    assert_eq!(found(&full), [problem("space-low")]);
     let mut wrong = facts_of(Daemon::Odd("it speaks another language".into()));
     wrong.settings = Err("node.yaml:3:1: unknown key".into());
     wrong.refused_programs = vec![("hooks.master".into(), "others may write it".into())];

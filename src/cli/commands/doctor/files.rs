@@ -8,13 +8,6 @@ use crate::system::installation::with_paths;
 use crate::wire::codes::Code;
 use crate::wire::findings::{Finding, Weight};
 
-/// With less, a few documents and a history no longer fit.
-const ROOM_LEAST: u64 = 8 << 20;
-/// With less, there is a warning.
-const ROOM_WANTED: u64 = 64 << 20;
-/// Each write of the state creates a file.
-const FILES_LEAST: u64 = 16;
-
 /// The only finding on a machine that has nothing of a node. With some of it, each part that is
 /// missing is a finding.
 pub(super) fn not_set_up(facts: &Facts) -> Option<Finding> {
@@ -43,7 +36,7 @@ pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
         let advice = "quorate hook test NAME shows all checks";
         found.push(Finding::new(Weight::Problem, Code::ConfigWrong, message, advice));
     }
-    found.extend(room(facts));
+    found.extend(low_space(facts));
     if let Daemon::Down(_, start) = &facts.daemon {
         found.extend(start_problems(start, facts));
     }
@@ -114,22 +107,14 @@ fn kind(purpose: Purpose) -> &'static str {
     }
 }
 
-fn room(facts: &Facts) -> Option<Finding> {
-    let space = facts.space.as_ref().ok()?;
-    let few = space.free_files.filter(|files| *files < FILES_LEAST);
-    let weight = match space.free_bytes {
-        ..ROOM_LEAST => Weight::Problem,
-        _ if few.is_some() => Weight::Problem,
-        ROOM_LEAST..ROOM_WANTED => Weight::Warning,
-        ROOM_WANTED.. => return None,
-    };
-    let message = match few {
-        Some(files) => format!("only {files} more files can be created in the state directory"),
-        None => format!("only {} KiB are free for the state directory", space.free_bytes >> 10),
-    };
+/// The daemon's check of the free space, unless a daemon has reported a shortage already.
+fn low_space(facts: &Facts) -> Option<Finding> {
+    let reported = facts.report().and_then(|it| it.status.room.as_ref()?.scarcity.as_ref());
+    let why = facts.space.as_ref().ok()?.scarcity().filter(|_| reported.is_none())?;
+    let message = format!("{why} for the state directory");
     let advice =
         "free up space: with a full disk a node accepts no large edit, and may be unable to vote";
-    Some(Finding::new(weight, Code::SpaceLow, message, advice))
+    Some(Finding::new(Weight::Warning, Code::SpaceLow, message, advice))
 }
 
 /// What would keep a daemon from starting now, and the note of a forced recovery.

@@ -52,11 +52,6 @@ impl Diagnosis {
                 findings
                     .extend(obstacles.map(|it| Finding { advice: with_paths(&it.advice), ..it }));
                 for (index, finding) in findings.iter_mut().enumerate() {
-                    // The daemon has its own finding about the space on this disk.
-                    let is_same = |it: &&Finding| it.code == finding.code && it.is_on(&status.node);
-                    let own =
-                        status.findings.iter().filter(|it| it.is(Code::SpaceLow)).find(is_same);
-                    finding.cause = own.map(|it| it.id.clone());
                     finding.id = format!("{}/doctor-{index}", finding.code);
                 }
                 findings.splice(..0, status.findings.iter().cloned());
