@@ -33,7 +33,7 @@ pub fn interpret(status: &mut StatusReport) {
         return;
     }
     for peer in &mut status.peers {
-        let known = LINK_STATES.iter().find(|(words, _)| peer.link.contains(words));
+        let known = LINK_STATES.iter().find(|(text, _)| peer.link.contains(text));
         let is_connected = (peer.link == "connected").then_some(LinkState::Connected);
         peer.link_state = is_connected.or(known.map(|it| it.1)).unwrap_or_default();
         peer.said.is_calling =
@@ -41,7 +41,7 @@ pub fn interpret(status: &mut StatusReport) {
     }
     for node in status.services.iter_mut().flat_map(|it| &mut it.nodes) {
         node.problem = node.obstacle.as_ref().map(|why| {
-            let known = SERVICE_PROBLEMS.iter().find(|(words, _)| why.starts_with(words));
+            let known = SERVICE_PROBLEMS.iter().find(|(text, _)| why.starts_with(text));
             known.map_or(ServiceProblem::CannotRun, |it| it.1)
         });
     }

@@ -188,8 +188,8 @@ impl Model<'_> {
         let (ready, last_resort) = (heirs(Succession::Ready), heirs(Succession::LastResort));
         let lagging = heirs(Succession::Lagging);
         if !self.is_automatic {
-            let words = "no node takes over until an operator runs quorate transfer";
-            return ready.or(last_resort).or(lagging).map(|_| words.to_owned());
+            let outcome = "no node takes over until an operator runs quorate transfer";
+            return ready.or(last_resort).or(lagging).map(|_| outcome.to_owned());
         }
         let last_resort = last_resort
             .map(|heirs| format!("{heirs} takes over as a last resort, later than usual"));

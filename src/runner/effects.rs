@@ -105,15 +105,15 @@ pub struct ServiceObservation {
     pub address_losses: u64,
     /// Why its addresses or interfaces are of no use on this machine.
     pub network_fault: Option<String>,
-    pub health: Verdict,
+    pub health: ProbeState,
     /// None unless its checks are running.
-    pub checks: Option<Verdict>,
+    pub checks: Option<ProbeState>,
     /// The watched units that are not known to be stopped. None unless they are being watched.
     pub running_units: Option<Vec<String>>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub enum Verdict {
+pub enum ProbeState {
     #[default]
     Unknown,
     Passes,

@@ -8,7 +8,7 @@ use crate::protocol::backoff::{Backoff, restart_pause};
 use crate::protocol::types::Moment;
 use crate::runner::cleanup::{Cleanup, master_term};
 use crate::runner::definition::{Definition, Role, Step};
-use crate::runner::effects::{FailureCause, ServiceObservation, ServiceOrder, Verdict};
+use crate::runner::effects::{FailureCause, ProbeState, ServiceObservation, ServiceOrder};
 use crate::runner::lease::Limits;
 use crate::runner::messages::{HAS_MISTAKE, LocalService, MaintenanceKind, ServiceState};
 use crate::runner::mutant::{RunnerRule, keeps};
@@ -160,8 +160,8 @@ impl ServiceRun {
     /// Stops a sequence that has failed, unless an operator may have stopped it by hand (R144).
     fn judge(&mut self, sequence: &mut Sequence, round: &mut Round<'_>) {
         let failed_check = match &self.observed.checks {
-            Some(Verdict::Fails(why)) => Some(format!("check {why}")),
-            Some(Verdict::Passes | Verdict::Unknown) | None => None,
+            Some(ProbeState::Fails(why)) => Some(format!("check {why}")),
+            Some(ProbeState::Passes | ProbeState::Unknown) | None => None,
         };
         let failed_step = sequence.failures().next().map(|it| it.message.clone());
         let Some(why) = failed_step.or(failed_check) else { return };
@@ -291,7 +291,7 @@ impl ServiceRun {
     fn order_checks(&mut self, round: &mut Round<'_>) {
         let sequence = self.master_sequence().filter(|it| !it.is_stopping());
         let has_failed =
-            self.left_down.is_none() && matches!(self.observed.checks, Some(Verdict::Fails(_)));
+            self.left_down.is_none() && matches!(self.observed.checks, Some(ProbeState::Fails(_)));
         let is_starting = |it: &Sequence| !it.was_started && !it.is_started();
         let order = match (&self.observed.checks, sequence, &self.definition) {
             (Some(_), sequence, _) if has_failed || sequence.is_none_or(is_starting) => {
@@ -356,7 +356,7 @@ impl ServiceRun {
     }
 
     fn works(&self) -> bool {
-        self.is_started() && self.observed.checks == Some(Verdict::Passes)
+        self.is_started() && self.observed.checks == Some(ProbeState::Passes)
     }
 
     pub(super) fn master_sequence(&self) -> Option<&Sequence> {
@@ -376,7 +376,7 @@ impl ServiceRun {
     }
 
     pub(super) fn knows_health(&self) -> bool {
-        self.definition.is_none() || self.observed.health != Verdict::Unknown
+        self.definition.is_none() || self.observed.health != ProbeState::Unknown
     }
 
     pub(super) fn to_record(&self) -> impl Iterator<Item = &AppliedStep> + Clone {
@@ -474,8 +474,8 @@ impl ServiceRun {
             return (self.mistake.is_some() && !self.is_addition).then(|| HAS_MISTAKE.to_owned());
         }
         self.observed.network_fault.clone().or_else(|| match &self.observed.health {
-            Verdict::Fails(why) => Some(format!("health {why}")),
-            Verdict::Passes | Verdict::Unknown => None,
+            ProbeState::Fails(why) => Some(format!("health {why}")),
+            ProbeState::Passes | ProbeState::Unknown => None,
         })
     }
 }

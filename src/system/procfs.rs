@@ -256,8 +256,8 @@ pub fn status_value(who: &str, name: &str) -> Option<String> {
 
 /// Its command line, for people, without unprintable characters.
 pub fn command_of(pid: i32) -> String {
-    let words = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-    let text = String::from_utf8_lossy(&words).replace('\0', " ");
+    let cmdline = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+    let text = String::from_utf8_lossy(&cmdline).replace('\0', " ");
     text.trim().chars().filter(|letter| !letter.is_control()).take(COMMAND_MAX).collect()
 }
 
@@ -269,8 +269,8 @@ pub fn name_of(pid: i32) -> String {
 
 /// Whether it is a living process of our program, according to its command line.
 pub fn is_quorate(pid: i32) -> bool {
-    let words = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-    let first = words.split(|byte| *byte == 0).next().unwrap_or_default();
+    let cmdline = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+    let first = cmdline.split(|byte| *byte == 0).next().unwrap_or_default();
     Path::new(OsStr::from_bytes(first)).file_name() == Some(OsStr::new("quorate"))
 }
 

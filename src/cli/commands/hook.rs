@@ -115,7 +115,7 @@ fn test(name: HookName, trial: HookTest, paths: &Paths, console: &mut Console<'_
     };
     let known = client::status(&paths.socket, ANSWER_LIMIT);
     let context = context(name, known.as_ref().ok(), &settings, &paths.socket.path);
-    let words = context.words(own, hooks.argv);
+    let words = context.argv(own, hooks.argv);
     let check = trusted_path::check(Path::new(&own[0]));
     let shown = Shown { name, config, hooks: &hooks, known: &known, context: &context };
     console.print(&shown.text(&words, check.as_ref().err()))?;

@@ -111,7 +111,7 @@ impl NodeHealth {
             objections: self.objections.objections(),
             health: self.health.as_ref().map(|health| health.report(now)),
             freshness: self.freshness.report(now),
-            watchdog: self.reset.get().map(|reset| reset.words()),
+            watchdog: self.reset.get().map(|reset| reset.describe()),
             is_watchdog_armed: self.reset.get().is_some_and(|reset| reset.is_armed()),
         }
     }

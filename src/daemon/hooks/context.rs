@@ -93,8 +93,8 @@ pub struct HookContext {
 }
 
 impl HookContext {
-    /// The command line: the command's `own` words, and what `style` appends to them.
-    pub fn words(&self, own: &[String], style: ArgvStyle) -> Vec<OsString> {
+    /// The command line: the command's `own` arguments, and what `style` appends to them.
+    pub fn argv(&self, own: &[String], style: ArgvStyle) -> Vec<OsString> {
         let more = match style {
             ArgvStyle::Quorate => vec![self.event.as_str(), self.role.word(), &self.cluster],
             ArgvStyle::Keepalived => {

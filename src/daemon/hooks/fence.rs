@@ -275,14 +275,14 @@ impl Fence {
     }
 
     fn give_up(&self, on_fail: OnFail) {
-        let words = match on_fail {
+        let consequence = match on_fail {
             OnFail::Ignore => "this node acts as master anyway, because of `on_fail: ignore`",
             OnFail::Retry | OnFail::StepDown => {
                 "this node will not act as master until it succeeds, or `quorate fence-confirm \
                  NODE` is run"
             }
         };
-        let message = format!("hook fence failed, and has no retries left: {words}");
+        let message = format!("hook fence failed, and has no retries left: {consequence}");
         self.driver.report_event(DaemonEvent::new(Code::HookGaveUp, message));
     }
 

@@ -89,10 +89,10 @@ impl InvocationBuilder {
         status: &Status,
     ) -> HookSpec {
         let hook_context = self.hook_context(trigger, status);
-        let words = hook_context.words(own, hooks.argv);
+        let argv = hook_context.argv(own, hooks.argv);
         HookSpec {
             id,
-            cmd: words.iter().map(|word| word.to_string_lossy().into_owned()).collect(),
+            cmd: argv.iter().map(|word| word.to_string_lossy().into_owned()).collect(),
             environment: hook_context.environment(),
             stdin: String::from_utf8_lossy(&hook_context.stdin()).into_owned(),
             timeout_ms: milliseconds(hooks.timeout),

@@ -43,6 +43,6 @@ impl AppliedHooks {
             return cmd;
         }
         all.push(cmd);
-        each::words(all)
+        each::argv(all)
     }
 }

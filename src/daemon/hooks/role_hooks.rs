@@ -275,7 +275,8 @@ impl RoleHooks {
         match report {
             HookReport::Ready { notes } => {
                 notes.iter().for_each(|note| log::debug!("hook supervisor: {note}"));
-                resume_timer::warning().inspect(|words| log::warn!("the hook supervisor {words}"));
+                resume_timer::warning()
+                    .inspect(|warning| log::warn!("the hook supervisor {warning}"));
                 if std::mem::take(&mut self.is_locked_out) {
                     log::info!("the hook supervisor has acquired hooks.lock");
                     self.object(NOT_UNDONE);

@@ -240,10 +240,10 @@ struct Run {
 
 /// What is left of the last mastership of this node.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Remains {
+enum PendingUndo {
     Nothing,
     /// Possibly everything: `backup` has not ended yet.
-    Pending,
+    Due,
     /// `backup` failed, or was cut short.
     Failed,
     /// `backup` failed in a planned end. If that is called off, `master` runs over what is left
@@ -271,7 +271,7 @@ pub struct HookScheduler {
     applied: Option<State>,
     /// The last term in which hooks acted on this machine, or zero.
     last_term: Term,
-    remains: Remains,
+    pending_undo: PendingUndo,
     /// Whether an operator has confirmed that nothing is left, and `master` has not run since.
     is_confirmed: bool,
     upkeep: Upkeep,
@@ -298,7 +298,7 @@ impl HookScheduler {
             tries: None,
             applied: None,
             last_term,
-            remains: Remains::Pending,
+            pending_undo: PendingUndo::Due,
             is_confirmed: false,
             upkeep: Upkeep::default(),
             overtaken_run: None,
@@ -328,11 +328,11 @@ impl HookScheduler {
 
     /// Whether that term is undone (R84).
     pub fn undo_state(&self) -> UndoState {
-        match self.remains {
+        match self.pending_undo {
             _ if !self.policy.must_undo() => UndoState::Done,
-            Remains::Nothing => UndoState::Done,
-            Remains::Pending => UndoState::Pending(self.last_term),
-            Remains::Failed | Remains::Resumable => UndoState::Failed(self.last_term),
+            PendingUndo::Nothing => UndoState::Done,
+            PendingUndo::Due => UndoState::Pending(self.last_term),
+            PendingUndo::Failed | PendingUndo::Resumable => UndoState::Failed(self.last_term),
         }
     }
 
@@ -416,7 +416,7 @@ impl HookScheduler {
             return;
         }
         self.is_confirmed = true;
-        if matches!(self.remains, Remains::Failed | Remains::Resumable) {
+        if matches!(self.pending_undo, PendingUndo::Failed | PendingUndo::Resumable) {
             self.apply(State::Backup);
         }
     }
@@ -491,7 +491,8 @@ impl HookScheduler {
     }
 
     fn fail_undo(&mut self) {
-        self.remains = if self.is_planned() { Remains::Resumable } else { Remains::Failed };
+        self.pending_undo =
+            if self.is_planned() { PendingUndo::Resumable } else { PendingUndo::Failed };
     }
 
     fn is_planned(&self) -> bool {
@@ -501,7 +502,7 @@ impl HookScheduler {
     /// Whether this node leads again after a planned end in which `backup` failed.
     fn resumes(&self) -> bool {
         let is_granted = self.grant.is_some_and(|grant| !grant.is_over);
-        is_granted && (self.remains == Remains::Resumable || self.is_armed())
+        is_granted && (self.pending_undo == PendingUndo::Resumable || self.is_armed())
     }
 
     fn needs_undo(&self, armed: Armed) -> bool {
@@ -523,7 +524,7 @@ impl HookScheduler {
         {
             let undo = self.policy.has_backup.then(|| self.next_id());
             self.armed = Some(Armed { undo, ..Armed::default() });
-            (self.last_term, self.remains) = (term, Remains::Pending);
+            (self.last_term, self.pending_undo) = (term, PendingUndo::Due);
             self.is_confirmed = false;
             return SchedulerAction::Arm { term, undo };
         }
@@ -566,14 +567,14 @@ impl HookScheduler {
         self.upkeep.restored();
         if state == State::Backup {
             self.skipped_pauses = 0;
-            self.remains = Remains::Nothing;
+            self.pending_undo = PendingUndo::Nothing;
         }
         (self.applied, self.tries) = (Some(state), None);
         self.due.push_back(SchedulerAction::Record { state: Some(state), seq: self.seq });
     }
 
     /// The state of this machine becomes unknown.
-    fn doubt(&mut self) {
+    fn invalidate(&mut self) {
         if self.applied.take().is_some() {
             self.due.push_back(SchedulerAction::Record { state: None, seq: self.seq });
         }
@@ -611,9 +612,9 @@ impl HookScheduler {
 
     fn failed(&mut self, now: Moment, state: State) {
         if state == State::Backup {
-            self.doubt();
-            if self.remains != Remains::Resumable {
-                self.remains = Remains::Failed;
+            self.invalidate();
+            if self.pending_undo != PendingUndo::Resumable {
+                self.pending_undo = PendingUndo::Failed;
             }
         }
         let before = self.tries.filter(|tries| tries.state == state).map_or(0, |one| one.failed);
@@ -645,13 +646,13 @@ impl HookScheduler {
         let has_failed = armed.undo.is_some() && !armed.is_undone;
         if has_failed && self.is_planned() && failed <= self.policy.retries {
             self.armed = Some(Armed { told_kill: None, is_lost: true, failed, retry_at, ..armed });
-            return self.doubt();
+            return self.invalidate();
         }
         self.seq += 1;
         if armed.is_undone || !self.needs_undo(armed) {
             self.apply(State::Backup);
         } else {
-            self.doubt();
+            self.invalidate();
             self.fail_undo();
             if self.is_planned() {
                 self.tries = Some(Tries { state: State::Backup, failed, next: retry_at });
@@ -670,7 +671,7 @@ impl HookScheduler {
         self.end_upkeep();
         if self.run.take().is_some() || self.armed.is_some() {
             self.tries = None;
-            self.doubt();
+            self.invalidate();
         }
         if let Some(armed) = &mut self.armed {
             (armed.is_lost, armed.told_kill, armed.is_undone) = (true, None, false);
@@ -708,7 +709,7 @@ impl HookScheduler {
             return;
         }
         let was_lost = self.upkeep.is_lost();
-        if let Verdict::RunAgain { at } = self.upkeep.judge(now, end.is_success()) {
+        if let CheckOutcome::RunAgain { at } = self.upkeep.judge(now, end.is_success()) {
             self.tries = Some(Tries { state, failed: 0, next: at });
         }
         let is_lost = self.upkeep.is_lost();
@@ -738,9 +739,9 @@ impl HookScheduler {
 
 /// What follows from a check.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Verdict {
-    /// Nothing: everything is there.
-    Well,
+enum CheckOutcome {
+    /// The check passed.
+    Passed,
     /// `master` runs again.
     RunAgain {
         /// The earliest time for that.
@@ -766,16 +767,16 @@ impl Upkeep {
     }
 
     /// Processes the result of a check.
-    fn judge(&mut self, now: Moment, is_well: bool) -> Verdict {
+    fn judge(&mut self, now: Moment, is_well: bool) -> CheckOutcome {
         self.next = None;
         self.is_broken = !is_well;
         if is_well {
             self.failed = 0;
-            return Verdict::Well;
+            return CheckOutcome::Passed;
         }
         self.failed = self.failed.saturating_add(1);
         let pause = REPAIRS.pause(self.failed.saturating_sub(2));
-        Verdict::RunAgain { at: self.is_lost().then(|| now.after(pause)) }
+        CheckOutcome::RunAgain { at: self.is_lost().then(|| now.after(pause)) }
     }
 
     /// `master` ran again.

@@ -12,28 +12,28 @@ use crate::system::trusted_path;
 /// The first argument of the helper.
 pub(super) const NAME: &str = "each";
 
-/// The words that run `commands` in order.
-pub(crate) fn words(commands: Vec<Vec<String>>) -> Vec<String> {
-    let mut words = [helper::PROGRAM, helper::NAME, NAME].map(str::to_owned).to_vec();
+/// The command line that runs `commands` in order.
+pub(crate) fn argv(commands: Vec<Vec<String>>) -> Vec<String> {
+    let mut argv = [helper::PROGRAM, helper::NAME, NAME].map(str::to_owned).to_vec();
     for command in commands {
-        words.push(command.len().to_string());
-        words.extend(command);
+        argv.push(command.len().to_string());
+        argv.extend(command);
     }
-    words
+    argv
 }
 
-/// Runs all commands in `words`, each of which follows its length. One whose program is gone is
+/// Runs all commands in `argv`, each of which follows its length. One whose program is gone is
 /// skipped, unless it is the last. The error is that of the first one that has failed.
 #[expect(clippy::disallowed_methods, reason = "replaced hooks are started here only")]
-pub(super) fn run(mut words: &[&str]) -> Result<(), String> {
+pub(super) fn run(mut argv: &[&str]) -> Result<(), String> {
     let mut outcome = Ok(());
-    while let Some((length, rest)) = words.split_first() {
+    while let Some((length, rest)) = argv.split_first() {
         let split = length.parse().ok().and_then(|length| rest.split_at_checked(length));
         let Some(([program, arguments @ ..], rest)) = split else {
             return Err(format!("{length} is not the length of a command"));
         };
-        words = rest;
-        if !words.is_empty() && !Path::new(program).exists() {
+        argv = rest;
+        if !argv.is_empty() && !Path::new(program).exists() {
             continue;
         }
         let run = || {

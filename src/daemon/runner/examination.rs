@@ -138,7 +138,7 @@ pub(super) fn examine(
                 [&it.start, &it.stop, &it.check]
                     .into_iter()
                     .flatten()
-                    .map(|words| (&words[..], &it.user)),
+                    .map(|argv| (&argv[..], &it.user)),
             ),
         }
     }

@@ -37,13 +37,13 @@ pub(super) enum HookFailure {
     Failed(String),
 }
 
-/// The words that run `command` as `user`, if only root and that user can change the program.
+/// The command line that runs `command` as `user`, if only root and that user can change the program.
 pub(super) fn as_user(user: Option<&str>, command: &[String]) -> Vec<String> {
     let own = [PROGRAM, NAME, "as", user.unwrap_or_default()].map(str::to_owned);
     [&own, command].concat()
 }
 
-/// The words that `start` or `check` a unit.
+/// The command line for the `start` or `check` of a unit.
 pub(super) fn for_unit(name: &str, event: &str) -> Vec<String> {
     [PROGRAM, NAME, "unit", name, if event == "start" { "master" } else { event }]
         .map(str::to_owned)
@@ -53,24 +53,24 @@ pub(super) fn for_unit(name: &str, event: &str) -> Vec<String> {
 pub(super) fn to_stop_unit(name: &str, within: Duration, host: &StepHost) -> Vec<String> {
     let within = within.as_millis().to_string();
     let order = host.is_terminating.then_some("unordered");
-    let words =
+    let argv =
         [PROGRAM, NAME, "unit", name, "within", &within].into_iter().chain(order).chain(["backup"]);
-    words.map(str::to_owned).collect()
+    argv.map(str::to_owned).collect()
 }
 
 /// Returns the exit code.
-pub fn run(words: &[OsString]) -> u8 {
-    let words: Vec<_> = words.iter().map(|word| word.to_string_lossy()).collect();
-    let words: Vec<&str> = words.iter().map(AsRef::as_ref).collect();
-    let (hook, outcome) = match words[..] {
+pub fn run(argv: &[OsString]) -> u8 {
+    let argv: Vec<_> = argv.iter().map(|word| word.to_string_lossy()).collect();
+    let argv: Vec<&str> = argv.iter().map(AsRef::as_ref).collect();
+    let (hook, outcome) = match argv[..] {
         ["as", user, program, ref arguments @ ..] => {
             print("quorate", &execute(user, program, arguments));
             return exec::CANNOT_START;
         }
-        [each::NAME, ref words @ ..] => ("quorate", each::run(words).map_err(HookFailure::Failed)),
-        ["unit", ref words @ ..] => ("service", unit_hook(words)),
-        ["vip", ref words @ ..] => ("vip", vip::hook(words)),
-        ["vip-holder", ref words @ ..] => ("vip", vip::hold(words)),
+        [each::NAME, ref argv @ ..] => ("quorate", each::run(argv).map_err(HookFailure::Failed)),
+        ["unit", ref argv @ ..] => ("service", unit_hook(argv)),
+        ["vip", ref argv @ ..] => ("vip", vip::hook(argv)),
+        ["vip-holder", ref argv @ ..] => ("vip", vip::hold(argv)),
         _ => ("quorate", Err(HookFailure::Usage(format!("{NAME} is started by quorate only")))),
     };
     let (code, message) = match outcome {
@@ -88,8 +88,8 @@ fn print(program: &str, message: &str) {
 }
 
 /// The event in the last arguments of a hook, which may be those of keepalived.
-pub(super) fn event<'a>(words: &[&'a str]) -> Result<&'a str, HookFailure> {
-    let event = match words {
+pub(super) fn event<'a>(argv: &[&'a str]) -> Result<&'a str, HookFailure> {
+    let event = match argv {
         // The arguments of keepalived are the same for `check` and `master`.
         [_, ..] if std::env::var_os(environment::EVENT).is_some_and(|it| it == "check") => "check",
         ["INSTANCE" | "GROUP" | "\"INSTANCE\"" | "\"GROUP\"", rest @ ..] => {
@@ -106,9 +106,9 @@ pub(super) fn event<'a>(words: &[&'a str]) -> Result<&'a str, HookFailure> {
 }
 
 /// `NAME [within MS] [by INIT] EVENT …`
-fn unit_hook(words: &[&str]) -> Result<(), HookFailure> {
+fn unit_hook(argv: &[&str]) -> Result<(), HookFailure> {
     let usage = |message: &str| HookFailure::Usage(message.to_owned());
-    let named = words.split_first().filter(|(name, _)| !name.is_empty() && !name.starts_with('-'));
+    let named = argv.split_first().filter(|(name, _)| !name.is_empty() && !name.starts_with('-'));
     let (name, mut rest) = named.ok_or_else(|| usage("no name of a service is given"))?;
     let (mut within, mut init, mut order) = (WITHIN_DEFAULT, None, JobOrder::Kept);
     while let Some(option @ (&"within" | &"by" | &"unordered")) = rest.first() {

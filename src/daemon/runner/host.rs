@@ -13,7 +13,7 @@ use crate::daemon::runner::step::{StepHost, StepRun};
 use crate::protocol::types::Moment;
 use crate::runner::definition::Definition;
 use crate::runner::effects::{
-    Observations, RunId, ServiceObservation, ServiceOrder, StepOrder, Verdict,
+    Observations, ProbeState, RunId, ServiceObservation, ServiceOrder, StepOrder,
 };
 use crate::settings::service::{OnServiceFailure, Service};
 use crate::supervisor::process_tree::ProcessTree;
@@ -32,8 +32,8 @@ struct HostedService {
     service: Option<Arc<Service>>,
     has_new_addresses: bool,
     holds_addresses: bool,
-    health: Vec<Prober<Verdict>>,
-    checks: Option<Vec<Prober<Verdict>>>,
+    health: Vec<Prober<ProbeState>>,
+    checks: Option<Vec<Prober<ProbeState>>>,
     units: Option<Prober<Vec<String>>>,
 }
 

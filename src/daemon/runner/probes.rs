@@ -14,7 +14,7 @@ use crate::daemon::runner::helper;
 use crate::daemon::runner::unit::Unit;
 use crate::monitor::observation::ProbeOutcome;
 use crate::protocol::types::Moment;
-use crate::runner::effects::Verdict;
+use crate::runner::effects::ProbeState;
 use crate::settings::duration;
 use crate::settings::service::{ServicePosition, ServiceProbe, ServiceTest};
 use crate::supervisor::child_limits::{self, ChildLimits};
@@ -47,7 +47,7 @@ pub(super) struct Prober<T> {
     requests: Sender<()>,
 }
 
-impl Prober<Verdict> {
+impl Prober<ProbeState> {
     /// The first run decides alone.
     pub(super) fn health(service: &str, probe: &ServiceProbe, host: &ProbeHost) -> Self {
         Self::judge(Runs::new(service, "health", host), probe, None)
@@ -69,17 +69,17 @@ impl Prober<Verdict> {
         if grace.is_some() {
             tally.count(true);
         }
-        Self::start(Verdict::Unknown, Verdict::Fails, move |verdict| {
+        Self::start(ProbeState::Unknown, ProbeState::Fails, move |verdict| {
             let outcome = runs.probe(&probe);
             let is_starting =
-                *lock(verdict) == Verdict::Unknown && grace.is_some_and(|it| !it.has_passed());
+                *lock(verdict) == ProbeState::Unknown && grace.is_some_and(|it| !it.has_passed());
             if is_starting && outcome.is_err() {
                 return probe.every.min(STARTING_INTERVAL);
             }
             tally.count(outcome.is_ok());
             let new = match (tally.health(), outcome) {
-                (Health::Healthy, Ok(())) => Verdict::Passes,
-                (Health::Unhealthy, Err(why)) => Verdict::Fails(why),
+                (Health::Healthy, Ok(())) => ProbeState::Passes,
+                (Health::Unhealthy, Err(why)) => ProbeState::Fails(why),
                 (Health::Healthy | Health::Unhealthy | Health::Unknown, _) => return probe.every,
             };
             // The first reason stays: one that has a time in it would be news at every run.
@@ -115,11 +115,11 @@ impl Prober<Vec<String>> {
 }
 
 /// The verdict of several probes: the first failure, or else whether all are known.
-pub(super) fn verdict(probers: &[Prober<Verdict>]) -> Verdict {
-    probers.iter().map(Prober::latest).fold(Verdict::Passes, |all, one| match (all, one) {
-        (fails @ Verdict::Fails(_), _) | (_, fails @ Verdict::Fails(_)) => fails,
-        (Verdict::Passes, other) => other,
-        (Verdict::Unknown, _) => Verdict::Unknown,
+pub(super) fn verdict(probers: &[Prober<ProbeState>]) -> ProbeState {
+    probers.iter().map(Prober::latest).fold(ProbeState::Passes, |all, one| match (all, one) {
+        (fails @ ProbeState::Fails(_), _) | (_, fails @ ProbeState::Fails(_)) => fails,
+        (ProbeState::Passes, other) => other,
+        (ProbeState::Unknown, _) => ProbeState::Unknown,
     })
 }
 

@@ -158,8 +158,8 @@ impl StepRun {
         self
     }
 
-    fn spawn_command(&mut self, words: Vec<String>, limits: Limits) -> io::Result<()> {
-        let cmd: Vec<OsString> = words.into_iter().map(OsString::from).collect();
+    fn spawn_command(&mut self, argv: Vec<String>, limits: Limits) -> io::Result<()> {
+        let cmd: Vec<OsString> = argv.into_iter().map(OsString::from).collect();
         let ready = ReadySupervisor::start(&cmd, Some(&self.applied.context.service))?;
         self.pid = Some(ready.pid());
         // It joins our process group, since the leader of one cannot begin a session.
@@ -454,8 +454,8 @@ impl StepRun {
                 // Without a term, the runner has only just read the service, and nothing has moved.
                 let is_late = self.limits.is_none() && self.applied.context.term != 0;
                 let within = if is_late { LATE_UNIT_STOP_MAX.min(time / 2) } else { time / 2 };
-                let words = helper::to_stop_unit(name, within, host);
-                (words, time.saturating_add(UNIT_KILL_TIME))
+                let argv = helper::to_stop_unit(name, within, host);
+                (argv, time.saturating_add(UNIT_KILL_TIME))
             }
         };
         // Under a lease, the supervisor's deadline ends `stop`.

@@ -43,9 +43,9 @@ struct Options {
 }
 
 /// `ADDRESS… dev INTERFACE [announce N] [lifetime off] EVENT …`, or `[from FILE] EVENT …`.
-pub(super) fn hook(words: &[&str]) -> Result<(), HookFailure> {
+pub(super) fn hook(argv: &[&str]) -> Result<(), HookFailure> {
     let mut options = Options { addresses: Vec::new(), announcements: 3, has_lifetime: true };
-    let rest = options.read(words).map_err(HookFailure::Usage)?;
+    let rest = options.read(argv).map_err(HookFailure::Usage)?;
     let event = helper::event(rest)?;
     let is_hook = std::env::var_os(environment::EVENT).is_some_and(|it| it == "check")
         || rest.get(1) == Some(&"master");
@@ -70,13 +70,13 @@ pub(super) fn hook(words: &[&str]) -> Result<(), HookFailure> {
 }
 
 impl Options {
-    /// Returns the words that follow the options.
-    fn read<'a>(&mut self, words: &'a [&'a str]) -> Result<&'a [&'a str], String> {
-        let rest = match words {
+    /// Returns the arguments that follow the options.
+    fn read<'a>(&mut self, argv: &'a [&'a str]) -> Result<&'a [&'a str], String> {
+        let rest = match argv {
             ["from", file, rest @ ..] => self.read_file(file).map(|()| rest)?,
-            words => self.read_words(words)?,
+            argv => self.read_options(argv)?,
         };
-        if self.addresses.is_empty() && words.first() != Some(&"from") {
+        if self.addresses.is_empty() && argv.first() != Some(&"from") {
             self.read_file(DEFAULT_FILE)?;
         }
         if self.addresses.is_empty() { Err("no address is given".into()) } else { Ok(rest) }
@@ -85,19 +85,19 @@ impl Options {
     fn read_file(&mut self, file: &str) -> Result<(), String> {
         let text = fs::read(file).map_err(|error| format!("cannot read {file}: {error}"))?;
         for line in String::from_utf8_lossy(&text).lines() {
-            let words: Vec<_> =
+            let argv: Vec<_> =
                 line.split('#').next().unwrap_or_default().split_whitespace().collect();
-            if !self.read_words(&words)?.is_empty() {
+            if !self.read_options(&argv)?.is_empty() {
                 return Err(format!("cannot understand: {line}"));
             }
         }
         Ok(())
     }
 
-    fn read_words<'a>(&mut self, mut words: &'a [&'a str]) -> Result<&'a [&'a str], String> {
+    fn read_options<'a>(&mut self, mut argv: &'a [&'a str]) -> Result<&'a [&'a str], String> {
         let mut waiting: Vec<&str> = Vec::new();
-        while let Some(word) = words.first() {
-            let value = words.get(1).copied().unwrap_or_default();
+        while let Some(word) = argv.first() {
+            let value = argv.get(1).copied().unwrap_or_default();
             match *word {
                 "dev" if waiting.is_empty() || value.is_empty() => {
                     return Err("dev needs addresses before, a name after".into());
@@ -120,15 +120,15 @@ impl Options {
                     && word.chars().all(|c| c.is_ascii_hexdigit() || ":./".contains(c)) =>
                 {
                     waiting.push(word);
-                    words = &words[1..];
+                    argv = &argv[1..];
                     continue;
                 }
                 _ => break,
             }
-            words = &words[2..];
+            argv = &argv[2..];
         }
         if waiting.is_empty() {
-            Ok(words)
+            Ok(argv)
         } else {
             Err(format!("no 'dev INTERFACE' after {}", waiting.join(" ")))
         }
@@ -198,14 +198,14 @@ fn acquire(options: &Options, addresses: &mut Addresses) -> Result<(), String> {
         let end = Deadline::after(
             Duration::from_secs(1) * (options.announcements - 1) + HOLDER_ENDS_WITHIN,
         );
-        return keep(&service, Some(end), || Ok(()));
+        return hold_addresses(&service, Some(end), || Ok(()));
     }
-    let words = options.addresses.iter().map(|it| format!("{} dev {}", shown(it), interface(it)));
+    let argv = options.addresses.iter().map(|it| format!("{} dev {}", shown(it), interface(it)));
     let mut holder = Command::new(helper::PROGRAM);
     holder
         .arg0("quorate")
         .args([helper::NAME, "vip-holder"])
-        .args(words)
+        .args(argv)
         .stdin(Stdio::null())
         .stdout(Stdio::piped());
     let output = holder
@@ -220,8 +220,8 @@ fn acquire(options: &Options, addresses: &mut Addresses) -> Result<(), String> {
 }
 
 /// The holder. It prints one line: an empty one once the addresses are there, or why they are not.
-pub(super) fn hold(words: &[&str]) -> Result<(), HookFailure> {
-    let addresses = words
+pub(super) fn hold(argv: &[&str]) -> Result<(), HookFailure> {
+    let addresses = argv
         .iter()
         .map(|word| word.parse())
         .collect::<Result<_, _>>()
@@ -229,7 +229,9 @@ pub(super) fn hold(words: &[&str]) -> Result<(), HookFailure> {
     let named = rustix::thread::set_name(HOLDER)
         .map_err(|error| format!("cannot name the holder: {error}"));
     let ready = || writeln!(io::stdout()).map_err(|error| format!("the hook has ended: {error}"));
-    if let Err(why) = named.and_then(|()| keep(&Service::of_addresses(addresses), None, ready)) {
+    if let Err(why) =
+        named.and_then(|()| hold_addresses(&Service::of_addresses(addresses), None, ready))
+    {
         // Once the hook has ended, nothing reads this.
         let _ = writeln!(io::stdout(), "{why}");
     }
@@ -237,7 +239,7 @@ pub(super) fn hold(words: &[&str]) -> Result<(), HookFailure> {
 }
 
 /// Keeps the addresses until `end`, and leaves them there; or until a signal, and removes them.
-fn keep(
+fn hold_addresses(
     service: &Service,
     end: Option<Deadline>,
     ready: impl FnOnce() -> Result<(), String>,

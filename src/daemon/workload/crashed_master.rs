@@ -85,7 +85,7 @@ impl CrashedMaster {
                 Some(_) => has_dead_client = true,
             }
         }
-        let words = if objections.has(ObjectionSource::Hooks) || self.is_hook_lock_held() {
+        let message = if objections.has(ObjectionSource::Hooks) || self.is_hook_lock_held() {
             "hook backup has not undone it"
         } else if objections.has(ObjectionSource::ServiceRunner) {
             "the service runner has not undone it"
@@ -96,7 +96,7 @@ impl CrashedMaster {
         } else {
             return None;
         };
-        Some(words.to_owned())
+        Some(message.to_owned())
     }
 
     fn is_hook_lock_held(&self) -> bool {

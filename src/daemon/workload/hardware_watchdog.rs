@@ -55,7 +55,7 @@ impl HardwareWatchdog {
     }
 
     /// The text for `status`.
-    pub fn words(&self) -> String {
+    pub fn describe(&self) -> String {
         let seen = self.lock();
         let state = if seen.is_armed { "armed" } else { "not armed" };
         let path = self.path.display();

@@ -16,7 +16,9 @@ use rustix::process::Signal as ProcessSignal;
 
 use crate::daemon::sd_notify::Supervisor;
 use crate::daemon::storage::state_file::StateFile;
-use crate::daemon::workload::remains::{self, Found, Remains, Selector, describe, describe_unread};
+use crate::daemon::workload::process_search::{
+    self, Found, ProcessSearch, Selector, describe, describe_unread,
+};
 use crate::daemon::workload::run_record::{self, Recorded, RecordedMaster, RecordedRun};
 use crate::protocol::durable::Identity;
 use crate::protocol::types::Moment;
@@ -80,7 +82,7 @@ pub(crate) fn are_gone(node: &Identity) -> bool {
 struct Leftovers {
     /// The label of its control groups.
     owner: String,
-    remains: Remains,
+    search: ProcessSearch,
     began: Moment,
     lease_end: Moment,
     /// When the next log line is due, and supervisors are woken again.
@@ -119,8 +121,8 @@ impl Living {
 impl Leftovers {
     fn of(node: &Identity, recorded: Vec<RecordedRun>, lease_end: Moment) -> Self {
         Self {
-            owner: remains::cgroup_label(node),
-            remains: Remains::of(node, Selector::Node(recorded)),
+            owner: process_search::cgroup_label(node),
+            search: ProcessSearch::of(node, Selector::Node(recorded)),
             began: clock::now(),
             lease_end,
             next_line: None,
@@ -135,7 +137,7 @@ impl Leftovers {
         let is_over = now.has_surely_reached(self.lease_end);
         let refused = self.kill(&living, is_over).err();
         if self.next_line.is_none_or(|next| now.has_surely_reached(next)) {
-            let later = now.after(remains::LOG_EVERY);
+            let later = now.after(process_search::LOG_EVERY);
             self.next_line = Some(if is_over { later } else { later.earliest(self.lease_end) });
             wake(&living.found.supervisors);
             let names = living.names();
@@ -155,13 +157,13 @@ impl Leftovers {
     fn pause(&self) -> Duration {
         let is_new = !clock::now().has_surely_reached(self.began.after(QUICK_FOR));
         // A failover may be waiting for this.
-        let soon = (clock::now().waited_since(self.began) / 2).min(remains::CHECK_EVERY);
-        if is_new { soon } else { remains::CHECK_STUCK_EVERY }
+        let soon = (clock::now().waited_since(self.began) / 2).min(process_search::CHECK_EVERY);
+        if is_new { soon } else { process_search::CHECK_STUCK_EVERY }
     }
 
     fn living(&mut self) -> Living {
         let groups = Cgroup::populated(&self.owner);
-        match search(&mut self.remains) {
+        match find_processes(&mut self.search) {
             Ok(found) => Living { found, groups, trouble: None },
             Err(error) => Living { trouble: Some(error), ..Living::default() },
         }
@@ -175,16 +177,18 @@ impl Leftovers {
             found.orphaned.iter().chain(supervised).copied().collect()
         };
         let mut first = Some(due(&living.found));
-        self.remains.kill(groups.map(|found| &found.group), |remains| {
+        self.search.kill(groups.map(|found| &found.group), |search| {
             // A search that fails is reported by the next check.
-            first.take().unwrap_or_else(|| search(remains).as_ref().map(due).unwrap_or_default())
+            first
+                .take()
+                .unwrap_or_else(|| find_processes(search).as_ref().map(due).unwrap_or_default())
         })
     }
 }
 
 /// A process that any living supervisor may still end in order does not count as orphaned.
-fn search(remains: &mut Remains) -> io::Result<Found> {
-    let mut found = remains.find()?;
+fn find_processes(search: &mut ProcessSearch) -> io::Result<Found> {
+    let mut found = search.find()?;
     found.orphaned.retain(|one| !found.supervised.iter().any(|other| other.is(one)));
     Ok(found)
 }

@@ -17,8 +17,8 @@ use crate::daemon::core::lease_holders::{
 use crate::daemon::events::logger::repeated;
 use crate::daemon::workload::connection::{Limited, send};
 use crate::daemon::workload::jobs::JobSession;
+use crate::daemon::workload::process_search;
 use crate::daemon::workload::reaper::{Reaper, TrackedRun};
-use crate::daemon::workload::remains;
 use crate::daemon::workload::run_record::ClientId;
 use crate::daemon::workload::run_record::RecordedRun;
 use crate::daemon::workload::survivors::Survivors;
@@ -68,7 +68,7 @@ pub(crate) struct MasterSession {
 
 /// How a session ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum End {
+enum SessionEnd {
     /// The client disconnected, or sent something invalid.
     Closed,
     /// The client no longer reads.
@@ -128,8 +128,8 @@ impl MasterSession {
         let outcome = self.serve_events(stream);
         let end = match &outcome {
             Ok(end) => *end,
-            Err(ControlFrameError::Stream(error)) if is_timeout(error) => End::NotReading,
-            Err(_) => End::Closed,
+            Err(ControlFrameError::Stream(error)) if is_timeout(error) => SessionEnd::NotReading,
+            Err(_) => SessionEnd::Closed,
         };
         if let Some(due) = self.due.or_else(|| self.driver.due(self.id)) {
             self.handle_lost_client(stream, end, due);
@@ -137,7 +137,7 @@ impl MasterSession {
         outcome.map(|_| ())
     }
 
-    fn serve_events(&mut self, stream: &UnixStream) -> Result<End, ControlFrameError> {
+    fn serve_events(&mut self, stream: &UnixStream) -> Result<SessionEnd, ControlFrameError> {
         match self.mailbox.take() {
             Some(lease_update) => self.pass_on(stream, lease_update)?,
             None => send(stream, &Response::NotMaster)?,
@@ -149,7 +149,7 @@ impl MasterSession {
             }
             let end = self.due.map(|due| due.kill.after(due.kill_time));
             if end.is_some_and(|end| clock::now().has_surely_reached(end)) {
-                return Ok(End::Overdue);
+                return Ok(SessionEnd::Overdue);
             }
             let machine = self.survivors.processes();
             if self
@@ -162,10 +162,10 @@ impl MasterSession {
             let next_look = self.tracked_run.as_ref().and_then(TrackedRun::next_look);
             let left = [end, next_look].into_iter().flatten().map(left_until).min();
             // The clocks may differ; the one that is behind is read again soon.
-            let wake = left.map(|left| Deadline::after(left.max(remains::CHECK_EVERY)));
+            let wake = left.map(|left| Deadline::after(left.max(process_search::CHECK_EVERY)));
             let woken = wait_with_waker(stream, Interest::Reading, self.mailbox.waker(), wake);
             if woken.map_err(ControlFrameError::Stream)?.socket && !self.receive(stream)? {
-                return Ok(End::Closed);
+                return Ok(SessionEnd::Closed);
             }
         }
     }
@@ -213,22 +213,22 @@ impl MasterSession {
     }
 
     /// Handles a client that acted and did not report its end.
-    fn handle_lost_client(&mut self, stream: &UnixStream, end: End, due: KillDeadline) {
+    fn handle_lost_client(&mut self, stream: &UnixStream, end: SessionEnd, due: KillDeadline) {
         let lost = clock::now();
         let Some(tracked_run) = self.tracked_run.take() else {
-            if end != End::Closed {
+            if end != SessionEnd::Closed {
                 self.wait_for(stream, end, due);
             }
             self.end_groups(due);
             return self.await_addresses(lost);
         };
         self.driver.disconnected(self.id);
-        if end == End::NotReading {
+        if end == SessionEnd::NotReading {
             // If the client continues, it sees that the connection has ended.
             stream.shutdown(Shutdown::Both).ok();
         }
         let mut reaper = Reaper::new(&tracked_run, due, &self.identity());
-        let mut is_reading = end == End::Overdue;
+        let mut is_reading = end == SessionEnd::Overdue;
         while !reaper.kill_and_check() {
             is_reading = is_reading && self.receive_for(stream, reaper.pause());
             if !is_reading {
@@ -258,7 +258,7 @@ impl MasterSession {
             due.kill.after(due.kill_time + self.driver.committed().config.timing.margin());
         let end = lease_end.latest(lost.after(ADDRESS_OUTLIVES));
         while !clock::now().has_surely_reached(end) {
-            clock::pause(left_until(end).max(remains::CHECK_EVERY));
+            clock::pause(left_until(end).max(process_search::CHECK_EVERY));
         }
     }
 
@@ -279,7 +279,7 @@ impl MasterSession {
 
     /// A program whose processes cannot be seen counts as alive until it reports its end or
     /// disconnects.
-    fn wait_for(&mut self, stream: &UnixStream, end: End, due: KillDeadline) {
+    fn wait_for(&mut self, stream: &UnixStream, end: SessionEnd, due: KillDeadline) {
         let message = format!(
             "a `quorate run` of term {} has not reported its end, and this daemon cannot see its \
              processes (in a container?): kill them by hand",
@@ -287,7 +287,7 @@ impl MasterSession {
         );
         log::error!("{message}; this node will not vote until they have exited");
         self.survivors.report(self.id, Some(message));
-        let mut is_reading = end == End::Overdue;
+        let mut is_reading = end == SessionEnd::Overdue;
         while self.driver.due(self.id).is_some() {
             let what = if is_reading { Interest::Reading } else { Interest::Ending };
             match wait(stream, what, Deadline::after(LONG)) {
@@ -302,7 +302,7 @@ impl MasterSession {
     /// one, it counts as dead after a time.
     fn end_groups(&self, due: KillDeadline) {
         self.driver.disconnected(self.id);
-        let owner = remains::cgroup_label(&self.identity());
+        let owner = process_search::cgroup_label(&self.identity());
         while self.driver.due(self.id).is_some() {
             let mut groups = Cgroup::populated(&owner);
             groups.retain(PopulatedCgroup::is_left_behind);

@@ -8,7 +8,7 @@ pub(crate) mod jobs;
 pub mod leftovers;
 pub(crate) mod master_session;
 pub mod reaper;
-mod remains;
+mod process_search;
 pub mod run_record;
 pub(crate) mod survivors;
 pub mod usual_programs;

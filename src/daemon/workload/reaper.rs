@@ -14,7 +14,7 @@
 //! The client is a subreaper, so its descendants stay below it while it lives; when it has died,
 //! the same holds for its supervisor. When both are dead, only this daemon can end the rest in
 //! time. It does so at once: by control group, if there is one, and by what identifies the
-//! processes of the run (`remains`).
+//! processes of the run (`process_search`).
 //!
 //! A client with nothing below it is left alone, even if it is stopped: it starts nothing in a term
 //! that is over. A supervisor that is still waiting for its program is harmless too, but counts as
@@ -26,7 +26,7 @@ use std::time::Duration;
 use rustix::process::Signal;
 
 use crate::daemon::core::lease_holders::KillDeadline;
-use crate::daemon::workload::remains::{self, Found, Remains, Selector};
+use crate::daemon::workload::process_search::{self, Found, ProcessSearch, Selector};
 use crate::daemon::workload::run_record::RecordedRun;
 use crate::protocol::backoff::Backoff;
 use crate::protocol::durable::Identity;
@@ -199,7 +199,7 @@ fn inner_pid(pid: i32) -> Option<i32> {
 pub struct Reaper<'a> {
     tracked_run: &'a TrackedRun,
     due: KillDeadline,
-    remains: Remains,
+    search: ProcessSearch,
     was_contained: bool,
     /// A process that may belong to the run, but hangs, so that its environment cannot be read.
     unread: Option<Process>,
@@ -222,7 +222,7 @@ impl<'a> Reaper<'a> {
         Self {
             tracked_run,
             due,
-            remains: Remains::of(node, selector),
+            search: ProcessSearch::of(node, selector),
             was_contained: tracked_run.was_contained,
             unread: None,
             is_hidden: false,
@@ -257,7 +257,11 @@ impl<'a> Reaper<'a> {
 
     /// How long to wait before the next check.
     pub fn pause(&self) -> Duration {
-        if self.is_stuck(clock::now()) { remains::CHECK_STUCK_EVERY } else { remains::CHECK_EVERY }
+        if self.is_stuck(clock::now()) {
+            process_search::CHECK_STUCK_EVERY
+        } else {
+            process_search::CHECK_EVERY
+        }
     }
 
     /// Processes that do not die although they were killed, for people.
@@ -296,10 +300,10 @@ impl<'a> Reaper<'a> {
     fn kill(&mut self, now: Moment) {
         self.killing_since.get_or_insert(now);
         let (run, unread) = (self.tracked_run, &mut self.unread);
-        let list = |remains: &mut Remains| {
+        let list = |search: &mut ProcessSearch| {
             let living = match run.root() {
-                Some(root) => remains.find_below(root.pid),
-                None => remains.find().map(|found| {
+                Some(root) => search.find_below(root.pid),
+                None => search.find().map(|found| {
                     *unread = run.first_unread(&found);
                     found.orphaned
                 }),
@@ -307,8 +311,9 @@ impl<'a> Reaper<'a> {
             // If /proc cannot be read, the run does not count as dead either.
             living.unwrap_or_default()
         };
-        self.refused = self.remains.kill(run.groups(), list).err();
-        if self.logged.is_none_or(|at| now.has_surely_reached(at.after(remains::LOG_EVERY))) {
+        self.refused = self.search.kill(run.groups(), list).err();
+        if self.logged.is_none_or(|at| now.has_surely_reached(at.after(process_search::LOG_EVERY)))
+        {
             self.logged = Some(now);
             log::error!("{}; this node will not vote until they have exited", self.describe());
         }
@@ -317,7 +322,7 @@ impl<'a> Reaper<'a> {
     /// Whether surely nothing of the run is alive, apart from its subreaper.
     fn is_all_dead(&mut self) -> bool {
         let run = self.tracked_run;
-        if self.remains.dying().next().is_some() || !run.groups().all(Cgroup::is_empty) {
+        if self.search.dying().next().is_some() || !run.groups().all(Cgroup::is_empty) {
             return false;
         }
         let Some(root) = run.root() else {
@@ -332,25 +337,25 @@ impl<'a> Reaper<'a> {
     }
 
     fn finds_no_orphan(&mut self) -> bool {
-        let Ok(found) = self.remains.find() else { return false };
+        let Ok(found) = self.search.find() else { return false };
         self.unread = self.tracked_run.first_unread(&found);
         // Where /proc hides processes, only their control group shows that they are dead.
         self.is_hidden = !self.was_contained && found.snapshot.find(1).is_none();
         (self.was_contained || found.snapshot.is_complete())
             && found.orphaned.is_empty()
             && self.unread.is_none()
-            && self.remains.process_groups_are_dead(&found)
+            && self.search.process_groups_are_dead(&found)
     }
 
     /// What is alive, and what can be done about it.
     fn describe(&self) -> String {
-        let names = kill::names(self.remains.dying().chain(self.tracked_run.root()));
+        let names = kill::names(self.search.dying().chain(self.tracked_run.root()));
         let term = self.due.term.0;
         if let Some(one) = self.unread.as_ref().filter(|_| names.is_empty()) {
             return format!(
                 "{} is blocked in the kernel and may belong to term {term}: repair what it waits \
                  for, or reboot this machine",
-                remains::describe_unread(one)
+                process_search::describe_unread(one)
             );
         }
         match &self.refused {

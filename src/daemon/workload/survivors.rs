@@ -78,11 +78,11 @@ impl Survivors {
     }
 
     /// Sets what is alive of `holder`; none when nothing is.
-    pub(crate) fn report(&self, holder: HolderId, words: Option<String>) {
+    pub(crate) fn report(&self, holder: HolderId, message: Option<String>) {
         let mut reports = self.reports.lock().unwrap_or_else(PoisonError::into_inner);
         let had_any = !reports.is_empty();
-        match words {
-            Some(words) => drop(reports.insert(holder, words)),
+        match message {
+            Some(message) => drop(reports.insert(holder, message)),
             None => drop(reports.remove(&holder)),
         }
         let all: Vec<&str> = reports.values().map(String::as_str).collect();

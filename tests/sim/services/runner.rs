@@ -7,7 +7,7 @@ use super::steps::{Resource, Steps};
 use super::world::{Bus, Channel, Event, millis, time_of};
 use crate::runner::definition::Definition;
 use crate::runner::effects::{
-    DaemonOrder, FileOrder, Input, Observations, ServiceObservation, ServiceOrder, Verdict,
+    DaemonOrder, FileOrder, Input, Observations, ProbeState, ServiceObservation, ServiceOrder,
 };
 use crate::runner::machine::Machine;
 use crate::runner::record::FoundRecord;
@@ -143,7 +143,8 @@ impl Runner {
         let mut services = self.services.clone();
         for (name, service) in &mut services {
             let is_healthy = files.unhealthy != Some(name);
-            service.health = if is_healthy { Verdict::Passes } else { Verdict::Fails("".into()) };
+            service.health =
+                if is_healthy { ProbeState::Passes } else { ProbeState::Fails("".into()) };
             service.are_addresses_settled = true;
             service
                 .running_units
@@ -165,7 +166,7 @@ impl Runner {
             ServiceOrder::ConfigureAddresses => service.has_new_addresses = false,
             ServiceOrder::HoldAddresses => service.holds_addresses = true,
             ServiceOrder::ReleaseAddresses => service.holds_addresses = false,
-            ServiceOrder::StartChecks { .. } => service.checks = Some(Verdict::Passes),
+            ServiceOrder::StartChecks { .. } => service.checks = Some(ProbeState::Passes),
             ServiceOrder::StopChecks => service.checks = None,
             ServiceOrder::WatchUnits(units) => service.running_units = Some(units.clone()),
             ServiceOrder::StopWatchingUnits => service.running_units = None,

@@ -29,9 +29,9 @@ pub(super) fn findings(report: &FactsReport, timing: Option<&Timing>) -> Vec<Fin
     found.extend(alarms(report));
     found.extend(limits(report));
     found.extend(uncontained(report));
-    found.extend(report.ignored.iter().map(|words| {
+    found.extend(report.ignored.iter().map(|message| {
         let advice = "remove it, or choose the policy that uses it: quorate edit";
-        Finding::new(Weight::Notice, Code::SettingIgnored, words, advice)
+        Finding::new(Weight::Notice, Code::SettingIgnored, message, advice)
     }));
     found
 }
@@ -143,10 +143,10 @@ pub(super) fn recovered(forced: &str) -> Finding {
 
 /// Only the acting master arms it, and a node that cannot is unfit.
 fn watchdog(status: &StatusReport) -> Option<Finding> {
-    let words = status.watchdog.as_ref().filter(|_| !status.watchdog_armed)?;
+    let message = status.watchdog.as_ref().filter(|_| !status.watchdog_armed)?;
     let weight = if status.role == "master" { Weight::Problem } else { Weight::Notice };
     let advice = with_paths("watchdog.md explains how to set it up");
-    Some(Finding::new(weight, Code::HeldBack, format!("hardware watchdog: {words}"), advice))
+    Some(Finding::new(weight, Code::HeldBack, format!("hardware watchdog: {message}"), advice))
 }
 
 fn alarms(report: &FactsReport) -> Option<Finding> {

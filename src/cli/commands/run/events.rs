@@ -124,7 +124,9 @@ fn answer(client: &mut Client) -> RunEvent {
     let heard = client.set_read_timeout(Some(ANSWER_WITHIN)).and_then(|()| client.receive());
     match heard {
         Ok(response) => RunEvent::Daemon(response),
-        Err(ClientError::Refused(words) | ClientError::Busy(words)) => RunEvent::Refused(words),
+        Err(ClientError::Refused(message) | ClientError::Busy(message)) => {
+            RunEvent::Refused(message)
+        }
         Err(trouble) => {
             log::debug!("{trouble}");
             RunEvent::DaemonGone

@@ -35,7 +35,7 @@ const START_WITHIN: Duration = Duration::from_secs(10);
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
 
 /// How CMD ended.
-enum End {
+enum CommandEnd {
     /// By itself, or by a signal that was passed on.
     Own {
         /// The exit code.
@@ -121,17 +121,17 @@ impl<'a> MasterRun<'a> {
                 break Exit::TryAgain.code();
             }
             let tried_since = match end {
-                End::NotBegun => *tried_since.get_or_insert(started),
-                End::Own { .. } | End::Late | End::Failed(_) => {
+                CommandEnd::NotBegun => *tried_since.get_or_insert(started),
+                CommandEnd::Own { .. } | CommandEnd::Late | CommandEnd::Failed(_) => {
                     tried_since = None;
                     started
                 }
             };
             let may_try = !supervisor::now().has_surely_reached(tried_since.after(START_WITHIN));
-            if matches!(end, End::NotBegun) && self.asked.is_none() && may_try {
+            if matches!(end, CommandEnd::NotBegun) && self.asked.is_none() && may_try {
                 continue;
             }
-            let has_failed = !matches!(end, End::Own { code: 0, leaves: false });
+            let has_failed = !matches!(end, CommandEnd::Own { code: 0, leaves: false });
             let code = self.judge(end);
             if ending == Ending::Leave || self.asked.is_some() {
                 break code;
@@ -167,14 +167,20 @@ impl<'a> MasterRun<'a> {
         let end = loop {
             let end = self.once(client, Ending::Leave);
             let may_try = !supervisor::now().has_surely_reached(started.after(START_WITHIN));
-            if !matches!(end, End::NotBegun) || self.is_lost || self.asked.is_some() || !may_try {
+            if !matches!(end, CommandEnd::NotBegun)
+                || self.is_lost
+                || self.asked.is_some()
+                || !may_try
+            {
                 break end;
             }
         };
         let own_code = match end {
             // A signal, as at a reboot, is no failure of the job.
-            End::Own { code, .. } => Some(code).filter(|code| *code == 0 || self.asked.is_none()),
-            End::Late | End::NotBegun | End::Failed(_) => None,
+            CommandEnd::Own { code, .. } => {
+                Some(code).filter(|code| *code == 0 || self.asked.is_none())
+            }
+            CommandEnd::Late | CommandEnd::NotBegun | CommandEnd::Failed(_) => None,
         };
         let took_ms = milliseconds(supervisor::now().waited_since(started));
         if !self.record_end(client, RunEnd { code: own_code, took_ms }) && own_code.is_some() {
@@ -185,8 +191,8 @@ impl<'a> MasterRun<'a> {
         }
         self.report_gone(client);
         let code = match end {
-            End::Own { .. } | End::Failed(_) => self.judge(end),
-            End::Late | End::NotBegun => Exit::TryAgain.code(),
+            CommandEnd::Own { .. } | CommandEnd::Failed(_) => self.judge(end),
+            CommandEnd::Late | CommandEnd::NotBegun => Exit::TryAgain.code(),
         };
         JobExit { code, is_interrupted: own_code.is_none(), was_asked: self.asked.is_some() }
     }
@@ -227,25 +233,25 @@ impl<'a> MasterRun<'a> {
     }
 
     /// Prints what CMD's own exit code does not tell, and returns the exit code of the run.
-    fn judge(&self, end: End) -> u8 {
+    fn judge(&self, end: CommandEnd) -> u8 {
         match (end, self.asked) {
-            (End::Own { code: 0, leaves: true }, None) => refuse(
+            (CommandEnd::Own { code: 0, leaves: true }, None) => refuse(
                 "CMD exited and left processes behind, which were stopped: run it in the \
                  foreground",
                 0,
             ),
-            (End::Own { code, .. }, _) => code,
-            (End::NotBegun, Some(number)) => events::code(number),
-            (End::NotBegun, None) => refuse(
+            (CommandEnd::Own { code, .. }, _) => code,
+            (CommandEnd::NotBegun, Some(number)) => events::code(number),
+            (CommandEnd::NotBegun, None) => refuse(
                 "this node is master, but too busy to start CMD in time",
                 Exit::TryAgain.code(),
             ),
-            (End::Late, Some(_)) => Exit::TryAgain.code(),
-            (End::Late, None) => refuse(
+            (CommandEnd::Late, Some(_)) => Exit::TryAgain.code(),
+            (CommandEnd::Late, None) => refuse(
                 "CMD was stopped: this node is too busy to extend its lease in time",
                 Exit::TryAgain.code(),
             ),
-            (End::Failed(words), _) => refuse(&words, exec::FAILED),
+            (CommandEnd::Failed(message), _) => refuse(&message, exec::FAILED),
         }
     }
 
@@ -257,16 +263,16 @@ impl<'a> MasterRun<'a> {
     }
 
     /// Runs CMD once, from its start until none of its processes is left.
-    fn once(&mut self, client: &mut Option<Client>, ending: Ending) -> End {
+    fn once(&mut self, client: &mut Option<Client>, ending: Ending) -> CommandEnd {
         self.await_time(client);
         if self.is_lost || self.asked.is_some() {
-            return End::NotBegun;
+            return CommandEnd::NotBegun;
         }
         let mut supervisor = match self.begin() {
             Ok(supervisor) => supervisor,
             Err(error) => {
                 self.clear(client, &Leftovers::default());
-                return End::Failed(format!("cannot start the supervisor of CMD: {error}"));
+                return CommandEnd::Failed(format!("cannot start the supervisor of CMD: {error}"));
             }
         };
         let name = self.run_spec.cmd.first().and_then(|program| Path::new(program).file_name());
@@ -307,7 +313,11 @@ impl<'a> MasterRun<'a> {
     }
 
     /// Handles events until the supervisor has ended.
-    fn watch(&mut self, supervisor: &mut RunSupervisorHandle, client: &mut Option<Client>) -> End {
+    fn watch(
+        &mut self,
+        supervisor: &mut RunSupervisorHandle,
+        client: &mut Option<Client>,
+    ) -> CommandEnd {
         let mut end = None;
         let mut is_given_up = false;
         loop {
@@ -318,17 +328,17 @@ impl<'a> MasterRun<'a> {
             let wake = (!is_given_up).then(|| supervisor.given_up_at());
             match self.event_source.next_event(client.as_mut(), Some(supervisor), wake) {
                 RunEvent::Supervisor(SupervisorEvent::Ended { code, leaves }) => {
-                    end = end.or(Some(End::Own { code, leaves }))
+                    end = end.or(Some(CommandEnd::Own { code, leaves }))
                 }
                 RunEvent::Supervisor(SupervisorEvent::Uncontained(why)) => {
                     self.warn_of_cgroup(&why)
                 }
                 RunEvent::Supervisor(SupervisorEvent::Ending) if self.terms < 2 => {
-                    end = end.or(Some(End::Late))
+                    end = end.or(Some(CommandEnd::Late))
                 }
-                RunEvent::Supervisor(SupervisorEvent::TooLate) => end = Some(End::NotBegun),
-                RunEvent::Supervisor(SupervisorEvent::Failed(words)) => {
-                    end = Some(End::Failed(words))
+                RunEvent::Supervisor(SupervisorEvent::TooLate) => end = Some(CommandEnd::NotBegun),
+                RunEvent::Supervisor(SupervisorEvent::Failed(message)) => {
+                    end = Some(CommandEnd::Failed(message))
                 }
                 RunEvent::Supervisor(SupervisorEvent::Closed) => break,
                 RunEvent::Signal(number) => self.pass_on(number, supervisor),
@@ -339,10 +349,10 @@ impl<'a> MasterRun<'a> {
             }
         }
         if is_given_up {
-            return end.unwrap_or(End::Late);
+            return end.unwrap_or(CommandEnd::Late);
         }
         end.unwrap_or_else(|| {
-            End::Failed("the supervisor of CMD was killed, and CMD with it".to_owned())
+            CommandEnd::Failed("the supervisor of CMD was killed, and CMD with it".to_owned())
         })
     }
 
@@ -415,8 +425,8 @@ impl<'a> MasterRun<'a> {
             let now = supervisor::now();
             if backoff.is_report_due(now) {
                 let names = self.event_source.tree.names();
-                let words = format!("still alive after SIGKILL: {names}");
-                print(Level::Error, &words);
+                let message = format!("still alive after SIGKILL: {names}");
+                print(Level::Error, &message);
             }
             self.listen(client, now.after(backoff.pause(now)));
         }

@@ -230,15 +230,15 @@ fn may_pass(error: &ClientError) -> bool {
 }
 
 /// Prints an error on standard error, and returns `code`.
-fn refuse(words: &str, code: u8) -> u8 {
-    print(Level::Error, words);
+fn refuse(message: &str, code: u8) -> u8 {
+    print(Level::Error, message);
     code
 }
 
 /// Prints a message on standard error.
-fn print(level: Level, words: &str) {
+fn print(level: Level, message: &str) {
     use std::io::Write as _;
-    let line = journal::for_stderr(level, &format!("quorate: {words}\n"));
+    let line = journal::for_stderr(level, &format!("quorate: {message}\n"));
     // If standard error is closed, there is no other place for the message.
     let _ = io::stderr().write_all(line.as_bytes());
 }
@@ -404,14 +404,14 @@ impl<'a> RunClient<'a> {
     fn give_away(&mut self) -> Next {
         let (role, away) = (self.options.role, self.restarts.away());
         if role == RunWhile::Master {
-            let words = match self.step_down(away) {
+            let action = match self.step_down(away) {
                 Ok(()) => format!(
                     "giving mastership away; this node will not stand for {} s",
                     away.as_secs()
                 ),
                 Err(why) => format!("{why}; trying again in {} s", RESTARTS.max.as_secs()),
             };
-            print(Level::Warn, &format!("CMD keeps failing: {words}"));
+            print(Level::Warn, &format!("CMD keeps failing: {action}"));
         }
         match self.pause(RESTARTS.max, None) {
             Ok(()) => Next::Reconnect,
@@ -462,8 +462,8 @@ impl<'a> RunClient<'a> {
                         return Err(Next::Reconnect);
                     }
                 }
-                RunEvent::Refused(words) => {
-                    return Err(Next::Exit(refuse(&words, Exit::TryAgain.code())));
+                RunEvent::Refused(message) => {
+                    return Err(Next::Exit(refuse(&message, Exit::TryAgain.code())));
                 }
                 RunEvent::DaemonGone => return Err(Next::Reconnect),
                 RunEvent::Signal(number) if events::ends(number) => {
@@ -488,14 +488,14 @@ impl<'a> RunClient<'a> {
         let master = client::status(self.socket_path, ANSWER_LIMIT).ok().and_then(|report| {
             report.master.filter(|master| master.id != report.node).map(|master| master.id)
         });
-        let words = match (self.options.role, master) {
+        let message = match (self.options.role, master) {
             (RunWhile::Master, Some(master)) => {
                 format!("{master} is master; waiting until this node becomes master")
             }
             (RunWhile::Master, None) => "waiting until this node is master".to_owned(),
             (RunWhile::Backup, _) => "waiting until this node follows another master".to_owned(),
         };
-        print(Level::Info, &words);
+        print(Level::Info, &message);
     }
 
     /// How long CMD may take to stop. On a follower there is no lease to limit it, so a default

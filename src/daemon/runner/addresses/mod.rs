@@ -340,7 +340,7 @@ impl Addresses {
     }
 
     /// Asks the network for the addresses of the service `name` that could be added, and are not on
-    /// this machine. Returns those that a neighbour has, each with words for that neighbour. It
+    /// this machine. Returns those that a neighbour has, each with a description of it. It
     /// takes long, so the runner never calls it.
     pub(super) fn held_elsewhere(&self, name: &str) -> io::Result<Vec<(IpAddr, String)>> {
         let mut wanted = Vec::new();
@@ -407,11 +407,11 @@ impl Addresses {
         for index in 0..self.entries.len() {
             let entry = &self.entries[index];
             if entry.is_needed() && recorded.contains(&entry.recorded()) {
-                self.keep(index, lifetime);
+                self.sync_address(index, lifetime);
             }
         }
         self.subscribe();
-        self.keep_routes(lifetime, recorded);
+        self.sync_routes(lifetime, recorded);
         for index in 0..self.entries.len() {
             self.announce(index);
         }
@@ -498,7 +498,7 @@ impl Addresses {
         for address in permanent.map(|it| it.assigned).collect::<Vec<_>>() {
             self.route_prefix(&address, None);
         }
-        self.doubt_routes();
+        self.invalidate_routes();
         self.place_all();
         self.yield_to_own_addresses();
     }
@@ -625,7 +625,7 @@ impl Addresses {
         }
     }
 
-    fn keep(&mut self, index: usize, lifetime: Lifetime) {
+    fn sync_address(&mut self, index: usize, lifetime: Lifetime) {
         let (entry, now) = (&self.entries[index], clock::now());
         let seconds = entry.has_lifetime.then(|| lifetime.seconds(now));
         let expires = seconds.map(|seconds| now.after(SECOND * seconds));

@@ -290,15 +290,15 @@ impl Addresses {
         };
         for entry in &mut self.routes {
             if unplaced(&entry.route).competes_with(changed) {
-                entry.doubt(state);
+                entry.invalidate(state);
             }
         }
     }
 
     /// An interface or an address has changed.
-    pub(super) fn doubt_routes(&mut self) {
+    pub(super) fn invalidate_routes(&mut self) {
         for entry in &mut self.routes {
-            entry.doubt(RouteState::MayBeMissing);
+            entry.invalidate(RouteState::MayBeMissing);
             entry.error.iter_mut().for_each(|error| error.1 = clock::now());
         }
     }
@@ -306,7 +306,7 @@ impl Addresses {
     /// An IPv6 route outlives its source address, without the source (`rt6_remove_prefsrc`).
     pub(super) fn displace_routes_from(&mut self, source: IpAddr) {
         let affected = self.routes.iter_mut().filter(|it| it.route.source == Some(source));
-        affected.for_each(|entry| entry.doubt(RouteState::Displaced));
+        affected.for_each(|entry| entry.invalidate(RouteState::Displaced));
     }
 
     pub(super) fn remove_unwanted_routes(&mut self) {
@@ -326,7 +326,7 @@ impl Addresses {
         idle.for_each(|entry| entry.error = None);
     }
 
-    pub(super) fn keep_routes(&mut self, lifetime: Lifetime, recorded: &[RecordedAddress]) {
+    pub(super) fn sync_routes(&mut self, lifetime: Lifetime, recorded: &[RecordedAddress]) {
         let is_ready = |entry: &RouteEntry| {
             entry.is_wanted
                 && entry.is_configured
@@ -338,11 +338,11 @@ impl Addresses {
         // A gateway may be reached through a route that is listed later.
         ready.sort_by_key(|it| self.routes[*it].route.gateway.is_some());
         for index in ready {
-            self.keep_route(index, lifetime);
+            self.sync_route(index, lifetime);
         }
     }
 
-    fn keep_route(&mut self, index: usize, lifetime: Lifetime) {
+    fn sync_route(&mut self, index: usize, lifetime: Lifetime) {
         let (entry, now) = (&mut self.routes[index], clock::now());
         let Ok(route) = entry.place else { return };
         let has_lifetime = entry.has_lifetime && route.destination.is_ipv6();
@@ -395,13 +395,13 @@ impl RouteEntry {
         RecordedAddress::of_route(&self.service, RecordedRoute::OfService(self.route.clone()))
     }
 
-    fn doubt(&mut self, state: RouteState) {
+    fn invalidate(&mut self, state: RouteState) {
         self.held.iter_mut().for_each(|held| held.state = held.state.max(state));
     }
 
     fn fail(&mut self, why: String) {
         repeated(Level::Error, format!("service {}: {why}", self.service));
-        self.doubt(RouteState::Displaced);
+        self.invalidate(RouteState::Displaced);
         self.error = Some((why, clock::now().after(RETRY_AFTER)));
     }
 }

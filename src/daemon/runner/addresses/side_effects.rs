@@ -36,7 +36,7 @@ impl Addresses {
             self.save_routes(address.index);
         }
         // The kernel may be the one that removes it.
-        self.keep_secondaries(address);
+        self.protect_secondaries(address);
         let is_around = |own: &AssignedAddress| {
             own.index == address.index && own.length < address.length && own.contains(address.ip)
         };
@@ -78,7 +78,7 @@ impl Addresses {
         &mut self,
         address: &AssignedAddress,
     ) -> io::Result<()> {
-        self.keep_secondaries(address);
+        self.protect_secondaries(address);
         self.interfaces.remove(address)?;
         self.view.addresses.retain(|it| !it.is_same(address));
         self.restore_routes(address.index);
@@ -114,7 +114,7 @@ impl Addresses {
     }
 
     /// Whether the other addresses of its network survive the removal of `address`.
-    fn keep_secondaries(&mut self, address: &AssignedAddress) -> bool {
+    fn protect_secondaries(&mut self, address: &AssignedAddress) -> bool {
         let has_network = address.ip.is_ipv4() && address.length < 32;
         let Some(interface) = self.view.numbered(address.index).filter(|_| has_network) else {
             return true;
@@ -141,7 +141,7 @@ impl Addresses {
             self.holds(ours) && !ours.is_secondary() && self.own_addresses().any(is_behind)
         };
         for address in self.view.addresses.iter().filter(hides_own).copied().collect::<Vec<_>>() {
-            if self.keep_secondaries(&address)
+            if self.protect_secondaries(&address)
                 && let Err(error) = self.interfaces.remove(&address)
             {
                 repeated(

@@ -201,19 +201,19 @@ fn signal_all(pids: &[i32], signal: Signal) {
 }
 
 #[expect(clippy::disallowed_methods, reason = "the programs of an init are started here only")]
-fn command(words: &[&str]) -> Command {
-    let mut command = Command::new(words[0]);
-    command.args(&words[1..]).env("LC_ALL", "C").stdin(Stdio::null());
+fn command(argv: &[&str]) -> Command {
+    let mut command = Command::new(argv[0]);
+    command.args(&argv[1..]).env("LC_ALL", "C").stdin(Stdio::null());
     command
 }
 
 /// Runs a program of the init, whose output goes to ours.
-pub fn succeeds(words: &[&str]) -> Result<bool, String> {
-    command(words).status().map(|status| status.success()).map_err(|it| cannot_run(words[0], &it))
+pub fn succeeds(argv: &[&str]) -> Result<bool, String> {
+    command(argv).status().map(|status| status.success()).map_err(|it| cannot_run(argv[0], &it))
 }
 
-fn capture(words: &[&str]) -> Result<Output, String> {
-    command(words).output().map_err(|error| cannot_run(words[0], &error))
+fn capture(argv: &[&str]) -> Result<Output, String> {
+    command(argv).output().map_err(|error| cannot_run(argv[0], &error))
 }
 
 fn stdout(output: &Output) -> String {

@@ -158,14 +158,14 @@ fn stop<'a>(members: impl Iterator<Item = &'a Member>, order: JobOrder) -> Resul
 
 /// A refusal is no error here: the next look at the units decides.
 fn systemctl<'a>(
-    words: &[&'a str],
+    argv: &[&'a str],
     members: impl IntoIterator<Item = &'a Member>,
 ) -> Result<(), String> {
     let names: Vec<_> = members.into_iter().map(|it| it.name.as_str()).collect();
     if names.is_empty() {
         return Ok(());
     }
-    capture(&[&["systemctl"], words, &["--"], &names].concat()).map(drop)
+    capture(&[&["systemctl"], argv, &["--"], &names].concat()).map(drop)
 }
 
 /// A unit and its parts.
@@ -313,9 +313,9 @@ fn show(names: impl IntoIterator<Item = String>) -> Result<Vec<Member>, String> 
     }
     let lists = [TIED, STARTS, STARTED_BY, RESTARTS_WITH].concat().join(",");
     let wanted = format!("--property={OTHER_PROPERTIES},{lists}");
-    let mut words = vec!["systemctl", "show", &wanted, "--"];
-    words.extend(names.iter().map(String::as_str));
-    let output = capture(&words)?;
+    let mut argv = vec!["systemctl", "show", &wanted, "--"];
+    argv.extend(names.iter().map(String::as_str));
+    let output = capture(&argv)?;
     let text = stdout(&output);
     let blocks: Vec<_> = text.split("\n\n").filter(|it| it.contains("ActiveState=")).collect();
     if !output.status.success() || blocks.len() != names.len() {

@@ -31,7 +31,7 @@ fn hook_context() -> HookContext {
 
 fn words(role: HookRole, style: ArgvStyle) -> String {
     let own = ["/hooks/h", "two words"].map(str::to_owned);
-    let words = HookContext { role, ..hook_context() }.words(&own, style);
+    let words = HookContext { role, ..hook_context() }.argv(&own, style);
     words.iter().map(|word| word.to_str().unwrap()).collect::<Vec<_>>().join("|")
 }
 

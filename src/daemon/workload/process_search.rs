@@ -38,7 +38,7 @@ pub(super) enum Selector {
 
 /// A repeated search for the same processes.
 #[derive(Debug)]
-pub(super) struct Remains {
+pub(super) struct ProcessSearch {
     scan: EnvironmentScan,
     /// Runs whose process ids may have been reused; the first snapshot shows which were.
     unverified: Vec<RecordedRun>,
@@ -69,7 +69,7 @@ pub(super) struct Found {
     pub(super) snapshot: Snapshot,
 }
 
-impl Remains {
+impl ProcessSearch {
     pub(super) fn of(node: &Identity, selector: Selector) -> Self {
         let mut variables = vec![
             format!("{}={}", environment::CLUSTER_ID, node.cluster),
