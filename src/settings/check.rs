@@ -23,9 +23,22 @@ pub fn document_notes(ClusterDocument { config, monitoring, .. }: &ClusterDocume
     let mut notes = vec![cluster_note(config)];
     notes.extend(timing_notes(&config.timing));
     notes.push(failback_note(&config.election));
-    notes.extend(warnings(config).into_iter().map(|words| format!("warning: {words}")));
-    notes.extend(monitoring.iter().flat_map(monitoring::review::notes));
+    notes.extend(warnings(config).into_iter().map(as_warning));
+    notes.extend(monitoring.iter().map(monitoring::review::note));
+    notes.extend(monitoring.iter().filter_map(monitoring::review::warning).map(as_warning));
     notes
+}
+
+/// Only the warnings among those notes.
+pub fn document_warnings(
+    ClusterDocument { config, monitoring, .. }: &ClusterDocument,
+) -> Vec<String> {
+    let of_monitoring = monitoring.iter().filter_map(monitoring::review::warning);
+    warnings(config).into_iter().chain(of_monitoring).map(as_warning).collect()
+}
+
+fn as_warning(message: String) -> String {
+    format!("warning: {message}")
 }
 
 /// Notes on a node.yaml, one per line. Warnings begin with `warning: `.
@@ -48,7 +61,7 @@ pub fn node_check(settings: &NodeSettings) -> Vec<String> {
     }));
     notes.extend(watchdog.iter().map(|device| format!("watchdog: {}", device.display())));
     let warnings = hooks.iter().flat_map(hooks::warnings);
-    notes.extend(warnings.map(|words| format!("warning: {words}")));
+    notes.extend(warnings.map(as_warning));
     notes
 }
 

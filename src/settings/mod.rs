@@ -50,7 +50,7 @@ pub mod names;
 mod yaml;
 pub mod zones;
 
-pub use check::{config_check, document_notes, ignored_settings, node_check};
+pub use check::{config_check, document_notes, document_warnings, ignored_settings, node_check};
 pub use decode::{ReadError, decoded, read_text, text, unix_line_ends};
 pub use error::ConfigError;
 pub use kind::{FileKind, kind_of};

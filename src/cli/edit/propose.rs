@@ -16,7 +16,8 @@ use crate::settings::paths::ResolvedPath;
 use crate::settings::pending_members::{PendingMembers, parse_pending_members};
 use crate::settings::yaml_edit::{self, YamlEdit};
 use crate::settings::{
-    ConfigError, cluster, document_notes, masks, monitoring, names, unix_line_ends,
+    ConfigError, cluster, document_notes, document_warnings, masks, monitoring, names,
+    unix_line_ends,
 };
 use crate::system::clock::{self, Stopwatch, pause};
 use crate::system::failure::{Exit, Failure};
@@ -60,16 +61,17 @@ pub(crate) fn check(
 
 /// All notes on `document`; some depend on the time.
 pub(crate) fn notes(document: &ClusterDocument) -> Vec<String> {
-    let doubts = review::doubts(document.monitoring.as_ref(), clock::wall_ms());
-    let mut notes = document_notes(document);
-    notes.extend(doubts.iter().map(|doubt| format!("warning: {doubt}")));
-    notes
+    [document_notes(document), warnings_now(document)].concat()
 }
 
 pub(crate) fn warnings(document: &ClusterDocument) -> Vec<String> {
-    let mut notes = notes(document);
-    notes.retain(|note| note.starts_with("warning"));
-    notes
+    [document_warnings(document), warnings_now(document)].concat()
+}
+
+/// The warnings that depend on the time.
+fn warnings_now(document: &ClusterDocument) -> Vec<String> {
+    let doubts = review::doubts(document.monitoring.as_ref(), clock::wall_ms());
+    doubts.iter().map(|doubt| format!("warning: {doubt}")).collect()
 }
 
 /// Warnings about an edit from `before` to `after` that removes some entries and adds others, which

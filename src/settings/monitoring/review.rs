@@ -112,15 +112,17 @@ pub fn new_doubt(before: &str, after: &str, now_ms: u64) -> Option<String> {
     found.into_iter().find(|doubt| !known.contains(doubt))
 }
 
-/// Notes for `config check`. Warnings begin with `warning: `.
-pub(in crate::settings) fn notes(settings: &Monitoring) -> Vec<String> {
+/// The note for `config check`.
+pub(in crate::settings) fn note(settings: &Monitoring) -> String {
     let checks = names::count(settings.checks.len(), "check");
     let contacts = names::count(settings.contacts.len(), "contact");
-    let mut notes = vec![format!("monitoring: {checks}, {contacts}")];
-    notes.extend(without_contacts(settings).map(|words| {
-        format!("warning: {words}; set `notify`, or use quorate contact add --default")
-    }));
-    notes
+    format!("monitoring: {checks}, {contacts}")
+}
+
+/// The warning that does not depend on the time, if there is one.
+pub(in crate::settings) fn warning(settings: &Monitoring) -> Option<String> {
+    let why = without_contacts(settings)?;
+    Some(format!("{why}; set `notify`, or use quorate contact add --default"))
 }
 
 /// Names the checks whose incidents no contact would get, if there are any.
