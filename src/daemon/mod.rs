@@ -100,6 +100,7 @@ pub mod input_sink;
 pub mod membership;
 pub mod monitor;
 pub mod network;
+pub mod probes;
 pub(crate) mod rate_limit;
 mod reload;
 pub mod runner;

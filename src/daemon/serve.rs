@@ -18,8 +18,8 @@ use crate::daemon::core::driver::{Driver, Notice, resume_hold_off};
 use crate::daemon::core::stall_detector;
 use crate::daemon::documents::DocumentFiles;
 use crate::daemon::events::{DaemonEvent, acting_log, history, logger as lines};
+use crate::daemon::health::command;
 use crate::daemon::health::fitness::NodeHealth;
-use crate::daemon::health::probe;
 use crate::daemon::hooks::config::{HookConfig, first_report, lock_file};
 use crate::daemon::hooks::start::PreparedHooks;
 use crate::daemon::http::HttpListeners;
@@ -230,7 +230,7 @@ fn start(
         supervisor: Supervisor::named(|name| std::env::var_os(name)),
     };
     let config = &durable.committed.config;
-    let environment = probe::surroundings(settings, &config.name, &paths.socket.path);
+    let environment = command::environment(settings, &config.name, &paths.socket.path);
     let start = DaemonEvent::new(Code::DaemonStarted, start_message());
     parts.driver.report_start(start, store.previous_write());
     let driver = Arc::clone(&parts.driver);

@@ -13,7 +13,7 @@ pub mod pending_members;
 mod check;
 pub mod cluster;
 mod command;
-mod command_policy;
+pub mod command_policy;
 pub mod credentials;
 mod decode;
 pub mod duration;

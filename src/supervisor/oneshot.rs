@@ -19,7 +19,6 @@ use rustix::process::{
 use crate::supervisor::child_limits::ChildLimits;
 use crate::supervisor::{self, exec, signals};
 use crate::system::account::Account;
-use crate::system::clock::{Stopwatch, pause};
 
 /// How much of each output is kept.
 pub const KEPT_BYTES_MAX: usize = 4096;
@@ -86,18 +85,6 @@ pub struct Ran {
 pub struct UnreapedGroup(Pid);
 
 impl UnreapedGroup {
-    /// Whether all of it ends within `limit`. A process that was just killed needs a moment.
-    pub fn ends_within(&self, limit: Duration) -> bool {
-        let began = Stopwatch::start();
-        while !self.is_gone() {
-            if began.left_of(limit).is_zero() {
-                return false;
-            }
-            pause(began.left_of(limit).min(LOOK_EVERY));
-        }
-        true
-    }
-
     /// Whether all of it has ended by now. Orphans may have become our children; they are reaped
     /// here.
     pub fn is_gone(&self) -> bool {

@@ -8,10 +8,11 @@ use crate::daemon::core::driver::Driver;
 use crate::daemon::core::objections::Objections;
 use crate::daemon::events::DaemonEvent;
 use crate::daemon::health::HealthWatch;
+use crate::daemon::health::command::{Environment, PeriodicCommand};
 use crate::daemon::health::freshness::Freshness;
-use crate::daemon::health::probe::{Environment, Probe};
 use crate::daemon::health::rise_fall::RiseFall;
 use crate::daemon::input_sink::InputSink;
+use crate::daemon::probes::command::CommandRunner;
 use crate::daemon::workload::hardware_watchdog::HardwareWatchdog;
 use crate::daemon::workload::survivors::Survivors;
 use crate::protocol::effects::{Fitness, Input};
@@ -46,10 +47,13 @@ pub struct FitnessReport {
 }
 
 impl NodeHealth {
-    /// Starts as `settings` say. `tell` is called for every change, one at a time and in order.
+    /// Starts as `settings` on_event. `on_change` is called for every change, one at a time and in order.
     /// With a health command, there is an objection until the command succeeds.
-    pub fn new(settings: &NodeSettings, tell: impl Fn(Fitness) + Send + Sync + 'static) -> Self {
-        let objections = Arc::new(Objections::new(tell));
+    pub fn new(
+        settings: &NodeSettings,
+        on_change: impl Fn(Fitness) + Send + Sync + 'static,
+    ) -> Self {
+        let objections = Arc::new(Objections::new(on_change));
         let health = settings.health.as_ref().map(|probe| {
             let tally = RiseFall::new(probe.rise, probe.fall);
             Arc::new(HealthWatch::new(probe.command[0].clone(), tally, Arc::clone(&objections)))
@@ -80,7 +84,7 @@ impl NodeHealth {
         assert!(self.reset.set(reset).is_ok(), "a node has one hardware watchdog");
     }
 
-    /// Starts the threads that run the commands in `settings`, with `limits`. `say` is called for
+    /// Starts the threads that run the commands in `settings`, with `limits`. `on_event` is called for
     /// each change of health. `driver` requests extra runs of the position command.
     pub fn start(
         &self,
@@ -88,19 +92,26 @@ impl NodeHealth {
         environment: &Environment,
         limits: ChildLimits,
         driver: &Arc<Driver>,
-        say: impl Fn(DaemonEvent) + Send + 'static,
+        on_event: impl Fn(DaemonEvent) + Send + 'static,
     ) -> io::Result<()> {
+        let command = |argv: &[String], interval, timeout| PeriodicCommand {
+            argv: argv.to_vec(),
+            environment: environment.clone(),
+            interval,
+            timeout,
+            runner: CommandRunner::new(limits),
+        };
         if let (Some(watch), Some(probe)) = (&self.health, &settings.health) {
-            let (watch, probe) =
-                (Arc::clone(watch), Probe::of_health(probe, environment.clone()).with(limits));
-            spawn("health", move || watch.run(probe, &crossbeam_channel::never(), say))?;
+            let watch = Arc::clone(watch);
+            let command = command(&probe.command, probe.interval, probe.timeout);
+            spawn("health", move || watch.run(&command, &crossbeam_channel::never(), on_event))?;
         }
         if let Some(probe) = &settings.position {
             let freshness = Arc::clone(&self.freshness);
-            let probe = Probe::of_position(probe, environment.clone()).with(limits);
+            let command = command(&probe.command, probe.interval, probe.timeout);
             let (requests, driver) = (driver.sample_requests(), Arc::clone(driver));
-            let sampled = move |began| driver.deliver(Input::Sampled { began });
-            spawn("position", move || freshness.run(probe, &requests, sampled))?;
+            let on_sample = move |began| driver.deliver(Input::Sampled { began });
+            spawn("position", move || freshness.run(&command, &requests, on_sample))?;
         }
         Ok(())
     }

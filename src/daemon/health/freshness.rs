@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use crossbeam_channel::Receiver;
 
 use crate::daemon::core::objections::Objections;
-use crate::daemon::health::probe::Probe;
+use crate::daemon::health::command::PeriodicCommand;
 use crate::protocol::types::Moment;
 use crate::settings;
 use crate::supervisor::oneshot::last_line;
@@ -28,11 +28,11 @@ enum Origin {
 #[derive(Debug)]
 pub struct Freshness {
     objections: Arc<Objections>,
-    facts: Mutex<Facts>,
+    state: Mutex<State>,
 }
 
 #[derive(Debug)]
-struct Facts {
+struct State {
     origin: Origin,
     value: Option<u64>,
     at: Moment,
@@ -44,84 +44,89 @@ impl Freshness {
     /// Starts with an unknown value; `command` of node.yaml will provide it, if there is one.
     pub fn new(command: Option<String>, objections: Arc<Objections>) -> Self {
         let origin = command.map_or(Origin::None, Origin::Command);
-        let facts = Facts { origin, value: None, at: clock::now(), reason: None };
-        Self { objections, facts: Mutex::new(facts) }
+        let state = State { origin, value: None, at: clock::now(), reason: None };
+        Self { objections, state: Mutex::new(state) }
     }
 
     /// Runs the command at its interval and for each of the `requests`, until those close. After
-    /// the result is reported, `sampled` gets the time at which the run began.
-    pub fn run(&self, mut probe: Probe, requests: &Receiver<()>, sampled: impl Fn(Moment)) {
-        probe.run(requests, |began, answer| {
-            self.judge(answer.and_then(|printed| value(&printed)));
-            sampled(began);
+    /// the result is reported, `on_sample` gets the time at which the run began.
+    pub fn run(
+        &self,
+        command: &PeriodicCommand,
+        requests: &Receiver<()>,
+        on_sample: impl Fn(Moment),
+    ) {
+        command.repeat(requests, |began, result| {
+            self.record_result(result.and_then(|printed| parse_position(&printed)));
+            on_sample(began);
         });
     }
 
     /// Processes the result of one run: the value, or why it is unknown.
-    pub fn judge(&self, answer: Result<u64, String>) {
-        let (value, reason) = match answer {
+    pub fn record_result(&self, result: Result<u64, String>) {
+        let (value, reason) = match result {
             Ok(value) => (Some(value), None),
             Err(reason) => (None, Some(reason)),
         };
-        let mut facts = self.facts();
+        let mut state = self.state();
         match &reason {
-            Some(reason) if facts.reason.is_none() => {
+            Some(reason) if state.reason.is_none() => {
                 log::warn!("position: unknown, which counts as lowest: {reason}");
             }
-            None if facts.reason.is_some() => log::info!("position: known again"),
+            None if state.reason.is_some() => log::info!("position: known again"),
             Some(_) | None => {}
         }
-        (facts.value, facts.reason, facts.at) = (value, reason, clock::now());
-        drop(facts);
+        (state.value, state.reason, state.at) = (value, reason, clock::now());
+        drop(state);
         self.objections.set_freshness(value);
     }
 
     /// Makes the `position` of a service the source, or ends that. The value is unknown then.
     pub fn set_command(&self, command: Option<String>) {
         let origin = command.map_or(Origin::None, Origin::Command);
-        *self.facts() = Facts { origin, value: None, at: clock::now(), reason: None };
+        *self.state() = State { origin, value: None, at: clock::now(), reason: None };
         self.objections.set_freshness(None);
     }
 
     /// Sets the value that a program reports.
     pub fn push(&self, value: u64) -> Result<(), String> {
-        let mut facts = self.facts();
-        if let Origin::Command(command) = &facts.origin {
+        let mut state = self.state();
+        if let Origin::Command(command) = &state.origin {
             return Err(format!(
                 "the position comes from the `position` command in node.yaml, {command}: to set \
                  it by hand, remove that command and restart the daemon"
             ));
         }
-        (facts.origin, facts.value, facts.at) = (Origin::Pushed, Some(value), clock::now());
-        drop(facts);
+        (state.origin, state.value, state.at) = (Origin::Pushed, Some(value), clock::now());
+        drop(state);
         self.objections.set_freshness(Some(value));
         Ok(())
     }
 
     /// The report for `status`; none without a source.
     pub fn report(&self, now: Moment) -> Option<FreshnessReport> {
-        let facts = self.facts();
-        let from = match &facts.origin {
+        let state = self.state();
+        let from = match &state.origin {
             Origin::None => return None,
             Origin::Pushed => "set-position".to_owned(),
             Origin::Command(command) => command.clone(),
         };
         Some(FreshnessReport {
-            value: facts.value,
+            value: state.value,
             from,
-            age_ms: milliseconds(now.waited_since(facts.at)),
-            reason: facts.reason.clone(),
+            age_ms: milliseconds(now.waited_since(state.at)),
+            reason: state.reason.clone(),
         })
     }
 
-    fn facts(&self) -> MutexGuard<'_, Facts> {
-        self.facts.lock().expect("a panic under the lock ends the process")
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().expect("a panic under the lock ends the process")
     }
 }
 
 /// Parses the integer that a program printed, possibly in quotes, and in the encoding and with the
 /// line ends of any system.
-pub fn value(printed: &[u8]) -> Result<u64, String> {
+pub fn parse_position(printed: &[u8]) -> Result<u64, String> {
     let text = settings::text(printed, "output").unwrap_or_default();
     let text = text.trim();
     let in_quotes = |quote| text.strip_prefix(quote)?.strip_suffix(quote);

@@ -8,7 +8,7 @@ use crossbeam_channel::Receiver;
 
 use crate::daemon::core::objections::{Objection, ObjectionSource, Objections};
 use crate::daemon::events::DaemonEvent;
-use crate::daemon::health::probe::Probe;
+use crate::daemon::health::command::PeriodicCommand;
 use crate::protocol::fitness::Unfitness;
 use crate::protocol::types::Moment;
 use crate::system::clock;
@@ -19,23 +19,23 @@ use crate::wire::json::milliseconds;
 pub mod rise_fall;
 pub mod fitness;
 pub mod freshness;
-pub mod probe;
+pub mod command;
 
 use rise_fall::{Health, RiseFall};
 
 /// The first objection.
-const UNASKED: &str = "not checked yet";
+const NOT_CHECKED: &str = "not checked yet";
 
 /// The current health, for `status`.
 #[derive(Debug)]
 pub struct HealthWatch {
     command: String,
     objections: Arc<Objections>,
-    facts: Mutex<Facts>,
+    state: Mutex<State>,
 }
 
 #[derive(Debug)]
-struct Facts {
+struct State {
     tally: RiseFall,
     since: Moment,
     /// Why the last run failed, if it did.
@@ -45,27 +45,33 @@ struct Facts {
 impl HealthWatch {
     /// The health of `command` is unknown at first, which is an objection.
     pub fn new(command: String, tally: RiseFall, objections: Arc<Objections>) -> Self {
-        let unasked = Objection { unfitness: Unfitness::Starting, reason: UNASKED.to_owned() };
-        objections.object_as(ObjectionSource::Health, unasked);
-        let facts = Mutex::new(Facts { tally, since: clock::now(), reason: None });
-        Self { command, objections, facts }
+        let not_checked =
+            Objection { unfitness: Unfitness::Starting, reason: NOT_CHECKED.to_owned() };
+        objections.object_as(ObjectionSource::Health, not_checked);
+        let state = Mutex::new(State { tally, since: clock::now(), reason: None });
+        Self { command, objections, state }
     }
 
-    /// Runs the command until `stop` closes. `say` is called for each change.
-    pub fn run(&self, mut probe: Probe, stop: &Receiver<()>, say: impl Fn(DaemonEvent)) {
-        probe.run(stop, |_, answer| {
-            if let Some(daemon_event) = self.judge(answer.err()) {
-                say(daemon_event);
+    /// Runs the command until `stop` closes. `on_event` is called for each change.
+    pub fn run(
+        &self,
+        command: &PeriodicCommand,
+        stop: &Receiver<()>,
+        on_event: impl Fn(DaemonEvent),
+    ) {
+        command.repeat(stop, |_, result| {
+            if let Some(daemon_event) = self.record_result(result.err()) {
+                on_event(daemon_event);
             }
         });
     }
 
     /// Processes the result of one run: success, or the reason of a failure. Returns an event if
     /// the health changed.
-    pub fn judge(&self, reason: Option<String>) -> Option<DaemonEvent> {
-        let mut facts = self.facts();
-        let turned = facts.tally.count(reason.is_none());
-        let (against, need) = facts.tally.against();
+    pub fn record_result(&self, reason: Option<String>) -> Option<DaemonEvent> {
+        let mut state = self.state();
+        let changed = state.tally.count(reason.is_none());
+        let (against, need) = state.tally.against();
         match &reason {
             Some(reason) if against == 1 => {
                 log::warn!("health: {reason} (failure {against} of {need})");
@@ -73,12 +79,12 @@ impl HealthWatch {
             Some(reason) => log::debug!("health: {reason}"),
             None => {}
         }
-        let health = facts.tally.health();
-        if turned.is_some() {
-            facts.since = clock::now();
+        let health = state.tally.health();
+        if changed.is_some() {
+            state.since = clock::now();
         }
-        facts.reason.clone_from(&reason);
-        drop(facts);
+        state.reason.clone_from(&reason);
+        drop(state);
         match (health, reason) {
             (Health::Healthy, _) => self.objections.withdraw(ObjectionSource::Health),
             (Health::Unhealthy, Some(reason)) => {
@@ -87,12 +93,12 @@ impl HealthWatch {
             // It recovers, but is not healthy yet: the last objection stays.
             (Health::Unhealthy | Health::Unknown, _) => {}
         }
-        turned.map(|health| self.daemon_event(health))
+        changed.map(|health| self.daemon_event(health))
     }
 
     fn daemon_event(&self, health: Health) -> DaemonEvent {
         let command = &self.command;
-        let reason = self.facts().reason.clone();
+        let reason = self.state().reason.clone();
         let (severity, message) = match reason {
             Some(reason) => (Severity::Warning, format!("{}: {command}: {reason}", health.word())),
             None => (Severity::Info, format!("{}: {command} succeeded", health.word())),
@@ -102,19 +108,19 @@ impl HealthWatch {
 
     /// The report for `status`.
     pub fn report(&self, now: Moment) -> HealthReport {
-        let facts = self.facts();
-        let (against, need) = facts.tally.against();
+        let state = self.state();
+        let (against, need) = state.tally.against();
         HealthReport {
             command: self.command.clone(),
-            state: facts.tally.health().word().to_owned(),
-            since_ms: milliseconds(now.waited_since(facts.since)),
+            state: state.tally.health().word().to_owned(),
+            since_ms: milliseconds(now.waited_since(state.since)),
             against,
             need,
-            reason: facts.reason.clone(),
+            reason: state.reason.clone(),
         }
     }
 
-    fn facts(&self) -> MutexGuard<'_, Facts> {
-        self.facts.lock().expect("a panic under the lock ends the process")
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().expect("a panic under the lock ends the process")
     }
 }

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::daemon::runner::addresses::Addresses;
-use crate::daemon::runner::probes::{self, ProbeHost, Prober};
+use crate::daemon::runner::probes::{self, ProbeHost, ProbeThread};
 use crate::daemon::runner::step::{StepHost, StepRun};
 use crate::protocol::types::Moment;
 use crate::runner::definition::Definition;
@@ -32,9 +32,9 @@ struct HostedService {
     service: Option<Arc<Service>>,
     has_new_addresses: bool,
     holds_addresses: bool,
-    health: Vec<Prober<ProbeState>>,
-    checks: Option<Vec<Prober<ProbeState>>>,
-    units: Option<Prober<Vec<String>>>,
+    health: Vec<ProbeThread<ProbeState>>,
+    checks: Option<Vec<ProbeThread<ProbeState>>>,
+    units: Option<ProbeThread<Vec<String>>>,
 }
 
 impl Host {
@@ -65,7 +65,7 @@ impl Host {
         (hosted.has_new_addresses, hosted.units) = (true, None);
         let Some(new) = &hosted.service else { return hosted.health.clear() };
         if old.as_ref().is_none_or(|old| old.health != new.health) {
-            let start = |probe| Prober::health(name, probe, &self.probes);
+            let start = |probe| ProbeThread::health(name, probe, &self.probes);
             hosted.health = new.health.iter().map(start).collect();
         }
         if old.is_none_or(|old| old.checks != new.checks) {
@@ -97,7 +97,7 @@ impl Host {
             network_fault: self.addresses.obstacle(name).or_else(interface),
             health: probes::verdict(&hosted.health),
             checks: hosted.checks.as_deref().map(probes::verdict),
-            running_units: hosted.units.as_ref().map(Prober::latest),
+            running_units: hosted.units.as_ref().map(ProbeThread::latest),
         }
     }
 
@@ -142,12 +142,12 @@ impl Host {
             ServiceOrder::ReleaseAddresses => hosted.holds_addresses = false,
             ServiceOrder::StartChecks { grace } => {
                 let checks = hosted.service.iter().flat_map(|it| &it.checks);
-                let start = |probe| Prober::check(name, probe, grace, &self.probes);
+                let start = |probe| ProbeThread::check(name, probe, grace, &self.probes);
                 hosted.checks = Some(checks.map(start).collect());
             }
             ServiceOrder::StopChecks => hosted.checks = None,
             ServiceOrder::WatchUnits(units) => {
-                hosted.units = Some(Prober::running_units(units, &self.probes));
+                hosted.units = Some(ProbeThread::running_units(units, &self.probes));
             }
             ServiceOrder::StopWatchingUnits => hosted.units = None,
         }

@@ -67,7 +67,7 @@ use examination::InForce;
 use files::{Definitions, FileJob, FilePlaces, FileResult, FileThread};
 use host::Host;
 use link::DaemonLink;
-use probes::{ProbeHost, Prober, Sample};
+use probes::{ProbeHost, ProbeThread, Sample};
 use record_file::Applied;
 
 /// The name of this process on the command line.
@@ -189,7 +189,7 @@ struct Runner {
     alarm: BootTimer,
     resume: ResumeTimer,
     gateways: Vec<Gateway>,
-    position: Option<(String, ServicePosition, Prober<Option<Sample>>)>,
+    position: Option<(String, ServicePosition, ProbeThread<Option<Sample>>)>,
 }
 
 impl Runner {
@@ -345,7 +345,7 @@ impl Runner {
         let wanted = self.host.services().find_map(|it| Some((&it.name, it.position.as_ref()?)));
         if self.position.as_ref().map(|(name, position, _)| (name, position)) != wanted {
             let start = |(name, it): (&String, &ServicePosition)| {
-                (name.clone(), it.clone(), Prober::position(name, it, &self.host.probes))
+                (name.clone(), it.clone(), ProbeThread::position(name, it, &self.host.probes))
             };
             self.position = wanted.map(start);
         }

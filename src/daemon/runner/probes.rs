@@ -1,15 +1,16 @@
 //! The `health`, `check` and `position` probes of services. Each has a thread, which wakes the
-//! runner only when there is news, and ends when its handle is dropped.
+//! runner only when its result changes, and ends when its handle is dropped.
 
-use std::ffi::OsString;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
+use crossbeam_channel::{Sender, bounded};
 
+use crate::daemon::health::freshness;
 use crate::daemon::health::rise_fall::{Health, RiseFall};
-use crate::daemon::health::{freshness, probe as schedule};
 use crate::daemon::monitor::probe::{self, ProbeContext};
+use crate::daemon::probes::command::{CommandRunner, EarlierRunHangs, ProbeCommand, stderr_suffix};
+use crate::daemon::probes::schedule;
 use crate::daemon::runner::helper;
 use crate::daemon::runner::unit::Unit;
 use crate::monitor::observation::ProbeOutcome;
@@ -17,8 +18,8 @@ use crate::protocol::types::Moment;
 use crate::runner::effects::ProbeState;
 use crate::settings::duration;
 use crate::settings::service::{ServicePosition, ServiceProbe, ServiceTest};
-use crate::supervisor::child_limits::{self, ChildLimits};
-use crate::supervisor::oneshot::{self, End, OneShot, Output, UnreapedGroup, last_line};
+use crate::supervisor::child_limits;
+use crate::supervisor::oneshot::End;
 use crate::system::clock;
 use crate::system::init::Init;
 use crate::system::poll::{Deadline, Waker};
@@ -41,16 +42,17 @@ pub(super) struct ProbeHost {
     pub(super) environment: Vec<(String, String)>,
 }
 
+/// The handle of a thread that repeats one probe.
 #[derive(Debug)]
-pub(super) struct Prober<T> {
+pub(super) struct ProbeThread<T> {
     result: Arc<Mutex<T>>,
     requests: Sender<()>,
 }
 
-impl Prober<ProbeState> {
+impl ProbeThread<ProbeState> {
     /// The first run decides alone.
     pub(super) fn health(service: &str, probe: &ServiceProbe, host: &ProbeHost) -> Self {
-        Self::judge(Runs::new(service, "health", host), probe, None)
+        Self::start_counting(ProbeExecutor::new(service, "health", host), probe, None)
     }
 
     /// Failures count once it has passed, or after `grace`.
@@ -60,17 +62,25 @@ impl Prober<ProbeState> {
         grace: Duration,
         host: &ProbeHost,
     ) -> Self {
-        Self::judge(Runs::new(service, "check", host), probe, Some(Deadline::after(grace)))
+        Self::start_counting(
+            ProbeExecutor::new(service, "check", host),
+            probe,
+            Some(Deadline::after(grace)),
+        )
     }
 
-    fn judge(mut runs: Runs, probe: &ServiceProbe, grace: Option<Deadline>) -> Self {
+    fn start_counting(
+        executor: ProbeExecutor,
+        probe: &ServiceProbe,
+        grace: Option<Deadline>,
+    ) -> Self {
         let probe = probe.clone();
         let mut tally = RiseFall::new(probe.rises, probe.fails);
         if grace.is_some() {
             tally.count(true);
         }
         Self::start(ProbeState::Unknown, ProbeState::Fails, move |verdict| {
-            let outcome = runs.probe(&probe);
+            let outcome = executor.probe(&probe);
             let is_starting =
                 *lock(verdict) == ProbeState::Unknown && grace.is_some_and(|it| !it.has_passed());
             if is_starting && outcome.is_err() {
@@ -82,18 +92,18 @@ impl Prober<ProbeState> {
                 (Health::Unhealthy, Err(why)) => ProbeState::Fails(why),
                 (Health::Healthy | Health::Unhealthy | Health::Unknown, _) => return probe.every,
             };
-            // The first reason stays: one that has a time in it would be news at every run.
+            // The first reason stays: one that has a time in it would change at every run.
             let mut verdict = lock(verdict);
             if std::mem::discriminant(&*verdict) != std::mem::discriminant(&new) {
                 *verdict = new;
-                runs.host.waker.wake();
+                executor.host.waker.wake();
             }
             probe.every
         })
     }
 }
 
-impl Prober<Vec<String>> {
+impl ProbeThread<Vec<String>> {
     /// Lists those of `units` that are not known to be stopped.
     pub(super) fn running_units(units: Vec<String>, host: &ProbeHost) -> Self {
         let waker = Arc::clone(&host.waker);
@@ -115,25 +125,26 @@ impl Prober<Vec<String>> {
 }
 
 /// The verdict of several probes: the first failure, or else whether all are known.
-pub(super) fn verdict(probers: &[Prober<ProbeState>]) -> ProbeState {
-    probers.iter().map(Prober::latest).fold(ProbeState::Passes, |all, one| match (all, one) {
+pub(super) fn verdict(threads: &[ProbeThread<ProbeState>]) -> ProbeState {
+    threads.iter().map(ProbeThread::latest).fold(ProbeState::Passes, |all, one| match (all, one) {
         (fails @ ProbeState::Fails(_), _) | (_, fails @ ProbeState::Fails(_)) => fails,
         (ProbeState::Passes, other) => other,
         (ProbeState::Unknown, _) => ProbeState::Unknown,
     })
 }
 
-impl Prober<Option<Sample>> {
+impl ProbeThread<Option<Sample>> {
     pub(super) fn position(service: &str, position: &ServicePosition, host: &ProbeHost) -> Self {
-        let (mut runs, position) = (Runs::new(service, "position", host), position.clone());
+        let (executor, position) =
+            (ProbeExecutor::new(service, "position", host), position.clone());
         Self::start(
             None,
             |why| Some((clock::now(), Err(why))),
             move |sample| {
                 let began = clock::now();
-                let value = runs.position(&position);
+                let value = executor.position(&position);
                 *lock(sample) = Some((began, value));
-                runs.host.waker.wake();
+                executor.host.waker.wake();
                 position.interval
             },
         )
@@ -150,7 +161,7 @@ impl Prober<Option<Sample>> {
     }
 }
 
-impl<T: Clone + Send + 'static> Prober<T> {
+impl<T: Clone + Send + 'static> ProbeThread<T> {
     pub(super) fn latest(&self) -> T {
         lock(&self.result).clone()
     }
@@ -163,46 +174,35 @@ impl<T: Clone + Send + 'static> Prober<T> {
     ) -> Self {
         let (result, (requests, received)) = (Arc::new(Mutex::new(first)), bounded(1));
         let shared = Arc::clone(&result);
-        if let Err(error) = spawn("probe", move || repeat(&received, &mut || run(&shared))) {
+        let repeat = move || {
+            child_limits::restore_priority();
+            schedule::repeat(&received, || run(&shared));
+        };
+        if let Err(error) = spawn("probe", repeat) {
             *lock(&result) = failed(format!("cannot start a thread for the probe: {error}"));
         }
         Self { result, requests }
     }
 }
 
-fn repeat(requests: &Receiver<()>, run: &mut dyn FnMut() -> Duration) {
-    child_limits::restore_priority();
-    let mut due = clock::now();
-    loop {
-        let interval = run();
-        due = schedule::next(due, clock::now(), interval);
-        match requests.recv_timeout(due.held_since(clock::now())) {
-            Ok(()) => due = clock::now(),
-            Err(RecvTimeoutError::Timeout) => {}
-            Err(RecvTimeoutError::Disconnected) => return,
-        }
-    }
-}
-
-/// The runs of one probe.
-pub(super) struct Runs {
+/// Runs one probe, each time that it is due.
+pub(super) struct ProbeExecutor {
     host: ProbeHost,
-    /// A run that was killed and has not ended.
-    unreaped: Option<UnreapedGroup>,
+    commands: CommandRunner,
 }
 
-impl Runs {
+impl ProbeExecutor {
     pub(super) fn new(service: &str, event: &str, host: &ProbeHost) -> Self {
         let mut host = host.clone();
         let own = [(environment::SERVICE, service), (environment::EVENT, event)];
         host.environment.extend(own.map(|(name, value)| (name.to_owned(), value.to_owned())));
-        Self { host, unreaped: None }
+        Self { host, commands: CommandRunner::default() }
     }
 
-    pub(super) fn probe(&mut self, probe: &ServiceProbe) -> Result<(), String> {
+    pub(super) fn probe(&self, probe: &ServiceProbe) -> Result<(), String> {
         let outcome = match &probe.test {
             ServiceTest::Command { command, user, tolerates_warning } => self
-                .command(command, user.as_deref(), probe.timeout, (*tolerates_warning).into())
+                .run_command(command, user.as_deref(), probe.timeout, (*tolerates_warning).into())
                 .map(drop),
             ServiceTest::Monitor(inner) => {
                 let result = probe::run_probe(inner, probe.timeout, &self.host.context);
@@ -212,41 +212,32 @@ impl Runs {
         outcome.map_err(|why| format!("{}: {why}", probe.test))
     }
 
-    pub(super) fn position(&mut self, position: &ServicePosition) -> Result<u64, String> {
+    pub(super) fn position(&self, position: &ServicePosition) -> Result<u64, String> {
         let printed =
-            self.command(&position.command, position.user.as_deref(), position.timeout, 0)?;
-        freshness::value(&printed)
+            self.run_command(&position.command, position.user.as_deref(), position.timeout, 0)?;
+        freshness::parse_position(&printed)
     }
 
     /// Exit codes up to `code_max` pass.
-    fn command(
-        &mut self,
-        command: &[String],
+    fn run_command(
+        &self,
+        argv: &[String],
         user: Option<&str>,
         timeout: Duration,
         code_max: i32,
     ) -> Result<Vec<u8>, String> {
-        if self.unreaped.as_ref().is_some_and(|group| !group.ends_within(timeout)) {
-            return Err("an earlier run was killed, and hangs in the kernel".into());
-        }
-        let words: Vec<_> =
-            helper::as_user(user, command).into_iter().map(OsString::from).collect();
-        let (ran, unreaped) = oneshot::run(&OneShot {
-            words: &words,
-            environment: &self.host.environment,
-            stdin: &[],
-            timeout,
-            output: Output::Kept,
-            limits: ChildLimits::default(),
-            account: None,
-        });
-        self.unreaped = unreaped;
-        let output = last_line(&ran.stderr).map(|line| format!(": {line}")).unwrap_or_default();
+        let argv = &helper::as_user(user, argv);
+        let environment = &self.host.environment;
+        let command = ProbeCommand { argv, environment, ..ProbeCommand::default() };
+        let ran = self.commands.run_for(command, timeout);
+        let ran =
+            ran.map_err(|EarlierRunHangs| "an earlier run was killed, and hangs in the kernel")?;
+        let stderr = stderr_suffix(&ran);
         match ran.end {
             End::Code(code) if code <= code_max => Ok(ran.stdout),
-            End::Code(code) => Err(format!("exit code {code}{output}")),
-            End::Signal(number) => Err(format!("killed by signal {number}{output}")),
-            End::TimedOut => Err(format!("timed out after {}{output}", duration::show(timeout))),
+            End::Code(code) => Err(format!("exit code {code}{stderr}")),
+            End::Signal(number) => Err(format!("killed by signal {number}{stderr}")),
+            End::TimedOut => Err(format!("timed out after {}{stderr}", duration::show(timeout))),
             End::NotStarted(why) => Err(why),
         }
     }

@@ -15,7 +15,7 @@ use crate::daemon::events::logger;
 use crate::daemon::monitor::probe::ProbeContext;
 use crate::daemon::runner::addresses::Addresses;
 use crate::daemon::runner::host::{self, Host};
-use crate::daemon::runner::probes::{ProbeHost, Runs};
+use crate::daemon::runner::probes::{ProbeExecutor, ProbeHost};
 use crate::daemon::runner::{
     FLUSH_WITHIN, base_environment, examination, files, log_messages, node_settings, reserved,
     step_environment, wall_ms,
@@ -118,13 +118,13 @@ impl Trial {
     /// Runs the `health` probes and `position` once.
     pub fn probe(&self, service: &Service) -> Vec<TrialResult> {
         let health = service.health.iter().map(|probe| {
-            match Runs::new(&service.name, "health", &self.probes).probe(probe) {
+            match ProbeExecutor::new(&service.name, "health", &self.probes).probe(probe) {
                 Ok(()) => TrialResult::Fine(format!("health {}", probe.test)),
                 Err(why) => TrialResult::Error(format!("health {why}")),
             }
         });
         let position = service.position.iter().map(|it| {
-            match Runs::new(&service.name, "position", &self.probes).position(it) {
+            match ProbeExecutor::new(&service.name, "position", &self.probes).position(it) {
                 Ok(value) => TrialResult::Fine(format!("position {value}")),
                 Err(why) => TrialResult::Error(format!("position: {why}")),
             }

@@ -131,7 +131,7 @@ impl Services {
                     self.take_report(&report);
                 }
                 RunnerMessage::Position { began, value } if sampler.is_some() => {
-                    self.health.freshness().judge(value);
+                    self.health.freshness().record_result(value);
                     self.driver.deliver(Input::Sampled { began: began.into() });
                 }
                 RunnerMessage::Position { .. } => {}

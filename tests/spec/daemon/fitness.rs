@@ -8,8 +8,8 @@ use quorate::daemon::core::objections::{Objection, ObjectionSource, Objections};
 use quorate::daemon::health::HealthWatch;
 use quorate::daemon::health::fitness::NodeHealth;
 use quorate::daemon::health::freshness::{self, Freshness};
-use quorate::daemon::health::probe;
 use quorate::daemon::health::rise_fall::{Health, RiseFall};
+use quorate::daemon::probes::schedule;
 use quorate::protocol::fitness::{Fitness, Unfitness};
 use quorate::protocol::types::Moment;
 use quorate::settings::node;
@@ -97,17 +97,17 @@ fn a_node_with_a_health_command_is_not_healthy_until_that_said_so() {
     let (objections, heard) = objections();
     let watch = HealthWatch::new("/ok".into(), RiseFall::new(2, 2), Arc::clone(&objections));
     assert_eq!(objections.objections(), ["health: not checked yet"]);
-    let daemon_event = watch.judge(None).expect("the first run decides");
+    let daemon_event = watch.record_result(None).expect("the first run decides");
     assert_eq!(
         (daemon_event.code.name(), daemon_event.message.as_str()),
         ("health-changed", "healthy: /ok succeeded")
     );
     assert_eq!(told(&heard), [(false, None), (true, None)]);
-    assert_eq!(watch.judge(Some("exit code 1".into())), None);
+    assert_eq!(watch.record_result(Some("exit code 1".into())), None);
     assert!(objections.objections().is_empty());
-    let daemon_event = watch.judge(Some("exit code 2".into())).expect("it fell");
+    let daemon_event = watch.record_result(Some("exit code 2".into())).expect("it fell");
     assert_eq!(daemon_event.message, "unhealthy: /ok: exit code 2");
-    assert_eq!(watch.judge(None), None);
+    assert_eq!(watch.record_result(None), None);
     assert_eq!(objections.objections(), ["health: exit code 2"]);
     let report = watch.report(Moment { boot_ns: u64::MAX, raw_ns: u64::MAX });
     assert_eq!((report.state.as_str(), report.against, report.need), ("unhealthy", 1, 2));
@@ -117,10 +117,10 @@ fn a_node_with_a_health_command_is_not_healthy_until_that_said_so() {
 #[test]
 fn a_position_is_one_whole_number_and_nothing_else() {
     for (printed, number) in [("42", 42), (" 0\n", 0), ("18446744073709551615\n", u64::MAX)] {
-        assert_eq!(freshness::value(printed.as_bytes()), Ok(number), "{printed}");
+        assert_eq!(freshness::parse_position(printed.as_bytes()), Ok(number), "{printed}");
     }
     for (how, bytes) in saved("42\n").into_iter().chain(saved("\"42\"\n")) {
-        assert_eq!(freshness::value(&bytes), Ok(42), "{how}");
+        assert_eq!(freshness::parse_position(&bytes), Ok(42), "{how}");
     }
     let cases = [
         ("", "it printed nothing"),
@@ -134,10 +134,10 @@ fn a_position_is_one_whole_number_and_nothing_else() {
         ("18446744073709551616", "larger than 18446744073709551615"),
     ];
     for (printed, words) in cases {
-        let refusal = freshness::value(printed.as_bytes()).unwrap_err();
+        let refusal = freshness::parse_position(printed.as_bytes()).unwrap_err();
         assert!(refusal.contains(words), "{printed}: {refusal}");
     }
-    assert!(freshness::value(b"\xff\xfe").unwrap_err().contains("not a whole number"));
+    assert!(freshness::parse_position(b"\xff\xfe").unwrap_err().contains("not a whole number"));
 }
 
 #[test]
@@ -154,8 +154,8 @@ fn what_programs_push_counts_unless_a_command_says_it() {
 
     let asked = Freshness::new(Some("/lsn".into()), Arc::clone(&objections));
     assert!(asked.push(8).unwrap_err().contains("`position` command in node.yaml, /lsn"));
-    asked.judge(Ok(9));
-    asked.judge(Err("exit code 1".into()));
+    asked.record_result(Ok(9));
+    asked.record_result(Err("exit code 1".into()));
     assert_eq!(told(&heard)[1..], [(true, Some(9)), (true, None)]);
     let report = asked.report(at).unwrap();
     assert_eq!((report.value, report.reason.as_deref()), (None, Some("exit code 1")));
@@ -176,9 +176,9 @@ fn a_node_without_commands_is_healthy_and_says_nothing() {
 fn the_runs_of_a_probe_do_not_drift_and_what_was_missed_is_not_made_up_for() {
     let at = |ms: u64| Moment { boot_ns: ms * 1_000_000, raw_ns: ms * 1_000_000 };
     let interval = Duration::from_millis(100);
-    assert_eq!(probe::next(at(1_000), at(1_030), interval), at(1_100));
-    assert_eq!(probe::next(at(1_000), at(1_100), interval), at(1_100));
-    assert_eq!(probe::next(at(1_000), at(9_000), interval), at(9_000));
+    assert_eq!(schedule::next_due(at(1_000), at(1_030), interval), at(1_100));
+    assert_eq!(schedule::next_due(at(1_000), at(1_100), interval), at(1_100));
+    assert_eq!(schedule::next_due(at(1_000), at(9_000), interval), at(9_000));
 }
 
 /// R175

@@ -12,12 +12,12 @@ use rustix::fs::{Mode, OFlags};
 use super::ClientError;
 use super::rdap::RdapCache;
 use super::trust::{KnownSignatures, Roots};
+use crate::daemon::probes::command::CommandRunner;
 use crate::protocol::time::WallTime;
-use crate::settings::monitoring::CommandPolicy;
+use crate::settings::command_policy::CommandPolicy;
 use crate::settings::monitoring::secret::Secret;
 use crate::settings::node::NodeSettings;
 use crate::supervisor::child_limits::ChildLimits;
-use crate::supervisor::oneshot::UnreapedGroup;
 use crate::system::clock;
 use crate::system::poll::Deadline;
 
@@ -43,9 +43,7 @@ pub struct ProbeContext {
     /// The files in which root certificates are looked for.
     pub bundles: Vec<PathBuf>,
     pub(super) policy: CommandPolicy,
-    pub(super) limits: ChildLimits,
-    /// Commands that were killed, and have not ended yet.
-    pub(super) unreaped: Mutex<Vec<(Vec<String>, UnreapedGroup)>>,
+    pub(in crate::daemon::monitor) commands: CommandRunner,
     pub(super) rdap: RdapCache,
     roots: Mutex<Option<(Deadline, Arc<Roots>)>>,
     pub(super) signatures: Arc<KnownSignatures>,
@@ -63,8 +61,7 @@ impl ProbeContext {
             secret_directories: settings.secret_directories(),
             bundles: named.map_or_else(|| BUNDLES.map(PathBuf::from).into(), |it| vec![it.into()]),
             policy: settings.checks.clone(),
-            limits,
-            unreaped: Mutex::default(),
+            commands: CommandRunner::new(limits),
             rdap: RdapCache::default(),
             roots: Mutex::default(),
             signatures: Arc::default(),

@@ -1,20 +1,19 @@
 //! Runs a command of cluster.yaml, if node.yaml allows it, as the user that node.yaml names.
 //! Permission to edit the document must not be permission to run any code.
 
-use std::ffi::OsString;
 use std::path::{Path, PathBuf};
-use std::sync::PoisonError;
 use std::time::Duration;
 
 use super::context::{ProbeContext, system_file, within};
-use crate::settings::monitoring::CommandPolicy;
+use crate::daemon::probes::command::ProbeCommand;
+use crate::settings::command_policy::CommandPolicy;
 use crate::settings::users;
-use crate::supervisor::oneshot::{self, End, OneShot, Output, Ran};
+use crate::supervisor::oneshot::Ran;
 use crate::system::account::Account;
-use crate::system::clock::pause;
 use crate::system::installation::with_paths;
 use crate::system::poll::Deadline;
 use crate::system::trusted_path;
+use crate::wire::environment::PATH;
 
 /// Plugins whose arguments can name a program to run, or a file to print or write, or reach a
 /// shell or another tool's options.
@@ -24,69 +23,31 @@ const UNSAFE_PLUGINS: &str = "negate urlize remove_perfdata check_by_ssh check_m
 /// Options that read a file, also if abbreviated: `--extra-opts` of all plugins,
 /// and `--input-file` of `check_procs`.
 const UNSAFE_OPTIONS: [&str; 2] = ["--extra-opts", "--input-file"];
-const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
-/// How often a killed run is looked at.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
 
-/// Runs `words` with `PATH` and `environment` only.
+/// Runs `argv` with `PATH` and `environment` only.
 pub fn run(
     context: &ProbeContext,
-    words: &[String],
+    argv: &[String],
     environment: &[(String, String)],
     stdin: &[u8],
     timeout: Duration,
 ) -> Result<Ran, String> {
-    permit(&context.policy, words)?;
+    permit(&context.policy, argv)?;
     let account = account(&context.policy.user)?;
-    Ok(run_as(context, Some(account), words, environment, stdin, timeout))
+    let environment = &[&[("PATH".into(), PATH.into())], environment].concat();
+    let command = ProbeCommand { argv, environment, stdin, account: Some(account) };
+    Ok(context.commands.run_until(command, Deadline::after(timeout)))
 }
 
-/// Whether [`run`] would start `words`.
-pub fn is_permitted(context: &ProbeContext, words: &[String]) -> Result<(), String> {
-    permit(&context.policy, words)?;
+/// Whether [`run`] would start `argv`.
+pub fn is_permitted(context: &ProbeContext, argv: &[String]) -> Result<(), String> {
+    permit(&context.policy, argv)?;
     account(&context.policy.user).map(drop)
 }
 
-/// Like [`run`] without the policy, for a program that quorate itself has chosen.
-pub fn run_as(
-    context: &ProbeContext,
-    account: Option<Account>,
-    words: &[String],
-    environment: &[(String, String)],
-    stdin: &[u8],
-    timeout: Duration,
-) -> Ran {
-    let deadline = Deadline::after(timeout);
-    let unreaped = || context.unreaped.lock().unwrap_or_else(PoisonError::into_inner);
-    // Runs that hang in the kernel, as on a dead NFS server, must not pile up.
-    let still_hangs = || {
-        let mut unreaped = unreaped();
-        unreaped.retain(|(_, group)| !group.is_gone());
-        unreaped.iter().any(|(command, _)| command == words)
-    };
-    while still_hangs() {
-        if deadline.has_passed() {
-            let stderr = b"an earlier run hangs in the kernel".into();
-            return Ran { end: End::TimedOut, took: timeout, stdout: Vec::new(), stderr };
-        }
-        pause(LOOK_EVERY.min(deadline.left()));
-    }
-    let (ran, remains) = oneshot::run(&OneShot {
-        words: &words.iter().map(OsString::from).collect::<Vec<_>>(),
-        environment: &[&[("PATH".into(), PATH.into())], environment].concat(),
-        stdin,
-        timeout: deadline.left(),
-        output: Output::Kept,
-        limits: context.limits,
-        account,
-    });
-    unreaped().extend(remains.map(|group| (words.to_vec(), group)));
-    ran
-}
-
 /// Whether `policy` allows this command now.
-pub fn permit(policy: &CommandPolicy, words: &[String]) -> Result<(), String> {
-    let (program, arguments) = words.split_first().ok_or("the command is empty")?;
+pub fn permit(policy: &CommandPolicy, argv: &[String]) -> Result<(), String> {
+    let (program, arguments) = argv.split_first().ok_or("the command is empty")?;
     let path = Path::new(program);
     let allowed: Vec<_> = policy.commands.iter().map(PathBuf::from).collect();
     let real = within(path, &allowed).ok_or_else(|| {
@@ -95,7 +56,7 @@ pub fn permit(policy: &CommandPolicy, words: &[String]) -> Result<(), String> {
     let real = real.map_err(|error| format!("{program}: {error}; install it on this node"))?;
     let is_unsafe = |name| path.ends_with(name) || real.ends_with(name);
     let is_dangerous = (!arguments.is_empty() && UNSAFE_PLUGINS.split(' ').any(is_unsafe))
-        || arguments.iter().any(|word| is_unsafe_argument(word));
+        || arguments.iter().any(|argument| is_unsafe_argument(argument));
     if is_dangerous && !policy.commands.contains(program) {
         return Err(format!(
             "{program} could run code or read files with such arguments; call it from a script, \
@@ -105,11 +66,11 @@ pub fn permit(policy: &CommandPolicy, words: &[String]) -> Result<(), String> {
     trusted_path::check(path).map_err(|untrusted| untrusted.to_string())
 }
 
-fn is_unsafe_argument(word: &str) -> bool {
-    let name = word.split('=').next().unwrap_or_default();
+fn is_unsafe_argument(argument: &str) -> bool {
+    let name = argument.split('=').next().unwrap_or_default();
     let is_meant =
         |option: &&str| name.starts_with(option) || (name.len() > 2 && option.starts_with(name));
-    UNSAFE_OPTIONS.iter().any(is_meant) || word.contains('`') || word.contains("$(")
+    UNSAFE_OPTIONS.iter().any(is_meant) || argument.contains('`') || argument.contains("$(")
 }
 
 /// The account of `user`, if this process can run programs under it.

@@ -5,9 +5,11 @@ use std::path::Path;
 use super::evidence::Evidence;
 use super::{Finding, process};
 use crate::daemon::monitor::client::context::system_file;
-use crate::daemon::monitor::client::{Client, ClientError, program};
+use crate::daemon::monitor::client::{Client, ClientError};
+use crate::daemon::probes::command::ProbeCommand;
 use crate::supervisor::oneshot::End;
 use crate::system::init::Init;
+use crate::wire::environment::PATH;
 
 const PROGRAM_DIRECTORIES: [&str; 5] = ["/usr/bin", "/bin", "/usr/sbin", "/sbin", "/usr/local/bin"];
 
@@ -85,10 +87,12 @@ fn run(
     let path = paths.iter().find(|path| path.is_file());
     let path = path.ok_or_else(|| ClientError::local(format!("{name} is not installed")))?;
     let path = path.to_string_lossy();
-    let words: Vec<_> = [&*path].iter().chain(arguments).map(|word| (*word).to_owned()).collect();
-    let environment = Vec::from_iter(std::env::var("SVDIR").map(|it| ("SVDIR".to_owned(), it)));
-    let ran =
-        program::run_as(client.context, None, &words, &environment, &[], client.deadline.left());
+    let argv: Vec<_> = [&*path].iter().chain(arguments).map(|word| (*word).to_owned()).collect();
+    let mut environment = vec![("PATH".to_owned(), PATH.to_owned())];
+    environment.extend(std::env::var("SVDIR").map(|it| ("SVDIR".to_owned(), it)));
+    let command =
+        ProbeCommand { argv: &argv, environment: &environment, ..ProbeCommand::default() };
+    let ran = client.context.commands.run_until(command, client.deadline);
     evidence.answer = [ran.stdout, ran.stderr].concat();
     Err(ClientError::local(match ran.end {
         End::Code(_) => return Ok(evidence.quote(&evidence.answer)),
