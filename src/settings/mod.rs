@@ -37,6 +37,7 @@ pub mod yaml_edit;
 pub mod fragment;
 pub mod percent;
 pub mod probe;
+pub mod probe_kinds;
 mod error;
 mod kind;
 pub mod service;

@@ -19,7 +19,7 @@ use super::reader::{Field, Source, Strictness, Table};
 use super::route::{self, ServiceRoute};
 use super::yaml::{self, YamlNode};
 use super::yaml_edit::YamlValue;
-use super::{assignment, spelling};
+use super::{assignment, probe_kinds, spelling};
 
 use crate::runner::definition::START_TIMEOUT;
 pub use crate::runner::definition::{ScriptStep, Step};
@@ -131,7 +131,7 @@ keys! {
 keys! {
     struct StepKeys {
         /// A unit of systemd, OpenRC or runit. It is stopped when the node ceases to be master.
-        unit: Option<String> = text("a name", probes::unit_name),
+        unit: Option<String> = text("a name", probe_kinds::unit_name),
         /// A program that stays in the foreground.
         command: Option<Vec<String>> = COMMAND,
         /// Sets something up. Processes that it leaves behind are killed after `stop`.
@@ -589,7 +589,7 @@ fn probe(field: &Field<'_>) -> Result<ServiceProbe, ConfigError> {
             &["user", "every", "timeout", "fails", "rises", "warning", "unknown"],
         )?;
         let (command, tolerates_warning) =
-            (plugin.words.clone(), plugin.tolerates_warning == Some(true));
+            (plugin.argv.clone(), plugin.tolerates_warning == Some(true));
         ServiceTest::Command { command, user: USER.read(&table, "user")?, tolerates_warning }
     } else if user.is_some() && !matches!(probe.target, ProbeTarget::Http(_)) {
         return Err(table

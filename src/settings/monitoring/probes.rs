@@ -4,7 +4,6 @@
 
 use std::fmt;
 use std::net::IpAddr;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use super::expect::{self, Expectation};
@@ -19,9 +18,10 @@ use super::url::Url;
 use crate::settings::duration::LONGEST;
 use crate::settings::error::ConfigError;
 use crate::settings::keys::{
-    COMMAND, Key, Kind, Mapping, Release, SWITCH, Secrecy, Spelling, TEXT, TEXTS, Type, ValueType,
-    choice, column_of, duration, hours, keys, select, text, whole,
+    Key, Kind, Mapping, Release, SWITCH, Secrecy, Spelling, TEXT, TEXTS, Type, ValueType, choice,
+    column_of, duration, hours, keys, select, text, whole,
 };
+use crate::settings::probe_kinds::{self, CommandProbe, ProcessProbe};
 use crate::settings::reader::{Field, Table};
 
 /// Most redirects that a probe follows, as in the Fetch Standard.
@@ -78,10 +78,7 @@ const PROBES: &[ProbeKind] = &[
     },
     ProbeKind {
         kind: Kind {
-            key: TEXT
-                .format("an address")
-                .spelled(Spelling::Address)
-                .key("tcp", "Opens a connection."),
+            key: probe_kinds::TCP_KEY,
             options: &[
                 EXPECT,
                 INVERT,
@@ -118,13 +115,11 @@ const PROBES: &[ProbeKind] = &[
     },
     ProbeKind {
         kind: Kind {
-            key: COMMAND
-                .secrecy(Secrecy::Arguments)
-                .key("command", "Runs a Nagios plugin, if `checks` of node.yaml allows it."),
-            options: &[EXPECT, INVERT, CommandKeys::KEYS],
+            key: probe_kinds::COMMAND_KEY,
+            options: &[EXPECT, INVERT, probe_kinds::COMMAND_OPTIONS],
         },
         conditions: ON_TEXT,
-        read: command,
+        read: |field, table, _| probe_kinds::command(field, table).map(ProbeTarget::Command),
     },
     ProbeKind {
         kind: Kind {
@@ -152,27 +147,14 @@ const PROBES: &[ProbeKind] = &[
         read: tls,
     },
     ProbeKind {
-        kind: Kind {
-            key: TEXT
-                .format("a name, or a mapping")
-                .or_mapping(&PROCESS)
-                .since(Release::V0_8)
-                .key("process", "Checks that a process runs on the probing node."),
-            options: &[INVERT],
-        },
+        kind: Kind { key: probe_kinds::PROCESS_KEY, options: &[INVERT] },
         conditions: &[],
-        read: |field, _, _| process(field),
+        read: |field, _, _| probe_kinds::process(field).map(ProbeTarget::Process),
     },
     ProbeKind {
-        kind: Kind {
-            key: TEXT.format("a name").since(Release::V0_8).key(
-                "unit",
-                "Checks that a service of systemd, OpenRC or runit runs on the probing node.",
-            ),
-            options: &[INVERT],
-        },
+        kind: Kind { key: probe_kinds::UNIT_KEY, options: &[INVERT] },
         conditions: &[],
-        read: |field, _, _| unit_name(field).map(ProbeTarget::Unit),
+        read: |field, _, _| probe_kinds::unit_name(field).map(ProbeTarget::Unit),
     },
     ProbeKind {
         kind: Kind {
@@ -255,16 +237,6 @@ keys! {
 }
 
 keys! {
-    struct CommandKeys {
-        /// What WARNING (1) of a `command` means.
-        warning: Option<bool> =
-            choice!["up" => true, "down" => false].without("a warning; for a service, `down`"),
-        /// What UNKNOWN (3) of a `command` means.
-        unknown: bool = choice!["unknown" => false, "down" => true].or("unknown"),
-    }
-}
-
-keys! {
     struct Inversion {
         /// The check is up while its target is known to fail, and down while it works.
         invert: bool = SWITCH.since(Release::V0_9).or("false"),
@@ -306,22 +278,6 @@ keys! {
         /// The server that is queried.
         server: Option<HostPort> = text("an address or a host", |it| HostPort::read(it, Some(53))).spelled(Spelling::Address)
             .without("the usual name servers"),
-    }
-}
-
-const PROCESS: Mapping = Mapping::new("process", &[ProcessProbe::KEYS])
-    .about(
-        "At least one key is required. With both, the process of the pid file must have the name.",
-    )
-    .or_only("name");
-
-keys! {
-    #[derive(Clone, PartialEq, Eq, Debug)]
-    pub struct ProcessProbe {
-        /// The name that `ps -e` shows. Only its first 15 bytes are compared.
-        pub name: Option<String> = text("a name without a directory", process_name),
-        /// A file that begins with the process id.
-        pub pidfile: Option<PathBuf> = text("an absolute path with pid in its file name", pidfile),
     }
 }
 
@@ -384,17 +340,6 @@ pub struct DomainProbe {
     pub name: String,
     /// The base URL of its RDAP server, if not that of IANA's list.
     pub server: Option<Url>,
-}
-
-/// The plugin of a `command` check.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct CommandProbe {
-    /// The program and its arguments.
-    pub words: Vec<String>,
-    /// Whether WARNING counts as up or as down, if it is not to be a warning.
-    pub tolerates_warning: Option<bool>,
-    /// Whether UNKNOWN counts as down.
-    pub is_unknown_down: bool,
 }
 
 /// The request of an `http` check.
@@ -478,9 +423,8 @@ impl fmt::Display for ProbeTarget {
             Self::Tcp(tcp) | Self::Tls(tcp) => tcp.address.fmt(f),
             Self::Ping(host) => f.write_str(host),
             Self::Dns(dns) => write!(f, "{} {}", dns.name, dns.record.0),
-            Self::Command(plugin) => plugin.words[0].escape_debug().fmt(f),
-            Self::Process(ProcessProbe { pidfile: Some(path), .. }) => path.display().fmt(f),
-            Self::Process(process) => f.write_str(process.name.as_deref().unwrap_or_default()),
+            Self::Command(plugin) => plugin.argv[0].escape_debug().fmt(f),
+            Self::Process(process) => process.fmt(f),
             Self::Unit(name) | Self::Domain(DomainProbe { name, .. }) => f.write_str(name),
             Self::Udp(udp) => udp.address.fmt(f),
         }
@@ -605,58 +549,4 @@ fn domain(field: &Field<'_>, table: &Table<'_>) -> Result<ProbeTarget, ConfigErr
     let hint = "write the name that was registered, such as example.net, without www";
     let name = name.ok_or_else(|| field.invalid("a domain", hint))?;
     Ok(ProbeTarget::Domain(DomainProbe { name, server: DomainKeys::read(table)?.rdap }))
-}
-
-fn command(
-    field: &Field<'_>,
-    table: &Table<'_>,
-    _: &mut Expectation,
-) -> Result<ProbeTarget, ConfigError> {
-    let CommandKeys { warning: tolerates_warning, unknown: is_unknown_down } =
-        CommandKeys::read(table)?;
-    let words = COMMAND.parse(field)?;
-    Ok(ProbeTarget::Command(CommandProbe { words, tolerates_warning, is_unknown_down }))
-}
-
-fn process(field: &Field<'_>) -> Result<ProbeTarget, ConfigError> {
-    let process = ProcessProbe::read(&field.table(&PROCESS)?)?;
-    if process.name.is_none() && process.pidfile.is_none() {
-        return Err(field.problem("`process` has neither `name` nor `pidfile`").hint("add one"));
-    }
-    Ok(ProbeTarget::Process(process))
-}
-
-fn process_name(field: &Field<'_>) -> Result<String, ConfigError> {
-    let name = field.text()?;
-    if (1..=255).contains(&name.len()) && !name.starts_with('/') && !name.contains(char::is_control)
-    {
-        return Ok(name.to_owned());
-    }
-    let hint =
-        "write a name such as haproxy, or a pid file: `process: {pidfile: /run/haproxy.pid}`";
-    Err(field.invalid("the name of a process", hint))
-}
-
-/// The rule for the name keeps editors of cluster.yaml from exploring other files of a node.
-fn pidfile(field: &Field<'_>) -> Result<PathBuf, ConfigError> {
-    let (path, text) = (field.absolute_path()?, field.text()?.to_ascii_lowercase());
-    let is_named = text.rsplit('/').next().is_some_and(|name| name.contains("pid"));
-    if is_named && !text.contains(char::is_control) {
-        return Ok(path);
-    }
-    Err(field.invalid("a pid file", "its name must contain `pid`, as in /run/haproxy.pid"))
-}
-
-/// The characters of systemd.unit(5), and `+`, which other init systems allow. The name is neither
-/// an option, nor a path, nor a pattern.
-pub(in crate::settings) fn unit_name(field: &Field<'_>) -> Result<String, ConfigError> {
-    let name = field.text()?;
-    let is_allowed = |c: char| c.is_ascii_alphanumeric() || ":-_.@+\\".contains(c);
-    if (1..=255).contains(&name.len())
-        && !name.starts_with(['-', '.'])
-        && name.chars().all(is_allowed)
-    {
-        return Ok(name.to_owned());
-    }
-    Err(field.invalid("the name of a unit", "write one like nginx or postgresql@16-main"))
 }

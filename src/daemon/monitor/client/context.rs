@@ -1,18 +1,16 @@
 //! What probes and contacts need of their node: secret files, root certificates, command policy.
 
-use std::fs::{self, File};
-use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::Duration;
-
-use rustix::fs::{Mode, OFlags};
+use std::{fs, io};
 
 use super::ClientError;
 use super::rdap::RdapCache;
 use super::trust::{KnownSignatures, Roots};
 use crate::daemon::probes::command::CommandRunner;
+use crate::daemon::probes::files::{read_text, system_file};
 use crate::protocol::time::WallTime;
 use crate::settings::command_policy::CommandPolicy;
 use crate::settings::monitoring::secret::Secret;
@@ -21,8 +19,6 @@ use crate::supervisor::child_limits::ChildLimits;
 use crate::system::clock;
 use crate::system::poll::Deadline;
 
-/// Largest file that the document may name: enough for a bundle of certificates.
-const FILE_BYTES_MAX: u64 = 512 << 10;
 /// How long root certificates are kept before their file is read again.
 const ROOTS_KEPT_FOR: Duration = Duration::from_secs(60);
 /// Most probes that hold a large body, or a decoder with a large window, at one time.
@@ -149,18 +145,6 @@ impl Drop for LargeBodyPermit<'_> {
     }
 }
 
-/// The text of a file that a machine need not have.
-pub(in crate::daemon::monitor) fn system_file(path: &Path) -> Result<String, ClientError> {
-    match fs::read(path) {
-        Ok(bytes) => Ok(String::from_utf8_lossy(&bytes).into_owned()),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(String::new()),
-        Err(error) => {
-            let what = format!("cannot read {}", path.display());
-            Err(ClientError { is_local: true, ..ClientError::io(&what, &error) })
-        }
-    }
-}
-
 /// `path` without symbolic links, if it lies in one of `allowed`. The result does not show whether
 /// a file exists elsewhere.
 pub(super) fn within(path: &Path, allowed: &[PathBuf]) -> Option<io::Result<PathBuf>> {
@@ -174,19 +158,4 @@ pub(super) fn within(path: &Path, allowed: &[PathBuf]) -> Option<io::Result<Path
         }
         Err(error) => allowed.iter().any(|it| path.starts_with(it)).then_some(Err(error)),
     }
-}
-
-pub(in crate::daemon::monitor) fn read_text(path: &Path) -> io::Result<String> {
-    // Opening a FIFO would block.
-    let flags = OFlags::NONBLOCK | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-    let file = File::from(rustix::fs::open(path, flags, Mode::empty())?);
-    let meta = file.metadata()?;
-    if !meta.is_file() || meta.len() > FILE_BYTES_MAX {
-        return Err(io::Error::other(format!("not a file of at most {FILE_BYTES_MAX} bytes")));
-    }
-    let mut bytes = Vec::new();
-    file.take(FILE_BYTES_MAX).read_to_end(&mut bytes)?;
-    // The error would quote a byte of a secret.
-    crate::settings::decoded(bytes, "")
-        .map_err(|_| io::Error::other("it is not UTF-8 or UTF-16 text"))
 }

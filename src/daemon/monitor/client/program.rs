@@ -4,8 +4,9 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::context::{ProbeContext, system_file, within};
+use super::context::{ProbeContext, within};
 use crate::daemon::probes::command::ProbeCommand;
+use crate::daemon::probes::files::system_file;
 use crate::settings::command_policy::CommandPolicy;
 use crate::settings::users;
 use crate::supervisor::oneshot::Ran;

@@ -4,11 +4,11 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::Path;
 
-use super::context::system_file;
 use super::dns_message::{A, AAAA, DnsResponse, NXDOMAIN};
 use super::dns_query::DnsTransport;
 use super::{Client, ClientError, dns_query};
 use crate::daemon::network::socket::{by_turns, resolved};
+use crate::daemon::probes::files::system_file;
 use crate::settings::address::Address;
 use crate::settings::monitoring::transport::IpFamily;
 use crate::system::poll::Deadline;

@@ -9,9 +9,9 @@ use rustls::{ClientConnection, ProtocolVersion};
 
 use super::proxy::Proxy;
 use super::trust::ChainEnd;
-use super::{Client, ClientError, FailedAttempt, resolver, tls};
+use super::{Client, ClientError, resolver, tls};
+use crate::daemon::probes::tcp::connect;
 use crate::system::clock::Stopwatch;
-use crate::system::connect::{Race, RaceEvent};
 use crate::system::poll::{self, Deadline, Interest};
 
 /// Longest line that a server may send. One header may fill the head of an HTTP response.
@@ -359,30 +359,5 @@ impl Write for Socket<'_> {
 
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
-    }
-}
-
-/// A non-blocking connection to the first of `addresses` that answers.
-fn connect(
-    addresses: &[SocketAddr],
-    deadline: Deadline,
-) -> Result<(SocketAddr, TcpStream), ClientError> {
-    let mut race = Race::new(addresses.iter().copied());
-    let mut failure = None;
-    loop {
-        match race.step(|socket, _| socket.set_nodelay(true).map(|()| deadline), None) {
-            RaceEvent::Connected(socket, address) => return Ok((address, socket)),
-            RaceEvent::Failed(address, _) if deadline.has_passed() => {
-                let error = ClientError::remote(format!("timed out connecting to {address}"));
-                return Err(error.of(FailedAttempt::Connect));
-            }
-            RaceEvent::Failed(address, error) => {
-                let error = ClientError::io(&format!("cannot connect to {address}"), &error);
-                failure = Some(error.of(FailedAttempt::Connect).or_earlier(failure));
-            }
-            RaceEvent::Woken | RaceEvent::Exhausted => {
-                return Err(failure.unwrap_or(ClientError::remote("the name has no address")));
-            }
-        }
     }
 }

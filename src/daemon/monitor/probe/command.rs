@@ -1,24 +1,24 @@
 //! The `command` probe: a Nagios plugin, with its exit code, summary and performance data
 //! (Monitoring Plugins Development Guidelines, "Plugin Output" and "Plugin Return Codes").
 
-use super::Finding;
+use super::ProbeFinding;
 use super::evidence::Evidence;
 use crate::daemon::monitor::client::{Client, ClientError, program};
 use crate::monitor::config::NAME_BYTES_MAX;
 use crate::monitor::observation::MEASUREMENTS_MAX;
 use crate::protocol::text::one_line;
 use crate::settings::masks;
-use crate::settings::monitoring::probes::CommandProbe;
+use crate::settings::probe_kinds::CommandProbe;
 use crate::supervisor::oneshot::{End, KEPT_BYTES_MAX};
 
 pub(super) fn probe(
     client: Client<'_>,
     plugin: &CommandProbe,
     evidence: &mut Evidence<'_>,
-) -> Finding {
-    let ran = program::run(client.context, &plugin.words, &[], &[], client.deadline.left());
+) -> ProbeFinding {
+    let ran = program::run(client.context, &plugin.argv, &[], &[], client.deadline.left());
     let ran = ran.map_err(ClientError::local)?;
-    masks::in_words(&plugin.words).iter().for_each(|secret| evidence.hide(secret));
+    masks::in_words(&plugin.argv).iter().for_each(|secret| evidence.hide(secret));
     if let End::Code(code) = ran.end {
         evidence.measure("probe_command_exit_code", code.into());
     }

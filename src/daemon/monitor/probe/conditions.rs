@@ -4,7 +4,7 @@
 //! be a guess, so the reason for the missing part takes its place.
 
 use super::evidence::Evidence;
-use super::{Finding, json};
+use super::{ProbeFinding, json};
 use crate::daemon::monitor::client::{ClientError, FailedAttempt};
 use crate::settings::monitoring::expect::Expectation;
 use crate::settings::monitoring::probes::ProbeTarget;
@@ -84,7 +84,7 @@ fn forbidden(expect: &Expectation, text: &str, extent: Extent) -> Option<String>
 
 /// The finding of a check that is up while its target fails. Only a failure that is known to be the
 /// target's counts: anything else would be up for ever, for a misspelled name as for a closed port.
-pub(super) fn invert(finding: Finding, evidence: &Evidence<'_>) -> Finding {
+pub(super) fn invert(finding: ProbeFinding, evidence: &Evidence<'_>) -> ProbeFinding {
     match finding {
         Ok(reason) => Err(ClientError::remote(format!("expected a failure, but: {reason}"))),
         Err(error) if error.is_local => Err(error),

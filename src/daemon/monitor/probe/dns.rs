@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use super::Finding;
+use super::ProbeFinding;
 use super::evidence::Evidence;
 use crate::daemon::monitor::client::dns_message::NXDOMAIN;
 use crate::daemon::monitor::client::resolver::{self, Resolver};
@@ -15,7 +15,11 @@ const PHASES: &str = "probe_dns_duration_seconds";
 const COUNTS: [&str; 3] =
     ["probe_dns_answer_rrs", "probe_dns_authority_rrs", "probe_dns_additional_rrs"];
 
-pub(super) fn probe(client: Client<'_>, query: &DnsProbe, evidence: &mut Evidence<'_>) -> Finding {
+pub(super) fn probe(
+    client: Client<'_>,
+    query: &DnsProbe,
+    evidence: &mut Evidence<'_>,
+) -> ProbeFinding {
     let watch = Stopwatch::start();
     let resolver = match &query.server {
         Some(server) => {

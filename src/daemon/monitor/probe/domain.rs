@@ -1,7 +1,7 @@
 //! The `domain` probe: when a registration expires, according to its registry. A registry that
 //! fails says nothing about the domain, so that is an error.
 
-use super::Finding;
+use super::ProbeFinding;
 use super::evidence::Evidence;
 use crate::daemon::monitor::client::rdap::{self, Registration};
 use crate::daemon::monitor::client::{Client, ClientError, certificate};
@@ -14,7 +14,11 @@ const SUSPENDED: [&str; 4] = ["client hold", "server hold", "redemption period",
 const RENEWED_ON_CREDIT: &str = "auto renew period";
 const DAY_S: u64 = 86_400;
 
-pub(super) fn probe(client: Client<'_>, to: &DomainProbe, evidence: &mut Evidence<'_>) -> Finding {
+pub(super) fn probe(
+    client: Client<'_>,
+    to: &DomainProbe,
+    evidence: &mut Evidence<'_>,
+) -> ProbeFinding {
     let (name, now_s) = (&to.name, client.context.now().0 / 1000);
     let least_s = evidence.probe.expires_in.unwrap_or_default().as_secs();
     let is_settled = |it: &Registration| {

@@ -2,7 +2,7 @@
 
 use base64ct::{Base64, Encoding};
 
-use super::Finding;
+use super::ProbeFinding;
 use super::evidence::Evidence;
 use super::redirects::Visit;
 use crate::daemon::monitor::client::body::BodyNeed;
@@ -18,7 +18,11 @@ use crate::settings::monitoring::url::Url;
 
 const PHASES: &str = "probe_http_duration_seconds";
 
-pub(super) fn probe(client: Client<'_>, first: &HttpProbe, evidence: &mut Evidence<'_>) -> Finding {
+pub(super) fn probe(
+    client: Client<'_>,
+    first: &HttpProbe,
+    evidence: &mut Evidence<'_>,
+) -> ProbeFinding {
     let body = first.body.as_ref().map(|body| client.context.contents(body)).transpose();
     let body = body.map_err(ClientError::local)?.unwrap_or_default();
     let headers = headers(client, first, &body, evidence).map_err(ClientError::local)?;
@@ -199,7 +203,7 @@ fn location(url: &Url, response: &HttpResponse) -> Option<Result<Url, ClientErro
     Some(url.join(next).map_err(invalid))
 }
 
-fn judge(url: &Url, response: HttpResponse, evidence: &mut Evidence<'_>) -> Finding {
+fn judge(url: &Url, response: HttpResponse, evidence: &mut Evidence<'_>) -> ProbeFinding {
     let (expect, status) = (&evidence.probe.expect, response.status);
     let default = [if expect.redirect.is_some() { (300, 399) } else { (200, 299) }];
     let good = if expect.status.is_empty() { &default[..] } else { &expect.status };

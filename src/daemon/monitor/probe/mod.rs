@@ -12,12 +12,11 @@ mod dns;
 mod udp;
 mod domain;
 pub mod command;
-mod process;
-pub mod unit;
 
 use std::time::Duration;
 
-use super::client::{Client, ClientError};
+use super::client::Client;
+use crate::daemon::probes::{ProbeFinding, process, unit};
 use crate::monitor::observation::{ProbeOutcome, ProbeResult};
 use crate::settings::duration;
 use crate::settings::monitoring::probes::ProbeTarget;
@@ -27,9 +26,6 @@ use crate::system::poll::Deadline;
 use evidence::Evidence;
 
 pub use super::client::ProbeContext;
-
-/// Why the target is up; or why it is down, or was not probed.
-type Finding = Result<String, ClientError>;
 
 /// Probes the target of `check`, for at most its timeout.
 pub fn run(check: &Check, context: &ProbeContext) -> ProbeResult {
@@ -52,8 +48,12 @@ pub fn run_probe(probe: &Probe, timeout: Duration, context: &ProbeContext) -> Pr
         ProbeTarget::Ping(host) => ping::probe(client, host, &mut evidence),
         ProbeTarget::Dns(query) => dns::probe(client, query, &mut evidence),
         ProbeTarget::Command(plugin) => command::probe(client, plugin, &mut evidence),
-        ProbeTarget::Process(wanted) => process::probe(wanted, &mut evidence),
-        ProbeTarget::Unit(name) => unit::probe(client, name, &mut evidence),
+        ProbeTarget::Process(wanted) => {
+            process::probe(wanted, |count| evidence.measure("probe_process_count", count as f64))
+        }
+        ProbeTarget::Unit(name) => {
+            unit::probe(name, &context.commands, deadline, &mut evidence.answer)
+        }
         ProbeTarget::Udp(to) => udp::probe(client, to, &mut evidence),
         ProbeTarget::Domain(domain) => domain::probe(client, domain, &mut evidence),
     };

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use rustix::net::{SocketType, ipproto};
 
-use super::Finding;
+use super::ProbeFinding;
 use super::evidence::Evidence;
 use crate::daemon::monitor::client::{Client, ClientError, FailedAttempt, nonce, resolver};
 use crate::system::clock::Stopwatch;
@@ -23,7 +23,7 @@ const REQUESTS_MAX: u8 = 3;
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 const PHASES: &str = "probe_icmp_duration_seconds";
 
-pub(super) fn probe(client: Client<'_>, host: &str, evidence: &mut Evidence<'_>) -> Finding {
+pub(super) fn probe(client: Client<'_>, host: &str, evidence: &mut Evidence<'_>) -> ProbeFinding {
     let watch = Stopwatch::start();
     let addresses = resolver::resolve(client, host, 0)?;
     let (lookup, payload) = (watch.elapsed(), nonce()?);

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::evidence::Evidence;
-use super::{Finding, conditions};
+use super::{ProbeFinding, conditions};
 use crate::daemon::monitor::client::stream::Stream;
 use crate::daemon::monitor::client::{Client, ClientError, certificate};
 use crate::settings::monitoring::probes::{StartTls, TcpProbe};
@@ -15,7 +15,11 @@ const ANSWER_BYTES_MAX: usize = 64 << 10;
 /// How long a server that keeps the connection open has for the rest of its answer.
 const REST_WITHIN: Duration = Duration::from_secs(1);
 
-pub(super) fn probe(client: Client<'_>, to: &TcpProbe, evidence: &mut Evidence<'_>) -> Finding {
+pub(super) fn probe(
+    client: Client<'_>,
+    to: &TcpProbe,
+    evidence: &mut Evidence<'_>,
+) -> ProbeFinding {
     let send = to.send.as_ref().map(|text| client.context.contents(text)).transpose();
     let send = send.map_err(ClientError::local)?;
     let watch = Stopwatch::start();
@@ -45,7 +49,7 @@ fn await_answer(
     stream: &mut Stream<'_>,
     (watch, deadline): (Stopwatch, Deadline),
     evidence: &mut Evidence<'_>,
-) -> Finding {
+) -> ProbeFinding {
     let (expect, mut is_complete) = (&evidence.probe.expect, false);
     loop {
         let more = match stream.read_some() {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use rustix::net::SocketType;
 
-use super::Finding;
+use super::ProbeFinding;
 use super::evidence::Evidence;
 use crate::daemon::monitor::client::{Client, ClientError, resolver};
 use crate::settings::monitoring::udp::{self, UdpProbe};
@@ -22,7 +22,11 @@ const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// No datagram is longer, so each is read whole.
 const DATAGRAM_BYTES_MAX: usize = 1 << 16;
 
-pub(super) fn probe(client: Client<'_>, to: &UdpProbe, evidence: &mut Evidence<'_>) -> Finding {
+pub(super) fn probe(
+    client: Client<'_>,
+    to: &UdpProbe,
+    evidence: &mut Evidence<'_>,
+) -> ProbeFinding {
     let text = client.context.contents(&to.send).map_err(ClientError::local)?;
     let request = if to.is_hex { udp::from_hex(&text) } else { Some(text.clone().into_bytes()) };
     let request = request.ok_or_else(|| {

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
 use quorate::daemon::monitor::client::ClientError;
-use quorate::daemon::monitor::probe::unit;
+use quorate::daemon::probes::unit;
 use tempfile::tempdir;
 
 use super::probe;

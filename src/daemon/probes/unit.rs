@@ -2,25 +2,32 @@
 
 use std::path::Path;
 
-use super::evidence::Evidence;
-use super::{Finding, process};
-use crate::daemon::monitor::client::context::system_file;
-use crate::daemon::monitor::client::{Client, ClientError};
-use crate::daemon::probes::command::ProbeCommand;
+use super::command::{CommandRunner, ProbeCommand};
+use super::files::system_file;
+use super::{ClientError, ProbeFinding, process};
 use crate::supervisor::oneshot::End;
 use crate::system::init::Init;
+use crate::system::poll::Deadline;
 use crate::wire::environment::PATH;
 
 const PROGRAM_DIRECTORIES: [&str; 5] = ["/usr/bin", "/bin", "/usr/sbin", "/sbin", "/usr/local/bin"];
 
-pub(super) fn probe(client: Client<'_>, unit: &str, evidence: &mut Evidence<'_>) -> Finding {
+/// `output` gets what the program of the init system has printed, if one was run.
+pub fn probe(
+    unit: &str,
+    commands: &CommandRunner,
+    deadline: Deadline,
+    output: &mut Vec<u8>,
+) -> ProbeFinding {
     match Init::running() {
         Some(Init::Systemd) => {
             let arguments = ["show", "--property=LoadState,ActiveState,SubState", "--", unit];
-            systemd(unit, &run(client, "systemctl", &arguments, evidence)?)
+            systemd(unit, &run("systemctl", &arguments, commands, deadline, output)?)
         }
         Some(Init::OpenRc) => openrc(unit, Path::new("/run/openrc")),
-        Some(Init::Runit) => runit(unit, &run(client, "sv", &["status", unit], evidence)?),
+        Some(Init::Runit) => {
+            runit(unit, &run("sv", &["status", unit], commands, deadline, output)?)
+        }
         None => Err(ClientError::local(
             "this node runs none of systemd, OpenRC and runit; use `process`",
         )),
@@ -29,7 +36,7 @@ pub(super) fn probe(client: Client<'_>, unit: &str, evidence: &mut Evidence<'_>)
 
 /// The properties and their values are those of org.freedesktop.systemd1(5). `systemctl is-active`
 /// accepts the same states.
-pub fn systemd(unit: &str, output: &str) -> Finding {
+pub fn systemd(unit: &str, output: &str) -> ProbeFinding {
     let value = |name| output.lines().find_map(|line| line.strip_prefix(name));
     let Some((state, detail)) = value("ActiveState=").zip(value("SubState=")) else {
         return Err(unexpected("systemctl", output));
@@ -45,7 +52,7 @@ pub fn systemd(unit: &str, output: &str) -> Finding {
 
 /// A service has a link in the directory of its state (`rc_service_state` in librc.c). It remains
 /// `started` after a crash, so its pid file is checked too, if OpenRC has recorded one.
-pub fn openrc(unit: &str, directory: &Path) -> Finding {
+pub fn openrc(unit: &str, directory: &Path) -> ProbeFinding {
     let is_in = |state: &&str| directory.join(state).join(unit).is_symlink();
     let state = ["stopping", "starting", "inactive", "started"].into_iter().find(is_in);
     if state != Some("started") {
@@ -64,7 +71,7 @@ pub fn openrc(unit: &str, directory: &Path) -> Finding {
 }
 
 /// sv(8) prints `run: NAME: (pid 7) 5s`, and after `; ` the same for the log service.
-pub fn runit(unit: &str, output: &str) -> Finding {
+pub fn runit(unit: &str, output: &str) -> ProbeFinding {
     let down = |state| Err(ClientError::remote(format!("{unit} is {state}")));
     match output.split(':').next() {
         Some("run") => Ok(format!("{unit} is running")),
@@ -78,10 +85,11 @@ pub fn runit(unit: &str, output: &str) -> Finding {
 
 /// Runs a program of the init system as the daemon's own user, and returns its output.
 fn run(
-    client: Client<'_>,
     name: &str,
     arguments: &[&str],
-    evidence: &mut Evidence<'_>,
+    commands: &CommandRunner,
+    deadline: Deadline,
+    output: &mut Vec<u8>,
 ) -> Result<String, ClientError> {
     let paths = PROGRAM_DIRECTORIES.map(|it| Path::new(it).join(name));
     let path = paths.iter().find(|path| path.is_file());
@@ -92,10 +100,10 @@ fn run(
     environment.extend(std::env::var("SVDIR").map(|it| ("SVDIR".to_owned(), it)));
     let command =
         ProbeCommand { argv: &argv, environment: &environment, ..ProbeCommand::default() };
-    let ran = client.context.commands.run_until(command, client.deadline);
-    evidence.answer = [ran.stdout, ran.stderr].concat();
+    let ran = commands.run_until(command, deadline);
+    *output = [ran.stdout, ran.stderr].concat();
     Err(ClientError::local(match ran.end {
-        End::Code(_) => return Ok(evidence.quote(&evidence.answer)),
+        End::Code(_) => return Ok(String::from_utf8_lossy(output).trim().to_owned()),
         End::TimedOut => format!("{name} timed out"),
         End::Signal(number) => format!("{name} was killed by signal {number}"),
         End::NotStarted(why) => why,

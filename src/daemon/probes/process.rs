@@ -3,11 +3,9 @@
 use std::io;
 use std::path::Path;
 
-use super::Finding;
-use super::evidence::Evidence;
-use crate::daemon::monitor::client::ClientError;
-use crate::daemon::monitor::client::context::read_text;
-use crate::settings::monitoring::probes::ProcessProbe;
+use super::files::read_text;
+use super::{ClientError, ProbeFinding};
+use crate::settings::probe_kinds::ProcessProbe;
 use crate::system::installation::with_paths;
 use crate::system::procfs::{self, Process, Snapshot};
 
@@ -16,21 +14,22 @@ const NAME_BYTES_MAX: usize = 15;
 const HIDDEN: &str = "/proc hides processes from the daemon; under systemd, install the drop-in \
                       checks.conf: see checks.md";
 
-pub(super) fn probe(wanted: &ProcessProbe, evidence: &mut Evidence<'_>) -> Finding {
+/// `on_count` gets the number of processes with the name, if they were counted.
+pub fn probe(wanted: &ProcessProbe, on_count: impl FnOnce(usize)) -> ProbeFinding {
     match (&wanted.pidfile, wanted.name.as_deref()) {
         (Some(pidfile), name) => by_pidfile(pidfile, name),
-        (None, name) => by_name(name.unwrap_or_default(), evidence),
+        (None, name) => by_name(name.unwrap_or_default(), on_count),
     }
 }
 
-fn by_name(name: &str, evidence: &mut Evidence<'_>) -> Finding {
+fn by_name(name: &str, on_count: impl FnOnce(usize)) -> ProbeFinding {
     let snapshot = Snapshot::take().map_err(unreadable)?;
     let is_match = |process: &&Process| !process.is_dead() && is_named(process.pid, name);
     let count = snapshot.processes.iter().filter(is_match).count();
     if count == 0 && !snapshot.is_complete() {
         return Err(ClientError::local(with_paths(HIDDEN)));
     }
-    evidence.measure("probe_process_count", count as f64);
+    on_count(count);
     match count {
         0 => Err(ClientError::remote(format!("no process is named {name}"))),
         1 => Ok(format!("1 process is named {name}")),
@@ -39,7 +38,7 @@ fn by_name(name: &str, evidence: &mut Evidence<'_>) -> Finding {
 }
 
 /// No result quotes the file: an editor of cluster.yaml must not be able to read files of the node.
-pub(super) fn by_pidfile(pidfile: &Path, name: Option<&str>) -> Finding {
+pub(super) fn by_pidfile(pidfile: &Path, name: Option<&str>) -> ProbeFinding {
     let shown = pidfile.display();
     let down = |reason: String| Err(ClientError::remote(reason));
     let text = match pidfile.canonicalize().and_then(|real| read_text(&real)) {
