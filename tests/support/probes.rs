@@ -4,7 +4,8 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::thread;
 
-use quorate::daemon::monitor::probe::{self, ProbeContext};
+use quorate::daemon::monitor::check;
+use quorate::daemon::monitor::probe::ProbeContext;
 use quorate::monitor::observation::{ProbeOutcome, ProbeResult};
 use quorate::settings::node;
 use quorate::supervisor::child_limits::ChildLimits;
@@ -21,7 +22,7 @@ pub(crate) fn node(lines: &str) -> ProbeContext {
 pub(crate) fn probe_on(context: &ProbeContext, keys: &str) -> Probed {
     let timeout = if keys.contains("timeout:") { "" } else { "timeout: 1m, " };
     let settings = monitoring(&format!("checks: [{{name: it, {timeout}{keys}}}]"));
-    Probed(probe::run(&settings.checks[0], context))
+    Probed(check::run(&settings.checks[0], context))
 }
 
 pub(crate) fn probe(keys: &str) -> Probed {

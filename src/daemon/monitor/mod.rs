@@ -20,6 +20,7 @@ mod events;
 mod recorder;
 mod relay;
 pub mod windows;
+pub mod check;
 pub mod probe;
 pub mod contact;
 pub mod client;

@@ -12,7 +12,7 @@ use crate::daemon::monitor::committed::CommittedState;
 use crate::daemon::monitor::event_loop::LoopInput;
 use crate::daemon::monitor::report_links::ReportLinks;
 use crate::daemon::monitor::service::Monitor;
-use crate::daemon::monitor::{events, probe};
+use crate::daemon::monitor::{check, events};
 use crate::monitor::config::{CheckMode, CheckPolicy};
 use crate::monitor::observation::{ProbeOutcome, ProbeResult};
 use crate::monitor::record::Subject;
@@ -217,7 +217,7 @@ fn start(monitor: &Arc<Monitor>, check: &Arc<Check>) {
     static THREADS: ThreadCache = ThreadCache::new("probe");
     let (theirs, probed) = (Arc::clone(monitor), Arc::clone(check));
     let started = THREADS.run(move || {
-        let result = probe::run(&probed, &theirs.probe_context());
+        let result = check::run(&probed, &theirs.probe_context());
         theirs.deliver(LoopInput::Probed(probed, result));
     });
     if let Err(error) = started {

@@ -9,7 +9,7 @@ use crossbeam_channel::{RecvTimeoutError, bounded};
 use crate::daemon::monitor::contact::{self, SendContext, SendPurpose};
 use crate::daemon::monitor::event_loop::LoopInput;
 use crate::daemon::monitor::service::Monitor;
-use crate::daemon::monitor::{errands, jobs, obstacles, probe, relay};
+use crate::daemon::monitor::{check, errands, jobs, obstacles, relay};
 use crate::daemon::network::session::Session;
 use crate::monitor::command::{CommandRefusal, MonitorCommand};
 use crate::monitor::config::MonitorConfig;
@@ -389,7 +389,7 @@ impl Monitor {
                     if peer != self.driver.name() {
                         log_secret_files(&body, check, &format!("a client of {peer}"));
                     }
-                    LinkAnswer::Probed(probe::run(check, &self.probe_context()).bounded())
+                    LinkAnswer::Probed(check::run(check, &self.probe_context()).bounded())
                 })
             }
             LinkRequest::Record { position, revision } => {

@@ -205,7 +205,7 @@ impl ProbeExecutor {
                 .run_command(command, user.as_deref(), probe.timeout, (*tolerates_warning).into())
                 .map(drop),
             ServiceTest::Monitor(inner) => {
-                let result = probe::run_probe(inner, probe.timeout, &self.host.context);
+                let result = probe::run(inner, probe.timeout, &self.host.context);
                 if result.outcome == ProbeOutcome::Up { Ok(()) } else { Err(result.reason) }
             }
         };

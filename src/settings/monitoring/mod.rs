@@ -11,6 +11,7 @@ mod beats;
 pub mod cron;
 pub mod transport;
 pub mod url;
+mod headers;
 pub mod silences;
 pub mod window_time;
 mod watch;
@@ -168,10 +169,4 @@ fn free_name(field: &Field<'_>) -> Result<Name, ConfigError> {
         "a valid name",
         "a name has 1 to 100 bytes, no control characters, and no space at either end",
     ))
-}
-
-/// Whether it can be a method, or the name of a header (RFC 9110, section 5.6.2).
-fn is_token(text: &str) -> bool {
-    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte);
-    !text.is_empty() && text.bytes().all(is_allowed)
 }

@@ -7,8 +7,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use super::expect::{self, Expectation};
-use super::is_token;
-use super::request::HEADERS;
+use super::headers::{HEADERS, is_token};
 use super::secret::{Login, SECRET, Secret};
 use super::transport::{
     HOST, HostPort, IDENTITY, INSECURE, NETWORK, PROXY, TRUST, Transport, dns_name,

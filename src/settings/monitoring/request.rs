@@ -2,11 +2,10 @@
 
 use serde_json::Value;
 
-use super::is_token;
 use super::secret::{Login, SECRET, Secret};
 use super::url::Url;
 use crate::settings::error::ConfigError;
-use crate::settings::keys::{Key, Secrecy, Shape, Spelling, Type, keys, text};
+use crate::settings::keys::{Key, Secrecy, Spelling, Type, keys, text};
 use crate::settings::reader::{Field, Table};
 
 /// Larger responses are not parsed. A provider's response repeats at most the message.
@@ -19,8 +18,6 @@ pub(super) const SERVER: Type<HttpReceiver> =
 pub(super) const SECRET_URL: Type<HttpReceiver> = text("a URL, as a secret", receiver)
     .spelled(Spelling::Url)
     .secrecy(Secrecy::UnguessableUrlPath);
-pub(super) const HEADERS: Type<Vec<(String, Secret)>> =
-    text("a mapping of secrets", headers).shape(Shape::Pairs).secrecy(Secrecy::Headers);
 
 /// The keys of [`HttpReceiver::authenticated`], together with [`Login::KEYS`].
 pub(super) const BEARER: &[Key] = Bearer::KEYS;
@@ -61,27 +58,6 @@ fn receiver(field: &Field<'_>) -> Result<HttpReceiver, ConfigError> {
         })?;
     }
     Ok(HttpReceiver { url, token: None, login: None })
-}
-
-fn headers(field: &Field<'_>) -> Result<Vec<(String, Secret)>, ConfigError> {
-    let mut headers = Vec::new();
-    for (name, value) in field.entries()? {
-        if !is_token(name) {
-            let message = format!("{} is not the name of a header", value.name());
-            return Err(value.problem(message).hint("write it like `X-Api-Key`"));
-        }
-        if ["content-length", "transfer-encoding"].iter().any(|it| it.eq_ignore_ascii_case(name)) {
-            return Err(value
-                .problem(format!("`{name}` is set automatically from the body"))
-                .hint("remove it"));
-        }
-        if value.as_text().is_some_and(|text| text.contains(char::is_control)) {
-            let message = format!("`{name}` contains a control character");
-            return Err(value.problem(message).hint("a header is one line"));
-        }
-        headers.push((name.to_owned(), Secret::read(&value)?));
-    }
-    Ok(headers)
 }
 
 /// The URL and the headers of a request.

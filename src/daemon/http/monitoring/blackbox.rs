@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use crate::daemon::http::monitoring::{metrics, unavailable};
-use crate::daemon::monitor::{Monitor, probe};
+use crate::daemon::monitor::{Monitor, check};
 use crate::monitor::observation::ProbeOutcome;
 use crate::settings::http::IpNetwork;
 use crate::settings::monitoring::modules;
@@ -57,7 +57,7 @@ impl Blackbox {
             check.timeout = check.timeout.min(limit - TIMEOUT_MARGIN.min(limit / 2));
         }
         let has_room = self.running.fetch_add(1, Ordering::Relaxed) < PROBES_MAX;
-        let result = has_room.then(|| probe::run(&check, &monitor.probe_context()).bounded());
+        let result = has_room.then(|| check::run(&check, &monitor.probe_context()).bounded());
         self.running.fetch_sub(1, Ordering::Relaxed);
         match result {
             None => unavailable(&format!("{PROBES_MAX} probes are already running")),

@@ -10,7 +10,7 @@ use crate::daemon::monitor::client::{ClientError, certificate};
 use crate::monitor::observation::{DETAIL_BYTES_MAX, Measurement};
 use crate::protocol::text::shortened;
 use crate::protocol::time::WallTime;
-use crate::settings::monitoring::Probe;
+use crate::settings::monitoring::probes::Probe;
 
 /// How much of an answer is quoted.
 const QUOTE_BYTES_MAX: usize = 600;

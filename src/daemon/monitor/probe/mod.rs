@@ -19,26 +19,15 @@ use super::client::Client;
 use crate::daemon::probes::{ProbeFinding, process, unit};
 use crate::monitor::observation::{ProbeOutcome, ProbeResult};
 use crate::settings::duration;
-use crate::settings::monitoring::probes::ProbeTarget;
-use crate::settings::monitoring::{Check, Probe};
+use crate::settings::monitoring::probes::{Probe, ProbeTarget};
 use crate::system::clock::Stopwatch;
 use crate::system::poll::Deadline;
 use evidence::Evidence;
 
 pub use super::client::ProbeContext;
 
-/// Probes the target of `check`, for at most its timeout.
-pub fn run(check: &Check, context: &ProbeContext) -> ProbeResult {
-    let Some(probe) = &check.probe else {
-        return ProbeResult::new(
-            ProbeOutcome::Error,
-            "a beat cannot be probed: its job sends the reports",
-        );
-    };
-    run_probe(probe, check.timeout, context)
-}
-
-pub fn run_probe(probe: &Probe, timeout: Duration, context: &ProbeContext) -> ProbeResult {
+/// Probes the target once, for at most `timeout`.
+pub fn run(probe: &Probe, timeout: Duration, context: &ProbeContext) -> ProbeResult {
     let (watch, deadline) = (Stopwatch::start(), Deadline::after(timeout));
     let client = Client { context, transport: &probe.transport, deadline, guard: None };
     let mut evidence = Evidence::new(probe);

@@ -5,7 +5,8 @@ use crate::settings::error::ConfigError;
 use crate::settings::keys::{
     Mapping, Release, Secrecy, Spelling, TEXT, Type, keys, mapping, one_of,
 };
-use crate::settings::monitoring::request::{BEARER, HEADERS, HttpReceiver, SECRET_URL};
+use crate::settings::monitoring::headers::HEADERS;
+use crate::settings::monitoring::request::{BEARER, HttpReceiver, SECRET_URL};
 use crate::settings::monitoring::secret::{Login, SECRET, Secret};
 use crate::settings::monitoring::text_template::{TEMPLATE, TextTemplate};
 use crate::settings::monitoring::url::Url;

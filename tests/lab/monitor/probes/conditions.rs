@@ -160,7 +160,7 @@ fn imported_for(text: &str, target: SocketAddr) -> ProbeOutcome {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, text.replace('@', &target.to_string())).unwrap();
     let lines = run(&[], [QUORATE, "import", file.path().to_str().unwrap()]).printed();
-    quorate::daemon::monitor::probe::run(&monitoring(&lines).checks[0], &node("")).outcome
+    quorate::daemon::monitor::check::run(&monitoring(&lines).checks[0], &node("")).outcome
 }
 
 #[test]
