@@ -99,6 +99,7 @@ pub(super) fn invert(finding: ProbeFinding, evidence: &Evidence<'_>) -> ProbeFin
 }
 
 /// Whether a failure without an answer shows that the target does not serve this node.
+#[expect(clippy::wildcard_enum_match_arm, reason = "for any other kind, it shows nothing")]
 fn is_conclusive(error: &ClientError, evidence: &Evidence<'_>) -> bool {
     let has_failed = |attempt| error.attempt == Some(attempt);
     match &evidence.probe.target {
@@ -113,6 +114,6 @@ fn is_conclusive(error: &ClientError, evidence: &Evidence<'_>) -> bool {
         ProbeTarget::Process(_) | ProbeTarget::Unit(_) => true,
         // The failure of the usual name servers says nothing about the target.
         ProbeTarget::Dns(query) => query.server.is_some() && has_failed(FailedAttempt::Query),
-        ProbeTarget::Udp(_) | ProbeTarget::Domain(_) => false,
+        _ => false,
     }
 }
