@@ -1,23 +1,21 @@
 //! The fields of an X.509 certificate of any version (RFC 5280, section 4.1), whether it is valid
 //! or not.
 
-use std::time::SystemTime;
-
 use ring::digest::{SHA256, digest};
+use x509_parser::asn1_rs::{Any, FromDer, Oid};
+use x509_parser::certificate::{X509Certificate, X509CertificateParser};
+use x509_parser::error::X509Error;
+use x509_parser::extensions::{BasicConstraints, ExtendedKeyUsage, KeyUsage, X509Extension};
+use x509_parser::nom::Parser;
+use x509_parser::oid_registry::{
+    OID_X509_EXT_BASIC_CONSTRAINTS, OID_X509_EXT_EXTENDED_KEY_USAGE, OID_X509_EXT_KEY_USAGE,
+    OID_X509_EXT_SUBJECT_ALT_NAME,
+};
+use x509_parser::time::ASN1Time;
 
 use crate::protocol::types::Hash;
 use crate::system::clock;
 
-const VERSION: u8 = 0xa0;
-const EXTENSIONS: u8 = 0xa3;
-const UTC_TIME: u8 = 0x17;
-/// Object identifiers, in DER.
-const COMMON_NAME: &[u8] = &[0x55, 4, 3];
-const ALTERNATIVE_NAMES: &[u8] = &[0x55, 29, 17];
-const KEY_USAGE: &[u8] = &[0x55, 29, 15];
-const BASIC_CONSTRAINTS: &[u8] = &[0x55, 29, 19];
-const EXTENDED_KEY_USAGE: &[u8] = &[0x55, 29, 37];
-const SERVER_AUTH: &[u8] = &[0x2b, 6, 1, 5, 5, 7, 3, 1];
 /// Longest common name, in bytes, that is used or shown.
 const NAME_BYTES_MAX: usize = 255;
 
@@ -39,47 +37,72 @@ impl Validity {
     }
 }
 
-/// `signed` and `key` are whole DER values; the other fields are without their tag and length.
-pub(super) struct Certificate<'a> {
-    pub(super) signed: &'a [u8],
-    pub(super) algorithm: &'a [u8],
-    pub(super) signature: &'a [u8],
-    pub(super) issuer: &'a [u8],
-    pub(super) validity: Validity,
-    pub(super) subject: &'a [u8],
-    pub(super) key: &'a [u8],
-    extensions: &'a [u8],
-}
+pub(super) struct Certificate<'a>(X509Certificate<'a>);
 
 impl<'a> Certificate<'a> {
-    pub(super) fn parse(mut der: &'a [u8]) -> Option<Self> {
-        let mut outer = next(&mut der)?;
-        let signed = whole(&mut outer)?;
-        let fields = &mut next(&mut { signed })?;
-        // The version is optional. The serial number follows.
-        for _ in 0..=usize::from(fields.first() == Some(&VERSION)) {
-            next(fields)?;
-        }
-        let (algorithm, issuer, dates) = (next(fields)?, next(fields)?, &mut next(fields)?);
-        let validity = Validity { from: time(dates)?, until: time(dates)? };
-        let (subject, key) = (next(fields)?, whole(fields)?);
-        while fields.first().is_some_and(|tag| *tag != EXTENSIONS) {
-            next(fields)?;
-        }
-        let extensions = if fields.is_empty() { &[] } else { next(&mut next(fields)?)? };
-        next(&mut outer)?;
-        // The first byte of a bit string counts its unused bits.
-        let signature = next(&mut outer)?.get(1..)?;
-        Some(Self { signed, algorithm, signature, issuer, validity, subject, key, extensions })
+    pub(super) fn parse(der: &'a [u8]) -> Option<Self> {
+        // Only three extensions are needed, and only for some certificates.
+        let mut parser = X509CertificateParser::new().with_deep_parse_extensions(false);
+        parser.parse(der).ok().map(|(_, certificate)| Self(certificate))
+    }
+
+    /// A time before 1970 counts as 1970.
+    pub(super) fn validity(&self) -> Validity {
+        let seconds = |time: ASN1Time| time.timestamp().max(0).cast_unsigned();
+        let validity = self.0.validity();
+        Validity { from: seconds(validity.not_before), until: seconds(validity.not_after) }
+    }
+
+    /// The distinguished name of its subject, in DER.
+    pub(super) fn subject(&self) -> &'a [u8] {
+        self.0.subject.as_raw()
+    }
+
+    /// The distinguished name of its issuer, in DER.
+    pub(super) fn issuer(&self) -> &'a [u8] {
+        self.0.issuer.as_raw()
+    }
+
+    pub(super) fn is_self_issued(&self) -> bool {
+        self.issuer() == self.subject()
+    }
+
+    /// Its `SubjectPublicKeyInfo`, in DER.
+    pub(super) fn key(&self) -> &'a [u8] {
+        self.0.subject_pki.raw
+    }
+
+    /// The bytes that its issuer has signed.
+    pub(super) fn signed_part(&self) -> &[u8] {
+        self.0.tbs_certificate.as_ref()
+    }
+
+    pub(super) fn signature(&self) -> &[u8] {
+        &self.0.signature_value.data
+    }
+
+    /// Whether it names this signature algorithm: an object identifier and its parameters, in DER.
+    pub(super) fn has_signature_algorithm(&self, algorithm: &[u8]) -> bool {
+        let own = &self.0.tbs_certificate.signature;
+        Oid::from_der(algorithm).is_ok_and(|(rest, id)| {
+            own.algorithm == id && own.parameters == Any::from_der(rest).ok().map(|(_, it)| it)
+        })
     }
 
     pub(super) fn has_alternative_names(&self) -> bool {
-        self.extension(ALTERNATIVE_NAMES).is_some()
+        self.extension(&OID_X509_EXT_SUBJECT_ALT_NAME).is_some()
+    }
+
+    /// The last common name of its subject. `as_str` would refuse a TeletexString, which old
+    /// certificates have.
+    pub(super) fn common_name(&self) -> Option<&str> {
+        let name = self.0.subject.iter_common_name().last()?.as_slice();
+        str::from_utf8(name).ok().filter(|name| name.len() <= NAME_BYTES_MAX)
     }
 
     /// Whether its common name, which may begin with `*.`, matches (RFC 6125, section 6.4.4).
     pub(super) fn has_common_name(&self, host: &str) -> bool {
-        let Some(name) = common_name(self.subject) else { return false };
+        let Some(name) = self.common_name() else { return false };
         match (name.strip_prefix("*."), host.split_once('.')) {
             (Some(domain), Some((_, parent))) if host.parse::<std::net::IpAddr>().is_err() => {
                 domain.eq_ignore_ascii_case(parent)
@@ -90,38 +113,38 @@ impl<'a> Certificate<'a> {
 
     /// Whether its purposes, if it names any, include that of a server.
     pub(super) fn is_for_servers(&self) -> bool {
-        self.extension(EXTENDED_KEY_USAGE).is_none_or(|mut value| {
-            next(&mut value).is_some_and(|purposes| items(purposes).any(|it| it == SERVER_AUTH))
-        })
+        self.decoded::<ExtendedKeyUsage<'_>>(&OID_X509_EXT_EXTENDED_KEY_USAGE)
+            .is_ok_and(|purposes| purposes.is_none_or(|it| it.server_auth))
     }
 
     /// How many certificates a chain may have below this one (RFC 5280, sections 4.2.1.3 and
     /// 4.2.1.9). Without basicConstraints, a root of version 1 or one whose keyUsage allows it may
     /// sign, as for OpenSSL (`check_ca` in crypto/x509/v3_purp.c).
     pub(super) fn depth_max(&self) -> usize {
-        const KEY_CERT_SIGN: u8 = 0x04;
-        let contents = |id| self.extension(id).map(|mut it| next(&mut it).unwrap_or_default());
-        let usage =
-            contents(KEY_USAGE).map(|it| it.get(1).is_some_and(|it| it & KEY_CERT_SIGN != 0));
-        // The constraints are a boolean, which is left out if false, and an optional integer.
-        match (usage, contents(BASIC_CONSTRAINTS)) {
-            (Some(false), _) => 0,
-            (_, Some([1, 1, 1..=255, 2, 1, intermediates])) => usize::from(*intermediates) + 1,
-            (_, Some([1, 1, 1..=255, ..])) | (Some(true), None) => usize::MAX,
-            (None, None) if self.extensions.is_empty() && self.issuer == self.subject => usize::MAX,
-            _ => 0,
+        let usage = self.decoded::<KeyUsage>(&OID_X509_EXT_KEY_USAGE);
+        let constraints = self.decoded::<BasicConstraints>(&OID_X509_EXT_BASIC_CONSTRAINTS);
+        let (Ok(usage), Ok(constraints)) = (usage, constraints) else { return 0 };
+        match (usage.map(|it| it.key_cert_sign()), constraints) {
+            (Some(false), _) | (_, Some(BasicConstraints { ca: false, .. })) => 0,
+            (_, Some(BasicConstraints { path_len_constraint: Some(intermediates), .. })) => {
+                (intermediates as usize).saturating_add(1)
+            }
+            (_, Some(_)) | (Some(true), None) => usize::MAX,
+            (None, None) if self.0.extensions().is_empty() && self.is_self_issued() => usize::MAX,
+            (None, None) => 0,
         }
     }
 
-    fn extension(&self, id: &[u8]) -> Option<&'a [u8]> {
-        items(self.extensions).find_map(|it| value_of(it, id))
+    /// The value of an extension, if it has that one. A malformed value is an error, so that it is
+    /// not mistaken for a missing restriction.
+    fn decoded<T: FromDer<'a, X509Error>>(&self, id: &Oid<'_>) -> Result<Option<T>, X509Error> {
+        let Some(extension) = self.extension(id) else { return Ok(None) };
+        Ok(Some(T::from_der(extension.value)?.1))
     }
-}
 
-/// The last common name in a distinguished name.
-pub(super) fn common_name(subject: &[u8]) -> Option<&str> {
-    let found = items(subject).flat_map(items).filter_map(|it| value_of(it, COMMON_NAME)).last();
-    str::from_utf8(found.filter(|name| name.len() <= NAME_BYTES_MAX)?).ok()
+    fn extension(&self, id: &Oid<'_>) -> Option<&X509Extension<'a>> {
+        self.0.iter_extensions().find(|extension| extension.oid == *id)
+    }
 }
 
 /// The SHA-256 hash of its DER encoding.
@@ -133,7 +156,7 @@ pub fn hash(der: &[u8]) -> Hash {
 
 /// Its `notAfter`, in seconds since 1970.
 pub fn expiry(der: &[u8]) -> Option<u64> {
-    Certificate::parse(der).map(|it| it.validity.until)
+    Certificate::parse(der).map(|it| it.validity().until)
 }
 
 /// A time of a certificate, for people.
@@ -141,61 +164,4 @@ pub fn date(seconds: u64) -> String {
     /// The end of the year 9999.
     const LAST: u64 = 253_402_300_799;
     clock::wall_text_of_seconds(seconds.min(LAST) * 1000)
-}
-
-/// A DER sequence with these contents.
-pub(super) fn sequence(contents: &[u8]) -> Vec<u8> {
-    let header: &[u8] = match contents.len().to_be_bytes() {
-        [.., 0, length @ ..=0x7f] => &[0x30, length],
-        [.., 0, length] => &[0x30, 0x81, length],
-        [.., high, low] => &[0x30, 0x82, high, low],
-    };
-    [header, contents].concat()
-}
-
-/// Takes a time off `bytes`. One before 1970 counts as 1970.
-fn time(bytes: &mut &[u8]) -> Option<u64> {
-    let (tag, time) = (*bytes.first()?, str::from_utf8(next(bytes)?).ok()?);
-    let century = match tag {
-        UTC_TIME if time < "50" => "20",
-        UTC_TIME => "19",
-        _ => "",
-    };
-    let mut text = Some(format!("{century}{time}")).filter(|it| it.len() == 15 && it.is_ascii())?;
-    if text.as_str() < "1970" {
-        return Some(0);
-    }
-    for (at, separator) in [(12, ':'), (10, ':'), (8, 'T'), (6, '-'), (4, '-')] {
-        text.insert(at, separator);
-    }
-    let time = humantime::parse_rfc3339(&text).ok()?;
-    Some(time.duration_since(SystemTime::UNIX_EPOCH).ok()?.as_secs())
-}
-
-/// The last item of a sequence that begins with the object identifier `id`.
-fn value_of<'a>(mut sequence: &'a [u8], id: &[u8]) -> Option<&'a [u8]> {
-    (next(&mut sequence)? == id).then(|| items(sequence).last())?
-}
-
-fn items(mut bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
-    std::iter::from_fn(move || next(&mut bytes))
-}
-
-/// Takes one DER value off `bytes`, and returns it with its tag and length.
-fn whole<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
-    let start = *bytes;
-    next(bytes)?;
-    Some(&start[..start.len() - bytes.len()])
-}
-
-/// Takes one DER value off `bytes`, and returns its contents.
-fn next<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
-    let (length, rest) = match *bytes {
-        [_, length @ ..=0x7f, rest @ ..] | [_, 0x81, length, rest @ ..] => ([0, *length], rest),
-        [_, 0x82, high, low, rest @ ..] => ([*high, *low], rest),
-        _ => return None,
-    };
-    let (contents, rest) = rest.split_at_checked(u16::from_be_bytes(length).into())?;
-    *bytes = rest;
-    Some(contents)
 }

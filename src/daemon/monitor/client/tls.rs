@@ -87,7 +87,7 @@ fn identity(
         CertificateDer::pem_slice_iter(chain.as_bytes()).map_while(Result::ok).collect();
     let own = chain.first().and_then(|der| Certificate::parse(der));
     let own = own.ok_or_else(|| ClientError::local("`client_cert` contains no certificate"))?;
-    if key.public_key().is_some_and(|public| *public != *own.key) {
+    if key.public_key().is_some_and(|public| *public != *own.key()) {
         return Err(ClientError::local("`client_key` is not the key of `client_cert`"));
     }
     Ok(CertifiedKey::new(chain, key))
@@ -162,7 +162,7 @@ impl ServerVerifier {
         own: &[u8],
         is_signed_by: &dyn Fn(&[u8]) -> bool,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let is_signed = || Certificate::parse(own).is_some_and(|own| is_signed_by(own.key));
+        let is_signed = || Certificate::parse(own).is_some_and(|own| is_signed_by(own.key()));
         if matches!(self.trust, Trust::Any) || is_signed() {
             return Ok(HandshakeSignatureValid::assertion());
         }

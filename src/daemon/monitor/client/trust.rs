@@ -36,7 +36,7 @@ impl ChainEnd {
 
     /// Adds an issuer, which has to be valid `now`.
     fn extend(&mut self, role: &str, issuer: Issuer<'_>, now: u64) -> Result<(), String> {
-        let member = || match certificate::common_name(issuer.subject) {
+        let member = || match issuer.common_name {
             Some(name) => format!("the {role} certificate {name:?}"),
             None => format!("the {role} certificate"),
         };
@@ -50,19 +50,35 @@ impl ChainEnd {
 
 #[derive(Clone, Copy)]
 struct Issuer<'a> {
-    subject: &'a [u8],
+    common_name: Option<&'a str>,
     validity: Validity,
+}
+
+impl<'a> Issuer<'a> {
+    fn of(certificate: &'a Certificate<'_>) -> Self {
+        Self { common_name: certificate.common_name(), validity: certificate.validity() }
+    }
 }
 
 /// Trusted certificates.
 #[derive(Debug, Default)]
 pub(super) struct Roots {
     anchors: Vec<TrustAnchor<'static>>,
-    /// What an anchor omits of its certificate, in the same order: its hash, its dates, and its
-    /// [`Certificate::depth_max`].
-    details: Vec<(Hash, Validity, usize)>,
+    /// In the order of the anchors.
+    details: Vec<RootDetails>,
     /// Whether they come from `ca`, and so may have issued home-made certificates.
     pub(super) is_private: bool,
+}
+
+/// What is needed of a trusted [`Certificate`] besides its anchor.
+#[derive(Debug)]
+struct RootDetails {
+    hash: Hash,
+    subject: Vec<u8>,
+    common_name: Option<String>,
+    key: Vec<u8>,
+    validity: Validity,
+    depth_max: usize,
 }
 
 impl Roots {
@@ -73,14 +89,22 @@ impl Roots {
             let anchor = webpki::anchor_from_trusted_cert(&der);
             if let (Ok(anchor), Some(parsed)) = (anchor, Certificate::parse(&der)) {
                 roots.anchors.push(anchor.to_owned());
-                roots.details.push((certificate::hash(&der), parsed.validity, parsed.depth_max()));
+                roots.details.push(RootDetails {
+                    hash: certificate::hash(&der),
+                    subject: parsed.subject().to_vec(),
+                    common_name: parsed.common_name().map(str::to_owned),
+                    key: parsed.key().to_vec(),
+                    validity: parsed.validity(),
+                    depth_max: parsed.depth_max(),
+                });
             }
         }
         Some(roots).filter(|roots| !roots.anchors.is_empty())
     }
 
     fn issuer(&self, index: usize) -> Issuer<'_> {
-        Issuer { subject: &self.anchors[index].subject, validity: self.details[index].1 }
+        let root = &self.details[index];
+        Issuer { common_name: root.common_name.as_deref(), validity: root.validity }
     }
 }
 
@@ -98,11 +122,11 @@ impl Verification<'_> {
     /// The end of the valid chain that lasts longest, or why there is none for `name`.
     pub(super) fn run(&self, name: &ServerName<'_>) -> Result<ChainEnd, String> {
         let own = Certificate::parse(self.own).ok_or("the certificate is malformed")?;
-        own.validity.check(self.now).map_err(|fault| format!("the certificate {fault}"))?;
+        own.validity().check(self.now).map_err(|fault| format!("the certificate {fault}"))?;
         let (parsed, is_root) = (EndEntityCert::try_from(self.own), self.is_root());
         let end = match parsed.as_ref().map_err(Error::clone).and_then(|it| self.chain(it, &own)) {
             Ok(end) => end?,
-            Err(_) if is_root && own.is_for_servers() => ChainEnd::own(own.validity.until),
+            Err(_) if is_root && own.is_for_servers() => ChainEnd::own(own.validity().until),
             Err(error @ (Error::UnsupportedCertVersion | Error::CaUsedAsEndEntity)) => {
                 self.home_made(&own).ok_or_else(|| self.explain(&error, &own))??
             }
@@ -128,12 +152,12 @@ impl Verification<'_> {
     /// Whether the server's own certificate is among the trusted ones.
     fn is_root(&self) -> bool {
         let hash = certificate::hash(self.own);
-        self.roots.details.iter().any(|it| it.0 == hash)
+        self.roots.details.iter().any(|it| it.hash == hash)
     }
 
     /// Completes the `end` of `depth` certificates with the root of that `index`.
     fn rooted(&self, mut end: ChainEnd, depth: usize, index: usize) -> Result<ChainEnd, String> {
-        let fault = match self.roots.details[index].2 {
+        let fault = match self.roots.details[index].depth_max {
             most if depth <= most || self.is_root() => {
                 return end.extend("root", self.roots.issuer(index), self.now).map(|()| end);
             }
@@ -154,7 +178,7 @@ impl Verification<'_> {
         let best = RefCell::new(None::<Result<ChainEnd, String>>);
         let consider = |path: &VerifiedPath<'_>| {
             let end = self.end_of(path, own);
-            let is_longest = end.as_ref().is_ok_and(|it| it.expiry == own.validity.until);
+            let is_longest = end.as_ref().is_ok_and(|it| it.expiry == own.validity().until);
             keep_longer(&mut best.borrow_mut(), end);
             if is_longest { Ok(()) } else { Err(Error::UnknownIssuer) }
         };
@@ -171,13 +195,13 @@ impl Verification<'_> {
     }
 
     fn end_of(&self, path: &VerifiedPath<'_>, own: &Certificate<'_>) -> Result<ChainEnd, String> {
-        let (mut end, mut depth) = (ChainEnd::own(own.validity.until), 1);
+        let (mut end, mut depth) = (ChainEnd::own(own.validity().until), 1);
         for der in path.intermediate_certificates().map(|it| it.der()) {
-            let Certificate { issuer, subject, validity, .. } =
+            let intermediate =
                 Certificate::parse(&der).ok_or("an intermediate certificate is malformed")?;
-            end.extend("intermediate", Issuer { subject, validity }, self.now)?;
+            end.extend("intermediate", Issuer::of(&intermediate), self.now)?;
             // One that an authority has issued to itself does not count (RFC 5280, section 6.1.4).
-            depth += usize::from(issuer != subject);
+            depth += usize::from(!intermediate.is_self_issued());
         }
         // By address: a renewed root equals its predecessor, except for the dates.
         let index = self.roots.anchors.iter().position(|it| std::ptr::eq(it, path.anchor()));
@@ -190,12 +214,12 @@ impl Verification<'_> {
     fn home_made(&self, own: &Certificate<'_>) -> Option<Result<ChainEnd, String>> {
         (self.roots.is_private && own.is_for_servers()).then_some(())?;
         let (mut fitting, mut best) = (self.algorithms.to_vec(), None);
-        fitting.retain(|it| *it.signature_alg_id() == *own.algorithm);
+        fitting.retain(|it| own.has_signature_algorithm(&it.signature_alg_id()));
         for (index, anchor) in self.roots.anchors.iter().enumerate() {
-            let key = || certificate::sequence(&anchor.subject_public_key_info);
-            let is_issuer = *anchor.subject == *own.issuer && anchor.name_constraints.is_none();
-            if is_issuer && is_signed(&key(), &fitting, own.signed, own.signature) {
-                keep_longer(&mut best, self.rooted(ChainEnd::own(own.validity.until), 1, index));
+            let root = &self.roots.details[index];
+            let is_issuer = root.subject == own.issuer() && anchor.name_constraints.is_none();
+            if is_issuer && is_signed(&root.key, &fitting, own.signed_part(), own.signature()) {
+                keep_longer(&mut best, self.rooted(ChainEnd::own(own.validity().until), 1, index));
             }
         }
         best
@@ -208,15 +232,14 @@ impl Verification<'_> {
             Error::CertExpired { not_after: date, .. }
             | Error::CertNotValidYet { not_before: date, .. } => {
                 let has_date = |it: Validity| [it.from, it.until].contains(&date.as_secs());
-                let found = others().filter(|it| has_date(it.validity)).find_map(|it| {
-                    let issuer = Issuer { subject: it.subject, validity: it.validity };
-                    ChainEnd::own(0).extend("intermediate", issuer, self.now).err()
+                let found = others().filter(|it| has_date(it.validity())).find_map(|it| {
+                    ChainEnd::own(0).extend("intermediate", Issuer::of(&it), self.now).err()
                 });
                 return found
                     .unwrap_or_else(|| "an intermediate certificate is out of date".into());
             }
             Error::UnknownIssuer | Error::CaUsedAsEndEntity | Error::UnsupportedCertVersion
-                if own.issuer == own.subject =>
+                if own.is_self_issued() =>
             {
                 "is self-signed; `pin` trusts it, or `ca` with this certificate"
             }
