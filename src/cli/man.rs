@@ -55,7 +55,7 @@ fn commands(text: &mut String, is_daemon: bool) {
 
 fn files(text: &mut String) {
     text.push_str(&format!(".SH DESCRIPTION\n{}\n", escape(keys::VALUES)));
-    for file @ File { name, about, example, .. } in keys::FILES {
+    for file @ File { name, about, example, .. } in keys::files() {
         text.push_str(&format!(".SH {}\n{}\n", name.to_uppercase(), escape(about)));
         for mapping in file.mappings() {
             keys_of(text, mapping);

@@ -9,7 +9,7 @@ use super::error::ConfigError;
 use super::hooks::{self, HookName, Hooks};
 use super::node::NodeSettings;
 use super::probe::HealthProbe;
-use super::{address::Address, duration, monitoring, names, percent};
+use super::{address::Address, duration, names, percent};
 use crate::protocol::membership::{ClusterConfig, Election, Failback, Member, Membership, Policy};
 use crate::protocol::timing::Timing;
 
@@ -19,22 +19,21 @@ pub fn config_check(text: &str, file: &str) -> Result<Vec<String>, ConfigError> 
 }
 
 /// The same for a parsed one.
-pub fn document_notes(ClusterDocument { config, monitoring, .. }: &ClusterDocument) -> Vec<String> {
+pub fn document_notes(ClusterDocument { config, sections, .. }: &ClusterDocument) -> Vec<String> {
     let mut notes = vec![cluster_note(config)];
     notes.extend(timing_notes(&config.timing));
     notes.push(failback_note(&config.election));
     notes.extend(warnings(config).into_iter().map(as_warning));
-    notes.extend(monitoring.iter().map(monitoring::review::note));
-    notes.extend(monitoring.iter().filter_map(monitoring::review::warning).map(as_warning));
+    notes.extend(sections.note());
+    notes.extend(sections.warning().map(as_warning));
     notes
 }
 
 /// Only the warnings among those notes.
 pub fn document_warnings(
-    ClusterDocument { config, monitoring, .. }: &ClusterDocument,
+    ClusterDocument { config, sections, .. }: &ClusterDocument,
 ) -> Vec<String> {
-    let of_monitoring = monitoring.iter().filter_map(monitoring::review::warning);
-    warnings(config).into_iter().chain(of_monitoring).map(as_warning).collect()
+    warnings(config).into_iter().chain(sections.warning()).map(as_warning).collect()
 }
 
 fn as_warning(message: String) -> String {

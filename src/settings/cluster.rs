@@ -6,18 +6,17 @@ use std::time::Duration;
 
 use super::decode::unix_line_ends;
 use super::error::ConfigError;
+use super::extension::{self, SectionContext, Sections};
 use super::keys::{
     DURATION, File, Key, Mapping, SWITCH, TEXT, Type, ValueType, choice, count, entries, keys,
     mapping, text, whole,
 };
 use super::masks::refuse_masks;
-use super::monitoring::{self, Monitoring};
 use super::names::{of_policy, of_role};
 use super::operators::{self, Operator};
 use super::pending_members::{self, Invite, PendingMember, PendingMembers};
 use super::reader::{Field, Requirement, Source, Strictness, Table};
 use super::suggest::is_same;
-use super::web::{self, WebSettings};
 use super::zones::NamedZones;
 use super::{names, overrides, service, spelling, timing, yaml, yaml_edit};
 use crate::protocol::durable::{ATTACHMENT_MARK, Document};
@@ -43,8 +42,18 @@ const ID_HINT: &str = "add a line `id: \"...\"` with 32 hexadecimal digits, for 
                        `openssl rand -hex 16`; it must be unique, and never changes";
 const KEY_HINT: &str = "`quorate init` on that machine prints the whole line, with key and storage";
 
-pub(super) static FILE: File = File {
-    name: "cluster.yaml",
+const FILE_NAME: &str = "cluster.yaml";
+
+/// cluster.yaml with the keys of this build.
+pub(super) fn file() -> &'static File {
+    extension::installed().map_or(&SMALL_FILE, |extension| extension.cluster_file)
+}
+
+/// The top-level keys that every build reads.
+pub(super) const CORE_KEYS: [&[Key]; 3] = [TopKeys::KEYS, &[NODES], AccessKeys::KEYS];
+
+pub(super) static SMALL_FILE: File = File {
+    name: FILE_NAME,
     about: "The document that all nodes share. `quorate init --cluster NAME` prints the first \
             version. The cluster then stores it, `quorate show` prints it, and `quorate edit` and \
             `quorate apply` change it on all nodes at once. The version that a majority has \
@@ -58,7 +67,7 @@ pub(super) static FILE: File = File {
                    key: \"SHA256:00112233445566778899aabbccddeeff\
                                 00112233445566778899aabbccddeeff\",\n     \
                    storage: \"00112233445566778899aabbccddeeff\"}\n",
-    top: &Mapping::new("", &[TopKeys::KEYS, &[NODES], AccessKeys::KEYS, monitoring::SECTIONS]),
+    top: &Mapping::new("", &[CORE_KEYS[0], CORE_KEYS[1], CORE_KEYS[2], extension::UNREAD_KEYS]),
 };
 
 pub(super) const NAME: Type<NodeId> =
@@ -113,8 +122,6 @@ keys! {
         /// The operators who may use `--host` or the web interface. `quorate operator add` and
         /// `quorate operator password` add them.
         operators: Vec<Operator> = operators::LIST.or("[]"),
-        /// The web interface. `quorate web enable` sets it.
-        web: Option<WebSettings> = web::OF_CLUSTER,
     }
 }
 
@@ -189,15 +196,14 @@ pub(super) const PEER_ADDRESS: Type<String> =
     });
 
 /// All sections of a cluster.yaml.
-#[derive(Clone, PartialEq, Debug)]
+#[derive(Debug)]
 pub struct ClusterDocument {
     /// What the protocol depends on.
     pub config: ClusterConfig,
     pub pending: PendingMembers,
     pub operators: Vec<Operator>,
-    pub web: Option<WebSettings>,
-    /// None without checks, contacts and heartbeat.
-    pub monitoring: Option<Monitoring>,
+    /// Monitoring and the web interface.
+    pub sections: Box<dyn Sections>,
     /// The note that a forced recovery left, until it is removed (R64).
     pub forced: Option<String>,
     pub stopped_services: BTreeSet<String>,
@@ -216,7 +222,7 @@ impl ClusterDocument {
     /// and `config.is_understood` is then false: this node stores such a document and votes for it,
     /// but does not become master with it (R44).
     pub fn committed(text: &str) -> Result<Self, ConfigError> {
-        read(text, FILE.name, Strictness::Lenient).map(|(document, _)| document)
+        read(text, FILE_NAME, Strictness::Lenient).map(|(document, _)| document)
     }
 }
 
@@ -237,14 +243,13 @@ fn read<'a>(
     strictness: Strictness,
 ) -> Result<(ClusterDocument, Source<'a>), ConfigError> {
     let source = Source::read(text, file, strictness)?.respelled(spelling::of_document);
-    let table = source.table(FILE.top)?;
+    let table = source.table(self::file().top)?;
     let top = TopKeys::read(&table)?;
     let (members, newcomers) = membership(&table, top.election.require_freshest)?;
-    let AccessKeys { invites, operators, web } = AccessKeys::read(&table)?;
-    let mut monitoring = monitoring::read(&table, top.cluster.as_str(), &members, text.len())?;
-    if let (Some(monitoring), Some(web)) = (&mut monitoring, &web) {
-        monitoring.web_urls = web.base_urls(&members);
-    }
+    let AccessKeys { invites, operators } = AccessKeys::read(&table)?;
+    let context =
+        SectionContext { cluster: top.cluster.as_str(), members: &members, bytes: text.len() };
+    let (sections, is_supported) = extension::read_sections(&table, &context)?;
     let ElectionKeys { policy, failback, auto_failover, max_lag, max_lag_on_failover, .. } =
         top.election;
     let failback = failback.unwrap_or(failback_of(policy));
@@ -263,16 +268,15 @@ fn read<'a>(
         },
         members,
         maintenance: top.maintenance,
-        is_monitoring: monitoring.is_some(),
-        is_understood: source.is_understood(),
+        is_monitoring: sections.is_monitoring(),
+        is_understood: is_supported && source.is_understood(),
     };
     let (pending, forced) = (PendingMembers { invites, newcomers }, top.forced.flatten());
     let document = ClusterDocument {
         config,
         pending,
         operators,
-        web,
-        monitoring,
+        sections,
         forced,
         stopped_services: top.stopped_services,
         requirement: source.requirement(),

@@ -76,7 +76,10 @@ pub struct File {
     pub top: &'static Mapping,
 }
 
-pub static FILES: [&File; 3] = [&node_keys::FILE, &cluster::FILE, &service::FILE];
+/// node.yaml, cluster.yaml and a service file, with the keys of this build.
+pub fn files() -> [&'static File; 3] {
+    [&node_keys::FILE, cluster::file(), &service::FILE]
+}
 
 /// Rules for the values in all files.
 pub const VALUES: &str = "All files are plain YAML, without anchors, tags or a second document. \

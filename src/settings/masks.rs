@@ -10,7 +10,7 @@
 
 use std::ops::Range;
 
-use super::cluster::{FILE, hash};
+use super::cluster::{self, hash};
 use super::command::quoted;
 use super::error::{ConfigError, Location};
 use super::keys::{Key, Mapping, Secrecy};
@@ -187,7 +187,8 @@ fn rewritten(text: &str, scalars: &[Scalar], new: &dyn Fn(&Scalar) -> Option<Str
 /// None if `text` may have secrets, but cannot be parsed.
 fn scalars(text: &str) -> Option<Vec<Scalar>> {
     let mut found = Vec::new();
-    let sections = || FILE.top.keys().into_iter().filter(|key| key.has_secrets());
+    let top = cluster::file().top;
+    let sections = || top.keys().into_iter().filter(|key| key.has_secrets());
     if !sections().any(|section| text.contains(section.name)) {
         return Some(found);
     }
@@ -196,11 +197,11 @@ fn scalars(text: &str) -> Option<Vec<Scalar>> {
         return Some(found);
     }
     Spans::scan(text, &tree)?.visit_texts(&mut |path, value, span| {
-        if !is_in_secret_section(FILE.top, path) {
+        if !is_in_secret_section(top, path) {
             return;
         }
         let mut secrets = Vec::new();
-        for range in (SecretFinder { top: FILE.top, tree: &tree }).secrets_in(path, value) {
+        for range in (SecretFinder { top, tree: &tree }).secrets_in(path, value) {
             let digits = hash(&format!("{}{}", place(&tree, path), secrets.len())).to_string();
             secrets.push((range, [PREFIX, &digits[..DIGITS]].concat()));
         }

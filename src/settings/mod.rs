@@ -38,6 +38,7 @@ pub mod fragment;
 pub mod percent;
 pub mod probe;
 pub mod probe_kinds;
+pub mod extension;
 mod error;
 mod kind;
 pub mod service;

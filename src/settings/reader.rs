@@ -13,13 +13,13 @@ use std::time::{Duration, SystemTime};
 
 use super::address::Address;
 use super::error::ConfigError;
-use super::keys::{FILES, Key, KeyDefault, Mapping, Release, Secrecy, Shape};
+use super::keys::{Key, KeyDefault, Mapping, Release, Secrecy, Shape, files};
 use super::kind::FileKind;
 use super::spans::{Spans, Step};
 use super::yaml::{self, YamlNode};
 use super::yaml_edit::{self, YamlValue};
 use super::zones::NamedZones;
-use super::{duration, masks, monitoring, spelling, suggest, time};
+use super::{duration, extension, masks, spelling, suggest, time};
 
 /// Most values of one document that are respelled.
 const RESPELLINGS_MAX: usize = 200;
@@ -165,7 +165,7 @@ impl<'a> Source<'a> {
 }
 
 fn is_of_monitoring(path: &[Step]) -> bool {
-    matches!(path.first(), Some(Step::Key(key)) if monitoring::is_section(key))
+    matches!(path.first(), Some(Step::Key(name)) if extension::monitoring_key(name).is_some())
 }
 
 /// What `read` returns for a mapping in which no key is set.
@@ -240,8 +240,9 @@ impl<'a> Field<'a> {
                     return Err(table.key_problem(key, message));
                 }
                 let names = known.names();
-                let is_top = FILES[..2].iter().any(|file| std::ptr::eq(file.top, known));
-                let other = FILES[..2].iter().find(|file| is_top && file.top.has(key));
+                let [node, cluster, _] = files();
+                let is_top = [node, cluster].iter().any(|file| std::ptr::eq(file.top, known));
+                let other = [node, cluster].into_iter().find(|file| is_top && file.top.has(key));
                 if let Some(other) = other {
                     return Err(table.of_other_file(key, other.name, FileKind::of(entries)));
                 }

@@ -368,7 +368,7 @@ fn ends_in_item(path: &[Step]) -> bool {
 
 /// The declaration of the last key in `path`.
 fn declaration(path: &[Step]) -> Option<&'static Key> {
-    let (mut mapping, mut found) = (Some(cluster::FILE.top), None);
+    let (mut mapping, mut found) = (Some(cluster::file().top), None);
     for step in path {
         if let Step::Key(name) = step {
             let key = mapping?.get(name)?;

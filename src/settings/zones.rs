@@ -4,7 +4,7 @@
 use super::error::ConfigError;
 use super::reader::located;
 use super::spans::Step;
-use super::spelling;
+use super::{extension, spelling};
 
 /// Each name with its place.
 #[derive(Clone, PartialEq, Debug, Default)]
@@ -12,13 +12,15 @@ pub struct NamedZones(pub(super) Vec<(Vec<Step>, String)>);
 
 impl NamedZones {
     /// Refuses a zone of `text` that `is_unknown`, unless the document `before` names it already:
-    /// an edit of something else must remain possible.
+    /// an edit of something else must remain possible. By the same rule, the small build refuses
+    /// a change to a section that it cannot read.
     pub fn check(
         &self,
         before: &str,
         (text, file): (&str, &str),
         is_unknown: fn(&str) -> bool,
     ) -> Result<(), ConfigError> {
+        extension::refuse_unread_changes(before, (text, file))?;
         let is_separator = |c: char| !c.is_ascii_alphanumeric() && !"/_+-".contains(c);
         // An unknown zone in small letters gets capitals too.
         let is_known = |zone: &str| {

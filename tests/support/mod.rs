@@ -7,6 +7,7 @@ pub(crate) mod command;
 pub(crate) mod contacts;
 pub(crate) mod documents;
 pub(crate) mod fault_injection;
+mod full_build;
 pub(crate) mod generated;
 pub(crate) mod hooked_cluster;
 pub(crate) mod http;

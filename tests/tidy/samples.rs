@@ -1,6 +1,6 @@
 //! Checks every sample of node.yaml in the documents with the program's own parser.
 
-use quorate::settings::keys::FILES;
+use quorate::settings::keys::files;
 use quorate::settings::node;
 
 use super::pages::{self, Piece};
@@ -29,7 +29,7 @@ fn whole(lines: &[&str]) -> Option<String> {
         lines.iter().filter(is_key).filter_map(|line| line.split(':').next()).collect();
     // Traefik has a key of the same name, with more below it.
     let is_one = !keys.is_empty()
-        && keys.iter().all(|key| FILES[0].top.has(key))
+        && keys.iter().all(|key| files()[0].top.has(key))
         && !lines.contains(&"http:");
     let id = if keys.contains(&"id") { "" } else { "id: alpha\n" };
     // `checks` of cluster.yaml is a list, whose entries have names.

@@ -11,7 +11,6 @@ use crate::monitor::record::Record;
 use crate::protocol::membership::ClusterConfig;
 use crate::protocol::time::WallTime;
 use crate::settings::cluster::ClusterDocument;
-use crate::settings::monitoring::review;
 use crate::settings::paths::ResolvedPath;
 use crate::settings::pending_members::{PendingMembers, parse_pending_members};
 use crate::settings::yaml_edit::{self, YamlEdit};
@@ -70,7 +69,7 @@ pub(crate) fn warnings(document: &ClusterDocument) -> Vec<String> {
 
 /// The warnings that depend on the time.
 fn warnings_now(document: &ClusterDocument) -> Vec<String> {
-    let doubts = review::doubts(document.monitoring.as_ref(), clock::wall_ms());
+    let doubts = document.sections.warnings_at(clock::wall_ms());
     doubts.iter().map(|doubt| format!("warning: {doubt}")).collect()
 }
 

@@ -47,7 +47,7 @@ use crate::daemon::workload::usual_programs;
 use crate::protocol::durable::Byline;
 use crate::protocol::effects::{ClientRequest, StepDownReason};
 use crate::protocol::types::{Moment, NodeId};
-use crate::settings::web::WebSettings;
+use crate::settings::monitoring::web::WebSettings;
 use crate::settings::{cluster, masks};
 use crate::system::clock::{self, pause};
 use crate::system::peer_credentials::Credentials;

@@ -16,6 +16,7 @@ pub mod silences;
 pub mod window_time;
 mod watch;
 mod public;
+pub mod web;
 pub mod review;
 pub mod secret;
 pub mod contacts;
@@ -26,14 +27,15 @@ pub mod text_template;
 pub mod template_variable;
 mod template_condition;
 
+use std::any::Any;
 use std::sync::Arc;
 
-use super::cluster::ClusterDocument;
+use super::cluster::{CORE_KEYS, ClusterDocument, SMALL_FILE};
 use super::error::ConfigError;
-use super::keys::{Key, Secrecy, Type, text};
+use super::extension::{Extension, SectionContext, Sections};
+use super::keys::{File, Key, Mapping, Secrecy, Type, text};
 use super::reader::{Field, Table};
 use crate::monitor::config::{MonitorConfig, NAME_BYTES_MAX};
-use crate::protocol::membership::Membership;
 use crate::protocol::text::{Name, one_line};
 
 pub use super::command_policy::CommandPolicy;
@@ -42,14 +44,25 @@ pub use contacts::{CONTACT, Contact, Heartbeat};
 pub use probes::Probe;
 pub use public::{PublicLink, PublicPage};
 pub use silences::Window;
+use web::WebSettings;
 
 /// Largest document with checks. The incident record travels in the same message.
 pub const DOCUMENT_BYTES_MAX: usize = 384 << 10;
 /// What `quorate recover` may add to that.
 const RECOVERY_BYTES_MAX: usize = 1024;
 
-/// The top-level keys that this module reads.
-pub(super) const SECTIONS: &[Key] = &[
+/// What the full build adds to the settings files.
+pub static EXTENSION: Extension = Extension {
+    cluster_file: &File {
+        top: &Mapping::new("", &[CORE_KEYS[0], CORE_KEYS[1], CORE_KEYS[2], &[web::KEY], SECTIONS]),
+        ..SMALL_FILE
+    },
+    monitoring_keys: SECTIONS,
+    read_sections: FullSections::read,
+};
+
+/// The top-level keys about monitoring.
+const SECTIONS: &[Key] = &[
     checks::KEY,
     contacts::KEY,
     contacts::HEARTBEAT,
@@ -65,6 +78,60 @@ pub(super) const SECTIONS: &[Key] = &[
 const NAME: Type<Name> = text("text of at most 100 bytes", free_name);
 /// The name of a check or contact.
 const ENTRY_NAME: Type<Name> = NAME.secrecy(Secrecy::Shown);
+
+/// The sections of a document that only the full build reads.
+#[derive(Clone, PartialEq, Debug)]
+pub struct FullSections {
+    /// None while the web interface is off.
+    pub web: Option<WebSettings>,
+    /// None without checks, contacts and heartbeat.
+    pub monitoring: Option<Monitoring>,
+}
+
+impl FullSections {
+    /// Those of `document`.
+    pub fn of(document: &ClusterDocument) -> &Self {
+        (&*document.sections as &dyn Any).downcast_ref().expect(INSTALLED)
+    }
+
+    /// Those of a committed cluster.yaml.
+    fn committed(body: &str) -> Result<Self, ConfigError> {
+        let sections: Box<dyn Any> = ClusterDocument::committed(body)?.sections;
+        Ok(*sections.downcast().expect(INSTALLED))
+    }
+
+    fn read(
+        table: &Table<'_>,
+        context: &SectionContext<'_>,
+    ) -> Result<Box<dyn Sections>, ConfigError> {
+        let web = web::read(table)?;
+        let mut monitoring = read(table, context)?;
+        if let (Some(monitoring), Some(web)) = (&mut monitoring, &web) {
+            monitoring.web_urls = web.base_urls(context.members);
+        }
+        Ok(Box::new(Self { web, monitoring }))
+    }
+}
+
+const INSTALLED: &str = "the full build installs its extension before it parses anything";
+
+impl Sections for FullSections {
+    fn is_monitoring(&self) -> bool {
+        self.monitoring.is_some()
+    }
+
+    fn note(&self) -> Option<String> {
+        self.monitoring.as_ref().map(review::note)
+    }
+
+    fn warning(&self) -> Option<String> {
+        self.monitoring.as_ref().and_then(review::warning)
+    }
+
+    fn warnings_at(&self, now_ms: u64) -> Vec<String> {
+        review::doubts(self.monitoring.as_ref(), now_ms)
+    }
+}
 
 /// The monitoring sections of a document.
 #[derive(Clone, PartialEq, Debug)]
@@ -109,19 +176,16 @@ pub fn parse(body: &str) -> Result<Option<Monitoring>, ConfigError> {
     if !["checks", "contacts", "heartbeat", "\\"].iter().any(|word| body.contains(word)) {
         return Ok(None);
     }
-    ClusterDocument::committed(body).map(|document| document.monitoring)
+    FullSections::committed(body).map(|sections| sections.monitoring)
 }
 
 pub(super) fn is_section(name: &str) -> bool {
     SECTIONS.iter().any(|key| key.name == name)
 }
 
-/// Reads the top level of a document of `bytes` bytes.
-pub(super) fn read(
+fn read(
     table: &Table<'_>,
-    cluster: &str,
-    members: &Membership,
-    bytes: usize,
+    &SectionContext { cluster, members, bytes }: &SectionContext<'_>,
 ) -> Result<Option<Monitoring>, ConfigError> {
     table.tolerate(refuse_size(table, bytes))?;
     let mut config = MonitorConfig::default();

@@ -17,8 +17,9 @@ mod schedules;
 
 use std::net::IpAddr;
 
+use super::extension;
 use super::keys::{Key, Mapping, Spelling, ValueType};
-use super::monitoring::{self, expect, url};
+use super::monitoring::{expect, url};
 use super::spans::Step;
 use super::suggest::is_same;
 use super::yaml::YamlNode;
@@ -44,7 +45,7 @@ pub(super) fn of_document(tree: &mut YamlNode) {
     let YamlNode::Table(entries) = tree else { return };
     // The texts of the public page are for people.
     for (name, node) in entries.iter_mut().filter(|(name, _)| name != "public") {
-        if let Some(key) = monitoring::SECTIONS.iter().find(|key| key.name == name) {
+        if let Some(key) = extension::monitoring_key(name) {
             value("", key, node);
         }
     }

@@ -198,7 +198,7 @@ fn words(path: &[PathStep]) -> Vec<String> {
 impl PathChange {
     fn edit(&self) -> Result<YamlEdit, ChangeError> {
         let path = words(&self.path);
-        let top = path.first().and_then(|name| cluster::FILE.top.get(name)).map(|key| key.name);
+        let top = path.first().and_then(|name| cluster::file().top.get(name)).map(|key| key.name);
         match (top, self.add.clone(), self.set.clone()) {
             (Some(_), None, value) => Ok(YamlEdit::At(path, value)),
             (Some(list), Some(entry @ YamlValue::Table(_)), None) if path.len() == 1 => {

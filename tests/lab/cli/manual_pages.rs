@@ -68,7 +68,7 @@ fn the_page_of_the_daemon_says_how_to_set_it_up_and_run_it() {
 fn every_key_of_both_files_is_in_the_manual() {
     let roff = page("5");
     let plain = set("5");
-    for file in keys::FILES {
+    for file in keys::files() {
         let heading = format!("\n.SH {}\n", file.name.to_uppercase());
         let (_, part) = roff.split_once(&heading).expect(file.name);
         let part = part.split("\n.SH ").next().unwrap();

@@ -6,9 +6,10 @@
 use quorate::cli::help;
 use quorate::cli::terminal::width::wrapped;
 use quorate::settings::cluster::ClusterDocument;
-use quorate::settings::keys::{FILES, File, Key, Mapping, VALUES};
-use quorate::settings::monitoring::CHECK;
+use quorate::settings::keys::{File, Key, Mapping, VALUES, files};
+use quorate::settings::monitoring::{CHECK, FullSections};
 use quorate::settings::node::{self, NodeSettings};
+use quorate::settings::operators::Operator;
 use quorate::settings::service::{self, Service};
 use quorate::settings::{ConfigError, duration};
 
@@ -17,7 +18,7 @@ use crate::support::generated::assert_written;
 #[derive(PartialEq, Debug)]
 enum Parsed {
     Node(Box<NodeSettings>),
-    Cluster(Box<ClusterDocument>),
+    Cluster(String, Vec<Operator>, Box<FullSections>),
     Service(Box<Service>),
 }
 
@@ -27,15 +28,19 @@ fn read(file: &File, text: &str) -> Result<Parsed, ConfigError> {
         // The digest follows the text.
         "services/NAME.yaml" => service::parse("web", text, file.name)
             .map(|service| Parsed::Service(Box::new(Service { digest: String::new(), ..service }))),
-        _ => ClusterDocument::parse(text, file.name).map(|mut document| {
+        _ => ClusterDocument::parse(text, file.name).map(|document| {
+            let mut sections = FullSections::of(&document).clone();
             // Fingerprints follow the text, and only serve to recognize a rename.
-            document
+            sections
                 .monitoring
                 .iter_mut()
                 .for_each(|it| it.config.definitions = Default::default());
-            // An older release refuses a new key, whatever its value.
-            document.requirement = None;
-            Parsed::Cluster(Box::new(document))
+            // The requirement is left out: an older release refuses a new key, whatever its value.
+            let ClusterDocument {
+                config, pending, operators, forced, stopped_services, zones, ..
+            } = document;
+            let core = format!("{:?}", (config, pending, forced, stopped_services, zones));
+            Parsed::Cluster(core, operators, Box::new(sections))
         }),
     }
 }
@@ -197,7 +202,7 @@ fn with_value(
 }
 
 fn each_key() -> impl Iterator<Item = (&'static File, &'static Mapping, &'static Key)> {
-    FILES.into_iter().flat_map(|file| {
+    files().into_iter().flat_map(|file| {
         let keys =
             |mapping: &'static Mapping| mapping.keys().into_iter().map(move |key| (mapping, key));
         file.mappings().into_iter().flat_map(keys).map(move |(m, key)| (file, m, key))
@@ -288,8 +293,8 @@ fn writing_a_default_of_the_table_down_changes_nothing() {
         defaults += 1;
     }
     assert!(defaults >= 25, "{defaults}");
-    let [whole, timing] = [FILES[1].top, FILES[1].top.get("timing").unwrap().mapping.unwrap()];
-    let file = FILES[1];
+    let [whole, timing] = [files()[1].top, files()[1].top.get("timing").unwrap().mapping.unwrap()];
+    let file = files()[1];
     let spans = ["preset", "heartbeat", "dead_after", "stop", "drift"].map(|name| {
         let key = timing.get(name).unwrap();
         (key.name, default_of(key).unwrap())
@@ -321,14 +326,14 @@ fn what_the_table_calls_needed_is_needed_and_nothing_else_is() {
 
 #[test]
 fn the_examples_of_all_files_are_valid_and_the_commands_that_the_table_names_exist() {
-    for file in FILES {
+    for file in files() {
         read(file, file.example).unwrap_or_else(|why| panic!("{why}\n{}", file.example));
     }
     let keys = each_key().flat_map(|(.., key)| {
         [key.takes(), key.without().unwrap_or_default(), key.means.to_owned()]
     });
     let mappings = each_key().map(|(_, mapping, _)| mapping.about);
-    let files = FILES.into_iter().map(|file| file.about).chain([VALUES]);
+    let files = files().into_iter().map(|file| file.about).chain([VALUES]);
     let all: Vec<String> = keys.chain(mappings.chain(files).map(str::to_owned)).collect();
     let commands: Vec<&str> = all
         .iter()
@@ -348,7 +353,7 @@ fn the_examples_of_all_files_are_valid_and_the_commands_that_the_table_names_exi
 
 #[test]
 fn what_an_address_is_without_a_key_is_what_the_node_uses() {
-    let default = FILES[0].top.get("http").unwrap().without().unwrap();
+    let default = files()[0].top.get("http").unwrap().without().unwrap();
     assert!(default.starts_with(quorate::settings::http::HTTP_DEFAULT));
 }
 
@@ -364,7 +369,7 @@ fn page() -> String {
          declarations that the parser uses.\n\n{}\n",
         prose(VALUES)
     );
-    for file @ File { name, about, example, .. } in FILES {
+    for file @ File { name, about, example, .. } in files() {
         page += &format!("\n## {name}\n\n{}\n\n```yaml\n{example}```\n", prose(about));
         for mapping @ Mapping { place, about, .. } in file.mappings() {
             page += &match *place {

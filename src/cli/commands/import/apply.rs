@@ -21,6 +21,7 @@ use crate::cli::terminal::width::sanitized;
 use crate::protocol::types::NodeId;
 use crate::settings::cluster::{ClusterDocument, PRIORITY_DEFAULT};
 use crate::settings::fragment;
+use crate::settings::monitoring::FullSections;
 use crate::settings::monitoring::Monitoring;
 use crate::settings::names::{abridged, count};
 use crate::settings::paths::{Paths, ResolvedPath};
@@ -95,7 +96,7 @@ impl ApplyFlags {
         let known = propose::warnings(&known);
         warnings.iter().filter(|it| !known.contains(it)).for_each(|it| console.note(it));
         propose::warn_of_outdated_voters(socket, &merged.text, console)?;
-        if let Some(settings) = &document.monitoring {
+        if let Some(settings) = &FullSections::of(&document).monitoring {
             self.try_checks(socket, (&merged.text, settings), &merged.checks, console)?;
         }
         let [checks, contacts] = [(&merged.checks, "check"), (&merged.contacts, "contact")]

@@ -2,12 +2,14 @@
 
 use serde_json::{Map, Value, json};
 
-use crate::settings::keys::{FILES, Key, KeyDefault, Mapping, Secrecy, Shape, ValueType};
+use crate::settings::keys::{Key, KeyDefault, Mapping, Secrecy, Shape, ValueType, files};
 
 /// Every mapping, by its place.
 pub(super) fn of_cluster() -> String {
-    let file =
-        FILES.iter().find(|file| file.name == "cluster.yaml").expect("it is a settings file");
+    let file = files()
+        .into_iter()
+        .find(|file| file.name == "cluster.yaml")
+        .expect("it is a settings file");
     let mut all = Map::new();
     for it in file.mappings() {
         all.insert(it.place.to_owned(), mapping(it));

@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use quorate::settings::cluster;
-use quorate::settings::keys::{FILES, Secrecy};
+use quorate::settings::keys::{Secrecy, files};
 use quorate::settings::masks::{in_words, masked, restored};
 
 use super::get;
@@ -104,7 +104,7 @@ fn no_error_of_the_parser_quotes_a_secret_or_a_part_of_one() {
 
 #[test]
 fn every_key_that_takes_a_secret_declares_it_and_a_key_of_a_later_release_is_masked() {
-    let keys = FILES[1].mappings().into_iter().flat_map(|mapping| mapping.keys());
+    let keys = files()[1].mappings().into_iter().flat_map(|mapping| mapping.keys());
     let secret: Vec<_> = keys.filter(|key| key.takes().contains("secret")).collect();
     assert!(secret.len() > 15);
     for key in secret {

@@ -11,6 +11,7 @@ use quorate::protocol::membership::ClusterConfig;
 use quorate::protocol::types::NodeId;
 use quorate::settings::cluster::ClusterDocument;
 use quorate::settings::credentials::{Credentials, describe};
+use quorate::settings::monitoring::FullSections;
 use quorate::settings::operators::Operator;
 use quorate::settings::password::PasswordHash;
 use quorate::settings::yaml_edit::changes::{self, PathChange, PathStep};
@@ -156,7 +157,8 @@ fn a_link_expires() {
 fn alerts_link_to_the_declared_url_or_else_to_their_sender() {
     let base = |web: &str| {
         let text = text(&new_keys(), &format!("checks: [{{name: a, beat: 1h}}]\n{web}"));
-        ClusterDocument::parse(&text, "f").map(|it| it.monitoring.unwrap().web_url("alpha"))
+        ClusterDocument::parse(&text, "f")
+            .map(|it| FullSections::of(&it).monitoring.as_ref().unwrap().web_url("alpha"))
     };
     assert_eq!(base(""), Ok(None));
     assert_eq!(base("web: {}"), Ok(Some("https://a.example:9943".into())));
