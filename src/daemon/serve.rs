@@ -18,6 +18,7 @@ use crate::daemon::core::driver::{Driver, Notice, resume_hold_off};
 use crate::daemon::core::stall_detector;
 use crate::daemon::documents::DocumentFiles;
 use crate::daemon::events::{DaemonEvent, acting_log, history, logger as lines};
+use crate::daemon::extension::{Extension, ExtensionContext, ExtensionSpec};
 use crate::daemon::health::command;
 use crate::daemon::health::fitness::NodeHealth;
 use crate::daemon::hooks::config::{HookConfig, first_report, lock_file};
@@ -27,10 +28,9 @@ use crate::daemon::input_sink::InputSink;
 use crate::daemon::membership::join_service::JoinService;
 use crate::daemon::membership::key_rotation::KeyRotation;
 use crate::daemon::membership::{automatic_edits, holder_upkeep};
-use crate::daemon::monitor::Monitor;
-use crate::daemon::monitor::probe::ProbeContext;
 use crate::daemon::network::tls::Keys;
 use crate::daemon::network::{Network, NetworkError, NetworkOptions};
+use crate::daemon::peer_requests::PeerRequests;
 use crate::daemon::reload::{is_json, level, read_settings, reload};
 use crate::daemon::sd_notify::Supervisor;
 use crate::daemon::services::Services;
@@ -81,11 +81,13 @@ const EXTEND_EVERY: Duration = Duration::from_secs(1);
 pub struct ServeOptions {
     /// The paths of all files.
     pub paths: Paths,
+    /// What this build adds to the node, in the order of their start; none in the small build.
+    pub extensions: &'static [ExtensionSpec],
 }
 
 /// Runs the daemon until a signal ends it. Returns the exit code; every failure has been reported.
 pub fn serve(options: &ServeOptions) -> u8 {
-    let outcome = run(&options.paths);
+    let outcome = run(options);
     let code = outcome.as_ref().map_or_else(|failure| failure.exit.code(), |()| 0);
     if let Err(failure) = outcome {
         lines::flush(LOG_FLUSH_WITHIN);
@@ -100,6 +102,7 @@ struct Parts {
     driver: Arc<Driver>,
     disk_metadata: Arc<DiskMetadata>,
     network: Arc<Network>,
+    peers: Arc<PeerRequests>,
     control: Arc<Control>,
     socket: Arc<ControlSocket>,
     signals: Receiver<Signal>,
@@ -110,8 +113,8 @@ struct Parts {
     supervisor: Supervisor,
 }
 
-fn run(paths: &Paths) -> Result<(), Failure> {
-    let started = clock::now();
+fn run(options: &ServeOptions) -> Result<(), Failure> {
+    let (paths, started) = (&options.paths, clock::now());
     child_limits::run_ahead();
     // This comes first, since most of these signals kill a process that does not catch them.
     let signals = catch_signals()?;
@@ -138,7 +141,7 @@ fn run(paths: &Paths) -> Result<(), Failure> {
         hook_lock: prepared_hooks.is_none().then(|| lock_file(&paths.state_dir.path)),
     });
     load_state::ask_other_voters(&mut store, &settings, &keys)?;
-    let mut parts = start(paths, &settings, keys, store, signals, (started, limits, origin))?;
+    let mut parts = start(options, &settings, keys, store, signals, (started, limits, origin))?;
     if let Some(prepared_hooks) = prepared_hooks {
         let survivors = Arc::clone(parts.fitness.survivors());
         parts.hooks = Some(prepared_hooks.perform(&parts.driver, survivors)?);
@@ -157,7 +160,7 @@ fn run(paths: &Paths) -> Result<(), Failure> {
 /// Starts the parts in order: no messages are received before the state is verified on disk,
 /// clients get no answers before the node runs, and the first tick comes last.
 fn start(
-    paths: &Paths,
+    ServeOptions { paths, extensions }: &ServeOptions,
     settings: &NodeSettings,
     keys: Keys,
     store: StateFile,
@@ -165,11 +168,7 @@ fn start(
     (started, limits, origin): (Moment, ChildLimits, StateOrigin),
 ) -> Result<Parts, Failure> {
     let durable = store.last().clone();
-    let seed = u64::from_ne_bytes(identity::random()?);
-    let node = Node::new(load_state::first_record(&durable, origin), clock::now(), seed);
-    let node = resume_hold_off(node, store.disk_metadata());
-    let node = node.with_last_master(store.disk_metadata().marks().last_master);
-    let node = if settings.position.is_some() { node.with_position_command() } else { node };
+    let node = restored_node(settings, &store, origin)?;
     let members = node.known_members();
     let (queue, records) = StateWriter::new();
     let undo = (first_report(settings), Services::first_report(paths));
@@ -199,14 +198,23 @@ fn start(
     let fitness = judge_fitness(settings, &driver);
     let spare = identity::spare_keys(&paths.state_dir.path, driver.name());
     let rotation = Arc::new(KeyRotation::new(&driver, &network, spare));
-    let monitor =
-        Monitor::start(&driver, ProbeContext::new(settings, limits), &paths.state_dir.path);
-    let services =
-        Services::start(&driver, &fitness, &monitor, settings, paths).map_err(Failure::from)?;
+    let peers = PeerRequests::new(&driver);
+    let state_dir = &paths.state_dir.path;
+    let context = ExtensionContext {
+        driver: &driver,
+        peers: &peers,
+        settings,
+        limits,
+        state_dir,
+        earlier: &[],
+    };
+    let extensions = start_extensions(extensions, context);
+    let services = Services::start(&driver, &fitness, &peers, &extensions, settings, paths)
+        .map_err(Failure::from)?;
     let control = Control::new(
         Arc::clone(&driver),
         Arc::clone(&fitness),
-        monitor,
+        Arc::clone(&peers),
         started,
         paths.state_dir.path.clone(),
         DoctorFacts {
@@ -215,12 +223,14 @@ fn start(
             has_guard: settings.hooks.is_some(),
         },
     );
-    let control = Arc::new(control.with_key(&rotation).with_services(&services));
+    let control = control.with_key(&rotation).with_services(&services).with_extensions(extensions);
+    peers.listen();
     let parts = Parts {
         driver,
         disk_metadata: Arc::clone(store.disk_metadata()),
         network,
-        control,
+        peers,
+        control: Arc::new(control),
         socket,
         signals,
         fitness: Arc::clone(&fitness),
@@ -245,6 +255,31 @@ fn start(
     let started = asking.and_then(|()| start_threads(&parts, store, records));
     started.and_then(|()| turning()).map_err(Failure::from)?;
     Ok(parts)
+}
+
+/// The node as the state directory has it.
+fn restored_node(
+    settings: &NodeSettings,
+    store: &StateFile,
+    origin: StateOrigin,
+) -> Result<Node, Failure> {
+    let seed = u64::from_ne_bytes(identity::random()?);
+    let node = Node::new(load_state::first_record(store.last(), origin), clock::now(), seed);
+    let node = resume_hold_off(node, store.disk_metadata());
+    let node = node.with_last_master(store.disk_metadata().marks().last_master);
+    Ok(if settings.position.is_some() { node.with_position_command() } else { node })
+}
+
+fn start_extensions(
+    specs: &[ExtensionSpec],
+    context: ExtensionContext<'_>,
+) -> Vec<Arc<dyn Extension>> {
+    let mut started = Vec::new();
+    for spec in specs {
+        let extension = (spec.start)(&ExtensionContext { earlier: &started, ..context });
+        started.push(extension);
+    }
+    started
 }
 
 /// Reports this node's fitness to the node, starting before its first tick.
@@ -476,7 +511,7 @@ fn leave(parts: &Parts, number: i32) -> Result<(), Failure> {
     let timeout = dead_after + dead_after / 4 + LEAVE_EXTRA;
     let at_most = timeout + FLUSH_WITHIN + LEAVE_EXTRA;
     log::info!("signal {number}: leaving; a second one ends the daemon at once");
-    parts.control.monitor().drain();
+    parts.control.extensions().iter().for_each(|it| it.drain());
     parts.driver.deliver(if number == SIGINT { Input::Restart } else { Input::Leave });
     parts.supervisor.leaving(at_most);
     load_state::note_stop(&parts.disk_metadata, LEAVE_EXTRA);
@@ -568,11 +603,11 @@ fn stop(parts: &Parts, flush: Duration) {
         );
     }
     if !flush.is_zero() {
-        parts.control.monitor().announce_stop();
+        announce_stop(parts);
     }
     parts.network.stop(flush);
     if !flush.is_zero() {
-        parts.control.monitor().save_history(LEAVE_EXTRA);
+        parts.control.extensions().iter().for_each(|it| Arc::clone(it).stop(LEAVE_EXTRA));
     }
     let message = format!("daemon stopped, process {}", std::process::id());
     parts.driver.report_event(DaemonEvent::new(Code::DaemonStopped, message));
@@ -580,6 +615,17 @@ fn stop(parts: &Parts, flush: Duration) {
     parts.driver.flush_history(LOG_FLUSH_WITHIN);
     parts.socket.remove();
     log::info!("stopped");
+}
+
+/// A small voter cannot read whether the others watch it, so it tells them whenever they monitor.
+fn announce_stop(parts: &Parts) {
+    let (extensions, config) = (parts.control.extensions(), parts.driver.committed().config);
+    extensions.iter().for_each(|it| it.announce_stop());
+    if extensions.is_empty() && config.is_monitoring && votes(&parts.driver) {
+        let heard = parts.driver.status().peers.into_iter().filter(|it| it.is_heard);
+        let voters = heard.filter(|it| config.members.find(&it.id).is_some_and(Member::votes));
+        parts.peers.announce_stop(voters.map(|it| it.id.as_str().into()).collect());
+    }
 }
 
 /// Starts the acting log and its thread, if node.yaml has one.

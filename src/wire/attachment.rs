@@ -7,8 +7,9 @@
 //!                        incident record          named records, their length, a mark
 //! ```
 //!
-//! The incident record is JSON, compressed with zlib, in base64. That alphabet has none of the
-//! characters that the limits for a YAML text count. The named records are a JSON object in base64.
+//! The incident record is a zlib stream in base64, which only monitoring reads. That alphabet has
+//! none of the characters that the limits for a YAML text count. The named records are a JSON
+//! object in base64.
 //! Releases before 0.7 decode the whole line, and ignore what follows the zlib stream.
 
 use std::borrow::Cow;
@@ -16,27 +17,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use base64ct::{Base64, Encoding};
-use miniz_oxide::deflate::core::{
-    CompressorOxide, TDEFLFlush, compress_to_output, create_comp_flags_from_zip_params,
-};
-use miniz_oxide::inflate::decompress_to_vec_zlib_with_limit;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::monitor::record::Record;
 use crate::protocol::durable::{ATTACHMENT_MARK, Attachment, Document};
 use crate::protocol::types::Label;
-use crate::wire::chunks::chunks;
 use crate::wire::codec::{BODY_MAX, WireError, hash_of, quoted};
-
-/// The largest record as JSON, in bytes: all incidents that it may have, each for all contacts.
-const RECORD_JSON_MAX: usize = 24 << 20;
-const COMPRESSION_LEVEL: i32 = 3;
-const WINDOW_BITS: i32 = 15;
-/// The incident record is compressed in independent blocks of about 8 KiB of JSON.
-const BLOCK_BITS: u32 = 13;
-/// A stored block without content (RFC 1951, section 3.2.4).
-const EMPTY_BLOCK: [u8; 5] = [0, 0, 0, 0xff, 0xff];
 
 /// Ends an attachment that has named records. With the digits before it, it is valid base64.
 const NAMED_MARK: &str = "NamedRecords";
@@ -86,6 +72,11 @@ pub fn inherit(document: &Document, source: &Document) -> Result<Document, WireE
 
 pub fn has_incident_record(document: &Document) -> bool {
     parts(document.attached()).0.is_some()
+}
+
+/// The incident record in an attachment, still in base64.
+pub fn incident_record(content: Option<&Label>) -> Option<&str> {
+    parts(content).0
 }
 
 /// The record of that name, if `document` has one.
@@ -144,39 +135,4 @@ fn with_content(document: &Document, content: Option<Label>) -> Result<Document,
         return Err(WireError::BodyTooLarge(text.len()));
     }
     Ok(Document { hash: hash_of(text.as_bytes()), ..changed })
-}
-
-/// The encoding of `record`; none for an empty one.
-pub fn encode_record(record: &Record) -> Option<Label> {
-    (*record != Record::default()).then(|| {
-        let json = serde_json::to_vec(record).expect("a record always serializes");
-        Base64::encode_string(&compress_in_blocks(&json)).into()
-    })
-}
-
-/// One zlib stream, in which a change of `json` changes only the blocks that it touches, so that a
-/// patch stays small (R92). Each block is padded to whole groups of base64.
-fn compress_in_blocks(json: &[u8]) -> Vec<u8> {
-    let flags = create_comp_flags_from_zip_params(COMPRESSION_LEVEL, WINDOW_BITS, 0);
-    let (mut compressor, mut packed) = (CompressorOxide::new(flags), Vec::new());
-    let blocks = chunks(json, BLOCK_BITS).map(|block| (block, TDEFLFlush::Full));
-    for (block, flush) in blocks.chain([(&[][..], TDEFLFlush::Finish)]) {
-        while packed.len() % 3 != 0 {
-            packed.extend(EMPTY_BLOCK);
-        }
-        let (_, taken) = compress_to_output(&mut compressor, block, flush, |bytes| {
-            packed.extend_from_slice(bytes);
-            true
-        });
-        assert_eq!(taken, block.len(), "a vector takes all output");
-    }
-    packed
-}
-
-/// Decodes the incident record in an attachment.
-pub fn decode_record(content: Option<&Label>) -> Result<Record, String> {
-    let Some(content) = parts(content).0 else { return Ok(Record::default()) };
-    let packed = Base64::decode_vec(content).map_err(|error| error.to_string())?;
-    let json = decompress_to_vec_zlib_with_limit(&packed, RECORD_JSON_MAX);
-    serde_json::from_slice(&json.map_err(|error| error.to_string())?).map_err(|it| quoted(&it))
 }

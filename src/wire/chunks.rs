@@ -4,7 +4,7 @@
 use crate::protocol::types::Rng;
 
 /// Splits `bytes` into chunks of about `1 << bits` bytes.
-pub(super) fn chunks(mut bytes: &[u8], bits: u32) -> impl Iterator<Item = &[u8]> {
+pub(crate) fn chunks(mut bytes: &[u8], bits: u32) -> impl Iterator<Item = &[u8]> {
     let mut rng = Rng::new(1);
     let gear: [u64; 256] = std::array::from_fn(|_| rng.bits());
     let length_min = 1 << (bits - 2);

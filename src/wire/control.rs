@@ -6,7 +6,6 @@ use serde::{Deserialize, Serialize};
 
 pub use crate::wire::history::ReignReport;
 use crate::wire::jobs::{JobChange, JobStep, JobVerdict, JobsReport};
-use crate::wire::monitoring::MonitorRequest;
 pub use crate::wire::reports::*;
 use crate::wire::run_session::{GrantReport, KeptRun, MomentReport, RunWhile, SpanReport};
 use crate::wire::services::{RunnerOrder, ServiceRequest};
@@ -90,8 +89,8 @@ pub enum Request {
     Doctor {},
     /// Anything about monitoring: any number of `Response::Part`, then `Response::Taken`.
     Monitor {
-        /// What is asked.
-        request: MonitorRequest,
+        /// What is asked. Only the full build reads it.
+        request: serde_json::Value,
     },
     /// Anything about services, apart from their state, which is in the status.
     Service {

@@ -2,7 +2,7 @@
 
 pub mod document_archive;
 pub mod attachment;
-pub mod monitor_link;
+pub mod peer_link;
 pub mod backup;
 pub mod callback;
 pub mod cluster_query;
@@ -35,5 +35,5 @@ pub mod web;
 pub mod proof;
 pub mod record;
 pub mod token;
-mod chunks;
+pub(crate) mod chunks;
 mod reports;

@@ -1,35 +1,11 @@
-//! Requests about monitoring, and its reports as `--json` and HTTP give them. Times are RFC 3339 in
+//! The reports of monitoring, as `--json` and HTTP give them. Times are RFC 3339 in
 //! UTC, in whole seconds.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::monitor::command::MonitorCommand;
-use crate::monitor::record::NoticeKind;
 use crate::wire::codes::Code;
 use crate::wire::findings::Effect;
-
-/// What a local program asks about monitoring.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum MonitorRequest {
-    /// A [`ChecksReport`].
-    Checks,
-    /// The [`CheckDetailReport`] of this check.
-    Check(String),
-    /// An [`IncidentsReport`] with at most this many ended incidents.
-    Incidents(usize),
-    /// The [`UptimesReport`] from one time to another, in milliseconds since 1970.
-    Uptimes(u64, u64),
-    /// The [`ProbesReport`] of a check: of this cluster.yaml, or else of the committed one.
-    Probe(String, Option<String>),
-    /// Send this contact a test message, or a rehearsal for a check. There is no report.
-    Send(String, Option<(String, NoticeKind)>),
-    /// Send this contact the rehearsal of a warning of this check. There is no report.
-    SendWarning(String, String),
-    /// Change the incident record. The daemon fills in who asks. There is no report.
-    Record(MonitorCommand),
-}
 
 /// `quorate checks --json`: all checks, as the queried node sees them.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]

@@ -5,8 +5,8 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 
+use quorate::daemon::monitor::stored_record::decode_record;
 use quorate::system::thread::spawn;
-use quorate::wire::attachment;
 use serde_json::Value;
 
 use super::node::Node;
@@ -113,7 +113,7 @@ pub(crate) fn edit(node: &Node, change: impl FnOnce(&str) -> String) {
 pub(crate) fn has_recorded_delivery(node: &Node) {
     eventually("the delivery is on that disk", || {
         let state = stored(node)?;
-        let record = attachment::decode_record(state.committed.attached()).unwrap();
+        let record = decode_record(state.committed.attached()).unwrap();
         record.incidents.first()?.recipients.first()?.told
     });
 }

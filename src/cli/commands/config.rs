@@ -10,11 +10,11 @@ use serde::Serialize;
 use crate::cli::args::Args;
 use crate::cli::command::CommandGroup::Configure;
 use crate::cli::command::{CommandSpec, JSON, Operand, Parsed, action, spec};
+use crate::cli::commands::setup::EXTENSIONS;
 use crate::cli::edit::propose;
 use crate::cli::input::{name_of, read, unfit};
 use crate::cli::terminal::console::{Console, Format, Outcome};
 use crate::cli::timing::{self, Budget, Preset};
-use crate::daemon::setup::inspect;
 use crate::settings::cluster::ClusterDocument;
 use crate::settings::node::{self, NodeSettings};
 use crate::settings::paths::{Paths, ResolvedPath};
@@ -144,7 +144,7 @@ fn check_own(paths: &Paths, console: &mut Console<'_>) -> Outcome {
             let body = read(&document)?;
             let outcome = check(&document, [&body, &body], FileKind::Cluster, console)?;
             let node = node::parse(&own, &name_of(config)).map_err(unfit)?.located_at(config);
-            for missing in inspect::missing_for_monitoring(&node, &body) {
+            for missing in EXTENSIONS.iter().flat_map(|it| (it.inspect)(&node, &body)) {
                 console.print(&format!("  warning: {missing}\n"))?;
             }
             if let Some(note) = watchdog_fit(&paths.config.path, &document) {

@@ -1,18 +1,33 @@
-//! Answers to `quorate jobs`, and what `quorate doctor` needs to know about jobs.
+//! Answers to `quorate jobs`, what `quorate doctor` needs to know about jobs, and the requests
+//! between nodes that both need.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crossbeam_channel::bounded;
 
 use super::{Control, busy, refusal};
-use crate::daemon::monitor::CommandError;
-use crate::daemon::workload::jobs::time;
+use crate::daemon::core::driver::Driver;
+use crate::daemon::peer_requests::{ANSWER_LIMIT, PeerRequests};
+use crate::daemon::workload::jobs::{self, time};
 use crate::protocol::jobs::{JOB_RECORD, JobRecord, JobRun};
+use crate::protocol::text::Name;
 use crate::protocol::time::as_ms;
+use crate::protocol::types::NodeId;
 use crate::settings::names;
+use crate::system::poll::Deadline;
+use crate::system::thread::spawn;
+use crate::system::time_zone;
 use crate::wire::codes::Code;
 use crate::wire::control::{Response, SCHEMA};
 use crate::wire::findings::Effect;
 use crate::wire::jobs::{JobChange, JobReport, JobRunReport, JobsReport, UtcOffsets};
 use crate::wire::monitoring::ObstacleReport;
+use crate::wire::peer_link::{PeerAnswer, PeerJobRequest};
+
+/// How long `doctor` waits for the time zones of other nodes.
+const ZONES_WITHIN: Duration = Duration::from_secs(1);
 
 impl Control {
     pub(super) fn jobs(&self) -> Response {
@@ -26,10 +41,14 @@ impl Control {
     }
 
     pub(super) fn change_jobs(&self, change: JobChange) -> Response {
-        match self.monitor().change_jobs(change) {
-            Ok(()) => Response::Taken,
-            Err(CommandError::Refused(why)) => refusal(&why),
-            Err(CommandError::Unavailable(why)) => busy(&why),
+        match self.peers.ask_master(&PeerJobRequest::Job(change)) {
+            Ok(PeerAnswer::Recorded(position)) => {
+                self.peers.await_position(position, ANSWER_LIMIT);
+                Response::Taken
+            }
+            Ok(PeerAnswer::Refused(why)) => refusal(&why),
+            Ok(other) => busy(&other.into_failure()),
+            Err(why) => busy(&why),
         }
     }
 
@@ -41,7 +60,7 @@ impl Control {
             let is_heard = status.peers.iter().any(|peer| peer.id == member.id && peer.is_heard);
             member.may_lead() && (is_heard || member.id == status.node)
         });
-        let mut found = self.monitor().time_zones(nodes.map(|it| it.id.as_str().into()).collect());
+        let mut found = time_zones(&self.peers, nodes.map(|it| it.id.as_str().into()).collect());
         found.sort();
         let mut zones: BTreeMap<UtcOffsets, Vec<&str>> = BTreeMap::new();
         found.iter().for_each(|(node, offsets)| zones.entry(*offsets).or_default().push(node));
@@ -57,6 +76,47 @@ impl Control {
             ),
         })
     }
+}
+
+/// Answers the requests of nodes about jobs.
+pub(super) fn register(driver: &Arc<Driver>, peers: &PeerRequests) {
+    let driver = Arc::clone(driver);
+    peers.register(move |peer, request, _| Some((answer(&driver, peer, request), Vec::new())));
+}
+
+fn answer(driver: &Driver, peer: &NodeId, request: PeerJobRequest) -> PeerAnswer {
+    match request {
+        PeerJobRequest::Job(change) => match jobs::commit(driver, &peer.as_str().into(), &change) {
+            Ok(Ok(())) => PeerAnswer::Recorded(driver.committed().position),
+            Ok(Err(why)) => PeerAnswer::Refused(why),
+            Err(error) => PeerAnswer::Unavailable(error.to_string()),
+        },
+        PeerJobRequest::TimeZone => match time_zone::offsets() {
+            Ok([january, july]) => PeerAnswer::TimeZone(UtcOffsets { january, july }),
+            Err(error) => PeerAnswer::Refused(format!("cannot read /etc/localtime: {error}")),
+        },
+    }
+}
+
+/// The time zone of each of `nodes` that reports one in time.
+fn time_zones(peers: &Arc<PeerRequests>, nodes: Vec<Name>) -> Vec<(Name, UtcOffsets)> {
+    let ((answers, answered), deadline) = (bounded(nodes.len()), Deadline::after(ZONES_WITHIN));
+    for node in nodes {
+        let (peers, answers) = (Arc::clone(peers), answers.clone());
+        let started = spawn("time-zone", move || {
+            match peers.ask(&node, (&PeerJobRequest::TimeZone, &[]), ZONES_WITHIN) {
+                // This fails only if the answer is too late.
+                Ok((PeerAnswer::TimeZone(zone), _)) => drop(answers.send((node, zone))),
+                Ok((other, _)) => log::debug!("no time zone of {node}: {}", other.into_failure()),
+                Err(why) => log::debug!("no time zone of {node}: {why}"),
+            }
+        });
+        if let Err(error) = started {
+            log::warn!("cannot compare time zones: {error}");
+        }
+    }
+    drop(answers);
+    std::iter::from_fn(|| answered.recv_timeout(deadline.left()).ok()).collect()
 }
 
 fn run_report(run: &JobRun) -> JobRunReport {

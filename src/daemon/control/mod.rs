@@ -7,7 +7,6 @@ pub mod doctor;
 pub mod operators;
 pub mod permissions;
 mod jobs;
-mod monitoring;
 mod own_findings;
 mod records;
 pub mod report;
@@ -33,12 +32,13 @@ use crate::daemon::core::driver::{Driver, View};
 use crate::daemon::core::lease_holders::HOLDERS_MAX;
 use crate::daemon::documents::voter_support;
 use crate::daemon::events::logger::repeated;
+use crate::daemon::extension::Extension;
 use crate::daemon::health::fitness::NodeHealth;
 use crate::daemon::membership::author;
 use crate::daemon::membership::joining_members::{self, JoiningMembers};
 use crate::daemon::membership::key_rotation::KeyRotation;
-use crate::daemon::monitor::{self, Monitor, obstacles};
 use crate::daemon::network::keys::KeyError;
+use crate::daemon::peer_requests::PeerRequests;
 use crate::daemon::rate_limit::LogThrottle;
 use crate::daemon::services::Services;
 use crate::daemon::workload::backup_session::BackupSession;
@@ -47,20 +47,17 @@ use crate::daemon::workload::usual_programs;
 use crate::protocol::durable::Byline;
 use crate::protocol::effects::{ClientRequest, StepDownReason};
 use crate::protocol::types::{Moment, NodeId};
-use crate::settings::monitoring::web::WebSettings;
 use crate::settings::{cluster, masks};
 use crate::system::clock::{self, pause};
 use crate::system::peer_credentials::Credentials;
 use crate::system::thread::spawn;
 use crate::system::time_zone;
 use crate::wire::codec::quoted;
-use crate::wire::control::{
-    ErrorReport, FactsReport, KeyReport, Request, Response, SCHEMA, StatusReport,
-};
+use crate::wire::control::{ErrorReport, FactsReport, KeyReport, Request, Response, StatusReport};
 use crate::wire::control_frame::{self, ControlFrameError};
+use crate::wire::monitoring::ObstacleReport;
 use crate::wire::run_session::RunWhile;
 use crate::wire::services::ServiceRequest;
-use crate::wire::web::WebReport;
 
 use crate::daemon::workload::connection::{Limited, refuse_client, send};
 
@@ -76,7 +73,8 @@ const NOT_ADMITTED: &str = "only root and the daemon's user may use this socket"
 pub struct Control {
     driver: Arc<Driver>,
     fitness: Arc<NodeHealth>,
-    monitor: Arc<Monitor>,
+    peers: Arc<PeerRequests>,
+    extensions: Vec<Arc<dyn Extension>>,
     started: Moment,
     state_dir: PathBuf,
     doctor_facts: DoctorFacts,
@@ -95,17 +93,19 @@ impl Control {
     pub fn new(
         driver: Arc<Driver>,
         fitness: Arc<NodeHealth>,
-        monitor: Arc<Monitor>,
+        peers: Arc<PeerRequests>,
         started: Moment,
         state_dir: PathBuf,
         doctor_facts: DoctorFacts,
     ) -> Self {
+        jobs::register(&driver, &peers);
         let lines = LogThrottle::about_strangers();
         let (client_limit, newcomers, rotation) = (Arc::default(), JoiningMembers::default(), None);
         Self {
             driver,
             fitness,
-            monitor,
+            peers,
+            extensions: Vec::new(),
             started,
             state_dir,
             doctor_facts,
@@ -127,6 +127,11 @@ impl Control {
     /// The same, with the services of this node.
     pub fn with_services(self, services: &Arc<Services>) -> Self {
         Self { services: Some(Arc::clone(services)), ..self }
+    }
+
+    /// The same, with the extensions of this build.
+    pub fn with_extensions(self, extensions: Vec<Arc<dyn Extension>>) -> Self {
+        Self { extensions, ..self }
     }
 
     /// Sets the keys of node.yaml that were changed and take effect only at the next start.
@@ -160,16 +165,21 @@ impl Control {
 
     /// The full status, as `quorate status` shows it.
     pub fn status(&self) -> StatusReport {
-        let (mut status, view) = (self.plain_status(), self.monitor.view());
-        let obstacles = view.as_ref().map(obstacles::of_cluster).unwrap_or_default();
-        status.monitoring = view.map(|view| monitor::report::status(&view, &obstacles));
+        self.assessed_status().0
+    }
+
+    /// The same, with the obstacles that the extensions have found in the cluster.
+    fn assessed_status(&self) -> (StatusReport, Vec<ObstacleReport>) {
+        let mut status = self.plain_status();
+        let obstacles: Vec<_> =
+            self.extensions.iter().flat_map(|it| it.extend_status(&mut status)).collect();
         let reports = self.self_reports(self.self_report(&status));
         assessment::assess(&mut status, &reports, &obstacles);
-        status
+        (status, obstacles)
     }
 
     /// The status without checks and findings.
-    fn plain_status(&self) -> StatusReport {
+    pub(crate) fn plain_status(&self) -> StatusReport {
         let now = clock::now();
         let View { status, ranking, committed } = self.driver.view();
         let (unfenced, not_undone) = self.driver.left_behind(&status);
@@ -202,9 +212,9 @@ impl Control {
         report::status(&status, &around)
     }
 
-    /// Monitoring on this node.
-    pub fn monitor(&self) -> &Arc<Monitor> {
-        &self.monitor
+    /// The running extensions; none in the small build.
+    pub fn extensions(&self) -> &[Arc<dyn Extension>] {
+        &self.extensions
     }
 
     /// The facts for `quorate doctor`.
@@ -243,8 +253,13 @@ impl Control {
     ) -> Result<(), ControlFrameError> {
         loop {
             let request = control_frame::read(&mut Limited::new(stream));
+            if let Ok(request @ (Request::Monitor { .. } | Request::Web {})) = &request {
+                self.serve_extension(stream, remote, request)?;
+                continue;
+            }
             if let (Ok(request), Some(caller)) = (&request, remote)
-                && let Some(answer) = caller.refusal(request, &self.driver.committed())
+                && let Some(answer) =
+                    caller.refusal(request, &self.driver.committed(), &self.extensions)
             {
                 send(stream, &answer)?;
                 continue;
@@ -272,9 +287,6 @@ impl Control {
                     let outcome = self.services().and_then(|services| services.attach(stream));
                     return outcome.or_else(|why| send(stream, &refusal(&why)));
                 }
-                Ok(Request::Monitor { request }) => {
-                    self.serve_monitoring(stream, self.byline(stream, remote), request)?
-                }
                 Ok(Request::ConfirmFenced { node }) => {
                     send(stream, &self.confirm_fenced(self.byline(stream, remote), &node))?;
                 }
@@ -288,15 +300,35 @@ impl Control {
                 }
                 Ok(request) => send(stream, &self.shown_to(remote, self.answer(request)))?,
                 Err(ControlFrameError::Closed) => return Ok(()),
-                Err(error) => {
-                    let words = error.to_string();
-                    // The stream cannot be used any more; the message helps the author of the
-                    // client.
-                    send(stream, &refusal(&words)).ok();
-                    return Err(error);
-                }
+                Err(error) => return reject(stream, error),
             }
         }
+    }
+
+    fn serve_extension(
+        &self,
+        stream: &UnixStream,
+        remote: Option<&RemoteCaller>,
+        request: &Request,
+    ) -> Result<(), ControlFrameError> {
+        let call = match self.extensions.iter().find_map(|it| Arc::clone(it).decode(request)) {
+            Some(Ok(call)) => call,
+            Some(Err(error)) => return reject(stream, ControlFrameError::Malformed(error)),
+            None => {
+                let node = self.driver.name();
+                let why = format!(
+                    "this needs the full build of quorate, and {node} runs the small build"
+                );
+                return send(stream, &refusal(&why));
+            }
+        };
+        if let Some(answer) =
+            remote.and_then(|it| it.refusal_of_call(&call, &self.driver.committed()))
+        {
+            return send(stream, &answer);
+        }
+        let answers = (call.run)(self, self.byline(stream, remote));
+        answers.iter().try_for_each(|answer| send(stream, answer))
     }
 
     fn answer(&self, request: Request) -> Response {
@@ -304,11 +336,13 @@ impl Control {
             Request::Status {} => Response::Status(Box::new(self.status())),
             Request::Doctor {} => {
                 self.examine();
-                let facts = self.doctor_facts.facts(&self.driver, self.status(), clock::now());
+                let (status, mut obstacles) = self.assessed_status();
+                let facts = self.doctor_facts.facts(&self.driver, status, clock::now());
                 let uncontained = self.fitness.survivors().uncontained();
-                let mut obstacles = self.monitoring_obstacles(&facts.status);
+                obstacles.extend(
+                    self.extensions.iter().flat_map(|it| it.doctor_obstacles(&facts.status)),
+                );
                 obstacles.extend(self.time_zone_obstacle());
-                obstacles.extend(self.monitor().web_obstacle());
                 Response::Doctor(Box::new(FactsReport { uncontained, obstacles, ..facts }))
             }
             Request::Key {} => self.key(KeyRotation::report),
@@ -357,7 +391,6 @@ impl Control {
             }
             Request::Locate { node, address } => self.locate(&node, &address),
             Request::Jobs {} => self.jobs(),
-            Request::Web {} => self.web(),
             Request::ChangeJobs { change } => self.change_jobs(change),
             Request::Gone { .. } | Request::Kept(_) | Request::Job { .. } => {
                 refusal("this request is valid only after `hold`")
@@ -367,6 +400,7 @@ impl Control {
             | Request::Documents {}
             | Request::Hold { .. }
             | Request::Monitor { .. }
+            | Request::Web {}
             | Request::Service { request: ServiceRequest::Attach }
             | Request::ConfirmFenced { .. }
             | Request::Edit { .. } => {
@@ -380,18 +414,6 @@ impl Control {
             Some(Ok(report)) => Response::Key(Box::new(report)),
             Some(Err(error)) => refusal(&error.to_string()),
             None => refusal("this daemon has no node key"),
-        }
-    }
-
-    fn web(&self) -> Response {
-        match WebSettings::of(&self.driver.committed().body) {
-            Ok(web) => Response::Web(WebReport {
-                schema: SCHEMA,
-                enabled: web.is_some(),
-                nodes: web.iter().flat_map(|_| self.monitor.web_reports()).collect(),
-                url: web.and_then(|it| Some(it.url?.origin())),
-            }),
-            Err(problem) => refusal(&problem.to_string()),
         }
     }
 
@@ -502,7 +524,14 @@ fn named(name: &str) -> Result<NodeId, String> {
     NodeId::new(name).ok_or_else(|| format!("`{}` is not a valid node name", quoted(&name)))
 }
 
-fn refusal(message: &str) -> Response {
+/// Ends a connection whose stream cannot be used any more.
+fn reject(stream: &UnixStream, error: ControlFrameError) -> Result<(), ControlFrameError> {
+    // The message helps the author of the client.
+    send(stream, &refusal(&error.to_string())).ok();
+    Err(error)
+}
+
+pub(crate) fn refusal(message: &str) -> Response {
     Response::Error(ErrorReport { message: message.to_owned(), retry: false, denied: false })
 }
 

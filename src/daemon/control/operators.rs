@@ -11,6 +11,7 @@ use log::Level;
 use super::client_limit::ClientLimit;
 use super::{Control, permissions, report};
 use crate::daemon::events::logger::repeated;
+use crate::daemon::extension::{Extension, ExtensionCall};
 use crate::daemon::network::operator_handler::OperatorHandler;
 use crate::daemon::workload::connection::FRAME_WITHIN;
 use crate::protocol::durable::Document;
@@ -23,7 +24,6 @@ use crate::system::thread::spawn;
 use crate::wire::codec::quoted;
 use crate::wire::control::{ErrorReport, Request, Response};
 use crate::wire::control_frame::{self, ControlFrameError};
-use crate::wire::monitoring::MonitorRequest;
 
 /// The most sessions with one key, so that one operator cannot lock out the others.
 pub const SESSIONS_PER_KEY_MAX: usize = 8;
@@ -152,16 +152,14 @@ impl RemoteCaller {
     }
 
     /// The answer to `request` if it must not be carried out. Changes and refusals are logged.
-    pub(super) fn refusal(&self, request: &Request, committed: &Document) -> Option<Response> {
-        let Self { name, source, .. } = self;
-        let holder = if self.credential == Credential::Key { "key" } else { "login" };
-        let deny = |why: &str| {
-            repeated(Level::Warn, format!("denied a request of operator {name}: {why}"));
-            let message = format!("permission denied for operator {name}: {why}");
-            Some(Response::Error(ErrorReport { message, retry: false, denied: true }))
-        };
-        let Some(Operator { permission, .. }) = self.listed.find(committed, self.pin) else {
-            return deny(&format!("the {holder} was revoked"));
+    pub(super) fn refusal(
+        &self,
+        request: &Request,
+        committed: &Document,
+        extensions: &[Arc<dyn Extension>],
+    ) -> Option<Response> {
+        let Some(operator) = self.listed.find(committed, self.pin) else {
+            return Some(self.revoked());
         };
         // The master accepts an edit only for its own revision. So an edit is permitted by the very
         // document that it replaces, even if this node has missed a revocation.
@@ -169,18 +167,49 @@ impl RemoteCaller {
             let moved = EditOutcome::Rejected(Rejection::RevisionMoved { now: committed.revision });
             return Some(Response::Edit(report::edit(Some(&ClientReply::Edited(moved)))));
         }
-        match permissions::needed(request, committed) {
-            None => deny("only programs on the node itself may do this"),
-            Some(needed) if needed > permission => {
-                let [needed, has] = [needed, permission].map(Permission::word);
-                deny(&format!("this needs the permission {needed}, and the {holder} has {has}"))
-            }
-            Some(Permission::Read) => None,
-            Some(Permission::Operate | Permission::Admin) => {
-                log::info!("operator {name} at {source} requests {}", summary(request));
-                None
-            }
+        match permissions::needed(request, committed, extensions) {
+            Some(needed) => self.check(needed, operator.permission, &summary(request)),
+            None => Some(self.deny("only programs on the node itself may do this")),
         }
+    }
+
+    /// The same for a request to an extension.
+    pub(super) fn refusal_of_call(
+        &self,
+        call: &ExtensionCall,
+        committed: &Document,
+    ) -> Option<Response> {
+        match self.listed.find(committed, self.pin) {
+            Some(operator) => self.check(call.permission, operator.permission, &call.summary),
+            None => Some(self.revoked()),
+        }
+    }
+
+    fn check(&self, needed: Permission, has: Permission, summary: &str) -> Option<Response> {
+        if needed > has {
+            let ([needed, has], holder) = ([needed, has].map(Permission::word), self.holder());
+            let why = format!("this needs the permission {needed}, and the {holder} has {has}");
+            return Some(self.deny(&why));
+        }
+        if needed > Permission::Read {
+            log::info!("operator {} at {} requests {summary}", self.name, self.source);
+        }
+        None
+    }
+
+    fn revoked(&self) -> Response {
+        self.deny(&format!("the {} was revoked", self.holder()))
+    }
+
+    fn deny(&self, why: &str) -> Response {
+        let name = &self.name;
+        repeated(Level::Warn, format!("denied a request of operator {name}: {why}"));
+        let message = format!("permission denied for operator {name}: {why}");
+        Response::Error(ErrorReport { message, retry: false, denied: true })
+    }
+
+    fn holder(&self) -> &'static str {
+        if self.credential == Credential::Key { "key" } else { "login" }
     }
 }
 
@@ -188,9 +217,6 @@ impl RemoteCaller {
 fn summary(request: &Request) -> String {
     if let Request::Edit { revision, .. } = request {
         return format!("an edit of revision {revision}");
-    }
-    if let Request::Monitor { request: MonitorRequest::Probe(check, _) } = request {
-        return format!("a probe of {}", quoted(check));
     }
     quoted(&serde_json::to_string(request).expect("requests always serialize").replace('"', ""))
 }

@@ -60,8 +60,8 @@ impl Control {
             let message = format!("hook {} would not be run on {node}: {why}", it.0.word());
             Some(of_hook(it.0, message, &format!("repair {} on {node}", it.1)))
         });
-        let secrets = self.monitor.missing_secrets();
-        let files = refused.chain(secrets.iter().map(assessment::alerts::finding)).collect();
+        let of_extensions = self.extensions.iter().flat_map(|it| it.examine_files());
+        let files = refused.chain(of_extensions).collect();
         let at = Some(Deadline::now());
         *lock(&self.examination) = Examination { at, revision, network: network.ok(), files };
     }
@@ -86,7 +86,7 @@ impl Control {
             objections,
             services,
             self.election_findings(status, &document),
-            self.monitor.contact_findings(),
+            self.extensions.iter().flat_map(|it| it.findings()).collect(),
         ];
         for finding in others.into_iter().flatten() {
             let cause =

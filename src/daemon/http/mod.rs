@@ -5,7 +5,7 @@
 //! client ─► event_loop ─► wire::http ─► HttpRouter ─► role_check   200 or 503, from the lease
 //!           │ limits        strict       │ ──► cache ─► pages   JSON, built once for many
 //!           └ a thread for the rest      │ ──► static_files
-//!                                        │ ──► monitoring   checks, beats, /public, /probe
+//!                                        │ ──► extensions   checks, beats, /public, /probe
 //!                                        └ host_header: accepted names of this node
 //! ```
 //!
@@ -14,12 +14,12 @@
 //! | `http` | reads all requests, answers probes without a lock or a file | sockets |
 //! | `http-call`, at most 64 | answers one other request | its socket, at most 5 s |
 //! | `agent` | answers HAProxy's agent-check | sockets |
-//! | `web`, `web-call` | the same as `http` and `http-call` for the [`web`] interface | the same |
+//! | `web`, `web-call` | the same as `http` and `http-call` for the web interface | the same |
 
 pub mod haproxy_agent;
 pub(crate) mod stream;
 pub(crate) mod sockets;
-mod beat_body;
+mod body_excerpt;
 pub(crate) mod event_loop;
 pub(crate) mod process_stats;
 pub(crate) mod static_files;
@@ -28,10 +28,8 @@ pub(crate) mod metrics;
 pub mod json_pages;
 pub(crate) mod cache;
 pub mod role_check;
-mod monitoring;
+pub mod monitoring;
 pub mod web;
-
-pub use monitoring::beat_report::command as beat_command;
 
 use std::fs;
 use std::io;
@@ -42,11 +40,11 @@ use std::time::Duration;
 
 use crate::daemon::control::Control;
 use crate::daemon::core::driver::Driver;
+use crate::daemon::extension::HttpRoutes;
 use crate::daemon::http::cache::ResponseCache;
 use crate::daemon::http::event_loop::{EventLoop, Handler, Service};
 use crate::daemon::http::host_header::HostAllowlist;
 use crate::daemon::http::metrics::Measured;
-use crate::daemon::http::monitoring::{MonitoringRoutes, public};
 use crate::daemon::http::role_check::{ProbeAnswer, ProbeQuestion, ProbeSnapshot};
 use crate::daemon::network::listen_sockets::ListenSockets;
 use crate::settings::http::{HTTP_DEFAULT, HttpListen};
@@ -54,7 +52,7 @@ use crate::settings::node::NodeSettings;
 use crate::system::clock;
 use crate::system::thread::spawn;
 use crate::wire::control::SCHEMA;
-use crate::wire::http::{BEAT_PREFIX, HttpError, HttpRequest, HttpResponse, Method};
+use crate::wire::http::{HttpError, HttpRequest, HttpResponse, Method};
 use crate::wire::json::{self, milliseconds};
 use crate::wire::pages::{LaterReport, VerdictReport};
 use crate::wire::prometheus;
@@ -105,7 +103,7 @@ pub struct HttpRouter {
     control: Arc<Control>,
     state_dir: PathBuf,
     hosts: HostAllowlist,
-    monitoring: MonitoringRoutes,
+    extensions: Vec<Box<dyn HttpRoutes>>,
     /// When this process started, since 1970.
     started_at: Duration,
     caches: [ResponseCache; 5],
@@ -123,8 +121,9 @@ impl HttpRouter {
         let mut spans = [STATUS_GOOD_FOR; 5];
         spans[DataPage::History as usize] = HISTORY_GOOD_FOR;
         let started_at = process_stats::started_at();
+        let extensions = control.extensions().iter().cloned();
         Self {
-            monitoring: MonitoringRoutes::new(Arc::clone(control.monitor()), &settings.http),
+            extensions: extensions.filter_map(|it| it.routes(&settings.http)).collect(),
             driver,
             control,
             state_dir,
@@ -138,7 +137,7 @@ impl HttpRouter {
         let answer = match PAGES.iter().find(|(known, _)| *known == request.path) {
             Some((_, page)) => self.page(*page),
             None => static_files::read_only_file(request)
-                .or_else(|| self.monitoring.answer(request, source))
+                .or_else(|| self.extensions.iter().find_map(|it| it.page(request, source)))
                 .unwrap_or_else(|| {
                     HttpResponse::line(404, "not found: / lists the available paths")
                 }),
@@ -154,9 +153,8 @@ impl HttpRouter {
         let mut verdict = probe_snapshot.answer(question);
         if question == ProbeQuestion::Readiness
             && verdict.is_yes
-            && self.control.monitor().is_behind()
+            && let Some(reason) = self.extensions.iter().find_map(|it| it.why_not_ready())
         {
-            let reason = "this node does not receive the master's commits, so the states of checks are unknown";
             verdict = ProbeAnswer { is_yes: false, reason: reason.into() };
         }
         let report = VerdictReport {
@@ -227,19 +225,21 @@ impl HttpRouter {
             started_at: self.started_at,
         };
         let mut text = measured.text();
-        self.monitoring.measure(&mut text);
+        self.extensions.iter().for_each(|it| it.measure(&mut text));
         text.end()
+    }
+
+    fn exposing(&self, request: &HttpRequest<'_>) -> Option<&dyn HttpRoutes> {
+        self.extensions.iter().map(AsRef::as_ref).find(|it| it.is_exposed(request))
     }
 }
 
 impl Handler for HttpRouter {
     fn answer_at_once(&self, request: &HttpRequest<'_>, _: IpAddr) -> Option<HttpResponse> {
-        if let Some(path) = public::path_within(request) {
-            return self.monitoring.public.answer_at_once(path);
+        if let Some(routes) = self.exposing(request) {
+            return routes.exposed_at_once(request);
         }
         match request.host {
-            // A beat with a token may use any name.
-            _ if request.path.starts_with(BEAT_PREFIX) => None,
             _ if request.method == Method::Post => Some(HttpError::Method.answer()),
             Some(host) if !self.hosts.admit(host) => Some(HttpError::Host.answer()),
             // The server as a whole, whose methods are asked for (RFC 9110, 9.3.7).
@@ -251,13 +251,9 @@ impl Handler for HttpRouter {
     }
 
     fn answer(&self, request: &HttpRequest<'_>, source: IpAddr, body: &[u8]) -> HttpResponse {
-        // These two may face the internet, so their answers have no headers about this node.
-        if let Some(path) = public::path_within(request) {
-            return self.monitoring.public.answer(path);
-        }
-        if request.path.starts_with(BEAT_PREFIX) {
+        if let Some(routes) = self.exposing(request) {
             let is_known = request.host.is_none_or(|host| self.hosts.admit(host));
-            return self.monitoring.beat(request, Some(source).filter(|_| is_known), body);
+            return routes.exposed(request, Some(source).filter(|_| is_known), body);
         }
         self.answer_at_once(request, source).unwrap_or_else(|| self.page_or_404(request, source))
     }
@@ -317,7 +313,8 @@ impl HttpListeners {
         Self { http, agent }
     }
 
-    /// Serves them on threads of their own. The node's history is in `state_dir`.
+    /// Serves them, and those of the extensions, on threads of their own.
+    /// The node's history is in `state_dir`.
     pub(super) fn attend(
         self,
         settings: &NodeSettings,
@@ -325,7 +322,7 @@ impl HttpListeners {
         control: &Arc<Control>,
         state_dir: PathBuf,
     ) -> io::Result<()> {
-        web::listener::start(settings, driver, control, state_dir.clone())?;
+        control.extensions().iter().try_for_each(|it| Arc::clone(it).listen(control))?;
         if let Some(sockets) = self.http {
             let router =
                 HttpRouter::new(Arc::clone(driver), Arc::clone(control), state_dir, settings);

@@ -5,7 +5,7 @@ use std::net::{Shutdown, TcpStream};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::daemon::http::beat_body;
+use crate::daemon::http::body_excerpt;
 use crate::daemon::http::stream::ClientStream;
 use crate::system::poll::{Deadline, Interest, wait};
 use crate::wire::http::{BEAT_PREFIX, HttpRequest};
@@ -78,7 +78,7 @@ pub(super) fn read_body(
     }
     let mut source = start.chain(TimedReader { stream, deadline });
     if request.path.starts_with(BEAT_PREFIX) {
-        return beat_body::read(&mut BufReader::new(source), request);
+        return body_excerpt::read(&mut BufReader::new(source), request);
     }
     let mut body = vec![0; request.body_bytes];
     source.read_exact(&mut body).map(|()| body)

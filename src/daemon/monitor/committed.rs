@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use crate::daemon::core::driver::Driver;
 use crate::daemon::monitor::events;
+use crate::daemon::monitor::link::RecordCopy;
+use crate::daemon::monitor::stored_record::decode_record;
 use crate::daemon::monitor::windows::Windows;
 use crate::monitor::config::{MonitorConfig, WatchPolicy};
 use crate::monitor::identity::ByEntry;
@@ -14,8 +16,6 @@ use crate::protocol::time::WallTime;
 use crate::protocol::types::Position;
 use crate::settings::monitoring::{self, Monitoring, cron};
 use crate::system::time_zone;
-use crate::wire::attachment;
-use crate::wire::monitor_link::RecordCopy;
 
 /// A committed document, decoded.
 pub(super) struct CommittedState {
@@ -65,7 +65,7 @@ impl ShownState {
             monitoring::parse(body).map_err(|problem| problem.to_string())?.map(with_windows)
         };
         let attached = (!attached.is_empty()).then(|| attached.into());
-        let record = Arc::new(attachment::decode_record(attached.as_ref())?);
+        let record = Arc::new(decode_record(attached.as_ref())?);
         Ok(Self::new((copy.position, copy.revision), settings, record, now))
     }
 }
@@ -120,7 +120,7 @@ fn with_windows(mut settings: Monitoring) -> (Arc<Monitoring>, Arc<Windows>) {
 }
 
 fn decode(document: &Document, driver: &Driver) -> Arc<Record> {
-    Arc::new(attachment::decode_record(document.attached()).unwrap_or_else(|why| {
+    Arc::new(decode_record(document.attached()).unwrap_or_else(|why| {
         driver.report_event(events::failure(format!(
             "the incident record cannot be read: {why}. As master, this node starts a new one, and \
              reports open incidents again"

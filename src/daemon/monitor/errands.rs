@@ -8,6 +8,7 @@ use std::time::Duration;
 use log::Level;
 
 use crate::daemon::events::logger::repeated;
+use crate::daemon::monitor::link::{Errand, LinkAnswer, LinkRequest};
 use crate::daemon::monitor::requests::failure_of;
 use crate::daemon::monitor::service::Monitor;
 use crate::monitor::dispatch;
@@ -15,7 +16,6 @@ use crate::protocol::text::Name;
 use crate::protocol::time::as_ms;
 use crate::protocol::types::Term;
 use crate::system::thread::{lock, spawn};
-use crate::wire::monitor_link::{Errand, LinkAnswer, LinkRequest};
 
 /// How long the master waits for another voter to do an errand.
 pub(super) const ANSWER_LIMIT: Duration = Duration::from_secs(15);

@@ -9,6 +9,7 @@ use crossbeam_channel::Sender;
 
 use crate::daemon::monitor::committed::CommittedState;
 use crate::daemon::monitor::events;
+use crate::daemon::monitor::link::LinkAnswer;
 use crate::daemon::monitor::mastership::MonitorMastership;
 use crate::daemon::monitor::prober::Prober;
 use crate::daemon::monitor::recorder::Recorder;
@@ -26,7 +27,6 @@ use crate::settings::monitoring::Check;
 use crate::supervisor::child_limits;
 use crate::system::clock;
 use crate::wire::attachment::has_incident_record;
-use crate::wire::monitor_link::LinkAnswer;
 
 /// The longest wait. No event wakes this thread when a mastership begins or ends.
 const WAIT_MAX: Duration = Duration::from_millis(500);

@@ -11,8 +11,10 @@ use crate::daemon::core::driver::{CachedRecord, Driver};
 use crate::daemon::monitor::committed::CommittedState;
 use crate::daemon::monitor::errands::Errands;
 use crate::daemon::monitor::events;
+use crate::daemon::monitor::link::{Errand, LinkAnswer};
 use crate::daemon::monitor::sending;
 use crate::daemon::monitor::service::Monitor;
+use crate::daemon::monitor::stored_record::encode_record;
 use crate::monitor::command::MonitorCommand;
 use crate::monitor::coordinator::Coordinator;
 use crate::monitor::dispatch::PermitRequest;
@@ -27,7 +29,6 @@ use crate::protocol::types::Term;
 use crate::settings::monitoring::Monitoring;
 use crate::wire::attachment;
 use crate::wire::hello::FeatureLevel;
-use crate::wire::monitor_link::{Errand, LinkAnswer};
 
 /// The time between two steps of the coordinator if nothing has changed.
 const STEP_INTERVAL: Duration = Duration::from_secs(1);
@@ -175,7 +176,7 @@ impl MonitorMastership {
             let recorded = LinkAnswer::Recorded(committed.document.position);
             return answer(mem::take(&mut self.clients), &recorded);
         };
-        match attachment::attach(&committed.document, attachment::encode_record(&record).as_ref()) {
+        match attachment::attach(&committed.document, encode_record(&record).as_ref()) {
             Ok(document) => {
                 let (_, outcome) = monitor.driver.ask(ClientRequest::Attach { document });
                 self.proposal = Some((outcome, mem::take(&mut self.clients)));

@@ -4,18 +4,21 @@
 //! Probes, reports and messages share no thread, socket or lock with the election. Without checks
 //! and contacts none of these threads exists.
 
+mod extension;
 mod service;
 mod committed;
 mod event_loop;
 mod prober;
 mod report_links;
-mod jobs;
-pub(crate) mod web;
+pub mod link;
+pub mod stored_record;
 mod mastership;
 mod sending;
 mod errands;
 mod self_watch;
 mod requests;
+pub mod control;
+pub mod samples;
 mod events;
 mod recorder;
 mod relay;
@@ -29,5 +32,6 @@ pub mod report;
 pub mod obstacles;
 mod contact_watch;
 
+pub use extension::EXTENSION;
 pub use requests::CommandError;
 pub use service::{Monitor, MonitorView};

@@ -8,6 +8,7 @@ use std::time::Duration;
 use crossbeam_channel::{Receiver, RecvTimeoutError};
 
 use crate::daemon::monitor::committed::ShownState;
+use crate::daemon::monitor::link::{LinkAnswer, LinkRequest, RecordCopy};
 use crate::daemon::monitor::sending;
 use crate::daemon::monitor::service::Monitor;
 use crate::monitor::currency::Confirmation;
@@ -15,7 +16,6 @@ use crate::protocol::text::Name;
 use crate::protocol::time::as_ms;
 use crate::protocol::types::{NodeId, Position};
 use crate::system::thread::lock;
-use crate::wire::monitor_link::{LinkAnswer, LinkRequest, RecordCopy};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// How long a peer may take before the next one is asked.

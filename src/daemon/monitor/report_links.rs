@@ -10,6 +10,7 @@ use log::Level;
 
 use crate::daemon::events::logger::repeated;
 use crate::daemon::monitor::committed::CommittedState;
+use crate::daemon::monitor::link::LinkRequest;
 use crate::daemon::monitor::service::Monitor;
 use crate::daemon::network::session::{Session, SessionError};
 use crate::monitor::config::CONTACTS_MAX;
@@ -22,7 +23,7 @@ use crate::protocol::text::Name;
 use crate::protocol::types::NodeId;
 use crate::system::thread::lock;
 use crate::system::thread::spawn;
-use crate::wire::monitor_link::{self, LinkRequest};
+use crate::wire::peer_link;
 
 /// How many receipts a node remembers.
 pub(super) const RECEIPTS_KEPT: usize = MESSAGES_MAX * CONTACTS_MAX;
@@ -112,7 +113,7 @@ impl ReportLinks {
 fn run(monitor: &Monitor, own: &Mutex<OwnReports>, peer: &NodeId, wakeups: &Receiver<()>) {
     let mut link = None;
     loop {
-        let opened = link.take().map_or_else(|| monitor.connect(peer).map(|it| (it, 0)), Ok);
+        let opened = link.take().map_or_else(|| monitor.peers.connect(peer).map(|it| (it, 0)), Ok);
         let outcome = opened.and_then(|(mut session, sent)| {
             let sent =
                 send_news(monitor, &mut session, own, sent).map_err(|error| error.to_string())?;
@@ -145,7 +146,7 @@ fn send_news(
     let mut news: Vec<_> = news.map(|(name, (_, it))| (name.clone(), it.clone())).collect();
     let OwnReports { last_number, revision, .. } = *own;
     drop(own);
-    let mut send = |request: &LinkRequest| session.send_bytes(&monitor_link::encode(request, &[]));
+    let mut send = |request: &LinkRequest| session.send_bytes(&peer_link::encode(request, &[]));
     receipts.iter().try_for_each(&mut send)?;
     loop {
         let observations = news.split_off(news.len().saturating_sub(BATCH_MAX));

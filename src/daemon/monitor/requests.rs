@@ -8,17 +8,16 @@ use crossbeam_channel::{RecvTimeoutError, bounded};
 
 use crate::daemon::monitor::contact::{self, SendContext, SendPurpose};
 use crate::daemon::monitor::event_loop::LoopInput;
+use crate::daemon::monitor::link::{LinkAnswer, LinkRequest};
 use crate::daemon::monitor::service::Monitor;
-use crate::daemon::monitor::{check, errands, jobs, obstacles, relay};
-use crate::daemon::network::session::Session;
+use crate::daemon::monitor::{check, errands, obstacles, relay};
+use crate::daemon::peer_requests::{ANSWER_LIMIT, NO_MASTER};
 use crate::monitor::command::{CommandRefusal, MonitorCommand};
 use crate::monitor::config::MonitorConfig;
-use crate::monitor::findings::FindingsSample;
 use crate::monitor::message::{ContactMessage, Notice};
 use crate::monitor::observation::{ProbeOutcome, ProbeResult};
 use crate::monitor::record::{CheckState, Incident, NoticeKind, Subject};
 use crate::monitor::reports::ObservationBatch;
-use crate::monitor::services::ServiceSample;
 use crate::protocol::text::Name;
 use crate::protocol::types::NodeId;
 use crate::settings::masks;
@@ -29,23 +28,16 @@ use crate::system::thread::lock;
 use crate::system::thread::spawn;
 use crate::wire::codec::quoted;
 use crate::wire::hello::FeatureLevel;
-use crate::wire::monitor_link::{self, LinkAnswer, LinkRequest};
 use crate::wire::monitoring::ObstacleReport;
 
 /// How long a command is tried: longer than a failover takes.
 const COMMAND_LIMIT: Duration = Duration::from_secs(15);
 const COMMAND_RETRY_PAUSE: Duration = Duration::from_millis(200);
-/// How long another node may take for an answer, beyond the time limit of a probe.
-pub(super) const ANSWER_LIMIT: Duration = Duration::from_secs(6);
 /// How long the news of a commit may take to reach this node.
 const COMMIT_NEWS_LIMIT: Duration = Duration::from_secs(1);
 /// How long a master that is told to stop waits for messages that are under way.
 const DRAIN_LIMIT: Duration = Duration::from_secs(2);
 const REHEARSALS_KEPT: usize = 128;
-const NO_MASTER: &str = "there is no master to record it; `quorate status` shows why";
-
-/// Answers the requests about services, which use the sessions of monitoring.
-pub(crate) type ServiceHandler = Box<dyn Fn(&str, LinkRequest) -> LinkAnswer + Send + Sync>;
 
 /// Why a command was not recorded.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -235,28 +227,12 @@ impl Monitor {
 
     /// Before this daemon stops: waits briefly until the outcome of every message is committed, so
     /// that the next master repeats none (N2).
-    pub fn drain(&self) {
+    pub(super) fn await_outcomes(&self) {
         let (waiter, done) = bounded(1);
         self.offer(LoopInput::Drain(waiter));
         if done.recv_timeout(DRAIN_LIMIT) == Err(RecvTimeoutError::Timeout) {
             log::warn!("a contact has not answered yet: the next master may repeat its message");
         }
-    }
-
-    /// Called once.
-    pub(crate) fn set_service_handler(&self, handler: ServiceHandler) {
-        assert!(self.service_handler.set(handler).is_ok(), "a daemon has one set of services");
-    }
-
-    /// Sends the master a request about services.
-    pub(crate) fn ask_about_services(&self, request: &LinkRequest) -> Result<LinkAnswer, String> {
-        self.ask_master(request, ANSWER_LIMIT).map(|(answer, _)| answer)
-    }
-
-    /// Takes the states of all services, for incidents about them.
-    pub(crate) fn observe_services(&self, samples: Vec<ServiceSample>) {
-        let now = self.now().local;
-        self.watch.roster().observe_services(samples, now);
     }
 
     /// Whether the default contacts are told of findings about the cluster.
@@ -266,12 +242,6 @@ impl Monitor {
             let watch = &committed.config().watch;
             watch.nodes.is_some() && watch.covers_cluster()
         }
-    }
-
-    /// Takes the findings about the cluster, for incidents about them.
-    pub(crate) fn observe_findings(&self, sample: FindingsSample) {
-        let now = self.now().local;
-        self.watch.roster().findings.observe(sample, now);
     }
 
     /// Whether `command` is the start or a log line of a job, and a voter is too old for it.
@@ -285,15 +255,6 @@ impl Monitor {
         command.names_service(&self.watch.roster())
     }
 
-    /// Takes a frame of `peer`, and returns the answer if it is a question.
-    pub(super) fn serve(&self, peer: &NodeId, frame: &[u8]) -> Option<Vec<u8>> {
-        let (answer, bytes) = match monitor_link::decode(frame) {
-            Ok((request, bytes)) => self.answer(peer, request, bytes)?,
-            Err(error) => (LinkAnswer::Refused(format!("{} got {error}", self.node)), Vec::new()),
-        };
-        Some(monitor_link::encode(&answer, &bytes))
-    }
-
     /// Takes the observations of a node. Returns those whose outcome has changed.
     pub(super) fn receive(
         &self,
@@ -305,20 +266,12 @@ impl Monitor {
         Arc::make_mut(&mut self.reports()).receive(node, batch, now)
     }
 
-    pub(super) fn connect(&self, peer: &NodeId) -> Result<Session, String> {
-        self.driver.network().ok_or("this node is still starting")?.open_monitor_link(peer)
-    }
-
     pub(super) fn ask_master(
         &self,
         request: &LinkRequest,
         limit: Duration,
     ) -> Result<(LinkAnswer, Vec<u8>), String> {
-        let known = self.driver.snapshot().lease_holder.as_ref().map(|it| it.as_str().into());
-        let now = self.now().local;
-        let confirming = self.own_confirmation(now).filter(|it| !it.is_overdue(now));
-        let master: Name = confirming.map(|it| it.master).or(known).ok_or(NO_MASTER)?;
-        self.ask(&master, (request, &[]), limit)
+        self.ask(&self.peers.master()?, (request, &[]), limit)
     }
 
     /// The peer through which this node reaches the master, if it needs one.
@@ -337,21 +290,17 @@ impl Monitor {
         (request, bytes): (&LinkRequest, &[u8]),
         limit: Duration,
     ) -> Result<(LinkAnswer, Vec<u8>), String> {
-        let no_answer = |why: &dyn fmt::Display| format!("{node} is not responding: {why}");
-        let peer = NodeId::new(node).ok_or_else(|| no_answer(&"that is not a node name"))?;
-        if peer == *self.driver.name() {
-            return Ok(self.answer(&peer, request.clone(), bytes).expect("it is a question"));
+        // Without encoding, which would drop the measurements of a probe.
+        if *node == *self.node {
+            return Ok(self
+                .answer(self.driver.name(), request.clone(), bytes)
+                .expect("it is a question"));
         }
-        let deadline = Deadline::after(limit);
-        let mut session = self.connect(&peer).map_err(|why| no_answer(&why))?;
-        let sent = session.send_bytes(&monitor_link::encode(request, bytes));
-        let frame = sent.and_then(|()| session.receive_bytes(deadline));
-        let frame = frame.map_err(|error| no_answer(&error))?;
-        let (answer, bytes) = monitor_link::decode(&frame).map_err(|error| no_answer(&error))?;
-        Ok((answer, bytes.to_vec()))
+        self.peers.ask(node, (request, bytes), limit)
     }
 
-    fn answer(
+    /// Takes a request of `peer`, and returns the answer with its bytes if it is a question.
+    pub(super) fn answer(
         &self,
         peer: &NodeId,
         request: LinkRequest,
@@ -401,21 +350,12 @@ impl Monitor {
             }
             LinkRequest::Via { to, request } => self.pass_on(peer, &to, request),
             LinkRequest::PassedOn { node, request } => self.answer_passed_on(peer, &node, *request),
-            request @ (LinkRequest::Services(_) | LinkRequest::RestartService(_)) => {
-                let handled =
-                    self.service_handler.get().map(|handler| handler(peer.as_str(), request));
-                handled.unwrap_or_else(|| LinkAnswer::Unavailable("the daemon is starting".into()))
-            }
             LinkRequest::MissingSecrets => LinkAnswer::Obstacles(self.missing_secrets()),
             LinkRequest::Stopping => {
                 self.watch.roster().note_stop(peer.as_str(), self.now().local);
                 LinkAnswer::Noted
             }
             LinkRequest::Quorum(theirs) => LinkAnswer::Quorum(self.compare_alert(*theirs)),
-            LinkRequest::Job(change) => self.answer_job(peer, &change),
-            LinkRequest::Web => self.answer_web(),
-            LinkRequest::SignOut(session) => self.answer_sign_out(&session),
-            LinkRequest::TimeZone => jobs::answer_time_zone(),
             LinkRequest::History => {
                 return Some((LinkAnswer::History, self.history().answer(bytes, self.now().wall)));
             }

@@ -1,4 +1,4 @@
-//! Watches the cluster itself: samples the voters for the roster, announces a clean stop (M8), and
+//! Watches the cluster itself: samples the voters for the roster (M8), and
 //! sends the alert of a side without a master (M10).
 
 use std::path::{Path, PathBuf};
@@ -7,12 +7,13 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 use std::{fs, io};
 
-use crossbeam_channel::{RecvTimeoutError, bounded};
+use crossbeam_channel::bounded;
 use log::Level;
 
 use crate::daemon::core::driver::Driver;
 use crate::daemon::events::logger::repeated;
 use crate::daemon::monitor::contact::{self, SendContext, SendPurpose};
+use crate::daemon::monitor::link::{LinkAnswer, LinkRequest};
 use crate::daemon::monitor::service::Monitor;
 use crate::daemon::monitor::{CommandError, events};
 use crate::monitor::command::MonitorCommand;
@@ -30,7 +31,6 @@ use crate::system::clock::pause;
 use crate::system::poll::Deadline;
 use crate::system::thread::{lock, spawn};
 use crate::wire::hello::FeatureLevel;
-use crate::wire::monitor_link::{LinkAnswer, LinkRequest};
 
 /// The file in the state directory. It exists only from the loss of the quorum until a master has
 /// learned of the alert.
@@ -147,38 +147,6 @@ fn sample(driver: &Driver, now: WallTime) -> ClusterSample {
 }
 
 impl Monitor {
-    /// Before this daemon exits: announces to the voters that it stops cleanly (M8, M10).
-    pub fn announce_stop(self: &Arc<Self>) {
-        let committed = self.committed();
-        let watch = &committed.config().watch;
-        if !committed.config().keeps_record()
-            || watch.nodes.or(watch.quorum).is_none()
-            || !watch.voters.contains(&self.node)
-        {
-            return;
-        }
-        let (done, all_done) = bounded::<()>(0);
-        let peers: Vec<_> = self.watch.roster().peers().cloned().collect();
-        for peer in peers {
-            let (monitor, done) = (Arc::clone(self), done.clone());
-            let started = spawn("stopping", move || {
-                if let Err(why) = monitor.ask(&peer, (&LinkRequest::Stopping, &[]), WAIT_MAX) {
-                    log::debug!("the stop was not announced: {why}");
-                }
-                drop(done);
-            });
-            if let Err(error) = started {
-                log::warn!("cannot announce the stop: {error}");
-            }
-        }
-        drop(done);
-        if all_done.recv_timeout(WAIT_MAX) == Err(RecvTimeoutError::Timeout) {
-            log::info!(
-                "not all voters have acknowledged this stop: they may report it as a failure"
-            );
-        }
-    }
-
     /// Takes the alert of a peer, and returns this node's.
     pub(super) fn compare_alert(&self, theirs: QuorumAlert) -> Option<QuorumAlert> {
         self.decide_quorum(|watch, inputs| {

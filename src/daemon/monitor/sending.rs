@@ -14,6 +14,7 @@ use crate::daemon::monitor::committed::ShownState;
 use crate::daemon::monitor::contact::{self, SendContext, SendPurpose};
 use crate::daemon::monitor::event_loop::LoopInput;
 use crate::daemon::monitor::events;
+use crate::daemon::monitor::link::{Errand, LinkAnswer, LinkRequest};
 use crate::daemon::monitor::service::Monitor;
 use crate::monitor::delivery;
 use crate::monitor::dispatch::{PERMIT_INTERVAL, PERMIT_MAX, PermitRequest};
@@ -27,7 +28,7 @@ use crate::settings::monitoring::contacts::Contact;
 use crate::system::clock;
 use crate::system::poll::Deadline;
 use crate::system::thread::{lock, spawn};
-use crate::wire::monitor_link::{self, Errand, LinkAnswer, LinkRequest};
+use crate::wire::peer_link;
 
 /// How often a voter asks for one permit. The answer may come when it has run out.
 const PERMIT_TRIES: usize = 3;
@@ -115,12 +116,12 @@ fn ask_directly(
     master: &NodeId,
     request: &LinkRequest,
 ) -> Result<(LocalTime, LinkAnswer), String> {
-    let mut session = monitor.connect(master)?;
+    let mut session = monitor.peers.connect(master)?;
     let asked = monitor.now().local;
-    let sent = session.send_bytes(&monitor_link::encode(request, &[]));
+    let sent = session.send_bytes(&peer_link::encode(request, &[]));
     let frame = sent.and_then(|()| session.receive_bytes(Deadline::after(PERMIT_MAX)));
     let frame = frame.map_err(|error| error.to_string())?;
-    let (answer, _) = monitor_link::decode(&frame).map_err(|error| error.to_string())?;
+    let (answer, _) = peer_link::decode(&frame).map_err(|error| error.to_string())?;
     Ok((asked, answer))
 }
 

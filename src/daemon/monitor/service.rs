@@ -1,13 +1,13 @@
 //! The state of monitoring that all threads share, and the start of its own thread.
 
 use std::fmt;
-use std::path::Path;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, unbounded};
 
 use crate::daemon::core::driver::{Driver, Notice};
+use crate::daemon::extension::ExtensionContext;
 use crate::daemon::monitor::committed::{CommittedState, ShownState};
 use crate::daemon::monitor::contact_watch::ContactEvidence;
 use crate::daemon::monitor::event_loop::{self, LoopInput};
@@ -15,10 +15,9 @@ use crate::daemon::monitor::history::UptimeHistory;
 use crate::daemon::monitor::obstacles::SecretFiles;
 use crate::daemon::monitor::probe::ProbeContext;
 use crate::daemon::monitor::relay::RelayedState;
-use crate::daemon::monitor::requests::ServiceHandler;
 use crate::daemon::monitor::self_watch::WatchState;
-use crate::daemon::monitor::web::WebReporter;
 use crate::daemon::monitor::windows::Windows;
+use crate::daemon::peer_requests::PeerRequests;
 use crate::monitor::clock::{ClockSample, ClusterClock};
 use crate::monitor::currency::Confirmation;
 use crate::monitor::record::{Incident, Record, Subject};
@@ -42,6 +41,7 @@ pub(super) const STACK: usize = 1 << 20;
 /// Monitoring on this node.
 pub struct Monitor {
     pub(super) driver: Arc<Driver>,
+    pub(super) peers: Arc<PeerRequests>,
     pub(super) node: Name,
     probe_context: Arc<ProbeContext>,
     history: UptimeHistory,
@@ -59,9 +59,6 @@ pub struct Monitor {
     pub(super) contact_evidence: Mutex<ContactEvidence>,
     /// The secret files that this node needs under one revision.
     pub(super) secret_files: Mutex<Option<(u64, SecretFiles)>>,
-    pub(super) service_handler: OnceLock<ServiceHandler>,
-    /// The state of this node's web listener, for other nodes.
-    pub(super) web: Mutex<Option<WebReporter>>,
     pub(super) inputs: (Sender<LoopInput>, Receiver<LoopInput>),
 }
 
@@ -114,12 +111,14 @@ impl fmt::Debug for Monitor {
 }
 
 impl Monitor {
-    /// Follows the documents that `driver` commits, and monitors whenever they ask for it.
-    pub fn start(driver: &Arc<Driver>, probe_context: ProbeContext, state_dir: &Path) -> Arc<Self> {
+    /// Follows the documents that the node commits, and monitors whenever they ask for it.
+    pub(super) fn start(context: &ExtensionContext<'_>) -> Arc<Self> {
+        let ExtensionContext { driver, peers, settings, limits, state_dir, .. } = *context;
         let monitor = Arc::new(Self {
             driver: Arc::clone(driver),
             node: driver.name().as_str().into(),
-            probe_context: Arc::new(probe_context),
+            probe_context: Arc::new(ProbeContext::new(settings, limits)),
+            peers: Arc::clone(peers),
             history: UptimeHistory::new(state_dir),
             watch: WatchState::load(driver.name().as_str().into(), state_dir),
             latest: Mutex::new(LatestDocument { document: driver.committed(), has_thread: false }),
@@ -131,8 +130,6 @@ impl Monitor {
             rehearsals: Mutex::default(),
             contact_evidence: Mutex::default(),
             secret_files: Mutex::default(),
-            service_handler: OnceLock::new(),
-            web: Mutex::default(),
             inputs: unbounded(),
         });
         let theirs = Arc::clone(&monitor);
@@ -141,10 +138,8 @@ impl Monitor {
                 theirs.follow(document);
             }
         });
-        if let Some(network) = driver.network() {
-            let theirs = Arc::clone(&monitor);
-            network.set_monitor_handler(Box::new(move |peer, frame| theirs.serve(peer, frame)));
-        }
+        let theirs = Arc::clone(&monitor);
+        peers.register(move |peer, request, bytes| theirs.answer(peer, request, bytes));
         monitor
     }
 

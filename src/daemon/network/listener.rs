@@ -20,7 +20,7 @@ use crate::daemon::network::reader::Reader;
 use crate::daemon::network::session::{HANDSHAKE_LIMIT, Received, Session, SessionError};
 use crate::daemon::network::state::{InboundSession, NetworkState};
 use crate::daemon::network::{
-    callback, cluster_query, join_handler, monitor_link, operator_handler, socket,
+    callback, cluster_query, join_handler, operator_handler, peer_link, socket,
 };
 use crate::protocol::effects::Input;
 use crate::protocol::message::{Heartbeat, HeartbeatAck, Message};
@@ -195,8 +195,8 @@ fn handshake(
     };
     if session.is_for_joining() {
         join_handler::receive(shared, session, &certificate, (source, deadline), slot)
-    } else if session.is_for_monitoring() {
-        let outcome = monitor_link::receive(shared, session, &certificate, deadline, slot);
+    } else if session.is_peer_link() {
+        let outcome = peer_link::receive(shared, session, &certificate, deadline, slot);
         outcome.unwrap_or_else(|why| log::debug!("monitoring from {source}: {why}"));
         Ok(())
     } else if session.is_for_operator() {

@@ -42,7 +42,7 @@ pub(crate) mod keyring;
 pub mod keys;
 pub mod listen_sockets;
 pub(crate) mod listener;
-pub(crate) mod monitor_link;
+pub(crate) mod peer_link;
 pub mod next_key;
 pub(crate) mod observers;
 pub mod operator_client;

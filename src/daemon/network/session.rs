@@ -33,9 +33,9 @@ use crate::wire::findings::SelfReport;
 use crate::wire::frame::{self, Class, Frame, FrameError, Frames};
 use crate::wire::hello::{Hello, HelloError};
 use crate::wire::join::{self, JoinAnswer, JoinRequest};
-use crate::wire::monitor_link;
 use crate::wire::operator::{self, Greeting};
 use crate::wire::patch::Holdings;
+use crate::wire::peer_link;
 use crate::wire::proof::{EXPORT_LABEL, SessionNumber};
 
 /// From the first byte to the end of both hellos (H01, H02).
@@ -762,8 +762,8 @@ impl Session {
     // ---- monitoring ---------------------------------------------------------------------------
 
     /// Whether the caller wants such a session, and both sides support it.
-    pub(crate) fn is_for_monitoring(&self) -> bool {
-        self.tls.alpn_protocol() == Some(monitor_link::PROTOCOL)
+    pub(crate) fn is_peer_link(&self) -> bool {
+        self.tls.alpn_protocol() == Some(peer_link::PROTOCOL)
     }
 
     /// Sends one frame.

@@ -23,12 +23,12 @@ use crate::daemon::network::join_handler::JoinHandler;
 use crate::daemon::network::keyring::Keyring;
 use crate::daemon::network::link_condition::LinkCondition;
 use crate::daemon::network::listen_sockets::ListenSockets;
-use crate::daemon::network::monitor_link::MonitorLinks;
 use crate::daemon::network::observers::{ObserverPool, PoolCommand};
 use crate::daemon::network::operator_handler::OperatorHandler;
 use crate::daemon::network::outbound::{self, OutboundSession, PeerLink, Source};
 use crate::daemon::network::outbox::Outbox;
 use crate::daemon::network::peer_info::{PeerDirectory, PeerInfo};
+use crate::daemon::network::peer_link::PeerLinks;
 use crate::daemon::network::recent_documents::RecentDocuments;
 use crate::daemon::network::session::{HANDSHAKE_LIMIT, PartialWrite, SessionError};
 use crate::daemon::network::session::{OutgoingFrame, frame_of};
@@ -70,7 +70,7 @@ pub(crate) struct NetworkState {
     /// The handler of join requests; none until it is set.
     pub(crate) join_handler: OnceLock<Arc<dyn JoinHandler>>,
     /// The sessions of monitoring.
-    pub(crate) monitor_links: MonitorLinks,
+    pub(crate) peer_links: PeerLinks,
     pub(crate) operator_handler: OnceLock<Arc<dyn OperatorHandler>>,
     /// Where received messages go.
     pub(crate) delivery: Arc<dyn InputSink>,
@@ -223,7 +223,7 @@ impl NetworkState {
             trust,
             keyring,
             join_handler: OnceLock::new(),
-            monitor_links: MonitorLinks::default(),
+            peer_links: PeerLinks::default(),
             operator_handler: OnceLock::new(),
             delivery,
             parse_config: options.parse_config,

@@ -26,8 +26,8 @@ use crate::protocol::types::{NodeId, Pin};
 use crate::wire::cluster_query;
 use crate::wire::codec::quoted;
 use crate::wire::join::PROTOCOL;
-use crate::wire::monitor_link;
 use crate::wire::operator;
+use crate::wire::peer_link;
 use crate::wire::token::Seed;
 
 /// The protocols that are open to callers that are no members. Each checks the caller itself.
@@ -224,13 +224,13 @@ impl Listening {
         Arc::make_mut(&mut newcomers).alpn_protocols = OF_ANYBODY.map(<[u8]>::to_vec).to_vec();
         let members = listening(keys, trust)?;
         let mut monitors = Arc::clone(&members);
-        Arc::make_mut(&mut monitors).alpn_protocols = vec![monitor_link::PROTOCOL.to_vec()];
+        Arc::make_mut(&mut monitors).alpn_protocols = vec![peer_link::PROTOCOL.to_vec()];
         Ok(Self { members, monitors, newcomers })
     }
 
     /// The configuration for a caller with this first message.
     pub(crate) fn answering(&self, hello: &ClientHello<'_>) -> Arc<ServerConfig> {
-        if hello.alpn().is_some_and(|mut names| names.any(|name| name == monitor_link::PROTOCOL)) {
+        if hello.alpn().is_some_and(|mut names| names.any(|name| name == peer_link::PROTOCOL)) {
             return Arc::clone(&self.monitors);
         }
         let is_of_anybody = |name: &[u8]| OF_ANYBODY.contains(&name);

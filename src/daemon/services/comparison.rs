@@ -10,17 +10,15 @@ use super::{Services, older_nodes};
 use crate::daemon::core::driver::{CachedRecord, Driver, RecordUpdateError};
 use crate::daemon::core::objections::ObjectionSource;
 use crate::daemon::events::logger::repeated;
-use crate::monitor::services::{ServiceCondition, ServiceSample};
 use crate::protocol::backoff::Backoff;
-use crate::protocol::membership::{ClusterConfig, MemberRole, Membership};
+use crate::protocol::membership::{MemberRole, Membership};
 use crate::protocol::text::one_line;
 use crate::settings::names;
 use crate::settings::service::{SERVICES_MAX, is_name};
 use crate::system::poll::{Deadline, wait_for_waker};
-use crate::wire::monitor_link::LinkRequest;
+use crate::wire::peer_link::PeerServiceRequest;
 use crate::wire::services::{
     LocalService, NodeServices, RECORDED_ADDRESSES_MAX, SERVICE_RECORD, ServiceRecord,
-    ServiceReport, ServiceState,
 };
 
 /// How long the record lags behind a change. A commit in the middle of a handover would delay that.
@@ -59,7 +57,8 @@ pub(super) fn run(services: &Services, mut child: RunnerChild) {
         } else {
             None
         };
-        services.monitor.observe_services(samples(&services.report(), &committed.config));
+        let report = services.report();
+        services.extensions.iter().for_each(|it| it.observe_services(&report, &committed.config));
         let is_current = if own.term == 0 {
             wanted.nodes.get(name.as_str()) == known.nodes.get(name.as_str())
         } else {
@@ -69,7 +68,7 @@ pub(super) fn run(services: &Services, mut child: RunnerChild) {
             (due, pause) = (None, SETTLE);
         }
         if !is_current && due.get_or_insert_with(|| Deadline::after(pause)).has_passed() {
-            if let Err(why) = services.ask_master(&LinkRequest::Services(own)) {
+            if let Err(why) = services.ask_master(&PeerServiceRequest::Services(own)) {
                 log::debug!("the services of this node are recorded later: {why}");
             }
             pause = RETRIES.after(pause);
@@ -91,23 +90,6 @@ pub(super) fn run(services: &Services, mut child: RunnerChild) {
             repeated(Level::Error, format!("cannot wait for changes of services: {error}"));
         }
     }
-}
-
-fn samples(services: &[ServiceReport], config: &ClusterConfig) -> Vec<ServiceSample> {
-    let is_suspended = config.maintenance.as_ref().is_some_and(|it| it.stops);
-    let sample = |service: &ServiceReport| {
-        let condition = match service.outage() {
-            _ if is_suspended || service.state == ServiceState::Stopped => {
-                ServiceCondition::Stopped
-            }
-            Some(why) => ServiceCondition::Down(one_line(&why, TEXT_BYTES_MAX)),
-            None if service.state == ServiceState::Running => ServiceCondition::Running,
-            None if service.state == ServiceState::Stopping => ServiceCondition::Stopping,
-            None => ServiceCondition::Starting,
-        };
-        ServiceSample { name: service.name.as_str().into(), condition }
-    };
-    services.iter().map(sample).collect()
 }
 
 /// On the master: commits what `node` has reported.

@@ -18,8 +18,9 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crate::daemon::core::driver::{Driver, Notice};
+use crate::daemon::extension::Extension;
 use crate::daemon::health::fitness::NodeHealth;
-use crate::daemon::monitor::Monitor;
+use crate::daemon::peer_requests::PeerRequests;
 use crate::daemon::runner::files;
 use crate::protocol::durable::Document;
 use crate::protocol::types::{Hash, Term};
@@ -32,7 +33,7 @@ use crate::settings::service;
 use crate::system::clock;
 use crate::system::poll::{Deadline, Waker};
 use crate::system::thread::{lock, spawn};
-use crate::wire::monitor_link::{LinkAnswer, LinkRequest};
+use crate::wire::peer_link::{PeerAnswer, PeerServiceRequest};
 use crate::wire::services::{
     LocalService, NodeServices, RunnerOrder, RunnerReport, SERVICE_RECORD, ServiceRecord,
     ServiceReport,
@@ -51,7 +52,8 @@ const NO_RUNNER: &str = "the service runner is not running";
 pub struct Services {
     driver: Arc<Driver>,
     health: Arc<NodeHealth>,
-    monitor: Arc<Monitor>,
+    peers: Arc<PeerRequests>,
+    extensions: Vec<Arc<dyn Extension>>,
     directory: PathBuf,
     has_own_position: bool,
     is_fenced: bool,
@@ -104,7 +106,8 @@ impl Services {
     pub(crate) fn start(
         driver: &Arc<Driver>,
         health: &Arc<NodeHealth>,
-        monitor: &Arc<Monitor>,
+        peers: &Arc<PeerRequests>,
+        extensions: &[Arc<dyn Extension>],
         settings: &NodeSettings,
         paths: &Paths,
     ) -> io::Result<Arc<Self>> {
@@ -113,7 +116,8 @@ impl Services {
         let services = Arc::new(Self {
             driver: Arc::clone(driver),
             health: Arc::clone(health),
-            monitor: Arc::clone(monitor),
+            peers: Arc::clone(peers),
+            extensions: extensions.to_vec(),
             directory: service::directory(&paths.config.path),
             has_own_position: settings.position.is_some(),
             is_fenced: settings.watchdog.is_some()
@@ -145,9 +149,9 @@ impl Services {
         drop(state);
         services.object();
         let (answering, watching) = (Arc::clone(&services), Arc::clone(&services));
-        monitor.set_service_handler(Box::new(move |peer, request| {
-            answering.answer_peer(peer, request)
-        }));
+        peers.register(move |peer, request, _| {
+            Some((answering.answer_peer(peer.as_str(), request), Vec::new()))
+        });
         spawn("services", move || comparison::run(&watching, child))?;
         Ok(services)
     }
@@ -187,7 +191,7 @@ impl Services {
 
     /// Has the master restart the service `name`.
     pub(crate) fn restart(&self, name: &str) -> Result<(), String> {
-        self.ask_master(&LinkRequest::RestartService(name.to_owned()))
+        self.ask_master(&PeerServiceRequest::RestartService(name.to_owned()))
     }
 
     /// The services of the cluster, for `status`.
@@ -208,20 +212,19 @@ impl Services {
         )
     }
 
-    fn ask_master(&self, request: &LinkRequest) -> Result<(), String> {
-        let answer = self.monitor.ask_about_services(request)?;
-        if answer == LinkAnswer::Noted { Ok(()) } else { Err(answer.into_failure()) }
+    fn ask_master(&self, request: &PeerServiceRequest) -> Result<(), String> {
+        let answer = self.peers.ask_master::<PeerAnswer>(request)?;
+        if answer == PeerAnswer::Noted { Ok(()) } else { Err(answer.into_failure()) }
     }
 
-    fn answer_peer(&self, peer: &str, request: LinkRequest) -> LinkAnswer {
-        let outcome = if let LinkRequest::Services(theirs) = request {
-            comparison::record(&self.driver, peer, theirs).map_err(|why| why.to_string())
-        } else if let LinkRequest::RestartService(name) = request {
-            self.restart_here(name)
-        } else {
-            Err("this request is not about services".into())
+    fn answer_peer(&self, peer: &str, request: PeerServiceRequest) -> PeerAnswer {
+        let outcome = match request {
+            PeerServiceRequest::Services(theirs) => {
+                comparison::record(&self.driver, peer, theirs).map_err(|why| why.to_string())
+            }
+            PeerServiceRequest::RestartService(name) => self.restart_here(name),
         };
-        outcome.map_or_else(LinkAnswer::Unavailable, |()| LinkAnswer::Noted)
+        outcome.map_or_else(PeerAnswer::Unavailable, |()| PeerAnswer::Noted)
     }
 
     fn restart_here(&self, name: String) -> Result<(), String> {

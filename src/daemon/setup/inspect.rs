@@ -11,8 +11,6 @@ use crossbeam_channel::bounded;
 use schemars::JsonSchema;
 use serde::{Serialize, Serializer};
 
-use crate::daemon::monitor::obstacles;
-use crate::daemon::monitor::probe::ProbeContext;
 use crate::daemon::network::listen_sockets::ListenSockets;
 use crate::daemon::network::socket::resolved;
 use crate::daemon::setup::identity;
@@ -24,8 +22,6 @@ use crate::protocol::timing::Timing;
 use crate::protocol::types::NodeId;
 use crate::settings::cluster;
 use crate::settings::cluster::parse_config;
-use crate::settings::monitoring;
-use crate::settings::node::NodeSettings;
 use crate::settings::paths::Paths;
 use crate::system::thread::spawn;
 
@@ -231,12 +227,4 @@ fn listened(listen: &str) -> Result<(), String> {
         Some(failure) if !sockets.is_open() => Err(failure.to_string()),
         Some(_) | None => Ok(()),
     }
-}
-
-/// The secret files and time zones that the valid cluster.yaml `body` needs, and `node` lacks.
-pub fn missing_for_monitoring(node: &NodeSettings, body: &str) -> Vec<String> {
-    let Ok(Some(settings)) = monitoring::parse(body) else { return Vec::new() };
-    let context = ProbeContext::new(node, Default::default());
-    let found = obstacles::of_machine((body, &settings), node.id.as_str(), &context);
-    found.into_iter().map(|obstacle| obstacle.message).collect()
 }

@@ -6,9 +6,9 @@ use std::path::PathBuf;
 
 use quorate::cli::client::{self, Client, ClientError};
 use quorate::daemon::control::operators::SESSIONS_PER_KEY_MAX;
+use quorate::daemon::monitor::control::MonitorRequest;
 use quorate::settings::paths::{Flags, Paths, ResolvedPath};
 use quorate::wire::control::{Request, Response};
-use quorate::wire::monitoring::MonitorRequest;
 use quorate::wire::run_session::RunWhile;
 
 use crate::support::cluster::Cluster;
@@ -187,7 +187,7 @@ fn only_an_administrator_chooses_what_the_nodes_probe() {
     let check = format!("checks: [{{name: own, tcp: \"{}\"}}]\n", cluster.nodes[0].address);
     let text = admin.ask("alpha", "show").printed() + &check;
     let request = MonitorRequest::Probe("own".to_owned(), Some(text.clone()));
-    let answer = client::ask::<Response>(&runner.alpha(), &Request::Monitor { request }, PATIENCE);
+    let answer = client::ask::<Response>(&runner.alpha(), &Request::from(request), PATIENCE);
     assert!(matches!(answer, Err(ClientError::Forbidden(_))), "{answer:?}");
 
     let file = cluster.place().join("checks.yaml");

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use quorate::wire::attachment;
+use quorate::daemon::monitor::stored_record::decode_record;
 use serde_json::Value;
 
 use crate::support::cluster::Cluster;
@@ -17,7 +17,7 @@ fn watched(count: usize, lines: &str) -> (Cluster, Shop) {
     let shop = Shop::told_by(&cluster.nodes[0], |_| lines.to_owned());
     for node in &cluster.nodes {
         eventually("the record says that all voters are upgraded", || {
-            let record = attachment::decode_record(stored(node)?.committed.attached()).unwrap();
+            let record = decode_record(stored(node)?.committed.attached()).unwrap();
             record.watch.is_active.then_some(())
         });
     }

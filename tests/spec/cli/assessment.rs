@@ -1,7 +1,7 @@
 //! The assessment: what "all is well" needs, which cause comes first, and what becomes an incident.
 
 use quorate::assessment::{self, SelfReports, older};
-use quorate::daemon::control::assessor::sample;
+use quorate::daemon::monitor::samples::sample;
 use quorate::monitor::record::Subject;
 use quorate::wire::codes::Code;
 use quorate::wire::control::{

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use quorate::daemon::http::beat_command;
+use quorate::daemon::http::monitoring::beat_command;
 use quorate::monitor::beats::due_after;
 use quorate::monitor::command::MonitorCommand;
 use quorate::monitor::config::{CheckMode, CheckPolicy};

@@ -21,6 +21,7 @@ use crate::cli::command::{
 };
 use crate::cli::query::watch::{self, Printable};
 use crate::cli::terminal::console::{Console, Format, Outcome};
+use crate::daemon::monitor::control::MonitorRequest;
 use crate::monitor::record::CheckState;
 use crate::settings::monitoring::{self, review};
 use crate::settings::paths::ResolvedPath;
@@ -28,9 +29,7 @@ use crate::settings::suggest::same_in;
 use crate::system::clock;
 use crate::system::failure::{Exit, Failure};
 use crate::wire::control::{Request, Response};
-use crate::wire::monitoring::{
-    CheckDetailReport, ChecksReport, IncidentsReport, MonitorRequest, UptimesReport,
-};
+use crate::wire::monitoring::{CheckDetailReport, ChecksReport, IncidentsReport, UptimesReport};
 
 /// Time limit for a report, which may need history from disk, or for a commit across a failover.
 const REPORT_LIMIT: Duration = Duration::from_secs(30);
@@ -213,7 +212,7 @@ fn ask(socket: &ResolvedPath, request: MonitorRequest) -> Result<String, ClientE
     );
     let mut client = Client::connect(socket, ANSWER_LIMIT)?;
     client.set_read_timeout(Some(if is_slow { NETWORK_LIMIT } else { REPORT_LIMIT }))?;
-    client.send(&Request::Monitor { request })?;
+    client.send(&Request::from(request))?;
     let mut report = String::new();
     loop {
         match client.receive() {

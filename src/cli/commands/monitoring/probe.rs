@@ -15,6 +15,7 @@ use crate::cli::edit::propose::require_secrets;
 use crate::cli::input::{self, invalid};
 use crate::cli::query::watch::Printable;
 use crate::cli::terminal::console::{Console, Format, Outcome};
+use crate::daemon::monitor::control::MonitorRequest;
 use crate::settings::fragment;
 use crate::settings::monitoring::{self, review};
 use crate::settings::paths::ResolvedPath;
@@ -23,7 +24,7 @@ use crate::system::clock::{Stopwatch, pause};
 use crate::system::failure::{Exit, Failure};
 use crate::system::thread::spawn;
 use crate::wire::control::SCHEMA;
-use crate::wire::monitoring::{MonitorRequest, ProbesReport};
+use crate::wire::monitoring::ProbesReport;
 
 /// A daemon serves 32 local clients at once, and 8 with one operator's key.
 const RUNNING_MAX: usize = 20;

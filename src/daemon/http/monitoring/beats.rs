@@ -18,7 +18,7 @@ const REFUSAL: &str = "beat refused: wrong name or token. Send the check's `toke
 impl MonitoringRoutes {
     /// Answers once the beat is committed. `source` is missing if the client used an unknown name
     /// for this node.
-    pub(in crate::daemon::http) fn beat(
+    pub(super) fn beat(
         &self,
         request: &HttpRequest<'_>,
         source: Option<IpAddr>,

@@ -2,18 +2,22 @@
 
 mod uptime;
 mod beats;
-pub(super) mod beat_report;
+mod beat_report;
 mod metrics;
 mod blackbox;
 mod public_status;
 mod feeds;
 mod badges;
-pub(super) mod public;
+mod public;
+mod public_files;
+
+pub use beat_report::command as beat_command;
 
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::daemon::extension::HttpRoutes;
 use crate::daemon::http::cache::ResponseCache;
 use crate::daemon::http::later;
 use crate::daemon::http::monitoring::blackbox::Blackbox;
@@ -21,7 +25,7 @@ use crate::daemon::http::monitoring::public::PublicSite;
 use crate::daemon::monitor::{Monitor, MonitorView, report};
 use crate::settings::http::HttpSettings;
 use crate::supervisor::child_limits;
-use crate::wire::http::{HttpRequest, HttpResponse, percent_decoded};
+use crate::wire::http::{BEAT_PREFIX, HttpRequest, HttpResponse, percent_decoded};
 use crate::wire::json;
 use crate::wire::prometheus::PrometheusText;
 
@@ -33,9 +37,9 @@ const NO_SUCH_CHECK: &str = "there is no such check: /checks lists them";
 
 /// Answers the requests about monitoring.
 #[derive(Debug)]
-pub(super) struct MonitoringRoutes {
+pub(crate) struct MonitoringRoutes {
     monitor: Arc<Monitor>,
-    pub(super) public: PublicSite,
+    public: PublicSite,
     blackbox: Blackbox,
     checks: ResponseCache,
     incidents: ResponseCache,
@@ -43,14 +47,43 @@ pub(super) struct MonitoringRoutes {
 }
 
 impl MonitoringRoutes {
-    pub(super) fn new(monitor: Arc<Monitor>, settings: &HttpSettings) -> Self {
+    pub(crate) fn new(monitor: Arc<Monitor>, settings: &HttpSettings) -> Self {
         let [checks, incidents, uptime] = [REPORT_GOOD_FOR; 3].map(ResponseCache::new);
         let public = PublicSite::new(Arc::clone(&monitor));
         let blackbox = Blackbox::new(settings.probe_clients.clone());
         Self { monitor, public, blackbox, checks, incidents, uptime }
     }
+}
 
-    pub(super) fn measure(&self, text: &mut PrometheusText) {
+impl HttpRoutes for MonitoringRoutes {
+    /// The public page, and beats: one with a token may use any name.
+    fn is_exposed(&self, request: &HttpRequest<'_>) -> bool {
+        public::path_within(request).is_some() || request.path.starts_with(BEAT_PREFIX)
+    }
+
+    fn exposed_at_once(&self, request: &HttpRequest<'_>) -> Option<HttpResponse> {
+        self.public.answer_at_once(public::path_within(request)?)
+    }
+
+    fn exposed(
+        &self,
+        request: &HttpRequest<'_>,
+        source: Option<IpAddr>,
+        body: &[u8],
+    ) -> HttpResponse {
+        match public::path_within(request) {
+            Some(path) => self.public.answer(path),
+            None => self.beat(request, source, body),
+        }
+    }
+
+    fn why_not_ready(&self) -> Option<&'static str> {
+        self.monitor.is_behind().then_some(
+            "this node does not receive the master's commits, so the states of checks are unknown",
+        )
+    }
+
+    fn measure(&self, text: &mut PrometheusText) {
         if let Some(view) = self.monitor.view() {
             child_limits::restore_priority();
             metrics::write(&view, text);
@@ -58,7 +91,7 @@ impl MonitoringRoutes {
     }
 
     /// The answer, if the path is that of a report or `/probe`.
-    pub(super) fn answer(&self, request: &HttpRequest<'_>, source: IpAddr) -> Option<HttpResponse> {
+    fn page(&self, request: &HttpRequest<'_>, source: IpAddr) -> Option<HttpResponse> {
         // The election goes first. This thread ends with its request.
         child_limits::restore_priority();
         let history = self.monitor.history();

@@ -5,9 +5,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crate::daemon::http::cache::ResponseCache;
+use crate::daemon::http::monitoring::public_files;
 use crate::daemon::http::monitoring::public_status::PublicStatus;
 use crate::daemon::http::monitoring::{badges, feeds, unavailable};
-use crate::daemon::http::static_files;
 use crate::daemon::monitor::Monitor;
 use crate::supervisor::child_limits;
 use crate::system::poll::Deadline;
@@ -22,14 +22,14 @@ const SERVED_FOR: Duration = Duration::from_secs(10);
 ///
 /// nginx matches a prefix of the normalized path, and may pass on the original one (`location` and
 /// `proxy_pass` in its manual). So `/publicity` and `/checks/../public` end here too, as not found.
-pub(in crate::daemon::http) fn path_within<'a>(request: &'a HttpRequest<'_>) -> Option<&'a str> {
+pub(super) fn path_within<'a>(request: &'a HttpRequest<'_>) -> Option<&'a str> {
     let path = &*request.path;
     let decoded = percent_decoded(path);
     let is_disguised = decoded.contains("./") && decoded.contains("/public")
         || decoded.trim_start_matches('/').starts_with("public");
     match path.strip_prefix("/public") {
         Some(rest) if request.query == "base" && rest.bytes().all(|byte| byte == b'/') => {
-            Some(static_files::PUBLIC_BASE)
+            Some(public_files::PUBLIC_BASE)
         }
         Some(rest) if rest.is_empty() || rest.starts_with('/') => {
             Some(rest.trim_start_matches('/'))
@@ -40,7 +40,7 @@ pub(in crate::daemon::http) fn path_within<'a>(request: &'a HttpRequest<'_>) -> 
 
 /// The public page with its feeds and badges.
 #[derive(Debug)]
-pub(in crate::daemon::http) struct PublicSite {
+pub(super) struct PublicSite {
     monitor: Arc<Monitor>,
     /// The event loop takes this lock, so it is held only to copy.
     latest: Mutex<Latest>,
@@ -70,7 +70,7 @@ impl PublicSite {
     }
 
     /// The answer, unless this request has to renew the snapshot or wait for that.
-    pub(in crate::daemon::http) fn answer_at_once(&self, path: &str) -> Option<HttpResponse> {
+    pub(super) fn answer_at_once(&self, path: &str) -> Option<HttpResponse> {
         let mut latest = self.latest();
         if latest.renew_at.has_passed() {
             latest.renew_at = Deadline::after(RENEW_AFTER);
@@ -80,7 +80,7 @@ impl PublicSite {
         self.serve(path)
     }
 
-    pub(in crate::daemon::http) fn answer(&self, path: &str) -> HttpResponse {
+    pub(super) fn answer(&self, path: &str) -> HttpResponse {
         child_limits::restore_priority();
         self.renewal.read(0, &|| {
             let (renew_at, served_until) =
@@ -98,7 +98,7 @@ impl PublicSite {
             return Some(HttpResponse::line(404, "no check has `public: true`"));
         };
         let file = snapshot.files.iter().find(|file| file.0 == path).map(|file| file.1.clone());
-        let file = file.or_else(|| static_files::public_asset(path));
+        let file = file.or_else(|| public_files::public_asset(path));
         Some(match file.or_else(|| badges::find(&snapshot.status, path)) {
             Some(found) => HttpResponse { is_public: true, ..found },
             None => HttpResponse::line(404, "not found"),
@@ -116,7 +116,7 @@ impl Snapshot {
         let mut status = PublicStatus::of(&view, monitor.history())?;
         let json = status.take_json();
         let files = [
-            ("", static_files::public_page(&view.settings.public, &status.headline())),
+            ("", public_files::public_page(&view.settings.public, &status.headline())),
             ("status.json", HttpResponse::json(200, json + "\n")),
             ("feed.atom", feeds::atom(&status)),
             ("feed.json", feeds::json(&status)),

@@ -7,6 +7,7 @@ use serde_json::json;
 
 use super::login::Visitor;
 use super::{ApiCall, ApiError, ApiResult, WebRouter};
+use crate::daemon::monitor::control::MonitorRequest;
 use crate::daemon::setup::identity;
 use crate::protocol::durable::Document;
 use crate::settings::monitoring::review;
@@ -21,7 +22,6 @@ use crate::wire::codes::Code;
 use crate::wire::control::{EditReport, Request, Response};
 use crate::wire::currency::CurrencyCheck;
 use crate::wire::http::HttpResponse;
-use crate::wire::monitoring::MonitorRequest;
 use crate::wire::proof::kept;
 use crate::wire::token::Token;
 use crate::wire::{document_archive, json};
@@ -54,7 +54,7 @@ impl WebRouter {
         let body = self.changed(call, visitor, now)?;
         let Some(check) = call.body.check.clone() else { return Ok(HttpResponse::json(200, "{}")) };
         let request = MonitorRequest::Probe(check, Some(body));
-        self.forward(call, visitor, &Request::Monitor { request })
+        self.forward(call, visitor, &Request::from(request))
     }
 
     /// `POST /api/restore`.

@@ -1,20 +1,19 @@
 //! Opens and closes the web listener as cluster.yaml and node.yaml require, and reports its state.
 
 use std::io;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use log::Level;
 
 use super::certificate::{CertificateSource, WebCertificate};
+use super::extension::{WebInterface, WebReporter};
 use super::{SignIn, WebRouter};
 use crate::daemon::control::Control;
-use crate::daemon::core::driver::{Driver, Notice};
+use crate::daemon::core::driver::Notice;
 use crate::daemon::events::logger::repeated;
 use crate::daemon::http::HttpRouter;
 use crate::daemon::http::event_loop::{EventLoop, Service};
-use crate::daemon::monitor::web::WebReporter;
 use crate::daemon::network::listen_sockets::ListenSockets;
 use crate::protocol::durable::Document;
 use crate::settings::address::Address;
@@ -47,10 +46,8 @@ pub(super) struct ListenerPlan {
 }
 
 struct WebThread {
-    driver: Arc<Driver>,
+    web: Arc<WebInterface>,
     control: Arc<Control>,
-    settings: NodeSettings,
-    state_dir: PathBuf,
     /// Is set by every revision of cluster.yaml.
     waker: Arc<Waker>,
     /// Outlives a listener, so that opening it again resets no limit.
@@ -58,22 +55,15 @@ struct WebThread {
 }
 
 /// Starts the thread `web`.
-pub(in crate::daemon::http) fn start(
-    settings: &NodeSettings,
-    driver: &Arc<Driver>,
-    control: &Arc<Control>,
-    state_dir: PathBuf,
-) -> io::Result<()> {
+pub(super) fn start(web: Arc<WebInterface>, control: &Arc<Control>) -> io::Result<()> {
     let waker = Arc::new(Waker::new()?);
     let thread = WebThread {
-        driver: Arc::clone(driver),
+        web,
         control: Arc::clone(control),
-        settings: settings.clone(),
-        state_dir,
         waker: Arc::clone(&waker),
         sign_in: Arc::default(),
     };
-    driver.subscribe(move |notice| {
+    thread.web.driver.subscribe(move |notice| {
         if let Notice::Revised(_) = notice {
             waker.wake();
         }
@@ -96,7 +86,7 @@ impl WebThread {
             });
             if let Err(why) = served {
                 let report = reporter(revision, Err(why));
-                self.control.monitor().set_web_reporter(WebReporter { is_wanted, report });
+                self.web.set_reporter(WebReporter { is_wanted, report });
                 self.await_revision();
             }
         }
@@ -117,16 +107,17 @@ impl WebThread {
 
     /// The committed revision, and how this node listens under it, or why it does not.
     fn plan(&self) -> (u64, Result<ListenerPlan, String>) {
-        let document = self.driver.committed();
-        (document.revision, plan(&document, &self.settings))
+        let document = self.web.driver.committed();
+        (document.revision, plan(&document, &self.web.settings))
     }
 
     /// Serves clients until the plan changes.
     fn serve(&self, plan: &ListenerPlan) -> io::Result<()> {
         let certificate = plan.listener.has_tls().then(|| WebCertificate::new(self.source(plan)));
-        let (driver, control) = (Arc::clone(&self.driver), Arc::clone(&self.control));
-        let pages = HttpRouter::new(driver, control, self.state_dir.clone(), &self.settings);
-        let router = WebRouter::new(pages, plan.clone(), Arc::clone(&self.sign_in));
+        let (driver, control) = (Arc::clone(&self.web.driver), Arc::clone(&self.control));
+        let pages =
+            HttpRouter::new(driver, control, self.web.state_dir.clone(), &self.web.settings);
+        let router = WebRouter::new(&self.web, pages, plan.clone(), Arc::clone(&self.sign_in));
         let sockets = ListenSockets::open(&plan.address);
         let names = ("web-call", "serving the web interface");
         let callers = EventLoop::new(sockets, names, Service::Answer(Arc::new(router)))?;
@@ -149,7 +140,7 @@ impl WebThread {
                 )),
             };
             let report = reporter(revision, state);
-            self.control.monitor().set_web_reporter(WebReporter { is_wanted: true, report });
+            self.web.set_reporter(WebReporter { is_wanted: true, report });
             true
         })
     }
@@ -162,14 +153,14 @@ impl WebThread {
         let hosts =
             addresses.into_iter().flatten().filter(Address::is_for_others).map(|it| it.host);
         let hosts = hosts.chain(plan.url.iter().map(|url| url.host.as_str()));
-        let hosts = hosts.chain(self.settings.http.hosts.iter().map(String::as_str));
-        let mut names = vec![self.settings.id.to_string()];
+        let hosts = hosts.chain(self.web.settings.http.hosts.iter().map(String::as_str));
+        let mut names = vec![self.web.settings.id.to_string()];
         for host in hosts.chain(["localhost"]) {
             if names.iter().all(|known| known != host) {
                 names.push(host.to_owned());
             }
         }
-        CertificateSource::Generated { file: self.state_dir.join(CERTIFICATE_FILE), names }
+        CertificateSource::Generated { file: self.web.state_dir.join(CERTIFICATE_FILE), names }
     }
 }
 

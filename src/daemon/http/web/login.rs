@@ -8,12 +8,12 @@ use std::time::Duration;
 use log::Level;
 use serde_json::json;
 
+use super::extension::WebInterface;
 use super::guards::CSRF_HEADER;
 use super::session::{CookieKind, WebSession};
 use super::throttle::{Guesser, LoginThrottle};
 use super::{ApiCall, ApiError, ApiResult, WebRouter};
 use crate::daemon::events::logger::repeated;
-use crate::daemon::monitor::Monitor;
 use crate::daemon::setup::identity;
 use crate::protocol::durable::Document;
 use crate::settings::cluster::hash;
@@ -152,7 +152,7 @@ impl WebRouter {
             let operator = self.operators.named(document, name);
             operator.filter(|it| it.accepts_link(token, &now)).ok_or_else(|| {
                 repeated(Level::Warn, format!("web: refused a link from {}", call.client));
-                if !self.pages.control.monitor().knows_latest_document() {
+                if !self.web.monitor.knows_latest_document() {
                     let reason = "this node does not know this link, but has no master and may be \
                                   behind: try again later, or at the address of another node";
                     return ApiError::new(503, reason);
@@ -183,14 +183,14 @@ impl WebRouter {
 
     /// `POST /api/logout`. Other nodes learn of it from the master.
     pub(super) fn logout(&self, visitor: &Visitor, document: &Document) -> ApiResult {
-        let (session, monitor) = (visitor.own_session()?.name(), self.pages.control.monitor());
+        let (session, web) = (visitor.own_session()?.name(), &self.web);
         log::info!("web: operator {} signs out", session.0);
         lock(&self.sign_in.unrecorded).push(session.clone());
         let mut answer = HttpResponse::json(200, "{}");
-        if let Err(why) = self.sign_in.record(monitor, &session) {
-            let (sign_in, monitor) = (Arc::clone(&self.sign_in), Arc::clone(monitor));
+        if let Err(why) = self.sign_in.record(web, &session) {
+            let (sign_in, web) = (Arc::clone(&self.sign_in), Arc::clone(web));
             let retry = move || {
-                while sign_in.record(&monitor, &session).is_err() {
+                while sign_in.record(&web, &session).is_err() {
                     pause(RETRY_PAUSE);
                 }
             };
@@ -283,13 +283,13 @@ impl WebRouter {
     }
 
     pub(super) fn now_ms(&self) -> u64 {
-        self.pages.control.monitor().now().wall.0
+        self.web.monitor.now().wall.0
     }
 }
 
 impl SignIn {
-    fn record(&self, monitor: &Monitor, session: &SessionName) -> Result<(), String> {
-        monitor.sign_out(session)?;
+    fn record(&self, web: &WebInterface, session: &SessionName) -> Result<(), String> {
+        web.sign_out(session)?;
         lock(&self.unrecorded).retain(|other| other != session);
         Ok(())
     }

@@ -8,7 +8,8 @@
 //!                               origin    CSRF   ► edits                   /api/edit, …
 //! ```
 
-pub(super) mod listener;
+mod extension;
+mod listener;
 mod certificate;
 mod guards;
 pub mod session;
@@ -16,6 +17,8 @@ pub mod throttle;
 mod login;
 mod edits;
 mod declarations;
+
+pub use extension::EXTENSION;
 
 use std::io;
 use std::net::IpAddr;
@@ -25,18 +28,20 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::daemon::control::operators::OperatorService;
+use crate::daemon::extension::HttpRoutes;
 use crate::daemon::http::event_loop::Handler;
-use crate::daemon::http::monitoring::public;
+use crate::daemon::http::monitoring::MonitoringRoutes;
+use crate::daemon::http::web::extension::WebInterface;
 use crate::daemon::http::web::listener::ListenerPlan;
 use crate::daemon::http::web::login::{SignIn, Visitor};
 use crate::daemon::http::{HttpRouter, static_files};
+use crate::daemon::monitor::control::MonitorRequest;
 use crate::settings::yaml_edit::changes::{PathChange, PathStep};
 use crate::system::failure::Failure;
 use crate::wire::codec::quoted;
 use crate::wire::control::{ErrorReport, Request, Response};
-use crate::wire::http::{API_PREFIX, BEAT_PREFIX, HttpRequest, HttpResponse, Method};
+use crate::wire::http::{API_PREFIX, HttpRequest, HttpResponse, Method};
 use crate::wire::json;
-use crate::wire::monitoring::MonitorRequest;
 
 /// The content security policy of an answer that has none of its own.
 const POLICY: &str = "Content-Security-Policy: default-src 'none'; script-src 'self'; \
@@ -50,7 +55,10 @@ const REPORTS: [&str; 7] =
 
 /// Answers the requests to the web listener.
 struct WebRouter {
+    web: Arc<WebInterface>,
     pages: HttpRouter,
+    /// The public page and beats.
+    monitoring: MonitoringRoutes,
     plan: ListenerPlan,
     operators: OperatorService,
     sign_in: Arc<SignIn>,
@@ -93,8 +101,9 @@ struct ApiError {
 impl Handler for WebRouter {
     /// Visitors of the public page take no thread from operators.
     fn answer_at_once(&self, request: &HttpRequest<'_>, source: IpAddr) -> Option<HttpResponse> {
-        let path = public::path_within(request).filter(|_| self.client(request, source).is_ok())?;
-        self.pages.monitoring.public.answer_at_once(path).map(secured)
+        let is_admitted =
+            self.monitoring.is_exposed(request) && self.client(request, source).is_ok();
+        is_admitted.then(|| self.monitoring.exposed_at_once(request))?.map(secured)
     }
 
     fn answer(&self, request: &HttpRequest<'_>, source: IpAddr, body: &[u8]) -> HttpResponse {
@@ -111,18 +120,27 @@ fn secured(mut answer: HttpResponse) -> HttpResponse {
 }
 
 impl WebRouter {
-    fn new(pages: HttpRouter, plan: ListenerPlan, sign_in: Arc<SignIn>) -> Self {
-        Self { operators: OperatorService::new(Arc::clone(&pages.control)), pages, plan, sign_in }
+    fn new(
+        web: &Arc<WebInterface>,
+        pages: HttpRouter,
+        plan: ListenerPlan,
+        sign_in: Arc<SignIn>,
+    ) -> Self {
+        Self {
+            web: Arc::clone(web),
+            monitoring: MonitoringRoutes::new(Arc::clone(&web.monitor), &web.settings.http),
+            operators: OperatorService::new(Arc::clone(&pages.control)),
+            pages,
+            plan,
+            sign_in,
+        }
     }
 
     fn route(&self, request: &HttpRequest<'_>, source: IpAddr, body: &[u8]) -> ApiResult {
         let client = self.client(request, source)?;
-        if let Some(path) = public::path_within(request) {
-            return Ok(self.pages.monitoring.public.answer(path));
-        }
-        if request.path.starts_with(BEAT_PREFIX) {
+        if self.monitoring.is_exposed(request) {
             // No client counts as local here: a beat needs its token.
-            return Ok(self.pages.monitoring.beat(request, None, body));
+            return Ok(self.monitoring.exposed(request, None, body));
         }
         self.check_host(request)?;
         let Some(path) = request.path.strip_prefix(API_PREFIX) else {
@@ -188,16 +206,21 @@ impl WebRouter {
 
 /// A request with a document has a path of its own, on which its masks are checked.
 fn control_request(body: &[u8]) -> Result<Request, ApiError> {
-    match serde_json::from_slice(body) {
-        Ok(
-            Request::Edit { .. } | Request::Monitor { request: MonitorRequest::Probe(_, Some(_)) },
-        ) => Err(ApiError::new(400, "send changes to /api/edit or /api/probe")),
-        Ok(Request::Events { follow: true }) => {
-            Err(ApiError::new(400, "events cannot be followed here: ask again"))
-        }
-        Ok(request) => Ok(request),
-        Err(error) => Err(ApiError::new(400, &format!("invalid request: {}", quoted(&error)))),
+    let invalid = |error| ApiError::new(400, &format!("invalid request: {}", quoted(&error)));
+    let request = serde_json::from_slice(body).map_err(invalid)?;
+    let has_document = if let Request::Monitor { request } = &request {
+        let request = MonitorRequest::deserialize(request).map_err(invalid)?;
+        matches!(request, MonitorRequest::Probe(_, Some(_)))
+    } else {
+        matches!(request, Request::Edit { .. })
+    };
+    if has_document {
+        return Err(ApiError::new(400, "send changes to /api/edit or /api/probe"));
     }
+    if matches!(request, Request::Events { follow: true }) {
+        return Err(ApiError::new(400, "events cannot be followed here: ask again"));
+    }
+    Ok(request)
 }
 
 impl ApiError {

@@ -15,8 +15,7 @@ use quorate::daemon::core::driver::Driver;
 use quorate::daemon::events::DaemonEvent;
 use quorate::daemon::health::fitness::NodeHealth;
 use quorate::daemon::input_sink::InputSink;
-use quorate::daemon::monitor::Monitor;
-use quorate::daemon::monitor::probe::ProbeContext;
+use quorate::daemon::peer_requests::PeerRequests;
 use quorate::daemon::workload::connection::FRAME_WITHIN;
 use quorate::protocol::effects::Input;
 use quorate::settings::node::NodeSettings;
@@ -49,9 +48,8 @@ pub(crate) fn serve(test_dir: &TestDir, driver: Arc<Driver>) -> Arc<ControlSocke
         has_guard: false,
     };
     let (fitness, state) = (Arc::new(fitness), test_dir.state_path());
-    let monitor = Monitor::start(&driver, ProbeContext::new(&settings, Default::default()), &state);
-    let control =
-        Arc::new(Control::new(driver, fitness, monitor, clock::now(), state, doctor_facts));
+    let peers = PeerRequests::new(&driver);
+    let control = Arc::new(Control::new(driver, fitness, peers, clock::now(), state, doctor_facts));
     let theirs = Arc::clone(&socket);
     let run = move || control.run(&theirs);
     std::thread::Builder::new().name("control".to_owned()).spawn(run).unwrap();

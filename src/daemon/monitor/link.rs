@@ -1,8 +1,5 @@
-//! What nodes say to each other about monitoring, in sessions of their own beside those of the
-//! election. After its instance number the caller sends reports without end, or one question.
-//! A frame is a line of JSON, followed by raw bytes if the message has any.
+//! What nodes say to each other about monitoring, in the frames of [`crate::wire::peer_link`].
 
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::monitor::command::MonitorCommand;
@@ -13,14 +10,7 @@ use crate::monitor::quorum::QuorumAlert;
 use crate::monitor::reports::ObservationBatch;
 use crate::protocol::text::Name;
 use crate::protocol::types::{Position, Term};
-use crate::wire::codec::{WireError, quoted};
-use crate::wire::jobs::{JobChange, UtcOffsets};
 use crate::wire::monitoring::ObstacleReport;
-use crate::wire::services::NodeServices;
-use crate::wire::web::{NodeWebReport, SessionName};
-
-/// The name of these sessions in TLS (ALPN). A release that does not know it selects none.
-pub const PROTOCOL: &[u8] = b"quorate-monitor/1";
 
 /// A message of the caller.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
@@ -59,18 +49,6 @@ pub enum LinkRequest {
     Via { to: Name, request: Box<LinkRequest> },
     /// From a voter: `node` has asked it to pass this on.
     PassedOn { node: Name, request: Box<LinkRequest> },
-    /// For the master: record these as the caller's services.
-    Services(NodeServices),
-    /// For the master: restart this service.
-    RestartService(String),
-    /// For the master: commit this to the record of jobs.
-    Job(JobChange),
-    /// Send the time zone of the machine.
-    TimeZone,
-    /// Send the state of the web listener.
-    Web,
-    /// For the master: record that this session of the web interface has ended.
-    SignOut(SessionName),
 }
 
 /// A request to a provider that the record does not announce.
@@ -102,12 +80,10 @@ pub enum LinkAnswer {
     },
     /// The errand has succeeded.
     Done,
-    /// The stop, a receipt that was passed on, or a request about services is noted.
+    /// The stop, or a receipt that was passed on, is noted.
     Noted,
     /// The alert that the receiver has now.
     Quorum(Option<QuorumAlert>),
-    TimeZone(UtcOffsets),
-    Web(NodeWebReport),
     /// It cannot be done, for this reason.
     Refused(String),
     /// It cannot be done now, for this reason.
@@ -133,17 +109,4 @@ pub struct RecordCopy {
     pub master: Name,
     /// How long ago it did.
     pub age_ms: u64,
-}
-
-/// Encodes a message and its bytes.
-pub fn encode(message: &impl Serialize, bytes: &[u8]) -> Vec<u8> {
-    let line = serde_json::to_vec(message).expect("messages always serialize");
-    [&line[..], b"\n", bytes].concat()
-}
-
-/// Decodes the output of [`encode`].
-pub fn decode<T: DeserializeOwned>(frame: &[u8]) -> Result<(T, &[u8]), WireError> {
-    let end = frame.iter().position(|byte| *byte == b'\n').ok_or(WireError::NoBody)?;
-    let message = serde_json::from_slice(&frame[..end]);
-    Ok((message.map_err(|error| WireError::Malformed(quoted(&error)))?, &frame[end + 1..]))
 }

@@ -1,4 +1,4 @@
-//! Sessions for monitoring. They have sockets and threads of their own, so that no report delays a
+//! Sessions for requests between nodes. They have sockets and threads of their own, so that no report delays a
 //! heartbeat. One is accepted only from the process whose election session has passed the identity
 //! checks, and takes the same route as the election: that address, or a callback.
 
@@ -15,15 +15,16 @@ use crate::daemon::network::session::{HANDSHAKE_LIMIT, Session, SessionError};
 use crate::daemon::network::state::NetworkState;
 use crate::daemon::network::{Network, callback, socket};
 use crate::daemon::rate_limit::RateLimiter;
-use crate::monitor::reports::SILENT_AFTER;
 use crate::protocol::types::NodeId;
 use crate::system::poll::Deadline;
-use crate::wire::monitor_link::PROTOCOL;
+use crate::wire::peer_link::PROTOCOL;
 
 /// Most incoming sessions at a time.
 const SESSIONS_MAX: usize = 256;
 /// A session in which nothing arrives for this long ends.
 const IDLE_MAX: Duration = Duration::from_secs(15);
+/// A session whose data is not acknowledged for this long ends.
+const UNACKNOWLEDGED_MAX: Duration = Duration::from_secs(5);
 const OLD_RELEASE: &str = "its release does not support monitoring: upgrade it";
 
 /// Takes a frame of a peer. An answer ends the session.
@@ -31,7 +32,7 @@ pub(crate) type LinkHandler = Box<dyn Fn(&NodeId, &[u8]) -> Option<Vec<u8>> + Se
 
 /// What the network knows of these sessions.
 #[derive(Default)]
-pub(crate) struct MonitorLinks {
+pub(crate) struct PeerLinks {
     handler: OnceLock<LinkHandler>,
     sessions: AtomicUsize,
     /// The processes that do not know such sessions. Each call would be a warning in their log.
@@ -39,18 +40,18 @@ pub(crate) struct MonitorLinks {
 }
 
 impl Network {
-    /// Sets who takes the frames of monitoring. Called once.
-    pub(crate) fn set_monitor_handler(&self, handler: LinkHandler) {
-        assert!(self.shared.monitor_links.handler.set(handler).is_ok(), "there is one monitor");
+    /// Sets who takes the frames of peers. Called once.
+    pub(crate) fn set_link_handler(&self, handler: LinkHandler) {
+        assert!(self.shared.peer_links.handler.set(handler).is_ok(), "there is one handler");
     }
 
-    /// Opens a session for monitoring, or says why there is none.
-    pub(crate) fn open_monitor_link(&self, peer: &NodeId) -> Result<Session, String> {
+    /// Opens a session for requests, or says why there is none.
+    pub(crate) fn open_peer_link(&self, peer: &NodeId) -> Result<Session, String> {
         let shared = &self.shared;
         let link = shared.link_to(peer).ok_or("it is not connected")?;
         let ((_, mut config), instance) =
             link.current_way().zip(shared.instance_of(peer)).ok_or("it is not connected")?;
-        let unable = || shared.monitor_links.unable.lock().unwrap_or_else(PoisonError::into_inner);
+        let unable = || shared.peer_links.unable.lock().unwrap_or_else(PoisonError::into_inner);
         if unable().get(peer) == Some(&instance) {
             return Err(OLD_RELEASE.into());
         }
@@ -58,17 +59,19 @@ impl Network {
         let in_words = |error: SessionError| error.to_string();
         let socket = if let Some((_, target)) = link.dialed() {
             let (sources, history) = (&shared.sources(), AddressHistory::default());
-            let options = ConnectOptions { sources, user_timeout: SILENT_AFTER, outbox: None };
+            let options =
+                ConnectOptions { sources, user_timeout: UNACKNOWLEDGED_MAX, outbox: None };
             let connected = Dialer::among(vec![target], &history, options).connect();
             Arc::new(connected.map_err(|why| why.to_string())?.0)
         } else {
             let (socket, _) = callback::request(shared, peer)?;
-            socket::set_user_timeout(&socket, SILENT_AFTER).map_err(|error| error.to_string())?;
+            socket::set_user_timeout(&socket, UNACKNOWLEDGED_MAX)
+                .map_err(|error| error.to_string())?;
             socket
         };
         let mut session = Session::calling(socket, config).map_err(in_words)?;
         session.handshake(Deadline::after(HANDSHAKE_LIMIT)).map_err(in_words)?;
-        if !session.is_for_monitoring() {
+        if !session.is_peer_link() {
             unable().insert(peer.clone(), instance);
             return Err(OLD_RELEASE.into());
         }
@@ -88,7 +91,7 @@ pub(super) fn receive(
     let (peer, _) = shared.trust.holder_of(certificate).map_err(SessionError::Tls)?;
     let instance = session.receive_bytes(deadline)?;
     drop(slot);
-    let sessions = &shared.monitor_links.sessions;
+    let sessions = &shared.peer_links.sessions;
     let has_room = sessions.fetch_add(1, Relaxed) < SESSIONS_MAX;
     let outcome = if has_room { serve(shared, session, &peer, &instance) } else { Ok(()) };
     sessions.fetch_sub(1, Relaxed);
@@ -101,8 +104,8 @@ fn serve(
     peer: &NodeId,
     instance: &[u8],
 ) -> Result<(), SessionError> {
-    let Some(handler) = shared.monitor_links.handler.get() else { return Ok(()) };
-    socket::set_user_timeout(&session.socket(), SILENT_AFTER)?;
+    let Some(handler) = shared.peer_links.handler.get() else { return Ok(()) };
+    socket::set_user_timeout(&session.socket(), UNACKNOWLEDGED_MAX)?;
     let mut allowance = RateLimiter::full();
     loop {
         let frame = session.receive_bytes(Deadline::after(IDLE_MAX))?;
