@@ -1,5 +1,5 @@
 //! What the full build adds to the settings files: the sections of cluster.yaml about monitoring
-//! and the web interface.
+//! and the web interface, and further probes for services.
 //!
 //! Which build is running is a constant of the process, so `main` installs the [`Extension`] once,
 //! as it would a logger. The small build installs none. It then keeps those sections unread: it
@@ -13,6 +13,7 @@ use std::sync::OnceLock;
 use super::error::ConfigError;
 use super::keys::{File, Key, Secrecy, TEXT};
 use super::reader::{Table, located};
+use super::service_probe::ServiceTest;
 use super::spans::Step;
 use super::yaml::{self, YamlNode};
 use crate::protocol::membership::Membership;
@@ -29,6 +30,12 @@ pub struct Extension {
     /// leaves a committed document usable.
     pub(super) monitoring_keys: &'static [Key],
     pub(super) read_sections: ReadSections,
+    /// A service file with all kinds of probes.
+    pub(super) service_file: &'static File,
+    /// Reads the kind and the target of one of its probes.
+    pub(super) read_service_test: fn(&Table<'_>) -> Result<ServiceTest, ConfigError>,
+    /// Converts an international domain name to ASCII.
+    pub(super) international_name: fn(&str) -> Option<String>,
 }
 
 type ReadSections = fn(&Table<'_>, &SectionContext<'_>) -> Result<Box<dyn Sections>, ConfigError>;

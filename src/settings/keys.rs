@@ -78,7 +78,7 @@ pub struct File {
 
 /// node.yaml, cluster.yaml and a service file, with the keys of this build.
 pub fn files() -> [&'static File; 3] {
-    [&node_keys::FILE, cluster::file(), &service::FILE]
+    [&node_keys::FILE, cluster::file(), service::file()]
 }
 
 /// Rules for the values in all files.
@@ -354,7 +354,7 @@ pub(super) fn in_days(span: Duration) -> String {
 }
 
 /// `==`, which a constant cannot use.
-const fn is_same(left: &[u8], right: &[u8]) -> bool {
+pub(super) const fn is_same(left: &[u8], right: &[u8]) -> bool {
     match (left, right) {
         ([first, left @ ..], [other, right @ ..]) => *first == *other && is_same(left, right),
         _ => left.is_empty() && right.is_empty(),

@@ -4,7 +4,9 @@ use std::fmt;
 use std::path::PathBuf;
 
 use super::error::ConfigError;
-use super::keys::{COMMAND, Key, Mapping, Release, Secrecy, Spelling, TEXT, choice, keys, text};
+use super::keys::{
+    COMMAND, Key, Kind, Mapping, Release, Secrecy, Spelling, TEXT, choice, keys, text,
+};
 use super::reader::{Field, Table};
 
 pub(super) const TCP_KEY: Key =
@@ -58,6 +60,23 @@ keys! {
         /// A file that begins with the process id.
         pub pidfile: Option<PathBuf> = text("an absolute path with pid in its file name", pidfile),
     }
+}
+
+/// Which of `kinds` the probe in `table` has, by index, and its target. Refuses the keys of other
+/// kinds.
+pub(super) fn kind_of<'a>(
+    table: &Table<'a>,
+    kinds: &[Kind],
+) -> Result<(usize, Field<'a>), ConfigError> {
+    let found = kinds.iter().enumerate().find_map(|(at, kind)| Some((at, table.field(&kind.key)?)));
+    let (index, target) = found.ok_or_else(|| {
+        let kinds: Vec<_> = table.mapping().kinds.iter().map(|kind| kind.key.name).collect();
+        table.problem("this check has no target").hint(format!("add one of {}", kinds.join(", ")))
+    })?;
+    let Kind { key: Key { name, .. }, options } = kinds[index];
+    let options = table.mapping().groups.iter().chain(options).copied().flatten();
+    table.refuse_others([name].into_iter().chain(options.map(|key| key.name)), name)?;
+    Ok((index, target))
 }
 
 pub(super) fn command(field: &Field<'_>, table: &Table<'_>) -> Result<CommandProbe, ConfigError> {

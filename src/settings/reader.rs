@@ -356,6 +356,10 @@ impl<'a> Field<'a> {
         matches!(self.tree, YamlNode::Table(_))
     }
 
+    pub(super) fn is_null(&self) -> bool {
+        *self.tree == YamlNode::Nothing
+    }
+
     pub(super) fn is_list(&self) -> bool {
         matches!(self.tree, YamlNode::List(_))
     }

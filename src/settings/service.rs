@@ -1,7 +1,6 @@
 //! Parser for `services/NAME.yaml`: what a node runs while it is master, and while another is.
 
 use std::collections::BTreeSet;
-use std::fmt;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -11,15 +10,15 @@ use ring::digest::{SHA256, digest};
 use super::decode::unix_line_ends;
 use super::error::ConfigError;
 use super::keys::{
-    COMMAND, File, Mapping, SWITCH, Shape, TEXT, Type, choice, count, duration, hours, keys,
+    COMMAND, File, Key, Mapping, SWITCH, Shape, Type, choice, duration, hours, is_same, keys,
     mapping, millis, seconds, text,
 };
-use super::monitoring::probes::{self, Probe, ProbeTarget};
 use super::reader::{Field, Source, Strictness, Table};
 use super::route::{self, ServiceRoute};
+use super::service_probe::{self, ServiceProbe};
 use super::yaml::{self, YamlNode};
 use super::yaml_edit::YamlValue;
-use super::{assignment, probe_kinds, spelling};
+use super::{assignment, extension, probe_kinds, spelling};
 
 use crate::runner::definition::START_TIMEOUT;
 pub use crate::runner::definition::{ScriptStep, Step};
@@ -38,29 +37,20 @@ const PROBES_MAX: usize = 8;
 const INTERFACE_BYTES_MAX: usize = 15;
 const ADDRESS_FORM: &str = "ADDRESS[/LENGTH] [dev INTERFACE] [label LABEL]";
 
-pub(super) static FILE: File = File {
+/// A service file with the probes of the small build.
+pub(super) const SMALL_FILE: File = File {
     name: "services/NAME.yaml",
     about: "One service of this node, in the directory `services` beside node.yaml. `quorate \
             service add` writes it. Only root may be able to change it. See services.md.",
     example: "address: [192.0.2.10, \"2001:db8::10 dev eth0\"]\n\
-              run:\n  \
-                - {start: [/usr/local/sbin/attach], stop: [/usr/local/sbin/detach]}\n  \
-                - {unit: nginx}\n\
-              check: {http: \"http://127.0.0.1/health\"}\n\
+              run: {unit: nginx}\n\
+              check: {tcp: \"127.0.0.1:80\"}\n\
               stop: 30s\n",
-    top: &TOP,
+    top: &Mapping::new("", &[ServiceKeys::KEYS]),
 };
 
-/// The keys of a service file.
-pub const TOP: Mapping = Mapping::new("", &[ServiceKeys::KEYS]);
 const STEP: Mapping = Mapping::new("run and backup", &[StepKeys::KEYS])
     .about("A step has `unit`, or `command`, or `start` and `stop`, of which one may be missing.");
-const PROBE: Mapping =
-    Mapping::new("health and check", &[ProbeKeys::KEYS]).with_kinds(&probes::KINDS).about(
-        "One of the kinds of `checks` in cluster.yaml, with its keys. A `command` passes with exit \
-         code 0, or also 1 with `warning: up`. It needs no permission in node.yaml, and runs as \
-         root or as `user`.",
-    );
 const POSITION: Mapping = Mapping::new("position", &[PositionKeys::KEYS]).or_only("command");
 
 pub(super) const STOPPED: Type<BTreeSet<String>> = text("a list of names", |field| {
@@ -71,13 +61,14 @@ pub(super) const STOPPED: Type<BTreeSet<String>> = text("a list of names", |fiel
     field.items()?.iter().map(name).collect()
 })
 .list();
-const USER: Type<String> = text("the name or number of a user", user).without("root");
+pub(super) const USER: Type<String> = text("the name or number of a user", user).without("root");
 const STEPS: Type<Vec<Step>> = mapping(&STEP, |field| several(field, STEPS_MAX, step))
     .shape(Shape::OneOrMore)
     .format("a step, or a list of at most 16");
-const PROBES: Type<Vec<ServiceProbe>> = mapping(&PROBE, |field| several(field, PROBES_MAX, probe))
-    .shape(Shape::OneOrMore)
-    .format("a probe, or a list of at most 8");
+const PROBES: Type<Vec<ServiceProbe>> =
+    mapping(&service_probe::SMALL_PROBE, |field| several(field, PROBES_MAX, service_probe::read))
+        .shape(Shape::OneOrMore)
+        .format("a probe, or a list of at most 8");
 
 keys! {
     struct ServiceKeys {
@@ -148,21 +139,6 @@ keys! {
 }
 
 keys! {
-    struct ProbeKeys {
-        /// The interval between two probes.
-        every: Duration = duration(millis(100), hours(1)).or("2s"),
-        /// The time limit of one probe.
-        timeout: Duration = duration(millis(10), seconds(120)).or("2s"),
-        /// How many failures in a row count.
-        fails: u32 = count(1, 100).or("2"),
-        /// How many successes in a row end a failure.
-        rises: u32 = count(1, 100).or("2"),
-        /// The user of a `command`, or the login of an `http` probe.
-        user: Option<String> = TEXT,
-    }
-}
-
-keys! {
     struct PositionKeys {
         /// The program and its arguments. It prints an integer; higher means fresher.
         command: Vec<String> =
@@ -180,7 +156,8 @@ keys! {
 pub struct Service {
     pub name: String,
     /// The same for files with the same keys and values, whatever their order, layout and comments.
-    /// Interfaces do not count, since their names may differ between machines.
+    /// Both builds compute the same one. Interfaces do not count, since their names may differ
+    /// between machines.
     pub digest: String,
     pub addresses: Vec<ServiceAddress>,
     pub routes: Vec<ServiceRoute>,
@@ -211,21 +188,6 @@ pub struct ServiceAddress {
     pub label: Option<String>,
 }
 
-#[derive(Clone, PartialEq, Debug)]
-pub struct ServiceProbe {
-    pub test: ServiceTest,
-    pub every: Duration,
-    pub timeout: Duration,
-    pub fails: u32,
-    pub rises: u32,
-}
-
-#[derive(Clone, PartialEq, Debug)]
-pub enum ServiceTest {
-    Command { command: Vec<String>, user: Option<String>, tolerates_warning: bool },
-    Monitor(Box<Probe>),
-}
-
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ServicePosition {
     pub command: Vec<String>,
@@ -254,13 +216,29 @@ impl ServiceAddress {
     }
 }
 
-impl fmt::Display for ServiceTest {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Command { command, .. } => command[0].escape_debug().fmt(f),
-            Self::Monitor(probe) => write!(f, "{} {}", probe.target.kind(), probe.target),
+/// A service file with the keys of this build.
+pub fn file() -> &'static File {
+    extension::installed().map_or(&SMALL_FILE, |extension| extension.service_file)
+}
+
+/// The keys of a probe in this build.
+pub(super) fn probe_keys() -> &'static Mapping {
+    file().top.get("health").and_then(|key| key.mapping).expect("`health` is a mapping")
+}
+
+/// The top-level keys of a service file whose probes have the keys of `probe`.
+pub(super) const fn keys_with(probe: &'static Mapping) -> [Key; ServiceKeys::KEYS.len()] {
+    let (mut keys, mut at) = ([ServiceKeys::KEYS[0]; ServiceKeys::KEYS.len()], 0);
+    while at < keys.len() {
+        keys[at] = ServiceKeys::KEYS[at];
+        if is_same(keys[at].name.as_bytes(), b"health")
+            || is_same(keys[at].name.as_bytes(), b"check")
+        {
+            keys[at].mapping = Some(probe);
         }
+        at += 1;
     }
+    keys
 }
 
 /// The directory of the service files, given the path of node.yaml.
@@ -278,7 +256,7 @@ pub fn is_name(name: &str) -> bool {
 /// `file` is the name of the text in error messages.
 pub fn parse(name: &str, text: &str, file: &str) -> Result<Service, ConfigError> {
     let source = source(text, file)?;
-    let table = source.table(&TOP)?;
+    let table = source.table(self::file().top)?;
     let keys = ServiceKeys::read(&table)?;
     let has_effect = !(keys.address.is_empty() && keys.run.is_empty() && keys.backup.is_empty());
     if !has_effect && keys.route.is_empty() && keys.health.is_empty() && keys.interface.is_empty() {
@@ -311,7 +289,7 @@ pub fn usual_spelling(text: &str) -> Result<String, ConfigError> {
 
 fn source<'a>(text: &'a str, file: &'a str) -> Result<Source<'a>, ConfigError> {
     let source = Source::read(text, file, Strictness::Strict)?;
-    Ok(source.respelled(|tree| spelling::of_mapping(&TOP, tree)))
+    Ok(source.respelled(|tree| spelling::of_mapping(self::file().top, tree)))
 }
 
 /// The entries for `KEY=VALUE` arguments, in their order. A key that is repeated adds an item to
@@ -321,7 +299,7 @@ pub fn entries(pairs: &[(String, String)]) -> Result<Vec<(String, YamlValue)>, S
     let mut all: Vec<(String, Vec<YamlValue>)> = Vec::new();
     for (key, text) in pairs {
         let (top, inner) = key.split_once('.').unwrap_or((key, ""));
-        let is_list = TOP.get(top).is_some_and(|it| it.shape != Shape::One);
+        let is_list = file().top.get(top).is_some_and(|it| it.shape != Shape::One);
         let at = all.iter().position(|(name, _)| name == top).unwrap_or_else(|| {
             all.push((top.to_owned(), Vec::new()));
             all.len() - 1
@@ -333,7 +311,7 @@ pub fn entries(pairs: &[(String, String)]) -> Result<Vec<(String, YamlValue)>, S
         }
         let last = items.pop_if(|last| !is_list || continues(last, inner));
         let mut entry: Vec<_> = last.map(|last| (top.to_owned(), last)).into_iter().collect();
-        assignment::set(&TOP, &mut entry, key, text).map_err(|why| format!("{key} {why}"))?;
+        assignment::set(file().top, &mut entry, key, text).map_err(|why| format!("{key} {why}"))?;
         match entry.pop() {
             Some((_, YamlValue::List(more))) if is_list => items.extend(more),
             value => items.extend(value.map(|(_, value)| value)),
@@ -421,7 +399,7 @@ fn value_of(text: &str, key: &str) -> Option<YamlValue> {
 /// Whether the dotted `key` belongs to the step or probe `item`, and does not begin the next one.
 fn continues(item: &YamlValue, key: &str) -> bool {
     let YamlValue::Table(entries) = item else { return false };
-    let is_probe = |key: &str| PROBE.kinds.iter().any(|kind| kind.key.name == key);
+    let is_probe = |key: &str| probe_keys().kinds.iter().any(|kind| kind.key.name == key);
     let is_script = |key: &str| ["start", "stop"].contains(&key);
     let excludes = |old: &str| {
         let is_tls_option = (old, key) == ("tcp", "tls");
@@ -567,7 +545,11 @@ fn step(field: &Field<'_>) -> Result<Step, ConfigError> {
     refuse_others(&table, kind, allowed).map(|()| step)
 }
 
-fn refuse_others(table: &Table<'_>, kind: &str, allowed: &[&str]) -> Result<(), ConfigError> {
+pub(super) fn refuse_others(
+    table: &Table<'_>,
+    kind: &str,
+    allowed: &[&str],
+) -> Result<(), ConfigError> {
     let other =
         table.entries().iter().find(|(key, _)| key != kind && !allowed.contains(&key.as_str()));
     other.map_or(Ok(()), |(key, _)| {
@@ -576,29 +558,6 @@ fn refuse_others(table: &Table<'_>, kind: &str, allowed: &[&str]) -> Result<(), 
             .problem_with(key, format!("`{key}` cannot be used together with `{kind}`"))
             .hint(hint))
     })
-}
-
-fn probe(field: &Field<'_>) -> Result<ServiceProbe, ConfigError> {
-    let table = field.table(&PROBE)?;
-    let probe = probes::read(&table)?;
-    let ProbeKeys { every, timeout, fails, rises, user } = ProbeKeys::read(&table)?;
-    let test = if let ProbeTarget::Command(plugin) = &probe.target {
-        refuse_others(
-            &table,
-            "command",
-            &["user", "every", "timeout", "fails", "rises", "warning", "unknown"],
-        )?;
-        let (command, tolerates_warning) =
-            (plugin.argv.clone(), plugin.tolerates_warning == Some(true));
-        ServiceTest::Command { command, user: USER.read(&table, "user")?, tolerates_warning }
-    } else if user.is_some() && !matches!(probe.target, ProbeTarget::Http(_)) {
-        return Err(table
-            .problem_with("user", "`user` has no effect on this kind of probe")
-            .hint("remove it"));
-    } else {
-        ServiceTest::Monitor(Box::new(probe))
-    };
-    Ok(ServiceProbe { test, every, timeout, fails, rises })
 }
 
 fn position(field: &Field<'_>) -> Result<ServicePosition, ConfigError> {

@@ -288,7 +288,8 @@ fn write(args: &mut Args) -> Parsed {
     if words.is_empty() {
         return Err(args.error(format!("KEY=VALUE is missing: {usage}")));
     }
-    let pairs = assignment::pairs(&service::TOP, &words, None).map_err(|why| args.error(why))?;
+    let pairs =
+        assignment::pairs(service::file().top, &words, None).map_err(|why| args.error(why))?;
     let entries = service::entries(&pairs).map_err(|why| args.error(why))?;
     let (is_dry_run, is_forced) = (args.has("dry-run"), args.has("force"));
     action(move |paths, console| {

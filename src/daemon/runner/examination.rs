@@ -13,7 +13,8 @@ use crate::daemon::runner::trial::TrialResult;
 use crate::daemon::runner::unit::Unit;
 use crate::daemon::runner::{helper, reserved};
 use crate::daemon::storage::config_files;
-use crate::settings::service::{Service, ServiceTest, Step};
+use crate::settings::service::{Service, Step};
+use crate::settings::service_probe::ServiceTest;
 use crate::settings::users;
 use crate::system::init::Init;
 

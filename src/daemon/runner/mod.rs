@@ -42,7 +42,6 @@ use rustix::process::{Pid, getppid, setpgid};
 use signal_hook::consts::{SIGCHLD, SIGHUP, SIGINT, SIGTERM};
 
 use crate::daemon::events::logger::{self, repeated};
-use crate::daemon::monitor::probe::ProbeContext;
 use crate::daemon::storage::config_files;
 use crate::protocol::types::Moment;
 use crate::runner::effects::{Effects, FileOrder, Input, Observations, ServiceFiles};
@@ -51,6 +50,7 @@ use crate::runner::record::{Environment, FoundRecord};
 use crate::settings::node::{self, LogFormat, NodeSettings};
 use crate::settings::paths::Paths;
 use crate::settings::service::{self as service_file, ServicePosition};
+use crate::settings::service_probe::ProbeResources;
 use crate::supervisor::child_limits::{self, ChildLimits};
 use crate::supervisor::exec;
 use crate::supervisor::resume_timer::ResumeTimer;
@@ -216,8 +216,8 @@ impl Runner {
             state: directory.clone(),
             node_has_position: settings.position.is_some(),
         };
-        let context = Arc::new(ProbeContext::new(settings, ChildLimits::default()));
-        let probes = ProbeHost { context, waker: Arc::clone(&waker), environment: Vec::new() };
+        let resources = Arc::new(ProbeResources::new(settings));
+        let probes = ProbeHost { resources, waker: Arc::clone(&waker), environment: Vec::new() };
         let mut host = Host::open(Some(directory), probes)?;
         host.addresses.remove_recorded(&recorded.addresses)?;
         Ok(Self {

@@ -8,16 +8,17 @@ use crossbeam_channel::{Sender, bounded};
 
 use crate::daemon::health::freshness;
 use crate::daemon::health::rise_fall::{Health, RiseFall};
-use crate::daemon::monitor::probe::{self, ProbeContext};
 use crate::daemon::probes::command::{CommandRunner, EarlierRunHangs, ProbeCommand, stderr_suffix};
-use crate::daemon::probes::schedule;
+use crate::daemon::probes::tcp::TcpConnector;
+use crate::daemon::probes::{ProbeFinding, process, schedule, unit};
 use crate::daemon::runner::helper;
 use crate::daemon::runner::unit::Unit;
-use crate::monitor::observation::ProbeOutcome;
+use crate::protocol::text::{REASON_BYTES_MAX, one_line};
 use crate::protocol::types::Moment;
 use crate::runner::effects::ProbeState;
 use crate::settings::duration;
-use crate::settings::service::{ServicePosition, ServiceProbe, ServiceTest};
+use crate::settings::service::ServicePosition;
+use crate::settings::service_probe::{ProbeResources, ServiceProbe, ServiceTest};
 use crate::supervisor::child_limits;
 use crate::supervisor::oneshot::End;
 use crate::system::clock;
@@ -37,7 +38,7 @@ pub(super) type Sample = (Moment, Result<u64, String>);
 /// What all probes need from the runner.
 #[derive(Clone, Debug)]
 pub(super) struct ProbeHost {
-    pub(super) context: Arc<ProbeContext>,
+    pub(super) resources: Arc<ProbeResources>,
     pub(super) waker: Arc<Waker>,
     pub(super) environment: Vec<(String, String)>,
 }
@@ -70,7 +71,7 @@ impl ProbeThread<ProbeState> {
     }
 
     fn start_counting(
-        executor: ProbeExecutor,
+        mut executor: ProbeExecutor,
         probe: &ServiceProbe,
         grace: Option<Deadline>,
     ) -> Self {
@@ -189,6 +190,7 @@ impl<T: Clone + Send + 'static> ProbeThread<T> {
 pub(super) struct ProbeExecutor {
     host: ProbeHost,
     commands: CommandRunner,
+    connector: TcpConnector,
 }
 
 impl ProbeExecutor {
@@ -196,18 +198,24 @@ impl ProbeExecutor {
         let mut host = host.clone();
         let own = [(environment::SERVICE, service), (environment::EVENT, event)];
         host.environment.extend(own.map(|(name, value)| (name.to_owned(), value.to_owned())));
-        Self { host, commands: CommandRunner::default() }
+        Self { host, commands: CommandRunner::default(), connector: TcpConnector::default() }
     }
 
-    pub(super) fn probe(&self, probe: &ServiceProbe) -> Result<(), String> {
+    pub(super) fn probe(&mut self, probe: &ServiceProbe) -> Result<(), String> {
+        let deadline = Deadline::after(probe.timeout);
+        let result = |finding: ProbeFinding| {
+            finding.map(drop).map_err(|error| one_line(&error.message, REASON_BYTES_MAX))
+        };
         let outcome = match &probe.test {
             ServiceTest::Command { command, user, tolerates_warning } => self
                 .run_command(command, user.as_deref(), probe.timeout, (*tolerates_warning).into())
                 .map(drop),
-            ServiceTest::Monitor(inner) => {
-                let result = probe::run(inner, probe.timeout, &self.host.context);
-                if result.outcome == ProbeOutcome::Up { Ok(()) } else { Err(result.reason) }
+            ServiceTest::Tcp(target) => result(self.connector.probe(target, deadline)),
+            ServiceTest::Process(wanted) => result(process::probe(wanted, drop)),
+            ServiceTest::Unit(name) => {
+                result(unit::probe(name, &self.commands, deadline, &mut Vec::new()))
             }
+            ServiceTest::Extended(extended) => extended.run(probe.timeout, &self.host.resources),
         };
         outcome.map_err(|why| format!("{}: {why}", probe.test))
     }

@@ -12,7 +12,6 @@ use std::time::Duration;
 use signal_hook::consts::{SIGCHLD, SIGINT, SIGTERM};
 
 use crate::daemon::events::logger;
-use crate::daemon::monitor::probe::ProbeContext;
 use crate::daemon::runner::addresses::Addresses;
 use crate::daemon::runner::host::{self, Host};
 use crate::daemon::runner::probes::{ProbeExecutor, ProbeHost};
@@ -27,7 +26,7 @@ use crate::runner::record::FoundRecord;
 use crate::settings::node::NodeSettings;
 use crate::settings::paths::Paths;
 use crate::settings::service::{Service, ServiceAddress};
-use crate::supervisor::child_limits::ChildLimits;
+use crate::settings::service_probe::ProbeResources;
 use crate::supervisor::signals::SignalFlags;
 use crate::system::clock;
 use crate::system::poll::{Deadline, Interest, Waker, wait_for_any};
@@ -66,7 +65,7 @@ impl Trial {
         let settings = node_settings(&paths.config.path)?;
         let (node, cluster) = (settings.id.to_string(), cluster.to_owned());
         let probes = ProbeHost {
-            context: Arc::new(ProbeContext::new(&settings, ChildLimits::default())),
+            resources: Arc::new(ProbeResources::new(&settings)),
             waker: Arc::new(
                 Waker::new().map_err(|error| format!("cannot create an eventfd: {error}"))?,
             ),

@@ -3,6 +3,7 @@
 mod checks;
 pub(super) mod definition;
 pub mod probes;
+mod service_probes;
 pub mod modules;
 pub mod expect;
 pub mod value_test;
@@ -59,6 +60,9 @@ pub static EXTENSION: Extension = Extension {
     },
     monitoring_keys: SECTIONS,
     read_sections: FullSections::read,
+    service_file: &service_probes::FILE,
+    read_service_test: service_probes::read,
+    international_name: transport::international_name,
 };
 
 /// The top-level keys about monitoring.

@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use super::expect::Expectation;
 use super::probes::{HttpProbe, Probe, ProbeTarget, REDIRECTS_MAX, TcpProbe};
-use super::transport::{HostPort, Transport};
+use super::transport::Transport;
 use super::url::Url;
 use super::{Check, Monitoring};
+use crate::settings::host_port::HostPort;
 
 /// The time limit of a built-in module.
 const TIMEOUT: Duration = Duration::from_secs(10);

@@ -9,13 +9,12 @@ use std::time::Duration;
 use super::expect::{self, Expectation};
 use super::headers::{HEADERS, is_token};
 use super::secret::{Login, SECRET, Secret};
-use super::transport::{
-    HOST, HostPort, IDENTITY, INSECURE, NETWORK, PROXY, TRUST, Transport, dns_name,
-};
+use super::transport::{HOST, IDENTITY, INSECURE, NETWORK, PROXY, TRUST, Transport, dns_name};
 use super::udp::{UdpKeys, UdpProbe};
 use super::url::Url;
 use crate::settings::duration::LONGEST;
 use crate::settings::error::ConfigError;
+use crate::settings::host_port::HostPort;
 use crate::settings::keys::{
     Key, Kind, Mapping, Release, SWITCH, Secrecy, Spelling, TEXT, TEXTS, Type, ValueType, choice,
     column_of, duration, hours, keys, select, text, whole,
@@ -185,7 +184,7 @@ const PROBES: &[ProbeKind] = &[
 ];
 
 /// The kinds of a mapping for [`read`].
-pub(in crate::settings) const KINDS: [Kind; PROBES.len()] = column_of!(PROBES, kind);
+pub(super) const KINDS: [Kind; PROBES.len()] = column_of!(PROBES, kind);
 
 keys! {
     struct HttpKeys {
@@ -415,6 +414,12 @@ impl ProbeTarget {
     }
 }
 
+impl fmt::Display for Probe {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", self.target.kind(), self.target)
+    }
+}
+
 impl fmt::Display for ProbeTarget {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -435,15 +440,10 @@ pub(super) fn has_target(table: &Table<'_>) -> bool {
 }
 
 /// The probe in a mapping that has the [`KINDS`].
-pub(in crate::settings) fn read(table: &Table<'_>) -> Result<Probe, ConfigError> {
-    let found = PROBES.iter().find_map(|row| Some((row, table.field(&row.kind.key)?)));
-    let (ProbeKind { kind, conditions, read }, field) = found.ok_or_else(|| {
-        let kinds: Vec<_> = table.mapping().kinds.iter().map(|kind| kind.key.name).collect();
-        table.problem("this check has no target").hint(format!("add one of {}", kinds.join(", ")))
-    })?;
+pub(super) fn read(table: &Table<'_>) -> Result<Probe, ConfigError> {
+    let (index, field) = probe_kinds::kind_of(table, &KINDS)?;
+    let ProbeKind { kind, conditions, read } = &PROBES[index];
     let name = kind.key.name;
-    let options = table.mapping().groups.iter().chain(kind.options).copied().flatten();
-    table.refuse_others([name].into_iter().chain(options.map(|key| key.name)), name)?;
     let expect = table.field(&expect::KEY).map(|field| Expectation::of(&field, name, conditions));
     let mut expect = expect.transpose()?.unwrap_or_default();
     let target = read(&field, table, &mut expect)?;

@@ -2,8 +2,8 @@
 
 use super::expect::Expectation;
 use super::secret::Secret;
-use super::transport::HostPort;
 use crate::settings::error::ConfigError;
+use crate::settings::host_port::HostPort;
 use crate::settings::keys::{SWITCH, keys};
 use crate::settings::reader::{Field, Table};
 

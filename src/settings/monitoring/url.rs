@@ -5,9 +5,9 @@ use std::fmt;
 
 use url::Host;
 
-use super::transport::HostPort;
 use crate::settings::address::Address;
 use crate::settings::error::ConfigError;
+use crate::settings::host_port::HostPort;
 use crate::settings::keys::Release;
 use crate::settings::reader::Field;
 

@@ -1,8 +1,8 @@
 //! Other spellings of URLs, addresses, hosts and mail addresses, and of the bytes that are sent.
 
 use super::Entries;
+use crate::settings::host_port::HostPort;
 use crate::settings::monitoring::probes::RECORD_TYPES;
-use crate::settings::monitoring::transport::HostPort;
 use crate::settings::yaml::YamlNode;
 
 /// A scheme, its port or zero (IANA's registry), and the keys whose address may have it.

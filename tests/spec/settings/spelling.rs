@@ -332,7 +332,7 @@ const SERVICES: &str = r#"
 #[test]
 fn a_service_is_stored_in_its_usual_spelling_and_has_the_same_digest_in_both() {
     for (typed, usual) in rows(SERVICES) {
-        let pairs = assignment::pairs(&service::TOP, &words(typed), None).expect(typed);
+        let pairs = assignment::pairs(service::file().top, &words(typed), None).expect(typed);
         let text = service::with_entries("", &service::entries(&pairs).unwrap(), &pairs).unwrap();
         assert_eq!(tree(&service::usual_spelling(&text).unwrap()), tree(usual), "{typed}");
         assert_eq!(

@@ -7,8 +7,8 @@ use super::evidence::Evidence;
 use crate::daemon::monitor::client::dns_message::NXDOMAIN;
 use crate::daemon::monitor::client::resolver::{self, Resolver};
 use crate::daemon::monitor::client::{Client, ClientError};
+use crate::settings::host_port::ascii_name;
 use crate::settings::monitoring::probes::DnsProbe;
-use crate::settings::monitoring::transport::ascii_name;
 use crate::system::clock::Stopwatch;
 
 const PHASES: &str = "probe_dns_duration_seconds";

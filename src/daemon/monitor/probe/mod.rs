@@ -12,6 +12,7 @@ mod dns;
 mod udp;
 mod domain;
 pub mod command;
+mod service;
 
 use std::time::Duration;
 
