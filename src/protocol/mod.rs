@@ -144,3 +144,5 @@ pub(crate) mod view;
 pub mod lease_holders;
 pub mod jobs;
 pub(crate) mod job_mutant;
+pub mod duplicate_detector;
+pub mod fence_target;

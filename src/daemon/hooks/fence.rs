@@ -17,11 +17,11 @@ use crate::daemon::events::EventStream;
 use crate::daemon::events::logger::repeated;
 use crate::daemon::hooks::config::HookConfig;
 use crate::daemon::hooks::context::HookRole;
-use crate::daemon::hooks::fence_target::FenceTarget;
 use crate::daemon::hooks::invocation::{HookTrigger, InvocationBuilder};
 use crate::daemon::hooks::outcome::{self, HookOutcome};
 use crate::daemon::hooks::runner::HookRunner;
 use crate::daemon::hooks::scheduler::RETRIES;
+use crate::protocol::fence_target::{FenceTarget, SeenChange};
 use crate::protocol::holders::{HolderRecord, HolderReports, Target};
 use crate::protocol::types::{NodeId, Term};
 use crate::protocol::undo::UndoState;
@@ -80,7 +80,7 @@ impl Fence {
             .events
             .iter()
             .chain(kept.iter().map(AsRef::as_ref))
-            .for_each(|one| fence_target.on_event(one));
+            .for_each(|one| follow(&mut fence_target, one));
         Ok(Self {
             driver: Arc::clone(driver),
             hook_config: Arc::clone(hook_config),
@@ -113,7 +113,7 @@ impl Fence {
             let is_suspended = self.driver.committed().config.is_suspended();
             let pause = if is_suspended { LOOK_EVERY * 10 } else { IDLE };
             match self.news.next(pause, clock::wall_text) {
-                Ok(event) => self.fence_target.on_event(&event),
+                Ok(event) => follow(&mut self.fence_target, &event),
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,
             }
@@ -294,7 +294,7 @@ impl Fence {
 
     fn catch_up(&mut self) {
         while let Ok(event) = self.news.next(Duration::ZERO, clock::wall_text) {
-            self.fence_target.on_event(&event);
+            follow(&mut self.fence_target, &event);
         }
     }
 
@@ -342,4 +342,16 @@ impl Fence {
 /// Whether this node leads `term`, and nothing acts here yet.
 fn is_held(driver: &Driver, term: Term) -> bool {
     driver.suspended_term() == Some(term) || driver.held_by(ActivationGate::Fence) == Some(term)
+}
+
+/// Passes the change of master that `event` reports, if any, to `fence_target`.
+fn follow(fence_target: &mut FenceTarget, event: &EventReport) {
+    let Some(change) = &event.change else { return };
+    fence_target.on_change(SeenChange {
+        node: &event.node,
+        from: change.from.as_deref(),
+        to: change.to.as_deref(),
+        term: Term(change.term),
+        is_released: event.reason.as_deref() == Some(Code::Released.name()),
+    });
 }

@@ -11,7 +11,6 @@ mod invocation;
 mod applied_state;
 
 mod runner;
-pub mod fence_target;
 
 mod fence;
 pub mod event_hook;

@@ -21,8 +21,8 @@ use self::recoveries::Proved;
 use crate::daemon::events::DaemonEvent;
 use crate::daemon::input_sink::InputSink;
 use crate::daemon::network::cluster_query::Found;
-use crate::daemon::network::duplicate_detector::{ALONE_MIN, DuplicateDetector, HelloVerdict};
 use crate::daemon::storage::disk_metadata::DiskMetadata;
+use crate::protocol::duplicate_detector::{ALONE_MIN, DuplicateDetector, HelloVerdict};
 use crate::protocol::effects::Input;
 use crate::protocol::founding::Lineage;
 use crate::protocol::meeting::Exclusions;
@@ -191,7 +191,7 @@ impl IdentityChecks {
             None => place,
         };
         let timeout = (dead_after * 2).max(ALONE_MIN);
-        let now = Deadline::now();
+        let now = Duration::from_nanos(crate::system::clock::now().boot_ns);
         let hello_verdict = self.lock().duplicate_detector.check_instance(
             peer,
             theirs.instance,

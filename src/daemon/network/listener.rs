@@ -12,7 +12,6 @@ use log::Level;
 use rustix::io::Errno;
 use rustls::pki_types::CertificateDer;
 
-use crate::daemon::network::duplicate_detector::{HelloVerdict, PROBATION};
 use crate::daemon::network::handshake_limit::Slot;
 use crate::daemon::network::listen_sockets::ListenSockets;
 use crate::daemon::network::observers::PoolCommand;
@@ -22,6 +21,7 @@ use crate::daemon::network::state::{InboundSession, NetworkState};
 use crate::daemon::network::{
     callback, cluster_query, join_handler, operator_handler, peer_link, socket,
 };
+use crate::protocol::duplicate_detector::{HelloVerdict, PROBATION};
 use crate::protocol::effects::Input;
 use crate::protocol::message::{Heartbeat, HeartbeatAck, Message};
 use crate::system::poll::{Deadline, Interest, wait, wait_for_any, wait_for_waker};

@@ -34,7 +34,6 @@ pub mod cluster_query;
 pub mod connect;
 mod dial_check;
 mod document_parser;
-pub mod duplicate_detector;
 pub(crate) mod handshake_limit;
 pub(crate) mod identity_checks;
 pub mod join_handler;

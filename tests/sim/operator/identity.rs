@@ -6,11 +6,8 @@
 use core::time::Duration;
 use std::collections::BTreeMap;
 
-use quorate::daemon::network::duplicate_detector::{
-    ALONE_MIN, DuplicateDetector, HelloVerdict, PROBATION,
-};
-use quorate::protocol::types::NodeId as PeerName;
-use quorate::system::poll::Deadline;
+use crate::protocol::duplicate_detector::{ALONE_MIN, DuplicateDetector, HelloVerdict, PROBATION};
+use crate::protocol::types::NodeId as PeerName;
 
 use crate::protocol::durable::Durable;
 use crate::protocol::effects::Input;
@@ -202,9 +199,7 @@ impl World {
         }
         let running = self.machines[at].node.as_ref()?;
         let timeout = (running.committed().config.timing.dead_after() * 2).max(ALONE_MIN);
-        // The detector only looks at what lies between two times.
-        let start = Deadline::now().minus(Duration::MAX);
-        let now = start.plus(self.now.since(TrueTime::default()));
+        let now = self.now.since(TrueTime::default());
         let lives = &mut self.checks(at).lives;
         let (peer, instance) = (name(theirs.peer), instance(theirs.process));
         let verdict = lives.check_instance(&peer, instance, String::new(), now, timeout);

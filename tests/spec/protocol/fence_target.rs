@@ -4,10 +4,9 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use quorate::daemon::hooks::fence_target::FenceTarget;
-use quorate::protocol::holders::Target;
-use quorate::protocol::types::{NodeId, Term};
-use quorate::wire::control::{ChangeReport, EventReport};
+use crate::protocol::fence_target::{FenceTarget, SeenChange};
+use crate::protocol::holders::Target;
+use crate::protocol::types::{NodeId, Term};
 
 use super::test_cluster::{A, B, C, TestCluster};
 use crate::protocol::effects::{ChangeReason, ClientRequest, Event};
@@ -18,26 +17,14 @@ use crate::sim::history::Fact;
 /// Longer than any promise of a cluster.
 const LONG: Duration = Duration::from_secs(3);
 
-/// What `a` tells of a change of master in `term`.
-fn change(term: u64, from: Option<&str>, to: Option<&str>, reason: &str) -> EventReport {
-    let [from, to] = [from, to].map(|name| name.map(str::to_owned));
-    EventReport {
-        schema: 1,
-        seq: 1,
-        time: String::new(),
-        uptime_ms: 0,
-        node: "a".to_owned(),
-        term,
-        code: "master-changed".to_owned(),
-        level: "info".to_owned(),
-        reason: Some(reason.to_owned()),
-        change: Some(Box::new(ChangeReport { from, to, term, silent_ms: None })),
-        refusals: std::collections::BTreeMap::new(),
-        positions: Vec::new(),
-        previous_write: None,
-        lost: 0,
-        message: String::new(),
-    }
+/// A change of master in `term`, as `a` reports it.
+fn change<'a>(
+    term: u64,
+    from: Option<&'a str>,
+    to: Option<&'a str>,
+    reason: &str,
+) -> SeenChange<'a> {
+    SeenChange { node: "a", from, to, term: Term(term), is_released: reason == "released" }
 }
 
 fn me() -> NodeId {
@@ -50,9 +37,9 @@ fn node(name: &str) -> Target {
 
 /// Whom `a` has to fence after these events, when it won term 9 with a document of term
 /// `inherited`.
-fn target(events: &[EventReport], inherited: u64) -> Target {
+fn target(events: &[SeenChange<'_>], inherited: u64) -> Target {
     let mut fence_target = FenceTarget::default();
-    events.iter().for_each(|event| fence_target.on_event(event));
+    events.iter().for_each(|event| fence_target.on_change(*event));
     fence_target.succeed(Term(9), Term(inherited));
     fence_target.target()
 }
@@ -62,8 +49,8 @@ fn a_master_that_fell_silent_is_fenced_and_one_that_gave_up_is_not() {
     let seen = change(4, None, Some("b"), "announced");
     let lost = change(4, Some("b"), None, "promise-expired");
     let left = change(4, Some("b"), None, "released");
-    assert_eq!(target(&[seen.clone(), lost], 4), node("b"));
-    assert_eq!(target(&[seen.clone(), left], 4), Target::Nobody);
+    assert_eq!(target(&[seen, lost], 4), node("b"));
+    assert_eq!(target(&[seen, left], 4), Target::Nobody);
     assert_eq!(target(&[seen], 4), node("b"));
     assert_eq!(target(&[], 1), Target::Unknown);
 }
@@ -72,22 +59,22 @@ fn a_master_that_fell_silent_is_fenced_and_one_that_gave_up_is_not() {
 fn a_document_of_a_later_term_than_any_that_was_seen_means_that_somebody_led_unseen() {
     let seen = change(4, None, Some("b"), "announced");
     let left = change(4, Some("b"), None, "released");
-    assert_eq!(target(&[seen.clone(), left], 5), Target::Unknown);
+    assert_eq!(target(&[seen, left], 5), Target::Unknown);
     assert_eq!(target(&[seen], 5), Target::Unknown);
 }
 
 #[test]
 fn who_was_lost_is_not_forgotten_because_this_node_won_and_lost_meanwhile() {
     let mut fence_target = FenceTarget::default();
-    fence_target.on_event(&change(4, None, Some("b"), "announced"));
+    fence_target.on_change(change(4, None, Some("b"), "announced"));
     fence_target.succeed(Term(5), Term(4));
-    fence_target.on_event(&change(5, Some("b"), Some("a"), "elected-here"));
-    fence_target.on_event(&change(5, Some("a"), None, "ended-operator"));
+    fence_target.on_change(change(5, Some("b"), Some("a"), "elected-here"));
+    fence_target.on_change(change(5, Some("a"), None, "ended-operator"));
     fence_target.succeed(Term(6), Term(5));
     assert_eq!(fence_target.target(), node("b"));
     fence_target.settle(&me());
     assert_eq!(fence_target.target(), Target::Nobody);
-    fence_target.on_event(&change(7, None, Some("c"), "announced"));
+    fence_target.on_change(change(7, None, Some("c"), "announced"));
     assert_eq!(fence_target.target(), node("c"));
 }
 
@@ -111,7 +98,7 @@ fn a_term_that_this_node_won_before_a_restart_says_nothing_of_the_master_before(
 }
 
 /// What `a` tells of a change of master in a simulated cluster.
-fn told(event: &Event) -> Option<EventReport> {
+fn told(event: &Event) -> Option<SeenChange<'_>> {
     let Event::MasterChanged { from, to, term, reason, .. } = event else { return None };
     let [from, to] = [from, to].map(|name| name.as_ref().map(|name| name.as_str()));
     let reason = if *reason == ChangeReason::Released { "released" } else { "another" };
@@ -124,7 +111,7 @@ fn watched(roles: &[MemberRole]) -> (TestCluster, Arc<Mutex<FenceTarget>>) {
     let seen = Arc::clone(&fence_target);
     let listener = move |fact: &Fact<'_>| {
         if let Fact::Told { node: A, event } = fact {
-            told(event).iter().for_each(|report| seen.lock().unwrap().on_event(report));
+            told(event).into_iter().for_each(|report| seen.lock().unwrap().on_change(report));
         }
     };
     let mut cluster = TestCluster::overheard_by(roles, Failback::Never, 1, Box::new(listener));

@@ -2,22 +2,21 @@
 
 use std::time::Duration;
 
-use quorate::daemon::network::duplicate_detector::{DuplicateDetector, HelloVerdict};
+use quorate::protocol::duplicate_detector::{DuplicateDetector, HelloVerdict};
 use quorate::protocol::types::NodeId;
-use quorate::system::poll::Deadline;
 
 const PATIENCE: Duration = Duration::from_secs(6);
 
 struct Story {
     lives: DuplicateDetector,
     peer: NodeId,
-    now: Deadline,
+    now: Duration,
 }
 
 impl Story {
     fn new() -> Self {
         let peer = NodeId::new("bravo").unwrap();
-        Self { lives: DuplicateDetector::default(), peer, now: Deadline::now() }
+        Self { lives: DuplicateDetector::default(), peer, now: Duration::ZERO }
     }
 
     fn greets(&mut self, instance: u64) -> HelloVerdict {
@@ -26,7 +25,7 @@ impl Story {
     }
 
     fn later(&mut self, span: Duration) {
-        self.now = self.now.plus(span);
+        self.now += span;
     }
 
     fn is_the_one(&self, instance: u64) -> bool {

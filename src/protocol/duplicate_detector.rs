@@ -12,11 +12,10 @@
 //! one left   A | A | A ...             B has been silent for long enough: A is the node again
 //! ```
 
-use std::collections::{BTreeMap, VecDeque};
-use std::time::Duration;
+use alloc::collections::{BTreeMap, VecDeque};
+use core::time::Duration;
 
 use crate::protocol::types::NodeId;
-use crate::system::poll::Deadline;
 
 /// A process that replaces another one whose session is open, or that returns, counts only after
 /// this time. If the other process is alive, it calls again within it.
@@ -60,7 +59,7 @@ struct Life {
     current: Sighting,
     former: VecDeque<Sighting>,
     returns: u32,
-    returned_at: Option<Deadline>,
+    returned_at: Option<Duration>,
     is_doubled: bool,
 }
 
@@ -68,18 +67,18 @@ struct Life {
 struct Sighting {
     instance: u64,
     place: String,
-    at: Deadline,
+    at: Duration,
 }
 
 impl DuplicateDetector {
     /// Process `instance` said hello as `peer`, from `place`. Two processes become one when the
-    /// other has been silent for `timeout`.
+    /// other has been silent for `timeout`. `now` counts from any fixed moment, such as the boot.
     pub fn check_instance(
         &mut self,
         peer: &NodeId,
         instance: u64,
         place: String,
-        now: Deadline,
+        now: Duration,
         timeout: Duration,
     ) -> HelloVerdict {
         let sighting = Sighting { instance, place, at: now };
@@ -139,7 +138,7 @@ impl Life {
         }
         let before = self.former.iter().position(|former| former.instance == sighting.instance);
         before.map(|at| self.former.remove(at));
-        let last = std::mem::replace(&mut self.current, sighting);
+        let last = core::mem::replace(&mut self.current, sighting);
         self.former.push_back(last);
         if self.former.len() > FORMER_MAX {
             self.former.pop_front();
@@ -147,8 +146,8 @@ impl Life {
         before.is_some()
     }
 
-    fn returned(&mut self, now: Deadline) -> HelloVerdict {
-        let is_recent = self.returned_at.is_some_and(|at| now.since(at) < RETURNS_WITHIN);
+    fn returned(&mut self, now: Duration) -> HelloVerdict {
+        let is_recent = self.returned_at.is_some_and(|at| now.saturating_sub(at) < RETURNS_WITHIN);
         self.returns = if is_recent { self.returns + 1 } else { 1 };
         self.returned_at = Some(now);
         if self.returns < RETURNS_MAX {
@@ -158,8 +157,8 @@ impl Life {
         HelloVerdict::Doubled { is_news: true, other: self.other() }
     }
 
-    fn still_doubled(&mut self, now: Deadline, timeout: Duration) -> HelloVerdict {
-        let is_alone = self.former.iter().all(|former| now.since(former.at) >= timeout);
+    fn still_doubled(&mut self, now: Duration, timeout: Duration) -> HelloVerdict {
+        let is_alone = self.former.iter().all(|former| now.saturating_sub(former.at) >= timeout);
         if !is_alone {
             return HelloVerdict::Doubled { is_news: false, other: self.other() };
         }

@@ -3,8 +3,6 @@
 
 use crate::protocol::holders::Target;
 use crate::protocol::types::{NodeId, Term};
-use crate::wire::codes::Code;
-use crate::wire::control::EventReport;
 
 /// What is known of the last master.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -13,6 +11,18 @@ pub struct FenceTarget {
     last: Option<(String, Fate)>,
     /// All masters up to this term are known.
     known_until: Term,
+}
+
+/// A change of master, as the events of one node report it.
+#[derive(Clone, Copy, Debug)]
+pub struct SeenChange<'a> {
+    /// The node that reports it.
+    pub node: &'a str,
+    pub from: Option<&'a str>,
+    pub to: Option<&'a str>,
+    pub term: Term,
+    /// Whether the former master has released its term.
+    pub is_released: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -24,20 +34,18 @@ enum Fate {
 }
 
 impl FenceTarget {
-    /// Processes an event, or one from the history after a restart, oldest first. This node's own
+    /// Processes a change, or one from the history after a restart, oldest first. This node's own
     /// mastership changes nothing before `settle` is called: until then the former master still
     /// counts.
-    pub fn on_event(&mut self, event: &EventReport) {
-        let Some(change) = &event.change else { return };
-        let is_released = event.reason.as_deref() == Some(Code::Released.name());
-        match (&change.from, &change.to) {
-            (_, Some(to)) if *to == event.node => {}
+    pub fn on_change(&mut self, change: SeenChange<'_>) {
+        match (change.from, change.to) {
+            (_, Some(to)) if to == change.node => {}
             // A peer that was cut off may report an earlier master.
-            (_, Some(to)) if Term(change.term) >= self.known_until => {
-                self.last = Some((to.clone(), Fate::MayAct));
-                self.known_until = Term(change.term);
+            (_, Some(to)) if change.term >= self.known_until => {
+                self.last = Some((to.to_owned(), Fate::MayAct));
+                self.known_until = change.term;
             }
-            (Some(from), None) if is_released => {
+            (Some(from), None) if change.is_released => {
                 if let Some((last, fate)) = &mut self.last
                     && last == from
                 {
