@@ -69,3 +69,12 @@ pub mod assessment;
 pub mod supervisor;
 pub mod daemon;
 pub mod cli;
+
+/// Adds the capabilities of the full build to this process.
+pub fn assemble() {
+    use cli::commands::{Capability, demo, import, monitoring, web};
+    static CAPABILITIES: [Capability; 4] =
+        [monitoring::CAPABILITY, web::CAPABILITY, import::CAPABILITY, demo::CAPABILITY];
+    settings::extension::install(&settings::monitoring::EXTENSION);
+    cli::commands::install(&CAPABILITIES);
+}

@@ -3,6 +3,6 @@
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    quorate::settings::extension::install(&quorate::settings::monitoring::EXTENSION);
+    quorate::assemble();
     ExitCode::from(quorate::cli::run(std::env::args_os().skip(1)))
 }

@@ -23,6 +23,7 @@ use crate::wire::control::{
 };
 use crate::wire::control_frame::{self, ControlFrameError};
 use crate::wire::document_archive::Archive;
+use crate::wire::web::WebReport;
 
 /// Time limit for connecting, for sending a request, and for a plain answer.
 pub const ANSWER_LIMIT: Duration = Duration::from_secs(5);
@@ -409,4 +410,10 @@ pub(crate) fn archive(socket: &ResolvedPath) -> Result<Archive, ClientError> {
     let (documents, end) =
         Client::connect(socket, ANSWER_LIMIT)?.call_for_history(&Request::Documents {})?;
     Ok(Archive { documents, unreadable: end.unreadable })
+}
+
+impl Answer for WebReport {
+    fn from_response(response: Response) -> Option<Self> {
+        if let Response::Web(report) = response { Some(report) } else { None }
+    }
 }

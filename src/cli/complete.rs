@@ -3,15 +3,16 @@
 //! It prints no errors: what is unknown is not offered.
 
 use core::time::Duration;
-use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::path::PathBuf;
 
 use crate::cli::command::{CommandGroup, CommandSpec, Flag, GLOBAL_FLAGS, Operand};
-use crate::cli::commands::{COMMANDS, GROUPS, Group, wait};
+use crate::cli::commands::{self, Group, wait};
 use crate::cli::{client, help};
+use crate::settings::cluster::{self, ClusterDocument};
+use crate::settings::extension::NameKind;
 use crate::settings::hooks::HookName;
-use crate::settings::monitoring::{self, review};
+use crate::settings::keys::Mapping;
 use crate::settings::names;
 use crate::settings::operators::Permission;
 use crate::settings::paths::{Paths, ResolvedPath};
@@ -164,10 +165,10 @@ impl Offers<'_> {
     fn commands(&mut self) {
         let shown =
             |spec: &&CommandSpec| spec.group != CommandGroup::Internal && !spec.name.contains(' ');
-        for spec in COMMANDS.iter().filter(shown) {
+        for spec in commands::all().filter(shown) {
             self.add(spec.name, spec.summary);
         }
-        for group in GROUPS {
+        for group in commands::groups() {
             self.add(group.name, group.summary);
         }
     }
@@ -205,19 +206,14 @@ impl Offers<'_> {
         let answer =
             client::ask::<DocumentReport>(&before.socket(paths), &Request::Show {}, PATIENCE);
         let Ok(document) = answer else { return };
-        let Ok(settings) = monitoring::parse(&document.body) else { return };
-        if placeholder.contains("CHECK") {
-            review::check_names(settings.as_ref()).iter().for_each(|it| self.add(it, "a check"));
-        }
-        if placeholder == "GROUP" {
-            let checks = settings.iter().flat_map(|it| it.config.checks.values());
-            let groups: BTreeSet<&str> = checks.filter_map(|it| it.group.as_deref()).collect();
-            groups.iter().for_each(|it| self.add(it, "a group"));
-        }
-        if placeholder.contains("CONTACT") {
-            review::contact_names(settings.as_ref())
-                .iter()
-                .for_each(|it| self.add(it, "a contact"));
+        let Ok(document) = ClusterDocument::committed(&document.body) else { return };
+        let kinds = [
+            ("CHECK", NameKind::Check, "a check"),
+            ("GROUP", NameKind::Group, "a group"),
+            ("CONTACT", NameKind::Contact, "a contact"),
+        ];
+        for (_, kind, about) in kinds.into_iter().filter(|it| placeholder.contains(it.0)) {
+            document.sections.names(kind).iter().for_each(|name| self.add(name, about));
         }
     }
 
@@ -232,11 +228,13 @@ impl Offers<'_> {
                 self.monitored(operand, before, paths);
             }
             "KEY=VALUE" => {
-                let keys = match command {
-                    "check add" | "check set" => monitoring::CHECK.keys(),
-                    "contact add" | "contact set" => monitoring::CONTACT.keys(),
-                    _ => Vec::new(),
+                let section = match command {
+                    "check add" | "check set" => "checks",
+                    "contact add" | "contact set" => "contacts",
+                    _ => return,
                 };
+                let entry = cluster::file().top.get(section).and_then(|key| key.mapping);
+                let keys = entry.map(Mapping::keys).unwrap_or_default();
                 for key in keys.iter().filter(|key| key.name != "name") {
                     self.add(&format!("{}=", key.name), key.means);
                 }

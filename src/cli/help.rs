@@ -1,9 +1,10 @@
 //! Help pages, generated from the table of commands.
 
 use crate::cli::command::{CommandGroup, CommandSpec, Flag, GLOBAL_FLAGS, Operand, Parsed, action};
-use crate::cli::commands::{COMMANDS, GROUPS, Group};
+use crate::cli::commands::{self, Group};
 use crate::cli::terminal::style::Style;
 use crate::cli::terminal::width;
+use crate::settings::extension::{self, NEEDS_FULL_BUILD};
 use crate::system::failure::Exit;
 use crate::system::installation::with_paths;
 
@@ -15,19 +16,26 @@ impl Group {
         let split = |spec: &'static CommandSpec| {
             spec.name.split_once(' ').map(|(first, second)| (first, second, spec))
         };
-        COMMANDS.iter().filter_map(split).filter(|(first, ..)| *first == self.name)
+        commands::all().filter_map(split).filter(|(first, ..)| *first == self.name)
     }
 }
 
 /// The group called `name`.
 pub fn find_group(name: &str) -> Option<&'static Group> {
-    GROUPS.iter().find(|group| group.name == name)
+    commands::groups().find(|group| group.name == name)
 }
 
 /// The names that `help` accepts: all commands that are not internal, and all groups.
 pub fn shown_names() -> impl Iterator<Item = &'static str> {
-    let shown = COMMANDS.iter().filter(|spec| spec.group != CommandGroup::Internal);
-    shown.map(|spec| spec.name).chain(GROUPS.iter().map(|group| group.name))
+    let shown = commands::all().filter(|spec| spec.group != CommandGroup::Internal);
+    shown.map(|spec| spec.name).chain(commands::groups().map(|group| group.name))
+}
+
+/// The message for a command or group that this build does not have, if the full build has it.
+pub(super) fn full_build_refusal(name: &str) -> Option<String> {
+    let is_it = |own: &&str| name == *own || name.split(' ').next() == Some(own);
+    let own = commands::FULL_ONLY.into_iter().find(is_it).filter(|_| !extension::is_full())?;
+    Some(format!("`quorate {own}` {NEEDS_FULL_BUILD}"))
 }
 
 /// The help page of a command or group.
@@ -37,7 +45,7 @@ pub fn explain(name: &str) -> Option<String> {
 
 /// The command called `name`.
 pub fn find(name: &str) -> Option<&'static CommandSpec> {
-    COMMANDS.iter().find(|spec| spec.name == name)
+    commands::all().find(|spec| spec.name == name)
 }
 
 impl CommandSpec {
@@ -97,7 +105,8 @@ fn spelled(flag: &Flag) -> String {
 pub const IN_SHORT: &str = "exactly one master among a handful of machines, and never two";
 
 pub fn version() -> String {
-    format!("quorate {}\n", env!("CARGO_PKG_VERSION"))
+    let build = if extension::is_full() { "" } else { " (small build)" };
+    format!("quorate {}{build}\n", env!("CARGO_PKG_VERSION"))
 }
 
 /// The sections of the overview, with their titles.
@@ -142,7 +151,10 @@ pub fn overview(style: Style) -> String {
     for (group, title) in GROUP_TITLES {
         let is_listed =
             |spec: &&CommandSpec| spec.group == *group && !FIRST_DAY.contains(&spec.name);
-        let others = COMMANDS.iter().filter(is_listed);
+        let mut others = commands::all().filter(is_listed).peekable();
+        if others.peek().is_none() {
+            continue;
+        }
         if !is_terminal {
             text.push_str(&format!("\n{title}\n"));
             text.extend(others.map(summary_line));
@@ -152,6 +164,12 @@ pub fn overview(style: Style) -> String {
         let lines = width::filled(names.lines(), " ", 80 - TEXT_COLUMN);
         let lines = lines.join(&format!("\n{}", " ".repeat(TEXT_COLUMN)));
         text.push_str(&format!("  {title:<18} {lines}\n"));
+    }
+    if !extension::is_full() {
+        text.push_str(
+            "\nThis is the small build. Monitoring, the web interface, `import` and `demo`\n\
+             need the full build of quorate.\n",
+        );
     }
     text.push_str("\nGlobal flags\n");
     text.push_str(&flag_lines(GLOBAL_FLAGS));

@@ -1,7 +1,7 @@
 //! Manual pages in roff, generated from the tables of commands and of keys.
 
 use crate::cli::command::{CommandGroup, CommandSpec, Flag, GLOBAL_FLAGS};
-use crate::cli::commands::COMMANDS;
+use crate::cli::commands;
 use crate::cli::help::{GROUP_TITLES, IN_SHORT};
 use crate::settings::keys::{self, File, Mapping};
 
@@ -43,8 +43,10 @@ fn commands(text: &mut String, is_daemon: bool) {
     for (group, title) in
         GROUP_TITLES.iter().filter(|(group, _)| !is_daemon || *group == CommandGroup::Run)
     {
-        text.push_str(&format!(".SH {}\n", title.to_uppercase()));
-        for spec in COMMANDS.iter().filter(|spec| spec.group == *group) {
+        for (at, spec) in commands::all().filter(|spec| spec.group == *group).enumerate() {
+            if at == 0 {
+                text.push_str(&format!(".SH {}\n", title.to_uppercase()));
+            }
             command(text, spec);
         }
     }

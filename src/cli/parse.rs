@@ -158,6 +158,9 @@ impl CommandLine {
         if self.group.is_some() {
             return Ok(());
         }
+        if let Some(refusal) = help::full_build_refusal(&name) {
+            return Err(self.args.error(refusal));
+        }
         let meant = nearest(&name, help::shown_names()).map(str::to_owned);
         Err(self.args.error(format!("unknown command {name}")).suggesting(meant))
     }

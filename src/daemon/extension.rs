@@ -141,7 +141,9 @@ pub trait HttpRoutes: Debug + Send + Sync {
     fn is_exposed(&self, request: &HttpRequest<'_>) -> bool;
 
     /// The answer to an exposed request, if it is available without waiting.
-    fn exposed_at_once(&self, request: &HttpRequest<'_>) -> Option<HttpResponse>;
+    fn exposed_at_once(&self, _: &HttpRequest<'_>) -> Option<HttpResponse> {
+        None
+    }
 
     /// The answer to an exposed request. `source` is none unless the request has a host name of
     /// this node.
@@ -156,8 +158,10 @@ pub trait HttpRoutes: Debug + Send + Sync {
     fn page(&self, request: &HttpRequest<'_>, source: IpAddr) -> Option<HttpResponse>;
 
     /// Adds its metrics.
-    fn measure(&self, text: &mut PrometheusText);
+    fn measure(&self, _: &mut PrometheusText) {}
 
     /// Why `/readiness` has to fail although the node is ready. It does not block.
-    fn why_not_ready(&self) -> Option<&'static str>;
+    fn why_not_ready(&self) -> Option<&'static str> {
+        None
+    }
 }

@@ -82,7 +82,7 @@ pub struct ServeOptions {
     /// The paths of all files.
     pub paths: Paths,
     /// What this build adds to the node, in the order of their start; none in the small build.
-    pub extensions: &'static [ExtensionSpec],
+    pub extensions: Vec<ExtensionSpec>,
 }
 
 /// Runs the daemon until a signal ends it. Returns the exit code; every failure has been reported.

@@ -45,7 +45,7 @@ const KEY_HINT: &str = "`quorate init` on that machine prints the whole line, wi
 const FILE_NAME: &str = "cluster.yaml";
 
 /// cluster.yaml with the keys of this build.
-pub(super) fn file() -> &'static File {
+pub fn file() -> &'static File {
     extension::installed().map_or(&SMALL_FILE, |extension| extension.cluster_file)
 }
 

@@ -30,6 +30,12 @@ pub struct Extension {
     /// leaves a committed document usable.
     pub(super) monitoring_keys: &'static [Key],
     pub(super) read_sections: ReadSections,
+    /// Whether a text has only sections about monitoring.
+    pub(super) is_fragment: fn(&str) -> bool,
+    /// See [`unrecognized_renames`].
+    pub(super) unrecognized_renames: fn(&str, &str) -> Vec<String>,
+    /// See [`new_doubt`].
+    pub(super) new_doubt: fn(&str, &str, u64) -> Option<String>,
     /// A service file with all kinds of probes.
     pub(super) service_file: &'static File,
     /// Reads the kind and the target of one of its probes.
@@ -53,6 +59,9 @@ pub trait Sections: Any + Debug + Send + Sync {
     /// Whether there are checks, contacts or a heartbeat.
     fn is_monitoring(&self) -> bool;
 
+    /// The names that the sections define, in the order of the document.
+    fn names(&self, kind: NameKind) -> Vec<&str>;
+
     /// What the sections ask for, as a line of `quorate config check`.
     fn note(&self) -> Option<String>;
 
@@ -61,6 +70,14 @@ pub trait Sections: Any + Debug + Send + Sync {
 
     /// Warnings that depend on the time of day, which is given in milliseconds since 1970.
     fn warnings_at(&self, now_ms: u64) -> Vec<String>;
+}
+
+/// What a name in those sections stands for.
+#[derive(Clone, Copy, Debug)]
+pub enum NameKind {
+    Check,
+    Group,
+    Contact,
 }
 
 static INSTALLED: OnceLock<&'static Extension> = OnceLock::new();
@@ -78,6 +95,25 @@ pub fn is_full() -> bool {
 
 pub(super) fn installed() -> Option<&'static Extension> {
     INSTALLED.get().copied()
+}
+
+/// Fails if `text`, which should be a whole settings file, has only sections about monitoring.
+pub fn refuse_fragment(text: &str, file: &str) -> Result<(), ConfigError> {
+    if !installed().is_some_and(|extension| (extension.is_fragment)(text)) {
+        return Ok(());
+    }
+    let problem = ConfigError::new(file, "the file has only a part of cluster.yaml");
+    Err(problem.hint("`quorate import FILE --apply` adds it to the cluster; --dry-run checks it"))
+}
+
+/// Warnings about an edit that removes some checks or contacts and adds others.
+pub fn unrecognized_renames(before: &str, after: &str) -> Vec<String> {
+    installed().map_or_else(Vec::new, |extension| (extension.unrecognized_renames)(before, after))
+}
+
+/// A warning of [`Sections::warnings_at`] that an edit would add.
+pub fn new_doubt(before: &str, after: &str, now_ms: u64) -> Option<String> {
+    (installed()?.new_doubt)(before, after, now_ms)
 }
 
 /// The declaration of a top-level key about monitoring; none in the small build.
@@ -114,6 +150,10 @@ struct UnreadSections {
 impl Sections for UnreadSections {
     fn is_monitoring(&self) -> bool {
         self.is_monitoring
+    }
+
+    fn names(&self, _: NameKind) -> Vec<&str> {
+        Vec::new()
     }
 
     fn note(&self) -> Option<String> {

@@ -203,20 +203,20 @@ pub struct Key {
 }
 
 /// A kind of text that users of other tools spell differently.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, Debug)]
 pub(super) enum Spelling {
     Url,
     Address,
     Host,
     Mailbox,
-    /// The days and times of a maintenance window.
-    Window,
     Instant,
     Zone,
     /// The period or schedule of a beat.
     Beat,
     /// PEM text, for which the path of a file may stand.
     Pem,
+    /// The key has its own function, which gets the name of the key and the text.
+    Own(fn(&str, &str) -> Option<String>),
 }
 
 /// A release that added something to cluster.yaml. An edit that begins to use it is rejected while

@@ -35,7 +35,6 @@ pub mod web;
 pub mod paths;
 mod overrides;
 pub mod yaml_edit;
-pub mod fragment;
 pub mod percent;
 pub mod probe;
 pub mod probe_kinds;

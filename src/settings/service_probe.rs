@@ -34,10 +34,11 @@ const SMALL_KINDS: [(Kind, ReadTarget); 4] = [
     }),
 ];
 
+const KINDS: [Kind; SMALL_KINDS.len()] = column_of!(SMALL_KINDS, 0);
+
 /// The keys of a probe in the small build.
-pub(super) const SMALL_PROBE: Mapping = Mapping::new("health and check", &[ProbeKeys::KEYS])
-    .with_kinds(&column_of!(SMALL_KINDS, 0))
-    .about(
+pub(super) const SMALL_PROBE: Mapping =
+    Mapping::new("health and check", &[ProbeKeys::KEYS]).with_kinds(&KINDS).about(
         "One of `tcp`, `command`, `process` and `unit`; the full build has further kinds. A \
          `command` passes with exit code 0, or also 1 with `warning: up`. It needs no permission \
          in node.yaml, and runs as root or as `user`.",

@@ -6,7 +6,6 @@ use serde::Serialize;
 use crate::wire::control::{
     EventReport, MasterReport, OverrideReport, PositionReport, QuorumReport,
 };
-use crate::wire::monitoring::NoteReport;
 
 /// `/cluster` over HTTP: all members, as the queried node sees them.
 #[derive(Debug, Serialize, JsonSchema)]
@@ -203,91 +202,4 @@ pub struct LaterReport {
     pub ok: bool,
     /// The reason, in words.
     pub reason: String,
-}
-
-/// `/uptime` over HTTP: the history of checks.
-#[derive(Debug, Serialize, JsonSchema)]
-pub struct UptimeSeriesReport {
-    /// Always 1.
-    pub schema: u32,
-    /// The time, which lies within the last sample of each series.
-    pub time: String,
-    /// The length of a sample: a minute, an hour, or a day in UTC.
-    pub step_ms: u64,
-    /// The checks by name; one with `on: each` once for each of its nodes.
-    pub checks: Vec<CheckSeriesReport>,
-}
-
-/// The history of one check, oldest sample first.
-#[derive(Debug, Serialize, JsonSchema)]
-pub struct CheckSeriesReport {
-    /// Its name.
-    pub name: String,
-    /// With `on: each`: the node; else null.
-    pub node: Option<String>,
-    /// The mean latency in each sample, or null; empty unless the request names this check.
-    pub latency_us: Vec<Option<u64>>,
-    /// The share of the monitored time in which it was up; null if there was none.
-    pub uptime_ppm: Option<u64>,
-    /// The downtime in each sample; null if it was not monitored.
-    pub down_ms: Vec<Option<u32>>,
-}
-
-/// `/public/status.json` over HTTP: what the public page shows.
-#[derive(Debug, Serialize, JsonSchema)]
-pub struct PublicStatusReport {
-    /// Always 1.
-    pub schema: u32,
-    /// When the page was generated.
-    pub time: String,
-    /// The title of the page.
-    pub title: String,
-    /// The most serious state of any check.
-    pub state: String,
-    /// That state as a sentence.
-    pub headline: String,
-    /// The public checks, in the order of the document.
-    pub checks: Vec<PublicCheckReport>,
-    /// Their open incidents, then ended ones; of each the newest first.
-    pub incidents: Vec<PublicIncidentReport>,
-    /// The notes on them and the general ones, the newest first.
-    pub notes: Vec<NoteReport>,
-}
-
-/// A check on the public page.
-#[derive(Debug, Serialize, JsonSchema)]
-pub struct PublicCheckReport {
-    /// Its name.
-    pub name: String,
-    /// Its group; null if it has none.
-    pub group: Option<String>,
-    /// `down`, `degraded`, `unknown`, `maintenance`, `up` or `paused`.
-    pub state: String,
-    /// The start of its current maintenance window, or of one within a week; else null.
-    pub maintenance_from: Option<String>,
-    /// The end of that window, or of the silence under which it is now; else null.
-    pub maintenance_until: Option<String>,
-    /// The share of the monitored time of 90 days in which it was up; null if there was none.
-    pub uptime_ppm: Option<u64>,
-    /// The downtime on each of these days in UTC, today last; null if it was not monitored.
-    pub down_ms: Vec<Option<u32>>,
-    /// The same for the rest of the year before them, from its first monitored day on.
-    pub earlier_down_ms: Vec<Option<u32>>,
-    /// The share of the monitored time of 365 days in which it was up; null if there was none.
-    pub year_uptime_ppm: Option<u64>,
-}
-
-/// An incident on the public page.
-#[derive(Debug, Serialize, JsonSchema)]
-pub struct PublicIncidentReport {
-    /// Its number.
-    pub number: u64,
-    /// Its check.
-    pub check: String,
-    /// When it began.
-    pub since: String,
-    /// When it ended; null while it is open.
-    pub ended: Option<String>,
-    /// `down` for an outage, `degraded` for a warning.
-    pub state: String,
 }

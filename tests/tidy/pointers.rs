@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate::cli::commands::COMMANDS;
+use quorate::cli::commands;
 use quorate::wire::codes;
 
 use super::pages::{self, Page, Piece, code_in, links_in};
@@ -116,7 +116,7 @@ fn words_of(page: &Page) -> Vec<String> {
 
 #[test]
 fn every_code_that_a_document_names_is_in_the_table() {
-    let ours = COMMANDS.iter().flat_map(|topic| {
+    let ours = commands::all().flat_map(|topic| {
         let flags = topic.every_flag().map(|flag| flag.long);
         flags.chain([topic.name])
     });

@@ -25,7 +25,7 @@ pub fn check(name: &str, bytes: &[u8]) {
 
 /// With `WRITE_SEEDS=FOLDER` set: writes seeds and dictionary there, and ends the program.
 pub fn write_seeds(name: &str) {
-    quorate::settings::extension::install(&quorate::settings::monitoring::EXTENSION);
+    quorate::assemble();
     let Some(folder) = std::env::var_os("WRITE_SEEDS") else { return };
     let target = find(name);
     let seeds = Path::new(&folder).join("seeds");

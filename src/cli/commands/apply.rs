@@ -12,7 +12,7 @@ use crate::cli::command::{
 use crate::cli::edit::lock::EditLock;
 use crate::cli::edit::propose::{
     DECIDED_WITHIN, check, comparable, conclude, is_moved, require_secrets, unchanged,
-    unrecognized_renames, warn_of_outdated_voters,
+    warn_of_outdated_voters,
 };
 use crate::cli::edit::readmission::without_revoked;
 use crate::cli::edit::rebase::{self, Draft, RebaseMode};
@@ -21,9 +21,11 @@ use crate::cli::input::{self, invalid};
 use crate::cli::terminal::console::{Console, Format, Outcome};
 use crate::cli::terminal::diff::difference;
 use crate::settings::cluster::ClusterDocument;
+use crate::settings::extension::refuse_fragment;
+use crate::settings::extension::unrecognized_renames;
 use crate::settings::operators::with_logins_of;
 use crate::settings::paths::ResolvedPath;
-use crate::settings::{cluster, fragment, masks};
+use crate::settings::{cluster, masks};
 use crate::system::failure::{Exit, Failure};
 use crate::wire::control::DocumentReport;
 
@@ -120,7 +122,7 @@ impl ApplyOptions {
 fn apply(socket: &ResolvedPath, options: &ApplyOptions, console: &mut Console<'_>) -> Outcome {
     let (text, name) = wanted(socket, &options.text)?;
     let document = ClusterDocument::parse(&text, &name)
-        .map_err(|problem| invalid(fragment::refuse(&text, &name).err().unwrap_or(problem)))?;
+        .map_err(|problem| invalid(refuse_fragment(&text, &name).err().unwrap_or(problem)))?;
     let _lock = EditLock::take(socket, options.timeout);
     apply_text(socket, options, &document, (&text, name), console)
 }

@@ -10,16 +10,16 @@ use serde::Serialize;
 use crate::cli::args::Args;
 use crate::cli::command::CommandGroup::Configure;
 use crate::cli::command::{CommandSpec, JSON, Operand, Parsed, action, spec};
-use crate::cli::commands::setup::EXTENSIONS;
 use crate::cli::edit::propose;
 use crate::cli::input::{name_of, read, unfit};
 use crate::cli::terminal::console::{Console, Format, Outcome};
 use crate::cli::timing::{self, Budget, Preset};
 use crate::settings::cluster::ClusterDocument;
+use crate::settings::extension::refuse_fragment;
 use crate::settings::node::{self, NodeSettings};
 use crate::settings::paths::{Paths, ResolvedPath};
 use crate::settings::suggest::is_same;
-use crate::settings::{FileKind, cluster, fragment, kind_of, node_check};
+use crate::settings::{FileKind, cluster, kind_of, node_check};
 use crate::system::failure::{Exit, Failure};
 use crate::system::{time_zone, trusted_path, watchdog_device};
 use crate::wire::control::SCHEMA;
@@ -51,7 +51,7 @@ fn parse_check(args: &mut Args) -> Parsed {
 /// `quorate config check FILE`: the content decides whether it is a node.yaml or a cluster.yaml.
 fn check_file(file: &Path, console: &mut Console<'_>) -> Outcome {
     let text = read(file)?;
-    fragment::refuse(&text, &name_of(file)).map_err(unfit)?;
+    refuse_fragment(&text, &name_of(file)).map_err(unfit)?;
     let kind = kind_of(&text, &name_of(file)).map_err(unfit)?;
     check(file, ["", &text], kind, console)
 }
@@ -144,7 +144,9 @@ fn check_own(paths: &Paths, console: &mut Console<'_>) -> Outcome {
             let body = read(&document)?;
             let outcome = check(&document, [&body, &body], FileKind::Cluster, console)?;
             let node = node::parse(&own, &name_of(config)).map_err(unfit)?.located_at(config);
-            for missing in EXTENSIONS.iter().flat_map(|it| (it.inspect)(&node, &body)) {
+            for missing in
+                super::daemon_extensions().iter().flat_map(|it| (it.inspect)(&node, &body))
+            {
                 console.print(&format!("  warning: {missing}\n"))?;
             }
             if let Some(note) = watchdog_fit(&paths.config.path, &document) {

@@ -15,7 +15,7 @@ use crate::cli::command::CommandGroup::Control;
 use crate::cli::command::{CommandSpec, EDITING, Parsed, REBASE, WAIT, action, spec};
 use crate::cli::edit::propose::{
     DECIDED_WITHIN, check, comparable, conclude, is_moved, require_secrets, unchanged,
-    unrecognized_renames, warn_of_outdated_voters,
+    warn_of_outdated_voters,
 };
 use crate::cli::edit::readmission::refuse_revoked;
 use crate::cli::edit::rebase::{self, Draft, RebaseMode};
@@ -24,6 +24,7 @@ use crate::cli::input::{self, invalid};
 use crate::cli::terminal::console::{Console, Format, Outcome};
 use crate::cli::terminal::diff::difference;
 use crate::settings::cluster::ClusterDocument;
+use crate::settings::extension::unrecognized_renames;
 use crate::settings::paths::ResolvedPath;
 use crate::settings::{ConfigError, cluster, masks};
 use crate::system::failure::{Exit, Failure};

@@ -1,7 +1,7 @@
 //! All commands. Each family is one module, with its declarations, parsers and bodies.
 //!
 //! To add a command, write its [`CommandSpec`] and its parser in the module of its family, and list
-//! it in [`COMMANDS`]. `key.rs` is a short example.
+//! it in `COMMANDS` or in the [`Capability`] of its crate. `key.rs` is a short example.
 
 pub mod apply;
 pub mod config;
@@ -14,7 +14,7 @@ pub mod explain;
 pub mod fence;
 pub mod history;
 pub mod hook;
-mod import;
+pub mod import;
 mod invite;
 mod jobs;
 mod key;
@@ -31,13 +31,75 @@ pub mod services;
 mod setup;
 mod status;
 pub mod wait;
-mod web;
+pub mod web;
+
+use std::sync::OnceLock;
 
 use crate::cli::command::CommandSpec;
+use crate::daemon::extension::ExtensionSpec;
 
-/// All commands, in the order of the overview.
-pub static COMMANDS: &[CommandSpec] = &[
-    demo::DEMO,
+/// What one crate of the full build adds to the program.
+#[derive(Debug)]
+pub struct Capability {
+    pub commands: &'static [CommandSpec],
+    /// The command of the small build that they precede in lists.
+    pub listed_before: &'static str,
+    pub groups: &'static [Group],
+    /// Its part of the daemon.
+    pub daemon: Option<ExtensionSpec>,
+}
+
+static CAPABILITIES: OnceLock<&'static [Capability]> = OnceLock::new();
+
+/// Adds `capabilities` to this process, before it parses a command line. The daemon starts their
+/// parts in this order.
+pub fn install(capabilities: &'static [Capability]) {
+    let installed = CAPABILITIES.get_or_init(|| capabilities);
+    assert!(std::ptr::eq(*installed, capabilities), "a process has one list of capabilities");
+}
+
+fn capabilities() -> impl Iterator<Item = &'static Capability> {
+    CAPABILITIES.get().copied().unwrap_or_default().iter()
+}
+
+/// All commands of this build, in the order of the overview.
+pub fn all() -> impl Iterator<Item = &'static CommandSpec> {
+    COMMANDS.iter().flat_map(|own| {
+        let before = capabilities().filter(|it| it.listed_before == own.name);
+        before.flat_map(|it| it.commands).chain([own])
+    })
+}
+
+/// All groups of this build.
+pub fn groups() -> impl Iterator<Item = &'static Group> {
+    GROUPS.iter().chain(capabilities().flat_map(|it| it.groups))
+}
+
+/// What this build adds to the daemon.
+fn daemon_extensions() -> Vec<ExtensionSpec> {
+    capabilities().filter_map(|it| it.daemon).collect()
+}
+
+/// The commands and groups that the small build lacks, so that it can refuse them by name.
+pub const FULL_ONLY: [&str; 14] = [
+    "demo",
+    "operator password",
+    "web",
+    "checks",
+    "check",
+    "contact",
+    "notify",
+    "incidents",
+    "ack",
+    "silence",
+    "beat",
+    "note",
+    "report",
+    "import",
+];
+
+/// The commands that every build has.
+static COMMANDS: &[CommandSpec] = &[
     setup::INIT,
     invite::INVITE,
     setup::JOIN,
@@ -48,10 +110,6 @@ pub static COMMANDS: &[CommandSpec] = &[
     operator::LIST,
     operator::REMOVE,
     operator::UPDATE,
-    web::PASSWORD,
-    web::ENABLE,
-    web::DISABLE,
-    web::STATUS,
     setup::SERVE,
     service::SERVICE,
     recovery::BACKUP,
@@ -69,24 +127,6 @@ pub static COMMANDS: &[CommandSpec] = &[
     services::RESTART,
     jobs::JOBS,
     jobs::FORGET,
-    monitoring::CHECKS,
-    monitoring::probe::CHECK,
-    monitoring::entry::CHECK_ADD,
-    monitoring::entry::CHECK_SET,
-    monitoring::entry::CHECK_PAUSE,
-    monitoring::entry::CHECK_RESUME,
-    monitoring::entry::CHECK_REMOVE,
-    monitoring::contacts::LIST,
-    monitoring::entry::CONTACT_ADD,
-    monitoring::entry::CONTACT_SET,
-    monitoring::entry::CONTACT_REMOVE,
-    monitoring::actions::NOTIFY_TEST,
-    monitoring::INCIDENTS,
-    monitoring::actions::ACK,
-    monitoring::actions::SILENCE,
-    monitoring::actions::BEAT,
-    monitoring::actions::NOTE,
-    monitoring::REPORT,
     status::STATUS,
     status::IS_MASTER,
     status::HAS_QUORUM,
@@ -114,7 +154,6 @@ pub static COMMANDS: &[CommandSpec] = &[
     mastership::SET_POSITION,
     mastership::FORGET_PROGRAMS,
     hook::TEST,
-    import::IMPORT,
     config::CHECK,
     config::TIMING,
     config::ORIGIN,
@@ -124,7 +163,6 @@ pub static COMMANDS: &[CommandSpec] = &[
     program::COMPLETIONS,
     program::MAN,
     program::COMPLETE,
-    demo::NODE,
     run::KEEPER,
     hook::GUARD,
     run::LAUNCH,
@@ -141,13 +179,10 @@ pub struct Group {
     pub summary: &'static str,
 }
 
-pub static GROUPS: &[Group] = &[
+static GROUPS: &[Group] = &[
     Group { name: "config", summary: "check and locate files" },
     Group { name: "node", summary: "list and change the nodes" },
     Group { name: "key", summary: "show and replace this node's key" },
     Group { name: "operator", summary: "manage the keys and passwords of operators" },
-    Group { name: "web", summary: "open and close the web interface" },
-    Group { name: "contact", summary: "list and change the recipients of alerts" },
-    Group { name: "notify", summary: "send test messages" },
     Group { name: "hook", summary: "test the programs in node.yaml" },
 ];

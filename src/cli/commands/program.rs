@@ -22,6 +22,9 @@ fn explain(args: &mut Args) -> Parsed {
         return help::print_overview();
     }
     let name = words.join(" ");
+    if let Some(refusal) = help::full_build_refusal(&name) {
+        return Err(args.error(refusal));
+    }
     let page = help::shown_names().find(|known| *known == name).and_then(help::explain);
     print(page.as_deref().map(with_paths).ok_or_else(|| {
         let meant = nearest(&name, help::shown_names()).map(|name| format!("quorate help {name}"));

@@ -7,9 +7,6 @@ use crate::cli::args::Args;
 use crate::cli::command::CommandGroup::Run;
 use crate::cli::command::{Access, CommandSpec, Operand, Parsed, action, option, spec, switch};
 use crate::cli::start::{daemon_service, start};
-use crate::daemon::extension::ExtensionSpec;
-use crate::daemon::http::web;
-use crate::daemon::monitor;
 use crate::daemon::serve::{self, ServeOptions};
 use crate::daemon::setup::init::{self, InitOptions};
 use crate::daemon::setup::join::{self, JoinOptions};
@@ -17,9 +14,6 @@ use crate::daemon::setup::{founder, recovery};
 use crate::settings::address::Address;
 use crate::system::failure::Exit;
 use crate::wire::token::TokenFrom;
-
-/// What the full build adds to the daemon.
-pub(super) const EXTENSIONS: &[ExtensionSpec] = &[monitor::EXTENSION, web::EXTENSION];
 
 pub(super) const INIT: CommandSpec = CommandSpec {
     flags: &[
@@ -177,6 +171,9 @@ pub(super) const SERVE: CommandSpec = CommandSpec {
 
 fn serve(_: &mut Args) -> Parsed {
     action(|paths, _| {
-        Ok(serve::serve(&ServeOptions { paths: paths.clone(), extensions: EXTENSIONS }))
+        Ok(serve::serve(&ServeOptions {
+            paths: paths.clone(),
+            extensions: super::daemon_extensions(),
+        }))
     })
 }

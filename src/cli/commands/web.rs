@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use super::operator::{self, operators};
 use crate::cli::args::Args;
-use crate::cli::client::{self, ANSWER_LIMIT, Answer};
+use crate::cli::client::{self, ANSWER_LIMIT};
 use crate::cli::command::CommandGroup::Nodes;
 use crate::cli::command::{
     CommandSpec, DENIED, EDITING, JSON, Operand, Parsed, UNREACHABLE, action, option, spec,
 };
+use crate::cli::commands::{Capability, Group};
 use crate::cli::edit::propose::{CurrentDocument, conclude, edited};
 use crate::cli::input::invalid;
 use crate::cli::terminal::console::{Console, Format};
@@ -23,8 +24,16 @@ use crate::settings::paths::ResolvedPath;
 use crate::settings::yaml_edit::{YamlEdit, YamlValue};
 use crate::system::clock::{self, Stopwatch, pause};
 use crate::system::failure::{Exit, Failure};
-use crate::wire::control::{Request, Response};
+use crate::wire::control::Request;
 use crate::wire::web::WebReport;
+
+/// What the web interface adds to the program.
+pub const CAPABILITY: Capability = Capability {
+    commands: &[PASSWORD, ENABLE, DISABLE, STATUS],
+    listed_before: "serve",
+    groups: &[Group { name: "web", summary: "open and close the web interface" }],
+    daemon: Some(crate::daemon::http::web::EXTENSION),
+};
 
 /// How long a link is valid.
 const LINK_TTL: Duration = Duration::from_secs(24 * 60 * 60);
@@ -198,12 +207,6 @@ fn followed(socket: &ResolvedPath, revision: Option<u64>) -> Result<WebReport, F
             return Ok(web);
         }
         pause(LOOK_EVERY);
-    }
-}
-
-impl Answer for WebReport {
-    fn from_response(response: Response) -> Option<Self> {
-        if let Response::Web(report) = response { Some(report) } else { None }
     }
 }
 

@@ -23,7 +23,7 @@ use crate::cli::terminal::diff::difference;
 use crate::protocol::membership::{Member, MemberRole, Membership};
 use crate::protocol::types::NodeId;
 use crate::settings::cluster::ClusterDocument;
-use crate::settings::monitoring::review;
+use crate::settings::extension;
 use crate::settings::paths::ResolvedPath;
 use crate::settings::yaml_edit::{self, YamlEdit, YamlEditError, YamlValue};
 use crate::settings::{ConfigError, cluster, names};
@@ -178,7 +178,7 @@ pub(crate) fn edit(
             before = committed(socket)?;
             continue;
         }
-        if let Some(doubt) = review::new_doubt(&before.body, &text, clock::wall_ms()) {
+        if let Some(doubt) = extension::new_doubt(&before.body, &text, clock::wall_ms()) {
             return Err(Failure::new(Exit::BadData, format!("nothing was changed: {doubt}")));
         }
         warn(&before.body, &text, console).map_err(|it| invalid_change(change, it))?;

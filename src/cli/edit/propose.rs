@@ -7,16 +7,13 @@ use crate::cli::client::{self, ANSWER_LIMIT, Answer, Client, ClientError, commit
 use crate::cli::handover::unknown_outcome;
 use crate::cli::input::invalid;
 use crate::cli::terminal::console::{Console, Format, Outcome};
-use crate::monitor::record::Record;
 use crate::protocol::membership::ClusterConfig;
-use crate::protocol::time::WallTime;
 use crate::settings::cluster::ClusterDocument;
 use crate::settings::paths::ResolvedPath;
 use crate::settings::pending_members::{PendingMembers, parse_pending_members};
 use crate::settings::yaml_edit::{self, YamlEdit};
 use crate::settings::{
-    ConfigError, cluster, document_notes, document_warnings, masks, monitoring, names,
-    unix_line_ends,
+    ConfigError, cluster, document_notes, document_warnings, masks, unix_line_ends,
 };
 use crate::system::clock::{self, Stopwatch, pause};
 use crate::system::failure::{Exit, Failure};
@@ -73,47 +70,13 @@ fn warnings_now(document: &ClusterDocument) -> Vec<String> {
     doubts.iter().map(|doubt| format!("warning: {doubt}")).collect()
 }
 
-/// Warnings about an edit from `before` to `after` that removes some entries and adds others, which
-/// are not recognized as renames (M16).
-pub(crate) fn unrecognized_renames(before: &str, after: &str) -> Vec<String> {
-    let (Ok(Some(before)), Ok(Some(after))) = (monitoring::parse(before), monitoring::parse(after))
-    else {
-        return Vec::new();
-    };
-    let mut record = Record::default();
-    record.follow_edits(&before.config, WallTime(0));
-    let renames = record.follow_edits(&after.config, WallTime(0)).unwrap_or_default();
-    let (old, new) = (&before.config.definitions, &after.config.definitions);
-    let lists = [
-        ("check", &old.checks, &new.checks, &renames.checks, "history and incidents"),
-        ("contact", &old.contacts, &new.contacts, &renames.contacts, "open incidents"),
-    ];
-    let warnings = lists.into_iter().filter_map(|(noun, old, new, renames, kept)| {
-        let removed = old.keys().filter(|it| !new.contains_key(*it) && !renames.contains_key(*it));
-        let added = new.iter().filter(|(name, it)| {
-            !old.contains_key(*name) && it.was.is_none() && renames.values().all(|it| it != *name)
-        });
-        let removed: Vec<_> = removed.map(|name| &**name).collect();
-        let added: Vec<_> = added.map(|(name, _)| &**name).collect();
-        let was = if let [only] = removed[..] { only } else { "OLD NAME" };
-        (!removed.is_empty() && !added.is_empty()).then(|| {
-            let [removed, added] = [&removed, &added].map(|all| names::abridged(all, all.len()));
-            format!(
-                "warning: this removes {removed} and adds {added}; to rename a {noun} and keep its \
-                 {kept}, add `was: {was}` to the new entry"
-            )
-        })
-    });
-    warnings.collect()
-}
-
 /// Warns if `text` uses monitoring, and voters run a release that has none.
 pub(crate) fn warn_of_outdated_voters(
     socket: &ResolvedPath,
     text: &str,
     console: &mut Console<'_>,
 ) -> Result<(), Failure> {
-    if monitoring::parse(text).map_err(invalid)?.is_some()
+    if cluster::parse_agreed(text, "cluster.yaml").map_err(invalid)?.is_monitoring
         && let Some(warning) = outdated_voters(&client::status(socket, ANSWER_LIMIT)?)
     {
         console.note(&format!("warning: {warning}; upgrade all voters"));

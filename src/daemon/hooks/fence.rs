@@ -30,6 +30,7 @@ use crate::supervisor::hooks::messages::HookExit;
 use crate::system::clock;
 use crate::system::poll::{Deadline, Waker, wait_for_waker};
 use crate::wire::codes::Code;
+use crate::wire::control::EventReport;
 use crate::wire::history::EventLog;
 
 /// How often to check whether the former master follows this node now.

@@ -4,8 +4,7 @@
 //! ```text
 //! client ─► event_loop ─► wire::http ─► HttpRouter ─► role_check   200 or 503, from the lease
 //!           │ limits        strict       │ ──► cache ─► pages   JSON, built once for many
-//!           └ a thread for the rest      │ ──► static_files
-//!                                        │ ──► extensions   checks, beats, /public, /probe
+//!           └ a thread for the rest      │ ──► extensions   /, checks, beats, /public, /probe
 //!                                        └ host_header: accepted names of this node
 //! ```
 //!
@@ -22,7 +21,6 @@ pub(crate) mod sockets;
 mod body_excerpt;
 pub(crate) mod event_loop;
 pub(crate) mod process_stats;
-pub(crate) mod static_files;
 pub mod host_header;
 pub(crate) mod metrics;
 pub mod json_pages;
@@ -47,12 +45,13 @@ use crate::daemon::http::host_header::HostAllowlist;
 use crate::daemon::http::metrics::Measured;
 use crate::daemon::http::role_check::{ProbeAnswer, ProbeQuestion, ProbeSnapshot};
 use crate::daemon::network::listen_sockets::ListenSockets;
+use crate::settings::extension::{self, NEEDS_FULL_BUILD};
 use crate::settings::http::{HTTP_DEFAULT, HttpListen};
 use crate::settings::node::NodeSettings;
 use crate::system::clock;
 use crate::system::thread::spawn;
 use crate::wire::control::SCHEMA;
-use crate::wire::http::{HttpError, HttpRequest, HttpResponse, Method};
+use crate::wire::http::{BEAT_PREFIX, HttpError, HttpRequest, HttpResponse, Method};
 use crate::wire::json::{self, milliseconds};
 use crate::wire::pages::{LaterReport, VerdictReport};
 use crate::wire::prometheus;
@@ -136,11 +135,9 @@ impl HttpRouter {
     fn page_or_404(&self, request: &HttpRequest<'_>, source: IpAddr) -> HttpResponse {
         let answer = match PAGES.iter().find(|(known, _)| *known == request.path) {
             Some((_, page)) => self.page(*page),
-            None => static_files::read_only_file(request)
-                .or_else(|| self.extensions.iter().find_map(|it| it.page(request, source)))
-                .unwrap_or_else(|| {
-                    HttpResponse::line(404, "not found: / lists the available paths")
-                }),
+            // An extension builds on the earlier ones, and may show their data as a page.
+            None => (self.extensions.iter().rev().find_map(|it| it.page(request, source)))
+                .unwrap_or_else(not_found),
         };
         // The lines are built again, since the state may have changed meanwhile.
         let lines =
@@ -229,8 +226,9 @@ impl HttpRouter {
         text.end()
     }
 
+    /// The extension that answers `request`, if its path may face the internet.
     fn exposing(&self, request: &HttpRequest<'_>) -> Option<&dyn HttpRoutes> {
-        self.extensions.iter().map(AsRef::as_ref).find(|it| it.is_exposed(request))
+        self.extensions.iter().rev().map(AsRef::as_ref).find(|it| it.is_exposed(request))
     }
 }
 
@@ -240,6 +238,7 @@ impl Handler for HttpRouter {
             return routes.exposed_at_once(request);
         }
         match request.host {
+            _ if request.path.starts_with(BEAT_PREFIX) => Some(not_found()),
             _ if request.method == Method::Post => Some(HttpError::Method.answer()),
             Some(host) if !self.hosts.admit(host) => Some(HttpError::Host.answer()),
             // The server as a whole, whose methods are asked for (RFC 9110, 9.3.7).
@@ -265,6 +264,16 @@ fn question(path: &str) -> Option<ProbeQuestion> {
         known.bytes().eq(bytes)
     };
     QUESTIONS.iter().find(|(known, _)| same(known)).map(|(_, question)| *question)
+}
+
+fn not_found() -> HttpResponse {
+    if extension::is_full() {
+        return HttpResponse::line(404, "not found: / lists the available paths");
+    }
+    let paths = PAGES.map(|(path, _)| path).join(", ");
+    let hint =
+        format!("not found: a page, a check or a beat {NEEDS_FULL_BUILD}, which has {paths}");
+    HttpResponse::line(404, &format!("{hint} and the probes, such as /master"))
 }
 
 /// The answer if a later attempt may succeed.

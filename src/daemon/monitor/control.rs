@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::daemon::control::{Control, refusal};
 use crate::daemon::extension::ExtensionCall;
+use crate::daemon::monitor::formats::{ChecksReport, IncidentsReport, ProbesReport, UptimesReport};
 use crate::daemon::monitor::{CommandError, Monitor, MonitorView, report};
 use crate::monitor::command::{CommandRefusal, MonitorCommand};
 use crate::monitor::record::NoticeKind;
@@ -17,7 +18,6 @@ use crate::settings::operators::Permission;
 use crate::wire::codec::quoted;
 use crate::wire::control::{CONTROL_FRAME_MAX, ErrorReport, Request, Response, SCHEMA};
 use crate::wire::json;
-use crate::wire::monitoring::{ChecksReport, IncidentsReport, ProbesReport, UptimesReport};
 
 /// Most characters in one part. Within a JSON string, one of a report takes at most four bytes.
 const PART_CHARS_MAX: usize = CONTROL_FRAME_MAX / 8;

@@ -28,6 +28,7 @@ pub mod probe;
 pub mod contact;
 pub mod client;
 pub mod history;
+pub mod formats;
 pub mod report;
 pub mod obstacles;
 mod contact_watch;

@@ -4,6 +4,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use crate::daemon::monitor::formats::{
+    CheckDetailReport, CheckReport, ChecksReport, IncidentReport, IncidentsReport, NoteReport,
+    NoticeReport, ProbeReport, SilenceReport, UptimeReport, UptimesReport,
+};
 use crate::daemon::monitor::history::UptimeHistory;
 use crate::daemon::monitor::{MonitorView, obstacles};
 use crate::monitor::config::{CheckMode, CheckPolicy};
@@ -15,11 +19,7 @@ use crate::protocol::time::{WallTime, as_ms};
 use crate::settings::monitoring::Check;
 use crate::system::clock;
 use crate::wire::control::SCHEMA;
-use crate::wire::monitoring::{
-    CheckDetailReport, CheckReport, ChecksReport, IncidentReport, IncidentsReport,
-    MonitoringReport, NoteReport, NoticeReport, ObstacleReport, ProbeReport, SilenceReport,
-    UptimeReport, UptimesReport, count_states,
-};
+use crate::wire::monitoring::{MonitoringReport, ObstacleReport, count_states};
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 /// Most ended incidents in the report on one check.

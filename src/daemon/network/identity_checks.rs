@@ -29,7 +29,6 @@ use crate::protocol::meeting::Exclusions;
 use crate::protocol::membership::Member;
 use crate::protocol::types::{NodeId, Term};
 use crate::system::clock;
-use crate::system::poll::Deadline;
 use crate::system::thread::lock;
 use crate::wire::cluster_query::{ClusterAnswer, ClusterQuery};
 use crate::wire::codec::hash_of;
@@ -191,7 +190,7 @@ impl IdentityChecks {
             None => place,
         };
         let timeout = (dead_after * 2).max(ALONE_MIN);
-        let now = Duration::from_nanos(crate::system::clock::now().boot_ns);
+        let now = Duration::from_nanos(clock::now().boot_ns);
         let hello_verdict = self.lock().duplicate_detector.check_instance(
             peer,
             theirs.instance,

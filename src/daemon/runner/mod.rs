@@ -51,7 +51,7 @@ use crate::settings::node::{self, LogFormat, NodeSettings};
 use crate::settings::paths::Paths;
 use crate::settings::service::{self as service_file, ServicePosition};
 use crate::settings::service_probe::ProbeResources;
-use crate::supervisor::child_limits::{self, ChildLimits};
+use crate::supervisor::child_limits;
 use crate::supervisor::exec;
 use crate::supervisor::resume_timer::ResumeTimer;
 use crate::supervisor::signals::SignalFlags;

@@ -8,6 +8,7 @@ use crate::settings::keys::{
     DURATION, Key, Mapping, Release, Secrecy, Shape, TEXT, TEXTS, Type, ValueType, keys, text,
 };
 use crate::settings::reader::Field;
+use crate::settings::spelling::targets::statuses;
 
 /// The most bytes that regular expressions search, times their size in KiB. A search cannot be
 /// interrupted, so this limits its time.
@@ -146,12 +147,4 @@ fn json(field: &Field<'_>) -> Result<Vec<(String, ValueTest)>, ConfigError> {
 
 fn literals(field: &Field<'_>) -> Result<Vec<(String, String)>, ConfigError> {
     field.entries()?.iter().map(|(key, value)| Ok(((*key).to_owned(), value.literal()?))).collect()
-}
-
-/// The first and the last status of a range.
-pub(in crate::settings) fn statuses(text: &str) -> Option<(u16, u16)> {
-    let (first, last) = text.split_once('-').unwrap_or((text, text));
-    let end = |text: &str, any| text.trim().to_ascii_lowercase().replace("xx", any).parse().ok();
-    let (first, last) = (end(first, "00")?, end(last, "99")?);
-    (100 <= first && first <= last && last < 1000).then_some((first, last))
 }

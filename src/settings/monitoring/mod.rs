@@ -15,10 +15,13 @@ pub mod url;
 mod headers;
 pub mod silences;
 pub mod window_time;
+mod window_spelling;
 mod watch;
 mod public;
 pub mod web;
 pub mod review;
+mod renames;
+pub mod fragment;
 pub mod secret;
 pub mod contacts;
 pub mod providers;
@@ -33,7 +36,7 @@ use std::sync::Arc;
 
 use super::cluster::{CORE_KEYS, ClusterDocument, SMALL_FILE};
 use super::error::ConfigError;
-use super::extension::{Extension, SectionContext, Sections};
+use super::extension::{Extension, NameKind, SectionContext, Sections};
 use super::keys::{File, Key, Mapping, Secrecy, Type, text};
 use super::reader::{Field, Table};
 use crate::monitor::config::{MonitorConfig, NAME_BYTES_MAX};
@@ -60,6 +63,9 @@ pub static EXTENSION: Extension = Extension {
     },
     monitoring_keys: SECTIONS,
     read_sections: FullSections::read,
+    is_fragment: fragment::is_fragment,
+    unrecognized_renames: renames::unrecognized_renames,
+    new_doubt: review::new_doubt,
     service_file: &service_probes::FILE,
     read_service_test: service_probes::read,
     international_name: transport::international_name,
@@ -122,6 +128,15 @@ const INSTALLED: &str = "the full build installs its extension before it parses 
 impl Sections for FullSections {
     fn is_monitoring(&self) -> bool {
         self.monitoring.is_some()
+    }
+
+    fn names(&self, kind: NameKind) -> Vec<&str> {
+        let names = match kind {
+            NameKind::Check => review::check_names,
+            NameKind::Group => review::group_names,
+            NameKind::Contact => review::contact_names,
+        };
+        names(self.monitoring.as_ref())
     }
 
     fn note(&self) -> Option<String> {

@@ -21,6 +21,7 @@ use crate::settings::keys::{
 };
 use crate::settings::probe_kinds::{self, CommandProbe, ProcessProbe};
 use crate::settings::reader::{Field, Table};
+use crate::settings::spelling::targets::RECORD_TYPES;
 
 /// Most redirects that a probe follows, as in the Fetch Standard.
 pub(super) const REDIRECTS_MAX: u64 = 20;
@@ -278,27 +279,6 @@ keys! {
             .without("the usual name servers"),
     }
 }
-
-/// The types of DNS records that a check can ask for, with their numbers.
-pub const RECORD_TYPES: [(&str, u16); 17] = [
-    ("A", 1),
-    ("AAAA", 28),
-    ("CNAME", 5),
-    ("MX", 15),
-    ("NS", 2),
-    ("PTR", 12),
-    ("SOA", 6),
-    ("SRV", 33),
-    ("TXT", 16),
-    ("CAA", 257),
-    ("HTTPS", 65),
-    ("SVCB", 64),
-    ("TLSA", 52),
-    ("SSHFP", 44),
-    ("DS", 43),
-    ("DNSKEY", 48),
-    ("NAPTR", 35),
-];
 
 /// How a check is probed.
 #[derive(Clone, PartialEq, Debug)]

@@ -3,6 +3,7 @@
 use std::time::SystemTime;
 
 use super::checks;
+use super::window_spelling;
 use super::window_time::Recurrence;
 use crate::monitor::config::MonitorConfig;
 use crate::protocol::text::Name;
@@ -35,14 +36,14 @@ keys! {
     struct Schedule {
         /// A window that begins on these days of each month.
         monthly: Option<WindowTime> =
-            text("days, times and zone: `\"1,last Sun 02:00-04:00 UTC\"`", read_monthly).spelled(Spelling::Window)
+            text("days, times and zone: `\"1,last Sun 02:00-04:00 UTC\"`", read_monthly).spelled(Spelling::Own(window_spelling::window))
                 .since(Release::V0_9),
         /// A window that begins on these days. A longer one names the day of its end:
         /// `"Fri 18:00-Mon 08:00"`.
         weekly: Option<WindowTime> =
-            text("days, times and zone: `\"Sat,Sun 02:00-04:00 Europe/Berlin\"`", read_weekly).spelled(Spelling::Window),
+            text("days, times and zone: `\"Sat,Sun 02:00-04:00 Europe/Berlin\"`", read_weekly).spelled(Spelling::Own(window_spelling::window)),
         /// A window on every day.
-        daily: Option<WindowTime> = text("times and zone: `\"23:30-00:15 UTC\"`", read_daily).spelled(Spelling::Window),
+        daily: Option<WindowTime> = text("times and zone: `\"23:30-00:15 UTC\"`", read_daily).spelled(Spelling::Own(window_spelling::window)),
         /// The start of a single window.
         from: Option<WallTime> = text("a time", wall).spelled(Spelling::Instant),
         /// Its end.

@@ -153,18 +153,3 @@ fn login(url: &url::Url) -> Option<String> {
     let login = format!("{}:{}", url.username(), url.password().unwrap_or_default());
     Some(login).filter(|login| login != ":")
 }
-
-/// `url` without its login, and the user and the password of that; none if it has no login.
-pub fn split_login(url: &str) -> Option<[String; 3]> {
-    let (scheme, rest) = url.split_once("://")?;
-    let (login, _) = rest.split(['/', '?', '#']).next()?.rsplit_once('@')?;
-    let (user, password) = login.split_once(':').unwrap_or((login, ""));
-    let plain = format!("{scheme}://{}", &rest[login.len() + 1..]);
-    Some([plain, percent_decoded(user), percent_decoded(password)])
-}
-
-fn percent_decoded(text: &str) -> String {
-    // As the name of a form's field, in which these three have a meaning.
-    let name = text.replace('+', "%2B").replace('&', "%26").replace('=', "%3D");
-    url::form_urlencoded::parse(name.as_bytes()).next().unwrap_or_default().0.into_owned()
-}

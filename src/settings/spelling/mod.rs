@@ -12,20 +12,19 @@
 //! and the parser reports it.
 
 pub(super) mod other_names;
-mod targets;
+pub mod targets;
 mod schedules;
 
 use std::net::IpAddr;
 
 use super::extension;
 use super::keys::{Key, Mapping, Spelling, ValueType};
-use super::monitoring::{expect, url};
 use super::spans::Step;
 use super::suggest::is_same;
 use super::yaml::YamlNode;
 use super::yaml_edit::YamlValue;
 
-pub use schedules::{instant, zone};
+pub use schedules::{clock, instant, zone};
 
 type Entries = Vec<(String, YamlNode)>;
 
@@ -97,7 +96,7 @@ pub(super) fn main_key(mapping: &Mapping, text: &str) -> Option<&'static str> {
 
 /// Whether `text` is one or more HTTP statuses, such as `200`, `2xx` or `200-299,401`.
 pub(super) fn is_status(text: &str) -> bool {
-    text.split(',').all(|item| expect::statuses(item).is_some_and(|(_, last)| last < 600))
+    text.split(',').all(|item| targets::statuses(item).is_some_and(|(_, last)| last < 600))
 }
 
 fn table(mapping: &Mapping, entries: &mut Entries) {
@@ -143,7 +142,7 @@ fn value(place: &str, key: &Key, node: &mut YamlNode) {
             *node = if is_short { entries.remove(0).1 } else { YamlNode::Table(entries) };
         }
         (YamlNode::Text(_), None)
-            if key.spelling == Some(Spelling::Pem) && text.starts_with('/') =>
+            if matches!(key.spelling, Some(Spelling::Pem)) && text.starts_with('/') =>
         {
             *node = YamlNode::Table(vec![("file".into(), YamlNode::Text(text))]);
         }
@@ -153,7 +152,7 @@ fn value(place: &str, key: &Key, node: &mut YamlNode) {
                 Some(Spelling::Address) => targets::address(key.name, own),
                 Some(Spelling::Host) => targets::host(key.name, own),
                 Some(Spelling::Mailbox) => targets::mailbox(key.name, own),
-                Some(Spelling::Window) => schedules::window(key.name, own),
+                Some(Spelling::Own(usual)) => usual(key.name, own),
                 Some(Spelling::Instant) => instant(own),
                 Some(Spelling::Zone) => zone(own),
                 Some(Spelling::Beat) => schedules::beat(key.name, own),
@@ -330,7 +329,7 @@ fn login(mapping: &Mapping, entries: &mut Entries) -> Option<()> {
         password.to_owned()
     } else {
         let [rest, user, password] =
-            url::split_login(&scalar(&entries[at].1)).filter(|it| !it[2].is_empty())?;
+            targets::split_login(&scalar(&entries[at].1)).filter(|it| !it[2].is_empty())?;
         entries[at].1 = YamlNode::Text(rest);
         entries.push(("user".into(), YamlNode::Text(user)));
         password

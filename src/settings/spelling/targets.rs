@@ -2,8 +2,29 @@
 
 use super::Entries;
 use crate::settings::host_port::HostPort;
-use crate::settings::monitoring::probes::RECORD_TYPES;
 use crate::settings::yaml::YamlNode;
+use crate::wire::http::percent_decoded;
+
+/// The types of DNS records that a check can ask for, with their numbers.
+pub const RECORD_TYPES: [(&str, u16); 17] = [
+    ("A", 1),
+    ("AAAA", 28),
+    ("CNAME", 5),
+    ("MX", 15),
+    ("NS", 2),
+    ("PTR", 12),
+    ("SOA", 6),
+    ("SRV", 33),
+    ("TXT", 16),
+    ("CAA", 257),
+    ("HTTPS", 65),
+    ("SVCB", 64),
+    ("TLSA", 52),
+    ("SSHFP", 44),
+    ("DS", 43),
+    ("DNSKEY", 48),
+    ("NAPTR", 35),
+];
 
 /// A scheme, its port or zero (IANA's registry), and the keys whose address may have it.
 const SCHEMES: [(&str, u16, &str); 15] = [
@@ -160,4 +181,21 @@ fn parts(text: &str) -> (&str, &str, &str) {
 /// Whether `rest` is a path, and not the length of a network's prefix.
 fn has_no_length(rest: &str) -> bool {
     !rest.trim_start_matches(['/', '#']).starts_with(|c: char| c.is_ascii_digit())
+}
+
+/// The first and the last status of a range.
+pub(in crate::settings) fn statuses(text: &str) -> Option<(u16, u16)> {
+    let (first, last) = text.split_once('-').unwrap_or((text, text));
+    let end = |text: &str, any| text.trim().to_ascii_lowercase().replace("xx", any).parse().ok();
+    let (first, last) = (end(first, "00")?, end(last, "99")?);
+    (100 <= first && first <= last && last < 1000).then_some((first, last))
+}
+
+/// `url` without its login, and the user and the password of that; none if it has no login.
+pub fn split_login(url: &str) -> Option<[String; 3]> {
+    let (scheme, rest) = url.split_once("://")?;
+    let (login, _) = rest.split(['/', '?', '#']).next()?.rsplit_once('@')?;
+    let (user, password) = login.split_once(':').unwrap_or((login, ""));
+    let plain = format!("{scheme}://{}", &rest[login.len() + 1..]);
+    Some([plain, percent_decoded(user), percent_decoded(password)])
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use quorate::cli::command::CommandGroup;
-use quorate::cli::commands::COMMANDS;
+use quorate::cli::commands;
 use quorate::cli::help;
 
 use crate::support::cluster::Cluster;
@@ -29,7 +29,7 @@ fn set(words: &[&str]) -> BTreeSet<String> {
 #[test]
 fn every_command_and_every_flag_of_the_table_is_offered() {
     let first = offered(&[""]);
-    let shown = COMMANDS.iter().filter(|topic| topic.group != CommandGroup::Internal);
+    let shown = commands::all().filter(|topic| topic.group != CommandGroup::Internal);
     let mut commands = 0;
     for topic in shown {
         commands += 1;

@@ -1,7 +1,7 @@
 //! The manual pages: complete, and formatted without a warning.
 
 use quorate::cli::command::CommandGroup;
-use quorate::cli::commands::COMMANDS;
+use quorate::cli::commands;
 use quorate::settings::keys;
 
 use crate::support::command::{QUORATE, run};
@@ -36,7 +36,7 @@ fn set(section: &str) -> Option<String> {
 fn every_command_and_every_flag_of_the_table_is_in_the_manual() {
     let roff = page("1");
     let plain = set("1");
-    for topic in COMMANDS.iter().filter(|topic| topic.group != CommandGroup::Internal) {
+    for topic in commands::all().filter(|topic| topic.group != CommandGroup::Internal) {
         let heading = format!("\n.SS {}\n", topic.name.replace('-', "\\-"));
         let (_, command) = roff.split_once(&heading).expect(topic.name);
         let command = command.split("\n.S").next().unwrap();

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate::cli::args::{Args, UsageError};
 use quorate::cli::command::{Access, CommandGroup};
-use quorate::cli::commands::COMMANDS;
+use quorate::cli::commands;
 use quorate::cli::commands::apply::{ApplyOptions, ApplySource};
 use quorate::cli::commands::config::TimingSource;
 use quorate::cli::commands::demo::{DemoOptions, Show, Traces};
@@ -127,7 +127,7 @@ fn a_goal_and_a_timing_are_named_by_one_word() {
 #[test]
 fn only_the_daemon_and_its_setup_never_use_the_paths_of_another_node() {
     let with = |access| -> Vec<_> {
-        COMMANDS.iter().filter(|spec| spec.access == access).map(|spec| spec.name).collect()
+        commands::all().filter(|spec| spec.access == access).map(|spec| spec.name).collect()
     };
     assert_eq!(with(Access::Daemon), ["serve", "service-runner"]);
     assert_eq!(
@@ -270,7 +270,7 @@ fn what_makes_no_sense_is_refused() {
 #[test]
 fn the_table_describes_every_command_and_the_overview_shows_it() {
     let overview = help::overview(Style::PLAIN);
-    for topic in COMMANDS.iter().filter(|topic| topic.group != CommandGroup::Internal) {
+    for topic in commands::all().filter(|topic| topic.group != CommandGroup::Internal) {
         assert!(overview.contains(&format!("\n  {:<18} {}\n", topic.name, topic.summary)));
         assert_eq!(output(&format!("{} --help", topic.name)), with_paths(&help::page(topic)));
     }
@@ -286,7 +286,7 @@ fn a_terminal_gets_the_first_day_on_its_first_screen_and_the_names_of_all_others
     assert_eq!(listed.collect::<Vec<_>>(), help::FIRST_DAY);
     let lists = others.lines().filter_map(|line| line.get(21..));
     let names: Vec<&str> = lists.flat_map(|list| list.split(',')).map(str::trim).collect();
-    for topic in COMMANDS.iter().filter(|topic| topic.group != CommandGroup::Internal) {
+    for topic in commands::all().filter(|topic| topic.group != CommandGroup::Internal) {
         let count = names.iter().chain(&help::FIRST_DAY).filter(|it| **it == topic.name).count();
         assert_eq!(count, 1, "{}", topic.name);
     }
@@ -295,7 +295,7 @@ fn a_terminal_gets_the_first_day_on_its_first_screen_and_the_names_of_all_others
 
 #[test]
 fn the_help_of_every_command_begins_with_examples_of_it_that_the_parser_accepts() {
-    for topic in COMMANDS.iter().filter(|topic| topic.group != CommandGroup::Internal) {
+    for topic in commands::all().filter(|topic| topic.group != CommandGroup::Internal) {
         let page = help::page(topic);
         assert_eq!(page.lines().nth(2), Some("Examples"), "{page}");
         assert!(!page.contains("\n  --state-dir"), "{page}");
@@ -311,7 +311,7 @@ fn the_help_of_every_command_begins_with_examples_of_it_that_the_parser_accepts(
 
 #[test]
 fn help_fits_80_columns_and_is_ascii() {
-    let pages = COMMANDS.iter().map(help::page).chain([Style::PLAIN, TERMINAL].map(help::overview));
+    let pages = commands::all().map(help::page).chain([Style::PLAIN, TERMINAL].map(help::overview));
     for line in pages.flat_map(|page| page.lines().map(str::to_owned).collect::<Vec<_>>()) {
         assert!(line.len() <= 80 && line.is_ascii(), "{line}");
     }

@@ -8,10 +8,11 @@ use quorate::cli::parse;
 use quorate::cli::query::watch::Printable;
 use quorate::cli::terminal::style::Style;
 use quorate::cli::terminal::width::width;
+use quorate::daemon::monitor::formats::{CheckReport, ChecksReport};
 use quorate::settings::yaml_edit::{self, entries};
 use quorate::system::clock::wall_text_of_seconds;
 use quorate::wire::control::StatusReport;
-use quorate::wire::monitoring::{CheckReport, ChecksReport, MonitoringReport};
+use quorate::wire::monitoring::MonitoringReport;
 
 use super::reports::{follower, peer};
 use crate::spec::settings::SHOP;

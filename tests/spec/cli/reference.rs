@@ -2,7 +2,7 @@
 //! `UPDATE_DOCUMENTS=1 cargo test cli::reference`.
 
 use quorate::cli::command::{CommandSpec, Flag, GLOBAL_FLAGS};
-use quorate::cli::commands::COMMANDS;
+use quorate::cli::commands;
 use quorate::cli::help::GROUP_TITLES;
 use quorate::cli::terminal::width::wrapped;
 use quorate::wire::codes;
@@ -84,7 +84,7 @@ fn page() -> String {
     page += &format!("\n## Flags of every command\n{}", flags(GLOBAL_FLAGS));
     for (group, title) in GROUP_TITLES {
         page += &format!("\n## {title}\n");
-        let topics = COMMANDS.iter().filter(|topic| topic.group == *group);
+        let topics = commands::all().filter(|topic| topic.group == *group);
         page.extend(topics.map(command));
     }
     page

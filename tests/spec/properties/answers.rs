@@ -7,8 +7,8 @@ use quorate::daemon::monitor::client::resolver::Resolver;
 use quorate::daemon::monitor::client::{certificate, charset, dns_message};
 use quorate::daemon::monitor::probe::command::performance_data;
 use quorate::daemon::monitor::probe::ping::reply_number;
-use quorate::settings::monitoring::probes::RECORD_TYPES;
 use quorate::settings::monitoring::url::Url;
+use quorate::settings::spelling::targets::RECORD_TYPES;
 
 use super::Target;
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use quorate::settings::fragment::{self, is_fragment};
 use quorate::settings::monitoring;
+use quorate::settings::monitoring::fragment::{self, is_fragment};
 use quorate::settings::yaml_edit::changes::as_json;
 
 use super::SHOP;

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use log::Level;
 use quorate::cli::command::CommandGroup;
-use quorate::cli::commands::COMMANDS;
+use quorate::cli::commands;
 use quorate::daemon::events::logger::{self as lines, Shape};
 use quorate::protocol::types::NodeId;
 use serde_json::Value;
@@ -24,7 +24,7 @@ fn the_schema_is_what_the_program_declares() {
 
 #[test]
 fn every_command_with_json_has_its_row_on_the_page() {
-    let shown = COMMANDS.iter().filter(|topic| topic.group != CommandGroup::Internal);
+    let shown = commands::all().filter(|topic| topic.group != CommandGroup::Internal);
     let mut commands = 0;
     for topic in shown.filter(|topic| topic.flag("json").is_some()) {
         let name: Vec<&str> = topic.name.split(' ').collect();

@@ -10,6 +10,7 @@
 use crate::cli::args::{Args, UsageError};
 use crate::cli::command::CommandGroup::{Internal, Try};
 use crate::cli::command::{CommandSpec, Operand, Parsed, action, option, spec, switch};
+use crate::cli::commands::Capability;
 use crate::cli::terminal::console::Outcome;
 use crate::cli::timing::Preset;
 use crate::supervisor::child_limits;
@@ -25,6 +26,10 @@ mod proxy;
 mod scenario;
 mod view;
 mod watcher;
+
+/// What the demo adds to the program.
+pub const CAPABILITY: Capability =
+    Capability { commands: &[DEMO, NODE], listed_before: "init", groups: &[], daemon: None };
 
 pub(super) const DEMO: CommandSpec = CommandSpec {
     flags: &[

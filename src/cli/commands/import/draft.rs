@@ -7,7 +7,7 @@ use super::templates::TemplateDraft;
 use crate::monitor::config::NAME_BYTES_MAX;
 use crate::protocol::text::one_line;
 use crate::settings::duration;
-use crate::settings::monitoring::url::split_login;
+use crate::settings::spelling::targets::split_login;
 use crate::settings::yaml_edit::YamlValue;
 
 pub(super) const DAY_MINUTES: u64 = 24 * 60;

@@ -40,12 +40,18 @@ use self::variables::Variables;
 use crate::cli::args::Args;
 use crate::cli::command::CommandGroup::Configure;
 use crate::cli::command::{CommandSpec, Operand, Parsed, action, spec};
+use crate::cli::commands::Capability;
 use crate::cli::input;
 use crate::cli::terminal::console::{Console, Outcome};
 use crate::protocol::text::one_line;
+use crate::settings::masks;
+use crate::settings::monitoring::fragment;
 use crate::settings::paths::Paths;
-use crate::settings::{fragment, masks};
 use crate::system::failure::{Exit, Failure};
+
+/// What the importers add to the program.
+pub const CAPABILITY: Capability =
+    Capability { commands: &[IMPORT], listed_before: "config check", groups: &[], daemon: None };
 
 /// The name of a tool, whether a file is its own, and its converter.
 type Tool = (&'static str, fn(&Foreign) -> bool, fn(&mut Foreign, &mut Conversion));

@@ -12,6 +12,7 @@ use crate::cli::input::invalid;
 use crate::cli::terminal::console::{Console, Format, Outcome};
 use crate::cli::terminal::width::sanitized;
 use crate::daemon::monitor::control::MonitorRequest;
+use crate::daemon::monitor::formats::{ActionReport, IncidentsReport};
 use crate::monitor::command::{MonitorCommand, NOTE_BYTES_MAX};
 use crate::monitor::record::{CheckState, NoticeKind};
 use crate::protocol::text::{REASON_BYTES_MAX, one_line};
@@ -21,7 +22,6 @@ use crate::settings::paths::ResolvedPath;
 use crate::system::clock;
 use crate::system::failure::{Exit, Failure};
 use crate::wire::control::SCHEMA;
-use crate::wire::monitoring::{ActionReport, IncidentsReport};
 
 const REFUSED: (u8, &str) = (1, "refused; see the message");
 const UNCONFIRMED: (u8, &str) = (75, "no master confirmed it in time: repeat the command");

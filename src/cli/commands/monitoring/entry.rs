@@ -14,13 +14,13 @@ use crate::cli::input::invalid;
 use crate::cli::query::watch::Printable;
 use crate::cli::terminal::console::{Console, Format};
 use crate::daemon::monitor::control::MonitorRequest;
+use crate::daemon::monitor::formats::ProbesReport;
 use crate::settings::keys::Mapping;
 use crate::settings::monitoring::{self, CHECK, CONTACT, Monitoring, review};
 use crate::settings::paths::ResolvedPath;
 use crate::settings::yaml_edit::{YamlEdit, YamlValue};
 use crate::settings::{assignment, spelling};
 use crate::system::failure::{Exit, Failure};
-use crate::wire::monitoring::ProbesReport;
 
 /// One of the two lists, and how messages name its entries.
 struct List {

@@ -19,9 +19,13 @@ use crate::cli::command::{
     CommandSpec, DENIED, Flag, JSON, NO_ANSWER, Operand, Parsed, QUERYING, UNREACHABLE, action,
     option, spec, switch,
 };
+use crate::cli::commands::{Capability, Group};
 use crate::cli::query::watch::{self, Printable};
 use crate::cli::terminal::console::{Console, Format, Outcome};
 use crate::daemon::monitor::control::MonitorRequest;
+use crate::daemon::monitor::formats::{
+    CheckDetailReport, ChecksReport, IncidentsReport, UptimesReport,
+};
 use crate::monitor::record::CheckState;
 use crate::settings::monitoring::{self, review};
 use crate::settings::paths::ResolvedPath;
@@ -29,7 +33,36 @@ use crate::settings::suggest::same_in;
 use crate::system::clock;
 use crate::system::failure::{Exit, Failure};
 use crate::wire::control::{Request, Response};
-use crate::wire::monitoring::{CheckDetailReport, ChecksReport, IncidentsReport, UptimesReport};
+
+/// What monitoring adds to the program.
+pub const CAPABILITY: Capability = Capability {
+    commands: &[
+        CHECKS,
+        probe::CHECK,
+        entry::CHECK_ADD,
+        entry::CHECK_SET,
+        entry::CHECK_PAUSE,
+        entry::CHECK_RESUME,
+        entry::CHECK_REMOVE,
+        contacts::LIST,
+        entry::CONTACT_ADD,
+        entry::CONTACT_SET,
+        entry::CONTACT_REMOVE,
+        actions::NOTIFY_TEST,
+        INCIDENTS,
+        actions::ACK,
+        actions::SILENCE,
+        actions::BEAT,
+        actions::NOTE,
+        REPORT,
+    ],
+    listed_before: "status",
+    groups: &[
+        Group { name: "contact", summary: "list and change the recipients of alerts" },
+        Group { name: "notify", summary: "send test messages" },
+    ],
+    daemon: Some(crate::daemon::monitor::EXTENSION),
+};
 
 /// Time limit for a report, which may need history from disk, or for a commit across a failover.
 const REPORT_LIMIT: Duration = Duration::from_secs(30);

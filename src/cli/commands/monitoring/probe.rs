@@ -16,7 +16,8 @@ use crate::cli::input::{self, invalid};
 use crate::cli::query::watch::Printable;
 use crate::cli::terminal::console::{Console, Format, Outcome};
 use crate::daemon::monitor::control::MonitorRequest;
-use crate::settings::fragment;
+use crate::daemon::monitor::formats::ProbesReport;
+use crate::settings::monitoring::fragment;
 use crate::settings::monitoring::{self, review};
 use crate::settings::paths::ResolvedPath;
 use crate::settings::yaml_edit::entries;
@@ -24,7 +25,6 @@ use crate::system::clock::{Stopwatch, pause};
 use crate::system::failure::{Exit, Failure};
 use crate::system::thread::spawn;
 use crate::wire::control::SCHEMA;
-use crate::wire::monitoring::ProbesReport;
 
 /// A daemon serves 32 local clients at once, and 8 with one operator's key.
 const RUNNING_MAX: usize = 20;

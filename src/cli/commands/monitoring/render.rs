@@ -5,13 +5,14 @@ use core::time::Duration;
 use crate::cli::query::watch::Printable;
 use crate::cli::terminal::style::{Style, Tone, round_trip, span};
 use crate::cli::terminal::table::{TextTable, paragraph};
+use crate::daemon::monitor::formats::{
+    CheckDetailReport, CheckReport, ChecksReport, IncidentReport, IncidentsReport, NoteReport,
+    NoticeReport, ProbeReport, ProbesReport, SilenceReport, UptimesReport,
+};
 use crate::settings::duration;
 use crate::settings::names::count;
 use crate::wire::json;
-use crate::wire::monitoring::{
-    CheckDetailReport, CheckReport, ChecksReport, IncidentReport, IncidentsReport, NoteReport,
-    NoticeReport, ProbeReport, ProbesReport, STATES, SilenceReport, UptimesReport, count_states,
-};
+use crate::wire::monitoring::{STATES, count_states};
 
 const NO_CHECKS: &str = "There are no checks. Add one: quorate check add NAME http=URL\n";
 

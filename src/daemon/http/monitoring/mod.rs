@@ -1,15 +1,10 @@
-//! Monitoring over HTTP: its reports and metrics, beats, the public page, and `/probe`.
+//! Monitoring over HTTP: its reports and metrics, beats, and `/probe`.
 
-mod uptime;
+pub(crate) mod uptime;
 mod beats;
 mod beat_report;
 mod metrics;
 mod blackbox;
-mod public_status;
-mod feeds;
-mod badges;
-mod public;
-mod public_files;
 
 pub use beat_report::command as beat_command;
 
@@ -21,7 +16,6 @@ use crate::daemon::extension::HttpRoutes;
 use crate::daemon::http::cache::ResponseCache;
 use crate::daemon::http::later;
 use crate::daemon::http::monitoring::blackbox::Blackbox;
-use crate::daemon::http::monitoring::public::PublicSite;
 use crate::daemon::monitor::{Monitor, MonitorView, report};
 use crate::settings::http::HttpSettings;
 use crate::supervisor::child_limits;
@@ -39,7 +33,6 @@ const NO_SUCH_CHECK: &str = "there is no such check: /checks lists them";
 #[derive(Debug)]
 pub(crate) struct MonitoringRoutes {
     monitor: Arc<Monitor>,
-    public: PublicSite,
     blackbox: Blackbox,
     checks: ResponseCache,
     incidents: ResponseCache,
@@ -49,20 +42,15 @@ pub(crate) struct MonitoringRoutes {
 impl MonitoringRoutes {
     pub(crate) fn new(monitor: Arc<Monitor>, settings: &HttpSettings) -> Self {
         let [checks, incidents, uptime] = [REPORT_GOOD_FOR; 3].map(ResponseCache::new);
-        let public = PublicSite::new(Arc::clone(&monitor));
         let blackbox = Blackbox::new(settings.probe_clients.clone());
-        Self { monitor, public, blackbox, checks, incidents, uptime }
+        Self { monitor, blackbox, checks, incidents, uptime }
     }
 }
 
 impl HttpRoutes for MonitoringRoutes {
-    /// The public page, and beats: one with a token may use any name.
+    /// A beat with a token may use any name.
     fn is_exposed(&self, request: &HttpRequest<'_>) -> bool {
-        public::path_within(request).is_some() || request.path.starts_with(BEAT_PREFIX)
-    }
-
-    fn exposed_at_once(&self, request: &HttpRequest<'_>) -> Option<HttpResponse> {
-        self.public.answer_at_once(public::path_within(request)?)
+        request.path.starts_with(BEAT_PREFIX)
     }
 
     fn exposed(
@@ -71,10 +59,7 @@ impl HttpRoutes for MonitoringRoutes {
         source: Option<IpAddr>,
         body: &[u8],
     ) -> HttpResponse {
-        match public::path_within(request) {
-            Some(path) => self.public.answer(path),
-            None => self.beat(request, source, body),
-        }
+        self.beat(request, source, body)
     }
 
     fn why_not_ready(&self) -> Option<&'static str> {
@@ -133,6 +118,6 @@ fn cached(cache: &ResponseCache, edition: u64, make: &dyn Fn() -> String) -> Htt
 }
 
 /// The answer if a later attempt may succeed. `curl --retry` repeats after a 503 (curl(1)).
-fn unavailable(words: &str) -> HttpResponse {
+pub(crate) fn unavailable(words: &str) -> HttpResponse {
     HttpResponse { lines: "Retry-After: 5\r\n".to_owned(), ..HttpResponse::line(503, words) }
 }

@@ -2,13 +2,13 @@
 
 use crate::daemon::http::cache::ResponseCache;
 use crate::daemon::http::monitoring::{NO_SUCH_CHECK, cached};
+use crate::daemon::monitor::formats::{CheckSeriesReport, UptimeSeriesReport};
 use crate::daemon::monitor::history::{SampleStep, Uptime, UptimeHistory};
 use crate::daemon::monitor::{MonitorView, report};
 use crate::monitor::record::Subject;
 use crate::wire::control::SCHEMA;
 use crate::wire::http::{HttpRequest, HttpResponse};
 use crate::wire::json;
-use crate::wire::pages::{CheckSeriesReport, UptimeSeriesReport};
 
 /// Each step, with the length of the series of all checks, and of that of a single one.
 const STEPS: [(&str, SampleStep, u64, u64); 3] = [
@@ -60,11 +60,11 @@ pub(super) fn answer(
 }
 
 /// The downtime of each sample in milliseconds; `None` where the check was not monitored.
-pub(super) fn downtimes(series: &[Uptime]) -> Vec<Option<u32>> {
+pub(crate) fn downtimes(series: &[Uptime]) -> Vec<Option<u32>> {
     let down_ms = |it: &Uptime| u32::try_from(it.down_s * 1000).unwrap_or(u32::MAX);
     series.iter().map(|it| (it.judged_s() > 0).then(|| down_ms(it))).collect()
 }
 
-pub(super) fn total(series: &[Uptime]) -> Uptime {
+pub(crate) fn total(series: &[Uptime]) -> Uptime {
     series.iter().copied().fold(Uptime::default(), Uptime::plus)
 }

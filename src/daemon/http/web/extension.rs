@@ -9,12 +9,16 @@ use crossbeam_channel::bounded;
 use serde::{Deserialize, Serialize};
 
 use super::listener;
+use super::public::PublicSite;
 use crate::daemon::control::{Control, refusal};
 use crate::daemon::core::driver::Driver;
-use crate::daemon::extension::{Extension, ExtensionCall, ExtensionContext, ExtensionSpec};
+use crate::daemon::extension::{
+    Extension, ExtensionCall, ExtensionContext, ExtensionSpec, HttpRoutes,
+};
 use crate::daemon::monitor::Monitor;
 use crate::daemon::peer_requests::{ANSWER_LIMIT, PeerRequests};
 use crate::protocol::types::Position;
+use crate::settings::http::HttpSettings;
 use crate::settings::monitoring::web::WebSettings;
 use crate::settings::node::NodeSettings;
 use crate::settings::operators::Permission;
@@ -94,6 +98,10 @@ impl Extension for WebInterface {
                 run: Box::new(move |_, _| vec![self.status()]),
             })
         })
+    }
+
+    fn routes(self: Arc<Self>, _: &HttpSettings) -> Option<Box<dyn HttpRoutes>> {
+        Some(Box::new(PublicSite::new(Arc::clone(&self.monitor))))
     }
 
     fn doctor_obstacles(&self, _: &StatusReport) -> Vec<ObstacleReport> {

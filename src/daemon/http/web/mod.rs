@@ -17,6 +17,8 @@ pub mod throttle;
 mod login;
 mod edits;
 mod declarations;
+mod static_files;
+mod public;
 
 pub use extension::EXTENSION;
 
@@ -28,13 +30,11 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::daemon::control::operators::OperatorService;
-use crate::daemon::extension::HttpRoutes;
+use crate::daemon::http::HttpRouter;
 use crate::daemon::http::event_loop::Handler;
-use crate::daemon::http::monitoring::MonitoringRoutes;
 use crate::daemon::http::web::extension::WebInterface;
 use crate::daemon::http::web::listener::ListenerPlan;
 use crate::daemon::http::web::login::{SignIn, Visitor};
-use crate::daemon::http::{HttpRouter, static_files};
 use crate::daemon::monitor::control::MonitorRequest;
 use crate::settings::yaml_edit::changes::{PathChange, PathStep};
 use crate::system::failure::Failure;
@@ -57,8 +57,6 @@ const REPORTS: [&str; 7] =
 struct WebRouter {
     web: Arc<WebInterface>,
     pages: HttpRouter,
-    /// The public page and beats.
-    monitoring: MonitoringRoutes,
     plan: ListenerPlan,
     operators: OperatorService,
     sign_in: Arc<SignIn>,
@@ -101,9 +99,9 @@ struct ApiError {
 impl Handler for WebRouter {
     /// Visitors of the public page take no thread from operators.
     fn answer_at_once(&self, request: &HttpRequest<'_>, source: IpAddr) -> Option<HttpResponse> {
-        let is_admitted =
-            self.monitoring.is_exposed(request) && self.client(request, source).is_ok();
-        is_admitted.then(|| self.monitoring.exposed_at_once(request))?.map(secured)
+        let routes =
+            self.pages.exposing(request).filter(|_| self.client(request, source).is_ok())?;
+        routes.exposed_at_once(request).map(secured)
     }
 
     fn answer(&self, request: &HttpRequest<'_>, source: IpAddr, body: &[u8]) -> HttpResponse {
@@ -128,7 +126,6 @@ impl WebRouter {
     ) -> Self {
         Self {
             web: Arc::clone(web),
-            monitoring: MonitoringRoutes::new(Arc::clone(&web.monitor), &web.settings.http),
             operators: OperatorService::new(Arc::clone(&pages.control)),
             pages,
             plan,
@@ -138,9 +135,9 @@ impl WebRouter {
 
     fn route(&self, request: &HttpRequest<'_>, source: IpAddr, body: &[u8]) -> ApiResult {
         let client = self.client(request, source)?;
-        if self.monitoring.is_exposed(request) {
+        if let Some(routes) = self.pages.exposing(request) {
             // No client counts as local here: a beat needs its token.
-            return Ok(self.monitoring.exposed(request, None, body));
+            return Ok(routes.exposed(request, None, body));
         }
         self.check_host(request)?;
         let Some(path) = request.path.strip_prefix(API_PREFIX) else {

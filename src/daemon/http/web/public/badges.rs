@@ -1,7 +1,7 @@
 //! SVG badges of the public checks.
 
-use crate::daemon::http::monitoring::public_files::escaped;
-use crate::daemon::http::monitoring::public_status::{PublicState, PublicStatus};
+use crate::daemon::http::web::public::files::escaped;
+use crate::daemon::http::web::public::status::{PublicState, PublicStatus};
 use crate::wire::http::{HttpResponse, percent_decoded};
 
 const GREEN: &str = "#17804f";

@@ -3,13 +3,13 @@
 
 use std::time::Duration;
 
-use super::error::ConfigError;
-use super::monitoring::definition::NOT_IDENTIFYING;
-use super::monitoring::{self, CHECK, CONTACT, Monitoring, review};
-use super::spans::{Spans, Step};
-use super::yaml::{self, YamlNode};
-use super::yaml_edit::{self, YamlEdit, YamlEditError, YamlValue, changes, entries};
-use super::{cluster, duration, masks, spelling};
+use crate::settings::error::ConfigError;
+use crate::settings::monitoring::definition::NOT_IDENTIFYING;
+use crate::settings::monitoring::{self, CHECK, CONTACT, Monitoring, review};
+use crate::settings::spans::{Spans, Step};
+use crate::settings::yaml::{self, YamlNode};
+use crate::settings::yaml_edit::{self, YamlEdit, YamlEditError, YamlValue, changes, entries};
+use crate::settings::{cluster, duration, masks, spelling};
 
 const FILE: &str = "cluster.yaml";
 const UNUSUAL: YamlEditError = YamlEditError::ByHand("its layout is unusual");
@@ -49,15 +49,6 @@ pub fn is_fragment(text: &str) -> bool {
         && get(&tree, "checks").is_none_or(|it| pairs(it).is_empty())
         && pairs(&tree).iter().all(|(key, _)| monitoring::is_section(key))
         && (is_plain || entries::named(&tree, "checks").iter().all(is_own))
-}
-
-/// Fails if `text`, which should be a whole settings file, is a fragment.
-pub fn refuse(text: &str, file: &str) -> Result<(), ConfigError> {
-    if !is_fragment(text) {
-        return Ok(());
-    }
-    let problem = ConfigError::new(file, "the file has only a part of cluster.yaml");
-    Err(problem.hint("`quorate import FILE --apply` adds it to the cluster; --dry-run checks it"))
 }
 
 /// `committed` with what only the fragment `text` has, in its usual spelling.

@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use crate::daemon::http::static_files::{POLICY, PageAssets, file};
+use crate::daemon::http::web::static_files::{POLICY, PageAssets, file};
 use crate::settings::monitoring::PublicPage;
 use crate::wire::http::HttpResponse;
 

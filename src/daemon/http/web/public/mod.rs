@@ -1,13 +1,20 @@
 //! Everything below `/public`. All visitors are served from one snapshot, by the event loop; when
 //! the snapshot is due, one request gets a thread and renews it.
 
+mod status;
+mod files;
+mod feeds;
+mod badges;
+
+use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use crate::daemon::extension::HttpRoutes;
 use crate::daemon::http::cache::ResponseCache;
-use crate::daemon::http::monitoring::public_files;
-use crate::daemon::http::monitoring::public_status::PublicStatus;
-use crate::daemon::http::monitoring::{badges, feeds, unavailable};
+use crate::daemon::http::monitoring::unavailable;
+use crate::daemon::http::web::public::status::PublicStatus;
+use crate::daemon::http::web::static_files;
 use crate::daemon::monitor::Monitor;
 use crate::supervisor::child_limits;
 use crate::system::poll::Deadline;
@@ -22,14 +29,14 @@ const SERVED_FOR: Duration = Duration::from_secs(10);
 ///
 /// nginx matches a prefix of the normalized path, and may pass on the original one (`location` and
 /// `proxy_pass` in its manual). So `/publicity` and `/checks/../public` end here too, as not found.
-pub(super) fn path_within<'a>(request: &'a HttpRequest<'_>) -> Option<&'a str> {
+fn path_within<'a>(request: &'a HttpRequest<'_>) -> Option<&'a str> {
     let path = &*request.path;
     let decoded = percent_decoded(path);
     let is_disguised = decoded.contains("./") && decoded.contains("/public")
         || decoded.trim_start_matches('/').starts_with("public");
     match path.strip_prefix("/public") {
         Some(rest) if request.query == "base" && rest.bytes().all(|byte| byte == b'/') => {
-            Some(public_files::PUBLIC_BASE)
+            Some(files::PUBLIC_BASE)
         }
         Some(rest) if rest.is_empty() || rest.starts_with('/') => {
             Some(rest.trim_start_matches('/'))
@@ -62,6 +69,25 @@ struct Snapshot {
     files: [(&'static str, HttpResponse); 4],
 }
 
+/// The public page on both listeners, and the status page on the read-only port.
+impl HttpRoutes for PublicSite {
+    fn is_exposed(&self, request: &HttpRequest<'_>) -> bool {
+        path_within(request).is_some()
+    }
+
+    fn exposed_at_once(&self, request: &HttpRequest<'_>) -> Option<HttpResponse> {
+        self.answer_at_once(path_within(request)?)
+    }
+
+    fn exposed(&self, request: &HttpRequest<'_>, _: Option<IpAddr>, _: &[u8]) -> HttpResponse {
+        self.answer(path_within(request).expect("the request is exposed"))
+    }
+
+    fn page(&self, request: &HttpRequest<'_>, _: IpAddr) -> Option<HttpResponse> {
+        static_files::read_only_file(request)
+    }
+}
+
 impl PublicSite {
     pub(super) fn new(monitor: Arc<Monitor>) -> Self {
         let now = Deadline::now();
@@ -70,7 +96,7 @@ impl PublicSite {
     }
 
     /// The answer, unless this request has to renew the snapshot or wait for that.
-    pub(super) fn answer_at_once(&self, path: &str) -> Option<HttpResponse> {
+    fn answer_at_once(&self, path: &str) -> Option<HttpResponse> {
         let mut latest = self.latest();
         if latest.renew_at.has_passed() {
             latest.renew_at = Deadline::after(RENEW_AFTER);
@@ -80,7 +106,7 @@ impl PublicSite {
         self.serve(path)
     }
 
-    pub(super) fn answer(&self, path: &str) -> HttpResponse {
+    fn answer(&self, path: &str) -> HttpResponse {
         child_limits::restore_priority();
         self.renewal.read(0, &|| {
             let (renew_at, served_until) =
@@ -98,7 +124,7 @@ impl PublicSite {
             return Some(HttpResponse::line(404, "no check has `public: true`"));
         };
         let file = snapshot.files.iter().find(|file| file.0 == path).map(|file| file.1.clone());
-        let file = file.or_else(|| public_files::public_asset(path));
+        let file = file.or_else(|| files::public_asset(path));
         Some(match file.or_else(|| badges::find(&snapshot.status, path)) {
             Some(found) => HttpResponse { is_public: true, ..found },
             None => HttpResponse::line(404, "not found"),
@@ -116,7 +142,7 @@ impl Snapshot {
         let mut status = PublicStatus::of(&view, monitor.history())?;
         let json = status.take_json();
         let files = [
-            ("", public_files::public_page(&view.settings.public, &status.headline())),
+            ("", files::public_page(&view.settings.public, &status.headline())),
             ("status.json", HttpResponse::json(200, json + "\n")),
             ("feed.atom", feeds::atom(&status)),
             ("feed.json", feeds::json(&status)),

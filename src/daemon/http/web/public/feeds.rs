@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use crate::daemon::http::monitoring::public_files::escaped;
-use crate::daemon::http::monitoring::public_status::{PublicState, PublicStatus};
+use crate::daemon::http::web::public::files::escaped;
+use crate::daemon::http::web::public::status::{PublicState, PublicStatus};
 use crate::daemon::monitor::report::time;
 use crate::protocol::time::WallTime;
 use crate::wire::http::HttpResponse;

@@ -4,6 +4,10 @@
 use std::time::Duration;
 
 use crate::daemon::http::monitoring::uptime::{downtimes, total};
+use crate::daemon::monitor::formats::NoteReport;
+use crate::daemon::monitor::formats::{
+    PublicCheckReport, PublicIncidentReport, PublicStatusReport,
+};
 use crate::daemon::monitor::history::{SampleStep, Uptime, UptimeHistory};
 use crate::daemon::monitor::{MonitorView, report};
 use crate::monitor::config::CheckPolicy;
@@ -13,8 +17,6 @@ use crate::protocol::time::WallTime;
 use crate::settings::monitoring::Check;
 use crate::wire::control::SCHEMA;
 use crate::wire::json;
-use crate::wire::monitoring::NoteReport;
-use crate::wire::pages::{PublicCheckReport, PublicIncidentReport, PublicStatusReport};
 
 const DAYS: u64 = 365;
 /// The days of `down_ms` and `uptime_ppm`.
