@@ -10,6 +10,7 @@ mod quotes;
 mod rules;
 mod samples;
 mod shape;
+mod snapshots;
 mod words;
 
 use crate::support::{pages, shell, source};

@@ -22,6 +22,7 @@ use quorate::system::installation::with_paths;
 use quorate::wire::run_session::RunWhile;
 
 use super::commands::World;
+use crate::support::generated::assert_snapshot_of_cases;
 
 fn read(line: &str) -> Result<Invocation, String> {
     parse::parse(line.split_whitespace().map(OsString::from)).map_err(|error| error.to_string())
@@ -40,6 +41,14 @@ fn output(line: &str) -> String {
 
 pub(super) fn complaint(line: &str) -> String {
     read(line).err().expect(line)
+}
+
+/// Compares the error for each of these invalid command lines.
+#[track_caller]
+pub(super) fn assert_usage_errors(snapshot: &str, lines: &[&str]) {
+    let errors =
+        lines.iter().map(|line| (format!("quorate {line}").trim().to_owned(), complaint(line)));
+    assert_snapshot_of_cases(snapshot, errors);
 }
 
 fn bravo() -> NodeId {
@@ -82,25 +91,28 @@ fn all_after_the_first_word_of_a_program_belongs_to_it() {
         cmd: cmd("ls"),
     };
     assert_eq!(command("run --while backup --contain require -- ls"), backup);
-    assert!(complaint("run --while slave -- ls").contains("must be master or backup"));
     assert_eq!(command("run --contain=auto -- ls"), endless("ls"));
-    assert!(complaint("run --contain no -- ls").contains("must be auto or require"));
     let job = command("run --once db.dump -- ls");
     assert_eq!(job.timeout, WaitLimit::Limited(Duration::from_secs(600)));
     assert_eq!(job.job.map(|job| job.per), Some(Duration::from_secs(60)));
-    assert!(complaint("run --again -- ls").contains("--again needs --once"));
-    assert!(complaint("run --once a/b -- ls").contains("letters, digits"));
-    assert!(complaint("run --once a --restart -- ls").contains("either --once or --restart"));
-    assert!(complaint("run --once a --per 500ms -- ls").contains("whole seconds"));
-    assert!(complaint("run --restart").contains("CMD is missing"));
-    assert!(complaint("run --wait 1s --no-wait ls").contains("either --wait or --no-wait"));
+    assert_usage_errors(
+        "usage/run",
+        &[
+            "run --while slave -- ls",
+            "run --contain no -- ls",
+            "run --again -- ls",
+            "run --once a/b -- ls",
+            "run --once a --restart -- ls",
+            "run --once a --per 500ms -- ls",
+            "run --restart",
+            "run --wait 1s --no-wait ls",
+        ],
+    );
 }
 
 #[test]
 fn a_history_of_nothing_is_refused() {
-    for line in ["history -n 0", "history -n -1", "history -n many"] {
-        assert!(complaint(line).contains("a number above 0"), "{line}");
-    }
+    assert_usage_errors("usage/history", &["history -n 0", "history -n -1", "history -n many"]);
 }
 
 #[test]
@@ -138,12 +150,10 @@ fn only_the_daemon_and_its_setup_never_use_the_paths_of_another_node() {
 
 #[test]
 fn a_command_that_acts_on_this_machine_refuses_a_host() {
-    assert!(complaint("--operator-key k is-master").contains("name it with --host"));
-    assert!(complaint("--operator-key k serve").contains("run it without --operator-key"));
-    for line in ["set-position 1", "run ls", "version", "service runit", "config check", "serve"] {
-        let message = complaint(&format!("--host alpha {line}"));
-        assert!(message.contains("works on this machine only"), "{line}: {message}");
-    }
+    let local = ["set-position 1", "run ls", "version", "service runit", "config check", "serve"];
+    let local = local.map(|line| format!("--host alpha {line}"));
+    assert_usage_errors("usage/host", &local.each_ref().map(String::as_str));
+    assert_usage_errors("usage/key", &["--operator-key k is-master", "--operator-key k serve"]);
     for line in ["invite", "doctor", "status", "transfer"] {
         assert!(read(&format!("--host alpha {line}")).is_ok(), "{line}");
     }
@@ -154,25 +164,22 @@ fn the_demo_takes_its_numbers_and_words() {
     assert_eq!(options("demo", DemoOptions::parse), DEMO);
     let all = DemoOptions { nodes: 5, show: Show::Once, timing: Preset::Wan, traces: Traces::Kept };
     assert_eq!(options("demo --nodes 5 --once --timing wan --keep", DemoOptions::parse), all);
-    assert!(complaint("demo --nodes 10").contains("a number from 1 to 9"));
-    assert!(complaint("demo --nodes many").contains("a number from 1 to 9"));
-    assert!(complaint("demo --timing lam").contains("did you mean lan?"));
+    assert_usage_errors(
+        "usage/demo",
+        &["demo --nodes 10", "demo --nodes many", "demo --timing lam"],
+    );
 }
 
 #[test]
 fn init_refuses_flags_that_contradict_each_other() {
     assert!(read("init --name alpha --advertise a:9901 --cluster shop").is_ok());
-    assert!(complaint("init --cluster a --from b").contains("one of them"));
-    assert!(
-        complaint("init --renew --from b").contains("--renew gives this disk a new storage id")
-    );
+    assert_usage_errors("usage/init", &["init --cluster a --from b", "init --renew --from b"]);
 }
 
 #[test]
 fn a_recovery_is_asked_for_in_so_many_words() {
     assert!(read("recover --generation --cluster shop --off x,y a b").is_ok());
-    assert!(complaint("recover a").contains("confirm that with --generation"));
-    assert!(complaint("restore").contains("FILE is missing"));
+    assert_usage_errors("usage/recover", &["recover a", "restore"]);
 }
 
 #[test]
@@ -211,59 +218,54 @@ fn help_is_given_wherever_it_is_asked_for() {
 
 #[test]
 fn a_mistyped_word_is_answered_with_the_nearest_one() {
-    let table = [
-        ("stauts", "unknown command stauts; did you mean status?"),
-        ("ismaster", "did you mean is-master?"),
-        ("config chekc", "did you mean config check?"),
-        ("status --jsno", "unknown flag --jsno; did you mean --json?"),
-        ("wait --for mastre", "did you mean master?"),
-        ("wait --for role=folower", "did you mean role=follower?"),
-        (
+    assert_usage_errors(
+        "usage/typos",
+        &[
+            "stauts",
+            "ismaster",
+            "config chekc",
+            "status --jsno",
+            "wait --for mastre",
+            "wait --for role=folower",
             "explain alarm-stal",
-            "unknown code alarm-stal; did you mean quorate explain alarm-stall?",
-        ),
-        ("explain quorum", "did you mean quorate explain quorum-"),
-        ("help stat", "did you mean quorate help status?"),
-    ];
-    for (line, expected) in table {
-        let said = complaint(line);
-        assert!(said.contains(expected), "{line}: {said}");
-    }
+            "explain quorum",
+            "help stat",
+        ],
+    );
 }
 
 #[test]
 fn what_makes_no_sense_is_refused() {
-    let table = [
-        ("", "a command is missing"),
-        ("xyzzy", "unknown command xyzzy\n"),
-        ("status --socket=", "--socket is empty"),
-        ("events --new", "--new needs --follow"),
-        ("help demo-node", "unknown command demo-node"),
-        ("demo-nod", "unknown command demo-nod\n"),
-        ("config", "config needs a subcommand: check or timing or origin"),
-        ("status now", "unexpected argument now"),
-        ("transfer a b", "unexpected argument b"),
-        ("explain 76", "unknown code 76\n"),
-        ("fence-check", "FILE is missing"),
-        ("fence-check token seven", "`seven` is not a term"),
-        ("fence-check token 0", "`0` is not a term"),
-        ("fence-check token 7 8", "unexpected argument 8"),
-        ("transfer a/b", "a/b is not a valid node name"),
-        ("status --json --json", "--json is given twice"),
-        ("status --json=yes", "--json"),
-        ("status -x", "unknown flag -x"),
-        ("wait", "--for is missing"),
-        ("wait --for", "--for"),
-        ("wait --for candidate", "did you mean role=candidate?"),
-        ("wait --for revision=x", "x is not an integer"),
-        ("wait --for node=a/b", "a/b is not a valid node name"),
-        ("wait --for master --timeout 30", "30"),
-        ("step-down --for soon", "soon"),
+    let lines = [
+        "",
+        "xyzzy",
+        "status --socket=",
+        "events --new",
+        "help demo-node",
+        "demo-nod",
+        "config",
+        "status now",
+        "transfer a b",
+        "explain 76",
+        "fence-check",
+        "fence-check token seven",
+        "fence-check token 0",
+        "fence-check token 7 8",
+        "transfer a/b",
+        "status --json --json",
+        "status --json=yes",
+        "status -x",
+        "wait",
+        "wait --for",
+        "wait --for candidate",
+        "wait --for revision=x",
+        "wait --for node=a/b",
+        "wait --for master --timeout 30",
+        "step-down --for soon",
     ];
-    for (line, expected) in table {
-        let said = complaint(line);
-        assert!(said.contains(expected), "{line}: {said}");
-        assert!(said.ends_with("--help"), "{line}: {said}");
+    assert_usage_errors("usage/nonsense", &lines);
+    for line in lines {
+        assert!(complaint(line).ends_with("--help"), "{line}");
     }
 }
 
@@ -350,22 +352,18 @@ fn a_hook_to_try_is_named_and_only_shown_if_so_wanted() {
     assert_eq!(command("hook test backup --force"), (HookName::Backup, HookTest::Force));
     let both = command("hook test --force no_quorum --dry-run");
     assert_eq!(both, (HookName::NoQuorum, HookTest::Show));
-    assert!(
-        complaint("hook test").contains("NAME is missing: master, backup, no_quorum, event, fence")
-    );
     assert_eq!(command("hook test no-quorum"), (HookName::NoQuorum, HookTest::Run));
-    assert!(complaint("hook test noquorum").contains("quorate hook test no_quorum"));
-    assert!(complaint("hook test master backup").contains("unexpected argument backup"));
-    assert!(complaint("hook").contains("needs a subcommand: test"));
+    assert_usage_errors(
+        "usage/hook",
+        &["hook test", "hook test noquorum", "hook test master backup", "hook"],
+    );
 }
 
 #[test]
 fn a_position_is_a_whole_number() {
-    for wrong in ["1.5", "+1", "0x10", "18446744073709551616", "ten"] {
-        let complaint = complaint(&format!("set-position {wrong}"));
-        assert!(complaint.contains(&format!("`{wrong}` is not an integer from 0")), "{complaint}");
-    }
-    assert!(complaint("set-position").contains("N is missing"));
+    let wrong = ["1.5", "+1", "0x10", "18446744073709551616", "ten", ""];
+    let lines = wrong.map(|word| format!("set-position {word}"));
+    assert_usage_errors("usage/position", &lines.each_ref().map(String::as_str));
 }
 
 #[test]
@@ -375,11 +373,16 @@ fn a_revision_alone_is_the_way_back_and_with_a_file_what_it_was_made_from() {
     let file = |made_from| ApplySource::File { path: "f".into(), made_from };
     assert_eq!(text("apply f"), file(None));
     assert_eq!(text("apply f --revision 3"), file(Some(3)));
-    assert!(complaint("apply").contains("--revision N to restore"));
-    assert!(complaint("apply --revision three").contains("must be a number"));
-    assert!(complaint("apply --revision 3 --rebase").contains("needs FILE"));
-    assert!(complaint("history --patch").contains("--documents"));
-    assert!(complaint("history --all --documents").contains("give one of them"));
+    assert_usage_errors(
+        "usage/revisions",
+        &[
+            "apply",
+            "apply --revision three",
+            "apply --revision 3 --rebase",
+            "history --patch",
+            "history --all --documents",
+        ],
+    );
 }
 
 #[test]

@@ -14,6 +14,7 @@ use quorate::wire::monitoring::{MonitoringReport, ObstacleReport};
 use quorate::wire::services::{ServiceNodeReport, ServiceProblem, ServiceReport, ServiceState};
 
 use super::reports::{follower, full_disk, peer};
+use crate::support::generated::{assert_snapshot, assert_snapshot_of_cases};
 
 /// bravo, which follows alpha; all hear each other.
 pub(super) fn of(voters: &[&str]) -> StatusReport {
@@ -341,21 +342,16 @@ fn an_expected_state_excuses_only_what_it_explains() {
 #[test]
 fn the_summary_is_the_first_cause_with_its_consequence_and_its_remedy() {
     let text = |change: Change| Scene::changed(change).assessed().summary.unwrap().text;
-    assert_eq!(text(|_| {}), "All is well");
-    assert_eq!(
-        text(|it| it.lose("charlie", LinkState::Refused)),
-        "charlie is down: one more failure stops the cluster; start quorate on charlie"
-    );
-    assert_eq!(
-        text(|it| ["alpha", "charlie"].iter().for_each(|id| it.lose(id, LinkState::Refused))),
-        "No master: alpha is down; start quorate on alpha"
-    );
+    let one = text(|it| it.lose("charlie", LinkState::Refused));
+    let two = text(|it| ["alpha", "charlie"].iter().for_each(|id| it.lose(id, LinkState::Refused)));
     let both = text(|it| {
         it.status.overrides = standby(Some("bravo"));
         it.web_on(1).differs = true;
         it.status.missing_programs = vec!["writer".into()];
     });
-    assert!(both.starts_with("writer does not run on the master alpha"), "{both}");
+    let cases =
+        [("healthy", text(|_| {})), ("one lost", one), ("two lost", two), ("three causes", both)];
+    assert_snapshot_of_cases("status/summaries", cases);
 }
 
 /// R193
@@ -425,10 +421,7 @@ fn voters_on_one_machine_are_lost_together() {
     let mut scene =
         Scene::changed(|it| it.report("alpha").same_machine = ["charlie".into()].into());
     let status = scene.assessed();
-    assert_eq!(
-        status.blockers,
-        ["there would be no master if the machine of alpha and charlie fails"]
-    );
+    assert_snapshot("status/shared_machine", &(status.blockers.join("\n") + "\n"));
     assert_eq!(scene.verdict(), ("warning".into(), vec!["shared-machine".into()]));
     let mut five = Scene::of(of(&["alpha", "bravo", "charlie", "delta", "echo"]));
     five.report("alpha").same_machine = ["charlie".into()].into();

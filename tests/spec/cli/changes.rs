@@ -8,7 +8,7 @@ use quorate::cli::terminal::console::Format;
 use quorate::protocol::types::NodeId;
 use quorate::settings::yaml_edit::YamlValue;
 
-use super::args::{complaint, options};
+use super::args::{assert_usage_errors, complaint, options};
 
 const FLAGS: ChangeFlags = ChangeFlags {
     dry_run: false,
@@ -78,23 +78,23 @@ fn what_holds_for_a_while_may_say_how_long() {
         Change::Suspend(Some(hour))
     );
     assert_eq!(options("maintenance off", maintenance::maintenance), Change::MaintenanceOff);
-    for (line, words) in [
-        ("standby", "the node's name is missing"),
-        ("standby bravo --for 0s", "must be longer"),
-        ("maintenance", "use on or off"),
-        ("maintenance perhaps", "use on or off"),
-        ("maintenance off --for 1h", "omit it"),
-        ("maintenance off --stop", "omit it"),
-        ("online bravo --for 1h", "unknown flag --for"),
-        ("node", "needs a subcommand: list or add or remove"),
-        ("node set bravo", "KEY=VALUE is missing: address, role, priority"),
-        ("node set bravo prority=7", "did you mean priority=7"),
-        ("node set bravo priority", "is not KEY=VALUE"),
-        ("node set bravo priority=x", "must be an integer"),
-        ("node set bravo role=voter role=voter", "role is given twice"),
-        ("node remove b!", "is not a valid node name"),
-    ] {
-        let said = complaint(line);
-        assert!(said.contains(words), "{line}: {said}");
-    }
+    assert_usage_errors(
+        "usage/changes",
+        &[
+            "standby",
+            "standby bravo --for 0s",
+            "maintenance",
+            "maintenance perhaps",
+            "maintenance off --for 1h",
+            "maintenance off --stop",
+            "online bravo --for 1h",
+            "node",
+            "node set bravo",
+            "node set bravo prority=7",
+            "node set bravo priority",
+            "node set bravo priority=x",
+            "node set bravo role=voter role=voter",
+            "node remove b!",
+        ],
+    );
 }

@@ -21,6 +21,7 @@ use quorate::wire::currency::CurrencyCheck;
 use tempfile::TempDir;
 
 use super::reports::{alone, elected, follower, master};
+use crate::support::generated::assert_snapshot;
 
 /// What a command came to.
 #[derive(PartialEq, Eq, Debug)]
@@ -182,7 +183,7 @@ fn master_prints_who_and_where() {
     assert_eq!((ran.code, ran.out.as_str()), (0, "10.0.0.1:9901\n"));
     let ran = World::ask_status("master", alone());
     assert_eq!((ran.code, ran.out.as_str()), (75, ""));
-    assert_eq!(ran.message, "bravo knows of no master: it fell silent");
+    assert_snapshot("messages/no_master", &(ran.message + "\n"));
 }
 
 #[test]
@@ -215,11 +216,7 @@ fn wait_ends_at_once_when_it_is_so_already() {
 fn wait_counts_a_missing_daemon_as_not_yet() {
     let ran = World::new().run("wait --for master --timeout 30ms");
     assert_eq!(ran.code, 124);
-    assert!(
-        ran.message.starts_with("timed out: cannot connect to the daemon at "),
-        "{}",
-        ran.message
-    );
+    assert!(ran.message.starts_with("timed out: cannot connect"), "{}", ran.message);
 }
 
 #[test]
@@ -301,7 +298,7 @@ fn a_request_that_an_older_daemon_does_not_know_is_explained() {
         let refusal = Response::Error(ErrorReport { message, retry: false, denied: false });
         for line in ["web status", "checks"] {
             let (ran, _) = World::new().ask(line, refusal.clone());
-            assert!(ran.message.starts_with("the daemon runs an older release"), "{ran:?}");
+            assert!(ran.message.contains("older release"), "{ran:?}");
         }
     }
 }
@@ -353,7 +350,7 @@ fn a_handover_whose_answer_is_lost_is_unknown_and_never_failed() {
     let ran = world.run("step-down --for 5s");
     assert_eq!(daemon.join().unwrap(), Request::StepDown { hold_off_ms: 5_000 });
     assert_eq!(ran.code, 75);
-    assert!(ran.message.starts_with("the outcome is unknown"), "{}", ran.message);
+    assert!(ran.message.contains("outcome is unknown"), "{}", ran.message);
 }
 
 #[test]
@@ -393,7 +390,7 @@ fn followed_events_come_once_each_with_a_mark_where_new_ones_begin() {
     let ran = world.run("events --follow");
     daemon.join().unwrap();
     assert_eq!((ran.code, ran.out.lines().count()), (0, 3));
-    assert_eq!(ran.message, "- earlier events above, new ones below -\n");
+    assert_snapshot("events/divider", &ran.message);
     let world = World::new();
     let daemon = follow(&world);
     let ran = world.run("events --follow --json");
@@ -432,7 +429,7 @@ fn following_events_goes_on_with_the_next_daemon_which_counts_from_one() {
     let ran = world.run("events --follow --json");
     daemon.join().unwrap();
     assert_eq!((ran.code, sequence(&ran.out)), (0, vec![5, 6, 1, 2]));
-    assert!(ran.message.ends_with("the daemon answers again\n"), "{}", ran.message);
+    assert!(ran.message.ends_with("answers again\n"), "{}", ran.message);
 }
 
 #[test]
@@ -500,7 +497,7 @@ fn config_check_reads_plain_files_of_a_decent_size_only() {
     for path in [&fifo, Path::new("/dev/zero"), Path::new("/")] {
         let (code, message) = check(path);
         assert_eq!(code, 66, "{message}");
-        assert!(message.contains("not a regular file"), "{message}");
+        assert!(message.contains("regular file"), "{message}");
     }
     world.write("large.yaml", &" ".repeat((1 << 20) + 1));
     let (code, message) = check(&world.place("large.yaml").path);

@@ -8,6 +8,7 @@ use quorate::daemon::setup::inspect::Space;
 use quorate::wire::control::{FactsReport, RankReport, RankingReport};
 
 use super::doctor::facts;
+use crate::support::generated::{assert_snapshot, assert_snapshot_of_cases};
 
 /// What is said of the failure of alpha, the master, when the ranking is `ranks`: for bravo and for
 /// charlie whether each is ready, or a last resort.
@@ -43,31 +44,17 @@ fn after_alpha(ranks: [(bool, bool); 2], change: impl FnOnce(&mut FactsReport)) 
 fn nobody_is_named_as_the_next_master_who_would_not_be() {
     let [ready, last_resort, never] = [(true, false), (false, true), (false, false)];
     let none = |_: &mut FactsReport| {};
-    let later = "takes over as a last resort, later than usual";
-    let table = [
-        (
-            after_alpha([ready, ready], none),
-            "alpha fails: bravo or charlie takes over, after about 4040 ms".to_owned(),
-        ),
-        (
-            after_alpha([last_resort, ready], none),
-            "alpha fails: charlie takes over, after about 4040 ms".to_owned(),
-        ),
-        (after_alpha([last_resort, never], none), format!("alpha fails: bravo {later}")),
-        (
-            after_alpha([never, never], none),
-            "alpha fails: none of the remaining nodes may lead: NO master".to_owned(),
-        ),
-        (
-            after_alpha([ready, ready], |report| report.status.ranking.automatic = false),
-            "alpha fails: no node takes over until an operator runs quorate transfer".to_owned(),
-        ),
-        (after_alpha([ready, ready], |report| report.status.master = None), String::new()),
-        (after_alpha([ready, ready], |report| report.status.quorum.ok = false), String::new()),
+    let manual = |report: &mut FactsReport| report.status.ranking.automatic = false;
+    let cases = [
+        ("both are ready", after_alpha([ready, ready], none)),
+        ("only charlie is ready", after_alpha([last_resort, ready], none)),
+        ("bravo is the last resort", after_alpha([last_resort, never], none)),
+        ("neither may lead", after_alpha([never, never], none)),
+        ("failover is manual", after_alpha([ready, ready], manual)),
     ];
-    for (said, wanted) in table {
-        assert_eq!(said, wanted);
-    }
+    assert_snapshot_of_cases("doctor/successors", cases);
+    assert_eq!(after_alpha([ready, ready], |report| report.status.master = None), "");
+    assert_eq!(after_alpha([ready, ready], |report| report.status.quorum.ok = false), "");
 }
 
 #[test]
@@ -78,25 +65,23 @@ fn the_last_line_says_what_matters_most() {
     };
     let well = |_: &mut FactsReport| {};
     let ill = |report: &mut FactsReport| report.status.storage_failed = true;
-    assert_eq!(last(&facts(well)), "All is well");
-    assert!(last(&facts(ill)).starts_with("bravo is inactive"));
     let full = |change: fn(&mut FactsReport)| {
         let mut facts = facts(change);
         facts.space = Ok(Space { free_bytes: 1 << 20, free_files: None });
         facts
     };
-    assert!(last(&full(well)).starts_with("only 1024 KiB are free for the state directory; free"));
-    assert!(last(&full(ill)).starts_with("bravo is inactive"));
+    assert_eq!(last(&full(ill)), last(&facts(ill)), "a failed disk matters more than a full one");
+    let cases = [("healthy", facts(well)), ("failed disk", facts(ill)), ("full disk", full(well))];
+    assert_snapshot_of_cases("doctor/last_line", cases.map(|(label, it)| (label, last(&it))));
 }
 
 #[test]
 fn the_loss_of_data_is_named_as_a_consequence() {
     let [ready, never] = [(true, false), (false, false)];
     let lagging = after_alpha([ready, never], |it| it.status.ranking.nodes[0].lagging = true);
-    assert_eq!(lagging, "alpha fails: bravo takes over, and LOSES more data than max_lag");
     let barred =
         after_alpha([never, never], |it| it.status.ranking.lag_blocker = Some(String::new()));
-    assert_eq!(barred, "alpha fails: no successor is within max_lag_on_failover: NO master");
+    assert_snapshot_of_cases("doctor/lag", [("lagging", lagging), ("barred", barred)]);
 }
 
 #[test]
@@ -105,5 +90,5 @@ fn a_voter_that_cannot_vote_elects_no_successor() {
         it.status.ranking.nodes[1].age_ms = 60_000;
         it.status.peers[1].vote_ready = Some(false);
     });
-    assert_eq!(outcome, "alpha fails: at most 1 voter connected, 2 needed: NO master");
+    assert_snapshot("doctor/voter_cannot_vote", &(outcome + "\n"));
 }

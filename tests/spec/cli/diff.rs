@@ -2,6 +2,8 @@
 
 use quorate::cli::terminal::diff::difference;
 
+use crate::support::generated::{assert_snapshot, assert_snapshot_of_cases};
+
 const NAMES: [&str; 2] = ["old", "new"];
 
 #[test]
@@ -14,23 +16,20 @@ fn what_is_the_same_has_no_difference() {
 fn a_changed_line_is_shown_with_two_lines_around_it() {
     let old = "1\n2\n3\n4\n5\n6\n7\n";
     let new = "1\n2\n3\nfour\n5\n6\n7\n";
-    let wanted = "--- old\n+++ new\n@@ -2,5 +2,5 @@\n 2\n 3\n-4\n+four\n 5\n 6\n";
-    assert_eq!(difference(old, new, NAMES), wanted);
+    assert_snapshot("diff/changed_line", &difference(old, new, NAMES));
 }
 
 #[test]
 fn changes_far_from_each_other_are_shown_apart() {
     let old: String = (1..=20).map(|line| format!("{line}\n")).collect();
     let new = old.replacen("3\n", "", 1).replace("18\n", "18\nmore\n");
-    let wanted = "--- old\n+++ new\n@@ -1,5 +1,4 @@\n 1\n 2\n-3\n 4\n 5\n\
-                  @@ -17,4 +16,5 @@\n 17\n 18\n+more\n 19\n 20\n";
-    assert_eq!(difference(&old, &new, NAMES), wanted);
+    assert_snapshot("diff/two_hunks", &difference(&old, &new, NAMES));
 }
 
 #[test]
 fn all_of_a_text_may_come_or_go() {
-    assert_eq!(difference("", "a\nb\n", NAMES), "--- old\n+++ new\n@@ -0,0 +1,2 @@\n+a\n+b\n");
-    assert_eq!(difference("a\n", "", NAMES), "--- old\n+++ new\n@@ -1,1 +0,0 @@\n-a\n");
+    let [added, removed] = [difference("", "a\nb\n", NAMES), difference("a\n", "", NAMES)];
+    assert_snapshot_of_cases("diff/whole_text", [("added", added), ("removed", removed)]);
 }
 
 #[test]
@@ -47,6 +46,5 @@ fn the_line_of_a_node_is_shown_only_if_it_changes() {
     let node = |name: &str| format!("  - {{id: {name}, key: \"SHA256:00\"}}\n");
     let (a, b, c) = (node("a"), node("b"), node("c"));
     let (old, new) = (format!("nodes:\n{a}{b}"), format!("nodes:\n{c}{b}checks: []\n"));
-    let wanted = format!("@@ -1,2 +1,2 @@\n nodes:\n-{a}+{c}@@ -3,0 +4,1 @@\n+checks: []\n");
-    assert_eq!(difference(&old, &new, NAMES), format!("--- old\n+++ new\n{wanted}"));
+    assert_snapshot("diff/node_lines", &difference(&old, &new, NAMES));
 }

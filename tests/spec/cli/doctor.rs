@@ -20,6 +20,7 @@ use quorate::wire::findings::{Finding, Weight};
 
 use super::assessment::assessed;
 use super::reports::{alone, follower, full_disk, peer};
+use crate::support::generated::{assert_snapshot, assert_snapshot_of_cases};
 
 /// A voter that hears all others, as each says.
 fn whole(id: &str, others: &[&str]) -> PeerReport {
@@ -110,6 +111,26 @@ fn message(facts: &Facts, code: &str) -> String {
     one.unwrap_or_else(|| panic!("no {code} in {findings:?}")).message.clone()
 }
 
+/// Compares the whole output of `doctor --all`.
+#[track_caller]
+fn assert_page(snapshot: &str, facts: &Facts) {
+    assert_snapshot(snapshot, &page(facts, &Diagnosis::of(facts), Style::PLAIN));
+}
+
+/// Compares each single failure and its outcome.
+#[track_caller]
+fn assert_outlook(snapshot: &str, facts: &Facts) {
+    let outlook = Diagnosis::of(facts).outlook;
+    assert_snapshot_of_cases(snapshot, outlook.iter().map(|it| (&it.event, &it.outcome)));
+}
+
+/// Compares the message of each finding.
+#[track_caller]
+fn assert_messages(snapshot: &str, facts: &Facts) {
+    let findings = Diagnosis::of(facts).findings;
+    assert_snapshot_of_cases(snapshot, findings.iter().map(|it| (&it.code, &it.message)));
+}
+
 #[test]
 fn low_space_is_one_finding_whether_or_not_the_daemon_has_noticed_it() {
     let with = |free_bytes, free_files, room: Option<RoomReport>| {
@@ -129,28 +150,17 @@ fn where_all_is_well_nothing_is_found_and_no_single_failure_is_fatal() {
     let diagnosis = Diagnosis::of(&facts);
     assert_eq!(found(&facts), []);
     assert!(diagnosis.is_well());
-    let told: Vec<_> =
-        diagnosis.outlook.iter().map(|one| format!("{}: {}", one.event, one.outcome)).collect();
-    let stays = |count| format!("{count} of 3 voters stay connected, 2 needed: alpha stays master");
-    let wanted = [
-        "alpha fails: bravo or charlie takes over, after about 4040 ms".to_owned(),
-        format!("bravo fails: {}", stays(2)),
-        format!("charlie fails: {}", stays(2)),
-        format!("the link alpha - bravo is cut: {}", stays(2)),
-        format!("the link alpha - charlie is cut: {}", stays(2)),
-        format!("the link bravo - charlie is cut: {}", stays(3)),
-    ];
-    assert_eq!(told, wanted);
+    assert!(diagnosis.outlook.iter().all(|it| !it.is_fatal));
+    assert_outlook("doctor/healthy_outlook", &facts);
     let page = page(&facts, &diagnosis, Style::PLAIN);
-    assert!(page.starts_with("bravo of shop: all is well\n"), "{page}");
+    assert_snapshot("doctor/healthy", &page);
     assert!(page.lines().all(|line| line.chars().count() <= 110), "{page}");
 }
 
 #[test]
 fn a_witness_is_counted_and_never_takes_over() {
     let facts = facts(|report| report.status.peers[1].role = "witness".into());
-    let outlook = Diagnosis::of(&facts).outlook;
-    assert_eq!(outlook[0].outcome, "bravo takes over, after about 4040 ms");
+    assert_outlook("doctor/witness_outlook", &facts);
 }
 
 #[test]
@@ -163,9 +173,7 @@ fn a_silent_node_is_one_finding_and_makes_the_next_failure_fatal() {
     });
     let wanted = [(Weight::Problem, "node-silent"), (Weight::Warning, "one-failure")];
     assert_eq!(found(&facts), wanted);
-    let fatal = "there would be no master if alpha fails, or if bravo fails, or if the link \
-                 alpha - bravo is cut";
-    assert_eq!(message(&facts, "one-failure"), fatal);
+    assert_page("doctor/silent_node", &facts);
 }
 
 #[test]
@@ -228,14 +236,12 @@ fn releases_addresses_and_later_words_are_notices_as_long_as_it_works() {
     assert_eq!(found(&same), []);
     let other = said(|said| said.release = Some("0.2.0".into()));
     assert_eq!(found(&other), [(Weight::Notice, "releases-differ")]);
-    assert_eq!(message(&other, "releases-differ"), "this node runs 0.1.0, alpha runs 0.2.0");
+    assert_messages("doctor/other_release", &other);
     let newer = said(|said| (said.passed_over, said.unknown) = (3, Some("gossip".into())));
     assert_eq!(found(&newer), [(Weight::Notice, "newer-words")]);
     let moved = said(|said| said.address = Some("10.0.0.9:9901".into()));
     assert_eq!(found(&moved), [(Weight::Notice, "other-address")]);
-    let words =
-        "alpha reports the address 10.0.0.9:9901, but cluster.yaml has alpha.example.net:9901";
-    assert_eq!(message(&moved, "other-address"), words);
+    assert_messages("doctor/other_address", &moved);
 }
 
 #[test]
@@ -258,7 +264,7 @@ fn what_holds_a_node_back_and_what_alarmed_lately_is_told() {
         (Weight::Notice, "held-back"),
     ];
     assert_eq!(found(&facts), wanted);
-    assert_eq!(message(&facts, "alarms-lately"), "alarm-stall: 2 so far, the last 5.0 s ago");
+    assert_messages("doctor/held_back", &facts);
 }
 
 #[test]
@@ -285,8 +291,7 @@ fn whoever_is_doubted_is_a_problem_in_the_words_of_the_doubt() {
 fn a_cluster_that_was_recovered_by_force_is_named_until_its_document_says_nothing_of_it() {
     let facts = facts(|report| report.status.forced = Some("generation 2".into()));
     assert_eq!(found(&facts), [(Weight::Notice, "recovered")]);
-    let words = "this cluster was recovered by force: generation 2";
-    assert_eq!(message(&facts, "recovered"), words);
+    assert_messages("doctor/recovered", &facts);
 }
 
 #[test]
@@ -399,21 +404,20 @@ fn consequences_are_printed_only_with_all() {
     let (short, long) =
         (problems(&facts, &diagnosis, Style::PLAIN), page(&facts, &diagnosis, Style::PLAIN));
     assert!(short.contains("(disk-bad)") && !short.contains("(cannot-vote)"), "{short}");
-    assert!(long.contains("follows from disk-bad on bravo (cannot-vote)"), "{long}");
+    assert!(long.contains("(cannot-vote)"), "{long}");
+    assert_snapshot_of_cases("doctor/consequences", [("doctor", short), ("doctor --all", long)]);
 }
 
 #[test]
 fn without_all_only_problems_are_printed_and_notices_are_counted() {
     let text = |facts: &Facts| problems(facts, &Diagnosis::of(facts), Style::PLAIN);
-    assert_eq!(text(&facts(|_| {})), "bravo of shop: all is well\n");
-    let mut both = facts(|report| report.status.forced = Some("generation 2".into()));
-    assert_eq!(text(&both), "bravo of shop: all is well\nquorate doctor --all shows 1 notice\n");
-    both.settings = Err("node.yaml:2:1: unknown key".into());
-    let text = text(&both);
-    let lines: Vec<&str> = text.lines().collect();
-    assert_eq!(
-        lines[..2],
-        ["bravo of shop: 1 thing needs attention", "  PROBLEM node.yaml:2:1: unknown key"]
-    );
-    assert_eq!(lines.len(), 4, "{text}");
+    let mut recovered = facts(|report| report.status.forced = Some("generation 2".into()));
+    let notice = text(&recovered);
+    recovered.settings = Err("node.yaml:2:1: unknown key".into());
+    let cases = [
+        ("nothing", text(&facts(|_| {}))),
+        ("a notice", notice),
+        ("a notice and a problem", text(&recovered)),
+    ];
+    assert_snapshot_of_cases("doctor/short", cases);
 }

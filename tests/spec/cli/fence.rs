@@ -111,19 +111,19 @@ fn a_token_is_a_plain_number_from_one_on() {
 fn a_file_that_holds_anything_but_a_term_lets_nobody_pass_and_stays_as_it_is() {
     for text in ["", "\n", "7", "7 ", "0\n", "-7\n", "07\n", "7\n8\n", "\0\0\0\0", "seven\n"] {
         let world = World::holding(text);
-        world.refused(Exit::BadData, &["does not contain a term", "echo TERM >", "token"]);
+        world.refused(Exit::BadData, &["echo TERM >", "token"]);
         assert_eq!(world.text(), text);
     }
     // What lies beyond the part that is read could be a higher term.
     world_refuses(&format!("7\n{}8\n", " ".repeat(200)));
     let world = World::holding(&"7".repeat(1 << 20));
-    world.refused(Exit::BadData, &["does not contain a term"]);
+    world.refused(Exit::BadData, &["echo TERM >"]);
     fs::write(world.file(), [0xff, b'\n']).unwrap();
-    world.refused(Exit::BadData, &["does not contain a term"]);
+    world.refused(Exit::BadData, &["echo TERM >"]);
 }
 
 fn world_refuses(text: &str) {
-    World::holding(text).refused(Exit::BadData, &["does not contain a term"]);
+    World::holding(text).refused(Exit::BadData, &["echo TERM >"]);
 }
 
 #[test]

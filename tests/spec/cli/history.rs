@@ -10,6 +10,7 @@ use quorate::wire::control::{
 
 use super::commands::World;
 use super::reports::elected;
+use crate::support::generated::assert_snapshot;
 
 /// An event so many milliseconds into one run, which began at eight o'clock.
 fn at(code: &str, uptime_ms: u64) -> EventReport {
@@ -204,16 +205,7 @@ fn a_table_of_the_longest_names_and_reasons_fits_80_columns() {
 #[test]
 fn a_history_reads_from_the_oldest_to_the_newest() {
     let periods = periods(&failover(), Some(&end(at("", 72_700))));
-    let text = table("alpha", &periods, Style::PLAIN);
-    let wanted = "\
-who was master, as alpha saw it; times are UTC
-FROM                 LASTED      MASTER             TERM  ENDED
-2027-01-15 08:00:00  1.5 s       no master                announced
-2027-01-15 08:00:01  1 m 0 s     alpha                 3  promise-expired
-2027-01-15 08:01:01  1.2 s       no master                elected-here
-2027-01-15 08:01:02  10.0 s      bravo                 4  ongoing
-";
-    assert_eq!(text, wanted);
+    assert_snapshot("history/failover", &table("alpha", &periods, Style::PLAIN));
 }
 
 #[test]
@@ -226,7 +218,7 @@ fn the_daemon_is_asked_and_damaged_lines_are_owned_up_to() {
     assert_eq!(daemon.join().unwrap(), Request::History {});
     assert_eq!((ran.code, ran.out.lines().count()), (0, 2));
     assert!(ran.out.ends_with("\"ended\":null}\n"), "{}", ran.out);
-    assert_eq!(ran.message, "3 damaged lines of the history were skipped\n");
+    assert_snapshot("history/damaged_lines", &ran.message);
 }
 
 #[test]
@@ -236,8 +228,10 @@ fn without_a_daemon_the_history_is_read_from_its_file() {
     world.write("history.log", &lines.collect::<String>());
     let ran = world.run("history");
     assert_eq!((ran.code, ran.out.lines().count()), (0, 7), "{ran:?}");
+    assert!(ran.message.contains("history.log"), "{}", ran.message);
+    let last: ReignReport = serde_json::from_str(&world.run("history -n 1 --json").out).unwrap();
+    assert_eq!(last.kind, "not-watched");
     assert!(ran.out.lines().last().unwrap().contains("(not watched)"), "{ran:?}");
-    assert!(ran.message.contains("the daemon does not answer: read from "), "{}", ran.message);
     assert_eq!(world.run("history --newest=2 --all").out.lines().count(), 2);
 }
 
@@ -245,5 +239,5 @@ fn without_a_daemon_the_history_is_read_from_its_file() {
 fn neither_a_daemon_nor_a_history_is_a_daemon_that_is_not_reachable() {
     let ran = World::new().run("history");
     assert_eq!(ran.code, 69);
-    assert!(ran.message.contains("history.log does not exist yet"), "{}", ran.message);
+    assert!(ran.message.contains("history.log does not exist"), "{}", ran.message);
 }

@@ -2,6 +2,8 @@
 
 use quorate::cli::edit::merge::{Conflict, merge, shown};
 
+use crate::support::generated::assert_snapshot;
+
 const BASE: &str = "a\nb\nc\nd\ne\n";
 
 #[test]
@@ -32,16 +34,14 @@ fn different_changes_of_one_line_overlap_and_are_shown_with_their_place() {
     let overlaps = merge(BASE, "a\nb\nX\nd\ne\n", "a\nb\nY\nd\ne\n").unwrap_err();
     let [base, theirs, mine] = ["c\n", "X\n", "Y\n"].map(str::to_owned);
     assert_eq!(overlaps, [Conflict { line: 3, base, theirs, mine }]);
-    let text = shown(&overlaps);
-    for words in ["line 3", "was    c", "theirs X", "yours  Y"] {
-        assert!(text.contains(words), "{text}");
-    }
+    assert_snapshot("diff/conflict", &shown(&overlaps));
 }
 
 #[test]
 fn a_line_changed_by_one_and_removed_by_the_other_overlaps() {
     let overlaps = merge(BASE, "a\nb\nd\ne\n", "a\nb\nY\nd\ne\n").unwrap_err();
-    assert!(overlaps[0].theirs.is_empty() && shown(&overlaps).contains("theirs (nothing)"));
+    assert!(overlaps[0].theirs.is_empty());
+    assert_snapshot("diff/conflict_with_removal", &shown(&overlaps));
 }
 
 #[test]

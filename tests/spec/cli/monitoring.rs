@@ -16,6 +16,7 @@ use quorate::wire::monitoring::MonitoringReport;
 
 use super::reports::{follower, peer};
 use crate::spec::settings::SHOP;
+use crate::support::generated::{assert_snapshot, assert_snapshot_of_cases};
 
 /// The words of a command line, in which `~` is a space within a word.
 fn words(line: &str) -> impl Iterator<Item = OsString> {
@@ -105,23 +106,21 @@ fn a_file_of_checks_may_refer_to_committed_ones_and_keeps_its_line_numbers() {
 
 #[test]
 fn an_incomplete_or_contradictory_command_is_a_usage_error() {
-    for (line, words) in [
-        ("check shop", "--now"),
-        ("check add http=http://a.test", "CHECK or KEY=VALUE is missing"),
-        ("check add a expect=b expect.body=c", "expect.body is given twice"),
-        ("check add a command=/bin/x~'a~b'", "not by a shell"),
-        ("checks --rehearse down", "CHECK is missing"),
-        ("checks a --rehearse sideways", "down or up"),
-        ("silence --for 1h", "CHECK or --all"),
-        ("silence a", "--for TIME or --end"),
-        ("silence a --for 0s", "must be longer"),
-        ("beat a --exit-code x", "must be a number"),
-        ("note ~", "1 to 1000 bytes"),
-        ("report --month 2026-13", "not a month"),
-    ] {
-        let error = read(line).unwrap_err();
-        assert!(error.contains(words), "{line}: {error}");
-    }
+    let lines = [
+        "check shop",
+        "check add http=http://a.test",
+        "check add a expect=b expect.body=c",
+        "check add a command=/bin/x~'a~b'",
+        "checks --rehearse down",
+        "checks a --rehearse sideways",
+        "silence --for 1h",
+        "silence a",
+        "silence a --for 0s",
+        "beat a --exit-code x",
+        "note ~",
+        "report --month 2026-13",
+    ];
+    assert_snapshot_of_cases("usage/monitoring", lines.map(|line| (line, read(line).unwrap_err())));
     assert_eq!(read("check --now add"), Ok("check"));
 }
 
@@ -147,9 +146,8 @@ fn a_screen_of_checks_begins_with_what_is_down_and_obeys_no_target() {
     checks.push(CheckReport { state: "down".into(), reason, uptime_30d_ppm, ..up });
     let report = ChecksReport { master: Some("alpha".into()), checks, ..ChecksReport::default() };
     let lines = report.screen(Style { size: Some((80, 24)), ..Style::PLAIN }, 10);
-    assert_eq!(lines[0], "1 down, 99 up; alpha sends the alerts");
-    assert!(lines[3].contains(" down ") && lines[3].contains(" 99.999% "), "{lines:#?}");
-    assert_eq!([&lines[4], &lines[9]], ["  bad ?[2J", "and 95 more lines"]);
+    assert!(lines.iter().all(|line| !line.contains('\x1b')), "{lines:#?}");
+    assert_snapshot("screens/checks", &(lines.join("\n") + "\n"));
     assert!(lines.len() == 10 && lines.iter().all(|line| width(line) <= 80));
 }
 
@@ -158,7 +156,7 @@ fn the_status_does_not_begin_with_all_is_well_while_a_check_is_down() {
     let summary =
         |status: &StatusReport| super::assessment::assessed(status.clone()).summary.unwrap();
     let mut status = super::assessment::of(&["alpha", "bravo", "charlie"]);
-    assert_eq!(summary(&status).text, "All is well");
+    assert_eq!(summary(&status).level, "good");
     let down_names = ["a", "b", "c", "d", "e"].map(str::to_owned).into();
     status.monitoring = Some(MonitoringReport {
         states: "7 down".into(),
@@ -166,7 +164,7 @@ fn the_status_does_not_begin_with_all_is_well_while_a_check_is_down() {
         down_names,
         ..Default::default()
     });
-    assert_eq!(summary(&status).text, "a, b, c, d, e and 2 more are down; see quorate incidents");
+    assert_snapshot("status/checks_down", &(summary(&status).text + "\n"));
 }
 
 #[test]
@@ -185,7 +183,7 @@ fn only_voters_of_a_release_before_monitoring_are_named() {
         peer
     });
     let status = StatusReport { peers: peers.into(), version: "0.5.0".into(), ..follower() };
-    assert!(outdated_voters(&status).unwrap().contains("runs on a and b:"));
+    assert_snapshot("status/outdated_voters", &(outdated_voters(&status).unwrap() + "\n"));
 }
 
 #[test]

@@ -4,6 +4,8 @@ use quorate::cli::edit::plan::{arithmetic, steps};
 use quorate::protocol::membership::{Member, Membership};
 use quorate::settings::cluster;
 
+use crate::support::generated::assert_snapshot_of_cases;
+
 const HEAD: &str = "cluster: shop\nid: \"7d1c0000000000000000000000000001\"\nnodes:   # here\n";
 
 fn line(name: &str, address: &str, seed: char, role: &str) -> String {
@@ -28,8 +30,8 @@ fn members(body: &str) -> Membership {
     cluster::parse(body, "x").unwrap().members
 }
 
-/// The titles, after a look at each step: at most one vote comes or goes.
-fn titles(before: &str, after: &str) -> Vec<String> {
+/// The titles, one to a line, after a look at each step: at most one vote comes or goes.
+fn titles(before: &str, after: &str) -> String {
     let steps = steps(before, after).unwrap();
     let mut at = before.to_owned();
     for step in &steps {
@@ -41,62 +43,61 @@ fn titles(before: &str, after: &str) -> Vec<String> {
         at = step.body.clone();
     }
     assert_eq!(at, after, "the last step is what was wanted, to the byte");
-    steps.into_iter().map(|step| step.title).collect()
+    steps.into_iter().map(|step| step.title + "\n").collect()
+}
+
+/// The titles between two lists of nodes, with a label.
+fn plan(before: &str, after: &str) -> (String, String) {
+    (format!("{before} -> {after}"), titles(&document(before), &document(after)))
 }
 
 #[test]
 fn what_changes_one_vote_or_none_is_one_step() {
     let three = document("a b c");
     let slower = three.replace("nodes:", "timing: wan\nnodes:");
-    assert_eq!(titles(&three, &slower), ["cluster.yaml is updated"]);
-    assert_eq!(titles(&three, &document("a b")), ["c is removed"]);
-    assert_eq!(titles(&three, &document("a b c:observer")), ["c becomes an observer"]);
-    assert_eq!(titles(&three, &document("a b c:witness")), ["cluster.yaml is updated"]);
-    let four = document("a b c d:observer");
-    assert_eq!(titles(&three, &four), ["cluster.yaml is updated"]);
-    assert_eq!(titles(&four, &document("a b c d")), ["d becomes a voter"]);
-    assert_eq!(titles(&four, &document("a b c d:witness")), ["d becomes a witness"]);
+    let cases = [
+        ("another timing".to_owned(), titles(&three, &slower)),
+        plan("a b c", "a b"),
+        plan("a b c", "a b c:observer"),
+        plan("a b c", "a b c:witness"),
+        plan("a b c", "a b c d:observer"),
+        plan("a b c d:observer", "a b c d"),
+        plan("a b c d:observer", "a b c d:witness"),
+    ];
+    assert!(cases.iter().all(|(_, titles)| titles.lines().count() == 1), "{cases:?}");
+    assert_snapshot_of_cases("plan/one_step", cases);
 }
 
 #[test]
 fn a_newcomer_enters_as_an_observer_and_votes_before_others_go() {
-    let after = document("a b d e:witness");
-    let wanted =
-        ["d, e join as observers", "d becomes a voter", "e becomes a witness", "c is removed"];
-    assert_eq!(titles(&document("a b c"), &after), wanted);
-    let steps = steps(&document("a b c"), &after).unwrap();
+    let cases = [plan("a b c", "a b d e:witness"), plan("a b c", "a b:observer d")];
+    assert_snapshot_of_cases("plan/newcomers", cases);
+    let steps = steps(&document("a b c"), &document("a b d e:witness")).unwrap();
     assert!(steps.iter().all(|step| step.body.contains("nodes:   # here")));
-    let swapped =
-        ["d joins as an observer", "d becomes a voter", "b becomes an observer", "c is removed"];
-    assert_eq!(titles(&document("a b c"), &document("a b:observer d")), swapped);
 }
 
 #[test]
 fn where_the_newcomer_needs_the_place_of_another_that_one_goes_first() {
     let before = document("a b c");
     let moved = format!("{}{}", document("a b"), line("d", "c", 'd', ""));
-    let wanted = ["c is removed", "d joins as an observer", "d becomes a voter"];
-    assert_eq!(titles(&before, &moved), wanted);
     let nine = ["1", "2", "3", "4", "5", "6", "7", "8", "9"].map(|seed| format!("{seed}x"));
     let [full, other] = [nine.join(" "), format!("{} ax", nine[..8].join(" "))];
-    let wanted = ["9x is removed", "ax joins as an observer", "ax becomes a voter"];
-    assert_eq!(titles(&document(&full), &document(&other)), wanted);
+    let moved = ("d takes the address of c".to_owned(), titles(&before, &moved));
+    assert_snapshot_of_cases("plan/replacement", [moved, plan(&full, &other)]);
 }
 
 #[test]
 fn a_voter_with_another_disk_loses_its_vote_and_gets_it_back() {
     let before = document("a b c");
     let renewed = format!("{}{}", document("a b"), line("c", "c", 'f', ""));
-    assert_eq!(titles(&before, &renewed), ["c becomes an observer", "c becomes a voter"]);
+    assert_snapshot_of_cases("plan/new_disk", [("c has a new disk", titles(&before, &renewed))]);
 }
 
 #[test]
 fn the_arithmetic_of_a_change_is_said_in_one_line() {
-    let [five, three, two] = ["a b c d e", "a b c", "a b"].map(|nodes| members(&document(nodes)));
-    let words = "3 voters, quorum 2, tolerates 1 failure -> 2 voters, quorum 2, tolerates no \
-                 failure";
-    assert_eq!(arithmetic(&three, &two), words);
-    assert!(arithmetic(&five, &three).starts_with("5 voters, quorum 3, tolerates any 2 failures"));
-    let one = members(&document("a b:observer"));
-    assert!(arithmetic(&two, &one).ends_with("-> 1 voter, quorum 1, tolerates no failure"));
+    let cases = [["a b c", "a b"], ["a b c d e", "a b c"], ["a b", "a b:observer"]].map(|nodes| {
+        let [before, after] = nodes.map(|nodes| members(&document(nodes)));
+        (nodes.join(" -> "), arithmetic(&before, &after))
+    });
+    assert_snapshot_of_cases("plan/arithmetic", cases);
 }

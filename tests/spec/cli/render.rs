@@ -8,55 +8,26 @@ use quorate::wire::control::{
 };
 
 use super::reports::{alone, elected, follower, full_disk, master, peer};
+use crate::support::generated::{assert_snapshot, assert_snapshot_of_cases};
 
 const UNICODE: Style = Style { is_coloured: false, is_unicode: true, size: None };
 const SCREEN: Style = Style { is_coloured: true, is_unicode: true, size: Some((80, 24)) };
 
 #[test]
 fn a_follower_shows_whom_it_follows_and_why() {
-    let expected = "\
-● alpha is master of shop, in term 12, for 3 h 12 m
-  it announced itself; connected directly, at 10.0.0.1:9901
-
-  this node  bravo, follower; promised to alpha for 3.6 s; up 3 h 20 m
-  quorum     3 voters connected, 2 needed
-  document   revision 7, committed
-  failover   nothing would block it
-
-  peer    role     link            trip last seen  state
-● alpha   voter    ↔ both ways  0.31 ms     85 ms  connected
-  charlie voter    ↔ both ways  0.31 ms     85 ms  connected
-";
-    assert_eq!(render::status(&follower(), UNICODE), expected);
+    assert_snapshot("status/follower", &render::status(&follower(), UNICODE));
 }
 
 #[test]
 fn a_master_shows_its_lease() {
-    let text = render::status(&master(), UNICODE);
-    let lease =
-        "\n  lease      ━━━━━━━━━━━━━━━━━━── 3.5 s left; may act for 2.7 s unless renewed\n";
-    assert!(text.contains(lease), "{text}");
-    assert!(text.contains("\n  elected here; this node, at 10.0.0.2:9901\n"), "{text}");
+    assert_snapshot("status/master", &render::status(&master(), UNICODE));
 }
 
 /// F12
 #[test]
 fn a_node_alone_says_what_is_missing_in_plain_ascii_too() {
-    let expected = "\
-! no master in shop as far as bravo knows, for 8.1 s
-  it fell silent
-
-  this node  bravo, candidate; up 3 h 20 m
-  quorum     1 voter connected, 2 needed: no master can be elected from here
-  document   revision 7, committed
-  failover   blocked: only 1 voter would remain reachable, 2 are needed
-
-  peer    role     link            trip last seen  state
-  alpha   voter    x silent           -    12.3 s  connection refused
-  charlie voter    x silent           -    12.3 s  connection refused
-";
     let text = render::status(&alone(), Style::PLAIN);
-    assert_eq!(text, expected);
+    assert_snapshot("status/alone", &text);
     assert!(text.is_ascii());
 }
 
@@ -65,18 +36,14 @@ fn a_cluster_with_one_voter_is_not_called_blocked() {
     let quorum = QuorumReport { ok: true, have: 1, need: 1 };
     let blockers = vec!["no other node can be master".to_owned()];
     let report = StatusReport { quorum, blockers, peers: Vec::new(), ..master() };
-    let text = render::status(&report, UNICODE);
-    assert!(
-        text.contains("failover   no other node could take over: there is only one voter\n"),
-        "{text}"
-    );
+    assert_snapshot("status/one_voter", &render::status(&report, UNICODE));
 }
 
 #[test]
 fn links_that_work_in_one_direction_are_shown_as_such() {
     let deaf = PeerReport { hears_us: Some(false), ..peer("charlie") };
     let report = StatusReport { peers: vec![deaf], ..follower() };
-    assert!(render::status(&report, UNICODE).contains("← from it"));
+    assert_snapshot("status/one_way_link", &render::status(&report, UNICODE));
 }
 
 #[test]
@@ -88,7 +55,7 @@ fn whatever_is_odd_about_a_peer_is_named() {
         ..peer("charlie")
     };
     let text = render::status(&StatusReport { peers: vec![odd], ..follower() }, UNICODE);
-    assert!(text.contains("cannot vote now; follows delta; its clock rate is off"), "{text}");
+    assert_snapshot("status/odd_peer", &text);
 }
 
 #[test]
@@ -99,19 +66,14 @@ fn what_binds_a_node_is_named() {
         storage_failed: true,
         ..follower()
     };
-    let text = render::status(&bound, UNICODE);
-    for words in ["in its quiet period for 600 ms", "hold-off for 59.0 s", "disk failed"] {
-        assert!(text.contains(words), "{text}");
-    }
+    assert_snapshot("status/bound_node", &render::status(&bound, UNICODE));
 }
 
 #[test]
 fn a_full_disk_is_named_and_a_nearly_full_one_too() {
     let text = |room| render::status(&StatusReport { room: Some(room), ..follower() }, UNICODE);
-    let full = text(full_disk());
-    assert!(full.contains("  disk       cannot write a new state: No space"), "{full}");
     let nearly = text(RoomReport { refusal: None, ..full_disk() });
-    assert!(nearly.contains("  disk       only 0 KiB are free; free up space"), "{nearly}");
+    assert_snapshot_of_cases("status/disk", [("full", text(full_disk())), ("nearly full", nearly)]);
 }
 
 #[test]
@@ -120,7 +82,7 @@ fn who_told_of_the_master_is_said_once() {
         follower().master.map(|master| MasterReport { known: "told-by c".into(), ..master });
     let reason = "reported by c; no direct link".to_owned();
     let text = render::status(&StatusReport { master, reason, ..follower() }, UNICODE);
-    assert!(text.contains("\n  reported by c; no direct link; at 10.0.0.1:9901\n"), "{text}");
+    assert_snapshot("status/reported_master", &text);
 }
 
 #[test]
@@ -132,12 +94,7 @@ fn a_long_line_about_this_node_is_broken_between_its_parts() {
         ..follower()
     };
     let text = render::status(&report, Style { is_coloured: false, ..SCREEN });
-    let expected = "
-  this node  bravo, follower; promised to alpha for 3.6 s;
-             in its quiet period for 600 ms; hold-off for 59.0 s;
-             its disk failed: inactive until restarted; up 3 h 20 m
-";
-    assert!(text.contains(expected), "{text}");
+    assert_snapshot("status/wrapped_line", &text);
     let coloured = render::status(&report, SCREEN);
     assert_eq!(coloured.lines().count(), text.lines().count());
 }
@@ -181,8 +138,9 @@ fn colours_are_for_terminals_that_want_them() {
 
 #[test]
 fn an_event_is_one_line_and_an_alarm_stands_out() {
-    let line = "2026-01-02T03:04:05.678Z  bravo  term 12   elected            MASTER of term 12";
-    assert_eq!(render::event(&elected(), UNICODE), line);
+    let line = render::event(&elected(), UNICODE);
+    assert!(!line.contains('\n'), "{line}");
+    assert_snapshot("events/elected", &(line + "\n"));
     let alarm = EventReport { level: "alarm".into(), code: "alarm".into(), ..elected() };
     assert!(render::event(&alarm, SCREEN).contains("\x1b[31;1malarm"));
 }
@@ -230,13 +188,7 @@ fn what_speaks_against_a_node_as_master_is_shown_with_its_reason() {
         peers,
         ..follower()
     };
-    let text = render::status(&fine, UNICODE);
-    assert!(text.contains("\n  health     healthy for 1 m 30 s\n"), "{text}");
-    assert!(
-        text.contains("\n  position   freshness 42, reported 1.2 s ago by set-position\n"),
-        "{text}"
-    );
-    assert!(text.contains("  not healthy; freshness 7\n"), "{text}");
+    assert_snapshot("status/healthy", &render::status(&fine, UNICODE));
 
     let reason = Some("exit code 1: gone".to_owned());
     let health = HealthReport { state: "unhealthy".into(), reason: reason.clone(), ..health };
@@ -247,13 +199,7 @@ fn what_speaks_against_a_node_as_master_is_shown_with_its_reason() {
         objections: vec!["health: exit code 1".into(), "hooks: `backup` failed".into()],
         ..follower()
     };
-    let text = render::status(&sick, UNICODE);
-    assert!(
-        text.contains("health     unhealthy for 1 m 30 s; /bin/ok: exit code 1: gone\n"),
-        "{text}"
-    );
-    assert!(text.contains("\n  unfit      hooks: `backup` failed\n"), "{text}");
-    assert!(text.contains("freshness unknown: /bin/lsn: exit code 1: gone\n"), "{text}");
+    assert_snapshot("status/unhealthy", &render::status(&sick, UNICODE));
 }
 
 #[test]
@@ -273,11 +219,5 @@ fn what_people_set_for_a_while_is_shown_with_who_since_when_and_until_when() {
         ..follower()
     };
     let text = render::status(&report, Style { is_coloured: false, ..SCREEN });
-    let expected = "
-  override   maintenance: mastership moves only on request; by root@alpha;
-             since 2026-11-22T02:00:00Z; until it is removed
-  override   standby of bravo; by root@alpha; since 2026-11-22T02:00:00Z;
-             until 2026-11-22T04:00:00Z
-";
-    assert!(text.contains(expected), "{text}");
+    assert_snapshot("status/overrides", &text);
 }

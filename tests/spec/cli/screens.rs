@@ -3,9 +3,10 @@
 use quorate::cli::query::render::{screen as rendered, status};
 use quorate::cli::terminal::style::Style;
 use quorate::cli::terminal::width::width;
-use quorate::wire::control::{HealthReport, OverrideReport, PeerReport, StatusReport};
+use quorate::wire::control::{HealthReport, LinkState, OverrideReport, PeerReport, StatusReport};
 
 use super::reports::{alone, follower, master, peer};
+use crate::support::generated::{assert_snapshot, assert_snapshot_of_cases};
 
 fn screen(columns: usize, rows: usize) -> Style {
     Style { is_coloured: true, is_unicode: true, size: Some((columns, rows)) }
@@ -35,6 +36,7 @@ fn crowd() -> StatusReport {
             heard: false,
             hears_us: None,
             link: "connection refused".into(),
+            link_state: LinkState::Refused,
             ..of("observer", number)
         },
         _ => of("observer", number),
@@ -44,17 +46,12 @@ fn crowd() -> StatusReport {
 
 #[test]
 fn of_a_crowd_those_come_first_that_somebody_should_look_at_and_the_rest_is_counted() {
-    let text = shown(&crowd(), 80, 23);
-    assert_eq!(text.matches("silent").count(), 3, "{text}");
-    assert!(text.contains("more, all fine"), "{text}");
-    assert_eq!(text.lines().count(), 23);
-    let text = shown(&crowd(), 80, 11);
-    assert_eq!(text.matches("silent").count(), 2, "{text}");
-    assert!(text.ends_with("  and 26 more, 1 with problems"), "{text}");
-    // Asked for once, it says all.
-    let once = status(&crowd(), screen(80, 24));
-    let is_peer = |line: &&str| line.contains("connect") && !line.contains("needed");
-    assert_eq!(once.lines().filter(is_peer).count(), 28, "{once}");
+    let [tall, short] = [23, 11].map(|rows| shown(&crowd(), 80, rows));
+    assert_eq!(tall.lines().count(), 23);
+    assert_snapshot_of_cases("screens/crowd", [("80x23", tall), ("80x11", short)]);
+    // Without --watch, every peer is listed.
+    let once = status(&crowd(), Style { is_coloured: false, ..screen(80, 24) });
+    assert_snapshot("screens/crowd_once", &once);
 }
 
 #[test]
@@ -67,12 +64,8 @@ fn a_screen_with_room_shows_what_is_shown_once() {
 
 #[test]
 fn a_narrow_screen_keeps_names_directions_and_states() {
-    let text = shown(&crowd(), 40, 40);
-    assert!(text.contains("\n  voter-2.e\u{2026} \u{2194} both ways connected\n"), "{text}");
-    let text = shown(&alone(), 40, 24);
-    assert!(text.contains("\n  alpha   \u{2715} silent    connection refu"), "{text}");
-    let quorum = "\n  quorum     1 voter connected, 2\n             needed: no master can be\n";
-    assert!(text.contains(quorum), "{text}");
+    let cases = [("crowd", shown(&crowd(), 40, 40)), ("alone", shown(&alone(), 40, 24))];
+    assert_snapshot_of_cases("screens/narrow", cases);
 }
 
 #[test]
@@ -88,7 +81,7 @@ fn the_smallest_screens_show_who_is_master_first() {
             }
         }
     }
-    assert_eq!(shown(&follower(), 40, 1), "\u{25cf} alpha is master of shop, in term 12,");
+    assert_snapshot("screens/one_row", &(shown(&follower(), 40, 1) + "\n"));
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Golden conversations for newcomers, in `tests/transcripts`: prose, steps, and a log of the
 //! nodes' messages, writes and actions.
 //!
-//! The log must match what the simulated nodes do. `UPDATE_TRANSCRIPTS=1 cargo test transcripts`
+//! The log must match what the simulated nodes do. `UPDATE_DOCUMENTS=1 cargo test transcripts`
 //! rewrites it; read the difference before you commit it.
 
 mod note;
@@ -20,7 +20,7 @@ use scene::Scene;
 use script::Step;
 
 /// Set, it lets the logs be rewritten.
-const UPDATE: &str = "UPDATE_TRANSCRIPTS";
+const UPDATE: &str = "UPDATE_DOCUMENTS";
 /// The chance that the logs were written with.
 const SEED: u64 = 1;
 /// Up to this one, too, what the pages wait for and expect must come to be.

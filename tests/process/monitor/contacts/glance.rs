@@ -6,6 +6,7 @@ use quorate::monitor::record::{CheckState, NoticeKind, ReportCounts};
 use serde_json::json;
 
 use super::{Sender, WEB, about, acknowledged, assert_has, down, up, warning};
+use crate::support::generated::{assert_snapshot, assert_snapshot_of_cases};
 use crate::support::mock::{self, Request, response};
 
 const LINK: &str = "https://status.example.net/checks/shop";
@@ -110,14 +111,10 @@ fn an_end_is_green_only_if_the_check_is_known_to_be_well() {
     outage.incident.state_after = Some(CheckState::Warning);
     cleared.incident.is_warning = true;
     paused.incident.is_withdrawn = true;
-    assert_eq!(
-        [outage, cleared, paused].map(|it| sent(GOTIFY, &[it]).text("/title")),
-        [
-            "🟠 [prod] shop has recovered after being down for 5m 12s, but has a warning",
-            "🟢 [prod] shop is free of its warning after 5m 12s",
-            "⚪ [prod] shop was paused or removed after being down for 5m 12s",
-        ]
-    );
+    let ends = [("a warning remains", outage), ("a warning ends", cleared), ("paused", paused)];
+    let titles = ends.map(|(label, it)| (label, sent(GOTIFY, &[it]).text("/title")));
+    assert_eq!(titles.each_ref().map(|(_, it)| it.chars().next().unwrap()), ['🟠', '🟢', '⚪']);
+    assert_snapshot_of_cases("alerts/ends", titles);
 }
 
 #[test]
@@ -147,14 +144,7 @@ fn an_alert_has_local_time_the_runbook_and_the_command_that_acknowledges_it() {
     let mut outage = about(1, "ann's db/ü", "refused");
     outage.incident.opening = ReportCounts { passing: 1, failing: 2 };
     let keys = format!("{TELEGRAM}, time_zone: Asia/Kolkata");
-    assert_eq!(
-        sent(&keys, &[outage.clone()]).text("/text"),
-        "🔴 [prod] ann's db/ü is down\nReason: refused\nSeverity: critical\nTarget: 127.0.0.1:1\n\
-         Seen by: alpha, bravo (2 of 3 nodes)\nBegan: 2026-01-01 05:30:00 IST\n\
-         Runbook: https://wiki.example.net/%40ops/db#a\nDescription: Orders stop.\n\
-         Link: https://status.example.net/checks/ann%27s%20db%2F%C3%BC\n\
-         To acknowledge: quorate ack 'ann'\\''s db/ü'"
-    );
+    assert_snapshot("alerts/outage", &(sent(&keys, &[outage.clone()]).text("/text") + "\n"));
     let outage = [outage];
     assert_eq!(
         sent(PAGERDUTY, &outage).json()["links"],
@@ -163,20 +153,19 @@ fn an_alert_has_local_time_the_runbook_and_the_command_that_acknowledges_it() {
     assert_eq!(sent(ALERTMANAGER, &outage).text("/0/annotations/runbook_url"), RUNBOOK);
     assert_eq!(sent(TEAMS, &outage).text("/attachments/0/content/actions/1/url"), RUNBOOK);
     let combined = sent(GOTIFY, &[outage[0].clone(), down(2)]).text("/message");
-    assert_has(&combined, &["- Orders stop. - https://wiki", "To acknowledge: quorate ack NAME"]);
+    assert_has(&combined, &["- Orders stop. - https://wiki", "quorate ack NAME"]);
 }
 
 #[test]
 fn an_acknowledgement_names_who_gave_it_and_calls_nobody() {
     let keys = "slack: \"URL/hook\", subject: \"ALERT {{check}}\", text: \"<!here> {{reason}}\"";
     let text = sent(keys, &[acknowledged(1)]).text("/text");
-    assert!(text.starts_with("⚪ [prod] shop was acknowledged by ann\n"), "{text}");
-    assert_has(&text, &["Acknowledged by: ann, 2026-01-01 00:01:00 UTC"]);
-    assert!(!text.contains("<!here>") && !text.contains("To acknowledge"), "{text}");
+    assert!(!text.contains("<!here>") && !text.contains("quorate ack"), "{text}");
+    assert_snapshot("alerts/acknowledgement", &(text + "\n"));
     let own = format!("{GOTIFY}, text: \"{{{{if state == acknowledged}}}}seen{{{{end}}}}\"");
     assert_eq!(sent(&own, &[acknowledged(1)]).text("/message"), "seen");
     let reminder = Notice { kind: NoticeKind::StillDown, ..down(1) };
-    assert_has(&sent(GOTIFY, &[reminder]).text("/message"), &["To acknowledge: quorate ack shop"]);
+    assert_has(&sent(GOTIFY, &[reminder]).text("/message"), &["quorate ack shop"]);
 }
 
 #[test]

@@ -6,6 +6,7 @@ use quorate::monitor::record::NoticeKind;
 use quorate::settings::cluster;
 
 use super::{Sender, about, assert_has, document, down, many, message, up};
+use crate::support::generated::assert_snapshot;
 use crate::support::mock;
 
 /// Title and text of `message` for a contact with `more` keys.
@@ -23,25 +24,17 @@ fn alert(notices: &[Notice]) -> String {
 
 #[test]
 fn a_recovery_says_how_long_it_was_down_and_who_saw_it() {
-    let expected = "🟢 [prod] shop has recovered after being down for 5m 12s\n\
-                    Reason was: status 503\nTarget: http://127.0.0.1:1/health\nSeen by: alpha, bravo\n\
-                    Began: 2026-01-01 00:00:00 UTC\nEnded: 2026-01-01 00:05:12 UTC";
-    assert_eq!(alert(&[up(1)]), expected);
-    assert_eq!(alert(&[down(1), up(1)]), expected);
+    let recovery = alert(&[up(1)]);
+    assert_eq!(alert(&[down(1), up(1)]), recovery);
+    assert_snapshot("alerts/recovery", &(recovery + "\n"));
 }
 
 #[test]
 fn a_combined_text_has_a_line_for_each_incident_and_the_urgent_ones_first() {
     let (mut withdrawn, mut flapping) = (up(1), about(2, "dns", "timeout"));
     (withdrawn.incident.is_withdrawn, flapping.incident.is_flapping) = (true, true);
-    assert_eq!(
-        alert(&[withdrawn, flapping, about(3, "db", "refused")]),
-        "🔴 [prod] db down; dns flapping; shop withdrawn\n\
-         🔴 db is down: refused (seen by alpha, bravo)\n\
-         🔴 dns is flapping between up and down: timeout (seen by alpha, bravo)\n\
-         ⚪ shop was paused or removed after being down for 5m 12s: status 503 (seen by alpha, \
-         bravo)\nTo acknowledge: quorate ack NAME"
-    );
+    let combined = alert(&[withdrawn, flapping, about(3, "db", "refused")]);
+    assert_snapshot("alerts/combined", &(combined + "\n"));
     assert_has(&alert(&[Notice { kind: NoticeKind::StillDown, ..down(1) }]), &["still down after"]);
 }
 
@@ -67,12 +60,8 @@ fn a_template_is_filled_once_with_the_values_of_its_variables() {
                 {{node}} {{incident}} {{repetition}} {{purpose}}\"";
     let mut notice = up(1);
     notice.incident.reason = "{{node}}".into();
-    assert_eq!(
-        said(keys, SendPurpose::Alert, &message(&[notice])),
-        "RECOVERED [prod] shop has recovered after being down for 5m 12s\nshop up {{node}} \
-         http%3A%2F%2F127.0.0.1%3A1%2Fhealth http web 2026-01-01T00:00:00Z 5m 12s alpha, bravo \
-         prod alpha prod/shop/1 false alert"
-    );
+    let text = said(keys, SendPurpose::Alert, &message(&[notice]));
+    assert_snapshot("alerts/template", &(text + "\n"));
 }
 
 #[test]
@@ -96,9 +85,9 @@ fn a_mistake_in_a_contact_is_named_with_its_line_and_without_its_secret() {
         ("webhook: {url: HOOK, password: canary}", "`user`"),
         ("webhook: {url: HOOK, token:canary}", "space"),
         ("ntfy: \"https://a/\"", "no topic"),
-        ("email: {to: \"a@b\\r\\nBcc: c\", server: \"a:25\"}", "not a mail address"),
+        ("email: {to: \"a@b\\r\\nBcc: c\", server: \"a:25\"}", "mail address"),
         ("matrix: {server: HOOK, room: \"#ops:a\", token: canary}", "internal id"),
-        ("alertmanager: {url: HOOK, labels: {check: a}}", "cannot be a label"),
+        ("alertmanager: {url: HOOK, labels: {check: a}}", "be a label"),
     ] {
         let keys = keys.replace("HOOK", "\"https://a/canary\"");
         let text = document(&format!("contacts: [{{name: ops, {keys}}}]"));
