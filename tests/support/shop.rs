@@ -1,30 +1,28 @@
 //! A monitored web shop, and the webhook that gets the alerts about it.
 
 use std::fs;
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 
 use quorate::daemon::monitor::stored_record::decode_record;
-use quorate::system::thread::spawn;
 use serde_json::Value;
 
 use super::node::Node;
 use super::polling::eventually;
 use super::rejoining::stored;
+use super::stub_server::{Request, SILENCE, StubServer, response};
 
 /// A web shop, and the webhook that is told about it.
 pub(crate) struct Shop {
     pub(crate) url: String,
     pub(crate) state: Arc<Mutex<ShopState>>,
+    _server: StubServer,
 }
 
 #[derive(Default)]
 pub(crate) struct ShopState {
     pub(crate) is_down: bool,
-    /// Whether the next message stays unanswered, and its connection then.
+    /// Whether the next message stays unanswered.
     pub(crate) holds: bool,
-    pub(crate) held: Option<TcpStream>,
     /// Each with its `webhook-id`.
     pub(crate) messages: Vec<(String, Value)>,
 }
@@ -39,12 +37,10 @@ impl Shop {
 
     /// Starts to serve, and adds the contact and what `lines` makes of the shop's URL.
     pub(crate) fn told_by(node: &Node, lines: impl FnOnce(&str) -> String) -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let url = format!("http://{}", listener.local_addr().unwrap());
-        let shop = Self { url, state: Arc::default() };
-        let state = Arc::clone(&shop.state);
-        spawn("shop", move || listener.incoming().flatten().for_each(|it| _ = serve(it, &state)))
-            .unwrap();
+        let state = Arc::<Mutex<ShopState>>::default();
+        let shared = Arc::clone(&state);
+        let server = StubServer::http(move |request| shared.lock().unwrap().answer(request));
+        let shop = Self { url: server.at("URL"), state, _server: server };
         let (url, lines) = (&shop.url, lines(&shop.url));
         edit(node, |text| {
             format!(
@@ -83,24 +79,15 @@ impl Shop {
     }
 }
 
-/// Returns `None` if the caller is gone.
-pub(crate) fn serve(mut stream: TcpStream, state: &Mutex<ShopState>) -> Option<()> {
-    let mut reader = BufReader::new(stream.try_clone().unwrap());
-    let lines = (&mut reader).lines().map_while(Result::ok).take_while(|line| !line.is_empty());
-    let head: Vec<String> = lines.map(|line| line.to_lowercase()).collect();
-    let header = |name: &str| head.iter().find_map(|line| line.strip_prefix(name));
-    let mut state = state.lock().unwrap();
-    let mut status = if state.is_down { 503 } else { 200 };
-    if let Some(id) = header("webhook-id: ") {
-        let body = reader.take(header("content-length: ")?.parse().unwrap());
-        state.messages.push((id.to_owned(), serde_json::from_reader(body).ok()?));
-        if std::mem::take(&mut state.holds) {
-            state.held = Some(stream);
-            return Some(());
+impl ShopState {
+    fn answer(&mut self, request: &Request) -> String {
+        let id = request.header("webhook-id");
+        if id.is_empty() {
+            return response(if self.is_down { 503 } else { 200 }, "", "");
         }
-        status = 200;
+        self.messages.push((id.to_owned(), request.json()));
+        if std::mem::take(&mut self.holds) { SILENCE.to_owned() } else { response(200, "", "") }
     }
-    write!(stream, "HTTP/1.1 {status} Is so\r\nContent-Length: 0\r\n\r\n").ok()
 }
 
 pub(crate) fn edit(node: &Node, change: impl FnOnce(&str) -> String) {

@@ -14,24 +14,14 @@ mod nginx;
 mod redirects;
 mod tcp;
 
-use std::io::Write;
-use std::net::{SocketAddr, TcpListener};
-use std::thread;
+use std::net::SocketAddr;
 
 use crate::support::probes::*;
+use crate::support::stub_server::StubServer;
 
 /// A server that answers every request with what `respond` returns for its head.
-fn site(respond: impl Fn(&str) -> Vec<u8> + Send + 'static) -> SocketAddr {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = listener.local_addr().unwrap();
-    let serve = move || {
-        for mut stream in listener.incoming().map_while(Result::ok) {
-            // The probe may hang up first.
-            let _ = stream.write_all(&respond(&request(&stream)));
-        }
-    };
-    thread::Builder::new().spawn(serve).unwrap();
-    address
+fn site(respond: impl Fn(&str) -> Vec<u8> + Send + Sync + 'static) -> SocketAddr {
+    StubServer::http(move |request| respond(&request.head.trim_end().replace('\r', ""))).detach()
 }
 
 /// A response with status 200 and these lines of headers.

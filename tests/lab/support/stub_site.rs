@@ -1,19 +1,16 @@
-//! A web server for the commands of monitoring: a target that can fail, and a receiver of messages.
+//! A web site for the commands of monitoring: a target that can fail, and a receiver of messages.
 
-use std::io::{self, BufRead, BufReader, Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpListener;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Arc, Mutex};
 
-use quorate::system::thread::spawn;
-
-use crate::support::time_scale::PATIENCE;
+use crate::support::stub_server::{Request, StubServer, response};
 
 /// GET answers 200, or 503 during an outage. POST is recorded; to `/refuse`, it answers 403.
 pub(crate) struct StubSite {
     pub(crate) address: String,
     state: Arc<State>,
-    listener: TcpListener,
+    _server: StubServer,
 }
 
 #[derive(Default)]
@@ -28,17 +25,10 @@ impl StubSite {
     }
 
     pub(crate) fn on(listener: TcpListener) -> Self {
-        let address = listener.local_addr().unwrap().to_string();
-        let site = Self { address, state: Arc::default(), listener: listener.try_clone().unwrap() };
-        let state = Arc::downgrade(&site.state);
-        let serve = move || {
-            while let (Ok((stream, _)), Some(state)) = (listener.accept(), state.upgrade()) {
-                // A daemon may be killed within a request.
-                answer(&stream, &state).ok();
-            }
-        };
-        spawn("site", serve).unwrap();
-        site
+        let state = Arc::<State>::default();
+        let shared = Arc::clone(&state);
+        let server = StubServer::http_on(listener, move |request| shared.answer(request));
+        Self { address: server.address.clone(), state, _server: server }
     }
 
     pub(crate) fn fail(&self) {
@@ -56,33 +46,17 @@ impl StubSite {
     }
 }
 
-impl Drop for StubSite {
-    fn drop(&mut self) {
-        self.state = Arc::default();
-        // This ends the thread's `accept`.
-        rustix::net::shutdown(&self.listener, rustix::net::Shutdown::Both).unwrap();
+impl State {
+    fn answer(&self, request: &Request) -> String {
+        if request.line().starts_with("POST /refuse") {
+            response(403, "", "no")
+        } else if request.line().starts_with("POST") {
+            self.posted.lock().unwrap().push(format!("{}{}", request.head, request.body));
+            response(200, "", r#"{"id":"1","event":"message"}"#)
+        } else if self.is_down.load(SeqCst) {
+            response(503, "", "database is not reachable\n\x1b[2J")
+        } else {
+            response(200, "", "ok")
+        }
     }
-}
-
-fn answer(mut stream: &TcpStream, state: &State) -> io::Result<()> {
-    stream.set_read_timeout(Some(PATIENCE))?;
-    let (mut reader, mut request) = (BufReader::new(stream), String::new());
-    while reader.read_line(&mut request)? > "\r\n".len() {}
-    let head = request.to_lowercase();
-    let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
-    reader.take(length.unwrap_or(0)).read_to_string(&mut request)?;
-    let (status, body) = if request.starts_with("POST /refuse") {
-        ("403 Forbidden", "no")
-    } else if request.starts_with("POST") {
-        state.posted.lock().unwrap().push(request);
-        ("200 OK", r#"{"id":"1","event":"message"}"#)
-    } else if state.is_down.load(SeqCst) {
-        ("503 Service Unavailable", "database is not reachable\n\x1b[2J")
-    } else {
-        ("200 OK", "ok")
-    };
-    let length = body.len();
-    stream.write_all(
-        format!("HTTP/1.1 {status}\r\nContent-Length: {length}\r\n\r\n{body}").as_bytes(),
-    )
 }

@@ -2,17 +2,16 @@
 //! them: real daemons, a real target, a real receiver.
 
 use std::fs;
-use std::net::TcpListener;
 
 use quorate::protocol::durable::ATTACHMENT_MARK;
 use rustix::process::Signal;
 
 use crate::support::cluster::Cluster;
-use crate::support::mock;
 use crate::support::node::Node;
 use crate::support::polling::eventually;
 use crate::support::rejoining::stored;
 use crate::support::shop::{Shop, edit, has_recorded_delivery};
+use crate::support::stub_server::StubServer;
 
 /// Promises: P4
 /// G77
@@ -82,15 +81,14 @@ fn a_voter_that_is_cut_from_the_master_sends_by_way_of_a_peer() {
 fn only_one_follower_can_send(mut cluster: Cluster, fault: impl FnOnce(&Cluster, &str, &str)) {
     let (master, term) = cluster.settles();
     let shop = Shop::watched_by(&cluster.nodes[0]);
-    let switch = TcpListener::bind("127.0.0.1:0").unwrap();
-    switch.set_nonblocking(true).unwrap();
+    let switch = StubServer::accepting();
     // Each node may read only the files beside its own node.yaml.
     let other = ["alpha", "bravo"].into_iter().find(|name| *name != master).unwrap();
     let secrets = cluster.node(other).home.join("secrets");
     fs::create_dir_all(&secrets).unwrap();
     let hook = format!("{}/hook", shop.url);
     fs::write(secrets.join("hook"), &hook).unwrap();
-    fs::write(secrets.join("switch"), format!("http://{}/", switch.local_addr().unwrap())).unwrap();
+    fs::write(secrets.join("switch"), switch.at("URL/")).unwrap();
     let file = |name: &str| format!("{{url: {{file: {}}}}}", secrets.join(name).display());
     edit(&cluster.nodes[0], |text| {
         text.replace(&format!("\"{hook}\""), &file("hook"))
@@ -102,7 +100,7 @@ fn only_one_follower_can_send(mut cluster: Cluster, fault: impl FnOnce(&Cluster,
     eventually("the other voter has sent it", || cluster.node(other).log().find("sent to hook"));
     shop.set_down(false);
     shop.is_told(&["down", "up"]);
-    eventually("the heartbeat is requested", || switch.accept().ok());
+    eventually("the heartbeat is requested", || switch.all().pop());
     assert_eq!(cluster.agrees(), (master, term));
 }
 
@@ -111,7 +109,7 @@ fn only_one_follower_can_send(mut cluster: Cluster, fault: impl FnOnce(&Cluster,
 fn people_learn_who_has_acknowledged_and_a_program_gets_only_down_and_up() {
     let cluster = Cluster::of(3);
     cluster.settles();
-    let (node, chat) = (&cluster.nodes[0], mock::accepting());
+    let (node, chat) = (&cluster.nodes[0], StubServer::accepting());
     let shop = Shop::watched_by(node);
     let contact = "contacts:\n  - {name: team, slack: \"URL/hook\", combine: 0s, text: \"{{previous}} \
                    {{if failing >= 2}}most fail{{else if passing >= 2}}most pass{{end}} of {{reports}}\"}\n";
@@ -223,7 +221,8 @@ fn without_checks_there_is_no_thread_for_them_and_no_record() {
         names.any(|name| ["monitor", "uptime"].iter().any(|ours| name.starts_with(ours)))
     };
     assert!(!has_thread());
-    Shop::watched_by(node).set_down(true);
+    let shop = Shop::watched_by(node);
+    shop.set_down(true);
     has_recorded_delivery(node);
     assert!(has_thread());
     edit(node, |text| text[..text.find("\nchecks:").unwrap() + 1].to_owned());

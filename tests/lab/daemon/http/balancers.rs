@@ -14,6 +14,7 @@ use crate::support::cluster::{Cluster, loopback_addresses, unused_address};
 use crate::support::command::Running;
 use crate::support::polling::eventually;
 use crate::support::skipping::skip;
+use crate::support::stub_server::{StubServer, response};
 use crate::support::time_scale::PATIENCE;
 
 const DOCUMENTS: [&str; 2] = ["contrib/doc/load-balancers.md", "contrib/doc/status-pages.md"];
@@ -142,21 +143,13 @@ fn agent(cluster: &Cluster, name: &str) -> String {
 
 /// A program that serves at `address` and says whose it is, whatever becomes of its node's daemon.
 pub(super) fn serve(name: &str, address: &str) {
-    let listener = TcpListener::bind(address).unwrap();
-    let answer = format!(
-        "HTTP/1.1 200 OK\r\nX-Quorate-Node: {name}\r\nConnection: close\r\n\
-         Content-Length: 0\r\n\r\n"
-    );
-    let serve = move || {
-        for caller in listener.incoming() {
-            let mut caller = caller.unwrap();
-            // Whoever only looks whether the port is open says nothing.
-            if caller.read(&mut [0; 4096]).is_ok_and(|count| count > 0) {
-                caller.write_all(answer.as_bytes()).ok();
-            }
-        }
-    };
-    std::thread::Builder::new().name("serves".to_owned()).spawn(serve).unwrap();
+    let answer = answer_of(name);
+    StubServer::http_on(TcpListener::bind(address).unwrap(), move |_| answer.clone()).detach();
+}
+
+/// The response of the service beside that node.
+pub(super) fn answer_of(name: &str) -> String {
+    response(200, &format!("X-Quorate-Node: {name}\r\nConnection: close\r\n"), "")
 }
 
 /// HAProxy with the recipe, in front of a service beside each node.

@@ -1,18 +1,19 @@
 //! nginx, configured as contrib/doc/load-balancers.md says, in front of services that outlive the
 //! daemons and record what they carried out.
 
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::Write;
 use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
 use rustix::process::Signal;
 
-use super::balancers::{follow_a_failover, found, moved, recipe, served_by, start};
+use super::balancers::{answer_of, follow_a_failover, found, moved, recipe, served_by, start};
 use super::{Reply, connect, door, founded, rest};
 use crate::support::cluster::{Cluster, loopback_addresses, unused_address};
 use crate::support::command::Running;
 use crate::support::polling::eventually;
+use crate::support::stub_server::{Request, StubServer};
 
 /// A request to this path is carried out, and its connection is then closed without an answer.
 const LOST: &str = "/lost";
@@ -40,40 +41,18 @@ impl Services {
     fn serve(self: &Arc<Self>, name: &'static str, address: &str) {
         let listener = TcpListener::bind(address).unwrap();
         let services = Arc::clone(self);
-        let serve = move || {
-            for caller in listener.incoming().flatten() {
-                let services = Arc::clone(&services);
-                let answer = move || services.answer(name, caller);
-                std::thread::Builder::new().name("answers".to_owned()).spawn(answer).unwrap();
-            }
-        };
-        std::thread::Builder::new().name("serves".to_owned()).spawn(serve).unwrap();
+        StubServer::http_on(listener, move |request| services.answer(name, request)).detach();
     }
 
-    fn answer(&self, name: &str, mut caller: TcpStream) {
-        let mut reader = BufReader::new(caller.try_clone().unwrap());
-        let mut head = String::new();
-        while !head.ends_with("\r\n\r\n") {
-            if reader.read_line(&mut head).unwrap_or(0) == 0 {
-                return;
-            }
+    fn answer(&self, name: &str, request: &Request) -> String {
+        if !request.body.is_empty() {
+            self.done.lock().unwrap().push(format!("{name} {}", request.body));
         }
-        let length = head.lines().find_map(|line| line.strip_prefix("Content-Length: "));
-        if let Some(length) = length {
-            let mut body = vec![0; length.parse().unwrap()];
-            reader.read_exact(&mut body).unwrap();
-            let line = format!("{name} {}", String::from_utf8(body).unwrap());
-            self.done.lock().unwrap().push(line);
-        }
-        if head.contains(LOST) {
+        if request.line().contains(LOST) {
             drop(self.gate.lock().unwrap());
-            return;
+            return String::new();
         }
-        let answer = format!(
-            "HTTP/1.1 200 OK\r\nX-Quorate-Node: {name}\r\nConnection: close\r\n\
-             Content-Length: 0\r\n\r\n"
-        );
-        caller.write_all(answer.as_bytes()).ok();
+        answer_of(name)
     }
 }
 

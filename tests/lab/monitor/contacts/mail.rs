@@ -8,12 +8,12 @@ use serde_json::Value;
 use super::{Sender, about, assert_has, down, many, message, up};
 use crate::lab::support::host::python;
 use crate::support::command::run;
-use crate::support::mock::Mock;
+use crate::support::stub_server::StubServer;
 
 /// A server that offers only AUTH LOGIN, records complete mails, and answers the command that
 /// starts with `special` with `reply`. An empty reply closes the connection.
-fn server(special: &'static str, reply: &'static str) -> Mock<String> {
-    Mock::start(move |mut stream, record| {
+fn server(special: &'static str, reply: &'static str) -> StubServer<String> {
+    StubServer::start(move |mut stream, record| {
         let mut reader = BufReader::new(stream);
         let mut read = |end: &str| {
             let mut text = String::new();
@@ -46,7 +46,7 @@ fn server(special: &'static str, reply: &'static str) -> Mock<String> {
     })
 }
 
-fn sender(mock: &Mock<String>, inner: &str, outer: &str) -> Sender {
+fn sender(mock: &StubServer<String>, inner: &str, outer: &str) -> Sender {
     let keys = "to: [a@b.test, c@b.test], user: user, password: canary";
     Sender::to(&format!("email: {{server: \"{}\", {keys}, {inner}}}, {outer}", mock.address))
 }

@@ -3,12 +3,12 @@
 use super::{Sender, down};
 use crate::lab::support::host::python;
 use crate::support::command::run;
-use crate::support::mock;
+use crate::support::stub_server::StubServer;
 
 #[test]
 fn another_implementation_computes_the_same_signature() {
     let Some(python) = python() else { return };
-    let mock = mock::accepting();
+    let mock = StubServer::accepting();
     for (secret, key) in [("whsec_YWI=", "ab"), ("whsec_YWI", "ab"), ("YWJj", "YWJj")] {
         let keys = mock.at(&format!("webhook: {{url: \"URL\", secret: {secret}}}"));
         Sender::to(&keys).delivers(&[down(1)]);

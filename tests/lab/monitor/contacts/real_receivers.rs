@@ -14,9 +14,9 @@ use crate::lab::support::host::python;
 use crate::lab::support::mail_server::{MailServer, PASSWORD, USER};
 use crate::support::cluster::unused_address;
 use crate::support::command::{Running, run};
-use crate::support::mock;
 use crate::support::polling::eventually;
 use crate::support::skipping::{skip, tell_skipped};
+use crate::support::stub_server::{Request, StubServer};
 
 fn is_installed(program: &str) -> bool {
     run(&[], ["sh", "-c", "command -v \"$0\"", program]).code == 0
@@ -114,7 +114,7 @@ fn alertmanager_notifies_of_an_outage_that_was_over_before_it_got_it() {
     if !is_installed("prometheus-alertmanager") {
         return skip("there is no prometheus-alertmanager here");
     }
-    let receiver = mock::accepting();
+    let receiver = StubServer::accepting();
     let (address, _server) = serve(
         "prometheus-alertmanager --config.file=HOME/config --storage.path=HOME \
          --web.listen-address=ADDRESS --cluster.listen-address=",
@@ -125,7 +125,7 @@ fn alertmanager_notifies_of_an_outage_that_was_over_before_it_got_it() {
     sender.delivers(&[Notice { kind: NoticeKind::Down, ..up(1) }, up(1)]);
     // The resolved alert is repeated, and must not end the other one.
     sender.delivers(&[up(1)]);
-    let is_firing = |it: &mock::Request| it.text("/status") == "firing";
+    let is_firing = |it: &Request| it.text("/status") == "firing";
     let request = eventually("it notifies", || receiver.all().into_iter().find(is_firing));
     assert_has(&request.body, &["\"late\":\"true\"", "shop has recovered after being down"]);
     let active: Value = serde_json::from_str(&get(&address, "/api/v2/alerts").unwrap()).unwrap();

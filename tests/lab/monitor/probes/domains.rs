@@ -1,7 +1,7 @@
 //! The `domain` probe, against a mock of IANA's list (RFC 9224) and of a registry (RFC 9083), in a
 //! network of its own.
 
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{Read, Write};
 use std::net::TcpListener;
 use std::sync::{Arc, Mutex};
 use std::thread;
@@ -15,6 +15,7 @@ use serde_json::json;
 use super::{node, probe_on};
 use crate::lab::support::host::is_isolated;
 use crate::support::command::must;
+use crate::support::stub_server::{Request, StubServer};
 
 const REGISTRY: &str = "127.0.0.1:8080";
 
@@ -58,17 +59,14 @@ fn answer(path: &str, now_s: u64) -> (&'static str, String) {
     }
 }
 
-fn serve(stream: impl Read + Write, requests: &Requests, now_s: u64) -> std::io::Result<()> {
-    let mut reader = BufReader::new(stream);
-    let lines = reader.by_ref().lines().map_while(Result::ok);
-    let head: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
-    assert!(head.iter().any(|line| line.contains("application/rdap+json")), "{head:?}");
-    let path = head[0].split(' ').nth(1).unwrap();
+fn serve(mut stream: impl Read + Write, requests: &Requests, now_s: u64) -> Option<()> {
+    let request = Request::read(&mut stream)?;
+    assert!(request.header("accept").contains("application/rdap+json"), "{request:?}");
+    let path = request.line().split_once(' ').unwrap().1;
     requests.lock().unwrap().push(path.to_owned());
     let (status, body) = answer(path, now_s);
-    let stream = reader.get_mut();
-    write!(stream, "HTTP/1.1 {status}\r\nContent-Length: {}\r\n\r\n{body}", body.len())?;
-    stream.flush()
+    write!(stream, "HTTP/1.1 {status}\r\nContent-Length: {}\r\n\r\n{body}", body.len()).ok()?;
+    stream.flush().ok()
 }
 
 /// A node for which the mock is IANA.
@@ -88,15 +86,13 @@ fn mock(home: &tempfile::TempDir) -> (ProbeContext, Requests) {
     let now_s = machine.now().0 / 1000;
     for (address, config) in [("127.0.0.1:443", Some(config)), (REGISTRY, None)] {
         let (listener, requests) = (TcpListener::bind(address).unwrap(), requests.clone());
-        let accept = move || {
-            for stream in listener.incoming().map(Result::unwrap) {
-                match config.clone().map(|it| ServerConnection::new(it).unwrap()) {
-                    Some(tls) => serve(StreamOwned::new(tls, stream), &requests, now_s).unwrap(),
-                    None => serve(stream, &requests, now_s).unwrap(),
-                }
+        let registry = StubServer::<()>::on(listener, move |stream, _| {
+            match config.clone().map(|it| ServerConnection::new(it).unwrap()) {
+                Some(tls) => serve(StreamOwned::new(tls, stream), &requests, now_s),
+                None => serve(stream, &requests, now_s),
             }
-        };
-        thread::Builder::new().spawn(accept).unwrap();
+        });
+        registry.detach();
     }
     (machine, requests)
 }

@@ -5,7 +5,7 @@ use quorate::monitor::record::NoticeKind;
 use serde_json::json;
 
 use super::{Sender, about, about_contact, assert_has, down, many, up};
-use crate::support::mock::{self, Request, response};
+use crate::support::stub_server::{Request, StubServer, response};
 
 const SLACK: &str = "slack: \"URL/hook\"";
 const DISCORD: &str = "discord: \"URL/hook\"";
@@ -13,8 +13,9 @@ const MATRIX: &str = "matrix: {server: \"URL\", room: \"!r:a\", token: t}";
 
 /// The request for `notices` to a contact with these keys.
 fn sent(keys: &str, notices: &[Notice]) -> Request {
-    let mock =
-        mock::http(|_| response(200, "", r#"{"ok":true,"id":"1","event_id":"$e","status":1}"#));
+    let mock = StubServer::http(|_| {
+        response(200, "", r#"{"ok":true,"id":"1","event_id":"$e","status":1}"#)
+    });
     Sender::to(&mock.at(keys)).delivers(notices);
     mock.only()
 }

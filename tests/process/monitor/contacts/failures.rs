@@ -7,8 +7,8 @@ use quorate::monitor::message::SendFailureKind::{LeaseEnded, Rejected, Temporary
 use super::providers::{PROVIDERS, TOKEN};
 use super::{Sender, assert_has, down, message};
 use crate::support::cluster::unused_address;
-use crate::support::mock::{self, SILENCE, response};
 use crate::support::polling::eventually;
+use crate::support::stub_server::{SILENCE, StubServer, response};
 
 #[test]
 fn a_status_decides_whether_to_try_again_and_no_reason_quotes_a_credential() {
@@ -16,7 +16,7 @@ fn a_status_decides_whether_to_try_again_and_no_reason_quotes_a_credential() {
     for (status, kind) in
         kinds.into_iter().chain([(503, Temporary), (504, Unanswered), (524, Unanswered)])
     {
-        let mock = mock::http(move |it| {
+        let mock = StubServer::http(move |it| {
             let echo = format!("bad token {TOKEN} {} {}", it.header("authorization"), it.line());
             response(status, "Location: /elsewhere\r\nRetry-After: 7\r\n", &echo)
         });
@@ -47,7 +47,7 @@ fn the_pause_is_read_in_the_form_of_each_provider() {
         ("Retry-After: -1\r\n", r#"{"retry_after":"é"#, None),
         ("Retry-After: Sun, é Nov 1994 08:51:37 GMT\r\n", "", None),
     ] {
-        let mock = mock::http(move |_| response(429, headers, body));
+        let mock = StubServer::http(move |_| response(429, headers, body));
         assert_eq!(
             PROVIDERS[0].sender(&mock).failure().retry_after_ms,
             pause_ms,
@@ -59,7 +59,7 @@ fn the_pause_is_read_in_the_form_of_each_provider() {
 #[test]
 fn only_a_request_that_was_sent_may_have_been_delivered() {
     for answer in ["", "no HTTP\r\n\r\n", SILENCE] {
-        let mock = mock::http(move |_| answer.to_owned());
+        let mock = StubServer::http(move |_| answer.to_owned());
         let sender = Sender::to(&mock.at("webhook: \"URL\", timeout: 300ms"));
         // On a busy machine the time can be over before the request is sent.
         eventually("it is unanswered", || (sender.failure().kind == Unanswered).then_some(()));
@@ -71,7 +71,7 @@ fn only_a_request_that_was_sent_may_have_been_delivered() {
 #[test]
 fn a_failed_notice_holds_up_only_the_later_ones_of_its_incident() {
     let mock =
-        mock::http(|it| response(if it.body.contains("shop/3") { 500 } else { 200 }, "", ""));
+        StubServer::http(|it| response(if it.body.contains("shop/3") { 500 } else { 200 }, "", ""));
     let notices = [down(3), super::up(3), down(4)];
     let outcome = Sender::to(&mock.at("webhook: \"URL\"")).send(&message(&notices));
     assert_eq!((outcome.delivered(2), outcome.delivered(3), mock.all().len()), (0, 1, 2));
@@ -79,7 +79,7 @@ fn a_failed_notice_holds_up_only_the_later_ones_of_its_incident() {
 
 #[test]
 fn whenever_the_lease_ends_the_outcome_counts_exactly_what_arrived() {
-    let mock = mock::accepting();
+    let mock = StubServer::accepting();
     let sender = Sender::to(&mock.at("webhook: \"URL\""));
     for lease in 0.. {
         sender.lease.set(lease);
@@ -92,7 +92,7 @@ fn whenever_the_lease_ends_the_outcome_counts_exactly_what_arrived() {
 
 #[test]
 fn a_secret_is_only_read_from_a_directory_that_the_node_allows() {
-    let mock = mock::accepting();
+    let mock = StubServer::accepting();
     let with = |path: &str, own: &str| {
         let keys = mock.at(&format!("webhook: {{url: \"URL\", token: {{file: HOME/{path}}}}}"));
         let sender = Sender::of(&format!("contacts: [{{name: ops, {keys}}}]"), own);
@@ -113,7 +113,7 @@ fn a_secret_is_only_read_from_a_directory_that_the_node_allows() {
 
 #[test]
 fn a_heartbeat_reports_a_refusal_and_an_ntfy_that_cannot_replace_messages() {
-    let mock = mock::http(|it| match it.line() {
+    let mock = StubServer::http(|it| match it.line() {
         "GET /ping" | "POST /old" => response(200, "", r#"{"id":"a","event":"message"}"#),
         _ => response(404, "", ""),
     });
@@ -128,7 +128,7 @@ fn a_heartbeat_reports_a_refusal_and_an_ntfy_that_cannot_replace_messages() {
 fn an_answer_that_does_not_confirm_the_message_is_no_delivery() {
     let denial = r#"{"ok":false,"status":0,"success":false,"error":"no"}"#;
     for body in ["<html>Sign in</html>", denial, "Welcome"] {
-        let mock = mock::http(move |_| response(200, "", body));
+        let mock = StubServer::http(move |_| response(200, "", body));
         for provider in PROVIDERS[..9].iter().chain(PROVIDERS.last()) {
             let failure = provider.sender(&mock).failure();
             assert_eq!(failure.kind, Rejected);
@@ -139,9 +139,9 @@ fn an_answer_that_does_not_confirm_the_message_is_no_delivery() {
         assert_eq!(expecting("queued").failure().kind, Rejected);
         expecting(&body[..5]).delivers(&[down(1)]);
     }
-    let cut = mock::http(|_| "HTTP/1.1 200 OK\r\nContent-Length: 99\r\n\r\n{\"ok".to_owned());
+    let cut = StubServer::http(|_| "HTTP/1.1 200 OK\r\nContent-Length: 99\r\n\r\n{\"ok".to_owned());
     assert_eq!(PROVIDERS[2].sender(&cut).failure().kind, Unanswered);
-    let rocket_chat = mock::http(|_| response(200, "", r#"{"success":true}"#));
+    let rocket_chat = StubServer::http(|_| response(200, "", r#"{"success":true}"#));
     PROVIDERS[0].sender(&rocket_chat).delivers(&[down(1)]);
 }
 
@@ -152,7 +152,7 @@ fn pushover_is_left_alone_for_five_seconds_after_a_failure_of_its_own() {
         (String::new(), Some(5000)),
         (response(400, "", ""), None),
     ] {
-        let mock = mock::http(move |_| answer.clone());
+        let mock = StubServer::http(move |_| answer.clone());
         assert_eq!(PROVIDERS[6].sender(&mock).failure().retry_after_ms, pause_ms);
     }
 }
@@ -168,7 +168,7 @@ fn trust_in_the_status_alone_would_be_caught() {
 /// N16
 #[test]
 fn a_token_that_a_provider_quotes_is_removed_from_the_failure() {
-    let mock = mock::http(|_| response(401, "", "unknown token canary-0123"));
+    let mock = StubServer::http(|_| response(401, "", "unknown token canary-0123"));
     let failure = Sender::to(&mock.at("webhook: {url: URL, token: canary-0123}")).failure();
     assert_has(&failure.reason, &["unknown token <secret>"]);
 }

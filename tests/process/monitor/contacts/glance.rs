@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::{Sender, WEB, about, acknowledged, assert_has, down, up, warning};
 use crate::support::generated::{assert_snapshot, assert_snapshot_of_cases};
-use crate::support::mock::{self, Request, response};
+use crate::support::stub_server::{Request, StubServer, response};
 
 const LINK: &str = "https://status.example.net/checks/shop";
 const RUNBOOK: &str = "https://wiki.example.net/@ops/db#a";
@@ -26,7 +26,7 @@ fn sent(keys: &str, notices: &[Notice]) -> Request {
         "pagerduty" => r#"{"status":"success"}"#,
         _ => r#"{"ok":true,"id":"1","event_id":"$e","status":1}"#,
     };
-    let mock = mock::http(move |_| response(200, "", answer));
+    let mock = StubServer::http(move |_| response(200, "", answer));
     let lines = mock.at(&format!("contacts: [{{name: ops, {keys}}}]\n{WEB}"));
     Sender::of(&lines, "").delivers(notices);
     mock.only()

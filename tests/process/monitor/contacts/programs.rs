@@ -8,12 +8,12 @@ use serde_json::json;
 
 use super::{Sender, about, assert_has, down, message, up};
 use crate::support::cluster::{Cluster, loopback_addresses};
-use crate::support::mock;
 use crate::support::polling::eventually;
+use crate::support::stub_server::StubServer;
 
 #[test]
 fn the_format_of_the_webhook_is_fixed() {
-    let mock = mock::accepting();
+    let mock = StubServer::accepting();
     let repeated = ContactMessage { is_repetition: true, ..message(&[down(7), up(7)]) };
     assert_eq!(Sender::to(&mock.at("webhook: \"URL\"")).send(&repeated).delivered(2), 2);
     let notice = |state, since| {
@@ -30,7 +30,7 @@ fn the_format_of_the_webhook_is_fixed() {
 
 #[test]
 fn the_values_in_a_body_are_escaped_for_its_content_type() {
-    let (mock, reason) = (mock::accepting(), "\"a\" \\ <b>&c=ü");
+    let (mock, reason) = (StubServer::accepting(), "\"a\" \\ <b>&c=ü");
     let sent = |keys: &str| {
         let keys = mock.at(&format!("webhook: {{url: \"URL\", method: PUT, {keys}}}"));
         Sender::to(&keys).delivers(&[about(1, "shop", reason)]);
@@ -46,7 +46,7 @@ fn the_values_in_a_body_are_escaped_for_its_content_type() {
 
 #[test]
 fn the_filter_chat_leaves_no_link_or_mention_in_a_body() {
-    let mock = mock::accepting();
+    let mock = StubServer::accepting();
     let keys = mock.at(r#"webhook: {url: "URL", body: '{"text": "<users/all> {{reason|chat}}"}'}"#);
     Sender::to(&keys).delivers(&[about(1, "shop", "[a](b) <users/all> @all \"c\"")]);
     let expected = "<users/all> [a]\u{200b}(b) ‹users/all› @\u{200b}all \"c\"";
@@ -55,7 +55,7 @@ fn the_filter_chat_leaves_no_link_or_mention_in_a_body() {
 
 #[test]
 fn variables_in_a_url_and_in_headers_are_filled_and_other_braces_stay() {
-    let mock = mock::accepting();
+    let mock = StubServer::accepting();
     let keys = r#"webhook: {url: "URL/{{check}}?m={{ subject }}&t={{x}}", method: GET,
         headers: {X-Text: "{{verb|upper}} {{text}}"}}"#;
     Sender::to(&mock.at(keys)).delivers(&[about(1, "a/b", "c&d")]);

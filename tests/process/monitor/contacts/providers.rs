@@ -6,7 +6,7 @@ use quorate::monitor::record::NoticeKind;
 use serde_json::{Value, json};
 
 use super::{Sender, about, about_contact, assert_has, down, many, up};
-use crate::support::mock::{self, Mock, Request, response};
+use crate::support::stub_server::{Request, StubServer, response};
 
 /// The credential of every provider; 32 characters, as PagerDuty's.
 pub(super) const TOKEN: &str = "c4n4ry0123456789c4n4ry0123456789";
@@ -21,12 +21,12 @@ pub(super) struct Provider {
 }
 
 impl Provider {
-    pub(super) fn sender(&self, mock: &Mock<Request>) -> Sender {
+    pub(super) fn sender(&self, mock: &StubServer) -> Sender {
         Sender::to(&mock.at(self.keys).replace("TOKEN", TOKEN))
     }
 
-    fn start(&'static self) -> (Mock<Request>, Sender) {
-        let mock = mock::http(|request| {
+    fn start(&'static self) -> (StubServer, Sender) {
+        let mock = StubServer::http(|request| {
             (self.read)(request);
             response(self.success.0, "", self.success.1)
         });
@@ -243,7 +243,7 @@ fn text_from_a_target_becomes_no_mention_link_or_header() {
 
 #[test]
 fn pagerduty_gets_one_key_from_every_release_and_a_warning_about_a_failing_contact() {
-    let mock = mock::http(|_| response(202, "", r#"{"status":"success"}"#));
+    let mock = StubServer::http(|_| response(202, "", r#"{"status":"success"}"#));
     let acknowledged = Notice { kind: NoticeKind::Acknowledged, ..down(7) };
     for notice in [down(7), acknowledged, up(7), about_contact(8)] {
         PROVIDERS[7].sender(&mock).delivers(&[notice]);

@@ -7,7 +7,7 @@ use quorate::monitor::message::{Notice, SendFailureKind};
 use serde_json::json;
 
 use super::{Sender, WEB, about, acknowledged, assert_has, down, many, up, warning};
-use crate::support::mock::{self, Mock, Request, response};
+use crate::support::stub_server::{Request, StubServer, response};
 
 const PAGE: &str = include_str!("../../../../contrib/doc/contacts.md");
 const SECRET: &str = "c4n4ry";
@@ -16,7 +16,7 @@ const HOSTILE: &str = "\"a\\\" &To=1 <users/all> [x](http://e) ü";
 
 /// A sender with the recipe under `heading`, in which `mock` replaces each server. Every secret file
 /// contains `secret`, where `URL` is the mock.
-fn sender(heading: &str, mock: &Mock<Request>, secret: &str) -> Sender {
+fn sender(heading: &str, mock: &StubServer, secret: &str) -> Sender {
     let section = PAGE.split_once(&format!("\n### {heading}\n")).unwrap().1;
     let recipe = section.split("```").nth(1).unwrap().strip_prefix("yaml\n").unwrap();
     let mut parts = recipe.split("://");
@@ -36,7 +36,7 @@ fn sender(heading: &str, mock: &Mock<Request>, secret: &str) -> Sender {
 /// Sends all kinds of messages, and returns the requests for an outage, a warning and a recovery.
 /// A mock that finds a fault in a request does not answer.
 fn play(heading: &str, secret: &str, answer: fn(&Request) -> String) -> [Request; 3] {
-    let mock = mock::http(answer);
+    let mock = StubServer::http(answer);
     let sender = sender(heading, &mock, secret);
     let long = about(3, &"ü".repeat(50), &HOSTILE.repeat(50));
     let is_combined = sender.settings.contacts[0].is_combined;
@@ -44,7 +44,7 @@ fn play(heading: &str, secret: &str, answer: fn(&Request) -> String) -> [Request
         sender.delivers(&notices);
         mock.only();
     }
-    let portal = mock::http(|_| response(200, "", "<html>Sign in</html>"));
+    let portal = StubServer::http(|_| response(200, "", "<html>Sign in</html>"));
     assert_eq!(self::sender(heading, &portal, secret).failure().kind, SendFailureKind::Rejected);
     [about(1, "shop", HOSTILE), warning(2), up(1)].map(|notice: Notice| {
         sender.delivers(&[notice]);
@@ -123,7 +123,7 @@ fn opsgenie_closes_the_alert_that_it_opened() {
 
 #[test]
 fn opsgenie_is_told_of_an_acknowledgement() {
-    let mock = mock::http(|_| response(202, "", r#"{"requestId":"4"}"#));
+    let mock = StubServer::http(|_| response(202, "", r#"{"requestId":"4"}"#));
     sender("Opsgenie", &mock, SECRET).delivers(&[down(1), acknowledged(1)]);
     let request = mock.all().remove(1);
     assert_eq!(request.line(), "POST /v2/alerts/prod%2Fshop%2F1/acknowledge?identifierType=alias");
@@ -155,6 +155,6 @@ fn apprise_gets_the_type_of_each_message_and_an_unknown_key_is_a_failure() {
         response(200, "", r#"{"error": null, "details": []}"#)
     });
     assert_eq!(requests.map(|it| it.text("/type")), ["failure", "warning", "success"]);
-    let unconfigured = mock::http(|_| "HTTP/1.1 204 No Content\r\n\r\n".to_owned());
+    let unconfigured = StubServer::http(|_| "HTTP/1.1 204 No Content\r\n\r\n".to_owned());
     assert_eq!(sender("Apprise", &unconfigured, SECRET).failure().kind, SendFailureKind::Rejected);
 }

@@ -12,8 +12,8 @@ use super::get;
 use super::{Sender, assert_has, document};
 use crate::support::cluster::{Cluster, loopback_addresses};
 use crate::support::command::{Outcome, QUORATE, run};
-use crate::support::mock;
 use crate::support::polling::eventually;
+use crate::support::stub_server::{StubServer, response};
 
 const CANARY: &str = "c4n4ry";
 
@@ -141,7 +141,7 @@ fn a_password_in_a_short_option_is_masked_and_redacted_but_a_port_or_a_path_is_n
 
 #[test]
 fn a_failure_does_not_quote_the_secret_in_a_body() {
-    let echo = mock::http(|it| mock::response(400, "", &it.body));
+    let echo = StubServer::http(|it| response(400, "", &it.body));
     let keys = echo.at(r#"webhook: {url: URL, body: '{"token": "c4n4ry", "a": "{{check}}"}'}"#);
     let reason = Sender::to(&keys).failure().reason;
     assert!(reason.contains("shop") && !reason.contains(CANARY), "{reason}");
@@ -150,7 +150,7 @@ fn a_failure_does_not_quote_the_secret_in_a_body() {
 /// N16
 #[test]
 fn a_probe_on_request_that_reads_a_secret_file_is_logged_by_every_node() {
-    let (cluster, target) = (Cluster::of(2), mock::accepting());
+    let (cluster, target) = (Cluster::of(2), StubServer::accepting());
     cluster.settles();
     let file = cluster.place().join("draft.yaml");
     let draft = "- {name: draft, http: URL/in, body: {file: /nowhere/token}}\n\
@@ -168,12 +168,12 @@ fn a_probe_on_request_that_reads_a_secret_file_is_logged_by_every_node() {
 struct CanaryCluster {
     cluster: Cluster,
     text: String,
-    _echo: mock::Mock<mock::Request>,
+    _echo: StubServer,
 }
 
 impl CanaryCluster {
     fn new() -> Self {
-        let _echo = mock::http(|it| mock::response(400, "", &format!("{}{}", it.head, it.body)));
+        let _echo = StubServer::http(|it| response(400, "", &format!("{}{}", it.head, it.body)));
         let addresses = loopback_addresses(2);
         let mut cluster = Cluster::prepared(&addresses[..1], &[Vec::new()], "never", |nodes| {
             nodes[0].http.clone_from(&addresses[1]);

@@ -8,12 +8,12 @@ use quorate::monitor::message::SendFailureKind::{Rejected, Temporary};
 use quorate::system::clock::pause;
 
 use super::{Sender, assert_has, down, message};
-use crate::support::mock::Mock;
 use crate::support::polling::eventually;
+use crate::support::stub_server::StubServer;
 
 /// A server that records each command, and accepts those for which `special` has no reply.
-fn server(special: fn(&str) -> Option<&'static str>) -> Mock<String> {
-    Mock::start(move |mut stream, record| {
+fn server(special: fn(&str) -> Option<&'static str>) -> StubServer<String> {
+    StubServer::start(move |mut stream, record| {
         let (mut lines, mut command) = (BufReader::new(stream).lines(), "greeting".to_owned());
         loop {
             let usual = if command == "DATA" { "354 go on" } else { "250 ok" };
@@ -25,7 +25,7 @@ fn server(special: fn(&str) -> Option<&'static str>) -> Mock<String> {
     })
 }
 
-fn sender(mock: &Mock<String>, inner: &str, outer: &str) -> Sender {
+fn sender(mock: &StubServer<String>, inner: &str, outer: &str) -> Sender {
     Sender::to(&format!("email: {{server: \"{}\", {inner}}}, {outer}", mock.address))
 }
 
@@ -89,7 +89,7 @@ fn the_reply_to_the_final_dot_may_take_longer_than_the_timeout() {
 
 #[test]
 fn a_server_that_is_not_reached_costs_only_the_shorter_limit() {
-    let mute = Mock::<()>::start(|stream, _| {
+    let mute = StubServer::<()>::start(|stream, _| {
         std::io::copy(&mut &*stream, &mut std::io::sink()).ok().map(drop)
     });
     let mail = format!("email: {{server: \"{}\", to: a@b.test}}", mute.address);

@@ -6,10 +6,10 @@ use quorate::settings::cluster;
 use serde_json::json;
 
 use super::{Sender, about, assert_has, document, down, many, message, up, warning};
-use crate::support::mock::{self, Request, response};
+use crate::support::stub_server::{Request, StubServer, response};
 
 fn sent(keys: &str, notices: &[Notice]) -> Vec<Request> {
-    let mock = mock::accepting();
+    let mock = StubServer::accepting();
     Sender::to(&mock.at(keys)).delivers(notices);
     mock.all()
 }
@@ -171,7 +171,8 @@ fn a_recovery_has_its_own_request_and_takes_over_what_that_leaves_out() {
 
 #[test]
 fn combined_recoveries_that_fail_do_not_take_the_outages_with_them() {
-    let mock = mock::http(|it| response(if it.line() == "POST /up" { 500 } else { 200 }, "", ""));
+    let mock =
+        StubServer::http(|it| response(if it.line() == "POST /up" { 500 } else { 200 }, "", ""));
     let keys = "webhook: {url: \"URL/down\", recovery: {url: \"URL/up\"}}, combine: 5s";
     let notices = [down(1), down(2), up(2), up(3), down(4), down(5)];
     let outcome = Sender::to(&mock.at(keys)).send(&message(&notices));

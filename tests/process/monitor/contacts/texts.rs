@@ -7,11 +7,11 @@ use quorate::settings::cluster;
 
 use super::{Sender, about, assert_has, document, down, many, message, up};
 use crate::support::generated::assert_snapshot;
-use crate::support::mock;
+use crate::support::stub_server::StubServer;
 
 /// Title and text of `message` for a contact with `more` keys.
 fn said(more: &str, purpose: SendPurpose, message: &ContactMessage) -> String {
-    let mock = mock::accepting();
+    let mock = StubServer::accepting();
     let keys = mock.at(&format!("gotify: {{server: \"URL\", token: t}}, {more}"));
     assert_eq!(Sender { purpose, ..Sender::to(&keys) }.send(message).failure(), None);
     let request = mock.only();
