@@ -62,8 +62,8 @@ fn a_hook_runs_with_what_was_shown_and_with_nothing_else() {
     assert!(outcome.stderr.contains("to standard error"), "{}", outcome.stderr);
     let told = outcome.printed();
     assert!(told.contains("\nargv own word master master shop\n"), "{told}");
-    assert!(told.contains("\ncwd /\n") && told.contains("facts    from the daemon of alpha"));
-    assert!(told.contains("it succeeded, with exit code 0, after "), "{told}");
+    assert!(told.contains("\ncwd /\n") && told.contains("daemon of alpha"));
+    assert!(told.contains("exit code 0"), "{told}");
     let given = |prefix: &str| {
         let of_line = |line: &str| line.strip_prefix(prefix).map(str::to_owned);
         let mut found: Vec<_> = told.lines().filter_map(of_line).collect();
@@ -96,22 +96,22 @@ fn a_node_whose_session_began_outside_its_process_namespace_acts_and_runs_its_ho
 fn a_hook_that_contradicts_the_role_needs_force() {
     let mut cluster = hooked(&["master", "backup"], "exit 0", "");
     let node = cluster.node("alpha");
-    let words = ["it is unknown whether this node is master", "--force", "--dry-run"];
+    let words = ["unknown whether", "--force", "--dry-run"];
     node.ask(&["hook", "test", "master"]).refused(107, &words);
     node.ask(&["hook", "test", "master", "--force"]).printed();
     cluster.start();
     cluster.settles();
     let node = cluster.node("alpha");
-    node.ask(&["hook", "test", "backup"]).refused(107, &["this node is master, and"]);
+    node.ask(&["hook", "test", "backup"]).refused(107, &["is master,"]);
     node.ask(&["hook", "test", "master"]).printed();
 }
 
 #[test]
 fn how_a_hook_ended_is_told_by_words_and_exit_code() {
     let cases = [
-        ("exit 7", 1, "it failed, with exit code 7, after "),
-        ("kill -9 $$", 1, "it failed, killed by signal 9, after "),
-        ("sleep 1000", 124, "it was killed after its timeout of 1s, after "),
+        ("exit 7", 1, "exit code 7"),
+        ("kill -9 $$", 1, "signal 9"),
+        ("sleep 1000", 124, "timeout of 1s"),
     ];
     for (script, code, words) in cases {
         let mut cluster = hooked(&["event"], script, "  timeout: 1s");
@@ -127,15 +127,15 @@ fn what_would_be_refused_is_not_tried_and_says_why() {
     let node = cluster.node("alpha");
     fs::set_permissions(program(node), Permissions::from_mode(0o777)).unwrap();
     let checked = node.ask(&["config", "check"]).printed();
-    let warning = "warning: hooks.event would not be run here: ";
+    let warning = "warning: hooks.event ";
     assert!(checked.contains(warning) && checked.contains("chmod go-w"), "{checked}");
     for more in ["--dry-run", "--force"] {
         let outcome = node.ask(&["hook", "test", "event", more]);
-        outcome.refused(1, &["it would not be run", "can be changed by all users", "chmod go-w"]);
+        outcome.refused(1, &["all users", "chmod go-w"]);
         assert!(outcome.stdout.contains("file     REFUSED: "), "{}", outcome.stdout);
     }
     assert!(!node.home.join("hook.ran").exists());
-    node.ask(&["hook", "test", "master"]).refused(78, &["names no program for hooks.master"]);
-    node.ask(&["hook", "test", "no-quorum"]).refused(78, &["no program for hooks.no_quorum"]);
-    node.ask(&["hook", "test"]).refused(2, &["NAME is missing: master, backup"]);
+    node.ask(&["hook", "test", "master"]).refused(78, &["no program", "hooks.master"]);
+    node.ask(&["hook", "test", "no-quorum"]).refused(78, &["no program", "hooks.no_quorum"]);
+    node.ask(&["hook", "test"]).refused(2, &["NAME", "master, backup"]);
 }

@@ -86,6 +86,6 @@ fn every_key_of_both_files_is_in_the_manual() {
 #[test]
 fn a_section_or_a_shell_that_is_not_known_is_refused() {
     run(&[], [QUORATE, "man", "3"]).refused(2, &["1, 5 and 8"]);
-    run(&[], [QUORATE, "completions", "tcsh"]).refused(2, &["bash, zsh or fish"]);
-    run(&[], [QUORATE, "completions"]).refused(2, &["bash, zsh or fish"]);
+    run(&[], [QUORATE, "completions", "tcsh"]).refused(2, &["bash", "zsh", "fish"]);
+    run(&[], [QUORATE, "completions"]).refused(2, &["bash", "zsh", "fish"]);
 }

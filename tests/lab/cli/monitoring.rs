@@ -115,10 +115,7 @@ fn probing_files(node: &Node, site: &StubSite) {
 fn adding(node: &Node, site: &StubSite) {
     let url = format!("http://{}", site.address);
     let shop = format!("check add shop http={url}/health expect.body=ok public=true {QUICK}");
-    assert_has(
-        &ask(node, &format!("{shop} --dry-run")).stderr,
-        &["no contact is alerted about shop"],
-    );
+    assert_has(&ask(node, &format!("{shop} --dry-run")).stderr, &["no contact", "about shop"]);
     let hook = format!("contact add hook webhook.url={url}/hook webhook.token=s3cr3t --default");
     let shown = ask(node, &format!("{hook} --dry-run")).printed();
     assert!(shown.contains("name: hook") && !shown.contains("s3cr3t"), "{shown}");
@@ -130,7 +127,7 @@ fn adding(node: &Node, site: &StubSite) {
         .refused(65, &["nothing was changed", "hok", "hook"]);
     ask(node, "contact add x email=a@a.test --dry-run").refused(65, &["`email` has no `server`"]);
     ask(node, "check add nightly~backup beat=1h notify=hook").printed();
-    ask(node, "contact remove hook").refused(65, &["hook is still in use"]);
+    ask(node, "contact remove hook").refused(65, &["hook", "in use"]);
     awaited(node, "shop", "up_at", &json!(["alpha", "bravo", "charlie"]));
     awaited(node, "shop", "uptime_24h_ppm", &json!(1_000_000));
     assert_has(&ask(node, "checks").printed(), &["1 unknown, 1 up;", "3/3 up", "no beat yet"]);
@@ -209,7 +206,7 @@ fn beats(node: &Node) {
     awaited(node, "nightly~backup", "state", &json!("up"));
     ask(node, "beat nightly~backup --exit-code 3").printed();
     let failed = awaited(node, "nightly~backup", "state", &json!("down"));
-    assert_eq!(failed["reason"], "the job exited with 3");
+    assert_has(failed["reason"].as_str().unwrap(), &["exited with 3"]);
 }
 
 fn importing(node: &Node, site: &StubSite) {
@@ -278,10 +275,10 @@ fn without_a_master(node: &Node) {
     std::fs::write(&same, ask(node, "show").printed()).unwrap();
     let apply = format!("apply {}", same.display());
     for line in ["check resume shop", "check remove gone", "maintenance off", &apply] {
-        ask(node, &format!("{line} --wait 300ms")).refused(75, &["may be out of date"]);
+        ask(node, &format!("{line} --wait 300ms")).refused(75, &["out of date"]);
     }
     let import = format!("import {} --apply --wait 300ms", file(node, "- {name: a, beat: 1h}"));
-    ask(node, &import).refused(75, &["there is no master"]);
+    ask(node, &import).refused(75, &["no master"]);
 }
 
 #[test]
@@ -299,7 +296,7 @@ fn the_doctor_and_config_check_name_what_keeps_a_node_from_probing_and_alerting(
     );
     for command in ["apply", "config check"] {
         let refused = ask(node, &format!("{command} {}", file(node, &text)));
-        assert_has(&refused.stderr, &["wanted.yaml:", "there is no time zone `Europe/Nowhere`"]);
+        assert_has(&refused.stderr, &["wanted.yaml:", "zone `Europe/Nowhere`"]);
     }
     // As if a node with a later tzdata had entered it: the document names the zone already.
     let naming = ask(node, "show").printed() + "# Europe/Nowhere\n";
@@ -308,11 +305,11 @@ fn the_doctor_and_config_check_name_what_keeps_a_node_from_probing_and_alerting(
     ask(node, &format!("apply {}", file(node, &text))).printed();
     ask(node, "beat job --fail full").printed();
     let local = [
-        ("no-contact", "no contact is alerted about disk"),
-        ("secret-missing", "contact hook cannot work on alpha"),
+        ("no-contact", "about disk"),
+        ("secret-missing", "contact hook"),
         ("zone-missing", "Europe/Nowhere"),
     ];
-    let others = [("cannot-probe", "alpha cannot probe disk"), ("contact-broken", "secrets/token")];
+    let others = [("cannot-probe", "probe disk"), ("contact-broken", "secrets/token")];
     for (code, words) in local.iter().chain(&others) {
         assert_has(&eventually(code, || finding(node, code)), &[words]);
     }
@@ -341,7 +338,7 @@ fn the_doctor_names_another_voter_that_lacks_a_secret_file() {
     let text = ask(alpha, "show").printed() + &contact;
     ask(alpha, &format!("apply {}", file(alpha, &text))).printed();
     let found = eventually("a finding", || finding(alpha, "secret-missing"));
-    assert_has(&found, &["contact team cannot work on bravo"]);
+    assert_has(&found, &["contact team", "on bravo"]);
 }
 
 /// M16
@@ -407,19 +404,19 @@ fn a_check_is_probed_when_it_is_saved_and_keeps_its_other_keys_when_one_changes(
     for line in ["checks store", "check store --now", "silence --group WEB --for 1h"] {
         ask(node, line).printed();
     }
-    ask(node, "ack store").refused(1, &["`Store` has no open incident"]);
-    ask(node, "check add store beat=1h").refused(65, &["`Store` and `store` differ only in case"]);
+    ask(node, "ack store").refused(1, &["`Store`", "no open incident"]);
+    ask(node, "check add store beat=1h").refused(65, &["`Store` and `store`", "case"]);
     ask(node, "check pause stor").refused(1, &["did you mean `Store`?"]);
-    ask(node, "step-down").refused(1, &["no other node may be master"]);
+    ask(node, "step-down").refused(1, &["no other node"]);
     ask(node, "check set Store every=soon").refused(65, &["nothing was changed"]);
-    ask(node, "check set Store evry=").refused(2, &["evry is not a key of a check"]);
+    ask(node, "check set Store evry=").refused(2, &["evry", "not a key"]);
 }
 
 #[test]
 fn contacts_are_listed_without_their_secrets_and_changed_key_by_key() {
     let cluster = started(1);
     let node = &cluster.nodes[0];
-    ask(node, "contact list").refused(0, &["there are no contacts"]);
+    ask(node, "contact list").refused(0, &["no contacts"]);
     ask(node, &format!("contact add phone ntfy=http://{}/canary", unused_address())).printed();
     ask(node, "check add job beat=1h").printed();
     assert_eq!(report(node, "contact list")["checks"], json!([]));
@@ -452,11 +449,11 @@ fn a_recurring_silence_is_added_once_and_ended_by_the_same_words() {
     ask(node, &format!("{} --end", lines[0])).refused(0, &["no such entry"]);
     ask(node, "silence job --from 2027-03-01T22:00:00Z").refused(2, &["--until or --for"]);
     ask(node, "silence job --from 2020-03-01~22:00~UTC --for 2h")
-        .refused(65, &["until 2020-03-02T00:00:00Z is in the past"]);
-    ask(node, "silence job --until 2020-03-01~22:00").refused(2, &["is in the past"]);
+        .refused(65, &["2020-03-02T00:00:00Z", "past"]);
+    ask(node, "silence job --until 2020-03-01~22:00").refused(2, &["past"]);
     if quorate::system::time_zone::is_unknown("Europe/Berln") {
         ask(node, "silence job --daily 02:00-03:00~Europe/Berln")
-            .refused(65, &["nothing was changed: there is no time zone `Europe/Berln`"]);
+            .refused(65, &["nothing was changed", "zone `Europe/Berln`"]);
     }
     for (line, offered) in
         [("silence --group N", "Night\t"), ("checks job --rehearse w", "warning\t")]

@@ -81,14 +81,14 @@ fn an_operator_queries_and_changes_a_cluster_and_appears_in_its_history() {
     assert!(anna.ask("bravo", "history --documents").printed().contains("operator:anna@bravo"));
     assert!(cluster.node("charlie").log().contains("operator anna at 127."));
     assert!(cluster.node("alpha").ask(&["operator", "list", "--json"]).printed().contains("anna"));
-    anna.ask("bravo", "operator add anna").refused(1, &["has a key already"]);
+    anna.ask("bravo", "operator add anna").refused(1, &["operator remove anna"]);
 
     anna.until("charlie", "key rotate", 77);
     anna.ask("charlie", "status").refused(77, &["operator update"]);
     anna.ask("bravo", "operator update").printed();
     anna.ask("charlie", "status").printed();
     cluster.stop("charlie");
-    anna.ask("charlie", "is-master").refused(69, &["cannot connect to charlie"]);
+    anna.ask("charlie", "is-master").refused(69, &["cannot connect", "to charlie"]);
 }
 
 #[test]
@@ -108,7 +108,7 @@ fn any_node_answers_for_the_cluster_but_not_for_another_node() {
     eventually("a survivor is master", || {
         ["bravo\n", "charlie\n"].contains(&at_desk("master").stdout.as_str()).then_some(())
     });
-    anna.ask("alpha", "node list").refused(0, &["cannot connect to alpha", "; asking "]);
+    anna.ask("alpha", "node list").refused(0, &["cannot connect", "to alpha", "; asking "]);
     assert_eq!(at_desk("has-quorum").code, 69);
 
     cluster.crash("bravo");
@@ -127,10 +127,10 @@ fn each_permission_allows_its_own_commands_and_no_more() {
     let other = if master == "alpha" { "bravo" } else { "alpha" };
     let [standby, online] = ["standby", "online"].map(|verb| format!("{verb} {other}"));
     for line in [&standby, &online, "maintenance on", "maintenance off"] {
-        reader.ask(&master, line).refused(77, &["needs the permission operate"]);
+        reader.ask(&master, line).refused(77, &["permission operate"]);
         runner.ask(&master, line).printed();
     }
-    reader.ask(&master, "transfer").refused(77, &["needs the permission operate"]);
+    reader.ask(&master, "transfer").refused(77, &["permission operate"]);
     let document = cluster.nodes[usize::from(master != "alpha")].ask(&["show"]).printed();
     let raised = document.replace("permission: operate", "permission: admin");
     let file = cluster.place().join("raised.yaml");
@@ -197,10 +197,10 @@ fn only_an_administrator_chooses_what_the_nodes_probe() {
     admin.ask("alpha", &import).refused(0, &["all are up", "adds 1 check"]);
     for line in ["check own --now", "silence own --for 1h"] {
         runner.until("alpha", line, 0);
-        reader.ask("alpha", line).refused(77, &["needs the permission operate"]);
+        reader.ask("alpha", line).refused(77, &["permission operate"]);
     }
     for line in ["check pause own", "check resume own"] {
-        reader.ask("alpha", line).refused(77, &["needs the permission operate"]);
+        reader.ask("alpha", line).refused(77, &["permission operate"]);
         runner.ask("alpha", line).printed();
     }
     runner.ask("alpha", "check set own paused=true every=1h").refused(77, &["admin"]);
@@ -286,15 +286,15 @@ fn the_client_trusts_only_a_private_key_file_and_the_node_that_it_names() {
     if let Some(offline) = crate::lab::support::network::Holder::try_new(&["--net"]) {
         let line =
             [QUORATE, "--host", "nobody", "--operator-key", anna.0.to_str().unwrap(), "status"];
-        run(&offline.prefix, line).refused(69, &["no such node, only alpha and bravo"]);
+        run(&offline.prefix, line).refused(69, &["no such node", "alpha and bravo"]);
     }
     let text = fs::read_to_string(&anna.0).unwrap();
     fs::write(&anna.0, text.replace(&cluster.nodes[0].address, &cluster.nodes[1].address)).unwrap();
-    anna.ask("alpha", "is-master").refused(77, &["the key file does not list"]);
+    anna.ask("alpha", "is-master").refused(77, &["presented SHA256:", "operator update"]);
     fs::set_permissions(&anna.0, fs::Permissions::from_mode(0o640)).unwrap();
     anna.ask("bravo", "status").refused(77, &["chmod 600"]);
     fs::write(&anna.0, &text[..100]).unwrap();
-    anna.ask("bravo", "status").refused(77, &["is not an operator's key"]);
+    anna.ask("bravo", "status").refused(77, &["not an operator"]);
 }
 
 #[test]

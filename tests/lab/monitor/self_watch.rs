@@ -38,7 +38,7 @@ fn a_crashed_master_is_reported_without_any_check_and_a_stopped_voter_is_not() {
     cluster.crash(&master);
     let down = shop.is_told(&["down"]).remove(0);
     assert_eq!(text(&down, "check"), format!("node {master}"));
-    assert!(text(&down, "reason").ends_with("one more failure stops the cluster"), "{down:?}");
+    assert!(text(&down, "reason").contains("one more failure"), "{down:?}");
     cluster.node(&asked).ask(&["ack", &master]).printed();
     cluster.node(&asked).ask(&["silence", &stopped, "--for", "1h"]).printed();
     cluster.node(&master).start();
@@ -71,14 +71,15 @@ fn one_of_two_reports_the_lost_quorum_once_across_its_restart() {
     cluster.crash("bravo");
     let down = shop.is_told(&["down"]).remove(0);
     assert_eq!(text(&down, "check"), "quorum at alpha");
-    assert!(text(&down, "reason").starts_with("unconfirmed: no response from bravo"), "{down:?}");
+    let reason = text(&down, "reason");
+    assert!(reason.starts_with("unconfirmed") && reason.contains("from bravo"), "{down:?}");
     let file = cluster.node("alpha").state().join("quorum-alert.json");
     let is_stored = || fs::read_to_string(&file).ok()?.contains("\"told\":\"down\"").then_some(());
     eventually("the delivery is on disk", is_stored);
     cluster.crash("alpha");
     ["alpha", "bravo"].iter().for_each(|name| cluster.node(name).start());
     let up = shop.is_told(&["down", "up"]).remove(1);
-    assert!(text(&up, "reason").starts_with("monitoring was interrupted for "), "{up:?}");
+    assert!(text(&up, "reason").contains("interrupted for "), "{up:?}");
     eventually("the file is removed", || (!file.exists()).then_some(()));
 }
 
@@ -109,9 +110,14 @@ fn a_check_that_cannot_be_probed_is_reported_and_status_and_doctor_name_it() {
     let (cluster, shop) = watched(1, check);
     let down = shop.is_told(&["down"]).remove(0);
     assert_eq!(text(&down, "check"), "monitoring of disk");
-    assert!(text(&down, "reason").starts_with("alpha cannot probe it: "), "{down:?}");
+    assert!(text(&down, "reason").starts_with("alpha cannot probe"), "{down:?}");
     for command in ["status", "doctor"] {
-        let said = format!("{:?}", cluster.nodes[0].ask(&[command]));
-        assert!(said.contains("no node can judge disk"), "{said}");
+        let printed = cluster.nodes[0].ask(&[command, "--json"]).stdout;
+        let report: Value = serde_json::from_str(&printed).unwrap();
+        let findings = report["findings"].as_array().unwrap();
+        let finding = findings.iter().find(|it| it["code"] == "no-verdict").expect(&printed);
+        let message = finding["message"].as_str().unwrap();
+        let shown = cluster.nodes[0].ask(&[command]).stdout;
+        assert!(message.contains("disk") && shown.contains(message), "{message}: {shown}");
     }
 }

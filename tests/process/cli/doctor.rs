@@ -45,16 +45,14 @@ fn a_cluster_that_is_well_is_said_to_be_and_every_single_failure_is_foretold() {
         told[..4],
         ["alpha fails", "bravo fails", "charlie fails", "the link alpha - bravo is cut"]
     );
-    assert_eq!(outlook[0]["outcome"], "bravo or charlie takes over, after about 2020 ms");
+    let successors = outlook[0]["outcome"].as_str().unwrap();
+    assert!(successors.contains("bravo or charlie") && successors.contains("2020 ms"), "{report}");
     assert!(outlook.iter().all(|one| one["fatal"] == false), "{outlook:?}");
     let page = cluster.node("bravo").ask(&["doctor", "--all"]).stdout;
-    for words in [
-        "row receives from column",
-        "if charlie fails: 2 of 3 voters stay connected, 2 needed: alpha stays master",
-        "if any of 3 other links is cut: the master stays",
-        "in a row may be lost",
-        "disk: last write",
-    ] {
+    // The snapshots of the doctor have the whole page; these facts come from the daemon.
+    let charlie = format!("charlie fails: {}", outlook[2]["outcome"].as_str().unwrap());
+    for words in ["connectivity", &charlie, "2 of 3", "alpha stays", "3 other links", "disk: last"]
+    {
         assert!(page.contains(words), "`{words}` is not in\n{page}");
     }
     assert!(!page.contains(" NO "), "{page}");
@@ -65,18 +63,19 @@ fn a_node_that_is_gone_is_named_and_the_next_loss_is_foretold_as_fatal() {
     let mut cluster = Cluster::of(3);
     cluster.settles_on("alpha", &["bravo", "charlie"]);
     cluster.crash("charlie");
-    let findings = eventually("charlie is missed", || {
+    let report = eventually("charlie is missed", || {
         let (outcome, report) = check_up(&mut cluster, "alpha");
         let findings = found(&report);
         let is_complete = findings.iter().any(|(code, _)| code == "node-silent")
             && findings.iter().any(|(code, _)| code == "one-failure");
-        (outcome.code == 1 && is_complete).then_some(findings)
+        (outcome.code == 1 && is_complete).then_some(report)
     });
-    let of = |wanted: &str| findings.iter().find(|(code, _)| code == wanted).unwrap().1.clone();
-    assert_eq!(of("node-silent"), "charlie is down");
-    let fatal = "there would be no master if alpha fails, or if bravo fails, or if the link \
-                 alpha - bravo is cut";
-    assert_eq!(of("one-failure"), fatal);
+    let findings = report["findings"].as_array().unwrap();
+    let silent = findings.iter().find(|it| it["code"] == "node-silent").unwrap();
+    assert_eq!([&silent["node"], &silent["message"]], ["charlie", "charlie is down"]);
+    let fatal = report["outlook"].as_array().unwrap().iter().filter(|it| it["fatal"] == true);
+    let fatal: Vec<_> = fatal.map(|it| &it["event"]).collect();
+    assert_eq!(fatal, ["alpha fails", "bravo fails", "the link alpha - bravo is cut"]);
 }
 
 #[test]
@@ -91,7 +90,7 @@ fn without_a_daemon_it_says_whether_one_could_start() {
     };
     assert_eq!(codes(&mut cluster), ["daemon-down"]);
     let page = cluster.node("charlie").ask(&["doctor", "--all"]).stdout;
-    assert!(page.contains("state of charlie, cluster shop: term "), "{page}");
+    assert!(page.contains("cluster shop: term "), "{page}");
     let key = cluster.node("charlie").state().join("keys/node.key");
     fs::set_permissions(&key, Permissions::from_mode(0o644)).unwrap();
     assert_eq!(codes(&mut cluster), ["file-wrong", "cannot-start", "daemon-down"]);
@@ -122,11 +121,12 @@ fn a_member_that_says_another_address_is_shown_and_told_once() {
     fs::write(&file, text.replace(&advertise, &format!("advertise: \"{elsewhere}\""))).unwrap();
     cluster.stop("charlie");
     cluster.node("charlie").start();
-    let words = format!("charlie reports the address {elsewhere}, but cluster.yaml has {address}");
-    eventually("the doctor of bravo shows it", || {
+    let message = eventually("the doctor of bravo shows it", || {
         let (_, report) = check_up(&mut cluster, "bravo");
-        found(&report).contains(&("other-address".to_owned(), words.clone())).then_some(())
+        let is_it = |it: &(String, String)| it.0 == "other-address" && it.1.contains(elsewhere);
+        Some(found(&report).into_iter().find(is_it)?.1)
     });
+    assert!(message.starts_with("charlie ") && message.ends_with(&address), "{message}");
     cluster.settles_on("alpha", &["bravo", "charlie"]);
     let events = cluster.node("bravo").ask(&["events", "--json"]).printed();
     let told = events.lines().filter(|line| line.contains("address-differs"));
@@ -138,9 +138,9 @@ fn a_machine_that_is_not_set_up_is_told_only_that() {
     let mut cluster = Cluster::unfounded(1);
     let node = cluster.node("alpha");
     let lost = node.ask(&["doctor"]).stdout;
-    assert!(lost.contains("has to be set up again"), "with a node.yaml: {lost}");
+    assert!(lost.contains("set up again"), "with a node.yaml: {lost}");
     fs::remove_file(node.home.join("node.yaml")).unwrap();
     let Outcome { code, stdout, .. } = node.ask(&["doctor"]);
     assert_eq!((code, stdout.lines().count()), (1, 3), "{stdout}");
-    assert!(stdout.contains("no node is set up here") && stdout.contains("--start"), "{stdout}");
+    assert!(stdout.contains("node.yaml") && stdout.contains("--start"), "{stdout}");
 }

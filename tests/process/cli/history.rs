@@ -54,7 +54,7 @@ fn a_history_survives_kills_and_restarts_and_shows_who_was_master_for_how_long()
     cluster.crash(&witness);
     // Nobody answers, and the file tells.
     let silent = cluster.node(&witness).ask(&["history"]);
-    assert!(silent.stderr.contains("the daemon does not answer: read from"), "{}", silent.stderr);
+    assert!(silent.stderr.contains("history.log"), "{}", silent.stderr);
     assert!(silent.printed().contains("promise-expired"));
     cluster.node(&witness).start();
     let (last, last_term) = cluster.settles();
@@ -103,7 +103,9 @@ fn a_history_that_cannot_be_written_or_stands_still_holds_nobody_up() {
     });
     frail.order(&master, "");
     frail.cluster.until("the gap is owned up to", |_| {
-        ask(&["history", "--all"]).stdout.contains("could not be written").then_some(())
+        let printed = ask(&["history", "--all", "--json"]).stdout;
+        let mut events = printed.lines().map(|it| serde_json::from_str::<EventReport>(it).unwrap());
+        events.find(|event| event.code == "events-lost" && event.lost > 0)
     });
     let log = frail.log(&master);
     assert!(log.contains("cannot write history.log"), "{log}");

@@ -5,6 +5,7 @@ use std::fs;
 use quorate::settings::service;
 
 use crate::support::command::{Outcome, QUORATE, run};
+use crate::support::generated::assert_snapshot;
 
 /// Imports the first of `files`, which are written to one directory.
 fn import_files(files: &[(&str, &[u8])]) -> Outcome {
@@ -168,7 +169,7 @@ fn includes_parameters_and_conditions_are_followed() {
         ("conf.d/a.conf", first.as_bytes()),
         ("more", b"@^no-such-host preempt_delay 300"),
     ];
-    let notes = ["keepalived.conf:2: skipped", "keepalived.conf:4: include none: no file"];
+    let notes = ["keepalived.conf:2: skipped", "keepalived.conf:4: include none"];
     assert_imported(&import_files(&files), &["192.0.2.10 dev", "failback: 5m"], &notes);
 }
 
@@ -176,15 +177,9 @@ fn includes_parameters_and_conditions_are_followed() {
 fn every_line_that_is_not_converted_is_named_with_its_place() {
     let text = instance("use_vmac\nnew_keyword 1\ntrack_script { a }\nvirtual_routes {\nx\n}")
         + "virtual_server 192.0.2.10 80 {\nlb_algo rr\n}\nglobal_defs {\nsmtp_server a\n}";
-    let notes = [
-        ":4: not converted: `use_vmac`",
-        ":5: not converted: `new_keyword`",
-        ":6: not converted: there is no `vrrp_script a`",
-        ":8: not converted: the route `x`",
-        ":11: not converted: `virtual_server 192.0.2.10 80`: quorate is no load balancer",
-        ":15: not converted: `smtp_server`",
-    ];
-    assert_imported(&import(&text), &[], &notes);
+    let outcome = import(&text);
+    assert_imported(&outcome, &[], &[":4: ", ":5: ", ":6: ", ":8: ", ":11: ", ":15: "]);
+    assert_snapshot("import/keepalived_not_converted", &outcome.stderr);
 }
 
 #[test]
@@ -225,7 +220,8 @@ fn a_repeated_keyword_and_an_address_of_two_instances_are_named() {
     let notes = [
         "keepalived.conf:5: not converted: `notify_master`",
         "keepalived.conf:6: not converted: `priority`",
-        "keepalived.conf:9: an earlier service has 192.0.2.10 too",
+        "keepalived.conf:9: an earlier service",
+        "192.0.2.10",
     ];
     assert_imported(&outcome, &["start: [/bin/one]", "priority=2"], &notes);
 }

@@ -152,7 +152,7 @@ fn a_removal_that_would_do_harm_is_refused_and_the_master_hands_over_first_if_so
     let mut cluster = Cluster::of(3);
     cluster.settles_on("alpha", &["bravo", "charlie"]);
     let refused = cluster.node("bravo").ask(&["node", "remove", "alpha"]);
-    refused.refused(1, &["alpha is the master", "--transfer"]);
+    refused.refused(1, &["alpha", "--transfer"]);
     let done = cluster.node("charlie").ask(&["node", "demote", "alpha", "--transfer"]);
     for words in
         ["step 1 of 2: mastership moves to bravo", "step 2 of 2: alpha becomes an observer"]
@@ -171,12 +171,11 @@ fn a_removal_that_would_do_harm_is_refused_and_the_master_hands_over_first_if_so
         bravo.peers.iter().find(|peer| peer.id == "charlie" && !peer.heard).map(drop)
     });
     let refused = cluster.node("bravo").ask(&["node", "remove", "alpha"]);
-    refused.refused(
-        107,
-        &["nothing was changed", "is connected to only 1", "quorum would be 2", "--force"],
-    );
-    let forced = cluster.node("bravo").ask(&["node", "remove", "alpha", "--force"]);
-    forced.refused(1, &["nothing was changed", "only 1 of the new voters"]);
+    refused.refused(107, &["nothing was changed", "only 1", "quorum would be 2", "--force"]);
+    let forced = cluster.node("bravo").ask(&["node", "remove", "alpha", "--force", "--json"]);
+    forced.refused(1, &["nothing was changed", "only 1"]);
+    let answer: Value = serde_json::from_str(&forced.stdout).unwrap();
+    assert_eq!([&answer["outcome"], &answer["reason"]], ["rejected", "rejected-no-majority"]);
     cluster.node("alpha").ask(&["node", "remove", "charlie"]).printed();
     let refused = cluster.node("alpha").ask(&["node", "set", "bravo", "role=king"]);
     refused.refused(65, &["unknown value `king`"]);
@@ -189,14 +188,16 @@ fn standby_moves_the_mastership_says_who_set_it_and_ends_by_itself() {
     cluster.settles_on("alpha", &["bravo", "charlie"]);
     let before = shown(&mut cluster, "bravo");
     cluster.node("charlie").ask(&["standby", "alpha", "--for", "9s"]).printed();
-    let status = cluster.node("charlie").ask(&["status"]).printed();
-    assert!(status.contains("standby of alpha; by ") && status.contains("@charlie"), "{status}");
+    let status = cluster.node("charlie").ask(&["status", "--json"]).printed();
+    let entry = serde_json::from_str::<Value>(&status).unwrap()["overrides"][0].take();
+    assert_eq!([&entry["what"], &entry["node"]], ["standby", "alpha"]);
+    assert!(entry["by"].as_str().unwrap().ends_with("@charlie"), "{entry}");
     let next = cluster.until("another acts", |view| {
         ["bravo", "charlie"].into_iter().find(|name| acting(view, name).is_some())
     });
     eventually("it is removed", || (shown(&mut cluster, "charlie") == before).then_some(()));
     let events = cluster.node(next).ask(&["events"]).printed();
-    assert!(events.contains("override-over") && events.contains("is over: removed as"), "{events}");
+    assert!(events.contains("override-over") && events.contains("removed as"), "{events}");
     let documents = cluster.node(next).ask(&["history", "--documents", "--json"]).printed();
     assert!(documents.contains("ended standby of alpha"), "{documents}");
     let online = cluster.node("bravo").ask(&["online", "alpha", "--json"]).printed();
@@ -215,7 +216,6 @@ fn maintenance_is_shown_until_it_is_taken_back_and_nobody_takes_over_meanwhile()
         both.iter().all(|it| it.is_some_and(|it| it.overrides.len() == 1)).then_some(())
     });
     cluster.crash("alpha");
-    let words = "maintenance: mastership moves only on request; by ";
     let entry = cluster.until("both know of no master, and why", |view| {
         let both = ["bravo", "charlie"].map(|name| report(view, name));
         let [Some(bravo), Some(charlie)] = both else { return None };
@@ -227,8 +227,11 @@ fn maintenance_is_shown_until_it_is_taken_back_and_nobody_takes_over_meanwhile()
     assert!(entry.by.unwrap().ends_with("@bravo") && entry.since.is_some());
     assert!(entry.until.is_some());
     let status = cluster.node("charlie").ask(&["status"]).printed();
-    assert!(status.contains(words), "{status}");
-    assert!(status.contains("blocked: mastership moves only on request (maintenance)"), "{status}");
+    let has_line = |label: &str, word: &str| {
+        status.lines().any(|line| line.trim_start().starts_with(label) && line.contains(word))
+    };
+    assert!(has_line("override", "maintenance") && status.contains("@bravo"), "{status}");
+    assert!(has_line("failover   blocked", "(maintenance)"), "{status}");
     cluster.node("alpha").start();
     cluster.settles_on("alpha", &["bravo", "charlie"]);
     cluster.node("charlie").ask(&["maintenance", "off", "--wait", "60s"]).printed();

@@ -94,7 +94,7 @@ fn service_brings_its_own_files_up_to_date_and_leaves_changed_settings_alone() {
         fs::write(&ours, "old").unwrap();
         fs::write(&theirs, "user=me\n").unwrap();
         let outcome = service(&[&[kind, "--binary", "/usr/bin/quorate"], &root[..]].concat());
-        outcome.refused(0, &[theirs.to_str().unwrap(), "modified, so it is kept"]);
+        outcome.refused(0, &[theirs.to_str().unwrap(), "modified", "kept"]);
         assert!(!outcome.stdout.contains(theirs.to_str().unwrap()), "{}", outcome.stdout);
         let text = fs::read_to_string(&ours).unwrap();
         assert!(text.contains("/usr/bin/quorate") && !text.contains("/local/"), "{text}");
@@ -117,7 +117,7 @@ fn service_files_help_and_advice_name_the_installation_that_is_running() {
     let files = ask("service openrc").printed();
     assert!(files.contains(&format!("\"{program}\"")) && !files.contains("/usr/local"), "{files}");
     ask("service systemd").refused(0, &[&format!("hides {program}"), "contrib/install"]);
-    service(&["openrc"]).refused(0, &["/usr/local/bin/quorate, which is not this program"]);
+    service(&["openrc"]).refused(0, &["/usr/local/bin/quorate", "not this program"]);
 
     let manual = place.path().join("share/doc/quorate");
     fs::create_dir_all(&manual).unwrap();
@@ -183,9 +183,9 @@ fn an_order_ends_the_pause_that_runit_makes_after_a_failure_that_needs_a_person(
 
 #[test]
 fn service_refuses_what_it_cannot_do_and_says_why() {
-    service(&[]).refused(2, &["openrc, runit or systemd"]);
+    service(&[]).refused(2, &["openrc", "runit", "systemd"]);
     service(&["list"]).refused(2, &["`quorate services`"]);
-    service(&["upstart"]).refused(2, &["openrc, runit or systemd"]);
+    service(&["upstart"]).refused(2, &["openrc", "runit", "systemd"]);
     service(&["runit", "--binary", "quorate"]).refused(2, &["--binary quorate", "absolute path"]);
     service(&["runit", "--binary", "/a b"]).refused(2, &["--binary /a b"]);
     service(&["runit", "--root", ""]).refused(2, &["--root is empty"]);

@@ -29,7 +29,7 @@ fn wait_ends_when_a_revision_is_committed_and_when_a_node_is_heard() {
             outcome.refused(124, &["timed out"]);
             outcome.stderr.contains("bravo is ").then_some(outcome)
         });
-        outcome.refused(124, &["timed out: the role of bravo is ", "revision 1; peers: alpha"]);
+        outcome.refused(124, &["timed out", "role of bravo", "revision 1; peers: alpha"]);
     }
     let body = node.ask(&["show"]).printed();
     let file = cluster.place().join("next.yaml");

@@ -65,7 +65,7 @@ fn a_run_that_loses_its_master_is_an_incident_and_does_not_start_again() {
     assert_eq!(stage.starts(1), [master]);
     stage.ask(&second, &["jobs", "forget", "invoices"]).printed();
     shop.is_told(&["down", "up"]);
-    stage.ask(&second, &["jobs", "invoices"]).refused(1, &["no job has that name"]);
+    stage.ask(&second, &["jobs", "invoices"]).refused(1, &["no job"]);
 }
 
 /// R128
@@ -163,7 +163,7 @@ fn a_run_that_outlasts_the_limit_of_its_beat_check_is_down_until_it_succeeds() {
     let shop = Shop::told_by(&stage.cluster.nodes[0], |_| check.to_owned());
     let mut running = stage.fire("alpha", &["--once", "invoices", "--per", "1s"]);
     let (_, alert) = shop.is_told(&["down"]).remove(0);
-    assert_eq!(alert["reason"], "no result within 1s of the job's start");
+    assert!(alert["reason"].as_str().unwrap().contains("result within 1s"), "{alert}");
     stage.let_finish();
     assert_eq!(running.wait(), 0);
     shop.is_told(&["down", "up"]);

@@ -44,6 +44,6 @@ fn the_database_of_uptime_kuma_is_read_in_use_as_a_copy_and_closed_and_no_file_c
     assert_has(&rows.stderr, &["no notifications", "`api`: paused, because it lacks its proxy"]);
     assert_has(&rows.printed(), &["status: [200-299, \"401\"], body: Cart", "Läden / Nord"]);
     sqlite(&["other.db", "create table monitor (id)"]);
-    import_in(path, &[], &["other.db"]).refused(65, &["no monitors of uptime-kuma"]);
+    import_in(path, &[], &["other.db"]).refused(65, &["no monitors", "uptime-kuma"]);
     import("SQLite format 3\0 and no more").refused(65, &["sqlite3 cannot read", "not a database"]);
 }

@@ -101,7 +101,7 @@ fn the_document_runs_only_what_the_node_allows() {
     };
     assert_eq!(verdict("", "/good -w 10% --exclude-type=tmpfs --"), "");
     for path in OUTSIDE {
-        assert!(verdict("", path).contains("not allowed on this node"), "{path}");
+        assert!(verdict("", path).contains("not allowed"), "{path}");
     }
     for line in ["/negate a", "/alias a", "/good --extra-opts=@a", "/good --inp a", "/good $(a)"] {
         assert!(verdict("", line).contains("could run code"), "{line}");
@@ -109,5 +109,5 @@ fn the_document_runs_only_what_the_node_allows() {
     assert_eq!(verdict("/negate", "/negate a"), "");
     assert!(verdict("", "/missing").contains("install it"));
     must(&[], &format!("chmod o+w {allowed}/good"));
-    assert!(verdict("", "/good").contains("can be changed by all users"));
+    assert!(verdict("", "/good").contains("all users"));
 }

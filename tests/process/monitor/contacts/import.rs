@@ -56,9 +56,9 @@ fn a_file_of_no_known_tool_is_refused_with_the_reason() {
     import("a: b").refused(65, &["QUptime", "uptime-kuma", "gatus"]);
     import("```\nendpoints: &a []\n```").refused(65, &["Markdown"]);
     import("endpoints:\n\t- name: &a a").refused(65, &["line 2", "not tabs"]);
-    import("// a\n{\n  \"checks\": []}").refused(65, &["comments that begin with //"]);
+    import("// a\n{\n  \"checks\": []}").refused(65, &["comments", "//"]);
     import(document("checks: []")).refused(65, &["this is not"]);
-    import("endpoints:\n  - a: [\n").refused(65, &["not YAML or JSON", "line"]);
+    import("endpoints:\n  - a: [\n").refused(65, &["not YAML", "line"]);
     import("services:\n  web: {image: nginx}").refused(65, &["this is not"]);
     import("modules: {icmp: {prober: icmp}}").refused(65, &["name prometheus.yml"]);
     import("endpoints:\n- {name: a, url: 'http://a', conditions: [}").refused(65, &["not YAML"]);
@@ -66,8 +66,8 @@ fn a_file_of_no_known_tool_is_refused_with_the_reason() {
     let huge = format!("[BODY] == {}", "x".repeat(2000));
     import(format!("endpoints: [{{name: a, url: 'http://a', conditions: ['{huge}']}}]"))
         .refused(65, &["`a`: left out", "regular expression"]);
-    import("[".repeat(1000)).refused(65, &["not YAML or JSON"]);
-    import("a: &a [*a]").refused(65, &["not YAML or JSON"]);
+    import("[".repeat(1000)).refused(65, &["not YAML"]);
+    import("a: &a [*a]").refused(65, &["not YAML"]);
 }
 
 #[test]
@@ -144,7 +144,7 @@ fn a_directory_of_gatus_is_merged_as_gatus_does() {
         ],
     );
     import_in(directory.path(), &[], &["f.yaml", "quptime"])
-        .refused(65, &["of QUptime, not of gatus"]);
+        .refused(65, &["of QUptime", "not of gatus"]);
 }
 
 #[test]

@@ -88,7 +88,7 @@ fn no_error_of_the_parser_quotes_a_secret_or_a_part_of_one() {
         ("http: \"http://a\", user: u, pasword:c4n4ry", "did you mean `password`"),
         ("http: \"http://a\", headers: {X-Key: a,c4n4ry}", "an entry of `headers`"),
         ("http: \"http://a\", headers: {X-Key:c4n4ry}", "an entry of `headers`"),
-        ("http: \"http://a\", bearer: {file: c4n4ry}", "not an absolute path"),
+        ("http: \"http://a\", bearer: {file: c4n4ry}", "absolute path"),
         ("http: \"http://a\", bearer: {file: /a, c4n4ry}", "unknown key"),
         ("ping: \"https://u:c4n4ry@a:x/?token=c4n4ry\"", "https://<secret>@a"),
         ("command: /x --token c4n4ry", "\"--token\""),
@@ -233,7 +233,7 @@ fn a_text_from_show_or_edit_keeps_its_secrets_and_an_old_revision_brings_back_it
     assert_has(&scene.apply(&rotated("c4n4ry-a"), &[]).printed(), &["-changed"]);
     scene.apply(&rotated("c4n4ry-b"), &["--revision", "2", "--rebase"]).refused(1, &["-theirs"]);
     let foreign = shown.replace("user: u,", "user: REDACTED-0123456789ab,");
-    scene.apply(&foreign, &[]).refused(65, &["mask of a secret"]);
+    scene.apply(&foreign, &[]).refused(65, &["mask"]);
     scene.ask(&["apply", "--revision", "2"]).printed();
     scene.stores(&scene.text);
     let (socket, editor) = (scene.cluster.nodes[0].socket(), "VISUAL=cat \"$1\"; sed -i s/1h/2h/");

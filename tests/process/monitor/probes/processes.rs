@@ -11,6 +11,7 @@ use quorate::daemon::probes::unit;
 use tempfile::tempdir;
 
 use super::probe;
+use crate::support::generated::assert_snapshot_of_cases;
 use crate::support::polling::eventually;
 
 /// A shell with a name of its own, which ends with its standard input.
@@ -68,19 +69,26 @@ fn outcome(finding: Result<String, ClientError>) -> String {
     }
 }
 
+/// Each case is a label, the verdict that it must have, and its outcome.
+#[track_caller]
+fn assert_outcomes(snapshot: &str, cases: &[(&str, &str, String)]) {
+    for (label, verdict, outcome) in cases {
+        assert!(outcome.starts_with(verdict), "{label}: {outcome}");
+    }
+    assert_snapshot_of_cases(snapshot, cases.iter().map(|(label, _, outcome)| (label, outcome)));
+}
+
 #[test]
 fn a_unit_of_systemd_is_up_while_it_is_active_and_has_no_result_if_systemd_is_unreachable() {
-    for (load, state, detail, wanted) in [
-        ("loaded", "active", "running", "up: web is active (running)"),
-        ("loaded", "reloading", "reload", "up: web is reloading (reload)"),
-        ("loaded", "activating", "auto-restart", "down: web is activating (auto-restart)"),
-        ("not-found", "inactive", "dead", "down: there is no unit web"),
-    ] {
-        let output = format!("LoadState={load}\nActiveState={state}\nSubState={detail}");
-        assert_eq!(outcome(unit::systemd("web", &output)), wanted);
-    }
-    let unreachable = unit::systemd("web", "Failed to connect to bus: Host is down");
-    assert!(outcome(unreachable).starts_with("error: systemctl reports no state: Failed"));
+    let cases = [
+        ("LoadState=loaded\nActiveState=active\nSubState=running", "up"),
+        ("LoadState=loaded\nActiveState=reloading\nSubState=reload", "up"),
+        ("LoadState=loaded\nActiveState=activating\nSubState=auto-restart", "down"),
+        ("LoadState=not-found\nActiveState=inactive\nSubState=dead", "down"),
+        ("Failed to connect to bus: Host is down", "error"),
+    ];
+    let cases = cases.map(|(text, verdict)| (text, verdict, outcome(unit::systemd("web", text))));
+    assert_outcomes("probes/systemd", &cases);
 }
 
 #[test]
@@ -92,27 +100,29 @@ fn a_service_of_openrc_is_up_while_it_is_started_and_its_process_is_alive() {
         fs::create_dir(run.join(state)).unwrap();
         symlink("/etc/init.d/web", run.join(state).join("web")).unwrap();
     };
-    assert_eq!(state(), "down: web is stopped");
+    let mut cases = vec![("never started", "down", state())];
     mark("started");
-    assert_eq!(state(), "up: web is started");
+    cases.push(("started", "up", state()));
     fs::create_dir_all(run.join("options/web")).unwrap();
     fs::write(run.join("options/web/pidfile"), pidfile.to_str().unwrap()).unwrap();
-    assert!(state().starts_with("down: web has crashed"));
+    cases.push(("no pid file", "down", state()));
     fs::write(&pidfile, std::process::id().to_string()).unwrap();
-    assert_eq!(state(), "up: web is started");
+    cases.push(("live process", "up", state()));
     mark("stopping");
-    assert_eq!(state(), "down: web is stopping");
+    cases.push(("stopping", "down", state()));
+    cases.iter_mut().for_each(|it| it.2 = it.2.replace(run.to_str().unwrap(), "RUN"));
+    assert_outcomes("probes/openrc", &cases);
 }
 
 #[test]
 fn a_service_of_runit_is_up_while_it_runs_whatever_its_log_service_does() {
-    for (output, wanted) in [
-        ("run: web: (pid 7) 5s; down: log: 1s", "up: web is running"),
-        ("down: web: 1s, normally up, want up; run: log: (pid 8) 9s", "down: web is down"),
-        ("fail: web: runsv not running", "down: web is not supervised"),
-        ("warning: web: unable to open supervise/ok: file does not exist", "down: web is not"),
-        ("warning: web: unable to open supervise/ok: access denied", "error: sv reports no state"),
-    ] {
-        assert!(outcome(unit::runit("web", output)).starts_with(wanted), "{output}");
-    }
+    let cases = [
+        ("run: web: (pid 7) 5s; down: log: 1s", "up"),
+        ("down: web: 1s, normally up, want up; run: log: (pid 8) 9s", "down"),
+        ("fail: web: runsv not running", "down"),
+        ("warning: web: unable to open supervise/ok: file does not exist", "down"),
+        ("warning: web: unable to open supervise/ok: access denied", "error"),
+    ];
+    let cases = cases.map(|(text, verdict)| (text, verdict, outcome(unit::runit("web", text))));
+    assert_outcomes("probes/runit", &cases);
 }
