@@ -11,6 +11,7 @@ use quorate::cli::terminal::style::Style;
 use quorate::daemon::setup::inspect::{FileFacts, Found, Purpose, Space, Start};
 use quorate::protocol::types::NodeId;
 use quorate::settings::node::NodeSettings;
+use quorate::system::installation::with_paths;
 use quorate::wire::codes::Code;
 use quorate::wire::control::{
     AlarmReport, ClockReport, FactsReport, LinkState, PeerReport, RankingReport, RoomReport,
@@ -111,10 +112,12 @@ fn message(facts: &Facts, code: &str) -> String {
     one.unwrap_or_else(|| panic!("no {code} in {findings:?}")).message.clone()
 }
 
-/// Compares the whole output of `doctor --all`.
+/// Compares the whole output of `doctor --all`, with `MANUAL` for the directory of the manual.
 #[track_caller]
 fn assert_page(snapshot: &str, facts: &Facts) {
-    assert_snapshot(snapshot, &page(facts, &Diagnosis::of(facts), Style::PLAIN));
+    let manual = with_paths("index.md").replace("/index.md", "");
+    let page = page(facts, &Diagnosis::of(facts), Style::PLAIN);
+    assert_snapshot(snapshot, &page.replace(&manual, "MANUAL"));
 }
 
 /// Compares each single failure and its outcome.
@@ -168,6 +171,7 @@ fn a_silent_node_is_one_finding_and_makes_the_next_failure_fatal() {
     let facts = facts(|report| {
         report.status.peers[1].heard = false;
         report.status.peers[1].hears_us = None;
+        report.status.peers[1].link = "connection refused".into();
         report.status.peers[1].link_state = LinkState::Refused;
         report.status.peers[0].hears = vec!["bravo".into()];
     });
@@ -345,6 +349,7 @@ fn room_and_settings_are_judged_with_and_without_a_daemon() {
             problem("daemon-down")
         ]
     );
+    assert_page("doctor/daemon_down", &down());
     let mut wrong = facts_of(Daemon::Odd("it speaks another language".into()));
     wrong.settings = Err("node.yaml:3:1: unknown key".into());
     wrong.refused_programs = vec![("hooks.master".into(), "others may write it".into())];

@@ -35,7 +35,16 @@ fn a_combined_text_has_a_line_for_each_incident_and_the_urgent_ones_first() {
     (withdrawn.incident.is_withdrawn, flapping.incident.is_flapping) = (true, true);
     let combined = alert(&[withdrawn, flapping, about(3, "db", "refused")]);
     assert_snapshot("alerts/combined", &(combined + "\n"));
-    assert_has(&alert(&[Notice { kind: NoticeKind::StillDown, ..down(1) }]), &["still down after"]);
+}
+
+#[test]
+fn a_reminder_says_how_long_the_outage_has_lasted() {
+    let reminder = alert(&[Notice { kind: NoticeKind::StillDown, ..down(1) }]);
+    // The duration depends on the date.
+    let (before, rest) = reminder.split_once(" after ").unwrap();
+    let (duration, after) = rest.split_once('\n').unwrap();
+    assert!(duration.starts_with(|first: char| first.is_ascii_digit()), "{reminder}");
+    assert_snapshot("alerts/reminder", &format!("{before} after DURATION\n{after}\n"));
 }
 
 #[test]
