@@ -1,47 +1,39 @@
 //! Rolling upgrades, node by node, as contrib/doc/upgrade.md says.
 //!
-//! `QUORATE_OTHER_BINARY` names the previous build. Without it both builds are this one. The state
-//! files of the first published build are kept here, and must always open.
+//! The older build is the previous release, or the revision given to `contrib/lab/upgrade`. The
+//! state files of the first published build are kept here, and must always open.
 
 use std::fs;
-use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use quorate::wire::control::StatusReport;
 use quorate::wire::services::ServiceState;
 
 use crate::lab::support::network::{Holder, require};
-use crate::support::cluster::Cluster;
+use crate::lab::support::previous_release;
+use crate::support::cluster::{Cluster, loopback_addresses};
 use crate::support::command::{QUORATE, must, run};
 use crate::support::node::Node;
 use crate::support::polling::eventually;
 use crate::support::shop::{Shop, has_recorded_delivery};
+use crate::support::skipping::tell_skipped;
 
-const OTHER: &str = "QUORATE_OTHER_BINARY";
-
-/// The build that comes before this one.
-fn before() -> PathBuf {
-    if let Some(path) = std::env::var_os(OTHER) {
-        return path.into();
-    }
-    note(&format!("{OTHER} is not set: this build follows itself"));
-    QUORATE.into()
+/// Three nodes, of which those are set up and run by the older build; nothing is started yet.
+fn founded_with_older(names: &[&str], failback: &str) -> Option<Cluster> {
+    let older = previous_release::program()?;
+    Some(Cluster::prepared(&loopback_addresses(3), &vec![Vec::new(); 3], failback, |nodes| {
+        for node in nodes.iter_mut().filter(|node| names.contains(&node.name.as_str())) {
+            node.program.clone_from(&older);
+        }
+    }))
 }
 
-/// Says so in one visible line.
-fn note(what: &str) {
-    // Not by the printing macros, whose output a passing test swallows.
-    io::stderr().write_all(format!("NOTE: {what}\n").as_bytes()).expect("standard error is open");
-}
-
-/// Three nodes of the build before, led by one of them.
-fn started_before() -> (Cluster, String, u64) {
-    let mut cluster = Cluster::founded(3, "never");
-    let before = before();
-    cluster.nodes.iter_mut().for_each(|node| node.program.clone_from(&before));
+/// Three nodes of the older build, their master and its term.
+fn started_before() -> Option<(Cluster, String, u64)> {
+    let mut cluster = founded_with_older(&["alpha", "bravo", "charlie"], "never")?;
     cluster.start();
     let (master, term) = cluster.settles();
-    (cluster, master, term)
+    Some((cluster, master, term))
 }
 
 /// Stops that node, as its service manager does, and starts it in that build; then waits until
@@ -78,7 +70,7 @@ fn order(cluster: &Cluster, master: &str) -> Vec<String> {
 /// G25
 #[test]
 fn a_rolling_upgrade_of_three_nodes_costs_exactly_one_handover() {
-    let (mut cluster, master, term) = started_before();
+    let Some((mut cluster, master, term)) = started_before() else { return };
     for name in order(&cluster, &master) {
         assert_eq!(masterships(&cluster), 1);
         let (now, _) = becomes(&mut cluster, &name, QUORATE);
@@ -91,9 +83,9 @@ fn a_rolling_upgrade_of_three_nodes_costs_exactly_one_handover() {
 
 #[test]
 fn edits_are_taken_while_two_builds_run_side_by_side() {
-    let (mut cluster, master, _) = started_before();
+    let Some((mut cluster, master, _)) = started_before() else { return };
     if cluster.node(&master).ask(&["apply", "--help"]).code != 0 {
-        return note("the build before knows no edits: none are made while both run");
+        return tell_skipped("the older build has no edits");
     }
     let follower = order(&cluster, &master).remove(0);
     becomes(&mut cluster, &follower, QUORATE);
@@ -115,10 +107,10 @@ fn edits_are_taken_while_two_builds_run_side_by_side() {
 
 #[test]
 fn a_node_goes_back_to_the_build_before_and_takes_part_again() {
-    let (mut cluster, master, term) = started_before();
+    let Some((mut cluster, master, term)) = started_before() else { return };
     let follower = order(&cluster, &master).remove(0);
+    let program = cluster.node(&follower).program.clone();
     becomes(&mut cluster, &follower, QUORATE);
-    let program = before();
     let (now, later) = becomes(&mut cluster, &follower, program.to_str().unwrap());
     assert_eq!((now, later), (master, term));
 }
@@ -127,10 +119,10 @@ fn a_node_goes_back_to_the_build_before_and_takes_part_again() {
 /// G81
 #[test]
 fn a_voter_of_the_build_before_carries_an_incident_to_the_next_master() {
-    let mut cluster = Cluster::founded(3, "never");
-    cluster.node("charlie").program = before();
+    let Some(mut cluster) = founded_with_older(&["charlie"], "never") else { return };
     cluster.start_without(&["bravo"]);
     cluster.settles();
+    cluster.hand_to("alpha");
     let shop = Shop::watched_by(cluster.node("alpha"));
     let text = cluster.node("alpha").ask(&["show"]).printed();
     let file = cluster.place().join("next.yaml");
@@ -153,10 +145,9 @@ fn a_voter_of_the_build_before_carries_an_incident_to_the_next_master() {
 
 /// alpha, which is preferred, runs a build without services and jobs; none if there is no such build.
 fn with_an_alpha_before_services(failback: &str) -> Option<Cluster> {
-    let mut cluster = Cluster::founded(3, failback);
-    cluster.node("alpha").program = before();
+    let mut cluster = founded_with_older(&["alpha"], failback)?;
     if cluster.node("alpha").ask(&["services", "--help"]).code == 0 {
-        note("the build before has services and jobs");
+        tell_skipped("it needs a release before 0.8.0: run contrib/lab/upgrade REVISION");
         return None;
     }
     Some(cluster)
