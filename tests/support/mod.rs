@@ -28,7 +28,7 @@ pub(crate) mod schema;
 pub(crate) mod services;
 pub(crate) mod shell;
 pub(crate) mod shop;
-pub(crate) mod skip_list;
+pub(crate) mod skip_file;
 pub(crate) mod skipping;
 pub(crate) mod source;
 pub(crate) mod stub_server;

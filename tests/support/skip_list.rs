@@ -1,21 +1,24 @@
 //! The last lines of a test run: which tests this machine could not run, and why.
+//!
+//! `tests/skipped.rs` and `tests/lab/main.rs` include this file.
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::os::unix::process::parent_id;
+use std::io::ErrorKind;
 
-/// One line for each skipped test. All test programs that one cargo starts share the file.
-pub(crate) fn file() -> String {
-    format!("{}/skipped-{}", env!("CARGO_TARGET_TMPDIR"), parent_id())
-}
+use super::skip_file;
 
 /// Prints the list and removes its file.
-#[allow(dead_code, reason = "the first tier leaves this to tests/skipped.rs")]
 #[expect(clippy::print_stdout, reason = "this is the module's purpose")]
 pub(crate) fn print() {
-    let Ok(text) = fs::read_to_string(file()) else { return println!("skipped: nothing") };
+    let path = skip_file::path();
+    let text = match fs::read_to_string(&path) {
+        Ok(text) => text,
+        Err(error) if error.kind() == ErrorKind::NotFound => return println!("skipped: nothing"),
+        Err(error) => panic!("cannot read the list of skipped tests, {path}: {error}"),
+    };
     let lines: BTreeSet<&str> = text.lines().collect();
     println!("skipped: {}", lines.len());
     lines.iter().for_each(|line| println!("    {line}"));
-    fs::remove_file(file()).expect("the list of skipped tests can be removed");
+    fs::remove_file(path).expect("the list of skipped tests can be removed");
 }

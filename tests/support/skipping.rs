@@ -3,7 +3,7 @@
 use std::fs::OpenOptions;
 use std::io::{self, Write};
 
-use super::skip_list;
+use super::skip_file;
 
 /// Whether a test that cannot run is a failure: set where all of them must.
 const STRICT: &str = "QUORATE_CI";
@@ -21,6 +21,6 @@ pub(crate) fn tell_skipped(why: &str) {
     io::stderr().write_all(format!("SKIPPED: {why}\n").as_bytes()).expect("standard error is open");
     let thread = std::thread::current();
     let line = format!("{}: {why}\n", thread.name().unwrap_or("a case of some test"));
-    let file = OpenOptions::new().create(true).append(true).open(skip_list::file());
+    let file = OpenOptions::new().create(true).append(true).open(skip_file::path());
     file.and_then(|mut file| file.write_all(line.as_bytes())).expect("target/tmp is writable");
 }

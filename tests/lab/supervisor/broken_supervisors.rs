@@ -10,7 +10,7 @@ use rustix::process::{Pid, Resource, Rlimit, Signal, kill_process, prlimit};
 
 use crate::support::polling::{eventually, mentions};
 use crate::support::run_cluster::{RunCluster, freeze_run, keeper_of};
-use crate::support::skipping::skip;
+use crate::support::skipping::{skip, tell_skipped};
 
 /// A control group whose processes stand still whatever they are sent, until dropped.
 struct Freezer {
@@ -103,7 +103,7 @@ fn what_runs_below_those_that_never_wake_is_killed_by_the_daemon() {
         let freezer = Freezer::over(&[front, keeper_of(front)]);
         is_frozen = freezer.is_some();
         if !is_frozen {
-            eprintln!("skipped: no control group can be made here");
+            tell_skipped("no control group can be made here");
         }
         freezer
     });
@@ -173,7 +173,7 @@ fn what_escaped_from_a_client_and_a_supervisor_that_were_killed_dies_in_its_cont
     let front = stage.start("alpha", &[], "stubborn");
     stage.acts_after(0);
     let Some(group) = group_of(&stage) else {
-        return eprintln!("skipped: no control group can be made here");
+        return tell_skipped("no control group can be made here");
     };
     let both = freeze_run(front.pid());
     both.iter().for_each(|pid| kill_process(*pid, Signal::KILL).unwrap());
@@ -206,6 +206,6 @@ fn a_control_group_goes_with_what_was_in_it() {
     assert!(stage.living().is_empty());
     match group {
         Some(group) => assert!(!group.exists()),
-        None => eprintln!("skipped: no control group can be made here"),
+        None => tell_skipped("no control group can be made here"),
     }
 }

@@ -99,7 +99,7 @@ fn a_program_is_killed_for_memory_as_before_and_its_supervisor_is_not() {
     assert_ne!(locked.split_whitespace().next(), Some("0"));
     // Only a process that may do so itself can say what the keeper has to have done.
     if !run(&[], ["sh", "-c", "echo -1000 > /proc/self/oom_score_adj"]).stderr.is_empty() {
-        return eprintln!("skipped: here nobody may make a process last");
+        return tell_skipped("here nobody may make a process last");
     }
     let score = fs::read_to_string(format!("/proc/{keeper}/oom_score_adj")).unwrap();
     assert_eq!(score, "-1000\n");

@@ -12,6 +12,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use crate::support::command::Running;
 use crate::support::polling::eventually;
 use crate::support::run_cluster::{RunCluster, keeper_of};
+use crate::support::skipping::tell_skipped;
 use crate::support::time_scale::now;
 
 /// Longer than any lease of these clusters: no span of the time when a keeper got ready holds.
@@ -42,9 +43,13 @@ fn group_of(pid: i32) -> Option<PathBuf> {
 
 /// The one that belongs to that keeper, as soon as it is in it; none where none can be made.
 fn own_group(keeper: Pid) -> Option<PathBuf> {
-    let here = group_of(std::process::id().cast_signed())?;
-    let probe = here.join(format!("quorate-test-ready-{}", keeper.as_raw_nonzero()));
-    fs::create_dir(&probe).ok()?;
+    let probe = group_of(std::process::id().cast_signed())
+        .map(|here| here.join(format!("quorate-test-ready-{}", keeper.as_raw_nonzero())))
+        .filter(|probe| fs::create_dir(probe).is_ok());
+    let Some(probe) = probe else {
+        tell_skipped("no control group can be made here");
+        return None;
+    };
     fs::remove_dir(&probe).unwrap();
     let name = format!("quorate-run-{}", keeper.as_raw_nonzero());
     let is_own = |group: &Path| group.file_name().is_some_and(|found| found == name.as_str());

@@ -5,6 +5,8 @@ use std::path::{Path, PathBuf};
 
 use quorate::system::cgroup::{Own, place_in};
 
+use crate::support::skipping::tell_skipped;
+
 const MOUNTS: &str = "\
 24 1 0:22 / /sys rw - sysfs sysfs rw
 30 24 0:26 / /sys/fs/cgroup/cpu rw - cgroup cgroup rw,cpu
@@ -50,9 +52,11 @@ fn makers_that_begin_together_leave_each_others_control_groups_alone() {
     let [groups, mounts] = ["cgroup", "mountinfo"]
         .map(|name| fs::read(format!("/proc/self/{name}")).unwrap_or_default());
     let maker = |number: u32| (1 << 30) + number;
-    let Some(parent) = place_in(groups, mounts) else { return };
+    let Some(parent) = place_in(groups, mounts) else {
+        return tell_skipped("there are no control groups of version 2 here");
+    };
     if Own::make_in(&parent, maker(0)).is_err() {
-        return eprintln!("skipped: no control group can be made here");
+        return tell_skipped("no control group can be made here");
     }
     std::thread::scope(|scope| {
         for first in (0..8).map(|thread| thread * 100) {

@@ -8,6 +8,8 @@ use quorate::system::trusted_path;
 use rustix::process::geteuid;
 use tempfile::TempDir;
 
+use crate::support::skipping::skip;
+
 /// A directory with a sound program in it.
 fn place() -> (TempDir, PathBuf) {
     let place = tempfile::tempdir().unwrap();
@@ -82,7 +84,7 @@ fn what_others_can_change_is_refused_with_the_command_that_helps() {
 #[test]
 fn what_belongs_to_another_user_or_group_is_refused() {
     if !geteuid().is_root() {
-        return;
+        return skip("only root can give a file to another user");
     }
     let (place, program) = place();
     set_mode(&program, 0o775);

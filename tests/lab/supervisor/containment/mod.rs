@@ -20,6 +20,8 @@ use cell::Cell;
 pub(crate) use platforms::AS_NOBODY;
 use table::{FAILURES, Failure, PLATFORMS, PROGRAMS, Platform};
 
+use crate::support::skipping::tell_skipped;
+
 /// Cells tried at once.
 const THREADS: usize = 16;
 
@@ -159,7 +161,9 @@ fn no_command_of_a_service_outlives_its_mastership() {
 
 #[test]
 fn every_cell_of_the_matrix_keeps_its_promise() {
-    let Ok(chosen) = std::env::var("CONTAINMENT") else { return };
+    let Ok(chosen) = std::env::var("CONTAINMENT") else {
+        return tell_skipped("CONTAINMENT names no cells: see contrib/doc/containment.md");
+    };
     let waiting = Mutex::new(chosen.split(';').flat_map(Case::named));
     let next = || waiting.lock().unwrap().next();
     let results = Mutex::new(Vec::new());
