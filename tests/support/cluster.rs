@@ -134,8 +134,8 @@ impl Cluster {
         let mut present: Vec<_> = self.nodes.iter_mut().filter(|node| !is_absent(node)).collect();
         let (first, others) = present.split_first_mut().expect("some node is started");
         first.start();
-        // However long a start takes, the preferred node wins the first election, and a test can
-        // ask any node once one of them has answered.
+        // The preferred node then usually wins the first election, which saves a handover. A test
+        // that needs a certain master calls `make_master`.
         if !others.is_empty() {
             first.await_start();
         }
@@ -176,6 +176,15 @@ impl Cluster {
             });
             (is_master || self.nodes.last()?.ask(&["transfer", name]).code == 0).then_some(())
         });
+    }
+
+    /// Makes that node the master, whichever won the election, and waits until all nodes are
+    /// connected and know it; gives its term.
+    pub(crate) fn make_master(&self, name: &str) -> u64 {
+        self.settles();
+        self.hand_to(name);
+        let others = self.nodes.iter().map(|node| node.name.as_str()).filter(|it| *it != name);
+        self.settles_on(name, &others.collect::<Vec<_>>())
     }
 
     /// Waits until `master` acts, all of `followers` know it, and all of them are connected with

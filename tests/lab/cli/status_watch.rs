@@ -110,7 +110,7 @@ fn shown(program: &[&str], environment: &[&str], acts: &str) -> (String, String)
 fn a_status_that_is_watched_is_drawn_calmly_at_any_size_and_leaves_the_terminal_as_it_was() {
     let Some(_) = python() else { return };
     let mut cluster = Cluster::of(3);
-    cluster.settles_on("alpha", &["bravo", "charlie"]);
+    cluster.make_master("alpha");
     let unicode = ["LANG=C.UTF-8"];
     // Until all is well, lines come and go and move the others.
     let (screen, came) = watched(&mut cluster, &unicode, "80x24,<All is well,<charlie,<q or ^C,>q");

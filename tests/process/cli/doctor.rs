@@ -33,7 +33,7 @@ fn found(report: &Value) -> Vec<(String, String)> {
 #[test]
 fn a_cluster_that_is_well_is_said_to_be_and_every_single_failure_is_foretold() {
     let mut cluster = Cluster::of(3);
-    cluster.settles_on("alpha", &["bravo", "charlie"]);
+    cluster.make_master("alpha");
     let report = eventually("nothing to complain of", || {
         let (outcome, report) = check_up(&mut cluster, "bravo");
         assert_eq!(outcome.code, i32::from(report["well"] == false));
@@ -61,7 +61,7 @@ fn a_cluster_that_is_well_is_said_to_be_and_every_single_failure_is_foretold() {
 #[test]
 fn a_node_that_is_gone_is_named_and_the_next_loss_is_foretold_as_fatal() {
     let mut cluster = Cluster::of(3);
-    cluster.settles_on("alpha", &["bravo", "charlie"]);
+    cluster.make_master("alpha");
     cluster.crash("charlie");
     let report = eventually("charlie is missed", || {
         let (outcome, report) = check_up(&mut cluster, "alpha");
@@ -81,7 +81,7 @@ fn a_node_that_is_gone_is_named_and_the_next_loss_is_foretold_as_fatal() {
 #[test]
 fn without_a_daemon_it_says_whether_one_could_start() {
     let mut cluster = Cluster::of(3);
-    cluster.settles_on("alpha", &["bravo", "charlie"]);
+    cluster.make_master("alpha");
     cluster.stop("charlie");
     let codes = |cluster: &mut Cluster| -> Vec<String> {
         let (outcome, report) = check_up(cluster, "charlie");
@@ -112,7 +112,7 @@ fn without_a_daemon_it_says_whether_one_could_start() {
 #[test]
 fn a_member_that_says_another_address_is_shown_and_told_once() {
     let mut cluster = Cluster::of(3);
-    cluster.settles_on("alpha", &["bravo", "charlie"]);
+    cluster.make_master("alpha");
     let charlie = cluster.node("charlie");
     let (file, address) = (charlie.home.join("node.yaml"), charlie.address.clone());
     let elsewhere = "charlie.elsewhere.example:9901";

@@ -17,7 +17,7 @@ fn remarked() -> (Cluster, Node, String) {
     let address = addresses.pop().unwrap();
     let mut cluster = Cluster::at(&addresses, &vec![Vec::new(); 3], "never");
     cluster.start();
-    cluster.settles_on("alpha", &["bravo", "charlie"]);
+    cluster.make_master("alpha");
     let body = shown(&mut cluster, "alpha");
     let body = body.replace("nodes:\n", "nodes:   # the cellar, from left to right\n");
     let body = body.replace("  - {id: \"charlie\"", "  # borrowed\n  - {id: \"charlie\"");
@@ -150,7 +150,7 @@ fn one_voter_is_swapped_for_another_in_steps_that_are_shown() {
 #[test]
 fn a_removal_that_would_do_harm_is_refused_and_the_master_hands_over_first_if_so_asked() {
     let mut cluster = Cluster::of(3);
-    cluster.settles_on("alpha", &["bravo", "charlie"]);
+    cluster.make_master("alpha");
     let refused = cluster.node("bravo").ask(&["node", "remove", "alpha"]);
     refused.refused(1, &["alpha", "--transfer"]);
     let done = cluster.node("charlie").ask(&["node", "demote", "alpha", "--transfer"]);
@@ -185,7 +185,7 @@ fn a_removal_that_would_do_harm_is_refused_and_the_master_hands_over_first_if_so
 #[test]
 fn standby_moves_the_mastership_says_who_set_it_and_ends_by_itself() {
     let mut cluster = Cluster::of(3);
-    cluster.settles_on("alpha", &["bravo", "charlie"]);
+    cluster.make_master("alpha");
     let before = shown(&mut cluster, "bravo");
     cluster.node("charlie").ask(&["standby", "alpha", "--for", "9s"]).printed();
     let status = cluster.node("charlie").ask(&["status", "--json"]).printed();
@@ -208,7 +208,7 @@ fn standby_moves_the_mastership_says_who_set_it_and_ends_by_itself() {
 #[test]
 fn maintenance_is_shown_until_it_is_taken_back_and_nobody_takes_over_meanwhile() {
     let mut cluster = Cluster::of(3);
-    cluster.settles_on("alpha", &["bravo", "charlie"]);
+    cluster.make_master("alpha");
     let before = shown(&mut cluster, "bravo");
     cluster.node("bravo").ask(&["maintenance", "on", "--for", "1h"]).printed();
     cluster.until("both of the others know", |view| {
@@ -242,14 +242,16 @@ fn maintenance_is_shown_until_it_is_taken_back_and_nobody_takes_over_meanwhile()
 fn maintenance_expires_after_the_loss_of_the_master_with_and_without_a_caretaker() {
     for checks in ["", "checks: [{name: job, beat: 1h}]\n"] {
         let mut cluster = Cluster::of(3);
-        cluster.settles_on("alpha", &["bravo", "charlie"]);
+        cluster.make_master("alpha");
         let (before, file) =
             (shown(&mut cluster, "alpha") + checks, cluster.nodes[0].home.join("next"));
         fs::write(&file, &before).unwrap();
         cluster.node("alpha").ask(&["apply", file.to_str().unwrap()]).printed();
         cluster.node("bravo").ask(&["maintenance", "on", "--for", "8s"]).printed();
         cluster.crash("alpha");
-        cluster.settles_on("bravo", &["charlie"]);
+        cluster.until("bravo or charlie acts", |view| {
+            acting(view, "bravo").or_else(|| acting(view, "charlie")).map(drop)
+        });
         eventually("it is gone", || (shown(&mut cluster, "bravo") == before).then_some(()));
     }
 }
@@ -257,7 +259,7 @@ fn maintenance_expires_after_the_loss_of_the_master_with_and_without_a_caretaker
 #[test]
 fn maintenance_is_proposed_again_if_the_master_is_lost_before_it_answers() {
     let mut cluster = Cluster::of(3);
-    cluster.settles_on("alpha", &["bravo", "charlie"]);
+    cluster.make_master("alpha");
     cluster.node("alpha").signal(rustix::process::Signal::STOP);
     let answer = cluster.node("bravo").ask(&["maintenance", "on", "--stop", "--wait", "60s"]);
     assert!(answer.code == 0 && answer.stderr.contains("everything has stopped"), "{answer:?}");

@@ -13,7 +13,7 @@ use crate::support::polling::eventually;
 
 fn with_master() -> Cluster {
     let cluster = Cluster::of(3);
-    cluster.settles_on("alpha", &["bravo", "charlie"]);
+    cluster.make_master("alpha");
     cluster
 }
 

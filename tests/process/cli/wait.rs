@@ -43,7 +43,7 @@ fn wait_ends_when_a_revision_is_committed_and_when_a_node_is_heard() {
 #[test]
 fn wait_ends_when_that_node_becomes_master() {
     let mut cluster = Cluster::of(3);
-    cluster.settles_on("alpha", &["bravo", "charlie"]);
+    cluster.make_master("alpha");
     let mut master = waiting(&mut cluster, "master=charlie");
     let mut role = waiting(&mut cluster, "role=master");
     cluster.node("alpha").ask(&["transfer", "charlie"]).printed();

@@ -39,7 +39,7 @@ fn a_transfer_stays_for_a_whole_failback_delay_and_says_when_it_ends() {
 #[test]
 fn a_step_down_outlives_restarts_of_all_daemons_until_it_is_taken_back() {
     let mut cluster = Cluster::with(3, "never");
-    cluster.settles_on("alpha", &["bravo", "charlie"]);
+    cluster.make_master("alpha");
     cluster.node("alpha").ask(&["step-down", "--for", "10m"]).printed();
     cluster.settles_on("bravo", &["alpha", "charlie"]);
     let left = |cluster: &Cluster| {

@@ -13,7 +13,7 @@ fn a_node_that_moved_is_written_down_by_the_master_once_it_was_reached_there() {
     let elsewhere = addresses.pop().unwrap();
     let mut cluster = Cluster::at(&addresses, &vec![Vec::new(); 3], "never");
     cluster.start();
-    let term = cluster.settles_on("alpha", &["bravo", "charlie"]);
+    let term = cluster.make_master("alpha");
     cluster.stop("charlie");
     let charlie = cluster.node("charlie");
     let text = format!("id: charlie\nlisten: \"{elsewhere}\"\nadvertise: \"{elsewhere}\"\n");
@@ -42,7 +42,7 @@ fn two_nodes_that_took_each_others_address_are_written_down_in_one_edit() {
     let mut addresses = loopback_addresses(3);
     let mut cluster = Cluster::at(&addresses, &vec![Vec::new(); 3], "never");
     cluster.start();
-    cluster.settles_on("alpha", &["bravo", "charlie"]);
+    cluster.make_master("alpha");
     addresses.swap(1, 2);
     let moved = [("bravo", &addresses[1]), ("charlie", &addresses[2])];
     moved.iter().for_each(|(name, _)| cluster.stop(name));

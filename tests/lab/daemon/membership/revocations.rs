@@ -28,7 +28,7 @@ fn on_alpha(cluster: &mut Cluster, line: &str) {
 #[test]
 fn going_back_undoes_an_edit_and_leaves_out_what_was_revoked_since() {
     let mut cluster = Cluster::of(3);
-    cluster.settles_on("alpha", &["bravo", "charlie"]);
+    cluster.make_master("alpha");
     for line in ["operator add anna --permission admin", "operator add ci --permission admin"] {
         on_alpha(&mut cluster, line);
     }
@@ -54,7 +54,7 @@ fn going_back_undoes_an_edit_and_leaves_out_what_was_revoked_since() {
 #[test]
 fn a_node_that_never_saw_an_operator_knows_that_the_key_was_revoked() {
     let mut cluster = Cluster::of(3);
-    cluster.settles_on("alpha", &["bravo", "charlie"]);
+    cluster.make_master("alpha");
     cluster.stop("charlie");
     on_alpha(&mut cluster, "operator add anna --force");
     let text = body(&mut cluster, "alpha");

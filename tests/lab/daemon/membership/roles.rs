@@ -45,7 +45,7 @@ fn without(name: &'static str) -> impl Fn(&str) -> String {
 #[test]
 fn a_witness_votes_and_never_leads_and_any_one_of_three_may_die() {
     let mut cluster = Cluster::of(3);
-    cluster.settles_on("alpha", &["bravo", "charlie"]);
+    cluster.make_master("alpha");
     apply(&mut cluster, "bravo", becomes("charlie", "witness")).printed();
     cluster.node("charlie").ask(&["transfer", "charlie"]).refused(1, &["is a witness or observer"]);
     for (dead, master, follower) in [
@@ -90,7 +90,7 @@ fn a_node_joins_as_an_observer_becomes_a_voter_and_can_leave_again() {
     let address = addresses.pop().unwrap();
     let mut cluster = Cluster::at(&addresses, &vec![Vec::new(); 3], "never");
     cluster.start();
-    cluster.settles_on("alpha", &["bravo", "charlie"]);
+    cluster.make_master("alpha");
     let home = cluster.place().join("delta");
     fs::create_dir(&home).unwrap();
     let mut delta = Node::new("delta", &address, &home, &[]);

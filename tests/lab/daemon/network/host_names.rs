@@ -128,7 +128,9 @@ fn calls_a_stranger(listener: &TcpListener) -> Option<IpAddr> {
 fn of_a_thousand_addresses_eight_are_tried_and_the_key_decides_which_is_the_members() {
     let Some(mut named) = Named::founded() else { return };
     named.cluster.start_without(&["charlie"]);
-    named.cluster.until("alpha acts without charlie", |view| acting(view, "alpha").map(|_| ()));
+    named.cluster.until("a node acts without charlie", |view| {
+        acting(view, "alpha").or_else(|| acting(view, "bravo")).map(drop)
+    });
     let (own, port) = named.addresses[2].rsplit_once(':').unwrap();
     let (net, _) = own.rsplit_once('.').unwrap();
     let strangers: Vec<String> = (100..120).map(|host| format!("{net}.{host}")).collect();

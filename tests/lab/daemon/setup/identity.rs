@@ -25,7 +25,7 @@ fn other_machine(cluster: &Cluster) -> Option<Holder> {
 fn a_clone_on_another_machine_refuses_to_start_and_a_state_that_moved_is_confirmed() {
     let mut cluster = Cluster::of(3);
     let Some(holder) = other_machine(&cluster) else { return };
-    cluster.settles_on("alpha", &["bravo", "charlie"]);
+    cluster.make_master("alpha");
     let home = cluster.place().join("clone");
     copy(&cluster.node("charlie").home.clone(), &home);
     let address = cluster.node("charlie").address.clone();

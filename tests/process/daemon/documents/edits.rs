@@ -17,7 +17,7 @@ fn with_master(count: usize) -> Cluster {
     let prefix = ["env".to_owned(), editor, format!("EDITOR_SCRIPT={}", script.display())];
     let mut cluster = Cluster::at(&addresses, &vec![prefix.to_vec(); count], "never");
     cluster.start();
-    cluster.settles_on("alpha", &["bravo", "charlie"][..count - 1]);
+    cluster.make_master("alpha");
     cluster
 }
 

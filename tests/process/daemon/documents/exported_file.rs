@@ -13,7 +13,7 @@ const FAILBACK: &str = "failback: never";
 
 fn with_master() -> Cluster {
     let cluster = Cluster::of(3);
-    cluster.settles_on("alpha", &["bravo", "charlie"]);
+    cluster.make_master("alpha");
     cluster
 }
 
@@ -87,7 +87,7 @@ fn utf16(text: &str) -> Vec<u8> {
 fn nodes_whose_files_were_saved_on_different_systems_are_one_cluster() {
     let mut cluster = Cluster::saved(&[|text| text.into(), windows, utf16]);
     cluster.start();
-    cluster.settles_on("alpha", &["bravo", "charlie"]);
+    cluster.make_master("alpha");
     let before = body(&mut cluster, "alpha");
     assert!(!before.contains('\r'));
     all_have(&mut cluster, &ALL, &before);

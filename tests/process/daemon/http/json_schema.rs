@@ -105,7 +105,7 @@ fn cluster() -> Cluster {
         _ => String::new(),
     });
     cluster.start();
-    cluster.settles_on("alpha", &["bravo", "charlie"]);
+    cluster.make_master("alpha");
     cluster
 }
 

@@ -15,7 +15,7 @@ fn ids(list: &Value) -> BTreeSet<&str> {
 fn with_master(count: usize) -> (Cluster, String) {
     let mut cluster = founded(count);
     cluster.start();
-    cluster.settles_on("alpha", &["bravo", "charlie"]);
+    cluster.make_master("alpha");
     let address = door(&cluster, "bravo");
     (cluster, address)
 }

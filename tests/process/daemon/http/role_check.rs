@@ -51,6 +51,8 @@ fn every_question_has_its_answer_on_the_master_on_a_follower_and_on_a_node_alone
     assert_eq!(reply.line("X-Quorate-Master"), Some("none"));
     cluster.node("bravo").start();
     cluster.node("charlie").start();
+    cluster.watch_without(&[]);
+    cluster.make_master("alpha");
     let bravo = door(&cluster, "bravo");
     let term = eventually("alpha leads and bravo knows", || {
         let [one, other] = [&alpha, &bravo].map(|at| std::net::TcpStream::connect(at).ok());
@@ -84,7 +86,7 @@ fn every_question_has_its_answer_on_the_master_on_a_follower_and_on_a_node_alone
 fn a_node_on_standby_and_a_witness_are_of_no_use_to_readers() {
     let mut cluster = founded(3);
     cluster.start();
-    cluster.settles_on("alpha", &["bravo", "charlie"]);
+    cluster.make_master("alpha");
     cluster.node("alpha").ask(&["standby", "bravo"]).printed();
     let bravo = door(&cluster, "bravo");
     eventually("bravo leaves the field", || (get(&bravo, "/backup").status == 503).then_some(()));

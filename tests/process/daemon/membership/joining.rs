@@ -25,7 +25,7 @@ fn with_master(count: usize, guests: usize) -> (Cluster, Vec<String>) {
     let others = addresses.split_off(count);
     let mut cluster = Cluster::at(&addresses, &vec![Vec::new(); count], "never");
     cluster.start();
-    cluster.settles_on("alpha", &["bravo", "charlie"][..count - 1]);
+    cluster.make_master("alpha");
     (cluster, others)
 }
 

@@ -78,7 +78,7 @@ fn is_heard_by_all(cluster: &Cluster, name: &str) {
 #[test]
 fn the_key_of_a_follower_and_of_the_master_changes_and_mastership_stays() {
     let mut cluster = Cluster::of(3);
-    let term = cluster.settles_on("alpha", &["bravo", "charlie"]);
+    let term = cluster.make_master("alpha");
     for (number, name) in [(1, "bravo"), (2, "alpha")] {
         let before = key(&mut cluster, name);
         assert_eq!((before.state.as_str(), before.next), ("settled", None));
@@ -111,7 +111,7 @@ fn the_key_of_a_follower_and_of_the_master_changes_and_mastership_stays() {
 #[test]
 fn a_change_of_key_waits_for_a_voter_that_is_down_and_survives_being_killed() {
     let mut cluster = Cluster::of(3);
-    cluster.settles_on("alpha", &["bravo", "charlie"]);
+    cluster.make_master("alpha");
     cluster.crash("charlie");
     let old = key(&mut cluster, "bravo").key;
     rotate(&mut cluster, "bravo", "1s").refused(75, &["nothing is lost", "waiting for charlie"]);
@@ -137,7 +137,7 @@ fn a_change_of_key_waits_for_a_voter_that_is_down_and_survives_being_killed() {
 #[test]
 fn a_node_that_was_killed_right_after_it_took_its_new_key_is_believed_and_ends_the_change() {
     let mut cluster = Cluster::of(3);
-    cluster.settles_on("alpha", &["bravo", "charlie"]);
+    cluster.make_master("alpha");
     cluster.crash("charlie");
     rotate(&mut cluster, "bravo", "1s").refused(75, &["waiting for charlie"]);
     let next = key(&mut cluster, "bravo").next.unwrap();

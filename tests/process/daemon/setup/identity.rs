@@ -42,7 +42,7 @@ fn counts_again(mut cluster: Cluster, name: &str) {
 #[test]
 fn a_wiped_disk_comes_back_under_a_new_storage_id_by_what_the_messages_say() {
     let mut cluster = Cluster::of(3);
-    cluster.settles_on("alpha", &["bravo", "charlie"]);
+    cluster.make_master("alpha");
     cluster.stop("charlie");
     let state = cluster.node("charlie").state();
     fs::remove_dir_all(&state).unwrap();
@@ -60,7 +60,7 @@ fn a_wiped_disk_comes_back_under_a_new_storage_id_by_what_the_messages_say() {
 #[test]
 fn a_damaged_a_foreign_and_a_neighbours_state_are_named_and_left_out() {
     let mut cluster = Cluster::of(3);
-    cluster.settles_on("alpha", &["bravo", "charlie"]);
+    cluster.make_master("alpha");
     let strangers = Cluster::founded(3, "never");
     cluster.stop("charlie");
     let file = cluster.node("charlie").state().join("state");
@@ -85,7 +85,7 @@ fn a_damaged_a_foreign_and_a_neighbours_state_are_named_and_left_out() {
 #[test]
 fn of_two_live_instances_neither_counts_until_one_is_gone() {
     let mut cluster = Cluster::of(3);
-    let term = cluster.settles_on("alpha", &["bravo", "charlie"]);
+    let term = cluster.make_master("alpha");
     // A copy from before the last write would be refused as rolled back.
     eventually("charlie has written all of the election", || {
         stored(cluster.node("charlie")).filter(|state| state.committed.position.term.0 == term)
@@ -143,7 +143,7 @@ fn of_two_live_instances_neither_counts_until_one_is_gone() {
 #[test]
 fn a_disk_that_was_rolled_back_is_known_even_to_those_who_restarted_meanwhile() {
     let mut cluster = Cluster::of(3);
-    cluster.settles_on("alpha", &["bravo", "charlie"]);
+    cluster.make_master("alpha");
     cluster.stop("charlie");
     let file = cluster.node("charlie").state().join("state");
     let snapshot = cluster.place().join("snapshot");

@@ -6,7 +6,7 @@ use crate::support::run_cluster::RunCluster;
 #[test]
 fn every_node_reports_a_master_without_the_usual_program_until_that_is_forgotten() {
     let mut stage = RunCluster::of(3);
-    stage.cluster.settles_on("alpha", &["bravo", "charlie"]);
+    stage.cluster.make_master("alpha");
     let _on_alpha_only = stage.start("alpha", &["--restart"], "stubborn");
     stage.acts_after(0);
     eventually("the program is recorded", || {
