@@ -25,7 +25,7 @@ fn every_node_reports_a_master_without_the_usual_program_until_that_is_forgotten
         doctor.code == 1 && names_it(&doctor.stdout) && names_it(&status.stdout)
     };
     eventually("a follower reports it", || is_reported("charlie").then_some(()));
-    assert!(is_reported("bravo"));
+    eventually("the master reports it", || is_reported("bravo").then_some(()));
 
     stage.cluster.node("alpha").ask(&["forget-programs"]).refused(1, &["on the master", "bravo"]);
     stage.cluster.node("bravo").ask(&["forget-programs"]).printed();

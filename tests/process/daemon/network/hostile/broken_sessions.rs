@@ -261,6 +261,9 @@ fn what_was_recorded_is_worth_nothing_in_its_session_or_in_another() {
     let mut rest = vec![0; usize::from(hello[4]) | usize::from(hello[3]) << 8];
     session.read_exact(&mut rest).unwrap();
     session.write_all(&framed(Class::Hello, &house.hello().encode())).unwrap();
+    // Records that arrive together are decrypted together, and the hello would never be read.
+    let from = session.sock.stream.local_addr().unwrap().to_string();
+    wait_for_line(&house.cluster, &house.target, &["charlie is connected from", &from]);
     let before = session.sock.said.len();
     session.write_all(&spelled(&fetch())).unwrap();
     let (whole, record) = (session.sock.said.clone(), session.sock.said[before..].to_vec());
