@@ -5,6 +5,7 @@ use std::fs::{File, OpenOptions};
 use std::path::{Path, PathBuf};
 
 use rustix::process::{Pid, Signal};
+use tempfile::TempDir;
 
 use super::command::{Outcome, QUORATE, Running, run};
 use super::master_poller::ask;
@@ -62,9 +63,14 @@ impl Node {
 
     /// Runs one of its commands to its end; what it says as JSON is what the schema describes.
     pub(crate) fn ask(&self, words: &[&str]) -> Outcome {
-        let outcome = run(&self.prefix, self.line(words));
+        let (mut line, is_this_build) = (self.line(words), self.program.as_os_str() == QUORATE);
+        let link = (is_this_build && words.first() == Some(&"doctor")).then(link_to_program);
+        if let Some(directory) = &link {
+            line[0] = directory.path().join("quorate").into();
+        }
+        let outcome = run(&self.prefix, line);
         // Another release may say more.
-        if words.contains(&"--json") && self.program.as_os_str() == QUORATE {
+        if words.contains(&"--json") && is_this_build {
             assert_described(words, &outcome.stdout);
         }
         outcome
@@ -174,6 +180,14 @@ impl Node {
     pub(crate) fn log(&self) -> String {
         std::fs::read_to_string(self.home.join("log")).unwrap_or_default()
     }
+}
+
+/// A new directory with a hard link to the program. `doctor` reports every process of the host that
+/// runs a replaced file at the doctor's own path, such as a daemon left from an earlier build.
+fn link_to_program() -> TempDir {
+    let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    std::fs::hard_link(QUORATE, directory.path().join("quorate")).unwrap();
+    directory
 }
 
 fn append(log: &Path) -> File {
