@@ -23,7 +23,7 @@ me=$place/$QUORATE_NODE.$QUORATE_EVENT
 say begin
 cat > "$me.json"
 env > "$me.env"
-{ ls /proc/self/fd; umask; pwd; ps -o sid= -p $$; echo $$; } > "$me.place"
+{ ls /proc/self/fd; umask; pwd; cut -d ' ' -f 6 /proc/$$/stat; echo $$; } > "$me.place"
 stray() {
     (trap '' TERM HUP; setsid sh -c 'trap "" TERM HUP
         while :; do echo "$QUORATE_NODE $QUORATE_TERM stray act" >> "$0/shared"; sleep 0.02; done' \
