@@ -31,7 +31,7 @@ fn a_killed_master_is_replaced_and_returns_as_a_follower() {
     assert_eq!(cluster.settles(), (second, later));
 }
 
-/// F105, G11
+/// F105, G11, G25
 #[test]
 fn a_terminated_master_hands_over_before_it_ends() {
     let mut cluster = Cluster::of(3);
@@ -61,7 +61,7 @@ fn a_frozen_master_is_replaced_and_never_acts_again_when_it_thaws() {
     assert_ne!(master, frozen);
 }
 
-/// G4
+/// G4, G25
 #[test]
 fn restarting_each_follower_in_turn_moves_nothing() {
     let mut cluster = Cluster::of(3);

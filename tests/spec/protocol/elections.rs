@@ -26,7 +26,7 @@ fn nodes_started_together_elect_the_preferred_one() {
 }
 
 /// Promises: P1, P7
-/// F04
+/// F04, G6
 #[test]
 fn a_cut_between_the_two_lowest_of_three_changes_nothing() {
     let mut cluster = TestCluster::led_by_a(3);

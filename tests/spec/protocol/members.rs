@@ -172,6 +172,7 @@ fn an_observer_that_is_down_or_just_back_or_lags_becomes_no_voter() {
 
 /// F70
 /// Promises: P7
+/// G54
 #[test]
 fn an_observer_becomes_a_voter_only_where_it_and_every_voter_hear_each_other() {
     let mut cluster = settled(&[V, V, V, O]);

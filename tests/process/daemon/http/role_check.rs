@@ -9,7 +9,7 @@ use rustix::process::Signal;
 use super::Reply;
 use super::answers;
 use super::{asked, connect, door, founded, founded_with, get, rest};
-use crate::support::cluster::{acting, report};
+use crate::support::cluster::{Cluster, acting, report};
 use crate::support::polling::eventually;
 
 const MASTER: [&str; 5] = ["/master", "/leader", "/primary", "/read-write", "/read_write"];
@@ -80,6 +80,27 @@ fn every_question_has_its_answer_on_the_master_on_a_follower_and_on_a_node_alone
     eventually("alpha is alone", || (get(&alpha, "/health").status == 503).then_some(()));
     eventually("alpha knows nobody", || (get(&alpha, "/readiness").status == 503).then_some(()));
     says_yes_to(&alpha, &[&["/liveness"]]);
+}
+
+/// G60, G61: the question by which HAProxy and nginx choose the node.
+#[test]
+fn only_the_master_answers_yes_before_and_after_a_failover() {
+    let mut cluster = founded(3);
+    cluster.start();
+    let (first, _) = cluster.settles();
+    let with_yes = |cluster: &Cluster| -> Vec<String> {
+        let names = cluster.nodes.iter().map(|node| node.name.clone());
+        names.filter(|name| get(&door(cluster, name), "/master").status == 200).collect()
+    };
+    assert_eq!(with_yes(&cluster), [first.as_str()]);
+    cluster.crash(&first);
+    cluster
+        .until("another node acts", |view| view.keys().find_map(|it| acting(view, it)).map(drop));
+    cluster.node(&first).start();
+    let (second, _) = cluster.settles();
+    answers(&door(&cluster, &first));
+    assert_ne!(second, first);
+    assert_eq!(with_yes(&cluster), [second]);
 }
 
 #[test]

@@ -38,7 +38,7 @@ fn counts_again(mut cluster: Cluster, name: &str) {
     });
 }
 
-/// R52, F63, G71
+/// R52, F63, G71, G47
 #[test]
 fn a_wiped_disk_comes_back_under_a_new_storage_id_by_what_the_messages_say() {
     let mut cluster = Cluster::of(3);

@@ -1,5 +1,6 @@
 //! Creating, starting and recovering a node.
 
+mod earlier_state;
 pub(crate) mod first_start;
 pub(crate) mod identity;
 pub(crate) mod recovery;

@@ -189,7 +189,7 @@ fn come_back(cluster: &mut Cluster, back: &[&str], frozen: &[&str]) {
     eventually("the old voters have a master", || told(cluster.node(back[0]))?.master);
 }
 
-/// R102, F142, G43
+/// R102, F142, G43, G47
 #[test]
 fn old_voters_that_came_back_yield_to_a_completed_recovery_also_after_a_restart() {
     let mut cluster = recovered_on_alpha(3);

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate::daemon::core::snapshot::{ConfiguredRole, Snapshot};
+use quorate::daemon::http::haproxy_agent;
 use quorate::daemon::http::role_check::{ProbeQuestion, ProbeSnapshot};
 use quorate::daemon::input_sink::InputSink;
 use quorate::protocol::effects::Input;
@@ -64,6 +65,17 @@ fn a_follower_serves_readers_and_a_master_everybody() {
     let master = ProbeSnapshot { acting: acting(), ..seen(snapshot) };
     assert_eq!(yes(&master), [Master, ReadOnly, Health, Liveness, Readiness]);
     assert_eq!((master.role(), master.term()), ("master", Term(8)));
+}
+
+/// G62: `ready` would end a maintenance that was set in HAProxy.
+#[test]
+fn the_agent_answers_only_up_or_down() {
+    let mut snapshot = follower();
+    snapshot.summary.current_role = CurrentRole::Master;
+    let master = ProbeSnapshot { acting: acting(), ..seen(snapshot) };
+    assert_eq!(haproxy_agent::line(&master), "up\n");
+    let line = haproxy_agent::line(&seen(follower()));
+    assert!(line.starts_with("down #") && !line.contains("ready"), "{line}");
 }
 
 /// H57
