@@ -29,7 +29,7 @@ static MADE: AtomicU32 = AtomicU32::new(0);
 #[derive(Debug)]
 pub(crate) struct Cluster {
     pub(crate) nodes: Vec<Node>,
-    watch: Option<Watch>,
+    pub(crate) watch: Option<Watch>,
     place: TempDir,
 }
 
@@ -159,12 +159,6 @@ impl Cluster {
     /// Waits until answers that are all younger than this call show what is wanted.
     pub(crate) fn until<T>(&self, what: &str, found: impl Fn(&View) -> Option<T>) -> T {
         self.watch.as_ref().expect("the cluster was started").until(what, found)
-    }
-
-    /// From now on asks the nodes as often as possible: for states that last only a moment.
-    #[allow(dead_code, reason = "the lab uses it")]
-    pub(crate) fn watch_closely(&self) {
-        self.watch.as_ref().expect("the cluster was started").keep_close();
     }
 
     /// Makes that node the master, as soon as it is ready to take over. The last node asks for it.

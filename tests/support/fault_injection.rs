@@ -111,16 +111,10 @@ impl Frail {
         Self::made(count, |prefixes| Cluster::at(&loopback_addresses(count), prefixes, "never"))
     }
 
-    /// The same under another timing.
-    #[allow(dead_code, reason = "the lab uses it")]
-    pub(crate) fn timed(count: usize, timing: &str) -> Option<Self> {
-        Self::made(count, |prefixes| {
-            let addresses = loopback_addresses(count);
-            Cluster::founded_with(&addresses, prefixes, ("never", timing), |_| {})
-        })
-    }
-
-    fn made(count: usize, found: impl FnOnce(&[Vec<String>]) -> Cluster) -> Option<Self> {
+    pub(crate) fn made(
+        count: usize,
+        found: impl FnOnce(&[Vec<String>]) -> Cluster,
+    ) -> Option<Self> {
         let faults = Faults::for_each_of(count)?;
         let prefixes: Vec<_> = faults.iter().map(Faults::prefix).collect();
         Some(Self { cluster: found(&prefixes), faults })

@@ -46,13 +46,6 @@ impl Image {
         Self { place, prefix: Vec::new() }
     }
 
-    /// Whose script another shell reads, or another user runs.
-    #[allow(dead_code, reason = "the lab uses it")]
-    pub(crate) fn by(prefix: &[&str]) -> Self {
-        let prefix = prefix.iter().map(|word| (*word).to_owned()).collect();
-        Self { prefix, ..Self::new() }
-    }
-
     pub(crate) fn file(&self, name: &str) -> String {
         self.place.path().join(name).to_str().unwrap().to_owned()
     }
@@ -86,19 +79,6 @@ pub(crate) fn gather(folder: &Path, tree: &mut BTreeMap<String, (u32, u64, u64)>
         tree.insert(entry.path().to_str().unwrap().to_owned(), facts);
         if about.is_dir() {
             gather(&entry.path(), tree);
-        }
-    }
-}
-
-/// All that is in a folder, to there.
-#[allow(dead_code, reason = "the lab uses it")]
-pub(crate) fn copy(from: &Path, to: &Path) {
-    fs::create_dir_all(to).unwrap();
-    for entry in fs::read_dir(from).unwrap().flatten() {
-        let to = to.join(entry.file_name());
-        match entry.file_type().unwrap().is_dir() {
-            true => copy(&entry.path(), &to),
-            false => drop(fs::copy(entry.path(), to).unwrap()),
         }
     }
 }

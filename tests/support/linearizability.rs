@@ -162,11 +162,4 @@ impl Record {
         moments.sort_by_key(|(at, is_answer, process, _)| (*at, *is_answer, *process));
         moments.into_iter().map(|(_, _, process, action)| (process, action)).collect()
     }
-
-    /// How many of its edits are known to be committed.
-    #[allow(dead_code, reason = "the lab uses it")]
-    pub(crate) fn commits(&self) -> usize {
-        let is_committed = |edit: &&Edit| matches!(edit.outcome, Outcome::Committed(_));
-        self.edits.iter().filter(is_committed).count()
-    }
 }

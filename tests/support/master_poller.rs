@@ -47,13 +47,13 @@ pub(crate) struct Seen {
     /// When a test last began to wait.
     awaited: Duration,
     /// Whether the pause between questions stays at its minimum.
-    is_close: bool,
+    pub(crate) is_close: bool,
 }
 
 /// The threads that ask, and what they heard.
 #[derive(Debug)]
 pub(crate) struct Watch {
-    seen: Arc<(Mutex<Seen>, Condvar)>,
+    pub(crate) seen: Arc<(Mutex<Seen>, Condvar)>,
     askers: Vec<(Sender<()>, JoinHandle<()>)>,
 }
 
@@ -108,11 +108,6 @@ impl Watch {
             let rest = PATIENCE.saturating_sub(waited);
             seen = self.seen.1.wait_timeout(seen, rest).expect("no asker panics").0;
         }
-    }
-
-    /// Keeps the pause between questions at its minimum.
-    pub(crate) fn keep_close(&self) {
-        lock(&self.seen.0).is_close = true;
     }
 
     /// Stops asking; what was wrong.

@@ -50,12 +50,6 @@ impl Probed {
     }
 
     #[track_caller]
-    #[allow(dead_code, reason = "the lab uses it")]
-    pub(crate) fn warning(self, reason: &str) -> Self {
-        self.is(ProbeOutcome::Warning, reason)
-    }
-
-    #[track_caller]
     pub(crate) fn error(self, reason: &str) -> Self {
         self.is(ProbeOutcome::Error, reason)
     }

@@ -63,15 +63,6 @@ impl Relay {
     pub(crate) fn delay(&self, from: usize, to: usize, span: Range<Duration>) {
         self.shared.delays.lock().expect("no thread panics").insert((from, to), span);
     }
-
-    /// The same for every link.
-    #[allow(dead_code, reason = "the lab uses it")]
-    pub(crate) fn delay_all(&self, span: &Range<Duration>) {
-        let count = self.doors.len();
-        for (from, to) in (0..count).flat_map(|from| (0..count).map(move |to| (from, to))) {
-            self.delay(from, to, span.clone());
-        }
-    }
 }
 
 impl Drop for Relay {

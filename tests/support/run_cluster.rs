@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::path::PathBuf;
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Pid;
 
 use super::cluster::Cluster;
 use super::command::{Outcome, QUORATE, Running, run};
@@ -139,14 +139,6 @@ impl RunCluster {
         assert!(self.acts_after(term) > term);
         self.never_overlapped();
     }
-}
-
-/// Sends SIGSTOP to a client and its supervisor, and returns both.
-#[allow(dead_code, reason = "the lab uses it")]
-pub(crate) fn freeze_run(client: Pid) -> [Pid; 2] {
-    let both = [client, keeper_of(client)];
-    both.iter().for_each(|pid| kill_process(*pid, Signal::STOP).unwrap());
-    both
 }
 
 /// The keepers whose parent is that process.

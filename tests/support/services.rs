@@ -115,14 +115,6 @@ impl ServiceCluster {
         self.cluster.nodes.iter().position(|it| it.name == node).unwrap()
     }
 
-    #[allow(dead_code, reason = "the lab uses it")]
-    pub(crate) fn await_running_on(&self, index: usize) {
-        let is_there = |it: &ServiceReport| {
-            it.state == ServiceState::Running && it.node.as_deref() == Some(self.name(index))
-        };
-        self.until(index, "web runs on the node", is_there);
-    }
-
     /// What the steps have noted since the last call, with A for the node `a` and B for all others.
     pub(crate) fn take_steps(&self, a: usize, count: usize) -> Vec<String> {
         let text = eventually("the steps have run", || {

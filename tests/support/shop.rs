@@ -55,17 +55,6 @@ impl Shop {
         self.state.lock().unwrap().is_down = is_down;
     }
 
-    /// Waits until the webhook has one message with that state about `subject`.
-    #[allow(dead_code, reason = "the lab uses it")]
-    pub(crate) fn await_message(&self, subject: &str, state: &str) {
-        let count = eventually(&format!("the webhook is told that {subject} is {state}"), || {
-            let messages = &self.state.lock().unwrap().messages;
-            let is_it = |it: &&(String, Value)| it.1["check"] == subject && it.1["state"] == state;
-            Some(messages.iter().filter(is_it).count()).filter(|count| *count > 0)
-        });
-        assert_eq!(count, 1);
-    }
-
     /// Waits for as many messages, which have to be these, about one incident.
     pub(crate) fn is_told(&self, states: &[&str]) -> Vec<(String, Value)> {
         let messages = eventually(&format!("the webhook is told {states:?}"), || {

@@ -1,7 +1,7 @@
 //! A TCP server for tests: it answers as the test says, and records what it receives.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{TcpListener, TcpStream};
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::sync::{Arc, Mutex};
 use std::thread::Builder;
@@ -72,12 +72,6 @@ impl<T: Send + 'static> StubServer<T> {
         Builder::new().name("stub server".to_owned()).spawn(accept).unwrap();
         let address = listener.local_addr().unwrap().to_string();
         Self { address, listener, received: Mutex::new(received) }
-    }
-
-    /// Keeps it serving until the tests end.
-    #[allow(dead_code, reason = "the lab uses it")]
-    pub(crate) fn detach(self) -> SocketAddr {
-        Box::leak(Box::new(self)).listener.local_addr().unwrap()
     }
 
     /// What has arrived since the last call.

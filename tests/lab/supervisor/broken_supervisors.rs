@@ -8,8 +8,9 @@ use std::path::{Path, PathBuf};
 use quorate::system::cgroup::Own;
 use rustix::process::{Pid, Resource, Rlimit, Signal, kill_process, prlimit};
 
+use crate::lab::support::extensions::freeze_run;
 use crate::support::polling::{eventually, mentions};
-use crate::support::run_cluster::{RunCluster, freeze_run, keeper_of};
+use crate::support::run_cluster::{RunCluster, keeper_of};
 use crate::support::skipping::{skip, tell_skipped};
 
 /// A control group whose processes stand still whatever they are sent, until dropped.

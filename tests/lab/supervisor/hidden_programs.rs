@@ -10,11 +10,12 @@ use quorate::system::cgroup::{Cgroup, Own, place_in};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::without_cgroups::{kill_both, start, uncontained};
+use crate::lab::support::extensions::freeze_run;
 use crate::support::cluster::{Cluster, loopback_addresses};
 use crate::support::command::{Running, run};
 use crate::support::node::Node;
 use crate::support::polling::eventually;
-use crate::support::run_cluster::{RunCluster, freeze_run};
+use crate::support::run_cluster::RunCluster;
 use crate::support::skipping::skip;
 
 /// A program that acts and has left all by which it could be told from others.

@@ -1,6 +1,7 @@
 //! What only the lab uses: namespaces, other programs and their stand-ins.
 
 pub(crate) mod checkers;
+pub(crate) mod extensions;
 pub(crate) mod findings;
 pub(crate) mod frozen_file_system;
 pub(crate) mod host;

@@ -8,7 +8,7 @@ use std::path::Path;
 use super::eventually;
 use super::inits::{Machine, command};
 use crate::support::command::{Outcome, QUORATE};
-use crate::support::installing::{SHIPPED, copy};
+use crate::support::installing::SHIPPED;
 
 /// What the system's own tools leave where users were made, and what belongs to the other nodes.
 const TRACES: [&str; 10] = [
@@ -409,4 +409,16 @@ fn a_daemon_that_no_service_manager_started_is_left_alone() {
     host.install("--uninstall").refused(75, &["stop it", "Nothing was removed"]);
     assert_eq!(host.process(), process);
     assert!(host.machine.file("usr/local/bin/quorate").exists());
+}
+
+/// All that is in a folder, to there.
+fn copy(from: &Path, to: &Path) {
+    std::fs::create_dir_all(to).unwrap();
+    for entry in std::fs::read_dir(from).unwrap().flatten() {
+        let to = to.join(entry.file_name());
+        match entry.file_type().unwrap().is_dir() {
+            true => copy(&entry.path(), &to),
+            false => drop(std::fs::copy(entry.path(), to).unwrap()),
+        }
+    }
 }
