@@ -1,9 +1,11 @@
-//! The checkers find overlapping masterships in made-up logs. Every cluster of these tests is
-//! checked by them.
+//! The checkers find overlapping masterships in made-up logs, and agree with the check in Rust
+//! that ends every cluster of these tests.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use crate::lab::support::checkers::{Verdict, check, check_shared};
+use crate::support::acting_logs::{Fault, faults_in};
 
 /// Writes logs into a fresh place and checks them.
 fn verdict(logs: &[&str]) -> Option<Verdict> {
@@ -86,6 +88,57 @@ fn logs_that_cannot_tell_prove_nothing() {
     is_refused(&[ALPHA, "200 begin 2"], 2, "not a whole line");
     is_refused(&[ALPHA, "10 open 0 0 bravo 8 boot=c\n"], 2, "more than one boot");
     is_refused(&["10 open 0 0 alpha 7 boot=b\n"], 2, "masterships: 0");
+}
+
+/// The exit code of `contrib/chaos/overlap` that stands for these faults.
+fn code_of(faults: &[Fault]) -> i32 {
+    let is_violation =
+        |fault: &Fault| matches!(fault, Fault::TwoMasters { .. } | Fault::TermDoesNotRise { .. });
+    match faults {
+        [] => 0,
+        _ if faults.contains(&Fault::SeveralBoots) => 2,
+        _ if faults.iter().any(is_violation) => 1,
+        _ => 2,
+    }
+}
+
+#[test]
+fn the_overlap_checks_in_rust_and_in_python_reach_the_same_verdicts() {
+    let killed = ALPHA.replace("180 end 1 180 alpha 7\n", "");
+    let endings = [
+        "",
+        "180 end 1 180 alpha 7\n",
+        "160 extend 1 190 alpha 7\n",
+        "260 extend 1 290 alpha 7\n",
+        "160 spawned 1 170 alpha 7 child=12\n",
+        "160 open 0 0 alpha 9 boot=b\n170 release 1 0 alpha 9\n",
+        "170 release 1 0 alpha 7\n",
+    ];
+    let bravos = [
+        "169 begin 2 300 bravo 8\n",
+        "190 begin 2 300 bravo 8\n",
+        "250 begin 2 300 bravo 8\n",
+        "500 begin 1 600 bravo 8\n",
+        "200 lost 0 0 bravo 8 count=3\n",
+        "200 begin 2",
+        "10 open 0 0 bravo 8 boot=c\n",
+    ];
+    let mut codes = BTreeSet::new();
+    for (ending, bravo) in endings.into_iter().flat_map(|it| bravos.map(|bravo| (it, bravo))) {
+        let logs = [&format!("{killed}{ending}"), bravo];
+        let Some(python) = verdict(&logs) else { return };
+        let faults = faults_in(&logs);
+        let context = format!("{logs:?}\n{faults:?}\n{}", python.words);
+        assert_eq!(code_of(&faults), python.code, "{context}");
+        let length = |fault: &Fault| match fault {
+            Fault::TwoMasters { for_ns, .. } => *for_ns,
+            _ => 0,
+        };
+        let overlap = format!("overlap: {} ns", faults.iter().map(length).sum::<u64>());
+        assert!(python.code == 2 || python.words.contains(&overlap), "{context}");
+        codes.insert(python.code);
+    }
+    assert_eq!(codes, [0, 1, 2].into());
 }
 
 /// What children of one master after the other wrote, and how the checker ends.
