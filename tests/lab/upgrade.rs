@@ -11,7 +11,8 @@ use quorate::wire::services::ServiceState;
 
 use crate::lab::support::network::{Holder, require};
 use crate::lab::support::previous_release;
-use crate::support::cluster::{Cluster, loopback_addresses};
+use crate::support::cluster::Cluster;
+use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::{QUORATE, must, run};
 use crate::support::node::Node;
 use crate::support::polling::eventually;
@@ -21,7 +22,7 @@ use crate::support::skipping::tell_skipped;
 /// Three nodes, of which those are set up and run by the older build; nothing is started yet.
 fn founded_with_older(names: &[&str], failback: &str) -> Option<Cluster> {
     let older = previous_release::program()?;
-    Some(Cluster::prepared(&loopback_addresses(3), &vec![Vec::new(); 3], failback, |nodes| {
+    Some(ClusterBuilder::of(3).failback(failback).found_after(|nodes| {
         for node in nodes.iter_mut().filter(|node| names.contains(&node.name.as_str())) {
             node.program.clone_from(&older);
         }

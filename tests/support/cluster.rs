@@ -12,15 +12,10 @@ use tempfile::TempDir;
 use quorate::wire::control::StatusReport;
 
 use super::acting_logs::faults_in;
-use super::load::await_room;
+use super::cluster_builder::ClusterBuilder;
 use super::master_poller::{View, Watch};
 use super::node::Node;
 use super::polling::eventually;
-
-const NAMES: [&str; 5] = ["alpha", "bravo", "charlie", "delta", "echo"];
-
-/// Shorter than the default, longer than a busy test machine ever stands still.
-const TIMING: &str = "{heartbeat: 200ms, dead_after: 2s, stop: 200ms}";
 
 /// Clusters made by this process so far: each listens at ports of its own.
 static MADE: AtomicU32 = AtomicU32::new(0);
@@ -34,39 +29,33 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Founds `count` nodes on the loopback network and starts them all.
-    pub(crate) fn of(count: usize) -> Self {
-        Self::with(count, "never")
+    /// These nodes, whose homes are in `place`; nothing is started yet.
+    pub(super) fn new(place: TempDir, nodes: Vec<Node>) -> Self {
+        Self { nodes, watch: None, place }
     }
 
-    /// The same with that failback.
-    pub(crate) fn with(count: usize, failback: &str) -> Self {
-        let mut cluster = Self::founded(count, failback);
-        cluster.start();
-        cluster
+    /// Founds `count` nodes on the loopback network and starts them all. `ClusterBuilder` has more
+    /// choices.
+    pub(crate) fn of(count: usize) -> Self {
+        ClusterBuilder::of(count).start()
     }
 
     /// The same, but nothing is started yet.
-    pub(crate) fn founded(count: usize, failback: &str) -> Self {
-        let addresses = loopback_addresses(count);
-        let prefixes = vec![Vec::new(); count];
-        Self::at(&addresses, &prefixes, failback)
+    pub(crate) fn founded(count: usize) -> Self {
+        ClusterBuilder::of(count).found()
     }
 
-    /// Founds `count` nodes on the loopback network under another timing, which answer over HTTP;
-    /// nothing is started yet.
+    /// The same under another timing, with nodes that answer over HTTP.
     pub(crate) fn timed(count: usize, timing: &str) -> Self {
-        let addresses = loopback_addresses(count);
-        let prefixes = vec![Vec::new(); count];
-        Self::founded_with(&addresses, &prefixes, ("never", timing), answer_over_http)
+        ClusterBuilder::of(count).timing(timing).found_after(answer_over_http)
     }
 
     /// `count` machines on which nothing was done yet but to say where a node listens.
     pub(crate) fn unfounded(count: usize) -> Self {
-        let (place, mut nodes) = machines(&loopback_addresses(count), &vec![Vec::new(); count]);
-        answer_over_http(&mut nodes);
-        nodes.iter().for_each(Node::settle);
-        Self { nodes, watch: None, place }
+        let mut cluster = ClusterBuilder::of(count).machines();
+        answer_over_http(&mut cluster.nodes);
+        cluster.nodes.iter().for_each(Node::settle);
+        cluster
     }
 
     /// One more such machine, of that name.
@@ -77,50 +66,6 @@ impl Cluster {
         answer_over_http(&mut nodes);
         nodes.iter().for_each(Node::settle);
         self.nodes.extend(nodes);
-    }
-
-    /// Founds a node at each address, started through its prefix; nothing is started yet.
-    pub(crate) fn at(addresses: &[String], prefixes: &[Vec<String>], failback: &str) -> Self {
-        Self::prepared(addresses, prefixes, failback, |_| {})
-    }
-
-    /// The same; `prepare` sees the nodes, whose homes are empty, before anything is in them.
-    pub(crate) fn prepared(
-        addresses: &[String],
-        prefixes: &[Vec<String>],
-        failback: &str,
-        prepare: impl FnOnce(&mut [Node]),
-    ) -> Self {
-        Self::founded_with(addresses, prefixes, (failback, TIMING), prepare)
-    }
-
-    /// The same with that failback and timing.
-    pub(crate) fn founded_with(
-        addresses: &[String],
-        prefixes: &[Vec<String>],
-        choices: (&str, &str),
-        prepare: impl FnOnce(&mut [Node]),
-    ) -> Self {
-        let (place, mut nodes) = machines(addresses, prefixes);
-        prepare(&mut nodes);
-        let file = cluster_yaml(place.path(), &nodes, choices);
-        nodes.iter().for_each(|node| node.found(&file));
-        Self { nodes, watch: None, place }
-    }
-
-    /// Founds a node from each of these, which turn the same cluster.yaml into the bytes that were
-    /// saved on its machine; nothing is started yet.
-    pub(crate) fn saved(saved: &[fn(&str) -> Vec<u8>]) -> Self {
-        let addresses = loopback_addresses(saved.len());
-        let (place, nodes) = machines(&addresses, &vec![Vec::new(); saved.len()]);
-        let file = cluster_yaml(place.path(), &nodes, ("never", TIMING));
-        let text = std::fs::read_to_string(file).expect("it was written for this");
-        for (node, save) in nodes.iter().zip(saved) {
-            let own = place.path().join(format!("{}.cluster.yaml", node.name));
-            std::fs::write(&own, save(&text)).expect("the folder has room");
-            node.found(&own);
-        }
-        Self { nodes, watch: None, place }
     }
 
     /// Starts every daemon and the watch over them.
@@ -234,19 +179,6 @@ impl Cluster {
     }
 }
 
-/// A machine at each address, with an empty home.
-fn machines(addresses: &[String], prefixes: &[Vec<String>]) -> (TempDir, Vec<Node>) {
-    await_room();
-    let place = tempfile::tempdir().expect("a temporary directory can be made");
-    let nodes = addresses.iter().zip(prefixes).zip(NAMES).map(|((address, prefix), name)| {
-        let home = place.path().join(name);
-        std::fs::create_dir(&home).expect("the place is new");
-        Node::new(name, address, &home, prefix)
-    });
-    let nodes = nodes.collect();
-    (place, nodes)
-}
-
 /// Each at its own address, where nobody else listens.
 fn answer_over_http(nodes: &mut [Node]) {
     for node in nodes {
@@ -316,21 +248,6 @@ pub(crate) fn loopback_addresses(count: usize) -> Vec<String> {
     let [high, low] = [(own >> 8) % 254 + 1, own % 256];
     let port = 10_000 + MADE.fetch_add(1, Ordering::Relaxed);
     (1..=count).map(|host| format!("127.{high}.{low}.{host}:{port}")).collect()
-}
-
-/// Puts cluster.yaml together as an operator would: the first node prints it whole, and each
-/// other node prints its line.
-fn cluster_yaml(place: &Path, nodes: &[Node], choices: (&str, &str)) -> PathBuf {
-    let (failback, timing) = choices;
-    let (first, others) = nodes.split_first().expect("a cluster has a node");
-    let choices = format!(
-        "timing: {timing}\nelection: {{policy: lowest-id, failback: {failback}}}\nnodes:\n"
-    );
-    let mut text = first.identify(&["--cluster", "shop"]).replace("nodes:\n", &choices);
-    others.iter().for_each(|node| text.push_str(&node.identify(&[])));
-    let path = place.join("cluster.yaml");
-    std::fs::write(&path, text).expect("the place can be written");
-    path
 }
 
 impl Drop for Cluster {

@@ -9,7 +9,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use tempfile::TempDir;
 
-use super::cluster::{Cluster, loopback_addresses};
+use super::cluster::Cluster;
+use super::cluster_builder::ClusterBuilder;
 use super::command::run;
 use super::skipping::skip;
 
@@ -108,7 +109,7 @@ pub(crate) struct Frail {
 impl Frail {
     /// Founds `count` nodes; nothing is started yet.
     pub(crate) fn founded(count: usize) -> Option<Self> {
-        Self::made(count, |prefixes| Cluster::at(&loopback_addresses(count), prefixes, "never"))
+        Self::made(count, |prefixes| ClusterBuilder::of(count).prefixes(prefixes).found())
     }
 
     pub(crate) fn made(

@@ -5,7 +5,8 @@ use std::net::{Shutdown, TcpStream};
 
 use serde_json::Value;
 
-use super::cluster::{Cluster, loopback_addresses};
+use super::cluster::Cluster;
+use super::cluster_builder::ClusterBuilder;
 use super::polling::eventually;
 use super::schema::assert_described;
 use super::time_scale::PATIENCE;
@@ -17,8 +18,7 @@ pub(crate) fn founded(count: usize) -> Cluster {
 
 /// The same; `more` is what else each node.yaml says.
 pub(crate) fn founded_with(count: usize, more: impl Fn(&str) -> String) -> Cluster {
-    let addresses = loopback_addresses(count);
-    Cluster::prepared(&addresses, &vec![Vec::new(); count], "never", |nodes| {
+    ClusterBuilder::of(count).found_after(|nodes| {
         for node in nodes {
             let (host, port) = node.address.rsplit_once(':').unwrap();
             let port: u16 = port.parse().unwrap();

@@ -3,6 +3,7 @@
 pub(crate) mod acting_logs;
 pub(crate) mod cloning;
 pub(crate) mod cluster;
+pub(crate) mod cluster_builder;
 pub(crate) mod command;
 pub(crate) mod contacts;
 pub(crate) mod documents;

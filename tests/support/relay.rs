@@ -20,6 +20,7 @@ use std::time::Duration;
 use quorate::supervisor::child_limits::run_ahead;
 
 use super::cluster::{Cluster, loopback_addresses};
+use super::cluster_builder::ClusterBuilder;
 use super::time_scale::now;
 
 /// Chunks under way on one connection in one direction.
@@ -166,7 +167,7 @@ fn deliver(chunks: &Receiver<(Duration, Vec<u8>)>, mut sink: TcpStream) {
 pub(crate) fn behind_a_relay() -> (Cluster, Relay) {
     let listens = loopback_addresses(3);
     let relay = Relay::to(&listens);
-    let mut cluster = Cluster::prepared(&relay.doors(), &vec![Vec::new(); 3], "never", |nodes| {
+    let mut cluster = ClusterBuilder::at(&relay.doors()).found_after(|nodes| {
         for (node, listen) in nodes.iter_mut().zip(&listens) {
             node.listen.clone_from(listen);
         }

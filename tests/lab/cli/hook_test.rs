@@ -14,7 +14,7 @@ use crate::support::node::Node;
 
 /// One node, not started, with a script as each of these hooks.
 fn hooked(names: &[&str], script: &str, more: &str) -> Cluster {
-    let mut cluster = Cluster::founded(1, "never");
+    let mut cluster = Cluster::founded(1);
     let node = cluster.node("alpha");
     let program = program(node);
     fs::write(&program, format!("#!/bin/sh\n{script}\n")).unwrap();

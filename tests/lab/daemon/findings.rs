@@ -8,6 +8,7 @@ use rustix::process::Signal;
 use crate::lab::support::findings::{await_all_is_well, await_cause};
 use crate::lab::support::network::Network;
 use crate::support::cluster::{Cluster, unused_address};
+use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::{make_executable, must};
 use crate::support::fault_injection::Frail;
 use crate::support::polling::eventually;
@@ -41,8 +42,8 @@ fn a_former_master_that_its_disk_has_silenced_still_says_why() {
 #[test]
 fn an_unplugged_node_has_one_finding() {
     let Some(network) = Network::of(3) else { return };
-    let mut cluster = Cluster::at(&network.addresses(), &network.prefixes(), "never");
-    cluster.start();
+    let mut cluster =
+        ClusterBuilder::at(&network.addresses()).prefixes(&network.prefixes()).start();
     await_all_is_well(cluster.node("charlie"));
     network.unplug(2);
     cluster.until("charlie has lost its quorum", |view| {
@@ -61,8 +62,7 @@ fn a_voter_at_a_second_address_of_another_voters_machine_is_found() {
     must(&prefixes[0], "ip address add 10.99.0.77/24 dev wire");
     addresses.push("10.99.0.77:9911".to_owned());
     prefixes.push(prefixes[0].clone());
-    let mut cluster = Cluster::at(&addresses, &prefixes, "never");
-    cluster.start();
+    let mut cluster = ClusterBuilder::at(&addresses).prefixes(&prefixes).start();
     let finding = await_cause(cluster.node("bravo"), "shared-machine");
     assert!(finding.message.starts_with("alpha and charlie "), "{finding:?}");
 }
@@ -70,7 +70,7 @@ fn a_voter_at_a_second_address_of_another_voters_machine_is_found() {
 /// R192
 #[test]
 fn a_hook_that_has_failed_counts_after_mastership_has_moved_on() {
-    let mut cluster = Cluster::founded(3, "never");
+    let mut cluster = Cluster::founded(3);
     let (hook, mark) = (cluster.place().join("hook"), cluster.place().join("broken"));
     fs::write(&hook, format!("#!/bin/sh\n[ ! -e {} ]\n", mark.display())).unwrap();
     make_executable(&hook);

@@ -9,6 +9,7 @@ use quorate::wire::control::StatusReport;
 
 use crate::lab::support::network::apart;
 use crate::support::cluster::{Cluster, acting, loopback_addresses, report};
+use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::make_executable;
 use crate::support::node::Node;
 use crate::support::polling::{eventually, pids};
@@ -57,7 +58,7 @@ fn state(report: &StatusReport) -> Option<&str> {
 
 /// One node whose health command is this script, in that rhythm.
 fn alone_with(text: &str, rhythm: &str) -> Cluster {
-    let mut cluster = Cluster::founded(1, "never");
+    let mut cluster = Cluster::founded(1);
     let program = script(cluster.node("alpha"), "health", text);
     let line = format!("health: {{command: [{program:?}], {rhythm}}}");
     configure(cluster.node("alpha"), &line);
@@ -80,7 +81,7 @@ fn lines(path: &Path) -> usize {
 
 #[test]
 fn a_sick_master_hands_over_to_a_healthy_node_and_says_why() {
-    let mut cluster = Cluster::founded(3, "never");
+    let mut cluster = Cluster::founded(3);
     cluster.nodes.iter().for_each(watch_health);
     cluster.start();
     let (first, _) = cluster.settles();
@@ -105,7 +106,7 @@ fn a_sick_master_hands_over_to_a_healthy_node_and_says_why() {
 /// R69, F93
 #[test]
 fn where_every_node_is_sick_one_leads_all_the_same() {
-    let mut cluster = Cluster::founded(3, "never");
+    let mut cluster = Cluster::founded(3);
     for node in &cluster.nodes {
         watch_health(node);
         fall_sick(node);
@@ -150,7 +151,7 @@ fn a_command_that_times_out_just_when_the_next_run_is_due_is_not_blamed_on_the_k
 /// process gets everything.
 fn leaves_no_dead_process(prefix: &[String], hooks: &str) {
     let addresses = loopback_addresses(1);
-    let mut cluster = Cluster::at(&addresses, &[prefix.to_vec()], "never");
+    let mut cluster = ClusterBuilder::at(&addresses).prefixes(&[prefix.to_vec()]).found();
     let node = cluster.node("alpha");
     // One stays in its process group, one leaves it.
     let text = "cd \"$(dirname \"$0\")\"\necho >> runs\nsetsid sleep 0.1 &\nsleep 1000 &\nwait";
@@ -194,7 +195,7 @@ fn what_a_killed_health_command_leaves_is_collected_by_the_first_process_of_a_co
 #[test]
 fn a_daemon_whose_parent_ignores_the_end_of_children_learns_how_its_health_command_ended() {
     let prefix = ["sh", "-c", "trap '' CHLD; exec \"$@\"", "sh"].map(str::to_owned);
-    let mut cluster = Cluster::at(&loopback_addresses(1), &[prefix.to_vec()], "never");
+    let mut cluster = ClusterBuilder::of(1).prefixes(&[prefix.to_vec()]).found();
     let program = script(cluster.node("alpha"), "health", "exit 0");
     configure(cluster.node("alpha"), &format!("health: {{command: [{program:?}], {RHYTHM}}}"));
     cluster.start();
@@ -248,7 +249,7 @@ fn a_health_command_that_flaps_below_fall_changes_nothing() {
 /// F95
 #[test]
 fn every_node_shows_how_fresh_the_data_of_the_others_is() {
-    let mut cluster = Cluster::founded(3, "never");
+    let mut cluster = Cluster::founded(3);
     let alpha = cluster.node("alpha");
     let place = alpha.home.join("place");
     fs::write(&place, "42\n").unwrap();
@@ -281,7 +282,7 @@ fn every_node_shows_how_fresh_the_data_of_the_others_is() {
 
 /// Three nodes led by alpha under `election`, whose positions are in files and start at 1000.
 fn with_positions(election: &str, interval: &str) -> Cluster {
-    let mut cluster = Cluster::founded(3, "never");
+    let mut cluster = Cluster::founded(3);
     for node in &cluster.nodes {
         set_position(node, 1000);
         let file = node.home.join("position");

@@ -8,7 +8,8 @@ use std::path::Path;
 
 use rustix::process::Signal;
 
-use crate::support::cluster::{Cluster, loopback_addresses};
+use crate::support::cluster::Cluster;
+use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::node::Node;
 use crate::support::polling::{eventually, pids};
 use crate::support::time_scale::PATIENCE;
@@ -69,7 +70,7 @@ impl Supervisor {
 /// Three nodes, of which the first has a guard; nothing is started.
 fn three() -> Cluster {
     let prepare = |nodes: &mut [Node]| nodes[0].more = "hooks: {master: [/bin/true]}\n".to_owned();
-    Cluster::prepared(&loopback_addresses(3), &vec![Vec::new(); 3], "never", prepare)
+    ClusterBuilder::of(3).found_after(prepare)
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::support::cluster::{Cluster, loopback_addresses};
+use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::run;
 use crate::support::jobs::ONE_SLOT;
 use crate::support::polling::eventually;
@@ -21,7 +21,7 @@ fn doctor_names_differing_time_zones_once_there_is_a_job() {
     if !Path::new("/usr/bin/unshare").exists() || run(&prefixes[0], ["true"]).code != 0 {
         return tell_skipped("no mount namespace with another /etc/localtime");
     }
-    let mut stage = RunCluster::over(Cluster::at(&loopback_addresses(3), &prefixes, "never"));
+    let mut stage = RunCluster::over(ClusterBuilder::of(3).prefixes(&prefixes).found());
     stage.cluster.start();
     let [master, ..] = stage.roles();
     assert!(!stage.ask(&master, &["doctor", "--all"]).stdout.contains("UTC+"));

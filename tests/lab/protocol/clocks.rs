@@ -3,7 +3,8 @@
 //! A library shows each daemon its own clocks. This machine's clocks are not changed.
 
 use crate::lab::support::network::Network;
-use crate::support::cluster::{Cluster, acting, report};
+use crate::support::cluster::{acting, report};
+use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::fault_injection::{Faults, Frail};
 
 const HOUR_MS: i64 = 3_600_000;
@@ -16,7 +17,7 @@ impl Frail {
         let inside = network.prefixes().into_iter();
         let prefixes: Vec<_> =
             inside.zip(&faults).map(|(enter, faults)| [enter, faults.prefix()].concat()).collect();
-        let cluster = Cluster::at(&network.addresses(), &prefixes, "never");
+        let cluster = ClusterBuilder::at(&network.addresses()).prefixes(&prefixes).found();
         Some((Self { cluster, faults }, network))
     }
 

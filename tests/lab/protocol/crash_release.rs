@@ -6,7 +6,8 @@ use std::os::unix::fs::PermissionsExt;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::support::cluster::{Cluster, loopback_addresses, report};
+use crate::support::cluster::{Cluster, report};
+use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::polling::eventually;
 use crate::support::run_cluster::RunCluster;
 
@@ -15,8 +16,7 @@ const TIMING: &str = "{heartbeat: 1500ms, dead_after: 300s, stop: 100ms, stagger
 
 /// alpha leads, with these further lines in its node.yaml; HOME stands for its directory.
 fn led_by_alpha(more: &str) -> RunCluster {
-    let (addresses, prefixes) = (loopback_addresses(3), vec![Vec::new(); 3]);
-    let mut cluster = Cluster::founded_with(&addresses, &prefixes, ("never", TIMING), |nodes| {
+    let mut cluster = ClusterBuilder::of(3).timing(TIMING).found_after(|nodes| {
         nodes[0].more = more.replace("HOME", nodes[0].home.to_str().unwrap());
     });
     cluster.start();

@@ -18,6 +18,7 @@ use quorate::wire::control_frame;
 
 use crate::lab::support::network::Network;
 use crate::support::cluster::{Cluster, loopback_addresses};
+use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::linearizability::{Edit, Outcome, Record};
 use crate::support::polling::eventually;
 use crate::support::time_scale::now;
@@ -139,8 +140,7 @@ impl EditedCluster {
         let network = Network::of(3);
         let addresses = network.as_ref().map_or_else(|| loopback_addresses(3), Network::addresses);
         let prefixes = network.as_ref().map_or_else(|| vec![Vec::new(); 3], Network::prefixes);
-        let mut cluster = Cluster::founded_with(&addresses, &prefixes, ("never", LAN), |_| {});
-        cluster.start();
+        let cluster = ClusterBuilder::at(&addresses).prefixes(&prefixes).timing(LAN).start();
         cluster.settles();
         let desk = Arc::new(Desk::default());
         let places = cluster.nodes.iter().map(|node| (node.name.clone(), node.socket()));

@@ -54,7 +54,7 @@ fn has_mark_open(pid: Pid) -> bool {
 /// H46
 #[test]
 fn open_files_that_a_caller_passes_along_are_not_kept() {
-    let mut cluster = Cluster::founded(1, "never");
+    let mut cluster = Cluster::founded(1);
     cluster.start();
     cluster.settles();
     let mark = cluster.place().join(MARK);

@@ -11,7 +11,7 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use super::without_cgroups::{kill_both, start, uncontained};
 use crate::lab::support::extensions::freeze_run;
-use crate::support::cluster::{Cluster, loopback_addresses};
+use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::{Running, run};
 use crate::support::node::Node;
 use crate::support::polling::eventually;
@@ -96,8 +96,7 @@ fn what_is_in_a_control_group_of_another_user_is_killed_one_by_one() {
     if run(&weak, ["true"]).code != 0 {
         return skip("this user has no capabilities to give away");
     }
-    let mut cluster = Cluster::at(&loopback_addresses(1), &[weak], "never");
-    cluster.start();
+    let cluster = ClusterBuilder::of(1).prefixes(&[weak]).start();
     let mut stage = RunCluster::over(cluster);
     stage.cluster.settles();
     let group_of = |process: &str| {
@@ -145,7 +144,7 @@ fn blind() -> Option<Vec<String>> {
 }
 
 fn blind_stage() -> Option<RunCluster> {
-    let mut cluster = Cluster::at(&loopback_addresses(3), &vec![blind()?; 3], "never");
+    let mut cluster = ClusterBuilder::of(3).prefixes(&vec![blind()?; 3]).found();
     cluster.start();
     let stage = RunCluster::over(cluster);
     stage.cluster.settles();

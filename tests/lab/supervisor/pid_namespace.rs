@@ -7,7 +7,8 @@ use rustix::process::geteuid;
 
 use super::containment::AS_NOBODY;
 use super::without_cgroups::{kill_all, start};
-use crate::support::cluster::{Cluster, loopback_addresses};
+use crate::support::cluster::loopback_addresses;
+use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::{Running, run};
 use crate::support::pages::page;
 use crate::support::run_cluster::RunCluster;
@@ -35,8 +36,10 @@ fn for_each_user(check: impl Fn(RunCluster, &[&str])) {
             continue;
         }
         let addresses = loopback_addresses(1);
-        let mut cluster =
-            Cluster::founded_with(&addresses, &prefixes, ("never", TIMING), |nodes| {
+        let mut cluster = ClusterBuilder::at(&addresses)
+            .prefixes(&prefixes)
+            .timing(TIMING)
+            .found_after(|nodes| {
                 if is_nobody {
                     chown(&nodes[0].home, Some(65534), Some(65534)).unwrap();
                 }

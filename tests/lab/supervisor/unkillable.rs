@@ -39,7 +39,7 @@ struct Stuck {
 
 impl Stuck {
     fn program() -> Option<Self> {
-        let mut cluster = Cluster::founded(3, "never");
+        let mut cluster = Cluster::founded(3);
         let frost = icy(&mut cluster)?;
         cluster.start();
         let stage = RunCluster::over(cluster);

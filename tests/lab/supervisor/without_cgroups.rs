@@ -13,7 +13,8 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 use crate::lab::support::namespace_cluster::NamespaceCluster;
-use crate::support::cluster::{Cluster, loopback_addresses, report};
+use crate::support::cluster::report;
+use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::{Running, make_executable, run};
 use crate::support::polling::eventually;
 use crate::support::run_cluster::{RunCluster, keeper_of};
@@ -227,7 +228,7 @@ fn a_process_that_may_not_be_killed_is_named_and_its_node_votes_for_nobody() {
     if run(&weak, ["true"]).code != 0 {
         return skip("this user has no capabilities to give away");
     }
-    let mut cluster = Cluster::at(&loopback_addresses(3), &vec![weak.to_vec(); 3], "never");
+    let mut cluster = ClusterBuilder::of(3).prefixes(&vec![weak.to_vec(); 3]).found();
     cluster.start();
     let mut stage = RunCluster::over(cluster);
     let (master, _) = stage.cluster.settles();

@@ -9,7 +9,8 @@ use quorate::wire::services::{ServiceReport, ServiceState};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-use crate::support::cluster::{Cluster, loopback_addresses};
+use crate::support::cluster::Cluster;
+use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::fault_injection::Frail;
 use crate::support::installing::Image;
 use crate::support::linearizability::{Edit, Outcome, Record};
@@ -33,8 +34,7 @@ impl Frail {
     /// Founds `count` nodes with that timing; nothing is started yet.
     pub(crate) fn timed(count: usize, timing: &str) -> Option<Self> {
         Self::made(count, |prefixes| {
-            let addresses = loopback_addresses(count);
-            Cluster::founded_with(&addresses, prefixes, ("never", timing), |_| {})
+            ClusterBuilder::of(count).prefixes(prefixes).timing(timing).found()
         })
     }
 }

@@ -4,6 +4,7 @@
 
 use super::network::Network;
 use crate::support::cluster::{Cluster, acting, report};
+use crate::support::cluster_builder::ClusterBuilder;
 
 /// Nodes each on a machine of its own; alpha is made the master.
 pub(crate) struct NamespaceCluster {
@@ -17,8 +18,8 @@ impl NamespaceCluster {
     /// That many nodes, if this machine allows them.
     pub(crate) fn of(count: usize) -> Option<Self> {
         let network = Network::of(count)?;
-        let mut cluster = Cluster::at(&network.addresses(), &network.prefixes(), "never");
-        cluster.start();
+        let cluster =
+            ClusterBuilder::at(&network.addresses()).prefixes(&network.prefixes()).start();
         cluster.settles();
         cluster.hand_to("alpha");
         let (master, term) = cluster.settles();

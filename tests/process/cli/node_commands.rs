@@ -7,6 +7,7 @@ use std::fs;
 use serde_json::Value;
 
 use crate::support::cluster::{Cluster, acting, loopback_addresses, report};
+use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::Outcome;
 use crate::support::node::Node;
 use crate::support::polling::eventually;
@@ -15,8 +16,7 @@ use crate::support::polling::eventually;
 fn remarked() -> (Cluster, Node, String) {
     let mut addresses = loopback_addresses(4);
     let address = addresses.pop().unwrap();
-    let mut cluster = Cluster::at(&addresses, &vec![Vec::new(); 3], "never");
-    cluster.start();
+    let mut cluster = ClusterBuilder::at(&addresses).start();
     cluster.make_master("alpha");
     let body = shown(&mut cluster, "alpha");
     let body = body.replace("nodes:\n", "nodes:   # the cellar, from left to right\n");

@@ -15,7 +15,7 @@ fn waiting(cluster: &mut Cluster, goal: &str) -> crate::support::command::Runnin
 
 #[test]
 fn wait_ends_when_a_revision_is_committed_and_when_a_node_is_heard() {
-    let mut cluster = Cluster::founded(3, "never");
+    let mut cluster = Cluster::founded(3);
     cluster.start_without(&["charlie"]);
     cluster.settles();
     let mut revision = waiting(&mut cluster, "revision=2");

@@ -4,7 +4,7 @@ use std::fs::File;
 
 use rustix::process::Signal;
 
-use crate::support::cluster::Cluster;
+use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::jobs::ONE_SLOT;
 use crate::support::polling::eventually;
 use crate::support::run_cluster::RunCluster;
@@ -198,7 +198,7 @@ fn a_node_that_cannot_ask_a_master_does_not_claim_that_the_slot_was_missed() {
 /// R180
 #[test]
 fn a_failback_waits_for_a_job_that_outlasts_its_grace() {
-    let mut stage = RunCluster::over(Cluster::founded(3, "1s"));
+    let mut stage = RunCluster::over(ClusterBuilder::of(3).failback("1s").found());
     stage.cluster.start_without(&["alpha"]);
     stage.cluster.settles_on("bravo", &["charlie"]);
     let mut running = stage.fire("bravo", &[&ONE_SLOT[..], &["--grace", "1s"]].concat());

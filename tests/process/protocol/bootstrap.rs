@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use crate::process::cli::node_commands::words_of;
 use crate::support::cluster::Cluster;
+use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::polling::eventually;
 use crate::support::rejoining::told;
 
@@ -32,7 +33,7 @@ fn a_cluster_of_three_elects_one_master_that_all_know() {
 fn a_founder_that_starts_after_the_first_incident_takes_part() {
     let with_check: fn(&str) -> Vec<u8> =
         |text| format!("{text}checks: [{{name: job, beat: 1h}}]\n").into_bytes();
-    let mut cluster = Cluster::saved(&[with_check; 3]);
+    let mut cluster = ClusterBuilder::of(3).found_from_copies(&[with_check; 3]);
     cluster.start_without(&["charlie"]);
     let alpha = cluster.node("alpha");
     eventually("a beat is committed", || (alpha.ask(&["beat", "job"]).code == 0).then_some(()));

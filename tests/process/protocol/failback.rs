@@ -1,10 +1,11 @@
 //! Failback to the preferred node: after the delay, not before, and at once if there is no master.
 
 use crate::support::cluster::{Cluster, acting, report};
+use crate::support::cluster_builder::ClusterBuilder;
 
 /// Three nodes whose master is alpha, with a cooldown of three seconds.
 fn led_by_alpha() -> (Cluster, u64) {
-    let cluster = Cluster::with(3, "3s");
+    let cluster = ClusterBuilder::of(3).failback("3s").start();
     // Whoever won the first election, alpha gets mastership by the cooldown itself.
     let term = cluster.settles_on("alpha", &["bravo", "charlie"]);
     (cluster, term)
@@ -73,7 +74,7 @@ fn a_flap_of_the_preferred_node_restarts_its_cooldown() {
 /// F93
 #[test]
 fn a_quorum_regained_from_none_ignores_the_cooldown() {
-    let mut cluster = Cluster::with(3, "2m");
+    let mut cluster = ClusterBuilder::of(3).failback("2m").start();
     cluster.settles();
     for name in ["alpha", "bravo", "charlie"] {
         cluster.crash(name);

@@ -8,6 +8,7 @@ use quorate::system::clock::Stopwatch;
 use rustix::process::Signal;
 
 use crate::support::cluster::{Cluster, acting, report};
+use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::Running;
 use crate::support::polling::eventually;
 use crate::support::run_cluster::RunCluster;
@@ -15,7 +16,7 @@ use crate::support::run_cluster::RunCluster;
 /// G13
 #[test]
 fn a_transfer_stays_for_a_whole_failback_delay_and_says_when_it_ends() {
-    let mut cluster = Cluster::with(3, "5s");
+    let mut cluster = ClusterBuilder::of(3).failback("5s").start();
     cluster.settles_on("alpha", &["bravo", "charlie"]);
     // Long enough for alpha to be preferred at once, if only its own time counted.
     cluster.outlives("alpha", 6_000);
@@ -38,7 +39,7 @@ fn a_transfer_stays_for_a_whole_failback_delay_and_says_when_it_ends() {
 /// G14
 #[test]
 fn a_step_down_outlives_restarts_of_all_daemons_until_it_is_taken_back() {
-    let mut cluster = Cluster::with(3, "never");
+    let mut cluster = Cluster::of(3);
     cluster.make_master("alpha");
     cluster.node("alpha").ask(&["step-down", "--for", "10m"]).printed();
     cluster.settles_on("bravo", &["alpha", "charlie"]);

@@ -8,6 +8,7 @@ use std::os::unix::fs::PermissionsExt;
 use super::{eventually, shipped};
 use crate::lab::support::network::Network;
 use crate::support::cluster::Cluster;
+use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::{copy_program, must};
 use crate::support::hooked_cluster;
 use crate::support::skipping::skip;
@@ -29,9 +30,9 @@ impl AddressCluster {
             skip("a daemon in a user's namespace may not trust what belongs to root");
             return None;
         }
-        let choices = ("never", hooked_cluster::TIMING);
         let (addresses, prefixes) = (&network.addresses()[..NODES], &network.prefixes()[..NODES]);
-        let mut cluster = Cluster::founded_with(addresses, prefixes, choices, |_| {});
+        let mut cluster =
+            ClusterBuilder::at(addresses).prefixes(prefixes).timing(hooked_cluster::TIMING).found();
         // A checkout may belong to anybody; what a daemon of root runs may not.
         let hook = cluster.place().join("vip");
         copy_program(shipped("vip"), &hook);

@@ -3,6 +3,7 @@
 use std::fs;
 
 use crate::support::cluster::{Cluster, loopback_addresses};
+use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::polling::eventually;
 use crate::support::rejoining::move_all;
 
@@ -11,8 +12,7 @@ use crate::support::rejoining::move_all;
 fn a_node_that_moved_is_written_down_by_the_master_once_it_was_reached_there() {
     let mut addresses = loopback_addresses(4);
     let elsewhere = addresses.pop().unwrap();
-    let mut cluster = Cluster::at(&addresses, &vec![Vec::new(); 3], "never");
-    cluster.start();
+    let mut cluster = ClusterBuilder::at(&addresses).start();
     let term = cluster.make_master("alpha");
     cluster.stop("charlie");
     let charlie = cluster.node("charlie");
@@ -40,8 +40,7 @@ fn a_node_that_moved_is_written_down_by_the_master_once_it_was_reached_there() {
 #[test]
 fn two_nodes_that_took_each_others_address_are_written_down_in_one_edit() {
     let mut addresses = loopback_addresses(3);
-    let mut cluster = Cluster::at(&addresses, &vec![Vec::new(); 3], "never");
-    cluster.start();
+    let mut cluster = ClusterBuilder::at(&addresses).start();
     cluster.make_master("alpha");
     addresses.swap(1, 2);
     let moved = [("bravo", &addresses[1]), ("charlie", &addresses[2])];
@@ -72,8 +71,7 @@ fn everybody_has(cluster: &Cluster, moved: &[(&str, &String)]) {
 #[test]
 fn three_nodes_that_took_each_others_addresses_find_each_other_by_their_keys() {
     let mut addresses = loopback_addresses(3);
-    let mut cluster = Cluster::at(&addresses, &vec![Vec::new(); 3], "never");
-    cluster.start();
+    let mut cluster = ClusterBuilder::at(&addresses).start();
     let (_, term) = cluster.settles();
     addresses.rotate_left(1);
     move_all(&mut cluster, &addresses);

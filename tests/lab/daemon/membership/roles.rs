@@ -7,6 +7,7 @@ use quorate::wire::control::StatusReport;
 use serde_json::Value;
 
 use crate::support::cluster::{Cluster, loopback_addresses, report};
+use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::Outcome;
 use crate::support::node::Node;
 use crate::support::polling::eventually;
@@ -88,8 +89,7 @@ fn follows(node: &Node, master: &str) {
 fn a_node_joins_as_an_observer_becomes_a_voter_and_can_leave_again() {
     let mut addresses = loopback_addresses(4);
     let address = addresses.pop().unwrap();
-    let mut cluster = Cluster::at(&addresses, &vec![Vec::new(); 3], "never");
-    cluster.start();
+    let mut cluster = ClusterBuilder::at(&addresses).start();
     cluster.make_master("alpha");
     let home = cluster.place().join("delta");
     fs::create_dir(&home).unwrap();

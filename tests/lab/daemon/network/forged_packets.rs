@@ -3,6 +3,7 @@
 
 use crate::lab::support::network::{Network, require};
 use crate::support::cluster::{Cluster, report};
+use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::run;
 use crate::support::polling::eventually;
 
@@ -43,8 +44,7 @@ print("%d resets for %d sessions" % (count, len(sessions)))
 /// Three daemons on machines of their own; gives the master's place and term, too.
 fn apart() -> Option<(Network, Cluster, usize, u64)> {
     let network = Network::of(3)?;
-    let mut cluster = Cluster::at(&network.addresses(), &network.prefixes(), "never");
-    cluster.start();
+    let cluster = ClusterBuilder::at(&network.addresses()).prefixes(&network.prefixes()).start();
     let (master, term) = cluster.settles();
     let place = cluster.nodes.iter().position(|node| node.name == master)?;
     Some((network, cluster, place, term))

@@ -10,6 +10,7 @@ use std::path::PathBuf;
 
 use crate::lab::support::network::Holder;
 use crate::support::cluster::{Cluster, acting, loopback_addresses, report};
+use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::must;
 use crate::support::polling::eventually;
 use crate::support::time_scale::PATIENCE;
@@ -44,7 +45,7 @@ impl Named {
         let prefixes: Vec<_> = holders.iter().map(|holder| holder.prefix.clone()).collect();
         let port = addresses[0].rsplit_once(':').unwrap().1;
         let doors = NODES.map(|name| format!("{name}.shop.test:{port}"));
-        let cluster = Cluster::prepared(&doors, &prefixes, "never", |nodes| {
+        let cluster = ClusterBuilder::at(&doors).prefixes(&prefixes).found_after(|nodes| {
             for (node, listen) in nodes.iter_mut().zip(&addresses) {
                 node.listen.clone_from(listen);
             }

@@ -8,6 +8,7 @@ use rustix::process::Signal;
 
 use crate::lab::support::network::{Nat, Side};
 use crate::support::cluster::{Cluster, report};
+use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::must;
 use crate::support::node::Node;
 use crate::support::polling::eventually;
@@ -20,8 +21,9 @@ const RECOVER: [&str; 4] = ["recover", "--generation", "--cluster", "shop"];
 /// alpha, bravo and charlie on these sides, founded from one file and not started.
 fn founded(sides: &[Side]) -> Option<(Nat, Cluster)> {
     let nat = Nat::of(sides)?;
-    let cluster =
-        Cluster::prepared(&nat.addresses()[..3], &nat.prefixes()[..3], "never", |nodes| {
+    let cluster = ClusterBuilder::at(&nat.addresses()[..3])
+        .prefixes(&nat.prefixes()[..3])
+        .found_after(|nodes| {
             let user = must(&nodes[0].prefix, "id -un");
             for node in nodes {
                 node.listen = "[::]:9901".to_owned();
@@ -88,8 +90,7 @@ fn survives_lost_mappings(nat: &Nat, cluster: &mut Cluster) {
 /// alpha and bravo are running, and charlie joins as their witness, as two-machines.md describes.
 fn with_witness(nat: &Nat, invite: &[&str]) -> Cluster {
     let (addresses, prefixes) = (nat.addresses(), nat.prefixes());
-    let mut cluster = Cluster::at(&addresses[..2], &prefixes[..2], "never");
-    cluster.start();
+    let mut cluster = ClusterBuilder::at(&addresses[..2]).prefixes(&prefixes[..2]).start();
     cluster.settles();
     let home = cluster.place().join("charlie");
     fs::create_dir(&home).unwrap();
@@ -142,8 +143,7 @@ fn two_public_machines_get_a_witness_behind_nat_and_fail_over() {
 fn a_node_that_cannot_dial_any_member_is_admitted_only_with_an_open_invitation_for_its_address() {
     let Some(nat) = Nat::of(&[Inside, Outside]) else { return };
     let (addresses, prefixes) = (nat.addresses(), nat.prefixes());
-    let mut cluster = Cluster::at(&addresses[..1], &prefixes[..1], "never");
-    cluster.start();
+    let mut cluster = ClusterBuilder::at(&addresses[..1]).prefixes(&prefixes[..1]).start();
     cluster.settles();
     let home = cluster.place().join("bravo");
     fs::create_dir(&home).unwrap();

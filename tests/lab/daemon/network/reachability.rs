@@ -4,6 +4,7 @@ use std::fs;
 
 use crate::lab::support::network::Network;
 use crate::support::cluster::Cluster;
+use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::must;
 use crate::support::node::Node;
 use crate::support::polling::eventually;
@@ -31,8 +32,7 @@ fn joined(cluster: &mut Cluster, at: &str, name: &str, address: &str, prefix: &[
 fn a_newcomer_gets_its_vote_once_it_or_each_voter_can_dial_the_other() {
     let Some(network) = Network::of(4) else { return };
     let (addresses, prefixes) = (network.addresses(), network.prefixes());
-    let mut cluster = Cluster::at(&addresses[..3], &prefixes[..3], "never");
-    cluster.start();
+    let mut cluster = ClusterBuilder::at(&addresses[..3]).prefixes(&prefixes[..3]).start();
     cluster.hand_to("alpha");
     cluster.settles();
     [1, 3].into_iter().for_each(|machine| network.close(machine, 9901));
@@ -65,8 +65,7 @@ fn a_node_whose_address_comes_late_waits_for_it_and_takes_part_then() {
     let Some(network) = Network::of(2) else { return };
     let (mut addresses, prefixes) = (network.addresses(), network.prefixes());
     addresses[1] = "10.99.0.77:9901".to_owned();
-    let mut cluster = Cluster::at(&addresses, &prefixes, "never");
-    cluster.start();
+    let mut cluster = ClusterBuilder::at(&addresses).prefixes(&prefixes).start();
     eventually("bravo says what it waits for", || {
         let log = cluster.node("bravo").log();
         log.contains("does not have the address 10.99.0.77:9901 yet").then_some(())
@@ -84,8 +83,8 @@ fn a_host_that_reaches_the_others_by_ipv6_joins_and_is_called_back() {
     for (index, prefix) in prefixes.iter().enumerate() {
         must(prefix, &format!("ip address add fd99::{}/64 dev wire nodad", index + 1));
     }
-    let mut cluster = Cluster::at(&["[fd99::1]:9901".to_owned()], &prefixes[..1], "never");
-    cluster.start();
+    let mut cluster =
+        ClusterBuilder::at(&["[fd99::1]:9901".to_owned()]).prefixes(&prefixes[..1]).start();
     cluster.settles();
     let token = cluster.node("alpha").ask(&["invite"]).printed();
     let home = cluster.place().join("bravo-home");

@@ -6,7 +6,7 @@ use std::fs::{self, File};
 use super::{ServiceCluster, TIMING};
 use crate::lab::support::host::python;
 use crate::lab::support::network::Network;
-use crate::support::cluster::Cluster;
+use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::{Running, must};
 use crate::support::polling::eventually;
 use crate::support::skipping::skip;
@@ -36,12 +36,10 @@ impl AddressCluster {
         }
         // A neighbour entry that has failed is not revived by an announcement.
         must(&machines[CLIENT], "ip ntable change name ndisc_cache dev wire delay_probe 600000");
-        let cluster = Cluster::founded_with(
-            &network.addresses()[..3],
-            &machines[..3],
-            ("never", TIMING),
-            |_| {},
-        );
+        let cluster = ClusterBuilder::at(&network.addresses()[..3])
+            .prefixes(&machines[..3])
+            .timing(TIMING)
+            .found();
         let mut services = ServiceCluster::of(cluster);
         let monitor = |index: usize| {
             let log = File::create(services.file(&format!("monitor-{index}"))).unwrap();

@@ -8,7 +8,8 @@ use rustix::process::Signal;
 use super::{ServiceCluster, TIMING, problems};
 use crate::lab::support::findings::await_cause;
 use crate::lab::support::network::Holder;
-use crate::support::cluster::{Cluster, loopback_addresses};
+use crate::support::cluster::loopback_addresses;
+use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::{must, run};
 use crate::support::node::Node;
 use crate::support::polling::eventually;
@@ -113,7 +114,8 @@ fn a_node_whose_disk_has_filled_up_still_starts_its_service() {
         }
     };
     let (addresses, prefixes) = (loopback_addresses(3), vec![holder.prefix.clone(); 3]);
-    let cluster = Cluster::founded_with(&addresses, &prefixes, ("never", TIMING), small_disks);
+    let cluster =
+        ClusterBuilder::at(&addresses).prefixes(&prefixes).timing(TIMING).found_after(small_disks);
     let mut scene = ServiceCluster::of(cluster);
     let next = (scene.start(ONE) + 1) % 3;
     let fill = format!("cat /dev/zero > {}/filler", scene.node(next).state().display());

@@ -8,7 +8,7 @@ use quorate::wire::services::ServiceState;
 use super::{ServiceCluster, TIMING};
 use crate::lab::support::network::Network;
 use crate::lab::support::own_network::{self, AWKWARD_ADDRESSES};
-use crate::support::cluster::Cluster;
+use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::must;
 use crate::support::polling::eventually;
 use crate::support::skipping::skip;
@@ -34,7 +34,7 @@ impl Routers {
         }
         machines.iter().for_each(|machine| own_network::set_up(machine));
         let cluster =
-            Cluster::founded_with(&network.addresses(), &machines, ("never", TIMING), |_| {});
+            ClusterBuilder::at(&network.addresses()).prefixes(&machines).timing(TIMING).found();
         Some(Self { services: ServiceCluster::of(cluster), network })
     }
 

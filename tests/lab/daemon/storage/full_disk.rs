@@ -6,7 +6,8 @@
 use std::fs;
 
 use crate::lab::support::network::Holder;
-use crate::support::cluster::{Cluster, loopback_addresses, report};
+use crate::support::cluster::report;
+use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::{must, run};
 use crate::support::node::Node;
 use crate::support::polling::eventually;
@@ -24,7 +25,7 @@ fn nodes_whose_disks_are_full_elect_a_master_take_an_edit_and_archive_it_later()
         }
     };
     let prefixes = vec![holder.prefix.clone(); 3];
-    let mut cluster = Cluster::prepared(&loopback_addresses(3), &prefixes, "never", small_disks);
+    let mut cluster = ClusterBuilder::of(3).prefixes(&prefixes).found_after(small_disks);
     cluster.start();
     let (master, term) = cluster.settles();
     let fillers: Vec<String> =

@@ -9,7 +9,8 @@ use rustix::fs::{OFlags, fcntl_setfl};
 use rustix::process::Signal;
 
 use crate::lab::support::network::Holder;
-use crate::support::cluster::{Cluster, acting, loopback_addresses, report, unused_address};
+use crate::support::cluster::{Cluster, acting, report, unused_address};
+use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::{must, run};
 use crate::support::node::Node;
 use crate::support::skipping::skip;
@@ -19,7 +20,7 @@ fn mounting(count: usize) -> Option<(Cluster, Holder)> {
     let holder = Holder::try_new(&["--mount"])?;
     let mut prefixes = vec![Vec::new(); count];
     prefixes[0].clone_from(&holder.prefix);
-    Some((Cluster::at(&loopback_addresses(count), &prefixes, "never"), holder))
+    Some((ClusterBuilder::of(count).prefixes(&prefixes).found(), holder))
 }
 
 /// F59
@@ -97,7 +98,7 @@ fn a_state_or_key_of_another_user_is_refused() {
 /// F58
 #[test]
 fn a_log_that_nobody_reads_holds_nobody_up() {
-    let mut cluster = Cluster::founded(1, "never");
+    let mut cluster = Cluster::founded(1);
     let (_unread, mut full) = std::io::pipe().unwrap();
     fcntl_setfl(&full, OFlags::NONBLOCK).unwrap();
     while full.write(&[b'x'; 4096]).is_ok() {}

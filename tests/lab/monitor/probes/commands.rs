@@ -6,7 +6,7 @@ use rustix::process::geteuid;
 use serde_json::Value;
 
 use crate::lab::support::host::is_installed;
-use crate::support::cluster::{Cluster, loopback_addresses};
+use crate::support::cluster_builder::ClusterBuilder;
 
 const PLUGINS: &str = "/usr/lib/nagios/plugins";
 /// The end of a check, its outcome, and a part of its reason.
@@ -37,7 +37,7 @@ fn nagios_plugins_run_without_privileges_and_their_exit_codes_decide() {
         return;
     }
     let user = if geteuid().is_root() { 65534 } else { geteuid().as_raw() }.to_string();
-    let mut cluster = Cluster::prepared(&loopback_addresses(1), &[Vec::new()], "never", |nodes| {
+    let mut cluster = ClusterBuilder::of(1).found_after(|nodes| {
         nodes[0].more += &format!("checks: {{commands: [{PLUGINS}, /bin/sh], user: {user}}}\n");
     });
     cluster.start();

@@ -13,7 +13,8 @@ use super::platforms::{move_in, start_services, words};
 use super::table::{Failure, PROGRAMS_SH, Platform, Victim};
 use crate::lab::contrib::recipes::inits::Machine;
 use crate::lab::support::network::Network;
-use crate::support::cluster::{Cluster, acting, loopback_addresses};
+use crate::support::cluster::{acting, loopback_addresses};
+use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::{Running, run};
 use crate::support::node::Node;
 use crate::support::polling::{child_of, eventually, mentions, pids};
@@ -85,19 +86,22 @@ impl Cell {
         };
         prefixes.iter_mut().for_each(|enter| enter.extend_from_slice(&prefix));
         let mut machine = None;
-        let cluster = Cluster::founded_with(&addresses, &prefixes, ("never", TIMING), |nodes| {
-            for node in nodes.iter().filter(|_| platform.is_unprivileged()) {
-                chown(&node.home, Some(65534), Some(65534)).unwrap();
-            }
-            if failure.hits(Victim::Guard) {
-                let hook = command(&nodes[0], "hook", &["hook", program]);
-                let undo = command(&nodes[0], "backup", &["backup"]);
-                nodes[0].more = format!("hooks:\n  master: {hook:?}\n  backup: {undo:?}\n");
-            }
-            if let Platform::Init(init) = platform {
-                machine = move_in(&mut nodes[0], init);
-            }
-        });
+        let cluster = ClusterBuilder::at(&addresses)
+            .prefixes(&prefixes)
+            .timing(TIMING)
+            .found_after(|nodes| {
+                for node in nodes.iter().filter(|_| platform.is_unprivileged()) {
+                    chown(&node.home, Some(65534), Some(65534)).unwrap();
+                }
+                if failure.hits(Victim::Guard) {
+                    let hook = command(&nodes[0], "hook", &["hook", program]);
+                    let undo = command(&nodes[0], "backup", &["backup"]);
+                    nodes[0].more = format!("hooks:\n  master: {hook:?}\n  backup: {undo:?}\n");
+                }
+                if let Platform::Init(init) = platform {
+                    machine = move_in(&mut nodes[0], init);
+                }
+            });
         if is_init && machine.is_none() {
             return None;
         }

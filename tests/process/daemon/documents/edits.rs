@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use serde_json::Value;
 
 use crate::support::cluster::{Cluster, loopback_addresses};
+use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::{QUORATE, Running, make_executable};
 use crate::support::polling::eventually;
 
@@ -15,7 +16,8 @@ fn with_master(count: usize) -> Cluster {
     let addresses = loopback_addresses(count);
     let script = std::env::temp_dir().join(format!("editor-{}", addresses[0].replace(':', "-")));
     let prefix = ["env".to_owned(), editor, format!("EDITOR_SCRIPT={}", script.display())];
-    let mut cluster = Cluster::at(&addresses, &vec![prefix.to_vec(); count], "never");
+    let mut cluster =
+        ClusterBuilder::at(&addresses).prefixes(&vec![prefix.to_vec(); count]).found();
     cluster.start();
     cluster.make_master("alpha");
     cluster

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use serde_json::Value;
 
 use crate::support::cluster::Cluster;
+use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::polling::eventually;
 
 const FAILBACK: &str = "failback: never";
@@ -85,7 +86,8 @@ fn utf16(text: &str) -> Vec<u8> {
 
 #[test]
 fn nodes_whose_files_were_saved_on_different_systems_are_one_cluster() {
-    let mut cluster = Cluster::saved(&[|text| text.into(), windows, utf16]);
+    let mut cluster =
+        ClusterBuilder::of(3).found_from_copies(&[|text| text.into(), windows, utf16]);
     cluster.start();
     cluster.make_master("alpha");
     let before = body(&mut cluster, "alpha");

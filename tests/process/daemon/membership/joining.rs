@@ -15,6 +15,7 @@ use serde_json::Value;
 
 use crate::process::daemon::network::hostile::{Session, call, framed};
 use crate::support::cluster::{Cluster, loopback_addresses};
+use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::Outcome;
 use crate::support::node::Node;
 use crate::support::polling::eventually;
@@ -23,8 +24,7 @@ use crate::support::polling::eventually;
 fn with_master(count: usize, guests: usize) -> (Cluster, Vec<String>) {
     let mut addresses = loopback_addresses(count + guests);
     let others = addresses.split_off(count);
-    let mut cluster = Cluster::at(&addresses, &vec![Vec::new(); count], "never");
-    cluster.start();
+    let cluster = ClusterBuilder::at(&addresses).start();
     cluster.make_master("alpha");
     (cluster, others)
 }

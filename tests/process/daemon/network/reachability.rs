@@ -3,6 +3,7 @@
 use std::fs;
 
 use crate::support::cluster::{Cluster, loopback_addresses, unused_address};
+use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::node::Node;
 use crate::support::polling::eventually;
 use crate::support::rejoining::move_all;
@@ -14,8 +15,7 @@ use crate::support::rejoining::told;
 fn after_all_addresses_changed_one_node_is_told_and_the_same_cluster_goes_on() {
     let mut addresses = loopback_addresses(8);
     let elsewhere = addresses.split_off(4);
-    let mut cluster = Cluster::at(&addresses, &vec![Vec::new(); 4], "never");
-    cluster.start();
+    let mut cluster = ClusterBuilder::at(&addresses).start();
     let (_, term) = cluster.settles();
     let before = told(cluster.node("alpha")).unwrap();
     move_all(&mut cluster, &elsewhere);
@@ -45,8 +45,7 @@ fn after_all_addresses_changed_one_node_is_told_and_the_same_cluster_goes_on() {
 #[test]
 fn a_node_is_told_that_another_one_has_its_own_former_address() {
     let mut addresses = loopback_addresses(3);
-    let mut cluster = Cluster::at(&addresses[..2], &vec![Vec::new(); 2], "never");
-    cluster.start();
+    let mut cluster = ClusterBuilder::at(&addresses[..2]).start();
     let (_, term) = cluster.settles();
     addresses.remove(0);
     move_all(&mut cluster, &addresses);

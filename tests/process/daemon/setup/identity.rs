@@ -61,7 +61,7 @@ fn a_wiped_disk_comes_back_under_a_new_storage_id_by_what_the_messages_say() {
 fn a_damaged_a_foreign_and_a_neighbours_state_are_named_and_left_out() {
     let mut cluster = Cluster::of(3);
     cluster.make_master("alpha");
-    let strangers = Cluster::founded(3, "never");
+    let strangers = Cluster::founded(3);
     cluster.stop("charlie");
     let file = cluster.node("charlie").state().join("state");
     let own = fs::read(&file).unwrap();

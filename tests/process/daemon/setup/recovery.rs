@@ -5,6 +5,7 @@ use std::fs;
 use rustix::process::Signal;
 
 use crate::support::cluster::{Cluster, report};
+use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::node::Node;
 use crate::support::polling::eventually;
 use crate::support::rejoining::told;
@@ -123,7 +124,7 @@ fn whoever_joined_a_recovered_cluster_knows_what_it_was_made_from() {
 /// R105, G45
 #[test]
 fn of_two_recovered_clusters_that_meet_the_later_one_ends() {
-    let mut cluster = Cluster::founded(3, "never");
+    let mut cluster = Cluster::founded(3);
     cluster.node("alpha").ask(&RECOVER).printed();
     cluster.node("alpha").start();
     leads(cluster.node("alpha"));
@@ -148,7 +149,7 @@ fn of_two_recovered_clusters_that_meet_the_later_one_ends() {
 #[test]
 fn a_recovered_master_ends_when_it_reaches_an_old_majority_with_a_master() {
     // The logs of both would show what is the limit here: a moment with two masters.
-    let mut cluster = Cluster::founded(3, "never");
+    let mut cluster = Cluster::founded(3);
     cluster.node("alpha").ask(&RECOVER).printed();
     cluster.node("alpha").start();
     leads(cluster.node("alpha"));
@@ -175,7 +176,7 @@ fn withdraws(node: &Node, words: &str) {
 /// Of `size` nodes, the first three were a cluster. alpha has recovered it and leads.
 fn recovered_on_alpha(size: usize) -> Cluster {
     // The logs of both would show what is the limit here: a moment with two masters.
-    let mut cluster = Cluster::founded(size, "never");
+    let mut cluster = Cluster::founded(size);
     cluster.node("alpha").ask(&RECOVER).printed();
     cluster.node("alpha").start();
     leads(cluster.node("alpha"));
@@ -220,7 +221,7 @@ fn stores(node: &Node, key: &str) {
 #[test]
 fn old_voters_remember_a_recovery_across_a_power_cut_until_they_are_restarted() {
     // Not watched: the old side continues with lower terms until alpha joins it.
-    let (mut cluster, old) = (Cluster::founded(3, "never"), ["bravo", "charlie"]);
+    let (mut cluster, old) = (Cluster::founded(3), ["bravo", "charlie"]);
     old.iter().for_each(|name| cluster.node(name).start());
     eventually("an old voter leads", || {
         old.iter().any(|name| cluster.node(name).ask(&["is-master"]).code == 0).then_some(())
@@ -347,9 +348,9 @@ fn a_recovery_that_ended_for_the_old_majority_is_not_begun_again() {
 /// G39
 #[test]
 fn a_voter_at_whose_address_another_key_answers_is_not_taken_for_lost() {
-    let mut cluster = Cluster::founded(3, "never");
+    let mut cluster = Cluster::founded(3);
     let addresses: Vec<String> = cluster.nodes.iter().map(|node| node.address.clone()).collect();
-    let mut others = Cluster::at(&addresses, &vec![Vec::new(); 3], "never");
+    let mut others = ClusterBuilder::at(&addresses).found();
     others.node("bravo").start();
     eventually("it listens", || told(others.node("bravo")));
     let said_off = [&RECOVER[..], &["--off", "bravo,charlie"]].concat();

@@ -26,7 +26,7 @@ fn a_recovery_is_refused_while_a_voter_answers_and_without_the_clusters_name() {
     let alive = alpha.ask(&["recover", "--generation", "--cluster", "shop"]);
     let words = ["nothing was changed", "bravo (it answers)", "charlie (it answers)"];
     alive.refused(1, &words);
-    let strangers = Cluster::founded(1, "never");
+    let strangers = Cluster::founded(1);
     let stranger = strangers.nodes[0].state().join("state");
     let mixed = ["recover", "--generation", "--cluster", "shop", stranger.to_str().unwrap()];
     alpha.ask(&mixed).refused(1, &["leave out the files of other clusters"]);
@@ -67,7 +67,7 @@ fn a_backup_is_private_whole_and_of_no_disk_and_is_never_restored_over_a_state()
 /// R63: charlie never promised anything, and the others may hold a lease all the same.
 #[test]
 fn a_recovered_node_is_quiet_for_a_promise_though_it_never_gave_one() {
-    let mut cluster = Cluster::founded(3, "never");
+    let mut cluster = Cluster::founded(3);
     let charlie = cluster.node("charlie");
     charlie.ask(&["recover", "--generation", "--cluster", "shop"]).printed();
     let state = fs::read_to_string(charlie.state().join("state")).unwrap();
@@ -81,7 +81,7 @@ fn a_recovered_node_is_quiet_for_a_promise_though_it_never_gave_one() {
 /// R62, G42
 #[test]
 fn the_second_of_two_recoveries_leads_nobody() {
-    let mut cluster = Cluster::founded(3, "never");
+    let mut cluster = Cluster::founded(3);
     let recover = ["recover", "--generation", "--cluster", "shop"];
     ["alpha", "bravo"].iter().for_each(|name| drop(cluster.node(name).ask(&recover).printed()));
     cluster.start_without(&["bravo", "charlie"]);
@@ -98,7 +98,7 @@ fn the_second_of_two_recoveries_leads_nobody() {
 /// G46
 #[test]
 fn the_rightful_master_may_write_again_after_a_mistaken_recovery_is_undone() {
-    let mut cluster = Cluster::founded(3, "never");
+    let mut cluster = Cluster::founded(3);
     let file = cluster.place().join("token");
     let check =
         |term: u64| run(&[], [QUORATE, "fence-check", file.to_str().unwrap(), &term.to_string()]);
@@ -132,7 +132,7 @@ fn the_rightful_master_may_write_again_after_a_mistaken_recovery_is_undone() {
 /// G39
 #[test]
 fn a_voter_that_does_not_answer_has_to_be_named_where_others_are() {
-    let mut cluster = Cluster::founded(3, "never");
+    let mut cluster = Cluster::founded(3);
     let alpha = cluster.node("alpha");
     let recover = ["recover", "--generation", "--cluster", "shop", "--off"];
     let refused = alpha.ask(&[&recover[..], &["bravo"]].concat());

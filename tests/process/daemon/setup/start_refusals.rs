@@ -11,6 +11,7 @@ use std::path::Path;
 use rustix::fs::{OFlags, fcntl_setfl};
 
 use crate::support::cluster::{Cluster, acting, unused_address};
+use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::{QUORATE, Running};
 use crate::support::node::Node;
 
@@ -49,7 +50,7 @@ fn every_line_of_an_error_has_its_priority_in_the_journal() {
 /// F63
 #[test]
 fn a_removed_state_file_is_not_made_up_again() {
-    let cluster = Cluster::founded(1, "never");
+    let cluster = Cluster::founded(1);
     fs::remove_file(cluster.nodes[0].state().join("state")).unwrap();
     cluster.nodes[0].fail_to_start().refused(66, &["does not exist"]);
 }
@@ -57,7 +58,7 @@ fn a_removed_state_file_is_not_made_up_again() {
 /// F52
 #[test]
 fn a_truncated_or_damaged_state_file_is_refused_and_left_as_it_is() {
-    let cluster = Cluster::founded(1, "never");
+    let cluster = Cluster::founded(1);
     let path = cluster.nodes[0].state().join("state");
     let whole = fs::read(&path).unwrap();
     let mut damaged = whole.clone();
@@ -73,7 +74,7 @@ fn a_truncated_or_damaged_state_file_is_refused_and_left_as_it_is() {
 /// F54
 #[test]
 fn a_state_file_of_another_node_is_refused() {
-    let cluster = Cluster::founded(2, "never");
+    let cluster = Cluster::founded(2);
     let [ours, others] = [0, 1].map(|index| cluster.nodes[index].state().join("state"));
     fs::copy(others, ours).unwrap();
     cluster.nodes[0].fail_to_start().refused(78, &["that of node bravo"]);
@@ -82,7 +83,7 @@ fn a_state_file_of_another_node_is_refused() {
 /// F53
 #[test]
 fn a_state_file_behind_a_symbolic_link_is_refused() {
-    let cluster = Cluster::founded(1, "never");
+    let cluster = Cluster::founded(1);
     let path = cluster.nodes[0].state().join("state");
     let elsewhere = cluster.place().join("elsewhere");
     fs::rename(&path, &elsewhere).unwrap();
@@ -93,7 +94,7 @@ fn a_state_file_behind_a_symbolic_link_is_refused() {
 /// F62
 #[test]
 fn a_key_that_others_can_read_is_refused() {
-    let cluster = Cluster::founded(1, "never");
+    let cluster = Cluster::founded(1);
     let key = cluster.nodes[0].state().join("keys/node.key");
     fs::set_permissions(&key, fs::Permissions::from_mode(0o644)).unwrap();
     cluster.nodes[0].fail_to_start().refused(77, &["node.key", "0644"]);
@@ -102,7 +103,7 @@ fn a_key_that_others_can_read_is_refused() {
 /// F54
 #[test]
 fn a_key_that_the_cluster_does_not_know_is_refused() {
-    let cluster = Cluster::founded(2, "never");
+    let cluster = Cluster::founded(2);
     let [ours, others] = [0, 1].map(|index| cluster.nodes[index].state().join("keys"));
     fs::remove_dir_all(&ours).unwrap();
     fs::rename(others, &ours).unwrap();
@@ -121,7 +122,7 @@ fn a_second_daemon_on_the_same_directory_is_refused_and_the_first_goes_on() {
 /// F110
 #[test]
 fn a_port_in_use_is_refused_by_its_address() {
-    let cluster = Cluster::founded(1, "never");
+    let cluster = Cluster::founded(1);
     let address = cluster.nodes[0].address.clone();
     let _taken = std::net::TcpListener::bind(&address).unwrap();
     cluster.nodes[0].fail_to_start().refused(73, &[&address]);
@@ -129,7 +130,7 @@ fn a_port_in_use_is_refused_by_its_address() {
 
 #[test]
 fn a_cluster_yaml_that_does_not_list_the_node_founds_nothing() {
-    let cluster = Cluster::founded(1, "never");
+    let cluster = Cluster::founded(1);
     let home = cluster.place().join("stranger");
     fs::create_dir(&home).unwrap();
     let stranger = Node::new("zulu", &unused_address(), &home, &[]);
@@ -149,7 +150,7 @@ fn a_node_of_another_cluster_at_a_members_address_is_kept_out() {
     cluster.crash(place);
     // The same names at the same addresses, with another cluster's id and keys.
     let addresses: Vec<String> = cluster.nodes.iter().map(|node| node.address.clone()).collect();
-    let mut foreign = Cluster::at(&addresses, &vec![Vec::new(); 3], "never");
+    let mut foreign = ClusterBuilder::at(&addresses).found();
     foreign.node(place).start();
     cluster.until("the master says that another key answers there", |view| {
         let peers = &acting(view, &master)?.peers;
@@ -177,7 +178,7 @@ fn a_refusal_that_nobody_can_read_still_ends_with_its_code() {
 /// F61, F109
 #[test]
 fn too_few_files_are_refused_with_the_way_to_more() {
-    let mut cluster = Cluster::founded(1, "never");
+    let mut cluster = Cluster::founded(1);
     let script = "ulimit -n 32; exec \"$@\"";
     cluster.nodes[0].prefix = ["sh", "-c", script, "sh"].map(str::to_owned).to_vec();
     cluster.nodes[0].fail_to_start().refused(78, &["32 files", "ulimit -n"]);

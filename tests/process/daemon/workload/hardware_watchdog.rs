@@ -43,7 +43,7 @@ impl Seen {
 
 #[test]
 fn a_watchdog_is_armed_while_its_node_acts_and_disarmed_at_the_end() {
-    let mut cluster = Cluster::founded(1, "never");
+    let mut cluster = Cluster::founded(1);
     let seen = Seen::of(&equip(cluster.node("alpha")));
     cluster.start();
     cluster.settles_on("alpha", &[]);
@@ -64,7 +64,7 @@ fn a_watchdog_is_armed_while_its_node_acts_and_disarmed_at_the_end() {
 /// Promises: P6
 #[test]
 fn a_watchdog_is_not_petted_for_a_daemon_that_stands_still_nor_disarmed_by_its_death() {
-    let mut cluster = Cluster::founded(3, "never");
+    let mut cluster = Cluster::founded(3);
     let seen: Vec<_> =
         cluster.nodes.iter().map(|node| (node.name.clone(), Seen::of(&equip(node)))).collect();
     cluster.start();
@@ -86,7 +86,7 @@ fn a_watchdog_is_not_petted_for_a_daemon_that_stands_still_nor_disarmed_by_its_d
 
 #[test]
 fn a_node_that_cannot_arm_its_watchdog_does_not_act_and_says_why() {
-    let mut cluster = Cluster::founded(1, "never");
+    let mut cluster = Cluster::founded(1);
     let device = equip(cluster.node("alpha"));
     cluster.start();
     // Nobody reads from the FIFO: it cannot be opened.

@@ -7,7 +7,7 @@ use quorate::monitor::message::ContactMessage;
 use serde_json::json;
 
 use super::{Sender, about, assert_has, down, message, up};
-use crate::support::cluster::{Cluster, loopback_addresses};
+use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::polling::eventually;
 use crate::support::stub_server::StubServer;
 
@@ -69,7 +69,7 @@ fn variables_in_a_url_and_in_headers_are_filled_and_other_braces_stay() {
 #[test]
 fn a_command_gets_the_notice_but_only_if_the_node_allows_it() {
     let user = Some(rustix::process::geteuid().as_raw()).filter(|uid| *uid != 0).unwrap_or(65534);
-    let mut cluster = Cluster::prepared(&loopback_addresses(1), &[Vec::new()], "never", |nodes| {
+    let mut cluster = ClusterBuilder::of(1).found_after(|nodes| {
         nodes[0].more = format!("checks: {{commands: [/bin/sh], user: {user}}}\n");
     });
     cluster.start();

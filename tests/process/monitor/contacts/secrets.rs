@@ -11,6 +11,7 @@ use quorate::settings::masks::{in_words, masked, restored};
 use super::get;
 use super::{Sender, assert_has, document};
 use crate::support::cluster::{Cluster, loopback_addresses};
+use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::{Outcome, QUORATE, run};
 use crate::support::polling::eventually;
 use crate::support::stub_server::{StubServer, response};
@@ -175,7 +176,7 @@ impl CanaryCluster {
     fn new() -> Self {
         let _echo = StubServer::http(|it| response(400, "", &format!("{}{}", it.head, it.body)));
         let addresses = loopback_addresses(2);
-        let mut cluster = Cluster::prepared(&addresses[..1], &[Vec::new()], "never", |nodes| {
+        let mut cluster = ClusterBuilder::at(&addresses[..1]).found_after(|nodes| {
             nodes[0].http.clone_from(&addresses[1]);
         });
         cluster.start();

@@ -106,7 +106,7 @@ impl HostileCluster {
 
 /// A started cluster of `count` nodes, of which those do not run.
 pub(super) fn without(count: usize, absent: &[&str]) -> Cluster {
-    let mut cluster = Cluster::founded(count, "never");
+    let mut cluster = Cluster::founded(count);
     cluster.start_without(absent);
     cluster
 }
