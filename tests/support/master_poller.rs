@@ -24,6 +24,9 @@ use super::time_scale::{PATIENCE, now, pause_after};
 /// How long an answer may take; a stopped daemon does not answer at all.
 const ANSWER_LIMIT: Duration = Duration::from_millis(400);
 
+/// The pause between questions while no test waits for an answer.
+const IDLE_PAUSE: Duration = Duration::from_millis(600);
+
 /// What a node last answered: nothing, if it is down or does not answer.
 pub(crate) type View = BTreeMap<String, Option<StatusReport>>;
 
@@ -46,6 +49,8 @@ pub(crate) struct Seen {
     pub(crate) wrong: Vec<String>,
     /// When a test last began to wait.
     awaited: Duration,
+    /// How many threads of the test wait now.
+    waiting: usize,
     /// Whether the pause between questions stays at its minimum.
     pub(crate) is_close: bool,
 }
@@ -87,6 +92,7 @@ impl Watch {
         let start = now();
         let mut seen = lock(&self.seen.0);
         seen.awaited = start;
+        seen.waiting += 1;
         self.askers.iter().for_each(|(wake, _)| wake.send(()).expect("no asker panics"));
         loop {
             assert!(seen.wrong.is_empty(), "{}", seen.wrong.join("\n"));
@@ -97,6 +103,7 @@ impl Watch {
             if view.len() == self.askers.len()
                 && let Some(result) = found(&view)
             {
+                seen.waiting -= 1;
                 return result;
             }
             let waited = now() - start;
@@ -122,7 +129,13 @@ impl Watch {
 
 impl Seen {
     fn pause(&self) -> Duration {
-        pause_after(if self.is_close { Duration::ZERO } else { now() - self.awaited })
+        if self.is_close {
+            pause_after(Duration::ZERO)
+        } else if self.waiting == 0 {
+            IDLE_PAUSE
+        } else {
+            pause_after(now() - self.awaited)
+        }
     }
 
     fn hear(

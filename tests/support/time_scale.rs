@@ -10,7 +10,7 @@ pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 /// The pause before the next look at something that was awaited for so long already. It grows, so
 /// that a long wait costs little processor time, and a short one little delay.
 pub(crate) fn pause_after(waited: Duration) -> Duration {
-    (waited / 4).clamp(Duration::from_millis(10), Duration::from_millis(200))
+    (waited / 2).clamp(Duration::from_millis(10), Duration::from_millis(200))
 }
 
 /// Time since some moment that all processes of this boot share.
