@@ -3,6 +3,8 @@
 use std::fs::OpenOptions;
 use std::io::{self, Write};
 
+use quorate::system::time_zone;
+
 use super::skip_file;
 
 /// Whether a test that cannot run is a failure: set where all of them must.
@@ -14,7 +16,16 @@ pub(crate) fn skip(why: &str) {
     tell_skipped(why);
 }
 
-/// The same for what needs more than namespaces: nowhere must that run.
+/// Whether this machine has the time zone database. Skips the test if not.
+pub(crate) fn has_time_zones() -> bool {
+    let has_them = time_zone::named("Europe/Berlin").is_some();
+    if !has_them {
+        skip("tzdata is missing");
+    }
+    has_them
+}
+
+/// As `skip`, for what needs more than namespaces: nowhere must that run.
 pub(crate) fn tell_skipped(why: &str) {
     let why = why.trim().replace('\n', " ");
     // Not by the printing macros, whose output a passing test swallows.

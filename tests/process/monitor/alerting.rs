@@ -11,6 +11,7 @@ use crate::support::node::Node;
 use crate::support::polling::eventually;
 use crate::support::rejoining::stored;
 use crate::support::shop::{Shop, edit, has_recorded_delivery};
+use crate::support::skipping::has_time_zones;
 use crate::support::stub_server::StubServer;
 
 /// Promises: P4
@@ -107,6 +108,9 @@ fn only_one_follower_can_send(mut cluster: Cluster, fault: impl FnOnce(&Cluster,
 /// N5
 #[test]
 fn people_learn_who_has_acknowledged_and_a_program_gets_only_down_and_up() {
+    if !has_time_zones() {
+        return;
+    }
     let cluster = Cluster::of(3);
     cluster.settles();
     let (node, chat) = (&cluster.nodes[0], StubServer::accepting());

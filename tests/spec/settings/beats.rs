@@ -12,6 +12,7 @@ use quorate::system::time_zone;
 
 use super::SHOP;
 use super::checks::{check_zones, monitoring};
+use crate::support::skipping::has_time_zones;
 
 fn policy(keys: &str) -> CheckPolicy {
     let mut config = monitoring(&format!("checks: [{{name: a, {keys}}}]")).config;
@@ -52,8 +53,8 @@ fn a_schedule_means_what_it_means_in_a_crontab() {
 
 #[test]
 fn a_fixed_time_comes_once_on_the_days_on_which_the_clocks_change() {
-    if time_zone::named("Europe/Berlin").is_none() {
-        return crate::support::skipping::skip("tzdata is missing");
+    if !has_time_zones() {
+        return;
     }
     for (schedule, from, next) in [
         ("30 2 * * * Europe/Berlin", "03-27 00:00", "03-27 01:30, 03-28 01:00, 03-29 00:30"),

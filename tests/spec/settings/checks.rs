@@ -15,6 +15,7 @@ use quorate::wire::hello::FeatureLevel;
 
 use super::{SHOP, assert_refused, refusal};
 pub(crate) use crate::support::documents::monitoring;
+use crate::support::skipping::has_time_zones;
 
 const CONTACTS: &str = "contacts: [{name: ops, ntfy: http://a/b}, {name: phone, ntfy: http://a/c}]";
 
@@ -177,6 +178,9 @@ fn windows(keys: &str) -> Windows {
 
 #[test]
 fn a_silence_follows_the_clocks_of_its_zone() {
+    if !has_time_zones() {
+        return;
+    }
     let berlin = "weekly: Sun 02:00-04:00 Europe/Berlin";
     let once = "from: 2027-05-01T10:00:00Z, until: 2027-05-02 12:00:00+02:00";
     for (keys, now, from, until) in [
@@ -232,6 +236,9 @@ fn a_silence_follows_the_clocks_of_its_zone() {
 
 #[test]
 fn a_misspelt_zone_is_refused_unless_the_document_has_it_already() {
+    if !has_time_zones() {
+        return;
+    }
     let with = |zone| format!("{SHOP}silences: [{{daily: 01:00-02:00 {zone}}}]");
     let (right, wrong) = (with("Europe/Berlin"), with("Europe/Berli"));
     let refusal = check_zones(&right, &wrong).unwrap_err();

@@ -13,6 +13,7 @@ use quorate::system::clock::wall_text_of_seconds;
 use serde_json::Value;
 
 use super::{SHOP, assert_refused};
+use crate::support::skipping::has_time_zones;
 
 /// The rows of a table, each of which is `TYPED => RESULT`.
 fn rows(table: &str) -> impl Iterator<Item = (&str, &str)> {
@@ -370,6 +371,9 @@ fn what_is_valid_but_hardly_meant_is_refused_only_when_it_is_new() {
 
 #[test]
 fn a_date_on_the_command_line_is_in_the_zone_that_it_names() {
+    if !has_time_zones() {
+        return;
+    }
     let now = time::parse("2027-03-27T20:00:00Z").unwrap();
     let now_ms = now.duration_since(std::time::UNIX_EPOCH).unwrap().as_secs() * 1000;
     for (typed, utc) in [
@@ -390,6 +394,9 @@ fn a_date_on_the_command_line_is_in_the_zone_that_it_names() {
 
 #[test]
 fn a_zone_after_one_end_of_a_window_applies_to_both() {
+    if !has_time_zones() {
+        return;
+    }
     for (typed, meant) in [
         (["22:00 Asia/Tokyo", "11 pm"], ["22:00 Asia/Tokyo", "11 pm Asia/Tokyo"]),
         (["22:00", "23:00 Asia/Tokyo"], ["22:00 Asia/Tokyo", "23:00 Asia/Tokyo"]),

@@ -7,6 +7,7 @@ use serde_json::json;
 
 use super::{Sender, WEB, about, acknowledged, assert_has, down, up, warning};
 use crate::support::generated::{assert_snapshot, assert_snapshot_of_cases};
+use crate::support::skipping::has_time_zones;
 use crate::support::stub_server::{Request, StubServer, response};
 
 const LINK: &str = "https://status.example.net/checks/shop";
@@ -141,6 +142,9 @@ fn every_provider_links_to_the_page_of_the_check() {
 
 #[test]
 fn an_alert_has_local_time_the_runbook_and_the_command_that_acknowledges_it() {
+    if !has_time_zones() {
+        return;
+    }
     let mut outage = about(1, "ann's db/ü", "refused");
     outage.incident.opening = ReportCounts { passing: 1, failing: 2 };
     let keys = format!("{TELEGRAM}, time_zone: Asia/Kolkata");
