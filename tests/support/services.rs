@@ -10,7 +10,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use super::cluster::Cluster;
 use super::command::make_executable;
 use super::node::Node;
-use super::polling::{child_of, eventually};
+use super::polling::eventually;
 
 /// Long enough for the lifetime of an address, and for a busy machine.
 pub(crate) const TIMING: &str = "{heartbeat: 250ms, dead_after: 6s, stop: 2s}";
@@ -30,6 +30,9 @@ name=$1
 note "$1 $QUORATE_EVENT${QUORATE_STOP:+ $QUORATE_STOP}"
 while [ "${2:-}" = stay ] || [ -e "slow-$1-${QUORATE_STOP:-}" ]; do sleep 0.05; done
 "#;
+
+/// A service with one step.
+pub(crate) const ONE: &str = "run: {start: [STEP, a], stop: [STEP, a], check: [STEP, a]}\n";
 
 /// What the nodes report against a service.
 pub(crate) fn problems(service: &ServiceReport) -> Vec<String> {
@@ -130,10 +133,6 @@ impl ServiceCluster {
 
     pub(crate) fn order(&self, file: &str) {
         fs::write(self.file(file), "").unwrap();
-    }
-
-    pub(crate) fn runner(&self, index: usize) -> Pid {
-        child_of(self.node(index).pid(), "service-runner")
     }
 
     /// Kills the daemon and all its descendants at once.

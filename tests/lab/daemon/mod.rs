@@ -2,6 +2,7 @@
 
 pub(crate) mod findings;
 pub(crate) mod health;
+pub(crate) mod hooks;
 pub(crate) mod http;
 pub(crate) mod membership;
 pub(crate) mod network;
@@ -9,3 +10,4 @@ pub(crate) mod sd_notify;
 pub(crate) mod services;
 pub(crate) mod setup;
 pub(crate) mod storage;
+pub(crate) mod workload;

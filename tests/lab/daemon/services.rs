@@ -4,6 +4,7 @@ mod addresses;
 mod cleanup;
 mod commands;
 mod findings;
+mod fitness;
 mod holders;
 mod routes;
 mod steps;

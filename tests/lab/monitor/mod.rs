@@ -1,5 +1,6 @@
 //! Checks and alerts with real targets and receivers.
 
+pub(crate) mod alerting;
 pub(crate) mod contacts;
 pub(crate) mod jobs;
 pub(crate) mod probes;

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
+use crate::lab::support::relay::behind_a_relay;
 use crate::support::cluster::{acting, report};
-use crate::support::relay::behind_a_relay;
 
 /// F14
 #[test]

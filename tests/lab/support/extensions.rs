@@ -1,8 +1,6 @@
 //! Methods and functions that only the lab needs, for the types of `tests/support`.
 
 use std::net::SocketAddr;
-use std::ops::Range;
-use std::time::Duration;
 
 use quorate::monitor::observation::ProbeOutcome;
 use quorate::wire::services::{ServiceReport, ServiceState};
@@ -14,9 +12,8 @@ use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::fault_injection::Frail;
 use crate::support::installing::Image;
 use crate::support::linearizability::{Edit, Outcome, Record};
-use crate::support::polling::eventually;
+use crate::support::polling::{child_of, eventually};
 use crate::support::probes::Probed;
-use crate::support::relay::Relay;
 use crate::support::run_cluster::keeper_of;
 use crate::support::services::ServiceCluster;
 use crate::support::shop::Shop;
@@ -62,17 +59,11 @@ impl Record {
     }
 }
 
-impl Relay {
-    /// Delays every link by a time out of `span`.
-    pub(crate) fn delay_all(&self, span: &Range<Duration>) {
-        let count = self.doors().len();
-        for (from, to) in (0..count).flat_map(|from| (0..count).map(move |to| (from, to))) {
-            self.delay(from, to, span.clone());
-        }
-    }
-}
-
 impl ServiceCluster {
+    pub(crate) fn runner(&self, index: usize) -> Pid {
+        child_of(self.node(index).pid(), "service-runner")
+    }
+
     pub(crate) fn await_running_on(&self, index: usize) {
         let is_there = |it: &ServiceReport| {
             it.state == ServiceState::Running && it.node.as_deref() == Some(self.name(index))

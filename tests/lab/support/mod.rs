@@ -10,4 +10,5 @@ pub(crate) mod namespace_cluster;
 pub(crate) mod network;
 pub(crate) mod own_network;
 pub(crate) mod previous_release;
+pub(crate) mod relay;
 pub(crate) mod stub_site;

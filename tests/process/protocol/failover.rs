@@ -6,9 +6,10 @@ use crate::support::cluster::{Cluster, acting, report};
 use crate::support::fault_injection::Frail;
 use crate::support::polling::eventually;
 
-const INVALID: i32 = 22;
 const INTERRUPTED: i32 = 4;
+
 const ABORTED: i32 = 103;
+
 const TOO_MANY_FILES: i32 = 24;
 
 /// The names of all nodes but `name`.
@@ -131,27 +132,6 @@ fn a_transfer_to_a_node_that_is_down_stops_nothing() {
     assert_eq!(refused.code, 1, "{}{}", refused.stdout, refused.stderr);
     let still = cluster.until("the master acts", |view| Some(acting(view, &master)?.term));
     assert_eq!(still, term);
-}
-
-/// F107: no system refuses to set an alarm, and a thread that finds it refused panics.
-#[test]
-fn a_daemon_one_of_whose_threads_panics_ends_at_once_and_another_node_acts() {
-    let Some((mut frail, master, term)) = Frail::settled(3) else { return };
-    frail.faults(&master).give(&format!("system alarm 1+ fail {INVALID}"));
-    let later = frail.cluster.until("another node acts", |view| {
-        let acting = view.values().flatten().find(|report| report.role == "master")?;
-        (acting.node != master).then_some(acting.term)
-    });
-    assert!(later > term);
-    let log = frail.log(&master);
-    assert!(
-        log.contains("aborting, because a partly working daemon must not stay master"),
-        "{log}"
-    );
-    assert_eq!(frail.cluster.node(&master).end(Signal::CONT), 134);
-    frail.faults(&master).give("");
-    frail.cluster.node(&master).start();
-    frail.cluster.settles();
 }
 
 /// F109

@@ -8,7 +8,6 @@ use rustix::process::{Signal, kill_process};
 
 use crate::support::cluster::{Cluster, acting};
 use crate::support::command::{QUORATE, Running, run};
-use crate::support::node::Node;
 use crate::support::polling::eventually;
 use crate::support::run_cluster::{RunCluster, keeper_of};
 
@@ -24,26 +23,6 @@ fn a_program_on_every_node_runs_on_the_master_only_and_moves_with_a_transfer() {
 #[test]
 fn a_stubborn_program_is_dead_before_the_next_begins_when_its_daemon_is_killed() {
     RunCluster::of(3).succeeds_after(Cluster::crash);
-}
-
-/// F96, F101: its quiet period is longer than what its last process let run.
-#[test]
-fn a_stubborn_program_is_dead_before_the_next_begins_when_its_daemon_is_back_at_once() {
-    for count in [1, 3] {
-        RunCluster::of(count).succeeds_after(|cluster, master| {
-            cluster.crash(master);
-            cluster.node(master).start();
-        });
-    }
-}
-
-/// F27
-#[test]
-fn a_stubborn_program_is_dead_before_the_next_begins_when_all_daemons_are_killed_and_back() {
-    RunCluster::of(3).succeeds_after(|cluster, _| {
-        ["alpha", "bravo", "charlie"].iter().for_each(|name| cluster.crash(name));
-        cluster.nodes.iter_mut().for_each(Node::start);
-    });
 }
 
 /// R33, F34, F96, G26
@@ -215,16 +194,6 @@ fn a_second_sigterm_kills_what_ignored_the_first() {
         })
         .unwrap();
     assert_eq!(front.wait(), 137);
-    assert!(stage.living().is_empty());
-}
-
-#[test]
-fn two_programs_run_under_one_mastership_and_end_with_it() {
-    let mut stage = RunCluster::of(1);
-    let mut both = [stage.start("alpha", &[], "stubborn"), stage.start("alpha", &[], "plain")];
-    eventually("three act", || (stage.living().len() >= 3).then_some(()));
-    stage.cluster.stop("alpha");
-    assert_eq!(both.each_mut().map(Running::wait), [75, 75]);
     assert!(stage.living().is_empty());
 }
 

@@ -1,3 +1,5 @@
 //! Creating, starting and recovering a node.
 
 pub(crate) mod identity;
+pub(crate) mod recovery;
+pub(crate) mod recovery_refusals;

@@ -3,12 +3,11 @@
 use std::fs;
 
 use quorate::wire::services::{ServiceReport, ServiceState};
-use rustix::process::{Signal, kill_process};
+use rustix::process::Signal;
 
-use super::{ServiceCluster, problems};
+use super::{ONE, ServiceCluster, problems};
 use crate::support::polling::eventually;
 
-const ONE: &str = "run: {start: [STEP, a], stop: [STEP, a], check: [STEP, a]}\n";
 const THREE: &str = "run:\n  - {start: [STEP, a], stop: [STEP, a]}\n  - {start: [STEP, b], stop: \
     [STEP, b]}\n  \
                      - {command: [STEP, c, stay]}\n";
@@ -22,33 +21,6 @@ fn steps_start_in_order_and_have_stopped_in_reverse_before_the_next_master_start
     let moved =
         ["A c term", "A b stop planned", "A a stop planned", "B a start", "B b start", "B c start"];
     assert_eq!(scene.take_steps(old, 6), moved);
-}
-
-#[test]
-fn a_planned_stop_may_outlast_the_lease_and_is_cut_short_when_the_daemon_dies() {
-    let mut scene = ServiceCluster::new();
-    let old = scene.start(ONE);
-    scene.order("slow-a-planned");
-    scene.node(old).signal(Signal::TERM);
-    assert_eq!(scene.take_steps(old, 2), ["A a start", "A a stop planned"]);
-    let name = scene.name(old).to_owned();
-    let began = scene.status(old).unwrap().uptime_ms;
-    eventually("two leases have passed", || {
-        scene.status(old).filter(|it| it.uptime_ms > began + 12_000)
-    });
-    assert_eq!(fs::read_to_string(scene.file("steps")).unwrap(), "");
-    scene.cluster.crash(&name);
-    assert_eq!(scene.take_steps(old, 2), ["A a stop lost", "B a start"]);
-}
-
-#[test]
-fn the_steps_of_a_killed_runner_are_undone_by_their_supervisors() {
-    let mut scene = ServiceCluster::new();
-    let old = scene.start(ONE);
-    scene.take_steps(old, 1);
-    kill_process(scene.runner(old), Signal::KILL).unwrap();
-    assert_eq!(scene.take_steps(old, 1)[0], "A a stop lost");
-    scene.await_ready();
 }
 
 #[test]
@@ -90,42 +62,6 @@ fn a_file_with_a_mistake_leaves_the_running_service_alone() {
 }
 
 #[test]
-fn a_change_that_could_not_run_on_this_machine_leaves_the_running_service_alone() {
-    let mut scene = ServiceCluster::new();
-    let master = scene.start(ONE);
-    for (text, why) in [
-        ("stop: 5s\nrun: {command: [/nowhere/worker]}", "web.yaml:2: /nowhere does not exist"),
-        ("run: {command: [STEP], user: no-such}", "web.yaml:1: /etc/passwd has no user no-such"),
-        ("run: {unit: no-such}", "unit no-such"),
-        ("interface: no-such", "web.yaml:1: there is no interface no-such"),
-    ] {
-        scene.define(master, "web", text);
-        scene.node(master).signal(Signal::HUP);
-        let report = scene.until(master, why, |it| problems(it).iter().any(|it| it.contains(why)));
-        assert_eq!(report.state, ServiceState::Running);
-    }
-    assert_eq!(scene.status(master).unwrap().objections, [""; 0]);
-    assert_eq!(scene.take_steps(master, 1), ["A a start"]);
-}
-
-#[test]
-fn a_new_file_with_a_mistake_makes_no_node_unfit() {
-    let mut scene = ServiceCluster::new();
-    let master = scene.start(ONE);
-    scene.define(master, "new", "adress: 192.0.2.10");
-    scene.node(master).signal(Signal::HUP);
-    for index in 0..3 {
-        let is_known = |it: &ServiceReport| {
-            it.name == "new" && it.reason.as_deref() == Some("its file has a mistake")
-        };
-        eventually("it is known", || scene.status(index)?.services.into_iter().find(is_known));
-        assert_eq!(scene.status(index).unwrap().objections, [""; 0]);
-    }
-    assert_eq!(scene.take_steps(master, 1), ["A a start"]);
-    scene.cluster.hand_to(scene.name((master + 1) % 3));
-}
-
-#[test]
 fn a_service_that_fails_its_check_is_restarted_once_and_then_moves() {
     let mut scene = ServiceCluster::new();
     let old = scene.start(
@@ -140,46 +76,6 @@ fn a_service_that_fails_its_check_is_restarted_once_and_then_moves() {
     let steps = scene.take_steps(old, 5);
     assert_eq!(steps[..4], ["A a start", "A a stop planned", "A a start", "A a stop planned"]);
     assert_eq!(steps.last().unwrap(), "B a start");
-}
-
-#[test]
-fn with_on_fail_alert_a_failure_is_reported_and_is_no_objection() {
-    let mut scene = ServiceCluster::new();
-    let master = scene.start(
-        "run: {start: [STEP, a]}\non_fail: alert\ngrace: 0\ncheck: \
-        {command: [STEP, web], every: 100ms}",
-    );
-    scene.order(&format!("fail-{}-web-check", scene.name(master)));
-    scene.take_steps(master, 3);
-    let report = scene.until(master, "it has failed", |it| it.state == ServiceState::Failed);
-    assert!(report.reason.unwrap().ends_with("exit code 3: as ordered"));
-    assert_eq!(scene.status(master).unwrap().objections, [""; 0]);
-    assert!(scene.node(master).ask(&["doctor", "--all"]).stdout.contains("service-down"));
-}
-
-#[test]
-fn a_transfer_is_called_off_while_a_step_cannot_be_stopped() {
-    let mut scene = ServiceCluster::new();
-    let master = scene.start(ONE);
-    scene.order(&format!("fail-{}-a-stop", scene.name(master)));
-    let outcome = scene.node(master).ask(&["transfer", scene.name((master + 1) % 3)]);
-    assert_ne!(outcome.code, 0, "{}", outcome.stdout);
-    assert_eq!(scene.take_steps(master, 2), ["A a start", "A a start"]);
-}
-
-#[test]
-fn backup_steps_follow_the_master_and_stop_before_the_node_leads() {
-    let mut scene = ServiceCluster::new();
-    let old = scene.start(&format!("{ONE}backup: {{start: [STEP, b], stop: [STEP, b]}}\n"));
-    let mut first = scene.take_steps(old, 3);
-    first.sort();
-    assert_eq!(first, ["A a start", "B b start", "B b start"]);
-    let new = (old + 1) % 3;
-    scene.cluster.hand_to(scene.name(new));
-    let steps = scene.take_steps(new, 6);
-    let own: Vec<_> = steps.iter().filter(|line| line.starts_with('A')).collect();
-    assert_eq!(own, ["A b stop planned", "A a start"]);
-    assert_eq!(steps.iter().filter(|line| *line == "B b start").count(), 2, "{steps:?}");
 }
 
 #[test]

@@ -1,4 +1,3 @@
 //! Programs under mastership, and the hardware watchdog.
 
 pub(crate) mod hardware_watchdog;
-pub(crate) mod missing_programs;

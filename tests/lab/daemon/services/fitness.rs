@@ -14,6 +14,7 @@ use crate::support::command::Running;
 use crate::support::polling::eventually;
 
 const WEB: &str = "run: {start: [STEP, a], stop: [STEP, a]}\n";
+
 const HEALTH: &str = "health: {command: [STEP, NAME], every: 1s, fails: 1}\n";
 
 impl ServiceCluster {

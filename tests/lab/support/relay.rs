@@ -19,9 +19,9 @@ use std::time::Duration;
 
 use quorate::supervisor::child_limits::run_ahead;
 
-use super::cluster::{Cluster, loopback_addresses};
-use super::cluster_builder::ClusterBuilder;
-use super::time_scale::now;
+use crate::support::cluster::{Cluster, loopback_addresses};
+use crate::support::cluster_builder::ClusterBuilder;
+use crate::support::time_scale::now;
 
 /// Chunks under way on one connection in one direction.
 const CHUNKS_MAX: usize = 1024;
@@ -63,6 +63,14 @@ impl Relay {
     /// none before it.
     pub(crate) fn delay(&self, from: usize, to: usize, span: Range<Duration>) {
         self.shared.delays.lock().expect("no thread panics").insert((from, to), span);
+    }
+
+    /// Delays every link by a time out of `span`.
+    pub(crate) fn delay_all(&self, span: &Range<Duration>) {
+        let count = self.doors.len();
+        for (from, to) in (0..count).flat_map(|from| (0..count).map(move |to| (from, to))) {
+            self.delay(from, to, span.clone());
+        }
     }
 }
 

@@ -1,0 +1,4 @@
+//! Role hooks and the fence hook.
+
+mod fence;
+mod role_hooks;

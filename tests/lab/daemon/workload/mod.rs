@@ -1,0 +1,3 @@
+//! Programs under mastership.
+
+mod missing_programs;
