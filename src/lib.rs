@@ -57,24 +57,19 @@
 //! No async runtime, no external store, no multicast, no global state, no wall clock in any
 //! decision about mastership, no second lock around the protocol, no `unsafe`.
 
-extern crate alloc;
-
-pub mod protocol;
-pub mod monitor;
-pub mod runner;
-pub mod system;
-pub mod wire;
-pub mod settings;
-pub mod assessment;
-pub mod supervisor;
-pub mod daemon;
-pub mod cli;
-
-/// Adds the capabilities of the full build to this process.
+/// Adds the capabilities of the full build to this process. The small build has none.
 pub fn assemble() {
-    use cli::commands::{Capability, demo, import, monitoring, web};
-    static CAPABILITIES: [Capability; 4] =
-        [monitoring::CAPABILITY, web::CAPABILITY, import::CAPABILITY, demo::CAPABILITY];
-    settings::extension::install(&settings::monitoring::EXTENSION);
-    cli::commands::install(&CAPABILITIES);
+    #[cfg(feature = "full")]
+    {
+        use quorate_cli::commands::{self, Capability};
+
+        static CAPABILITIES: [Capability; 4] = [
+            quorate_monitor::commands::CAPABILITY,
+            quorate_web::commands::CAPABILITY,
+            quorate_import::CAPABILITY,
+            quorate_demo::CAPABILITY,
+        ];
+        quorate_config::settings::extension::install(&quorate_monitor::settings::EXTENSION);
+        commands::install(&CAPABILITIES);
+    }
 }

@@ -4,5 +4,5 @@ use std::process::ExitCode;
 
 fn main() -> ExitCode {
     quorate::assemble();
-    ExitCode::from(quorate::cli::run(std::env::args_os().skip(1)))
+    ExitCode::from(quorate_cli::run(std::env::args_os().skip(1)))
 }

@@ -6,20 +6,21 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use crate::cli::terminal::console::Format;
-use crate::protocol::types::NodeId;
-use crate::settings::address::Address;
-use crate::settings::duration;
-use crate::settings::node::PORT_DEFAULT;
-use crate::settings::suggest::{is_same, nearest};
+use quorate_config::settings::address::Address;
+use quorate_config::settings::duration;
+use quorate_config::settings::node::PORT_DEFAULT;
+use quorate_config::settings::suggest::{is_same, nearest};
+use quorate_protocol::types::NodeId;
+
+use crate::terminal::console::Format;
 
 #[derive(Default, Debug)]
 pub struct Args {
     /// The name of the command, once it is known.
-    pub(super) command: Option<&'static str>,
+    pub command: Option<&'static str>,
     /// By long name. A flag without a value has an empty one.
-    pub(super) flags: BTreeMap<&'static str, OsString>,
-    pub(super) operands: Vec<OsString>,
+    pub flags: BTreeMap<&'static str, OsString>,
+    pub operands: Vec<OsString>,
 }
 
 impl Args {

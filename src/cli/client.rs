@@ -8,22 +8,22 @@ use std::os::fd::BorrowedFd;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 
+use quorate_config::assessment::older;
+use quorate_config::settings::paths::ResolvedPath;
+use quorate_config::wire::control::{
+    DocumentReport, ErrorReport, EventReport, HistoryEnd, Request, Response, SCHEMA, StatusReport,
+};
+use quorate_config::wire::control_frame::{self, ControlFrameError};
+use quorate_config::wire::document_archive::Archive;
+use quorate_config::wire::web::WebReport;
+use quorate_system::failure::{Exit, Failure};
+use quorate_system::peer_credentials::Credentials;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 use rustix::net::sockopt::{Timeout, set_socket_timeout};
 use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
 
-use crate::assessment::older;
-use crate::cli::{remote, trust};
-use crate::settings::paths::ResolvedPath;
-use crate::system::failure::{Exit, Failure};
-use crate::system::peer_credentials::Credentials;
-use crate::wire::control::{
-    DocumentReport, ErrorReport, EventReport, HistoryEnd, Request, Response, SCHEMA, StatusReport,
-};
-use crate::wire::control_frame::{self, ControlFrameError};
-use crate::wire::document_archive::Archive;
-use crate::wire::web::WebReport;
+use crate::{remote, trust};
 
 /// Time limit for connecting, for sending a request, and for a plain answer.
 pub const ANSWER_LIMIT: Duration = Duration::from_secs(5);
@@ -396,7 +396,7 @@ fn connect_socket(path: &Path, limit: Duration) -> Result<UnixStream, Errno> {
 }
 
 /// The committed document, as this node has it.
-pub(crate) fn committed(socket: &ResolvedPath) -> Result<DocumentReport, Failure> {
+pub fn committed(socket: &ResolvedPath) -> Result<DocumentReport, Failure> {
     Ok(ask(socket, &Request::Show {}, ANSWER_LIMIT)?)
 }
 

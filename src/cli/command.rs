@@ -1,10 +1,11 @@
 //! The declaration of a command, from which the parser, help, manual pages and completions are
 //! generated; and the flags and exit codes that many commands share.
 
-use crate::cli::args::{Args, UsageError};
-use crate::cli::terminal::console::Console;
-use crate::settings::paths::Paths;
-use crate::system::failure::{Exit, Failure};
+use quorate_config::settings::paths::Paths;
+use quorate_system::failure::{Exit, Failure};
+
+use crate::args::{Args, UsageError};
+use crate::terminal::console::Console;
 
 #[derive(Debug)]
 pub struct Flag {
@@ -112,7 +113,7 @@ pub type Action = Box<dyn FnOnce(&Paths, &mut Console<'_>) -> Result<u8, Failure
 pub type Parsed = Result<Action, UsageError>;
 
 /// Ends a parser with the work to do. That returns an `Exit`, or another program's exit code.
-pub(super) fn action<Code: Into<u8>>(
+pub fn action<Code: Into<u8>>(
     body: impl FnOnce(&Paths, &mut Console<'_>) -> Result<Code, Failure> + 'static,
 ) -> Parsed {
     Ok(Box::new(|paths, console| body(paths, console).map(Into::into)))
@@ -123,16 +124,16 @@ pub(super) fn print(text: String) -> Parsed {
     action(move |_, console| console.print(&text).map(|()| Exit::Done))
 }
 
-pub(super) const fn switch(long: &'static str, about: &'static str) -> Flag {
+pub const fn switch(long: &'static str, about: &'static str) -> Flag {
     Flag { long, short: None, value: None, required: false, about }
 }
 
-pub(super) const fn option(long: &'static str, value: &'static str, about: &'static str) -> Flag {
+pub const fn option(long: &'static str, value: &'static str, about: &'static str) -> Flag {
     Flag { long, short: None, value: Some(value), required: false, about }
 }
 
 /// A command without flags or operands, with the access that is usual in its group.
-pub(super) const fn spec(
+pub const fn spec(
     name: &'static str,
     group: CommandGroup,
     summary: &'static str,
@@ -173,22 +174,20 @@ pub static GLOBAL_FLAGS: &[Flag] = &[
     Flag { short: Some('V'), ..switch("version", "print the version") },
 ];
 
-pub(super) const JSON: Flag = switch("json", "print JSON with a documented schema");
+pub const JSON: Flag = switch("json", "print JSON with a documented schema");
 pub(super) const REBASE: Flag = switch("rebase", "merge the edit with concurrent changes");
-pub(super) const WAIT: Flag =
-    option("wait", "TIME", "how long to retry without a master (default 10s)");
-pub(super) const DRY_RUN: Flag = switch("dry-run", "only show what would change");
+pub const WAIT: Flag = option("wait", "TIME", "how long to retry without a master (default 10s)");
+pub const DRY_RUN: Flag = switch("dry-run", "only show what would change");
 
-pub(super) const REJECTED: (u8, &str) = (1, "rejected; see the message and `quorate explain`");
-pub(super) const UNREACHABLE: (u8, &str) = (69, "the daemon cannot be reached");
+pub const REJECTED: (u8, &str) = (1, "rejected; see the message and `quorate explain`");
+pub const UNREACHABLE: (u8, &str) = (69, "the daemon cannot be reached");
 pub(super) const OUTPUT_FAILED: (u8, &str) = (74, "the output failed");
-pub(super) const UNDECIDED: (u8, &str) =
-    (75, "no decision in time, or unknown outcome; see the message");
-pub(super) const NO_ANSWER: (u8, &str) = (75, "the daemon did not answer: try again");
-pub(super) const DENIED: (u8, &str) = (77, "permission denied, or untrusted control socket");
+pub const UNDECIDED: (u8, &str) = (75, "no decision in time, or unknown outcome; see the message");
+pub const NO_ANSWER: (u8, &str) = (75, "the daemon did not answer: try again");
+pub const DENIED: (u8, &str) = (77, "permission denied, or untrusted control socket");
 
-pub(super) const QUERYING: &[(u8, &str)] = &[UNREACHABLE, OUTPUT_FAILED, NO_ANSWER, DENIED];
-pub(super) const EDITING: &[(u8, &str)] = &[
+pub const QUERYING: &[(u8, &str)] = &[UNREACHABLE, OUTPUT_FAILED, NO_ANSWER, DENIED];
+pub const EDITING: &[(u8, &str)] = &[
     REJECTED,
     (65, "not a valid cluster.yaml; see the message"),
     (66, "FILE does not exist, or is not a regular file"),

@@ -6,19 +6,20 @@ use core::time::Duration;
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use crate::cli::command::{CommandGroup, CommandSpec, Flag, GLOBAL_FLAGS, Operand};
-use crate::cli::commands::{self, Group, wait};
-use crate::cli::{client, help};
-use crate::settings::cluster::{self, ClusterDocument};
-use crate::settings::extension::NameKind;
-use crate::settings::hooks::HookName;
-use crate::settings::keys::Mapping;
-use crate::settings::names;
-use crate::settings::operators::Permission;
-use crate::settings::paths::{Paths, ResolvedPath};
-use crate::settings::timing::PRESETS;
-use crate::wire::codes::Code;
-use crate::wire::control::{DocumentReport, Request};
+use quorate_config::settings::cluster::{self, ClusterDocument};
+use quorate_config::settings::extension::NameKind;
+use quorate_config::settings::hooks::HookName;
+use quorate_config::settings::keys::Mapping;
+use quorate_config::settings::names;
+use quorate_config::settings::operators::Permission;
+use quorate_config::settings::paths::{Paths, ResolvedPath};
+use quorate_config::settings::timing::PRESETS;
+use quorate_config::wire::codes::Code;
+use quorate_config::wire::control::{DocumentReport, Request};
+
+use crate::command::{CommandGroup, CommandSpec, Flag, GLOBAL_FLAGS, Operand};
+use crate::commands::{self, Group, wait};
+use crate::{client, help};
 
 /// Time limit for the daemon's answer, while the user waits at the prompt.
 const PATIENCE: Duration = Duration::from_secs(1);
@@ -26,9 +27,9 @@ const PATIENCE: Duration = Duration::from_secs(1);
 /// The completion script for this shell.
 pub(super) fn script(shell: &str) -> Option<&'static str> {
     match shell {
-        "bash" => Some(include_str!("../../contrib/completions/quorate.bash")),
-        "zsh" => Some(include_str!("../../contrib/completions/quorate.zsh")),
-        "fish" => Some(include_str!("../../contrib/completions/quorate.fish")),
+        "bash" => Some(include_str!("embedded/completions/quorate.bash")),
+        "zsh" => Some(include_str!("embedded/completions/quorate.zsh")),
+        "fish" => Some(include_str!("embedded/completions/quorate.fish")),
         _ => None,
     }
 }

@@ -2,14 +2,15 @@
 
 use core::time::Duration;
 
-use crate::cli::client::{self, ANSWER_LIMIT, Answer, Client, ClientError};
-use crate::cli::terminal::console::Console;
-use crate::protocol::types::NodeId;
-use crate::settings::paths::ResolvedPath;
-use crate::system::clock::{Stopwatch, pause};
-use crate::system::failure::{Exit, Failure};
-use crate::wire::codes::Code;
-use crate::wire::control::{HandoverReport, Request, Response, StatusReport};
+use quorate_config::settings::paths::ResolvedPath;
+use quorate_config::wire::codes::Code;
+use quorate_config::wire::control::{HandoverReport, Request, Response, StatusReport};
+use quorate_protocol::types::NodeId;
+use quorate_system::clock::{Stopwatch, pause};
+use quorate_system::failure::{Exit, Failure};
+
+use crate::client::{self, ANSWER_LIMIT, Answer, Client, ClientError};
+use crate::terminal::console::Console;
 
 /// Ends the hold-off that a step-down of `node` left, on whichever node it was requested. False if
 /// there is none.

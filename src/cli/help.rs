@@ -1,12 +1,13 @@
 //! Help pages, generated from the table of commands.
 
-use crate::cli::command::{CommandGroup, CommandSpec, Flag, GLOBAL_FLAGS, Operand, Parsed, action};
-use crate::cli::commands::{self, Group};
-use crate::cli::terminal::style::Style;
-use crate::cli::terminal::width;
-use crate::settings::extension::{self, NEEDS_FULL_BUILD};
-use crate::system::failure::Exit;
-use crate::system::installation::with_paths;
+use quorate_config::settings::extension::{self, NEEDS_FULL_BUILD};
+use quorate_system::failure::Exit;
+use quorate_system::installation::with_paths;
+
+use crate::command::{CommandGroup, CommandSpec, Flag, GLOBAL_FLAGS, Operand, Parsed, action};
+use crate::commands::{self, Group};
+use crate::terminal::style::Style;
+use crate::terminal::width;
 
 impl Group {
     /// Its commands: the first word, the second word, and the command.

@@ -4,10 +4,9 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::Path;
 
+use quorate_node::runner::unit::{self, RUNIT_DIRECTORIES};
+use quorate_system::init::Init;
 use rustix::fs::{Access, access};
-
-use crate::daemon::runner::unit::{self, RUNIT_DIRECTORIES};
-use crate::system::init::Init;
 
 pub(super) const DAEMON: &str = "quorate";
 pub(super) const RUNNER: &str = "quorate-services";

@@ -4,13 +4,12 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
+use quorate_config::settings::{self, ConfigError, ReadError};
+use quorate_system::failure::{Exit, Failure};
 use rustix::fs::{Mode, OFlags};
 
-use crate::settings::{self, ConfigError, ReadError};
-use crate::system::failure::{Exit, Failure};
-
 /// The name of `file` in messages.
-pub(crate) fn name_of(file: &Path) -> String {
+pub fn name_of(file: &Path) -> String {
     match file.as_os_str() == "-" {
         true => "standard input".to_owned(),
         false => file.display().to_string(),
@@ -19,12 +18,12 @@ pub(crate) fn name_of(file: &Path) -> String {
 
 /// The text of `file`, or of standard input for `-`. Only regular files are read: others may block,
 /// or never end.
-pub(crate) fn read(file: &Path) -> Result<String, Failure> {
+pub fn read(file: &Path) -> Result<String, Failure> {
     text(reader(file)?, &name_of(file))
 }
 
 /// Opens what [`read`] reads.
-pub(crate) fn reader(file: &Path) -> Result<Box<dyn Read>, Failure> {
+pub fn reader(file: &Path) -> Result<Box<dyn Read>, Failure> {
     if file.as_os_str() == "-" {
         return Ok(Box::new(io::stdin().lock()));
     }
@@ -55,13 +54,13 @@ pub(crate) fn unfit(problem: ConfigError) -> Failure {
     Failure::new(Exit::Config, problem.to_string())
 }
 
-pub(crate) fn cannot_read(name: &str, error: &io::Error) -> Failure {
+pub fn cannot_read(name: &str, error: &io::Error) -> Failure {
     let is_denied = error.kind() == io::ErrorKind::PermissionDenied;
     let exit = if is_denied { Exit::Permission } else { Exit::NoInput };
     Failure::new(exit, format!("cannot read {name}: {error}"))
 }
 
 /// The error for an invalid cluster.yaml.
-pub(crate) fn invalid(problem: ConfigError) -> Failure {
+pub fn invalid(problem: ConfigError) -> Failure {
     Failure::new(Exit::BadData, problem.to_string())
 }

@@ -1,9 +1,10 @@
 //! Manual pages in roff, generated from the tables of commands and of keys.
 
-use crate::cli::command::{CommandGroup, CommandSpec, Flag, GLOBAL_FLAGS};
-use crate::cli::commands;
-use crate::cli::help::{GROUP_TITLES, IN_SHORT};
-use crate::settings::keys::{self, File, Mapping};
+use quorate_config::settings::keys::{self, File, Mapping};
+
+use crate::command::{CommandGroup, CommandSpec, Flag, GLOBAL_FLAGS};
+use crate::commands;
+use crate::help::{GROUP_TITLES, IN_SHORT};
 
 /// The sections that have a page.
 pub(super) const SECTIONS: [&str; 3] = ["1", "5", "8"];

@@ -4,15 +4,16 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use crate::cli::args::{Args, UsageError};
-use crate::cli::command::{
+use quorate_config::settings::paths::Flags;
+use quorate_config::settings::suggest::nearest;
+use quorate_system::installation::with_paths;
+
+use crate::args::{Args, UsageError};
+use crate::command::{
     Access, Action, CommandGroup, CommandSpec, Flag, GLOBAL_FLAGS, Operand, print,
 };
-use crate::cli::commands::Group;
-use crate::cli::help;
-use crate::settings::paths::Flags;
-use crate::settings::suggest::nearest;
-use crate::system::installation::with_paths;
+use crate::commands::Group;
+use crate::help;
 
 /// Longest path of a socket, in bytes.
 const SOCKET_PATH_BYTES_MAX: usize = 107;

@@ -6,14 +6,15 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
-use crate::cli::client::{self, ANSWER_LIMIT, ClientError};
-use crate::cli::input;
-use crate::cli::terminal::console::Console;
-use crate::daemon::network::operator_client::{self, RemoteError};
-use crate::settings::names;
-use crate::settings::paths::{Remote, ResolvedPath};
-use crate::system::thread::spawn;
-use crate::wire::operator::KeyFile;
+use quorate_config::settings::names;
+use quorate_config::settings::paths::{Remote, ResolvedPath};
+use quorate_config::wire::operator::KeyFile;
+use quorate_node::network::operator_client::{self, RemoteError};
+use quorate_system::thread::spawn;
+
+use crate::client::{self, ANSWER_LIMIT, ClientError};
+use crate::input;
+use crate::terminal::console::Console;
 
 /// The least time for an answer: callers choose their limits for a local socket.
 pub(crate) const ANSWER_LIMIT_MIN: Duration = Duration::from_secs(1);

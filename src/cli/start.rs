@@ -6,18 +6,19 @@ use core::time::Duration;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use crate::cli::client::{self, ANSWER_LIMIT};
-use crate::cli::init_service::{self, DAEMON, InitService};
-use crate::cli::terminal::console::{Console, Outcome};
-use crate::daemon::setup::init::own_address;
-use crate::settings::cluster::parse_agreed;
-use crate::settings::names;
-use crate::settings::paths::{Paths, SYSTEM_CONFIG, SYSTEM_SOCKET, SYSTEM_STATE_DIR};
-use crate::system::clock::{Stopwatch, pause};
-use crate::system::failure::{Exit, Failure};
-use crate::system::init::Init;
-use crate::system::procfs::{Snapshot, name_of};
-use crate::wire::control::StatusReport;
+use quorate_config::settings::cluster::parse_agreed;
+use quorate_config::settings::names;
+use quorate_config::settings::paths::{Paths, SYSTEM_CONFIG, SYSTEM_SOCKET, SYSTEM_STATE_DIR};
+use quorate_config::wire::control::StatusReport;
+use quorate_node::setup::init::own_address;
+use quorate_system::clock::{Stopwatch, pause};
+use quorate_system::failure::{Exit, Failure};
+use quorate_system::init::Init;
+use quorate_system::procfs::{Snapshot, name_of};
+
+use crate::client::{self, ANSWER_LIMIT};
+use crate::init_service::{self, DAEMON, InitService};
+use crate::terminal::console::{Console, Outcome};
 
 /// The init may be in its pause after an earlier failure, which is 30 s under runit.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(40);

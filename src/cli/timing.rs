@@ -2,10 +2,9 @@
 
 use core::time::Duration;
 
+use quorate_protocol::timing::Timing;
 use schemars::JsonSchema;
 use serde::Serialize;
-
-use crate::protocol::timing::Timing;
 
 /// What a timing results in; milliseconds, rounded down.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, JsonSchema)]
@@ -185,6 +184,6 @@ impl Preset {
 
     /// Its name in cluster.yaml.
     pub fn name(self) -> &'static str {
-        crate::settings::timing::PRESETS[self as usize]
+        quorate_config::settings::timing::PRESETS[self as usize]
     }
 }

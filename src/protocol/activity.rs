@@ -2,10 +2,10 @@
 //!
 //! The master decides whether it may run.
 
-use crate::protocol::effects::{ActivityOrder, Alarm, Event, StopReason};
-use crate::protocol::mutant::Rule;
-use crate::protocol::node_state::NodeState;
-use crate::protocol::types::{Moment, Term};
+use crate::effects::{ActivityOrder, Alarm, Event, StopReason};
+use crate::mutant::Rule;
+use crate::node_state::NodeState;
+use crate::types::{Moment, Term};
 
 /// The state of everything that runs under this node's own mastership.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]

@@ -5,11 +5,11 @@
 
 use core::time::Duration;
 
-use crate::protocol::message::PeerState;
-use crate::protocol::node_state::NodeState;
-use crate::protocol::status::PromiseReason;
-use crate::protocol::timing::Timing;
-use crate::protocol::types::{Moment, NodeId};
+use crate::message::PeerState;
+use crate::node_state::NodeState;
+use crate::status::PromiseReason;
+use crate::timing::Timing;
+use crate::types::{Moment, NodeId};
 
 /// A promise grows by this multiple of a delay: the next one may be much longer than the last.
 const DELAY_FACTOR: u32 = 8;

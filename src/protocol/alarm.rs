@@ -2,8 +2,8 @@
 
 use core::fmt;
 
-use crate::protocol::effects::{ClockFault, StopReason};
-use crate::protocol::types::{NodeId, Position, Term, Words};
+use crate::effects::{ClockFault, StopReason};
+use crate::types::{NodeId, Position, Term, Words};
 
 /// A condition that should never occur.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]

@@ -5,9 +5,9 @@
 
 use core::time::Duration;
 
-use crate::protocol::message::{Message, PeerState};
-use crate::protocol::node_state::NodeState;
-use crate::protocol::types::Moment;
+use crate::message::{Message, PeerState};
+use crate::node_state::NodeState;
+use crate::types::Moment;
 
 /// The last report: its time, and its content without anything that changes with time alone.
 #[derive(Clone, Hash, Debug, Default)]

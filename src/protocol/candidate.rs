@@ -7,18 +7,16 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use crate::protocol::deadline::NextDeadline;
-use crate::protocol::durable::Durable;
-use crate::protocol::effects::{Alarm, Event};
-use crate::protocol::membership::Member;
-use crate::protocol::message::{
-    HeartbeatReply, Message, Released, VoteRefusal, VoteReply, VoteRequest,
-};
-use crate::protocol::mutant::Rule;
-use crate::protocol::node_state::NodeState;
-use crate::protocol::quorum::{self, VoteResult, VoteTally};
-use crate::protocol::transition::{ElectionWin, StandDelay, Transition};
-use crate::protocol::types::{Moment, NodeId, Nonce, Position, Term};
+use crate::deadline::NextDeadline;
+use crate::durable::Durable;
+use crate::effects::{Alarm, Event};
+use crate::membership::Member;
+use crate::message::{HeartbeatReply, Message, Released, VoteRefusal, VoteReply, VoteRequest};
+use crate::mutant::Rule;
+use crate::node_state::NodeState;
+use crate::quorum::{self, VoteResult, VoteTally};
+use crate::transition::{ElectionWin, StandDelay, Transition};
+use crate::types::{Moment, NodeId, Nonce, Position, Term};
 
 /// The random back-off doubles with each failed attempt, up to this many times (R67).
 const BACKOFF_DOUBLINGS_MAX: u32 = 4;

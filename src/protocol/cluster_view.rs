@@ -8,13 +8,13 @@ use core::hash::{Hash, Hasher};
 use core::mem;
 use core::time::Duration;
 
-use crate::protocol::activity::Activity;
-use crate::protocol::effects::{ChangeReason, Event, StopReason};
-use crate::protocol::fitness::Unfitness;
-use crate::protocol::lease::Promise;
-use crate::protocol::node_state::NodeState;
-use crate::protocol::status::{MasterSource, Predecessor, TermEnd};
-use crate::protocol::types::{Moment, NodeId, Term};
+use crate::activity::Activity;
+use crate::effects::{ChangeReason, Event, StopReason};
+use crate::fitness::Unfitness;
+use crate::lease::Promise;
+use crate::node_state::NodeState;
+use crate::status::{MasterSource, Predecessor, TermEnd};
+use crate::types::{Moment, NodeId, Term};
 
 /// The master as far as this node knows.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]

@@ -4,11 +4,11 @@
 //! and vote were on disk before the election, and no node stands twice in one term. The quiet
 //! period goes on, because a disk that was rolled back may have forgotten a later promise.
 
-use crate::protocol::effects::Event;
-use crate::protocol::message::{Message, Release};
-use crate::protocol::mutant::Rule;
-use crate::protocol::node_state::NodeState;
-use crate::protocol::types::{Moment, NodeId, Term};
+use crate::effects::Event;
+use crate::message::{Message, Release};
+use crate::mutant::Rule;
+use crate::node_state::NodeState;
+use crate::types::{Moment, NodeId, Term};
 
 impl NodeState {
     /// An earlier process of this node acted in `term`, and nothing that it ran is alive.

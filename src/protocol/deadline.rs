@@ -4,7 +4,7 @@
 
 use core::time::Duration;
 
-use crate::protocol::types::Moment;
+use crate::types::Moment;
 
 /// Collects deadlines, and keeps the earliest.
 #[derive(Clone, Copy, Debug)]

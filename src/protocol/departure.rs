@@ -11,13 +11,13 @@
 //! master:              counts the voters that stay; stops, commits the record, releases
 //! ```
 
-use crate::protocol::activity::Activity;
-use crate::protocol::fitness::Unfitness;
-use crate::protocol::liveness::Peer;
-use crate::protocol::mutant::Rule;
-use crate::protocol::node_state::NodeState;
-use crate::protocol::outlook::ExitRule;
-use crate::protocol::types::{Moment, NodeId, Term};
+use crate::activity::Activity;
+use crate::fitness::Unfitness;
+use crate::liveness::Peer;
+use crate::mutant::Rule;
+use crate::node_state::NodeState;
+use crate::outlook::ExitRule;
+use crate::types::{Moment, NodeId, Term};
 
 /// What a node keeps for the orderly end of a majority.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]

@@ -6,10 +6,10 @@ use alloc::vec::Vec;
 use core::mem;
 use core::time::Duration;
 
-use crate::protocol::durable::{Document, Durable};
-use crate::protocol::message::Envelope;
-use crate::protocol::mutant::{Mutation, Rule};
-use crate::protocol::types::{Hash, Moment, NodeId, Position, Term};
+use crate::durable::{Document, Durable};
+use crate::message::Envelope;
+use crate::mutant::{Mutation, Rule};
+use crate::types::{Hash, Moment, NodeId, Position, Term};
 
 /// A message that may be sent once the record with this sequence number is on disk (R2). It belongs
 /// to the term in which it was written, and is dropped when that term is over.

@@ -15,7 +15,7 @@
 use alloc::collections::{BTreeMap, VecDeque};
 use core::time::Duration;
 
-use crate::protocol::types::NodeId;
+use crate::types::NodeId;
 
 /// A process that replaces another one whose session is open, or that returns, counts only after
 /// this time. If the other process is alive, it calls again within it.

@@ -9,8 +9,8 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::membership::ClusterConfig;
-use crate::protocol::types::{self, ClusterId, Label, NodeId, Position, StorageId, Term};
+use crate::membership::ClusterConfig;
+use crate::types::{self, ClusterId, Label, NodeId, Position, StorageId, Term};
 
 /// The maximum length of an author, in bytes.
 pub const AUTHOR_BYTES_MAX: usize = 128;

@@ -7,10 +7,10 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::durable::Document;
-use crate::protocol::encoding;
-use crate::protocol::membership::ChangeRefusal;
-use crate::protocol::types::{NodeId, Nonce, Position, Term};
+use crate::durable::Document;
+use crate::encoding;
+use crate::membership::ChangeRefusal;
+use crate::types::{NodeId, Nonce, Position, Term};
 
 /// An operator's edit, forwarded to the master.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]

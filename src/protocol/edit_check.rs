@@ -3,15 +3,15 @@
 use alloc::sync::Arc;
 use core::time::Duration;
 
-use crate::protocol::activity::Activity;
-use crate::protocol::durable::Document;
-use crate::protocol::edit::Rejection;
-use crate::protocol::membership::ClusterConfig;
-use crate::protocol::membership_change;
-use crate::protocol::mutant::Rule;
-use crate::protocol::node_state::NodeState;
-use crate::protocol::replication::Replication;
-use crate::protocol::types::{Moment, NodeId, Position, Term};
+use crate::activity::Activity;
+use crate::durable::Document;
+use crate::edit::Rejection;
+use crate::membership::ClusterConfig;
+use crate::membership_change;
+use crate::mutant::Rule;
+use crate::node_state::NodeState;
+use crate::replication::Replication;
+use crate::types::{Moment, NodeId, Position, Term};
 
 /// The state of the master on which the decision depends.
 #[derive(Clone, Copy, Debug)]

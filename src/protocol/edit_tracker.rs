@@ -4,11 +4,11 @@
 
 use alloc::collections::VecDeque;
 
-use crate::protocol::edit::{EditOutcome, EditReply};
-use crate::protocol::effects::ClientReply;
-use crate::protocol::message::Message;
-use crate::protocol::node_state::NodeState;
-use crate::protocol::types::{NodeId, Nonce, RequestId};
+use crate::edit::{EditOutcome, EditReply};
+use crate::effects::ClientReply;
+use crate::message::Message;
+use crate::node_state::NodeState;
+use crate::types::{NodeId, Nonce, RequestId};
 
 /// The number of outcomes kept for other nodes. Each node waits for one edit at a time.
 const DECIDED_MAX: usize = 64;

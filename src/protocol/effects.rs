@@ -6,15 +6,15 @@ use alloc::vec::Vec;
 use core::fmt;
 use core::time::Duration;
 
-use crate::protocol::durable::{Document, Durable};
-use crate::protocol::message::{Envelope, HandoverRefusal, Message, VoteRefusal};
-use crate::protocol::outlook::MasterPosition;
-use crate::protocol::types::{Moment, NodeId, Position, RequestId, Term, Words};
-use crate::protocol::undo::UndoReport;
+use crate::durable::{Document, Durable};
+use crate::message::{Envelope, HandoverRefusal, Message, VoteRefusal};
+use crate::outlook::MasterPosition;
+use crate::types::{Moment, NodeId, Position, RequestId, Term, Words};
+use crate::undo::UndoReport;
 
-pub use crate::protocol::alarm::Alarm;
-pub use crate::protocol::edit::{EditOutcome, Rejection};
-pub use crate::protocol::fitness::Fitness;
+pub use crate::alarm::Alarm;
+pub use crate::edit::{EditOutcome, Rejection};
+pub use crate::fitness::Fitness;
 
 /// An input of the node.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]

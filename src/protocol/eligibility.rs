@@ -5,14 +5,14 @@
 use core::cmp::Ordering;
 use core::time::Duration;
 
-use crate::protocol::activity::Activity;
-use crate::protocol::durable::{Document, Durable};
-use crate::protocol::membership::Member;
-use crate::protocol::mutant::Rule;
-use crate::protocol::node_state::NodeState;
-use crate::protocol::preference;
-use crate::protocol::types::{Moment, NodeId};
-use crate::protocol::vote;
+use crate::activity::Activity;
+use crate::durable::{Document, Durable};
+use crate::membership::Member;
+use crate::mutant::Rule;
+use crate::node_state::NodeState;
+use crate::preference;
+use crate::types::{Moment, NodeId};
+use crate::vote;
 
 /// How suitable a node is as master. Mastership goes to the first of these classes that has a node
 /// (R69).

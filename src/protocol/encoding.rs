@@ -11,8 +11,9 @@ use core::time::Duration;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-use crate::protocol::message::HandoverRefusal;
-use crate::protocol::types::{ClusterId, Hash, NodeId, Pin, StorageId, as_ns};
+use crate::durable::{AUTHOR_BYTES_MAX, Byline};
+use crate::message::HandoverRefusal;
+use crate::types::{ClusterId, Hash, NodeId, Pin, StorageId, as_ns};
 
 /// Most names in one list.
 const NAMES_MAX: usize = 64;
@@ -95,7 +96,7 @@ pub(crate) fn is_false(value: &bool) -> bool {
 
 /// An optional list of names.
 pub(crate) mod optional_names {
-    use crate::protocol::encoding::*;
+    use crate::encoding::*;
 
     pub(crate) fn serialize<S: Serializer>(
         names: &Option<Arc<[NodeId]>>,
@@ -113,7 +114,7 @@ pub(crate) mod optional_names {
 
 /// A list of names; reading stops as soon as it is too long.
 pub(crate) mod limited_names {
-    use crate::protocol::encoding::*;
+    use crate::encoding::*;
 
     pub(crate) fn serialize<S: Serializer>(names: &[NodeId], to: S) -> Result<S::Ok, S::Error> {
         to.collect_seq(names)
@@ -148,20 +149,20 @@ pub(crate) mod limited_names {
 }
 
 /// Durations in whole nanoseconds; the longest is 584 years.
-pub(crate) mod nanoseconds {
-    use crate::protocol::encoding::*;
+pub mod nanoseconds {
+    use crate::encoding::*;
 
-    pub(crate) fn serialize<S: Serializer>(span: &Duration, to: S) -> Result<S::Ok, S::Error> {
+    pub fn serialize<S: Serializer>(span: &Duration, to: S) -> Result<S::Ok, S::Error> {
         as_ns(*span).serialize(to)
     }
 
-    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Duration, D::Error> {
+    pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Duration, D::Error> {
         u64::deserialize(from).map(Duration::from_nanos)
     }
 }
 
 pub(crate) mod optional_nanoseconds {
-    use crate::protocol::encoding::*;
+    use crate::encoding::*;
 
     pub(crate) fn serialize<S: Serializer>(
         span: &Option<Duration>,
@@ -179,7 +180,7 @@ pub(crate) mod optional_nanoseconds {
 
 /// Outcome of a handover: `{"towards": NAME}` or `{"refused": REASON}`.
 pub(crate) mod outcome {
-    use crate::protocol::encoding::*;
+    use crate::encoding::*;
 
     #[derive(Serialize, Deserialize)]
     #[serde(rename_all = "kebab-case")]
@@ -202,6 +203,28 @@ pub(crate) mod outcome {
         Ok(match Outcome::deserialize(from)? {
             Outcome::Towards(node) => Ok(node),
             Outcome::Refused(refusal) => Err(refusal),
+        })
+    }
+}
+
+/// Serialized form of a byline.
+#[derive(Serialize, Deserialize)]
+struct BylineDef<T> {
+    author: T,
+    at_ms: u64,
+}
+
+impl Serialize for Byline {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        BylineDef { author: self.author(), at_ms: self.at_ms }.serialize(to)
+    }
+}
+
+impl<'de> Deserialize<'de> for Byline {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        let BylineDef::<String> { author, at_ms } = BylineDef::deserialize(from)?;
+        Self::new(&author, at_ms).ok_or_else(|| {
+            de::Error::custom(format!("an author is 1 to {AUTHOR_BYTES_MAX} printable bytes"))
         })
     }
 }

@@ -8,12 +8,12 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use crate::protocol::effects::{Alarm, StopReason};
-use crate::protocol::membership::{Failback, Member};
-use crate::protocol::node_state::NodeState;
-use crate::protocol::outlook::{MovedByHand, Outlook, PendingFailback};
-use crate::protocol::preference;
-use crate::protocol::types::{Moment, NodeId, Term};
+use crate::effects::{Alarm, StopReason};
+use crate::membership::{Failback, Member};
+use crate::node_state::NodeState;
+use crate::outlook::{MovedByHand, Outlook, PendingFailback};
+use crate::preference;
+use crate::types::{Moment, NodeId, Term};
 
 /// How long a fault is reported after it last occurred. Longer than any pause between retries.
 const FAULT_REMEMBERED: Duration = Duration::from_secs(300);

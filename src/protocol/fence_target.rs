@@ -1,8 +1,8 @@
 //! The last master according to this node's events. A winner needs it if that master is not in the
-//! record of holders (R95): see [`crate::protocol::holders`].
+//! record of holders (R95): see [`crate::holders`].
 
-use crate::protocol::holders::Target;
-use crate::protocol::types::{NodeId, Term};
+use crate::holders::Target;
+use crate::types::{NodeId, Term};
 
 /// What is known of the last master.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

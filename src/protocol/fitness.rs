@@ -4,7 +4,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::types::Label;
+use crate::types::Label;
 
 /// The room for one set of names in a heartbeat, whose frame is limited also by earlier releases.
 pub const NAMES_BYTES_MAX: usize = 768;

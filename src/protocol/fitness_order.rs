@@ -11,11 +11,11 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::time::Duration;
 
-use crate::protocol::fitness::{Unfitness, sendable};
-use crate::protocol::message::PeerState;
-use crate::protocol::mutant::Rule;
-use crate::protocol::node_state::NodeState;
-use crate::protocol::types::{Label, Moment, NodeId};
+use crate::fitness::{Unfitness, sendable};
+use crate::message::PeerState;
+use crate::mutant::Rule;
+use crate::node_state::NodeState;
+use crate::types::{Label, Moment, NodeId};
 
 /// How long a failed run is remembered after the service last failed on any master. The service
 /// runner reports two failures within ten minutes, so this leaves the next master time for that.

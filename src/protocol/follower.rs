@@ -2,20 +2,18 @@
 
 use core::time::Duration;
 
-use crate::protocol::activity::Activity;
-use crate::protocol::deadline::NextDeadline;
-use crate::protocol::effects::Alarm;
-use crate::protocol::membership::Member;
-use crate::protocol::message::{
-    Handover, Heartbeat, HeartbeatAck, HeartbeatReply, Message, VoteRefusal,
-};
-use crate::protocol::mutant::Rule;
-use crate::protocol::node_state::NodeState;
-use crate::protocol::preference;
-use crate::protocol::register::Relation;
-use crate::protocol::sampling::SAMPLE_WAIT;
-use crate::protocol::transition::StandDelay;
-use crate::protocol::types::{Moment, NodeId, Term};
+use crate::activity::Activity;
+use crate::deadline::NextDeadline;
+use crate::effects::Alarm;
+use crate::membership::Member;
+use crate::message::{Handover, Heartbeat, HeartbeatAck, HeartbeatReply, Message, VoteRefusal};
+use crate::mutant::Rule;
+use crate::node_state::NodeState;
+use crate::preference;
+use crate::register::Relation;
+use crate::sampling::SAMPLE_WAIT;
+use crate::transition::StandDelay;
+use crate::types::{Moment, NodeId, Term};
 
 /// No valid timing requests a longer promise (R28).
 const PROMISE_MAX: Duration = Duration::from_secs(300);

@@ -3,15 +3,15 @@
 //! A node forwards the edit of a local client to the master. The master decides, replicates the
 //! document, and replies.
 
-use crate::protocol::durable::Document;
-use crate::protocol::edit::{Edit, EditOutcome, EditReply, Rejection};
-use crate::protocol::edit_check;
-use crate::protocol::edit_tracker::{self, EditOrigin};
-use crate::protocol::effects::ClientReply;
-use crate::protocol::message::Message;
-use crate::protocol::mutant::Rule;
-use crate::protocol::node::{Node, Role};
-use crate::protocol::types::{Moment, NodeId, Nonce, RequestId, Term};
+use crate::durable::Document;
+use crate::edit::{Edit, EditOutcome, EditReply, Rejection};
+use crate::edit_check;
+use crate::edit_tracker::{self, EditOrigin};
+use crate::effects::ClientReply;
+use crate::message::Message;
+use crate::mutant::Rule;
+use crate::node::{Node, Role};
+use crate::types::{Moment, NodeId, Nonce, RequestId, Term};
 
 /// An edit that was forwarded, and for which a local client waits.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]

@@ -10,9 +10,9 @@ use core::cmp::Reverse;
 
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::durable::Document;
-use crate::protocol::mutant::{Mutation, Rule};
-use crate::protocol::types::{Hash, Position};
+use crate::durable::Document;
+use crate::mutant::{Mutation, Rule};
+use crate::types::{Hash, Position};
 
 /// The content revision of a founding document.
 const FIRST_REVISION: u64 = 1;

@@ -10,16 +10,16 @@
 
 use core::time::Duration;
 
-use crate::protocol::edit_tracker::EditOrigin;
-use crate::protocol::effects::StopReason;
-use crate::protocol::eligibility::Resort;
-use crate::protocol::lease::Lease;
-use crate::protocol::message::HandoverRefusal;
-use crate::protocol::mutant::Rule;
-use crate::protocol::node_state::NodeState;
-use crate::protocol::preference;
-use crate::protocol::replication::Replication;
-use crate::protocol::types::{Moment, NodeId};
+use crate::edit_tracker::EditOrigin;
+use crate::effects::StopReason;
+use crate::eligibility::Resort;
+use crate::lease::Lease;
+use crate::message::HandoverRefusal;
+use crate::mutant::Rule;
+use crate::node_state::NodeState;
+use crate::preference;
+use crate::replication::Replication;
+use crate::types::{Moment, NodeId};
 
 /// A planned handover, which waits for another reply of its successor. Nothing has been stopped
 /// yet.

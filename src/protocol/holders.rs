@@ -25,10 +25,10 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::mutant::{Mutation, Rule};
-use crate::protocol::status::{PeerStatus, Status, Suspension};
-use crate::protocol::types::{NodeId, Term};
-use crate::protocol::undo::UndoState;
+use crate::mutant::{Mutation, Rule};
+use crate::status::{PeerStatus, Status, Suspension};
+use crate::types::{NodeId, Term};
+use crate::undo::UndoState;
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -268,7 +268,6 @@ impl<'a> HolderReports<'a> {
 
     /// The same for a node in which a rule is disabled.
     #[cfg(test)]
-    #[allow(dead_code, reason = "only tests/protocol calls it")]
     pub(crate) fn under(status: &'a Status, mutation: &Mutation) -> Self {
         Self { status, mutation: mutation.clone() }
     }

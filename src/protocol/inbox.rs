@@ -4,20 +4,20 @@
 
 use core::time::Duration;
 
-use crate::protocol::activity::Activity;
-use crate::protocol::durable::Document;
-use crate::protocol::effects::{Alarm, StopReason};
-use crate::protocol::follower::{self, HeartbeatOutcome};
-use crate::protocol::message::{
+use crate::activity::Activity;
+use crate::durable::Document;
+use crate::effects::{Alarm, StopReason};
+use crate::follower::{self, HeartbeatOutcome};
+use crate::message::{
     Append, AppendAck, Heartbeat, HeartbeatReply, Message, Offer, PeerState, Release, Released,
     VoteRefusal, VoteReply, VoteRequest,
 };
-use crate::protocol::mutant::Rule;
-use crate::protocol::node::{Node, Role};
-use crate::protocol::register::Relation;
-use crate::protocol::transition::{StandDelay, Transition};
-use crate::protocol::types::{Moment, NodeId};
-use crate::protocol::undo::ReleasedTerm;
+use crate::mutant::Rule;
+use crate::node::{Node, Role};
+use crate::register::Relation;
+use crate::transition::{StandDelay, Transition};
+use crate::types::{Moment, NodeId};
+use crate::undo::ReleasedTerm;
 
 impl Node {
     pub(crate) fn receive(&mut self, now: Moment, from: &NodeId, message: Message) {

@@ -17,9 +17,9 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::job_mutant::{JobRule, keeps};
-use crate::protocol::text::Name;
-use crate::protocol::time::{WallTime, as_ms};
+use crate::job_mutant::{JobRule, keeps};
+use crate::text::Name;
+use crate::time::{WallTime, as_ms};
 
 /// Its name among the named records (R94).
 pub const JOB_RECORD: &str = "jobs";

@@ -8,13 +8,13 @@
 
 use core::time::Duration;
 
-use crate::protocol::membership::Member;
-use crate::protocol::message::{HandoverRefusal, PeerState};
-use crate::protocol::mutant::Rule;
-use crate::protocol::node_state::NodeState;
-use crate::protocol::outlook::MasterPosition;
-use crate::protocol::types::{Moment, NodeId};
-use crate::protocol::vote;
+use crate::membership::Member;
+use crate::message::{HandoverRefusal, PeerState};
+use crate::mutant::Rule;
+use crate::node_state::NodeState;
+use crate::outlook::MasterPosition;
+use crate::types::{Moment, NodeId};
+use crate::vote;
 
 /// The least time between two writes that a lagging node causes.
 const URGENT_WRITE_PAUSE: Duration = Duration::from_secs(60);

@@ -8,9 +8,9 @@
 use alloc::collections::BTreeMap;
 use core::time::Duration;
 
-use crate::protocol::membership::{Member, VOTERS_MAX};
-use crate::protocol::quorum;
-use crate::protocol::types::{Moment, NodeId, StorageId, Term};
+use crate::membership::{Member, VOTERS_MAX};
+use crate::quorum;
+use crate::types::{Moment, NodeId, StorageId, Term};
 
 /// A voter's promise to vote for no other node until both of its clocks reach `until`.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]

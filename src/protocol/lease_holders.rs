@@ -26,10 +26,10 @@ use alloc::vec::Vec;
 use core::mem;
 use core::time::Duration;
 
-use crate::protocol::effects::{Input, StopLimit};
-use crate::protocol::mutant::{Mutation, Rule};
-use crate::protocol::timing::Timing;
-use crate::protocol::types::{Moment, Term};
+use crate::effects::{Input, StopLimit};
+use crate::mutant::{Mutation, Rule};
+use crate::timing::Timing;
+use crate::types::{Moment, Term};
 
 /// How many programs may hold mastership, or wait for it, at once.
 pub const HOLDERS_MAX: usize = 128;
@@ -181,7 +181,6 @@ pub struct LeaseHolders {
 impl LeaseHolders {
     /// No holders, and the disabled rule of a node, to show that tests notice.
     #[cfg(test)]
-    #[allow(dead_code, reason = "only tests/protocol calls it")]
     pub(crate) fn under(mutation: &Mutation) -> Self {
         Self { mutation: mutation.clone(), ..Self::default() }
     }

@@ -4,14 +4,14 @@ use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use core::time::Duration;
 
-use crate::protocol::activity::Activity;
-use crate::protocol::deadline::NextDeadline;
-use crate::protocol::lease::{Lease, Support};
-use crate::protocol::membership::{Member, Membership};
-use crate::protocol::message::{Heartbeat, HeartbeatAck, Message, PeerState};
-use crate::protocol::mutant::Rule;
-use crate::protocol::node_state::NodeState;
-use crate::protocol::types::{Moment, NodeId, Term};
+use crate::activity::Activity;
+use crate::deadline::NextDeadline;
+use crate::lease::{Lease, Support};
+use crate::membership::{Member, Membership};
+use crate::message::{Heartbeat, HeartbeatAck, Message, PeerState};
+use crate::mutant::Rule;
+use crate::node_state::NodeState;
+use crate::types::{Moment, NodeId, Term};
 
 /// The number of sent heartbeats that are remembered. It is more than fit into a promise, because
 /// the interval is at least P/200. An older heartbeat supports no lease any more.

@@ -7,10 +7,10 @@ use alloc::sync::Arc;
 use core::hash::{Hash, Hasher};
 use core::time::Duration;
 
-use crate::protocol::message::{Echo, PeerState};
-use crate::protocol::status::ClockRate;
-use crate::protocol::timing::Timing;
-use crate::protocol::types::{Moment, NodeId};
+use crate::message::{Echo, PeerState};
+use crate::status::ClockRate;
+use crate::timing::Timing;
+use crate::types::{Moment, NodeId};
 
 /// The shortest interval over which the rate of a clock is judged (R27).
 const RATE_WINDOW: Duration = Duration::from_secs(30);

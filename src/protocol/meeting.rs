@@ -22,11 +22,11 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::cluster_view::ClusterView;
-use crate::protocol::node_state::NodeState;
-use crate::protocol::preference;
-use crate::protocol::recovery::Recovery;
-use crate::protocol::types::{Hash, Moment};
+use crate::cluster_view::ClusterView;
+use crate::node_state::NodeState;
+use crate::preference;
+use crate::recovery::Recovery;
+use crate::types::{Hash, Moment};
 
 /// An old cluster with a daemon that has run for this long did not merely come back.
 pub const ESTABLISHED_AFTER: Duration = Duration::from_secs(3600);

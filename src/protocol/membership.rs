@@ -9,9 +9,9 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::quorum;
-use crate::protocol::timing::Timing;
-use crate::protocol::types::{ClusterId, Label, NodeId, Pin, StorageId, Term};
+use crate::quorum;
+use crate::timing::Timing;
+use crate::types::{ClusterId, Label, NodeId, Pin, StorageId, Term};
 
 /// The maximum number of members that vote.
 pub const VOTERS_MAX: usize = 9;

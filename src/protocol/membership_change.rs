@@ -6,12 +6,12 @@
 
 use core::time::Duration;
 
-use crate::protocol::membership::{ChangeRefusal, Member, MemberRole, Membership, Unheard};
-use crate::protocol::message::PeerState;
-use crate::protocol::mutant::Rule;
-use crate::protocol::node_state::NodeState;
-use crate::protocol::replication::Replication;
-use crate::protocol::types::{Moment, NodeId};
+use crate::membership::{ChangeRefusal, Member, MemberRole, Membership, Unheard};
+use crate::message::PeerState;
+use crate::mutant::Rule;
+use crate::node_state::NodeState;
+use crate::replication::Replication;
+use crate::types::{Moment, NodeId};
 
 /// How long a new voter has been connected at least, unless twice `dead_after` is shorter (R46).
 const CONNECTED_FOR: Duration = Duration::from_secs(1);

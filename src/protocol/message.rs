@@ -23,12 +23,12 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::durable::Document;
-use crate::protocol::edit::{Edit, EditReply};
-use crate::protocol::encoding;
-use crate::protocol::outlook::Outlook;
-use crate::protocol::types::{Hash, Moment, NodeId, Nonce, Position, StorageId, Term};
-use crate::protocol::undo::{ReleasedTerm, UndoReport};
+use crate::durable::Document;
+use crate::edit::{Edit, EditReply};
+use crate::encoding;
+use crate::outlook::Outlook;
+use crate::types::{Hash, Moment, NodeId, Nonce, Position, StorageId, Term};
+use crate::undo::{ReleasedTerm, UndoReport};
 
 /// A message and its recipient.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]

@@ -8,30 +8,30 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use crate::protocol::activity::Activity;
-use crate::protocol::beats::Beats;
-use crate::protocol::candidate::Candidate;
-use crate::protocol::cluster_view::ClusterView;
-use crate::protocol::deadline::NextDeadline;
-use crate::protocol::durable::{Document, Durable};
-use crate::protocol::effects::{Alarm, Effects, Input};
-use crate::protocol::follower::Follower;
-use crate::protocol::forwarded_edit::ForwardedEdit;
-use crate::protocol::lag::LastMaster;
-use crate::protocol::master::Master;
-use crate::protocol::meeting::Standing;
-use crate::protocol::membership::Member;
-use crate::protocol::node_state::NodeState;
-use crate::protocol::outlook::MasterPosition;
-use crate::protocol::pending_handover::PendingHandover;
-use crate::protocol::ranking;
-use crate::protocol::status::{RankedMember, Status, StatusSummary};
-use crate::protocol::transition::{StandDelay, Transition};
-use crate::protocol::types::{Moment, NodeId, Term};
-use crate::protocol::undo::UndoReport;
-use crate::protocol::view;
+use crate::activity::Activity;
+use crate::beats::Beats;
+use crate::candidate::Candidate;
+use crate::cluster_view::ClusterView;
+use crate::deadline::NextDeadline;
+use crate::durable::{Document, Durable};
+use crate::effects::{Alarm, Effects, Input};
+use crate::follower::Follower;
+use crate::forwarded_edit::ForwardedEdit;
+use crate::lag::LastMaster;
+use crate::master::Master;
+use crate::meeting::Standing;
+use crate::membership::Member;
+use crate::node_state::NodeState;
+use crate::outlook::MasterPosition;
+use crate::pending_handover::PendingHandover;
+use crate::ranking;
+use crate::status::{RankedMember, Status, StatusSummary};
+use crate::transition::{StandDelay, Transition};
+use crate::types::{Moment, NodeId, Term};
+use crate::undo::UndoReport;
+use crate::view;
 
-pub use crate::protocol::mutant::Rule;
+pub use crate::mutant::Rule;
 
 /// The maximum number of role changes in one step. More would be a loop.
 const TURNS_MAX: usize = 8;
@@ -93,14 +93,13 @@ impl Node {
     /// The same node with `rule` disabled, to show that tests notice.
     #[cfg(test)]
     pub fn without(mut self, rule: Rule) -> Self {
-        self.voter.disk_state.mutation = crate::protocol::mutant::Mutation::breaking(rule);
+        self.voter.disk_state.mutation = crate::mutant::Mutation::breaking(rule);
         self
     }
 
     /// The disabled rule, for the decisions that the daemon makes outside of `step`.
     #[cfg(test)]
-    #[allow(dead_code, reason = "only tests/protocol calls it")]
-    pub(crate) fn mutation(&self) -> &crate::protocol::mutant::Mutation {
+    pub(crate) fn mutation(&self) -> &crate::mutant::Mutation {
         &self.voter.disk_state.mutation
     }
 

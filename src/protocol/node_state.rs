@@ -8,26 +8,26 @@ use alloc::vec::Vec;
 use core::mem;
 use core::time::Duration;
 
-use crate::protocol::activity::Activity;
-use crate::protocol::adaptive::AdaptivePromise;
-use crate::protocol::departure::Departure;
-use crate::protocol::disk_state::DiskState;
-use crate::protocol::durable::{Document, Durable};
-use crate::protocol::effects::{Alarm, Effects, Event, Fitness, StopReason};
-use crate::protocol::failback::{HandoverBackoff, LastMove};
-use crate::protocol::fitness_order::FailedRuns;
-use crate::protocol::lag::LastMaster;
-use crate::protocol::lease::Promise;
-use crate::protocol::liveness::{Peer, Peers, ReportedPeers};
-use crate::protocol::membership::{Member, Membership};
-use crate::protocol::message::{Envelope, Message, PeerState};
-use crate::protocol::mutant::Rule;
-use crate::protocol::register;
-use crate::protocol::sampling::Sampler;
-use crate::protocol::timing::Timing;
-use crate::protocol::types::{Hash, Moment, NodeId, Nonce, Position, Rng, StorageId, Term, Words};
-use crate::protocol::undo::{ReleasedTerm, UndoReport};
-use crate::protocol::vote::VoteContext;
+use crate::activity::Activity;
+use crate::adaptive::AdaptivePromise;
+use crate::departure::Departure;
+use crate::disk_state::DiskState;
+use crate::durable::{Document, Durable};
+use crate::effects::{Alarm, Effects, Event, Fitness, StopReason};
+use crate::failback::{HandoverBackoff, LastMove};
+use crate::fitness_order::FailedRuns;
+use crate::lag::LastMaster;
+use crate::lease::Promise;
+use crate::liveness::{Peer, Peers, ReportedPeers};
+use crate::membership::{Member, Membership};
+use crate::message::{Envelope, Message, PeerState};
+use crate::mutant::Rule;
+use crate::register;
+use crate::sampling::Sampler;
+use crate::timing::Timing;
+use crate::types::{Hash, Moment, NodeId, Nonce, Position, Rng, StorageId, Term, Words};
+use crate::undo::{ReleasedTerm, UndoReport};
+use crate::vote::VoteContext;
 
 /// The minimum interval between alarms of the same kind about the same node.
 const ALARM_INTERVAL: Duration = Duration::from_secs(60);
@@ -524,7 +524,7 @@ impl NodeState {
         let may_ask = !asked && !self.is_storage_failed() && self.keeps(Rule::FetchWhenBehind);
         if theirs > mine && may_ask {
             self.last_fetch.insert(from.clone(), now);
-            self.send(from, Message::Fetch(crate::protocol::message::Fetch { have: mine }));
+            self.send(from, Message::Fetch(crate::message::Fetch { have: mine }));
         }
     }
 

@@ -8,9 +8,9 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::encoding;
-use crate::protocol::fitness::Unfitness;
-use crate::protocol::types::{Label, Moment, NodeId, Term};
+use crate::encoding;
+use crate::fitness::Unfitness;
+use crate::types::{Label, Moment, NodeId, Term};
 
 /// The part of a node's state that concerns the next masterships.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default, Serialize, Deserialize)]

@@ -4,15 +4,15 @@
 
 use core::time::Duration;
 
-use crate::protocol::activity::Activity;
-use crate::protocol::edit_tracker::EditOrigin;
-use crate::protocol::effects::{ClientReply, ClientRequest, Event, StepDownReason, StopReason};
-use crate::protocol::handover::Plan;
-use crate::protocol::master::{DataCheck, Master};
-use crate::protocol::message::{Handover, HandoverRefusal, HandoverReply, Message};
-use crate::protocol::node::{Node, Role};
-use crate::protocol::node_state::NodeState;
-use crate::protocol::types::{Moment, NodeId, Nonce, RequestId, Term};
+use crate::activity::Activity;
+use crate::edit_tracker::EditOrigin;
+use crate::effects::{ClientReply, ClientRequest, Event, StepDownReason, StopReason};
+use crate::handover::Plan;
+use crate::master::{DataCheck, Master};
+use crate::message::{Handover, HandoverRefusal, HandoverReply, Message};
+use crate::node::{Node, Role};
+use crate::node_state::NodeState;
+use crate::types::{Moment, NodeId, Nonce, RequestId, Term};
 
 /// A handover that a local client waits for.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]

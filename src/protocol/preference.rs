@@ -6,9 +6,9 @@ use alloc::vec::Vec;
 use core::cmp::Ordering;
 use core::time::Duration;
 
-use crate::protocol::membership::{Member, Policy};
-use crate::protocol::node_state::NodeState;
-use crate::protocol::types::{Moment, NodeId};
+use crate::membership::{Member, Policy};
+use crate::node_state::NodeState;
+use crate::types::{Moment, NodeId};
 
 /// Processes that started within this interval are equally senior. Otherwise two machines that were
 /// powered on together would each take the other for the older one.

@@ -2,13 +2,13 @@
 
 use core::time::Duration;
 
-use crate::protocol::effects::Alarm;
-use crate::protocol::lease::Promise;
-use crate::protocol::membership::Failback;
-use crate::protocol::mutant::Rule;
-use crate::protocol::node_state::NodeState;
-use crate::protocol::types::{Moment, NodeId, Term};
-use crate::protocol::undo::ReleasedTerm;
+use crate::effects::Alarm;
+use crate::lease::Promise;
+use crate::membership::Failback;
+use crate::mutant::Rule;
+use crate::node_state::NodeState;
+use crate::types::{Moment, NodeId, Term};
+use crate::undo::ReleasedTerm;
 
 /// The minimum interval between step-downs of an acting master because of the same voter (R17).
 pub(crate) const DISRUPTION_INTERVAL: Duration = Duration::from_secs(60);

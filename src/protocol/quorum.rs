@@ -2,7 +2,7 @@
 
 use alloc::collections::BTreeSet;
 
-use crate::protocol::types::NodeId;
+use crate::types::NodeId;
 
 /// ⌊voters/2⌋+1. Any two majorities of the same voters share a voter. All safety rests on this.
 pub fn majority(voters: usize) -> usize {

@@ -4,14 +4,14 @@
 
 use alloc::vec::Vec;
 
-use crate::protocol::membership::{Member, MemberRole};
-use crate::protocol::message::PeerState;
-use crate::protocol::node_state::NodeState;
-use crate::protocol::preference;
-use crate::protocol::status::{Ineligibility, LagLimit, RankedMember};
-use crate::protocol::succession;
-use crate::protocol::types::Moment;
-use crate::protocol::vote;
+use crate::membership::{Member, MemberRole};
+use crate::message::PeerState;
+use crate::node_state::NodeState;
+use crate::preference;
+use crate::status::{Ineligibility, LagLimit, RankedMember};
+use crate::succession;
+use crate::types::Moment;
+use crate::vote;
 
 /// All members. Those that could lead come first, in the order in which they would.
 pub(crate) fn of(voter: &NodeState, now: Moment) -> Vec<RankedMember> {

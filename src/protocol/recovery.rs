@@ -5,8 +5,8 @@
 
 use core::time::Duration;
 
-use crate::protocol::durable::{Document, Durable, Identity};
-use crate::protocol::types::{Position, TERM_JUMP_MAX, Term};
+use crate::durable::{Document, Durable, Identity};
+use crate::types::{Position, TERM_JUMP_MAX, Term};
 
 /// Without a usable clock the new term is this far above every known one. No node of the old
 /// generation gets there.

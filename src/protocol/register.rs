@@ -2,9 +2,9 @@
 
 use alloc::collections::BTreeSet;
 
-use crate::protocol::durable::Document;
-use crate::protocol::membership::Membership;
-use crate::protocol::types::{Hash, NodeId, Position, Term};
+use crate::durable::Document;
+use crate::membership::Membership;
+use crate::types::{Hash, NodeId, Position, Term};
 
 /// How a document from a peer relates to this node's.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]

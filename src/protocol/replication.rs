@@ -4,14 +4,14 @@
 
 use alloc::collections::BTreeMap;
 
-use crate::protocol::durable::Document;
-use crate::protocol::edit::EditOutcome;
-use crate::protocol::edit_tracker::{EditOrigin, EditTracker};
-use crate::protocol::message::{Append, AppendAck, HeartbeatAck, Message};
-use crate::protocol::mutant::Rule;
-use crate::protocol::node_state::NodeState;
-use crate::protocol::register::CommitAcks;
-use crate::protocol::types::{Moment, NodeId, Position, Term};
+use crate::durable::Document;
+use crate::edit::EditOutcome;
+use crate::edit_tracker::{EditOrigin, EditTracker};
+use crate::message::{Append, AppendAck, HeartbeatAck, Message};
+use crate::mutant::Rule;
+use crate::node_state::NodeState;
+use crate::register::CommitAcks;
+use crate::types::{Moment, NodeId, Position, Term};
 
 /// One document, and the nodes that have it.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]

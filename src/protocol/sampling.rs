@@ -18,15 +18,15 @@ use alloc::vec::Vec;
 use core::mem;
 use core::time::Duration;
 
-use crate::protocol::activity::Activity;
-use crate::protocol::deadline::NextDeadline;
-use crate::protocol::effects::{ComparedPosition, Event};
-use crate::protocol::membership::{Member, Policy};
-use crate::protocol::message::{PeerState, VoteRequest};
-use crate::protocol::mutant::Rule;
-use crate::protocol::node_state::NodeState;
-use crate::protocol::outlook::{SampleReport, SampleState};
-use crate::protocol::types::{Moment, NodeId, Term};
+use crate::activity::Activity;
+use crate::deadline::NextDeadline;
+use crate::effects::{ComparedPosition, Event};
+use crate::membership::{Member, Policy};
+use crate::message::{PeerState, VoteRequest};
+use crate::mutant::Rule;
+use crate::node_state::NodeState;
+use crate::outlook::{SampleReport, SampleState};
+use crate::types::{Moment, NodeId, Term};
 
 /// How long a decision waits for a sample.
 pub(crate) const SAMPLE_WAIT: Duration = Duration::from_secs(2);

@@ -6,11 +6,11 @@ use alloc::vec::Vec;
 use core::fmt;
 use core::time::Duration;
 
-use crate::protocol::effects::{Fitness, StopReason};
-use crate::protocol::membership::{MemberRole, Policy, Unheard};
-use crate::protocol::outlook::PendingFailback;
-use crate::protocol::types::{ClusterId, Label, Moment, NodeId, Position, StorageId, Term, Words};
-use crate::protocol::undo::{ReleasedTerm, UndoState};
+use crate::effects::{Fitness, StopReason};
+use crate::membership::{MemberRole, Policy, Unheard};
+use crate::outlook::PendingFailback;
+use crate::types::{ClusterId, Label, Moment, NodeId, Position, StorageId, Term, Words};
+use crate::undo::{ReleasedTerm, UndoState};
 
 /// The present role of a node.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -160,7 +160,7 @@ pub struct Status {
     /// How long this has been so.
     pub since: Duration,
     /// How this node learned of the present master, or that there is none.
-    pub reason: Option<crate::protocol::effects::ChangeReason>,
+    pub reason: Option<crate::effects::ChangeReason>,
     /// The previous master, if this node saw one.
     pub predecessor: Option<Predecessor>,
     /// How many changes of master this node saw, including those to no master.
@@ -215,7 +215,7 @@ pub struct Status {
     /// Set while maintenance stops everything.
     pub suspension: Option<Suspension>,
     /// The timing in force.
-    pub timing: crate::protocol::timing::Timing,
+    pub timing: crate::timing::Timing,
     /// The promise that this node asks for, or would ask for as master, and why.
     pub promise_asked: (Duration, PromiseReason),
 }

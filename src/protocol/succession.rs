@@ -5,12 +5,12 @@
 
 use alloc::vec::Vec;
 
-use crate::protocol::membership::Member;
-use crate::protocol::node_state::NodeState;
-use crate::protocol::ranking;
-use crate::protocol::status::{FailoverBlocker, Ineligibility, LagLimit};
-use crate::protocol::types::{Moment, NodeId};
-use crate::protocol::vote;
+use crate::membership::Member;
+use crate::node_state::NodeState;
+use crate::ranking;
+use crate::status::{FailoverBlocker, Ineligibility, LagLimit};
+use crate::types::{Moment, NodeId};
+use crate::vote;
 
 /// What is wrong with the `remaining` voters as successors of `master`, or as candidates if there
 /// is no master.

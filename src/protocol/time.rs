@@ -1,5 +1,5 @@
 //! Times in milliseconds, for records and schedules. Leases use neither: they count in
-//! [`Moment`](crate::protocol::types::Moment)s.
+//! [`Moment`](crate::types::Moment)s.
 
 use core::fmt::Display;
 use core::time::Duration;

@@ -2,8 +2,8 @@
 
 use core::time::Duration;
 
-use crate::protocol::message::Released;
-use crate::protocol::types::{Moment, Term};
+use crate::message::Released;
+use crate::types::{Moment, Term};
 
 /// The result of a role's reaction to an input.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]

@@ -6,8 +6,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::encoding;
-use crate::protocol::types::Term;
+use crate::encoding;
+use crate::types::Term;
 
 /// What a node may still hold of its last mastership. The term is zero if it is not known.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default, Serialize, Deserialize)]

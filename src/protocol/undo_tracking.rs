@@ -1,11 +1,11 @@
 //! What a node does with reports on undoing, its own and those of its peers (R84).
 
-use crate::protocol::effects::Alarm;
-use crate::protocol::message::PeerState;
-use crate::protocol::mutant::Rule;
-use crate::protocol::node_state::NodeState;
-use crate::protocol::types::{Moment, NodeId};
-use crate::protocol::undo::{ReleasedTerm, UndoReport, UndoState};
+use crate::effects::Alarm;
+use crate::message::PeerState;
+use crate::mutant::Rule;
+use crate::node_state::NodeState;
+use crate::types::{Moment, NodeId};
+use crate::undo::{ReleasedTerm, UndoReport, UndoState};
 
 impl NodeState {
     /// Whether this node holds nothing of an earlier mastership.

@@ -2,16 +2,16 @@
 
 use alloc::vec::Vec;
 
-use crate::protocol::activity::Activity;
-use crate::protocol::membership::{Member, Unheard};
-use crate::protocol::node::{Node, Role};
-use crate::protocol::node_state::NodeState;
-use crate::protocol::status::{
+use crate::activity::Activity;
+use crate::membership::{Member, Unheard};
+use crate::node::{Node, Role};
+use crate::node_state::NodeState;
+use crate::status::{
     CurrentRole, FailoverBlocker, KnownMaster, PeerStatus, Status, StatusSummary, Suspension,
 };
-use crate::protocol::succession;
-use crate::protocol::types::{Label, Moment, NodeId, Term};
-use crate::protocol::undo::UndoState;
+use crate::succession;
+use crate::types::{Label, Moment, NodeId, Term};
+use crate::undo::UndoState;
 
 /// The status of `node` at `now`.
 pub(crate) fn of(node: &Node, now: Moment) -> Status {

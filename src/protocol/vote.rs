@@ -5,14 +5,14 @@
 
 use core::time::Duration;
 
-use crate::protocol::durable::Durable;
-use crate::protocol::lease::Promise;
-use crate::protocol::membership::Member;
-use crate::protocol::message::{VoteRefusal, VoteRequest};
-use crate::protocol::mutant::{Mutation, Rule};
-use crate::protocol::outlook::MasterPosition;
-use crate::protocol::register::{self, Relation};
-use crate::protocol::types::{Moment, NodeId};
+use crate::durable::Durable;
+use crate::lease::Promise;
+use crate::membership::Member;
+use crate::message::{VoteRefusal, VoteRequest};
+use crate::mutant::{Mutation, Rule};
+use crate::outlook::MasterPosition;
+use crate::register::{self, Relation};
+use crate::types::{Moment, NodeId};
 
 /// The state on which the decision depends.
 #[derive(Clone, Debug)]

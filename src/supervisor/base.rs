@@ -5,19 +5,19 @@ use std::io;
 use std::os::fd::AsFd;
 use std::time::Duration;
 
+use quorate_config::wire::environment;
+use quorate_protocol::types::Moment;
+use quorate_system::cgroup::Own;
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::process::{Signal, set_parent_process_death_signal};
 use rustix::time::Timespec;
 use signal_hook::consts::{SIGCHLD, SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2};
 
-use crate::protocol::types::Moment;
-use crate::supervisor::oom::{self, OomProtection};
-use crate::supervisor::process_tree::ProcessTree;
-use crate::supervisor::resume_timer::ResumeTimer;
-use crate::supervisor::signals::SignalFlags;
-use crate::supervisor::{BootTimer, ring_at};
-use crate::system::cgroup::Own;
-use crate::wire::environment;
+use crate::oom::{self, OomProtection};
+use crate::process_tree::ProcessTree;
+use crate::resume_timer::ResumeTimer;
+use crate::signals::SignalFlags;
+use crate::{BootTimer, ring_at};
 
 /// These only end the wait. A supervisor ends when the connection to its parent does.
 const CAUGHT: [i32; 7] = [SIGCHLD, SIGTERM, SIGINT, SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2];

@@ -8,7 +8,7 @@ use rustix::process::{
     Pid, Resource, Rlimit, getpriority_process, getrlimit, prlimit, setpriority_process, setrlimit,
 };
 
-use crate::supervisor::oom;
+use crate::oom;
 
 /// The nice value of a daemon that is permitted to choose it. With 100 busy processes on two cores,
 /// 95% of the round trips between nodes took at most 13 ms, and 104 ms with the value 0: more than

@@ -19,21 +19,20 @@ use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 
 use log::Level;
+use quorate_config::wire::run_session::MomentReport;
+use quorate_protocol::types::Moment;
+use quorate_system::account::Account;
+use quorate_system::journal;
+use quorate_system::procfs::Process;
 use rustix::fs::Mode;
 use rustix::process::{
     Pid, Signal, chdir, getpid, getppid, set_parent_process_death_signal, setpgid, setsid, umask,
 };
-
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::types::Moment;
-use crate::supervisor::channel::{Channel, ChannelMessage};
-use crate::supervisor::child_limits::{self, ChildLimits};
-use crate::supervisor::{self, inherited_fds, oom};
-use crate::system::account::Account;
-use crate::system::journal;
-use crate::system::procfs::Process;
-use crate::wire::run_session::MomentReport;
+use crate::channel::{Channel, ChannelMessage};
+use crate::child_limits::{self, ChildLimits};
+use crate::{inherited_fds, oom};
 
 /// The name of this step on the command line.
 pub const NAME: &str = "run-launch";
@@ -325,7 +324,7 @@ impl<'a> ExecPlan<'a> {
         command.args(self.arguments);
         let line = &Channel::to_parent();
         let is_in_time = if matches!(self.place, Place::Alone(_)) {
-            !supervisor::now().may_have_reached(self.until)
+            !crate::now().may_have_reached(self.until)
         } else {
             let Ok((until, stdin)) = line.receive_with_fd() else {
                 return refuse("this internal command is started only by `quorate run`", FAILED);
@@ -349,7 +348,7 @@ fn gets_time(line: &Channel<StepReport, MomentReport>, mut until: MomentReport) 
         if !line.send(&StepReport::Begins) {
             return false;
         }
-        if !supervisor::now().may_have_reached(until.into()) {
+        if !crate::now().may_have_reached(until.into()) {
             return true;
         }
         let is_told = line.send(&StepReport::TooLate);

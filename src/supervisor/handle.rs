@@ -8,17 +8,17 @@ use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use quorate_config::wire::environment;
+use quorate_config::wire::run_session::{GrantReport, SpanReport};
+use quorate_protocol::types::Moment;
+use quorate_system::cgroup::{Cgroup, Own};
+use quorate_system::procfs;
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::protocol::types::Moment;
-use crate::supervisor::channel::{Channel, ChannelMessage};
-use crate::supervisor::process_tree::{Left, ProcessTree};
-use crate::supervisor::run_messages::{RunCommand, RunReport};
-use crate::supervisor::{self, run_supervisor};
-use crate::system::cgroup::{Cgroup, Own};
-use crate::system::procfs;
-use crate::wire::environment;
-use crate::wire::run_session::{GrantReport, SpanReport};
+use crate::channel::{Channel, ChannelMessage};
+use crate::process_tree::{Left, ProcessTree};
+use crate::run_messages::{RunCommand, RunReport};
+use crate::run_supervisor;
 
 /// The largest age of a grant that comes from another time namespace.
 const FRESH: Duration = Duration::from_secs(1);
@@ -266,7 +266,7 @@ fn group_of(supervisor: Pid) -> Option<Cgroup> {
 /// Whether the clocks of a grant can be compared with ours. They can in the same time namespace; in
 /// another one they may be the same, and then the grant is recent.
 pub fn is_by_our_clocks(grant: &GrantReport) -> bool {
-    let (now, at) = (supervisor::now(), Moment::from(grant.at));
+    let (now, at) = (crate::now(), Moment::from(grant.at));
     let ours = procfs::time_namespace();
     let is_same = grant.time_namespace.is_empty() || grant.time_namespace == ours;
     now.has_surely_reached(at) && (is_same || !now.may_have_reached(at.after(FRESH)))

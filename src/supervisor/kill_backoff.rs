@@ -3,7 +3,7 @@
 
 use core::time::Duration;
 
-use crate::protocol::types::Moment;
+use quorate_protocol::types::Moment;
 
 /// The first pause: most processes are dead by then.
 const PAUSE_FIRST: Duration = Duration::from_millis(2);

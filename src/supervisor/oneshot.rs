@@ -9,6 +9,7 @@ use std::os::unix::process::CommandExt;
 use std::process::{Child, ChildStderr, ChildStdout, Stdio};
 use std::time::Duration;
 
+use quorate_system::account::Account;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{MemfdFlags, memfd_create};
 use rustix::io::{Errno, ioctl_fionbio};
@@ -16,9 +17,8 @@ use rustix::process::{
     Pid, Signal, WaitId, WaitIdOptions, WaitIdStatus, kill_process_group, waitid,
 };
 
-use crate::supervisor::child_limits::ChildLimits;
-use crate::supervisor::{self, exec, signals};
-use crate::system::account::Account;
+use crate::child_limits::ChildLimits;
+use crate::{exec, signals};
 
 /// How much of each output is kept.
 pub const KEPT_BYTES_MAX: usize = 4096;
@@ -102,9 +102,9 @@ impl UnreapedGroup {
 
 /// Runs the program, then kills what it left behind in its process group.
 pub fn run(task: &OneShot<'_>) -> (Ran, Option<UnreapedGroup>) {
-    let began = supervisor::now();
+    let began = crate::now();
     let finish = |end, (stdout, stderr)| {
-        let took = supervisor::now().held_since(began);
+        let took = crate::now().held_since(began);
         Ran { end, took, stdout, stderr }
     };
     let nothing = (Vec::new(), Vec::new());
@@ -137,7 +137,7 @@ fn start(task: &OneShot<'_>) -> io::Result<Child> {
         Output::Kept => Stdio::piped(),
         Output::Shown => Stdio::inherit(),
     };
-    let until = supervisor::now().after(task.timeout);
+    let until = crate::now().after(task.timeout);
     exec::step(until, &exec::alone(task.account), None, task.limits)
         .args(task.words)
         .process_group(0)
@@ -152,7 +152,7 @@ fn start(task: &OneShot<'_>) -> io::Result<Child> {
 
 /// Waits until the program has ended, without reaping it, or its timeout has expired.
 fn watch(child: &Child, outputs: &mut Outputs, timeout: Duration) -> End {
-    let end = supervisor::now().after(timeout);
+    let end = crate::now().after(timeout);
     loop {
         outputs.read();
         match has_ended(child) {
@@ -160,7 +160,7 @@ fn watch(child: &Child, outputs: &mut Outputs, timeout: Duration) -> End {
             Ok(None) => {}
             Err(error) => return End::NotStarted(format!("cannot wait for it: {error}")),
         }
-        let now = supervisor::now();
+        let now = crate::now();
         if now.may_have_reached(end) {
             return End::TimedOut;
         }

@@ -4,10 +4,9 @@
 use std::fs;
 use std::io;
 
+use quorate_system::procfs;
 use rustix::mm::{MlockAllFlags, mlockall};
 use rustix::process::{Resource, getrlimit};
-
-use crate::system::procfs;
 
 /// The number of this capability (capabilities(7)).
 const CAP_IPC_LOCK: u32 = 14;

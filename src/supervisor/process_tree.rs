@@ -7,14 +7,13 @@
 
 use std::io;
 
+use quorate_system::kill::{self, Killable};
+use quorate_system::procfs::{self, Process, Snapshot};
 use rustix::io::Errno;
 use rustix::process::{
     Pid, Signal, WaitOptions, WaitStatus, getpid, kill_process, kill_process_group,
     set_child_subreaper, wait, waitpid,
 };
-
-use crate::system::kill::{self, Killable};
-use crate::system::procfs::{self, Process, Snapshot};
 
 /// Whether anything is left.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -11,12 +11,12 @@ use nix::sys::timer::{Expiration, Timer, TimerSetTimeFlags};
 use nix::time::ClockId;
 
 /// A timer that sends SIGCONT to this process.
-pub(crate) struct ResumeTimer(Option<Timer>);
+pub struct ResumeTimer(Option<Timer>);
 
 impl ResumeTimer {
     /// Creates a timer that is not set. Where that fails, only the daemon or the client resumes the
     /// supervisor; they print the [`warning`].
-    pub(crate) fn new() -> Self {
+    pub fn new() -> Self {
         Self(
             create()
                 .inspect_err(|error| {
@@ -27,7 +27,7 @@ impl ResumeTimer {
     }
 
     /// Sets it to fire when CLOCK_BOOTTIME reads `at_boot_ns`, in place of any earlier setting.
-    pub(crate) fn arm(&mut self, at_boot_ns: u64) {
+    pub fn arm(&mut self, at_boot_ns: u64) {
         let at = Expiration::OneShot(Duration::from_nanos(at_boot_ns).into());
         if let Some(timer) = &mut self.0 {
             let set = timer.set(at, TimerSetTimeFlags::TFD_TIMER_ABSTIME);
@@ -38,7 +38,7 @@ impl ResumeTimer {
 
 /// A warning if the supervisors that this process starts can have no timer. Each timer counts
 /// against RLIMIT_SIGPENDING, which they inherit (timer_create(2), NOTES).
-pub(crate) fn warning() -> Option<String> {
+pub fn warning() -> Option<String> {
     let error = create().err()?;
     Some(format!(
         "cannot create a timer ({error}): after SIGSTOP of all processes of quorate, a program \

@@ -1,8 +1,7 @@
 //! Messages between `quorate run` and its supervisor.
 
+use quorate_config::wire::run_session::MomentReport;
 use serde::{Deserialize, Serialize};
-
-use crate::wire::run_session::MomentReport;
 
 /// A command for the supervisor.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

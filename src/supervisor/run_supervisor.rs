@@ -7,20 +7,19 @@ use std::io;
 use std::os::fd::AsFd;
 use std::time::Duration;
 
+use quorate_protocol::types::Moment;
+use quorate_system::cgroup::{Cgroup, Own};
 use rustix::event::{PollFd, PollFlags};
 use rustix::process::{Pid, Signal, WaitStatus, kill_process};
 
-use crate::protocol::types::Moment;
-use crate::supervisor;
-use crate::supervisor::base::SupervisorBase;
-use crate::supervisor::channel::{Channel, ChannelMessage};
-use crate::supervisor::exec::{self, Room, StartLine};
-use crate::supervisor::kill_backoff::KillBackoff;
-use crate::supervisor::process_tree::Left;
-use crate::supervisor::run_messages::{RunCommand, RunReport};
-use crate::supervisor::signals::SignalFlags;
-use crate::supervisor::stop_schedule::{Act, StopSchedule};
-use crate::system::cgroup::{Cgroup, Own};
+use crate::base::SupervisorBase;
+use crate::channel::{Channel, ChannelMessage};
+use crate::exec::{self, Room, StartLine};
+use crate::kill_backoff::KillBackoff;
+use crate::process_tree::Left;
+use crate::run_messages::{RunCommand, RunReport};
+use crate::signals::SignalFlags;
+use crate::stop_schedule::{Act, StopSchedule};
 
 /// The name of this process on the command line.
 pub const NAME: &str = "run-keeper";
@@ -83,7 +82,7 @@ impl<'a> RunSupervisor<'a> {
             return Ok(None);
         };
         base.protect().iter().for_each(|note| log::debug!("run supervisor: {note}"));
-        base.resume_at(supervisor::now(), until);
+        base.resume_at(crate::now(), until);
         let room = Room { environment: &environment, score: base.score.as_deref() };
         let (main, start) = exec::start(cmd, until, group, stdin, &room)?;
         // If this process cannot leave the group, the group is not used. The process tree is killed
@@ -107,7 +106,7 @@ impl<'a> RunSupervisor<'a> {
     /// acts on the clocks before anything else.
     fn supervise(&mut self) -> u8 {
         loop {
-            let now = supervisor::now();
+            let now = crate::now();
             self.read_commands();
             let act = self.schedule.turn(now);
             self.report_ending();
@@ -152,7 +151,7 @@ impl<'a> RunSupervisor<'a> {
             let has_begun = self.start.has_begun() || code == exec::FAILED;
             let ended = RunReport::Ended { code, leaves };
             self.line.send(if has_begun { &ended } else { &RunReport::TooLate });
-            self.schedule.end(supervisor::now());
+            self.schedule.end(crate::now());
         }
         if is_suspended {
             // Only this process could wake a suspended program at the end of its time, so programs
@@ -191,7 +190,7 @@ impl<'a> RunSupervisor<'a> {
     }
 
     fn execute(&mut self, order: &RunCommand) {
-        let now = supervisor::now();
+        let now = crate::now();
         match *order {
             RunCommand::Extend { until, kill } => self.schedule.extend(until.into(), kill.into()),
             RunCommand::Stop { kill } => self.schedule.stop(now, kill.into()),
@@ -212,7 +211,7 @@ impl<'a> RunSupervisor<'a> {
 /// command then count. Any message other than an extension means that nothing is started.
 fn first_end(schedule: &mut StopSchedule, line: &Channel<RunReport, RunCommand>) -> Option<Moment> {
     loop {
-        let now = supervisor::now();
+        let now = crate::now();
         if let Some(until) = schedule.starts_until(now) {
             return Some(until);
         }

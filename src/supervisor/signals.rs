@@ -6,10 +6,9 @@ use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
+use quorate_system::procfs;
 use signal_hook::consts::{SIGCHLD, SIGHUP, SIGINT, SIGQUIT};
 use signal_hook::{flag, low_level::pipe};
-
-use crate::system::procfs;
 
 /// Signals from a terminal. nohup(1), or a shell that starts something in the background, makes a
 /// program ignore them.

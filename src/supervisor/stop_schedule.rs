@@ -3,7 +3,7 @@
 
 use core::time::Duration;
 
-use crate::protocol::types::Moment;
+use quorate_protocol::types::Moment;
 
 /// What to do now.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

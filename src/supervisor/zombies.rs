@@ -6,11 +6,10 @@
 
 use std::time::Duration;
 
+use quorate_system::clock::pause;
+use quorate_system::procfs::{self, Process};
 use rustix::io::retry_on_intr;
 use rustix::process::{Pid, WaitId, WaitIdOptions, WaitOptions, waitid, waitpid};
-
-use crate::system::clock::pause;
-use crate::system::procfs::{self, Process};
 
 /// The interval between checks while processes are ending.
 const LOOK_AGAIN: Duration = Duration::from_secs(1);

@@ -1,6 +1,6 @@
 //! Atomic replacement of small files: afterwards the new file is complete and on disk, or the old
 //! one is unchanged. The state file has stricter requirements; see
-//! [`crate::daemon::storage::state_dir`].
+//! [`quorate_node::storage::state_dir`].
 
 use std::ffi::OsString;
 use std::fs::{self, File, OpenOptions, Permissions};
@@ -9,11 +9,11 @@ use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
 /// The mode of files that only their owner may read.
-pub(crate) const SECRET: u32 = 0o600;
+pub const SECRET: u32 = 0o600;
 
 /// Replaces the file at `path` with `bytes`, and gives it `mode` regardless of the umask.
 /// Afterwards the new file is on disk, complete, or the old one is unchanged.
-pub(crate) fn replace(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
+pub fn replace(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
     // A hidden name: programs that load every file of a directory, such as service managers, skip
     // it.
     let mut name = OsString::from(".");
@@ -33,12 +33,12 @@ pub(crate) fn replace(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
 }
 
 /// Flushes the directory `folder`, so that created, renamed and removed entries are durable.
-pub(crate) fn sync(folder: &Path) -> io::Result<()> {
+pub fn sync(folder: &Path) -> io::Result<()> {
     File::open(folder)?.sync_all()
 }
 
 /// The directory that contains `path`.
-pub(crate) fn folder_of(path: &Path) -> &Path {
+pub fn folder_of(path: &Path) -> &Path {
     let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
     parent.unwrap_or(Path::new("."))
 }

@@ -19,9 +19,9 @@ use std::time::Duration;
 use rustix::fs::{Access, FlockOperation, XattrFlags, access, flock, getxattr, setxattr};
 use rustix::process::Signal;
 
-use crate::system::clock::pause;
-use crate::system::kill::{self, Killable};
-use crate::system::pidfd;
+use crate::clock::pause;
+use crate::kill::{self, Killable};
+use crate::pidfd;
 
 /// The prefix of all our groups, followed by the id of the process that created it.
 const NAME: &str = "quorate-run-";

@@ -2,9 +2,8 @@
 
 use std::time::{Duration, SystemTime};
 
+use quorate_protocol::types::Moment;
 use rustix::time::{ClockId, Timespec, clock_gettime};
-
-use crate::protocol::types::Moment;
 
 /// All clocks at one moment.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

@@ -10,7 +10,7 @@ use std::time::Duration;
 use rustix::io::Errno;
 use rustix::net::{AddressFamily, Protocol, SocketFlags, SocketType, socket_with, sockopt};
 
-use crate::system::poll::{Deadline, Interest, Waker, wait_for_any, wait_for_first};
+use crate::poll::{Deadline, Interest, Waker, wait_for_any, wait_for_first};
 
 /// The Connection Attempt Delay (RFC 8305, section 5).
 const ATTEMPT_DELAY: Duration = Duration::from_millis(250);

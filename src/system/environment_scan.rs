@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use crossbeam_channel::{Receiver, TryRecvError, bounded};
 
-use crate::system::procfs::{self, Process, Snapshot};
-use crate::system::thread::spawn;
+use crate::procfs::{self, Process, Snapshot};
+use crate::thread::spawn;
 
 /// How long reading one process may take; normally it takes microseconds.
 const READ_WITHIN: Duration = Duration::from_millis(500);

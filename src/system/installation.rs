@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 use std::{fs, io};
 
-use crate::system::procfs::Snapshot;
+use crate::procfs::Snapshot;
 
 /// The sources, which cargo keeps after `cargo install`. A reproducible build contains no path.
 const SOURCES: Option<&str> = match option_env!("SOURCE_DATE_EPOCH") {

@@ -9,8 +9,8 @@ use std::os::fd::{AsFd, BorrowedFd};
 use netlink_packet_core::{NLM_F_CREATE, NLM_F_REPLACE, parse_ip};
 use rustix::io::Errno;
 
-use crate::system::netlink::{Message, Netlink, attribute, message, nested, number};
-use crate::system::routes::{RT_TABLE_MAIN, Route, RouteChange};
+use crate::netlink::{Message, Netlink, attribute, message, nested, number};
+use crate::routes::{RT_TABLE_MAIN, Route, RouteChange};
 
 const RTM_NEWLINK: u16 = 16;
 const RTM_GETLINK: u16 = 18;

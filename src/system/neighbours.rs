@@ -12,8 +12,8 @@ use nix::ifaddrs::getifaddrs;
 use nix::sys::socket::{LinkAddr, MsgFlags, recvfrom, sendto};
 use rustix::net::{AddressFamily, Protocol, SocketFlags, SocketType, eth, socket_with};
 
-use crate::system::interfaces::{self, Interface, is_link_local};
-use crate::system::poll::{Deadline, Interest, wait_for_first};
+use crate::interfaces::{self, Interface, is_link_local};
+use crate::poll::{Deadline, Interest, wait_for_first};
 
 const ALL_NODES: Ipv6Addr = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 1);
 const ICMPV6: u8 = 58;

@@ -13,10 +13,10 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, Signal, getpid, pidfd_open, pidfd_send_signal};
 
-use crate::system::environment_scan::command_of;
-use crate::system::kill::{self, Killable};
-use crate::system::peer_credentials::Credentials;
-use crate::system::procfs::Process;
+use crate::environment_scan::command_of;
+use crate::kill::{self, Killable};
+use crate::peer_credentials::Credentials;
+use crate::procfs::Process;
 
 #[derive(Debug)]
 pub struct PidFd {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use rustix::event::{EventfdFlags, PollFd, PollFlags, eventfd, poll};
 use rustix::time::Timespec;
 
-use crate::system::clock;
+use crate::clock;
 
 /// A time by which something has to be ready. Suspended time counts, so a peer does not have to
 /// wait longer because this machine slept.
@@ -123,10 +123,7 @@ pub fn wait(socket: impl AsFd, what: Interest, deadline: Deadline) -> io::Result
 
 /// Waits until one of `sockets` can be read or has ended, and returns which. None is ready if
 /// `deadline` passed first.
-pub(crate) fn wait_for_either(
-    sockets: [BorrowedFd<'_>; 2],
-    deadline: Deadline,
-) -> io::Result<[bool; 2]> {
+pub fn wait_for_either(sockets: [BorrowedFd<'_>; 2], deadline: Deadline) -> io::Result<[bool; 2]> {
     let mut fds = sockets.map(|socket| PollFd::from_borrowed_fd(socket, PollFlags::IN));
     poll_until(&mut fds, Some(deadline))?;
     Ok(fds.map(|fd| !fd.revents().is_empty()))

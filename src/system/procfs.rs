@@ -12,9 +12,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use nix::unistd::{Pid, getpgid, getsid};
+use quorate_protocol::types::Moment;
 use rustix::io::Errno;
-
-use crate::protocol::types::Moment;
 
 /// Longer command lines are cut.
 const COMMAND_MAX: usize = 120;
@@ -69,7 +68,7 @@ impl Process {
     }
 
     /// A child of `parent` that /proc does not let us read; it counts as alive.
-    pub(crate) fn hidden(pid: i32, parent: i32) -> Self {
+    pub fn hidden(pid: i32, parent: i32) -> Self {
         let group = getpgid(Some(Pid::from_raw(pid))).map_or(0, Pid::as_raw);
         let session = session_of(pid).unwrap_or(0);
         Self { pid, parent, group, session, started: 0, state: b'?', threads: 1 }

@@ -3,7 +3,7 @@
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-use crate::system::failure::{Exit, Failure};
+use crate::failure::{Exit, Failure};
 
 /// With fewer, peers and local programs would take file descriptors from each other.
 pub const FILES_MIN: u64 = 64;

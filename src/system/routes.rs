@@ -10,8 +10,8 @@ use netlink_packet_core::{NLM_F_APPEND, NLM_F_CREATE, NLM_F_EXCL, parse_ip};
 use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
 
-use crate::system::interfaces::{family, is_in_network, octets};
-use crate::system::netlink::{Message, Netlink, attribute, message, number};
+use crate::interfaces::{family, is_in_network, octets};
+use crate::netlink::{Message, Netlink, attribute, message, number};
 
 const RTM_NEWROUTE: u16 = 24;
 const RTM_DELROUTE: u16 = 25;

@@ -13,8 +13,8 @@ use std::collections::BTreeMap;
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process_group, test_kill_process_group};
 
-use crate::system::environment_scan::Marks;
-use crate::system::procfs::{Process, Snapshot};
+use crate::environment_scan::Marks;
+use crate::procfs::{Process, Snapshot};
 
 /// The longest chain of parents that is followed.
 const ANCESTORS_MAX: usize = 1000;

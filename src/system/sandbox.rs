@@ -9,8 +9,8 @@ use std::os::fd::AsFd;
 use rustix::process::{Gid, Uid, geteuid};
 use rustix::thread::{self, CapabilitySet, CapabilitySets, LinkNameSpaceType};
 
-use crate::system::installation::with_paths;
-use crate::system::procfs::status_value;
+use crate::installation::with_paths;
+use crate::procfs::status_value;
 
 /// The errors that a sandbox causes: EPERM, EACCES and EROFS, as strerror(3) words them.
 const DENIALS: [&str; 3] = ["not permitted", "ermission denied", "ead-only file system"];

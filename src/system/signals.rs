@@ -8,7 +8,7 @@ use crossbeam_channel::{Receiver, bounded};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGWINCH};
 use signal_hook::iterator::Signals;
 
-use crate::system::thread::spawn;
+use crate::thread::spawn;
 
 /// How many signals may wait; more of them would add nothing.
 const SIGNALS_WAITING_MAX: usize = 16;

@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use rustix::io::Errno;
 
-use crate::system::interfaces::{AssignedAddress, family, is_link_local};
-use crate::system::netlink::{Message, Netlink, message, number};
-use crate::system::poll::Deadline;
+use crate::interfaces::{AssignedAddress, family, is_link_local};
+use crate::netlink::{Message, Netlink, message, number};
+use crate::poll::Deadline;
 
 const SOCK_DIAG_BY_FAMILY: u16 = 20;
 const SOCK_DESTROY: u16 = 21;

@@ -9,12 +9,11 @@ use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::time::Duration;
 
+use quorate_protocol::types::Moment;
 use rustix::time::{
     Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create,
     timerfd_settime,
 };
-
-use crate::protocol::types::Moment;
 
 /// If only one clock has reached a deadline, the other is read again after this time at the latest.
 /// After a suspend they may be hours apart, and the loop must not spin meanwhile.

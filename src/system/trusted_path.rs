@@ -103,7 +103,7 @@ fn walk(path: &Path, me: u32) -> Result<(PathBuf, Metadata), UntrustedPath> {
             if target.is_absolute() {
                 at = PathBuf::from("/");
             }
-            steps.extend(crate::system::trusted_path::steps(&target));
+            steps.extend(crate::trusted_path::steps(&target));
         }
     }
     Ok((at, meta))

@@ -95,6 +95,6 @@ pub fn fits(timeout: Duration, reach: Duration) -> bool {
 }
 
 /// How long after a daemon's last ping its device fires at the latest, whenever the daemon dies.
-pub(crate) fn fires_within(timeout: Duration) -> Duration {
+pub fn fires_within(timeout: Duration) -> Duration {
     timeout.saturating_mul(2)
 }

@@ -6,8 +6,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use quorate::wire::control::StatusReport;
-use quorate::wire::services::ServiceState;
+use quorate_config::wire::control::StatusReport;
+use quorate_config::wire::services::ServiceState;
 
 use crate::lab::support::network::{Holder, require};
 use crate::lab::support::previous_release;

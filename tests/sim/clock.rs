@@ -4,7 +4,7 @@
 use core::fmt;
 use core::time::Duration;
 
-use crate::protocol::types::Moment;
+use crate::types::Moment;
 
 /// Parts per million.
 const MILLION: u64 = 1_000_000;

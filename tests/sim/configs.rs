@@ -4,11 +4,11 @@
 use core::time::Duration;
 use std::sync::Arc;
 
-use crate::protocol::durable::{Attachment, Document, Durable, Identity};
-use crate::protocol::membership::{ClusterConfig, Election, Failback, Member, MemberRole};
-use crate::protocol::membership::{Membership, Override, Policy, VOTERS_MAX};
-use crate::protocol::timing::Timing;
-use crate::protocol::types::{ClusterId, Hash, NodeId, Pin, Position, StorageId, Term};
+use crate::durable::{Attachment, Document, Durable, Identity};
+use crate::membership::{ClusterConfig, Election, Failback, Member, MemberRole};
+use crate::membership::{Membership, Override, Policy, VOTERS_MAX};
+use crate::timing::Timing;
+use crate::types::{ClusterId, Hash, NodeId, Pin, Position, StorageId, Term};
 
 /// The names of the nodes; the first is the preferred one.
 pub(crate) const NAMES: [&str; VOTERS_MAX] = ["a", "b", "c", "d", "e", "f", "g", "h", "i"];

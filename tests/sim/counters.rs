@@ -6,12 +6,12 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::protocol::effects::{ClientReply, EditOutcome, Event, Rejection, StopReason};
-use crate::protocol::membership::VOTERS_MAX;
-use crate::protocol::message::{HeartbeatReply, Message, VoteRefusal};
-use crate::protocol::types::Position;
+use crate::effects::{ClientReply, EditOutcome, Event, Rejection, StopReason};
+use crate::membership::VOTERS_MAX;
+use crate::message::{HeartbeatReply, Message, VoteRefusal};
 use crate::sim::faults::Kind;
 use crate::sim::history::{Fact, History};
+use crate::types::Position;
 
 /// Things worth counting. Each must happen in a large set of runs.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

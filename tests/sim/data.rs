@@ -8,11 +8,11 @@ use core::time::Duration;
 use std::sync::Arc;
 
 use super::random::Draw;
-use crate::protocol::effects::{Fitness, Input};
-use crate::protocol::outlook::MasterPosition;
-use crate::protocol::types::{Moment, Term};
+use crate::effects::{Fitness, Input};
+use crate::outlook::MasterPosition;
 use crate::sim::configs;
 use crate::sim::world::{Due, World};
+use crate::types::{Moment, Term};
 
 const WRITE_INTERVAL: Duration = Duration::from_millis(5);
 /// The default of `position.interval`.

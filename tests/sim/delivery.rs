@@ -2,13 +2,13 @@
 //! Never decides what a node says, nor which links are cut.
 
 use super::trace_text;
-use crate::protocol::effects::Input;
-use crate::protocol::message::{HeartbeatReply, Message, VoteRefusal};
-use crate::protocol::types::Term;
+use crate::effects::Input;
+use crate::message::{HeartbeatReply, Message, VoteRefusal};
 use crate::sim::configs;
 use crate::sim::counters::Count;
 use crate::sim::history::Fact;
 use crate::sim::world::{Due, World};
+use crate::types::Term;
 
 impl World {
     /// A node says something to the one on another machine.

@@ -5,7 +5,7 @@
 use core::time::Duration;
 
 use super::random::Draw;
-use crate::protocol::durable::Durable;
+use crate::durable::Durable;
 
 /// How long the store waits before it tries a refused record again.
 pub(crate) const RETRY_AFTER: Duration = Duration::from_secs(1);

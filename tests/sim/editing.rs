@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use crate::protocol::durable::Document;
-use crate::protocol::edit::Rejection;
-use crate::protocol::effects::{ClientReply, EditOutcome};
-use crate::protocol::types::RequestId;
+use crate::durable::Document;
+use crate::edit::Rejection;
+use crate::effects::{ClientReply, EditOutcome};
 use crate::support::linearizability::{Edit, Look, Outcome, Record, Text};
+use crate::types::RequestId;
 
 /// The edits of a run, and what was seen of the document where it cannot be outdated.
 pub(crate) struct Editing {

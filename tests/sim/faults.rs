@@ -5,8 +5,8 @@ use core::mem;
 use core::time::Duration;
 
 use super::random::Draw;
-use crate::protocol::effects::{ClockFault, Fitness, Input};
-use crate::protocol::fitness::Unfitness;
+use crate::effects::{ClockFault, Fitness, Input};
+use crate::fitness::Unfitness;
 use crate::sim::configs;
 use crate::sim::counters::Count;
 use crate::sim::disk::Health;

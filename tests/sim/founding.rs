@@ -4,14 +4,14 @@
 
 use core::time::Duration;
 
-use crate::protocol::durable::{Document, Durable, Identity};
-use crate::protocol::effects::Input;
-use crate::protocol::founding::Lineage;
-use crate::protocol::membership::Member;
-use crate::protocol::types::Term;
+use crate::durable::{Document, Durable, Identity};
+use crate::effects::Input;
+use crate::founding::Lineage;
+use crate::membership::Member;
 use crate::sim::counters::Count;
 use crate::sim::missing::Missing;
 use crate::sim::world::World;
+use crate::types::Term;
 
 /// A node that needs no other vote gives others so much time to say that they are the cluster.
 const ALONE_AND_QUIET: Duration = Duration::from_secs(3);

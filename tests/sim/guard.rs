@@ -4,13 +4,13 @@
 use core::time::Duration;
 
 use super::random::Draw;
-use crate::protocol::effects::{ActivityOrder, Input, StopLimit};
-use crate::protocol::mutant::Rule;
-use crate::protocol::timing::Timing;
-use crate::protocol::types::{Moment, Term};
-use crate::protocol::undo::{UndoReport, UndoState};
+use crate::effects::{ActivityOrder, Input, StopLimit};
+use crate::mutant::Rule;
 use crate::sim::clock::{Clocks, TrueTime};
 use crate::sim::missing::Missing;
+use crate::timing::Timing;
+use crate::types::{Moment, Term};
+use crate::undo::{UndoReport, UndoState};
 
 /// How children take to being told to stop.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]

@@ -4,14 +4,14 @@
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::protocol::durable::{Document, Durable};
-use crate::protocol::effects::{ActivityOrder, ClientReply, EditOutcome, Event};
-use crate::protocol::membership::{Member, VOTERS_MAX};
-use crate::protocol::message::{HeartbeatReply, Message};
-use crate::protocol::types::{Hash, Position, RequestId, StorageId, Term};
+use crate::durable::{Document, Durable};
+use crate::effects::{ActivityOrder, ClientReply, EditOutcome, Event};
+use crate::membership::{Member, VOTERS_MAX};
+use crate::message::{HeartbeatReply, Message};
 use crate::sim::clock::TrueTime;
 use crate::sim::configs;
 use crate::sim::receipts::{Receipt, Receipts};
+use crate::types::{Hash, Position, RequestId, StorageId, Term};
 
 /// One thing that truly happened. Nodes are named by index.
 #[derive(Debug)]

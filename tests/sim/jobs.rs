@@ -7,12 +7,10 @@ use std::panic::catch_unwind;
 use std::time::Duration;
 
 use super::random::Draw;
-use crate::protocol::job_mutant::{DISABLED, JobRule};
-use crate::protocol::jobs::{
-    ATTEMPTS_MAX, Claim, JobOutcome, JobRecord, RunEnd, RunId, Slot, SlotState,
-};
-use crate::protocol::text::Name;
-use crate::protocol::time::WallTime;
+use crate::job_mutant::{DISABLED, JobRule};
+use crate::jobs::{ATTEMPTS_MAX, Claim, JobOutcome, JobRecord, RunEnd, RunId, Slot, SlotState};
+use crate::text::Name;
+use crate::time::WallTime;
 
 const SEEDS: u64 = 60;
 const NODES: usize = 3;

@@ -9,8 +9,8 @@ use super::counters::Count;
 use super::disk::Disk;
 use super::faults::Kind;
 use super::world::{Due, World};
-use crate::protocol::durable::{Document, Durable};
-use crate::protocol::effects::Input;
+use crate::durable::{Document, Durable};
+use crate::effects::Input;
 
 /// So many edits people make because a disk was lost: the new one is named, and then votes.
 const REPAIR_STEPS: u32 = 4;

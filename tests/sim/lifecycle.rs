@@ -11,11 +11,11 @@ use super::history::Fact;
 use super::machine::Nap;
 use super::missing::Missing;
 use super::world::{Due, World};
-use crate::protocol::effects::{ActivityOrder, ClockFault, Input};
-use crate::protocol::meeting::StartCause;
-use crate::protocol::membership::Member;
-use crate::protocol::node::Node;
-use crate::protocol::types::Term;
+use crate::effects::{ActivityOrder, ClockFault, Input};
+use crate::meeting::StartCause;
+use crate::membership::Member;
+use crate::node::Node;
+use crate::types::Term;
 
 /// How long the guard takes at most to notice that its daemon died.
 const ORPHANS_NOTICED_MAX: Duration = Duration::from_secs(1);

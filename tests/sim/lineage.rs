@@ -8,13 +8,13 @@
 
 use std::collections::BTreeMap;
 
-use crate::protocol::durable::Durable;
-use crate::protocol::effects::Event;
-use crate::protocol::membership::VOTERS_MAX;
-use crate::protocol::types::{Hash, Term};
+use crate::durable::Durable;
+use crate::effects::Event;
+use crate::membership::VOTERS_MAX;
 use crate::sim::configs;
 use crate::sim::history::Fact;
 use crate::sim::machine::Machine;
+use crate::types::{Hash, Term};
 
 /// First terms count milliseconds, so a few elections bridge the gap between recoveries this close.
 const SIMULTANEOUS_MS: u64 = 10;

@@ -5,13 +5,13 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use super::random::Draw;
-use crate::protocol::durable::Document;
-use crate::protocol::effects::{Effects, Input};
-use crate::protocol::node::Node;
-use crate::protocol::types::{Moment, NodeId, Position, Term};
+use crate::durable::Document;
+use crate::effects::{Effects, Input};
+use crate::node::Node;
 use crate::sim::clock::{Clocks, TrueTime};
 use crate::sim::disk::Disk;
 use crate::sim::guard::Guard;
+use crate::types::{Moment, NodeId, Position, Term};
 
 /// So many inputs wait at most for a stopped process: sockets and queues have limits too.
 const BACKLOG_MAX: usize = 256;

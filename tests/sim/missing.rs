@@ -4,7 +4,7 @@
 
 use std::fmt;
 
-use crate::protocol::mutant::Rule;
+use crate::mutant::Rule;
 use crate::sim::plan::Plan;
 
 /// The one thing that is missing.

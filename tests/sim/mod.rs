@@ -42,7 +42,6 @@ mod jobs;
 mod joins;
 pub(crate) mod machine;
 pub(crate) mod missing;
-pub(crate) mod monitor;
 mod mutants;
 pub(crate) mod network;
 pub(crate) mod operator;

@@ -13,10 +13,9 @@ pub(crate) use identity::Speaker;
 
 use core::time::Duration;
 
-use crate::protocol::durable::{Document, Durable, Identity};
-use crate::protocol::effects::ClientRequest;
-use crate::protocol::membership::MemberRole;
-use crate::protocol::types::{NodeId, StorageId, Term};
+use crate::durable::{Document, Durable, Identity};
+use crate::effects::ClientRequest;
+use crate::membership::MemberRole;
 use crate::sim::configs::{self, Seat};
 use crate::sim::counters::Count;
 use crate::sim::faults::Kind;
@@ -27,6 +26,7 @@ use crate::sim::operator::copies::Twins;
 use crate::sim::operator::identity::{Checks, Marks};
 use crate::sim::operator::meeting::{Origin, Watch};
 use crate::sim::world::{Due, World};
+use crate::types::{NodeId, StorageId, Term};
 
 /// So many founding files are kept.
 const FILES_MAX: usize = 4;

@@ -5,9 +5,9 @@ use core::time::Duration;
 
 use super::configs;
 use super::world::World;
-use crate::protocol::durable::Document;
-use crate::protocol::effects::ClientRequest;
-use crate::protocol::membership::Policy;
+use crate::durable::Document;
+use crate::effects::ClientRequest;
+use crate::membership::Policy;
 
 /// One daemon is older than another if it is so by ten seconds; messages that tell of it take time.
 const AGES_APART_MIN: Duration = Duration::from_secs(9);

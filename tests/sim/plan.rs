@@ -6,12 +6,12 @@ use core::time::Duration;
 use std::collections::BTreeSet;
 
 use super::random::Draw;
-use crate::protocol::membership::{Failback, MemberRole, Policy, VOTERS_MAX};
-use crate::protocol::timing::Timing;
+use crate::membership::{Failback, MemberRole, Policy, VOTERS_MAX};
 use crate::sim::configs::Settings;
 use crate::sim::faults::Kind;
 use crate::sim::guard::{Hooks, Temper};
 use crate::sim::network::Weather;
+use crate::timing::Timing;
 
 /// The one bound on clock rates; every document of a run names it.
 pub(crate) const DRIFT_PPM: u64 = DRIFT_EDGE_PPM.unsigned_abs();

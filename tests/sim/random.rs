@@ -4,7 +4,7 @@
 use core::time::Duration;
 
 use super::clock::nanoseconds;
-use crate::protocol::types::Rng;
+use crate::types::Rng;
 
 /// The dice of one run.
 #[derive(Clone)]

@@ -4,8 +4,8 @@
 use core::time::Duration;
 use std::collections::VecDeque;
 
-use crate::protocol::types::Term;
 use crate::sim::clock::TrueTime;
+use crate::types::Term;
 
 /// So many heartbeats of each link are remembered: no link delivers one that many later.
 const RECEIPTS_MAX: usize = 256;

@@ -8,9 +8,9 @@ use super::configs::{self, Customs, Seat};
 use super::faults::Kind;
 use super::history::Fact;
 use super::world::World;
-use crate::protocol::effects::{ClientRequest, Input, StepDownReason};
-use crate::protocol::membership::MemberRole;
-use crate::protocol::types::RequestId;
+use crate::effects::{ClientRequest, Input, StepDownReason};
+use crate::membership::MemberRole;
+use crate::types::RequestId;
 
 /// What comes right after an edit in a harsh run.
 const AFTER_EDITS: [Kind; 8] = [

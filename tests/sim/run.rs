@@ -4,10 +4,9 @@
 use core::time::Duration;
 
 use super::random::Draw;
-use crate::protocol::durable::Document;
-use crate::protocol::effects::{ClientRequest, Fitness, Input};
-use crate::protocol::membership::{Member, Membership, Policy};
-use crate::protocol::types::Term;
+use crate::durable::Document;
+use crate::effects::{ClientRequest, Fitness, Input};
+use crate::membership::{Member, Membership, Policy};
 use crate::sim::clock::TrueTime;
 use crate::sim::configs;
 use crate::sim::counters::Count;
@@ -18,6 +17,7 @@ use crate::sim::network::Weather;
 use crate::sim::plan::{Ending, Plan};
 use crate::sim::trace::Detail;
 use crate::sim::world::{Due, World};
+use crate::types::Term;
 
 /// How long writes take in the calm.
 pub(crate) const CALM_DISK: (Duration, Duration) =

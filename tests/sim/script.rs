@@ -182,7 +182,7 @@ pub(crate) fn with_verdict(script: &Script, verdict: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::protocol::mutant::Rule;
+    use crate::mutant::Rule;
     use crate::sim::run::run_seed;
 
     #[test]

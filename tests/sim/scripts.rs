@@ -14,21 +14,21 @@ mod voters;
 use core::time::Duration;
 use std::panic::catch_unwind;
 
-use crate::protocol::effects::ClientRequest;
-use crate::protocol::membership::{Failback, MemberRole};
-use crate::protocol::message::{
+use crate::effects::ClientRequest;
+use crate::membership::{Failback, MemberRole};
+use crate::message::{
     Heartbeat, HeartbeatAck, HeartbeatReply, Message, Offer, PeerState, Release, Released,
     VoteRefusal, VoteRequest,
 };
-use crate::protocol::mutant::Rule;
-use crate::protocol::timing::Timing;
-use crate::protocol::types::{Hash, Nonce, Position, Term};
+use crate::mutant::Rule;
 use crate::sim::configs::{self, Customs, Settings};
 use crate::sim::missing::Missing;
 use crate::sim::replay::words_of;
 use crate::spec::protocol::holders;
 use crate::spec::protocol::test_cluster::{A, B, C, TestCluster};
 use crate::spec::protocol::{fitness, stop_order, undoing};
+use crate::timing::Timing;
+use crate::types::{Hash, Nonce, Position, Term};
 
 const D: usize = 3;
 const E: usize = 4;

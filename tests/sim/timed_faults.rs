@@ -5,8 +5,8 @@ use core::time::Duration;
 
 use super::faults::{Kind, Strike};
 use super::world::{Due, World};
-use crate::protocol::effects::Event;
-use crate::protocol::message::{HeartbeatReply, Message};
+use crate::effects::Event;
+use crate::message::{HeartbeatReply, Message};
 
 /// More strikes than these in one run are not aimed any more: restarts that provoke restarts would
 /// never end.

@@ -1,8 +1,8 @@
 //! What facts are about, as far as oracles differ by it: each oracle judges few topics, so that
 //! most facts need few of them. Never judges; `oracles` does.
 
-use crate::protocol::effects::ActivityOrder;
-use crate::protocol::message::Message;
+use crate::effects::ActivityOrder;
+use crate::message::Message;
 use crate::sim::history::Fact;
 
 /// How many topics there are.

@@ -1,8 +1,8 @@
 //! Messages and inputs in few words, for traces.
 //! Never says everything: what explains a run is said, what fills lines is not.
 
-use crate::protocol::effects::Input;
-use crate::protocol::message::{HeartbeatReply, Message, PeerState, VoteReply, VoteRequest};
+use crate::effects::Input;
+use crate::message::{HeartbeatReply, Message, PeerState, VoteReply, VoteRequest};
 
 /// A message in few words.
 pub(crate) fn of_message(message: &Message) -> String {
@@ -53,7 +53,7 @@ pub(crate) fn of_input(input: &Input) -> String {
         Input::Received { from, message } => format!("{from}: {}", of_message(message)),
         Input::Asked {
             request,
-            client_request: crate::protocol::effects::ClientRequest::Propose { revision, .. },
+            client_request: crate::effects::ClientRequest::Propose { revision, .. },
         } => {
             format!("asked {} to edit revision {revision}", request.0)
         }

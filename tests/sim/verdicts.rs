@@ -1,14 +1,14 @@
 //! Whether a fact breaks a sentence: each judge sees one fact and what happened before it.
 //! Never changes anything; the sentences are in `oracles`.
 
-use crate::protocol::effects::{ActivityOrder, ClientReply, EditOutcome, Event};
-use crate::protocol::message::{HeartbeatReply, Message, VoteRefusal};
-use crate::protocol::types::{Position, Term};
+use crate::effects::{ActivityOrder, ClientReply, EditOutcome, Event};
+use crate::message::{HeartbeatReply, Message, VoteRefusal};
 use crate::sim::clock::TrueTime;
 use crate::sim::configs::{self, DISKS_MAX};
 use crate::sim::disk::Disk;
 use crate::sim::history::{Fact, History, bit};
 use crate::sim::machine::Machine;
+use crate::types::{Position, Term};
 
 /// The world as an oracle may see it.
 pub(crate) struct View<'a> {
@@ -81,7 +81,7 @@ pub(crate) fn disks_never_go_back(_: &View<'_>, fact: &Fact<'_>) -> Option<Strin
         .then(|| format!("{} after {}", brief(after), brief(before)))
 }
 
-fn brief(record: &crate::protocol::durable::Durable) -> String {
+fn brief(record: &crate::durable::Durable) -> String {
     format!(
         "#{} {:?} vote {:?} accepted {} committed {}",
         record.sequence,

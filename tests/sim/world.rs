@@ -5,9 +5,8 @@ use core::time::Duration;
 
 use super::random::Draw;
 use super::trace_text;
-use crate::protocol::effects::{ClientReply, Effects, Event, Input};
-use crate::protocol::meeting::StartCause;
-use crate::protocol::types::{RequestId, Term};
+use crate::effects::{ClientReply, Effects, Event, Input};
+use crate::meeting::StartCause;
 use crate::sim::clock::{Clocks, TrueTime};
 use crate::sim::configs;
 use crate::sim::counters::Counters;
@@ -26,6 +25,7 @@ use crate::sim::plan::{DRIFT_EDGE_PPM, Plan};
 use crate::sim::queue::Queue;
 use crate::sim::trace::{Detail, Trace};
 use crate::sim::verdicts::View;
+use crate::types::{RequestId, Term};
 
 /// So many events of one instant are a node that spins.
 const EVENTS_PER_INSTANT_MAX: u32 = 20_000;
@@ -426,11 +426,7 @@ impl World {
         }
     }
 
-    pub(crate) fn record_written(
-        &mut self,
-        node: usize,
-        before: &crate::protocol::durable::Durable,
-    ) -> u64 {
+    pub(crate) fn record_written(&mut self, node: usize, before: &crate::durable::Durable) -> u64 {
         let after = self.machines[node].disk.record().clone();
         self.keep_marks(node);
         self.observe(&Fact::Wrote { node, before, after: &after });

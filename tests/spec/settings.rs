@@ -17,7 +17,7 @@ mod fragments;
 mod values;
 
 pub(super) use crate::support::documents::SHOP;
-use quorate::settings::ConfigError;
+use quorate_config::settings::ConfigError;
 
 /// `SHOP` with the only `old` in it replaced.
 fn shop_with(old: &str, new: &str) -> String {
@@ -27,7 +27,7 @@ fn shop_with(old: &str, new: &str) -> String {
 
 /// Why `text` is refused.
 fn refusal(text: &str) -> ConfigError {
-    quorate::settings::cluster::parse(text, "cluster.yaml")
+    quorate_config::settings::cluster::parse(text, "cluster.yaml")
         .expect_err("the document must be refused")
 }
 

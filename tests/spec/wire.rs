@@ -18,18 +18,19 @@ use std::io::{self, Read};
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate::protocol::durable::{Durable, Identity};
-use quorate::protocol::fitness::{Unfitness, sendable};
-use quorate::protocol::message::{
+use quorate_config::wire::codec::{BODY_MAX, WireError, decode, encode, hash_of};
+use quorate_config::wire::frame::{Class, Frame, FrameError, Frames, header};
+use quorate_config::wire::hello::{Hello, HelloError, SPOKEN, Versions};
+use quorate_config::wire::record::{self, RecordError};
+use quorate_protocol::durable::{Durable, Identity};
+use quorate_protocol::fitness::{Unfitness, sendable};
+use quorate_protocol::message::{
     Fetch, HandoverRefusal, HandoverReply, HeartbeatAck, Message, Offer, PeerState,
 };
-use quorate::protocol::types::{ClusterId, Nonce, Position, Term};
-use quorate::wire::codec::{BODY_MAX, WireError, decode, encode, hash_of};
-use quorate::wire::frame::{Class, Frame, FrameError, Frames, header};
-use quorate::wire::hello::{Hello, HelloError, SPOKEN, Versions};
-use quorate::wire::record::{self, RecordError};
+use quorate_protocol::types::{ClusterId, Nonce, Position, Term};
 
 use super::properties::any::Any;
+
 pub(super) use super::properties::sample::{document, id, parse_config};
 
 fn read(bytes: &[u8]) -> Result<Message, WireError> {

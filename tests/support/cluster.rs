@@ -6,10 +6,9 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
 
+use quorate_config::wire::control::StatusReport;
 use rustix::process::Signal;
 use tempfile::TempDir;
-
-use quorate::wire::control::StatusReport;
 
 use super::acting_logs::faults_in;
 use super::cluster_builder::ClusterBuilder;
@@ -228,7 +227,7 @@ fn settled(view: &View, master: &str, followers: &[&str]) -> Option<u64> {
 
 /// Whether `report` names `acting` as the master of the same term.
 fn follows(report: &StatusReport, acting: &StatusReport) -> bool {
-    let known = |master: &quorate::wire::control::MasterReport| {
+    let known = |master: &quorate_config::wire::control::MasterReport| {
         master.id == acting.node && master.term == acting.term
     };
     report.role == "follower" && report.master.as_ref().is_some_and(known)

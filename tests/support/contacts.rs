@@ -6,15 +6,15 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
-use quorate::daemon::monitor::client::ProbeContext;
-use quorate::daemon::monitor::contact::{self, SendContext, SendPurpose};
-use quorate::monitor::config::Severity;
-use quorate::monitor::message::{ContactMessage, Notice, SendFailure, SendOutcome};
-use quorate::monitor::record::{Incident, NoticeKind, ReportCounts, Subject};
-use quorate::protocol::time::WallTime;
-use quorate::settings::monitoring::{self, Monitoring};
-use quorate::settings::{cluster, node};
-use quorate::supervisor::child_limits::ChildLimits;
+use quorate_alerting::config::Severity;
+use quorate_alerting::message::{ContactMessage, Notice, SendFailure, SendOutcome};
+use quorate_alerting::record::{Incident, NoticeKind, ReportCounts, Subject};
+use quorate_config::settings::{cluster, node};
+use quorate_monitor::contact::{self, SendContext, SendPurpose};
+use quorate_monitor::settings::{self, Monitoring};
+use quorate_probe::client::ProbeContext;
+use quorate_protocol::time::WallTime;
+use quorate_supervisor::child_limits::ChildLimits;
 use tempfile::TempDir;
 
 /// 2026-01-01T00:00:00Z.
@@ -60,7 +60,7 @@ impl Sender {
         let own = node::parse(&format!("id: alpha\n{own}"), "node.yaml").unwrap();
         let own = own.located_at(&home.path().join("node.yaml"));
         Self {
-            settings: monitoring::parse(&text).unwrap().unwrap(),
+            settings: settings::parse(&text).unwrap().unwrap(),
             probes: ProbeContext::new(&own, ChildLimits::default()),
             purpose: SendPurpose::Alert,
             lease: Cell::new(usize::MAX),
@@ -158,8 +158,8 @@ pub(crate) fn assert_has(text: &str, parts: &[&str]) {
 
 /// Whether `scene` fails without `rule`. Only a debug build has the switch.
 #[cfg(debug_assertions)]
-pub(crate) fn misses(rule: quorate::monitor::mutant::MonitorRule, scene: fn()) -> bool {
-    use quorate::monitor::mutant::DISABLED;
+pub(crate) fn misses(rule: quorate_alerting::mutant::MonitorRule, scene: fn()) -> bool {
+    use quorate_alerting::mutant::DISABLED;
     DISABLED.set(Some(rule));
     let outcome = std::panic::catch_unwind(scene);
     DISABLED.set(None);

@@ -1,8 +1,8 @@
 //! A valid cluster.yaml for tests to build on.
 
-use quorate::protocol::membership::ClusterConfig;
-use quorate::settings::cluster;
-use quorate::settings::monitoring::{self, Monitoring};
+use quorate_config::settings::cluster;
+use quorate_monitor::settings::{self, Monitoring};
+use quorate_protocol::membership::ClusterConfig;
 
 /// A valid document; each test changes one thing in it.
 pub(crate) const SHOP: &str = r#"# our shop
@@ -29,7 +29,7 @@ pub(crate) fn monitoring(lines: &str) -> Monitoring {
     let body = cluster::usual_spelling(&format!("{SHOP}{lines}\n"), "cluster.yaml");
     let body = body.unwrap_or_else(|problem| panic!("{problem}\n{lines}"));
     assert!(cluster::parse_agreed(&body, "").unwrap().is_understood);
-    monitoring::parse(&body).unwrap().unwrap()
+    settings::parse(&body).unwrap().unwrap()
 }
 
 pub(crate) fn parse_config(body: &str) -> Result<ClusterConfig, String> {

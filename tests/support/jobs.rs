@@ -3,7 +3,7 @@
 use std::fs::{self, File};
 use std::path::PathBuf;
 
-use quorate::wire::jobs::{JobRunReport, JobsReport};
+use quorate_config::wire::jobs::{JobRunReport, JobsReport};
 
 use super::command::{Outcome, Running};
 use super::polling::eventually;

@@ -16,8 +16,8 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::thread::{Builder, JoinHandle};
 use std::time::Duration;
 
-use quorate::wire::control::{Request, Response, StatusReport};
-use quorate::wire::control_frame;
+use quorate_config::wire::control::{Request, Response, StatusReport};
+use quorate_config::wire::control_frame;
 
 use super::time_scale::{PATIENCE, now, pause_after};
 

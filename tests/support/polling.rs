@@ -3,7 +3,7 @@
 use std::fs;
 use std::sync::mpsc::channel;
 
-use quorate::system::procfs::children_of;
+use quorate_system::procfs::children_of;
 use rustix::process::Pid;
 
 use super::time_scale::{PATIENCE, now, pause_after};

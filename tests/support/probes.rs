@@ -4,11 +4,11 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::thread;
 
-use quorate::daemon::monitor::check;
-use quorate::daemon::monitor::probe::ProbeContext;
-use quorate::monitor::observation::{ProbeOutcome, ProbeResult};
-use quorate::settings::node;
-use quorate::supervisor::child_limits::ChildLimits;
+use quorate_alerting::observation::{ProbeOutcome, ProbeResult};
+use quorate_config::settings::node;
+use quorate_monitor::daemon::check;
+use quorate_probe::kinds::ProbeContext;
+use quorate_supervisor::child_limits::ChildLimits;
 
 use super::documents::monitoring;
 

@@ -2,10 +2,10 @@
 
 use std::fs;
 
-use quorate::protocol::durable::Durable;
-use quorate::settings::cluster::parse_agreed;
-use quorate::wire::control::StatusReport;
-use quorate::wire::record;
+use quorate_config::settings::cluster::parse_agreed;
+use quorate_config::wire::control::StatusReport;
+use quorate_config::wire::record;
+use quorate_protocol::durable::Durable;
 
 use super::cluster::Cluster;
 use super::node::Node;

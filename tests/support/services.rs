@@ -3,8 +3,10 @@
 use std::fs;
 use std::path::PathBuf;
 
-use quorate::wire::control::StatusReport;
-use quorate::wire::services::{ServiceNodeReport, ServiceProblem, ServiceReport, ServiceState};
+use quorate_config::wire::control::StatusReport;
+use quorate_config::wire::services::{
+    ServiceNodeReport, ServiceProblem, ServiceReport, ServiceState,
+};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::cluster::Cluster;

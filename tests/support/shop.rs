@@ -3,7 +3,7 @@
 use std::fs;
 use std::sync::{Arc, Mutex};
 
-use quorate::daemon::monitor::stored_record::decode_record;
+use quorate_monitor::daemon::stored_record::decode_record;
 use serde_json::Value;
 
 use super::node::Node;

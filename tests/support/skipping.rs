@@ -3,7 +3,7 @@
 use std::fs::OpenOptions;
 use std::io::{self, Write};
 
-use quorate::system::time_zone;
+use quorate_system::time_zone;
 
 use super::skip_file;
 

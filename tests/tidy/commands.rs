@@ -2,8 +2,8 @@
 
 use std::ffi::OsString;
 
-use quorate::cli::help;
-use quorate::cli::parse;
+use quorate_cli::help;
+use quorate_cli::parse;
 
 use super::pages::{self, Page, Piece, code_in, typed};
 use super::shell::calls;

@@ -155,7 +155,7 @@ fn other_evidence() -> BTreeSet<String> {
     };
     add("sim: fault ", variants("tests/sim/faults.rs", "enum Kind {"));
     add("sim: mutant ", variants("src/protocol/mutant.rs", "rules! {"));
-    add("sim: mutant ", variants("src/runner/mutant.rs", "enum RunnerRule {"));
+    add("sim: mutant ", variants("src/protocol/runner/mutant.rs", "enum RunnerRule {"));
     add("sim: mutant ", variants("tests/sim/missing.rs", "enum Missing {"));
     add("sim: script ", strings("tests/sim/scripts.rs", "const SCRIPTS", "\n];\n"));
     for part in ["plan", "children", "hooks"] {

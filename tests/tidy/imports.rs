@@ -83,7 +83,7 @@ fn no_folders_import_each_other_in_a_cycle() {
         let is_other = |other: &String| !is_below(other, &own) && !is_below(&own, other);
         imports.entry(own.clone()).or_default().extend(others.filter(is_other));
     }
-    assert!(imports["src/daemon/control"].contains("src/daemon/core"), "imports are found");
+    assert!(imports["src/node/control"].contains("src/node/core"), "imports are found");
     // A folder that imports none of the rest is in no cycle.
     loop {
         let rest: BTreeSet<String> = imports.keys().cloned().collect();

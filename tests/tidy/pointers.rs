@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use quorate::cli::commands;
-use quorate::wire::codes;
+use quorate_cli::commands;
+use quorate_config::wire::codes;
 
 use super::pages::{self, Page, Piece, code_in, links_in};
 use super::source::{root, rust_files};

@@ -20,7 +20,7 @@ fn every_promise_a_spec_test_names_exists() {
     let promises = promises();
     for (test, claimed) in spec_claims() {
         let unknown: Vec<_> = claimed.difference(&promises).collect();
-        assert!(unknown.is_empty(), "{test} names {unknown:?}, unknown in src/protocol/mod.rs");
+        assert!(unknown.is_empty(), "{test} names {unknown:?}, unknown in src/protocol/lib.rs");
     }
 }
 
@@ -48,7 +48,7 @@ fn promises() -> BTreeSet<String> {
 
 /// The same in the order of the page.
 fn listed() -> Vec<String> {
-    let front = fs::read_to_string(root().join("src/protocol/mod.rs"));
+    let front = fs::read_to_string(root().join("src/protocol/lib.rs"));
     front.expect("the protocol has a front page").lines().filter_map(promise).collect()
 }
 

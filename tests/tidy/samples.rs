@@ -1,7 +1,7 @@
 //! Checks every sample of node.yaml in the documents with the program's own parser.
 
-use quorate::settings::keys::files;
-use quorate::settings::node;
+use quorate_config::settings::keys::files;
+use quorate_config::settings::node;
 
 use super::pages::{self, Piece};
 

@@ -3,31 +3,32 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::cli::args::{Args, UsageError};
-use crate::cli::client::{self, committed};
-use crate::cli::command::CommandGroup::Control;
-use crate::cli::command::{
+use quorate_config::settings::cluster::ClusterDocument;
+use quorate_config::settings::extension::refuse_fragment;
+use quorate_config::settings::extension::unrecognized_renames;
+use quorate_config::settings::operators::with_logins_of;
+use quorate_config::settings::paths::ResolvedPath;
+use quorate_config::settings::{cluster, masks};
+use quorate_config::wire::control::DocumentReport;
+use quorate_system::failure::{Exit, Failure};
+
+use crate::args::{Args, UsageError};
+use crate::client::{self, committed};
+use crate::command::CommandGroup::Control;
+use crate::command::{
     CommandSpec, EDITING, JSON, Operand, Parsed, REBASE, WAIT, action, option, spec, switch,
 };
-use crate::cli::edit::lock::EditLock;
-use crate::cli::edit::propose::{
+use crate::edit::lock::EditLock;
+use crate::edit::propose::{
     DECIDED_WITHIN, check, comparable, conclude, is_moved, require_secrets, unchanged,
     warn_of_outdated_voters,
 };
-use crate::cli::edit::readmission::without_revoked;
-use crate::cli::edit::rebase::{self, Draft, RebaseMode};
-use crate::cli::edit::run_plan::{self, StepCounter};
-use crate::cli::input::{self, invalid};
-use crate::cli::terminal::console::{Console, Format, Outcome};
-use crate::cli::terminal::diff::difference;
-use crate::settings::cluster::ClusterDocument;
-use crate::settings::extension::refuse_fragment;
-use crate::settings::extension::unrecognized_renames;
-use crate::settings::operators::with_logins_of;
-use crate::settings::paths::ResolvedPath;
-use crate::settings::{cluster, masks};
-use crate::system::failure::{Exit, Failure};
-use crate::wire::control::DocumentReport;
+use crate::edit::readmission::without_revoked;
+use crate::edit::rebase::{self, Draft, RebaseMode};
+use crate::edit::run_plan::{self, StepCounter};
+use crate::input::{self, invalid};
+use crate::terminal::console::{Console, Format, Outcome};
+use crate::terminal::diff::difference;
 
 pub(super) const APPLY: CommandSpec = CommandSpec {
     operand: Operand::Optional("FILE"),

@@ -4,25 +4,25 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use quorate_config::settings::cluster::ClusterDocument;
+use quorate_config::settings::extension::refuse_fragment;
+use quorate_config::settings::node::{self, NodeSettings};
+use quorate_config::settings::paths::{Paths, ResolvedPath};
+use quorate_config::settings::suggest::is_same;
+use quorate_config::settings::{FileKind, cluster, kind_of, node_check};
+use quorate_config::wire::control::SCHEMA;
+use quorate_system::failure::{Exit, Failure};
+use quorate_system::{time_zone, trusted_path, watchdog_device};
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::cli::args::Args;
-use crate::cli::command::CommandGroup::Configure;
-use crate::cli::command::{CommandSpec, JSON, Operand, Parsed, action, spec};
-use crate::cli::edit::propose;
-use crate::cli::input::{name_of, read, unfit};
-use crate::cli::terminal::console::{Console, Format, Outcome};
-use crate::cli::timing::{self, Budget, Preset};
-use crate::settings::cluster::ClusterDocument;
-use crate::settings::extension::refuse_fragment;
-use crate::settings::node::{self, NodeSettings};
-use crate::settings::paths::{Paths, ResolvedPath};
-use crate::settings::suggest::is_same;
-use crate::settings::{FileKind, cluster, kind_of, node_check};
-use crate::system::failure::{Exit, Failure};
-use crate::system::{time_zone, trusted_path, watchdog_device};
-use crate::wire::control::SCHEMA;
+use crate::args::Args;
+use crate::command::CommandGroup::Configure;
+use crate::command::{CommandSpec, JSON, Operand, Parsed, action, spec};
+use crate::edit::propose;
+use crate::input::{name_of, read, unfit};
+use crate::terminal::console::{Console, Format, Outcome};
+use crate::timing::{self, Budget, Preset};
 
 pub(super) const CHECK: CommandSpec = CommandSpec {
     operand: Operand::Optional("FILE"),
@@ -118,7 +118,7 @@ fn watchdog_fit(config: &Path, document: &Path) -> Option<String> {
     let timing = cluster::parse(&document_text, "cluster.yaml").ok()?.timing;
     let timeout = watchdog_device::read_attributes(&path).ok()?.timeout?;
     let (seconds, reach) = (timeout.as_secs(), timing.reset_reach().as_millis());
-    Some(match crate::system::watchdog_device::fits(timeout, timing.reset_reach()) {
+    Some(match quorate_system::watchdog_device::fits(timeout, timing.reset_reach()) {
         true => {
             format!("watchdog: twice its {seconds} s fits into a lease, which allows {reach}ms")
         }

@@ -4,21 +4,22 @@
 
 use std::path::Path;
 
-use crate::cli::args::Args;
-use crate::cli::client::{self, ClientError, committed};
-use crate::cli::command::CommandGroup::Query;
-use crate::cli::command::{
+use quorate_config::settings::masks;
+use quorate_config::settings::paths::Paths;
+use quorate_config::wire::control::{DocumentReport, SCHEMA};
+use quorate_config::wire::document_archive::{Archive, RevisionReport};
+use quorate_system::failure::{Exit, Failure};
+
+use crate::args::Args;
+use crate::client::{self, ClientError, committed};
+use crate::command::CommandGroup::Query;
+use crate::command::{
     CommandSpec, DENIED, JSON, NO_ANSWER, OUTPUT_FAILED, Parsed, UNREACHABLE, action, option, spec,
 };
-use crate::cli::terminal::console::{Console, Format, Outcome};
-use crate::cli::terminal::diff::difference;
-use crate::cli::terminal::style::{Style, Tone};
-use crate::cli::terminal::width;
-use crate::settings::masks;
-use crate::settings::paths::Paths;
-use crate::system::failure::{Exit, Failure};
-use crate::wire::control::{DocumentReport, SCHEMA};
-use crate::wire::document_archive::{Archive, RevisionReport};
+use crate::terminal::console::{Console, Format, Outcome};
+use crate::terminal::diff::difference;
+use crate::terminal::style::{Style, Tone};
+use crate::terminal::width;
 
 /// Smallest width of the author column.
 const AUTHOR_WIDTH: usize = 20;

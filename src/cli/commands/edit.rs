@@ -9,26 +9,27 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use crate::cli::args::Args;
-use crate::cli::client::committed;
-use crate::cli::command::CommandGroup::Control;
-use crate::cli::command::{CommandSpec, EDITING, Parsed, REBASE, WAIT, action, spec};
-use crate::cli::edit::propose::{
+use quorate_config::settings::cluster::ClusterDocument;
+use quorate_config::settings::extension::unrecognized_renames;
+use quorate_config::settings::paths::ResolvedPath;
+use quorate_config::settings::{ConfigError, cluster, masks};
+use quorate_config::wire::control::DocumentReport;
+use quorate_system::failure::{Exit, Failure};
+
+use crate::args::Args;
+use crate::client::committed;
+use crate::command::CommandGroup::Control;
+use crate::command::{CommandSpec, EDITING, Parsed, REBASE, WAIT, action, spec};
+use crate::edit::propose::{
     DECIDED_WITHIN, check, comparable, conclude, is_moved, require_secrets, unchanged,
     warn_of_outdated_voters,
 };
-use crate::cli::edit::readmission::refuse_revoked;
-use crate::cli::edit::rebase::{self, Draft, RebaseMode};
-use crate::cli::edit::run_plan::{self, StepCounter};
-use crate::cli::input::{self, invalid};
-use crate::cli::terminal::console::{Console, Format, Outcome};
-use crate::cli::terminal::diff::difference;
-use crate::settings::cluster::ClusterDocument;
-use crate::settings::extension::unrecognized_renames;
-use crate::settings::paths::ResolvedPath;
-use crate::settings::{ConfigError, cluster, masks};
-use crate::system::failure::{Exit, Failure};
-use crate::wire::control::DocumentReport;
+use crate::edit::readmission::refuse_revoked;
+use crate::edit::rebase::{self, Draft, RebaseMode};
+use crate::edit::run_plan::{self, StepCounter};
+use crate::input::{self, invalid};
+use crate::terminal::console::{Console, Format, Outcome};
+use crate::terminal::diff::difference;
 
 /// Start of the lines with an error message, which are removed from the text.
 const MARK: &str = "#! ";

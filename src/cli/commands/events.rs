@@ -4,18 +4,18 @@
 use core::time::Duration;
 use std::io::{self, IsTerminal};
 
+use quorate_config::settings::paths::ResolvedPath;
+use quorate_config::wire::control::{EventReport, Request, Response};
+use quorate_system::clock::pause;
+use quorate_system::failure::{Exit, Failure};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
-use crate::cli::args::Args;
-use crate::cli::client::{ANSWER_LIMIT, Answer, Awaited, Client, ClientError};
-use crate::cli::command::CommandGroup::Query;
-use crate::cli::command::{CommandSpec, JSON, Parsed, QUERYING, action, spec, switch};
-use crate::cli::query::render;
-use crate::cli::terminal::console::{Console, Format, Outcome};
-use crate::settings::paths::ResolvedPath;
-use crate::system::clock::pause;
-use crate::system::failure::{Exit, Failure};
-use crate::wire::control::{EventReport, Request, Response};
+use crate::args::Args;
+use crate::client::{ANSWER_LIMIT, Answer, Awaited, Client, ClientError};
+use crate::command::CommandGroup::Query;
+use crate::command::{CommandSpec, JSON, Parsed, QUERYING, action, spec, switch};
+use crate::query::render;
+use crate::terminal::console::{Console, Format, Outcome};
 
 /// Time between attempts to reach a daemon that is gone.
 const LOOK_EVERY: Duration = Duration::from_millis(200);

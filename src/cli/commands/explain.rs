@@ -1,23 +1,23 @@
 //! `explain`: what a code means and what to do about it, from the table in `wire::codes`; and
 //! `explain who`: the order of succession, as the daemon reports it.
 
+use quorate_config::settings::paths::ResolvedPath;
+use quorate_config::settings::suggest::nearest;
+use quorate_config::wire::codes::{Code, SECTIONS};
+use quorate_config::wire::control::{CodeReport, RankingReport, SCHEMA, StatusReport};
+use quorate_system::failure::{Exit, Failure};
+use quorate_system::installation::with_paths;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::cli::args::{Args, UsageError};
-use crate::cli::client::{self, ANSWER_LIMIT};
-use crate::cli::command::CommandGroup::Query;
-use crate::cli::command::{CommandSpec, JSON, Operand, Parsed, action, spec};
-use crate::cli::query::render::failback_lines;
-use crate::cli::terminal::console::{Console, Format, Outcome};
-use crate::cli::terminal::style::{Style, Tone};
-use crate::cli::terminal::width;
-use crate::settings::paths::ResolvedPath;
-use crate::settings::suggest::nearest;
-use crate::system::failure::{Exit, Failure};
-use crate::system::installation::with_paths;
-use crate::wire::codes::{Code, SECTIONS};
-use crate::wire::control::{CodeReport, RankingReport, SCHEMA, StatusReport};
+use crate::args::{Args, UsageError};
+use crate::client::{self, ANSWER_LIMIT};
+use crate::command::CommandGroup::Query;
+use crate::command::{CommandSpec, JSON, Operand, Parsed, action, spec};
+use crate::query::render::failback_lines;
+use crate::terminal::console::{Console, Format, Outcome};
+use crate::terminal::style::{Style, Tone};
+use crate::terminal::width;
 
 pub(super) const EXPLAIN: CommandSpec = CommandSpec {
     operand: Operand::Optional("CODE|who"),

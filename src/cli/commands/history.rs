@@ -3,23 +3,22 @@
 
 use std::io;
 
-use crate::cli::args::Args;
-use crate::cli::client::{ANSWER_LIMIT, Client, ClientError};
-use crate::cli::command::CommandGroup::Query;
-use crate::cli::command::{
-    CommandSpec, Flag, JSON, Parsed, QUERYING, action, option, spec, switch,
-};
-use crate::cli::commands::documents::{self, Detail, daemon_or_files};
-use crate::cli::commands::events::print_event;
-use crate::cli::query::masterships::{self, MASTER, NOT_WATCHED};
-use crate::cli::terminal::console::{Console, Format, Outcome};
-use crate::cli::terminal::style::{Style, Tone, span};
-use crate::daemon::storage::state_file::last_write;
-use crate::settings::paths::Paths;
-use crate::system::clock;
-use crate::system::failure::{Exit, Failure};
-use crate::wire::control::{HistoryEnd, ReignReport, Request};
-use crate::wire::history::{EventLog, FILE};
+use quorate_config::settings::paths::Paths;
+use quorate_config::wire::control::{HistoryEnd, ReignReport, Request};
+use quorate_config::wire::history::{EventLog, FILE};
+use quorate_node::storage::state_file::last_write;
+use quorate_system::clock;
+use quorate_system::failure::{Exit, Failure};
+
+use crate::args::Args;
+use crate::client::{ANSWER_LIMIT, Client, ClientError};
+use crate::command::CommandGroup::Query;
+use crate::command::{CommandSpec, Flag, JSON, Parsed, QUERYING, action, option, spec, switch};
+use crate::commands::documents::{self, Detail, daemon_or_files};
+use crate::commands::events::print_event;
+use crate::query::masterships::{self, MASTER, NOT_WATCHED};
+use crate::terminal::console::{Console, Format, Outcome};
+use crate::terminal::style::{Style, Tone, span};
 
 /// Width of the name column.
 const NAME_WIDTH: usize = 16;

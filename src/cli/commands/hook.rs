@@ -6,25 +6,25 @@
 use std::ffi::OsString;
 use std::path::Path;
 
-use crate::cli::args::{Args, UsageError};
-use crate::cli::client::{self, ANSWER_LIMIT, Client, ClientError};
-use crate::cli::command::CommandGroup::{Configure, Internal};
-use crate::cli::command::{CommandSpec, OUTPUT_FAILED, Operand, Parsed, action, spec, switch};
-use crate::cli::input;
-use crate::cli::terminal::console::{Console, Outcome};
-use crate::daemon::hooks::context::{HookContext, HookRole};
-use crate::settings::duration;
-use crate::settings::hooks::{HookName, Hooks};
-use crate::settings::node::{self, NodeSettings};
-use crate::settings::paths::Paths;
-use crate::settings::suggest::nearest;
-use crate::supervisor;
-use crate::supervisor::child_limits::ChildLimits;
-use crate::supervisor::oneshot::{self, End, OneShot, Output};
-use crate::system::failure::{Exit, Failure};
-use crate::system::installation::with_paths;
-use crate::system::{sandbox, trusted_path};
-use crate::wire::control::StatusReport;
+use quorate_config::settings::duration;
+use quorate_config::settings::hooks::{HookName, Hooks};
+use quorate_config::settings::node::{self, NodeSettings};
+use quorate_config::settings::paths::Paths;
+use quorate_config::settings::suggest::nearest;
+use quorate_config::wire::control::StatusReport;
+use quorate_node::hooks::context::{HookContext, HookRole};
+use quorate_supervisor::child_limits::ChildLimits;
+use quorate_supervisor::oneshot::{self, End, OneShot, Output};
+use quorate_system::failure::{Exit, Failure};
+use quorate_system::installation::with_paths;
+use quorate_system::{sandbox, trusted_path};
+
+use crate::args::{Args, UsageError};
+use crate::client::{self, ANSWER_LIMIT, Client, ClientError};
+use crate::command::CommandGroup::{Configure, Internal};
+use crate::command::{CommandSpec, OUTPUT_FAILED, Operand, Parsed, action, spec, switch};
+use crate::input;
+use crate::terminal::console::{Console, Outcome};
 
 /// The event with which an `event` hook is tested.
 const EXAMPLE_EVENT: &str = "elected";
@@ -36,7 +36,7 @@ pub(super) const GUARD: CommandSpec = CommandSpec {
 
 fn guard(args: &mut Args) -> Parsed {
     let argv = std::mem::take(&mut args.operands);
-    action(move |_, _| Ok(supervisor::hooks::run(&argv)))
+    action(move |_, _| Ok(quorate_supervisor::hooks::run(&argv)))
 }
 
 pub(super) const TEST: CommandSpec = CommandSpec {
@@ -187,7 +187,7 @@ fn context(
         seq: 0,
         reason: None,
         lease_ms: known.and_then(|report| report.lease_left_ms),
-        timestamp: supervisor::wall_text(),
+        timestamp: quorate_supervisor::wall_text(),
         socket: std::path::absolute(socket).unwrap_or_else(|_| socket.to_owned()),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         lost: (name == HookName::Event).then_some(0),

@@ -4,28 +4,28 @@
 
 use std::time::Duration;
 
+use quorate_config::settings::address::Address;
+use quorate_config::settings::paths::ResolvedPath;
+use quorate_config::settings::pending_members::{INVITE_TTL, INVITES_MAX, Invite, parse_names};
+use quorate_config::settings::suggest::nearest;
+use quorate_config::settings::yaml_edit::YamlEdit;
+use quorate_config::settings::{duration, names};
+use quorate_config::wire::control::{EditReport, InviteReport, SCHEMA};
+use quorate_config::wire::proof::kept;
+use quorate_config::wire::token::{InviteId, Token};
+use quorate_protocol::membership::{ClusterConfig, MemberRole};
+use quorate_protocol::types::{NodeId, Pin};
+use quorate_supervisor::wall_seconds;
+use quorate_system::failure::{Exit, Failure};
 use ring::rand::{SecureRandom, SystemRandom};
 
-use crate::cli::args::{Args, UsageError};
-use crate::cli::command::CommandGroup::{Control, Run};
-use crate::cli::command::{
+use crate::args::{Args, UsageError};
+use crate::command::CommandGroup::{Control, Run};
+use crate::command::{
     Access, CommandSpec, EDITING, Flag, JSON, Operand, Parsed, action, option, spec, switch,
 };
-use crate::cli::edit::propose::{CurrentDocument, conclude, edited};
-use crate::cli::terminal::console::{Console, Format, Outcome};
-use crate::protocol::membership::{ClusterConfig, MemberRole};
-use crate::protocol::types::{NodeId, Pin};
-use crate::settings::address::Address;
-use crate::settings::paths::ResolvedPath;
-use crate::settings::pending_members::{INVITE_TTL, INVITES_MAX, Invite, parse_names};
-use crate::settings::suggest::nearest;
-use crate::settings::yaml_edit::YamlEdit;
-use crate::settings::{duration, names};
-use crate::supervisor::wall_seconds;
-use crate::system::failure::{Exit, Failure};
-use crate::wire::control::{EditReport, InviteReport, SCHEMA};
-use crate::wire::proof::kept;
-use crate::wire::token::{InviteId, Token};
+use crate::edit::propose::{CurrentDocument, conclude, edited};
+use crate::terminal::console::{Console, Format, Outcome};
 
 /// Longest validity of an invitation.
 const TTL_MAX: Duration = Duration::from_secs(30 * 24 * 60 * 60);

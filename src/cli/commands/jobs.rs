@@ -2,19 +2,20 @@
 
 use std::time::Duration;
 
-use crate::cli::args::Args;
-use crate::cli::client::{self, ANSWER_LIMIT, Answer, ClientError};
-use crate::cli::command::CommandGroup::Run;
-use crate::cli::command::{
+use quorate_config::wire::control::{Request, Response};
+use quorate_config::wire::jobs::{JobChange, JobRunReport, JobsReport};
+use quorate_system::failure::{Exit, Failure};
+
+use crate::args::Args;
+use crate::client::{self, ANSWER_LIMIT, Answer, ClientError};
+use crate::command::CommandGroup::Run;
+use crate::command::{
     Access, CommandSpec, DENIED, JSON, NO_ANSWER, OUTPUT_FAILED, Operand, Parsed, UNREACHABLE,
     action, spec,
 };
-use crate::cli::terminal::console::Format;
-use crate::cli::terminal::style::{Style, Tone};
-use crate::cli::terminal::table::TextTable;
-use crate::system::failure::{Exit, Failure};
-use crate::wire::control::{Request, Response};
-use crate::wire::jobs::{JobChange, JobRunReport, JobsReport};
+use crate::terminal::console::Format;
+use crate::terminal::style::{Style, Tone};
+use crate::terminal::table::TextTable;
 
 /// How long the daemon may take to have the master change the record.
 pub(super) const CHANGE_LIMIT: Duration = Duration::from_secs(30);

@@ -3,16 +3,17 @@
 
 use core::time::Duration;
 
-use crate::cli::args::Args;
-use crate::cli::client::{self, ANSWER_LIMIT, Answer};
-use crate::cli::command::CommandGroup::Nodes;
-use crate::cli::command::{
+use quorate_config::wire::control::{KeyReport, Request, Response};
+use quorate_system::clock::{Stopwatch, pause};
+use quorate_system::failure::{Exit, Failure};
+
+use crate::args::Args;
+use crate::client::{self, ANSWER_LIMIT, Answer};
+use crate::command::CommandGroup::Nodes;
+use crate::command::{
     Access, CommandSpec, DENIED, JSON, Parsed, QUERYING, UNREACHABLE, action, option, spec,
 };
-use crate::cli::terminal::console::Format;
-use crate::system::clock::{Stopwatch, pause};
-use crate::system::failure::{Exit, Failure};
-use crate::wire::control::{KeyReport, Request, Response};
+use crate::terminal::console::Format;
 
 /// Time between two checks of the progress.
 const LOOK_EVERY: Duration = Duration::from_millis(100);

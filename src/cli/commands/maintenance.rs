@@ -1,12 +1,13 @@
 //! `standby`, `online` and `maintenance`: commands that set and end temporary overrides.
 
-use crate::cli::args::{Args, UsageError};
-use crate::cli::command::CommandGroup::Control;
-use crate::cli::command::{
+use quorate_config::settings::suggest::same_in;
+
+use crate::args::{Args, UsageError};
+use crate::command::CommandGroup::Control;
+use crate::command::{
     CHANGING, CommandSpec, DRY_RUN, Flag, JSON, Operand, WAIT, option, spec, switch,
 };
-use crate::cli::edit::change::Change;
-use crate::settings::suggest::same_in;
+use crate::edit::change::Change;
 
 const FOR: Flag = option("for", "TIME", "how long; by default until it is removed");
 

@@ -3,17 +3,18 @@
 
 use core::time::Duration;
 
-use crate::cli::args::Args;
-use crate::cli::client::{self, ANSWER_LIMIT, ClientError};
-use crate::cli::command::CommandGroup::Control;
-use crate::cli::command::{
+use quorate_config::wire::control::{HandoverReport, Request};
+use quorate_system::failure::{Exit, Failure};
+
+use crate::args::Args;
+use crate::client::{self, ANSWER_LIMIT, ClientError};
+use crate::command::CommandGroup::Control;
+use crate::command::{
     Access, CommandSpec, DENIED, JSON, NO_ANSWER, Operand, Parsed, UNREACHABLE, action, option,
     spec, switch,
 };
-use crate::cli::handover::{check_outcome, request_handover};
-use crate::cli::terminal::console::{Console, Format, Outcome};
-use crate::system::failure::{Exit, Failure};
-use crate::wire::control::{HandoverReport, Request};
+use crate::handover::{check_outcome, request_handover};
+use crate::terminal::console::{Console, Format, Outcome};
 
 pub(super) const TRANSFER: CommandSpec = CommandSpec {
     operand: Operand::Optional("NODE"),

@@ -5,7 +5,6 @@
 
 pub mod apply;
 pub mod config;
-pub mod demo;
 pub mod doctor;
 mod documents;
 mod edit;
@@ -14,29 +13,27 @@ pub mod explain;
 pub mod fence;
 pub mod history;
 pub mod hook;
-pub mod import;
 mod invite;
 mod jobs;
 mod key;
 pub mod maintenance;
 mod mastership;
-pub mod monitoring;
 pub mod node;
-mod operator;
+pub mod operator;
 mod program;
 mod recovery;
 pub mod run;
 mod service;
 pub mod services;
 mod setup;
-mod status;
+pub mod status;
 pub mod wait;
-pub mod web;
 
 use std::sync::OnceLock;
 
-use crate::cli::command::CommandSpec;
-use crate::daemon::extension::ExtensionSpec;
+use quorate_node::extension::ExtensionSpec;
+
+use crate::command::CommandSpec;
 
 /// What one crate of the full build adds to the program.
 #[derive(Debug)]

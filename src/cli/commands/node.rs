@@ -1,26 +1,26 @@
 //! `quorate node`: lists the nodes of the committed document, with what the daemon knows about
 //! each; and adds, changes and removes them.
 
+use quorate_config::settings::pending_members::{PendingMember, parse_pending_members};
+use quorate_config::settings::suggest::nearest;
+use quorate_config::settings::yaml_edit::YamlValue;
+use quorate_config::settings::{cluster, names};
+use quorate_config::wire::control::{SCHEMA, StatusReport};
+use quorate_protocol::membership::{ClusterConfig, Member, MemberRole};
+use quorate_system::failure::Exit;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::cli::args::{Args, UsageError};
-use crate::cli::client::{self, ANSWER_LIMIT, committed};
-use crate::cli::command::CommandGroup::Nodes;
-use crate::cli::command::{
+use crate::args::{Args, UsageError};
+use crate::client::{self, ANSWER_LIMIT, committed};
+use crate::command::CommandGroup::Nodes;
+use crate::command::{
     CHANGING, CommandSpec, DRY_RUN, Flag, JSON, Operand, Parsed, QUERYING, WAIT, action, spec,
     switch,
 };
-use crate::cli::edit::change::{Change, NewNode};
-use crate::cli::input::invalid;
-use crate::cli::terminal::console::Format;
-use crate::protocol::membership::{ClusterConfig, Member, MemberRole};
-use crate::settings::pending_members::{PendingMember, parse_pending_members};
-use crate::settings::suggest::nearest;
-use crate::settings::yaml_edit::YamlValue;
-use crate::settings::{cluster, names};
-use crate::system::failure::Exit;
-use crate::wire::control::{SCHEMA, StatusReport};
+use crate::edit::change::{Change, NewNode};
+use crate::input::invalid;
+use crate::terminal::console::Format;
 
 /// `quorate node list --json`.
 #[derive(Debug, Serialize, JsonSchema)]

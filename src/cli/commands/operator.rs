@@ -3,30 +3,30 @@
 
 use std::{fs, io};
 
+use quorate_config::settings::names;
+use quorate_config::settings::operators::{Operator, Permission, parse_operators};
+use quorate_config::settings::paths::ResolvedPath;
+use quorate_config::settings::yaml_edit::{YamlEdit, YamlValue};
+use quorate_config::wire::control::SCHEMA;
+use quorate_config::wire::operator::{KeyFile, OperatorReport};
+use quorate_node::network::operator_client::new_key;
+use quorate_protocol::types::NodeId;
+use quorate_system::atomic_file;
+use quorate_system::failure::{Exit, Failure};
 use rustix::fs::{FileType, Mode, fchmod, fstat};
 
-use crate::cli::args::{Args, UsageError};
-use crate::cli::client::{self, ANSWER_LIMIT};
-use crate::cli::command::CommandGroup::Nodes;
-use crate::cli::command::{
+use crate::args::{Args, UsageError};
+use crate::client::{self, ANSWER_LIMIT};
+use crate::command::CommandGroup::Nodes;
+use crate::command::{
     CommandSpec, DENIED, EDITING, JSON, Operand, Parsed, QUERYING, UNDECIDED, UNREACHABLE, action,
     option, spec, switch,
 };
-use crate::cli::edit::propose::{CurrentDocument, conclude, edited};
-use crate::cli::remote::read_key_file;
-use crate::cli::terminal::console::{Console, Format};
-use crate::daemon::network::operator_client::new_key;
-use crate::protocol::types::NodeId;
-use crate::settings::names;
-use crate::settings::operators::{Operator, Permission, parse_operators};
-use crate::settings::paths::ResolvedPath;
-use crate::settings::yaml_edit::{YamlEdit, YamlValue};
-use crate::system::atomic_file;
-use crate::system::failure::{Exit, Failure};
-use crate::wire::control::SCHEMA;
-use crate::wire::operator::{KeyFile, OperatorReport};
+use crate::edit::propose::{CurrentDocument, conclude, edited};
+use crate::remote::read_key_file;
+use crate::terminal::console::{Console, Format};
 
-pub(super) fn operators(current: &CurrentDocument) -> Result<Vec<Operator>, Failure> {
+pub fn operators(current: &CurrentDocument) -> Result<Vec<Operator>, Failure> {
     parse_operators(&current.report.body)
         .map_err(|problem| Failure::new(Exit::BadData, problem.to_string()))
 }
@@ -221,17 +221,17 @@ fn update(_: &mut Args) -> Parsed {
     })
 }
 
-pub(super) fn permission(args: &mut Args) -> Result<Option<Permission>, UsageError> {
+pub fn permission(args: &mut Args) -> Result<Option<Permission>, UsageError> {
     let choices = Permission::ALL.map(|it| (it.word(), it));
     args.has("permission").then(|| args.choice("permission", &choices)).transpose()
 }
 
-pub(super) fn operator(args: &mut Args) -> Result<NodeId, UsageError> {
+pub fn operator(args: &mut Args) -> Result<NodeId, UsageError> {
     let word = args.operands.pop().ok_or_else(|| args.error("OPERATOR is missing"))?;
     named(args, &word.to_string_lossy())
 }
 
-pub(super) fn named(args: &Args, word: &str) -> Result<NodeId, UsageError> {
+pub fn named(args: &Args, word: &str) -> Result<NodeId, UsageError> {
     NodeId::new(word)
         .ok_or_else(|| args.error("a name has 1 to 64 characters of A-Z a-z 0-9 . _ -"))
 }

@@ -1,14 +1,13 @@
 //! Commands about the program itself: help, version, manual pages and shell completion.
 
-use crate::cli::args::Args;
-use crate::cli::command::CommandGroup::{Internal, Program};
-use crate::cli::command::{
-    Access, CommandSpec, OUTPUT_FAILED, Operand, Parsed, action, print, spec,
-};
-use crate::cli::{complete, help, man};
-use crate::settings::suggest::nearest;
-use crate::system::failure::Exit;
-use crate::system::installation::with_paths;
+use quorate_config::settings::suggest::nearest;
+use quorate_system::failure::Exit;
+use quorate_system::installation::with_paths;
+
+use crate::args::Args;
+use crate::command::CommandGroup::{Internal, Program};
+use crate::command::{Access, CommandSpec, OUTPUT_FAILED, Operand, Parsed, action, print, spec};
+use crate::{complete, help, man};
 
 pub(super) const HELP: CommandSpec = CommandSpec {
     operand: Operand::Many("COMMAND"),

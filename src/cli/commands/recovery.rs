@@ -2,11 +2,12 @@
 
 use std::path::PathBuf;
 
-use crate::cli::args::{Args, UsageError};
-use crate::cli::command::CommandGroup::Recovery;
-use crate::cli::command::{CommandSpec, Flag, Operand, Parsed, action, option, spec, switch};
-use crate::daemon::setup::init::conclude;
-use crate::daemon::setup::recovery;
+use quorate_node::setup::init::conclude;
+use quorate_node::setup::recovery;
+
+use crate::args::{Args, UsageError};
+use crate::command::CommandGroup::Recovery;
+use crate::command::{CommandSpec, Flag, Operand, Parsed, action, option, spec, switch};
 
 const STATES: &[(u8, &str)] = &[
     (65, "the file is damaged, or not quorate's"),

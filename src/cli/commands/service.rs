@@ -6,15 +6,15 @@
 use std::path::Path;
 use std::{fs, io};
 
+use quorate_config::settings::paths::SYSTEM_CONFIG;
+use quorate_system::atomic_file;
+use quorate_system::failure::{Exit, Failure};
+use quorate_system::installation;
 use rustix::fs::Mode;
 
-use crate::cli::args::Args;
-use crate::cli::command::CommandGroup::Run;
-use crate::cli::command::{CommandSpec, OUTPUT_FAILED, Operand, Parsed, action, option, spec};
-use crate::settings::paths::SYSTEM_CONFIG;
-use crate::system::atomic_file;
-use crate::system::failure::{Exit, Failure};
-use crate::system::installation;
+use crate::args::Args;
+use crate::command::CommandGroup::Run;
+use crate::command::{CommandSpec, OUTPUT_FAILED, Operand, Parsed, action, option, spec};
 
 /// The path of the program in the files of contrib, where `contrib/install` puts it.
 const BINARY: &str = "/usr/local/bin/quorate";
@@ -48,34 +48,31 @@ const SERVICE_MANAGERS: &[ServiceManager] = &[
     ServiceManager {
         name: "openrc",
         files: &[
-            program("etc/init.d/quorate", include_str!("../../../contrib/openrc/quorate")),
+            program("etc/init.d/quorate", include_str!("../embedded/openrc/quorate")),
             program(
                 "etc/init.d/quorate-services",
-                include_str!("../../../contrib/openrc/quorate-services"),
+                include_str!("../embedded/openrc/quorate-services"),
             ),
-            settings("etc/conf.d/quorate", include_str!("../../../contrib/openrc/quorate.confd")),
+            settings("etc/conf.d/quorate", include_str!("../embedded/openrc/quorate.confd")),
         ],
         next: "rc-update add quorate default && rc-service quorate start",
     },
     ServiceManager {
         name: "runit",
         files: &[
-            program("etc/sv/quorate/run", include_str!("../../../contrib/runit/run")),
-            program("etc/sv/quorate/finish", include_str!("../../../contrib/runit/finish")),
-            program("etc/sv/quorate/check", include_str!("../../../contrib/runit/check")),
-            program("etc/sv/quorate/log/run", include_str!("../../../contrib/runit/log/run")),
-            settings("etc/sv/quorate/conf", include_str!("../../../contrib/runit/conf")),
-            program(
-                "etc/sv/quorate-services/run",
-                include_str!("../../../contrib/runit/services/run"),
-            ),
+            program("etc/sv/quorate/run", include_str!("../embedded/runit/run")),
+            program("etc/sv/quorate/finish", include_str!("../embedded/runit/finish")),
+            program("etc/sv/quorate/check", include_str!("../embedded/runit/check")),
+            program("etc/sv/quorate/log/run", include_str!("../embedded/runit/log/run")),
+            settings("etc/sv/quorate/conf", include_str!("../embedded/runit/conf")),
+            program("etc/sv/quorate-services/run", include_str!("../embedded/runit/services/run")),
             program(
                 "etc/sv/quorate-services/log/run",
-                include_str!("../../../contrib/runit/services/log/run"),
+                include_str!("../embedded/runit/services/log/run"),
             ),
             program(
                 "etc/runit/shutdown.d/05-quorate.sh",
-                include_str!("../../../contrib/runit/shutdown"),
+                include_str!("../embedded/runit/shutdown"),
             ),
         ],
         next: "ln -s /etc/sv/quorate into the service directory: /etc/service or /var/service",
@@ -87,14 +84,14 @@ const SERVICE_MANAGERS: &[ServiceManager] = &[
                 mode: 0o644,
                 ..program(
                     "etc/systemd/system/quorate.service",
-                    include_str!("../../../contrib/systemd/quorate.service"),
+                    include_str!("../embedded/systemd/quorate.service"),
                 )
             },
             ServiceFile {
                 mode: 0o644,
                 ..program(
                     "etc/systemd/system/quorate-services.service",
-                    include_str!("../../../contrib/systemd/quorate-services.service"),
+                    include_str!("../embedded/systemd/quorate-services.service"),
                 )
             },
         ],
@@ -106,7 +103,7 @@ const SERVICE_MANAGERS: &[ServiceManager] = &[
             mode: 0o644,
             ..settings(
                 "etc/systemd/system/shop.service",
-                include_str!("../../../contrib/systemd/run.service"),
+                include_str!("../embedded/systemd/run.service"),
             )
         }],
         next: "name your program in ExecStart=, then: systemctl enable --now shop",

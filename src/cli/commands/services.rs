@@ -8,42 +8,42 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use schemars::JsonSchema;
-use serde::Serialize;
-
-use crate::assessment;
-use crate::cli::args::{Args, UsageError};
-use crate::cli::client::{self, ANSWER_LIMIT, ClientError};
-use crate::cli::command::CommandGroup::{Internal, Services};
-use crate::cli::command::{
-    Access, CommandSpec, DENIED, DRY_RUN, Flag, JSON, NO_ANSWER, Operand, Parsed, QUERYING,
-    UNDECIDED, UNREACHABLE, WAIT, action, spec, switch,
-};
-use crate::cli::edit::change::Change;
-use crate::cli::init_service::{self, InitService};
-use crate::cli::input;
-use crate::cli::terminal::console::{Console, Format, Outcome};
-use crate::cli::terminal::diff::difference;
-use crate::cli::terminal::style::{Style, Tone};
-use crate::cli::terminal::table::TextTable;
-use crate::daemon::runner::trial::{Trial, TrialResult};
-use crate::daemon::runner::{self, StartedBy, files, helper};
-use crate::settings::cluster::ClusterDocument;
-use crate::settings::paths::{Paths, ResolvedPath, SYSTEM_CONFIG};
-use crate::settings::service::{self, NAME_RULE, STOPPED_KEY, Service, ServiceAddress};
-use crate::settings::suggest::did_you_mean;
-use crate::settings::yaml_edit::{YamlEdit, YamlValue};
-use crate::settings::{ConfigError, assignment, cluster, names};
-use crate::system::atomic_file;
-use crate::system::clock::{Stopwatch, pause};
-use crate::system::failure::{Exit, Failure};
-use crate::system::init::Init;
-use crate::wire::control::{Request, SCHEMA, StatusReport};
-use crate::wire::findings::Finding;
-use crate::wire::services::{
+use quorate_config::assessment;
+use quorate_config::settings::cluster::ClusterDocument;
+use quorate_config::settings::paths::{Paths, ResolvedPath, SYSTEM_CONFIG};
+use quorate_config::settings::service::{self, NAME_RULE, STOPPED_KEY, Service, ServiceAddress};
+use quorate_config::settings::suggest::did_you_mean;
+use quorate_config::settings::yaml_edit::{YamlEdit, YamlValue};
+use quorate_config::settings::{ConfigError, assignment, cluster, names};
+use quorate_config::wire::control::{Request, SCHEMA, StatusReport};
+use quorate_config::wire::findings::Finding;
+use quorate_config::wire::services::{
     OLDER_RELEASE, RECORDED_ADDRESSES_MAX, ServiceProblem, ServiceReport, ServiceRequest,
     ServiceState,
 };
+use quorate_node::runner::trial::{Trial, TrialResult};
+use quorate_node::runner::{self, StartedBy, files, helper};
+use quorate_system::atomic_file;
+use quorate_system::clock::{Stopwatch, pause};
+use quorate_system::failure::{Exit, Failure};
+use quorate_system::init::Init;
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use crate::args::{Args, UsageError};
+use crate::client::{self, ANSWER_LIMIT, ClientError};
+use crate::command::CommandGroup::{Internal, Services};
+use crate::command::{
+    Access, CommandSpec, DENIED, DRY_RUN, Flag, JSON, NO_ANSWER, Operand, Parsed, QUERYING,
+    UNDECIDED, UNREACHABLE, WAIT, action, spec, switch,
+};
+use crate::edit::change::Change;
+use crate::init_service::{self, InitService};
+use crate::input;
+use crate::terminal::console::{Console, Format, Outcome};
+use crate::terminal::diff::difference;
+use crate::terminal::style::{Style, Tone};
+use crate::terminal::table::TextTable;
 
 const RELOAD_WITHIN: Duration = Duration::from_secs(15);
 /// How long a command waits for a service to stop or to start.
@@ -271,7 +271,7 @@ fn service_name(args: &mut Args) -> Result<String, UsageError> {
     if service::is_name(&name) { Ok(name) } else { Err(args.error(format!("{name}: {NAME_RULE}"))) }
 }
 
-pub(super) fn file_of(paths: &Paths, name: &str) -> PathBuf {
+pub fn file_of(paths: &Paths, name: &str) -> PathBuf {
     files::path_of(&service::directory(&paths.config.path), name)
 }
 
@@ -319,7 +319,7 @@ fn write(args: &mut Args) -> Parsed {
 }
 
 /// Shows how the file of a service would change. Returns whether this node could run it.
-pub(super) fn preview(
+pub fn preview(
     paths: &Paths,
     name: &str,
     [old, text]: [&str; 2],
@@ -346,7 +346,7 @@ pub(super) fn preview(
 }
 
 /// Writes the file of a service, and puts it into effect.
-pub(super) fn install(
+pub fn install(
     paths: &Paths,
     name: &str,
     [old, text]: [&str; 2],

@@ -3,17 +3,18 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::cli::args::Args;
-use crate::cli::command::CommandGroup::Run;
-use crate::cli::command::{Access, CommandSpec, Operand, Parsed, action, option, spec, switch};
-use crate::cli::start::{daemon_service, start};
-use crate::daemon::serve::{self, ServeOptions};
-use crate::daemon::setup::init::{self, InitOptions};
-use crate::daemon::setup::join::{self, JoinOptions};
-use crate::daemon::setup::{founder, recovery};
-use crate::settings::address::Address;
-use crate::system::failure::Exit;
-use crate::wire::token::TokenFrom;
+use quorate_config::settings::address::Address;
+use quorate_config::wire::token::TokenFrom;
+use quorate_node::serve::{self, ServeOptions};
+use quorate_node::setup::init::{self, InitOptions};
+use quorate_node::setup::join::{self, JoinOptions};
+use quorate_node::setup::{founder, recovery};
+use quorate_system::failure::Exit;
+
+use crate::args::Args;
+use crate::command::CommandGroup::Run;
+use crate::command::{Access, CommandSpec, Operand, Parsed, action, option, spec, switch};
+use crate::start::{daemon_service, start};
 
 pub(super) const INIT: CommandSpec = CommandSpec {
     flags: &[

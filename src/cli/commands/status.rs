@@ -1,17 +1,18 @@
 //! `status`, `is-master`, `has-quorum` and `master`: queries that the status answers. When in
 //! doubt, the answer is not yes.
 
-use crate::cli::args::Args;
-use crate::cli::client::{self, ANSWER_LIMIT};
-use crate::cli::command::CommandGroup::Query;
-use crate::cli::command::{
+use quorate_config::settings::paths::ResolvedPath;
+use quorate_config::wire::control::StatusReport;
+use quorate_system::clock::Stopwatch;
+use quorate_system::failure::{Exit, Failure};
+
+use crate::args::Args;
+use crate::client::{self, ANSWER_LIMIT};
+use crate::command::CommandGroup::Query;
+use crate::command::{
     Access, CommandSpec, DENIED, JSON, Parsed, QUERYING, UNREACHABLE, action, spec, switch,
 };
-use crate::cli::query::watch::{self, Printable};
-use crate::settings::paths::ResolvedPath;
-use crate::system::clock::Stopwatch;
-use crate::system::failure::{Exit, Failure};
-use crate::wire::control::StatusReport;
+use crate::query::watch::{self, Printable};
 
 pub(super) const STATUS: CommandSpec = CommandSpec {
     flags: &[switch("watch", "refresh every second and after each event"), JSON],
@@ -57,7 +58,7 @@ fn is_master(_: &mut Args) -> Parsed {
 }
 
 /// Whether the node of `report` may still act, `age_ms` after the status was requested.
-pub(super) fn is_acting(report: &StatusReport, age_ms: u64) -> bool {
+pub fn is_acting(report: &StatusReport, age_ms: u64) -> bool {
     report.role == "master" && report.acting_left_ms.is_some_and(|left| left > age_ms)
 }
 

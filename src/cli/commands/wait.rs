@@ -3,19 +3,20 @@
 
 use core::time::Duration;
 
-use crate::cli::args::{Args, UsageError};
-use crate::cli::client::{self, ANSWER_LIMIT, Client, ClientError};
-use crate::cli::command::CommandGroup::Query;
-use crate::cli::command::{Access, CommandSpec, DENIED, Flag, Parsed, action, option, spec};
-use crate::cli::commands::status::is_acting;
-use crate::cli::terminal::console::Outcome;
-use crate::protocol::types::NodeId;
-use crate::settings::names;
-use crate::settings::paths::ResolvedPath;
-use crate::settings::suggest::{is_same, nearest, same_in};
-use crate::system::clock::{Stopwatch, pause};
-use crate::system::failure::{Exit, Failure};
-use crate::wire::control::{Request, Response, StatusReport};
+use quorate_config::settings::names;
+use quorate_config::settings::paths::ResolvedPath;
+use quorate_config::settings::suggest::{is_same, nearest, same_in};
+use quorate_config::wire::control::{Request, Response, StatusReport};
+use quorate_protocol::types::NodeId;
+use quorate_system::clock::{Stopwatch, pause};
+use quorate_system::failure::{Exit, Failure};
+
+use crate::args::{Args, UsageError};
+use crate::client::{self, ANSWER_LIMIT, Client, ClientError};
+use crate::command::CommandGroup::Query;
+use crate::command::{Access, CommandSpec, DENIED, Flag, Parsed, action, option, spec};
+use crate::commands::status::is_acting;
+use crate::terminal::console::Outcome;
 
 /// Time between attempts to reach a daemon that is not running, or too busy.
 const LOOK_EVERY: Duration = Duration::from_millis(100);

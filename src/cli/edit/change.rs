@@ -5,31 +5,32 @@
 use std::path::Path;
 use std::time::Duration;
 
-use crate::cli::args::{Args, UsageError};
-use crate::cli::client::{self, ANSWER_LIMIT, ClientError, committed};
-use crate::cli::command::{Parsed, action};
-use crate::cli::edit::lock::EditLock;
-use crate::cli::edit::overrides;
-use crate::cli::edit::plan::{self, Step};
-use crate::cli::edit::propose::{
+use quorate_config::settings::cluster::ClusterDocument;
+use quorate_config::settings::extension;
+use quorate_config::settings::paths::ResolvedPath;
+use quorate_config::settings::yaml_edit::{self, YamlEdit, YamlEditError, YamlValue};
+use quorate_config::settings::{ConfigError, cluster, names};
+use quorate_config::wire::control::{DocumentReport, EditReport, Request, StatusReport};
+use quorate_protocol::membership::{Member, MemberRole, Membership};
+use quorate_protocol::types::NodeId;
+use quorate_system::clock::{self, Stopwatch, pause};
+use quorate_system::failure::{Exit, Failure};
+
+use crate::args::{Args, UsageError};
+use crate::client::{self, ANSWER_LIMIT, ClientError, committed};
+use crate::command::{Parsed, action};
+use crate::edit::lock::EditLock;
+use crate::edit::overrides;
+use crate::edit::plan::{self, Step};
+use crate::edit::propose::{
     DECIDED_WITHIN, TRY_EVERY, check, conclude, is_moved, unchanged, warn_of_outdated_voters,
     warnings,
 };
-use crate::cli::edit::run_plan::{self, StepCounter};
-use crate::cli::handover::{end_hold_off, hand_over};
-use crate::cli::input::{self, invalid};
-use crate::cli::terminal::console::{Console, Format, Outcome};
-use crate::cli::terminal::diff::difference;
-use crate::protocol::membership::{Member, MemberRole, Membership};
-use crate::protocol::types::NodeId;
-use crate::settings::cluster::ClusterDocument;
-use crate::settings::extension;
-use crate::settings::paths::ResolvedPath;
-use crate::settings::yaml_edit::{self, YamlEdit, YamlEditError, YamlValue};
-use crate::settings::{ConfigError, cluster, names};
-use crate::system::clock::{self, Stopwatch, pause};
-use crate::system::failure::{Exit, Failure};
-use crate::wire::control::{DocumentReport, EditReport, Request, StatusReport};
+use crate::edit::run_plan::{self, StepCounter};
+use crate::handover::{end_hold_off, hand_over};
+use crate::input::{self, invalid};
+use crate::terminal::console::{Console, Format, Outcome};
+use crate::terminal::diff::difference;
 
 /// Name of the text in messages.
 const NAME: &str = "cluster.yaml";
@@ -127,7 +128,7 @@ impl Change {
     }
 }
 
-pub(crate) fn edit(
+pub fn edit(
     socket: &ResolvedPath,
     change: &Change,
     flags: ChangeFlags,

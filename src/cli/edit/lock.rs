@@ -6,12 +6,12 @@ use std::os::fd::OwnedFd;
 use std::path::Path;
 use std::time::Duration;
 
+use quorate_config::settings::paths::ResolvedPath;
+use quorate_system::clock::{Stopwatch, pause};
 use rustix::fs::{FlockOperation, Mode, OFlags, flock, open};
 use rustix::io::Errno;
 
-use crate::cli::client::{self, ANSWER_LIMIT};
-use crate::settings::paths::ResolvedPath;
-use crate::system::clock::{Stopwatch, pause};
+use crate::client::{self, ANSWER_LIMIT};
 
 /// Time between attempts to get the lock.
 const TRY_EVERY: Duration = Duration::from_millis(50);

@@ -7,7 +7,7 @@
 
 use std::fmt::Write;
 
-use crate::cli::terminal::diff::common_lines;
+use crate::terminal::diff::common_lines;
 
 /// A place that both sides changed in different ways.
 #[derive(Clone, PartialEq, Eq, Debug)]

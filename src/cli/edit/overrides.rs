@@ -2,21 +2,21 @@
 
 use std::time::Duration;
 
+use quorate_config::settings::cluster;
+use quorate_config::settings::paths::ResolvedPath;
+use quorate_config::settings::users::{self, name_of};
+use quorate_config::settings::yaml_edit::YamlValue;
+use quorate_config::wire::control::StatusReport;
+use quorate_protocol::membership::Override;
+use quorate_protocol::types::NodeId;
+use quorate_system::clock::{self, Stopwatch, pause};
+use quorate_system::failure::{Exit, Failure};
 use rustix::process::getuid;
 
-use crate::cli::client::{self, ANSWER_LIMIT, committed};
-use crate::cli::input::invalid;
-use crate::cli::remote::read_key_file;
-use crate::cli::terminal::console::{Console, Outcome};
-use crate::protocol::membership::Override;
-use crate::protocol::types::NodeId;
-use crate::settings::cluster;
-use crate::settings::paths::ResolvedPath;
-use crate::settings::users::{self, name_of};
-use crate::settings::yaml_edit::YamlValue;
-use crate::system::clock::{self, Stopwatch, pause};
-use crate::system::failure::{Exit, Failure};
-use crate::wire::control::StatusReport;
+use crate::client::{self, ANSWER_LIMIT, committed};
+use crate::input::invalid;
+use crate::remote::read_key_file;
+use crate::terminal::console::{Console, Outcome};
 
 /// Time between two checks whether everything has stopped.
 const LOOK_EVERY: Duration = Duration::from_millis(50);

@@ -2,11 +2,11 @@
 //! nodes are added as observers, then promoted, and then others are removed. The master decides
 //! about each step.
 
-use crate::protocol::membership::{Member, MemberRole, Membership};
-use crate::protocol::types::NodeId;
-use crate::settings::cluster;
-use crate::settings::names;
-use crate::settings::yaml_edit::{self, YamlEdit, YamlEditError, YamlValue};
+use quorate_config::settings::cluster;
+use quorate_config::settings::names;
+use quorate_config::settings::yaml_edit::{self, YamlEdit, YamlEditError, YamlValue};
+use quorate_protocol::membership::{Member, MemberRole, Membership};
+use quorate_protocol::types::NodeId;
 
 /// Name of the text in messages.
 const FILE: &str = "cluster.yaml";

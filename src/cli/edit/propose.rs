@@ -2,35 +2,36 @@
 
 use std::time::Duration;
 
-use crate::assessment::alerts::outdated_voters;
-use crate::cli::client::{self, ANSWER_LIMIT, Answer, Client, ClientError, committed};
-use crate::cli::handover::unknown_outcome;
-use crate::cli::input::invalid;
-use crate::cli::terminal::console::{Console, Format, Outcome};
-use crate::protocol::membership::ClusterConfig;
-use crate::settings::cluster::ClusterDocument;
-use crate::settings::paths::ResolvedPath;
-use crate::settings::pending_members::{PendingMembers, parse_pending_members};
-use crate::settings::yaml_edit::{self, YamlEdit};
-use crate::settings::{
+use quorate_config::assessment::alerts::outdated_voters;
+use quorate_config::settings::cluster::ClusterDocument;
+use quorate_config::settings::paths::ResolvedPath;
+use quorate_config::settings::pending_members::{PendingMembers, parse_pending_members};
+use quorate_config::settings::yaml_edit::{self, YamlEdit};
+use quorate_config::settings::{
     ConfigError, cluster, document_notes, document_warnings, masks, unix_line_ends,
 };
-use crate::system::clock::{self, Stopwatch, pause};
-use crate::system::failure::{Exit, Failure};
-use crate::system::time_zone;
-use crate::wire::control::{DocumentReport, EditReport, Request, Response};
-use crate::wire::currency::CurrencyCheck;
+use quorate_config::wire::control::{DocumentReport, EditReport, Request, Response};
+use quorate_config::wire::currency::CurrencyCheck;
+use quorate_protocol::membership::ClusterConfig;
+use quorate_system::clock::{self, Stopwatch, pause};
+use quorate_system::failure::{Exit, Failure};
+use quorate_system::time_zone;
+
+use crate::client::{self, ANSWER_LIMIT, Answer, Client, ClientError, committed};
+use crate::handover::unknown_outcome;
+use crate::input::invalid;
+use crate::terminal::console::{Console, Format, Outcome};
 
 /// Time limit for the master's decision. A long lease may have to expire first.
 const DECISION_LIMIT: Duration = Duration::from_secs(120);
 /// How long an edit is retried by default while no decision is possible, or others come first.
-pub(crate) const DECIDED_WITHIN: Duration = Duration::from_secs(10);
+pub const DECIDED_WITHIN: Duration = Duration::from_secs(10);
 /// Time between attempts while no decision is possible.
-pub(crate) const TRY_EVERY: Duration = Duration::from_millis(200);
+pub const TRY_EVERY: Duration = Duration::from_millis(200);
 
 /// Fails if the daemon has sent `committed` with masks, as it does for every key but an
 /// administrator's.
-pub(crate) fn require_secrets(committed: &str) -> Result<(), Failure> {
+pub fn require_secrets(committed: &str) -> Result<(), Failure> {
     if masks::has_masks(committed) {
         let words = "permission denied: this needs a key with the permission admin";
         return Err(Failure::new(Exit::Permission, words));
@@ -46,7 +47,7 @@ pub(crate) fn comparable(document: DocumentReport) -> DocumentReport {
 
 /// Warnings about `document`, which is `text` parsed. Fails for a misspelt time zone that the text
 /// `before` does not have.
-pub(crate) fn check(
+pub fn check(
     before: &str,
     document: &ClusterDocument,
     (text, name): (&str, &str),
@@ -60,7 +61,7 @@ pub(crate) fn notes(document: &ClusterDocument) -> Vec<String> {
     [document_notes(document), warnings_now(document)].concat()
 }
 
-pub(crate) fn warnings(document: &ClusterDocument) -> Vec<String> {
+pub fn warnings(document: &ClusterDocument) -> Vec<String> {
     [document_warnings(document), warnings_now(document)].concat()
 }
 
@@ -71,7 +72,7 @@ fn warnings_now(document: &ClusterDocument) -> Vec<String> {
 }
 
 /// Warns if `text` uses monitoring, and voters run a release that has none.
-pub(crate) fn warn_of_outdated_voters(
+pub fn warn_of_outdated_voters(
     socket: &ResolvedPath,
     text: &str,
     console: &mut Console<'_>,
@@ -85,7 +86,7 @@ pub(crate) fn warn_of_outdated_voters(
 }
 
 /// Proposes `text` in place of `revision`, and retries while no decision is possible.
-pub(crate) fn propose(
+pub fn propose(
     socket: &ResolvedPath,
     revision: u64,
     text: &str,
@@ -116,13 +117,13 @@ impl Answer for EditReport {
 }
 
 /// Whether another edit was committed first.
-pub(crate) fn is_moved(report: &EditReport) -> bool {
+pub fn is_moved(report: &EditReport) -> bool {
     report.reason.as_deref() == Some("rejected-revision-moved")
 }
 
 /// The report on an edit that changes nothing in `before`. It is rejected unless the cluster
 /// confirms that this document is current.
-pub(crate) fn unchanged(
+pub fn unchanged(
     socket: &ResolvedPath,
     before: &DocumentReport,
     timeout: Duration,
@@ -138,7 +139,7 @@ pub(crate) fn unchanged(
 }
 
 /// Prints the outcome, and returns the exit code for it.
-pub(crate) fn conclude(report: EditReport, format: Format, console: &mut Console<'_>) -> Outcome {
+pub fn conclude(report: EditReport, format: Format, console: &mut Console<'_>) -> Outcome {
     if format == Format::Json {
         console.print_json(&report)?;
     }
@@ -157,14 +158,14 @@ pub(crate) fn conclude(report: EditReport, format: Format, console: &mut Console
 }
 
 /// The committed document, parsed.
-pub(crate) struct CurrentDocument {
-    pub(crate) report: DocumentReport,
-    pub(crate) config: ClusterConfig,
+pub struct CurrentDocument {
+    pub report: DocumentReport,
+    pub config: ClusterConfig,
     pub(crate) pending: PendingMembers,
 }
 
 impl CurrentDocument {
-    pub(crate) fn of(socket: &ResolvedPath) -> Result<Self, Failure> {
+    pub fn of(socket: &ResolvedPath) -> Result<Self, Failure> {
         let report = committed(socket)?;
         let unreadable = |problem| Failure::new(Exit::BadData, format!("{problem}"));
         let config = cluster::parse_agreed(&report.body, "cluster.yaml").map_err(unreadable)?;
@@ -174,7 +175,7 @@ impl CurrentDocument {
 }
 
 /// Makes an edit of the committed document, and repeats it if another one came first.
-pub(crate) fn edited(
+pub fn edited(
     socket: &ResolvedPath,
     mut change: impl FnMut(&CurrentDocument) -> Result<Vec<YamlEdit>, Failure>,
 ) -> Result<EditReport, Failure> {

@@ -1,12 +1,13 @@
 //! Keeps revoked credentials out of a new cluster.yaml, unless `--readmit` is given.
 
-use crate::cli::client;
-use crate::cli::input::invalid;
-use crate::cli::terminal::console::Console;
-use crate::settings::credentials::{Credentials, Readmission, describe, keep_revoked};
-use crate::settings::paths::ResolvedPath;
-use crate::system::failure::{Exit, Failure};
-use crate::wire::control::DocumentReport;
+use quorate_config::settings::credentials::{Credentials, Readmission, describe, keep_revoked};
+use quorate_config::settings::paths::ResolvedPath;
+use quorate_config::wire::control::DocumentReport;
+use quorate_system::failure::{Exit, Failure};
+
+use crate::client;
+use crate::input::invalid;
+use crate::terminal::console::Console;
 
 /// For `apply`: `text` without the revoked credentials that it would add to `present`.
 pub(crate) fn without_revoked(

@@ -5,17 +5,18 @@
 use std::io::{self, BufRead, IsTerminal};
 use std::time::Duration;
 
-use crate::cli::client::committed;
-use crate::cli::edit::merge::{merge, shown};
-use crate::cli::edit::propose::comparable;
-use crate::cli::terminal::console::Console;
-use crate::cli::terminal::diff::difference;
-use crate::settings::cluster;
-use crate::settings::masks::masked_beside;
-use crate::settings::paths::ResolvedPath;
-use crate::system::clock::{Stopwatch, pause};
-use crate::system::failure::Failure;
-use crate::wire::control::DocumentReport;
+use quorate_config::settings::cluster;
+use quorate_config::settings::masks::masked_beside;
+use quorate_config::settings::paths::ResolvedPath;
+use quorate_config::wire::control::DocumentReport;
+use quorate_system::clock::{Stopwatch, pause};
+use quorate_system::failure::Failure;
+
+use crate::client::committed;
+use crate::edit::merge::{merge, shown};
+use crate::edit::propose::comparable;
+use crate::terminal::console::Console;
+use crate::terminal::diff::difference;
 
 /// How long the committed document may take to reach the local node.
 const ARRIVES_WITHIN: Duration = Duration::from_secs(5);
@@ -113,7 +114,7 @@ fn newer_than(socket: &ResolvedPath, revision: u64) -> Result<DocumentReport, Fa
     }
 }
 
-pub(crate) fn answers_yes(question: &str, console: &mut Console<'_>) -> Result<bool, Failure> {
+pub fn answers_yes(question: &str, console: &mut Console<'_>) -> Result<bool, Failure> {
     console.note(question);
     let mut answer = String::new();
     io::stdin().lock().read_line(&mut answer)?;

@@ -3,16 +3,17 @@
 
 use std::time::Duration;
 
-use crate::cli::client::{self, ANSWER_LIMIT};
-use crate::cli::edit::plan::{self, Step};
-use crate::cli::edit::propose::propose;
-use crate::cli::input::invalid;
-use crate::cli::terminal::console::Console;
-use crate::settings::cluster;
-use crate::settings::paths::ResolvedPath;
-use crate::settings::yaml_edit::YamlEditError;
-use crate::system::failure::{Exit, Failure};
-use crate::wire::control::EditReport;
+use quorate_config::settings::cluster;
+use quorate_config::settings::paths::ResolvedPath;
+use quorate_config::settings::yaml_edit::YamlEditError;
+use quorate_config::wire::control::EditReport;
+use quorate_system::failure::{Exit, Failure};
+
+use crate::client::{self, ANSWER_LIMIT};
+use crate::edit::plan::{self, Step};
+use crate::edit::propose::propose;
+use crate::input::invalid;
+use crate::terminal::console::Console;
 
 /// Numbering of the steps.
 #[derive(Clone, Copy, Debug, Default)]

@@ -14,8 +14,8 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use crate::wire::codes::Code;
-use crate::wire::control::{EventReport, HistoryEnd, ReignReport, SCHEMA};
+use quorate_config::wire::codes::Code;
+use quorate_config::wire::control::{EventReport, HistoryEnd, ReignReport, SCHEMA};
 
 /// Values of `kind`.
 pub const MASTER: &str = "master";

@@ -1,8 +1,9 @@
 //! Table of the peers in a status: connection, round trip, and problems.
 
-use crate::cli::terminal::style::{Style, Tone, round_trip, span};
-use crate::cli::terminal::width::width;
-use crate::wire::control::{LinkState, PeerReport, PositionReport, StatusReport};
+use quorate_config::wire::control::{LinkState, PeerReport, PositionReport, StatusReport};
+
+use crate::terminal::style::{Style, Tone, round_trip, span};
+use crate::terminal::width::width;
 
 /// Longest name that is shown in full on 80 columns.
 const NAME_WIDTH_MAX: usize = 16;

@@ -1,15 +1,16 @@
 //! Text output of a status and of an event.
 
-use crate::cli::query::peers;
-use crate::cli::terminal::style::{Style, Tone, span};
-use crate::cli::terminal::width::{self, sanitized};
-use crate::settings::names;
-use crate::wire::control::{
+use quorate_config::settings::names;
+use quorate_config::wire::control::{
     EventReport, FailbackReport, NewcomerReport, OverrideReport, StatusReport, SummaryReport,
 };
-use crate::wire::findings::Finding;
-use crate::wire::objections::ObjectionSource;
-use crate::wire::services::ServiceState;
+use quorate_config::wire::findings::Finding;
+use quorate_config::wire::objections::ObjectionSource;
+use quorate_config::wire::services::ServiceState;
+
+use crate::query::peers;
+use crate::terminal::style::{Style, Tone, span};
+use crate::terminal::width::{self, sanitized};
 
 /// Column at which the text after a label starts.
 const LABEL_WIDTH: usize = 13;

@@ -4,19 +4,19 @@ use core::time::Duration;
 use std::io;
 
 use crossbeam_channel::{Receiver, Sender, bounded, never, select};
+use quorate_config::settings::paths::ResolvedPath;
+use quorate_config::wire::control::{Request, Response, StatusReport};
+use quorate_system::clock::{Stopwatch, pause};
+use quorate_system::failure::{Exit, Failure};
+use quorate_system::signals::{self, TerminalSignal};
+use quorate_system::thread;
 
-use crate::cli::client::{ANSWER_LIMIT, Client, ClientError};
-use crate::cli::query::render;
-use crate::cli::terminal::console::{Console, Format, Outcome};
-use crate::cli::terminal::screen::{self, Screen};
-use crate::cli::terminal::style::{Style, Tone, span};
-use crate::cli::terminal::width;
-use crate::settings::paths::ResolvedPath;
-use crate::system::clock::{Stopwatch, pause};
-use crate::system::failure::{Exit, Failure};
-use crate::system::signals::{self, TerminalSignal};
-use crate::system::thread;
-use crate::wire::control::{Request, Response, StatusReport};
+use crate::client::{ANSWER_LIMIT, Client, ClientError};
+use crate::query::render;
+use crate::terminal::console::{Console, Format, Outcome};
+use crate::terminal::screen::{self, Screen};
+use crate::terminal::style::{Style, Tone, span};
+use crate::terminal::width;
 
 /// Time between two refreshes if nothing happens.
 const REDRAW_EVERY: Duration = Duration::from_secs(1);
@@ -59,7 +59,7 @@ fn first_lines(text: &str, style: Style, rows: usize) -> Vec<String> {
 
 impl Printable for StatusReport {
     fn json(&self) -> String {
-        crate::wire::json::of(self)
+        quorate_config::wire::json::of(self)
     }
 
     fn text(&self, style: Style) -> String {
@@ -72,7 +72,7 @@ impl Printable for StatusReport {
 }
 
 /// Shows the answers to `query` until ^C, `q` or a signal.
-pub(crate) fn watch(
+pub fn watch(
     socket: &ResolvedPath,
     query: Query,
     format: Format,
@@ -129,7 +129,7 @@ enum News {
 }
 
 /// The answer of a daemon.
-pub(crate) type Answer = Result<Box<dyn Printable>, ClientError>;
+pub type Answer = Result<Box<dyn Printable>, ClientError>;
 /// Asks a daemon.
 type Query = Box<dyn Fn(&ResolvedPath) -> Answer + Send>;
 

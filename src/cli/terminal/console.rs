@@ -3,9 +3,10 @@
 use std::io::{self, IsTerminal, Write};
 use std::os::fd::BorrowedFd;
 
-use crate::cli::terminal::screen;
-use crate::cli::terminal::style::Style;
-use crate::system::failure::{Exit, Failure};
+use quorate_system::failure::{Exit, Failure};
+
+use crate::terminal::screen;
+use crate::terminal::style::Style;
 
 /// The output format.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use crate::settings::masks;
+use quorate_config::settings::masks;
 
 /// Lines of context around a change.
 const AROUND: usize = 2;

@@ -2,7 +2,7 @@
 
 pub mod console;
 pub mod diff;
-pub(crate) mod screen;
+pub mod screen;
 pub mod style;
 pub mod width;
 pub mod table;

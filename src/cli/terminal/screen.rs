@@ -4,12 +4,12 @@ use std::io::{self, IsTerminal, Read, Write};
 use std::sync::{Mutex, Once, PoisonError};
 
 use crossbeam_channel::{Receiver, bounded};
+use quorate_system::thread;
 use rustix::termios::{
     LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcgetwinsize, tcsetattr,
 };
 
-use crate::cli::terminal::width;
-use crate::system::thread;
+use crate::terminal::width;
 
 /// The state of the terminal before. There is only one terminal, so this is a static.
 static BEFORE: Mutex<Option<Before>> = Mutex::new(None);
@@ -25,7 +25,7 @@ struct Before {
 
 /// The alternate screen, until dropped.
 #[derive(Debug)]
-pub(crate) struct Screen {
+pub struct Screen {
     /// Its contents, line by line.
     shown: Vec<String>,
     /// Its size when they were drawn.
@@ -34,7 +34,7 @@ pub(crate) struct Screen {
 
 impl Screen {
     /// Takes over the terminal. Keys arrive one by one, without echo; ^C still interrupts.
-    pub(crate) fn enter() -> io::Result<Self> {
+    pub fn enter() -> io::Result<Self> {
         restore_on_panic();
         let stdin = io::stdin();
         let keyboard = if stdin.is_terminal() { Some(tcgetattr(&stdin)?) } else { None };
@@ -54,7 +54,7 @@ impl Screen {
     /// Draws `frame`, which was laid out for `size`. What is wider is cut, since a line that wraps
     /// would push all others down. Only lines that have changed are written,
     /// which avoids flicker.
-    pub(crate) fn draw(&mut self, frame: &str, size: (usize, usize)) -> io::Result<()> {
+    pub fn draw(&mut self, frame: &str, size: (usize, usize)) -> io::Result<()> {
         let mut lines = width::lines(frame.trim_end_matches('\n'));
         lines.truncate(size.1);
         for line in &mut lines {
@@ -96,14 +96,14 @@ impl Drop for Screen {
 }
 
 /// The terminal's columns and rows; 80 x 24 if they are unknown.
-pub(crate) fn size() -> (usize, usize) {
+pub fn size() -> (usize, usize) {
     let reported = tcgetwinsize(io::stdout()).ok();
     let reported = reported.map(|size| (usize::from(size.ws_col), usize::from(size.ws_row)));
     reported.filter(|(columns, rows)| *columns > 0 && *rows > 0).unwrap_or((80, 24))
 }
 
 /// The keys pressed from now on, byte by byte. Without a keyboard, nothing arrives.
-pub(crate) fn keys() -> io::Result<Receiver<u8>> {
+pub fn keys() -> io::Result<Receiver<u8>> {
     let (sender, receiver) = bounded(64);
     thread::spawn("keys", move || {
         let mut key = [0];

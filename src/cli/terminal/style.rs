@@ -1,6 +1,6 @@
 //! Style of text output: colours, glyphs and width, determined once from the environment.
 
-use crate::cli::terminal::width;
+use crate::terminal::width;
 
 /// The meaning of a colour; there are no others.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -1,7 +1,7 @@
 //! Tables whose columns are as wide as their cells, with remarks below a row.
 
-use crate::cli::terminal::style::{Style, Tone};
-use crate::cli::terminal::width::{self, sanitized};
+use crate::terminal::style::{Style, Tone};
+use crate::terminal::width::{self, sanitized};
 
 const GAP: &str = "  ";
 /// The first column is not cut to less than this to make room for the others.

@@ -6,14 +6,14 @@
 use alloc::vec::Vec;
 
 use super::{Master, PlannedStop};
-use crate::protocol::activity::Activity;
-use crate::protocol::handover::{self, Plan};
-use crate::protocol::message::HandoverRefusal;
-use crate::protocol::mutant::Rule;
-use crate::protocol::node_state::NodeState;
-use crate::protocol::preference;
-use crate::protocol::transition::Transition;
-use crate::protocol::types::{Moment, NodeId};
+use crate::activity::Activity;
+use crate::handover::{self, Plan};
+use crate::message::HandoverRefusal;
+use crate::mutant::Rule;
+use crate::node_state::NodeState;
+use crate::preference;
+use crate::transition::Transition;
+use crate::types::{Moment, NodeId};
 
 /// The progress of the comparison.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]

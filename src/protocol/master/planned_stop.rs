@@ -12,18 +12,18 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::Master;
-use crate::protocol::activity::Activity;
-use crate::protocol::edit_tracker::EditOrigin;
-use crate::protocol::effects::{ActivityOrder, Event, StopLimit, StopReason};
-use crate::protocol::failback;
-use crate::protocol::fitness::Unfitness;
-use crate::protocol::handover::Plan;
-use crate::protocol::message::{HandoverRefusal, HandoverReply, Message, Release};
-use crate::protocol::mutant::Rule;
-use crate::protocol::node_state::NodeState;
-use crate::protocol::outlook::PendingFailback;
-use crate::protocol::transition::{StandDelay, Transition};
-use crate::protocol::types::{Moment, NodeId};
+use crate::activity::Activity;
+use crate::edit_tracker::EditOrigin;
+use crate::effects::{ActivityOrder, Event, StopLimit, StopReason};
+use crate::failback;
+use crate::fitness::Unfitness;
+use crate::handover::Plan;
+use crate::message::{HandoverRefusal, HandoverReply, Message, Release};
+use crate::mutant::Rule;
+use crate::node_state::NodeState;
+use crate::outlook::PendingFailback;
+use crate::transition::{StandDelay, Transition};
+use crate::types::{Moment, NodeId};
 
 /// How long an end for a fault waits for programs, jobs and hooks, unless `timing.stop` is longer.
 const FAULT_STOP_MAX: Duration = Duration::from_secs(5);

@@ -8,14 +8,14 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use quorate_config::wire::environment;
 use rustix::process::{Pid, Signal, WaitOptions, kill_process, waitpid};
 
-use crate::supervisor::channel::{Channel, ChannelMessage};
-use crate::supervisor::child_limits::ChildLimits;
-use crate::supervisor::hooks::NAME;
-use crate::supervisor::hooks::messages::{HookCommand, HookReport};
-use crate::supervisor::process_tree::ProcessTree;
-use crate::wire::environment;
+use crate::channel::{Channel, ChannelMessage};
+use crate::child_limits::ChildLimits;
+use crate::hooks::NAME;
+use crate::hooks::messages::{HookCommand, HookReport};
+use crate::process_tree::ProcessTree;
 
 /// A running supervisor.
 #[derive(Debug)]

@@ -4,9 +4,10 @@
 use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;
 
-use crate::supervisor::process_tree;
-use crate::system::kill;
-use crate::system::procfs::{self, Snapshot};
+use quorate_system::kill;
+use quorate_system::procfs::{self, Snapshot};
+
+use crate::process_tree;
 
 /// The process that holds `lock`, and what is alive below it, for people.
 pub(super) fn describe(lock: &File) -> String {

@@ -13,9 +13,8 @@
 //!   │◄────────────── ended {undo}, gone  │  nothing is alive any more
 //! ```
 
+use quorate_config::wire::run_session::MomentReport;
 use serde::{Deserialize, Serialize};
-
-use crate::wire::run_session::MomentReport;
 
 /// A program to run to its end.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -26,21 +26,21 @@ use std::fs::File;
 use std::io;
 use std::time::Duration;
 
+use quorate_protocol::types::Moment;
 use rustix::event::{PollFd, PollFlags};
 use rustix::fs::{FlockOperation, flock};
 
-use crate::protocol::types::Moment;
-use crate::supervisor::base::SupervisorBase;
-use crate::supervisor::channel::{Channel, ChannelMessage};
-use crate::supervisor::hooks::messages::{HookCommand, HookExit, HookReport, HookSpec};
-use crate::supervisor::hooks::output::Output;
-use crate::supervisor::hooks::run::{Run, not_begun};
-use crate::supervisor::inherited_fds;
-use crate::supervisor::kill_backoff::KillBackoff;
-use crate::supervisor::process_tree::Left;
-use crate::supervisor::signals::SignalFlags;
-use crate::supervisor::stop_schedule::{Act, StopSchedule};
-use crate::supervisor::{self, ring_at};
+use crate::base::SupervisorBase;
+use crate::channel::{Channel, ChannelMessage};
+use crate::hooks::messages::{HookCommand, HookExit, HookReport, HookSpec};
+use crate::hooks::output::Output;
+use crate::hooks::run::{Run, not_begun};
+use crate::inherited_fds;
+use crate::kill_backoff::KillBackoff;
+use crate::process_tree::Left;
+use crate::ring_at;
+use crate::signals::SignalFlags;
+use crate::stop_schedule::{Act, StopSchedule};
 
 /// The name of this process on the command line.
 pub const NAME: &str = "guard";
@@ -149,7 +149,7 @@ impl<'a> HookSupervisor<'a> {
             left_behind: Vec::new(),
             waiting: VecDeque::new(),
             backoff: KillBackoff::default(),
-            next_beat: supervisor::now(),
+            next_beat: crate::now(),
             missed: 0,
             daemon_is_gone: false,
         })
@@ -159,7 +159,7 @@ impl<'a> HookSupervisor<'a> {
     fn has_locked(&mut self, lock: &File) -> bool {
         let mut backoff = KillBackoff::default();
         while flock(lock, FlockOperation::NonBlockingLockExclusive).is_err() {
-            let now = supervisor::now();
+            let now = crate::now();
             let pause = backoff.pause(now);
             if backoff.is_report_due(now) {
                 // If the daemon does not accept it now, it is sent again.
@@ -184,7 +184,7 @@ impl<'a> HookSupervisor<'a> {
         loop {
             self.read_commands();
             self.apply_deadlines();
-            let begins_until = self.begins_until(supervisor::now());
+            let begins_until = self.begins_until(crate::now());
             self.run.iter_mut().for_each(|run| run.may_begin(begins_until));
             let left = self.reap();
             self.read_output();
@@ -193,7 +193,7 @@ impl<'a> HookSupervisor<'a> {
             if self.is_done() && left == Left::Nothing {
                 return;
             }
-            let now = supervisor::now();
+            let now = crate::now();
             if let Some(grant) = &self.grant {
                 self.base.resume_at(now, grant.schedule.wake());
             }
@@ -239,7 +239,7 @@ impl<'a> HookSupervisor<'a> {
 
     /// Acts on the clocks.
     fn apply_deadlines(&mut self) {
-        let now = supervisor::now();
+        let now = crate::now();
         if self.is_busy() && now.may_have_reached(self.next_beat) {
             self.next_beat = now.after(BEAT);
             self.missed += 1;
@@ -312,7 +312,7 @@ impl<'a> HookSupervisor<'a> {
         let is_clear = left == Left::Nothing && self.run.is_none();
         match self.grant.as_ref().map(|grant| grant.stage) {
             Some(Stage::Undoing) if is_clear => {
-                self.undo(supervisor::now());
+                self.undo(crate::now());
                 self.end_mastership();
             }
             Some(Stage::Undoing) if self.run.is_none() => self.base.kill(),
@@ -408,7 +408,7 @@ impl<'a> HookSupervisor<'a> {
     }
 
     fn execute(&mut self, order: HookCommand) {
-        let now = supervisor::now();
+        let now = crate::now();
         match (order, &mut self.grant) {
             (HookCommand::Arm { until, kill, undo }, None) => {
                 let (until, kill) = (until.into(), kill.into());
@@ -471,7 +471,7 @@ impl<'a> HookSupervisor<'a> {
         match Run::begin(spec, until, self.base.score.as_deref()) {
             Ok(run) => {
                 if self.grant.is_none() {
-                    self.begin_to_beat(supervisor::now());
+                    self.begin_to_beat(crate::now());
                 }
                 self.run = Some(run);
             }

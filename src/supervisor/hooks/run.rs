@@ -6,15 +6,14 @@ use std::io::{self, Seek, Write};
 use std::os::fd::{BorrowedFd, OwnedFd};
 use std::time::Duration;
 
+use quorate_protocol::types::Moment;
 use rustix::fs::{MemfdFlags, memfd_create};
 use rustix::process::{Pid, Signal, WaitStatus, kill_process};
 
-use crate::protocol::types::Moment;
-use crate::supervisor;
-use crate::supervisor::exec::{self, Apart, Room, StartLine};
-use crate::supervisor::hooks::messages::{HookExit, HookReport, HookSpec};
-use crate::supervisor::hooks::output::{Lines, Output};
-use crate::supervisor::process_tree::ProcessTree;
+use crate::exec::{self, Apart, Room, StartLine};
+use crate::hooks::messages::{HookExit, HookReport, HookSpec};
+use crate::hooks::output::{Lines, Output};
+use crate::process_tree::ProcessTree;
 
 /// A hook that was started.
 #[derive(Debug)]
@@ -34,7 +33,7 @@ pub(super) struct Run {
 impl Run {
     /// Starts it. Everything that it starts has to end at `until`, and must not begin later.
     pub(super) fn begin(spec: &HookSpec, until: Moment, score: Option<&str>) -> io::Result<Self> {
-        let began = supervisor::now();
+        let began = crate::now();
         // A file, not a pipe: a program that does not read it blocks nothing.
         let mut stdin = File::from(memfd_create("stdin", MemfdFlags::CLOEXEC)?);
         stdin.write_all(spec.stdin.as_bytes())?;
@@ -149,8 +148,7 @@ impl Run {
             end: explained(self.end.unwrap_or(HookExit::Stopped), self.lines.last()),
             last: self.lines.last().map(str::to_owned),
             dropped: self.lines.dropped(),
-            took_ms: u64::try_from(supervisor::now().held_since(began).as_millis())
-                .unwrap_or(u64::MAX),
+            took_ms: u64::try_from(crate::now().held_since(began).as_millis()).unwrap_or(u64::MAX),
         };
         (report, self.output)
     }

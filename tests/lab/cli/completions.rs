@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use quorate::cli::command::CommandGroup;
-use quorate::cli::commands;
-use quorate::cli::help;
+use quorate_cli::command::CommandGroup;
+use quorate_cli::commands;
+use quorate_cli::help;
 
 use crate::support::cluster::Cluster;
 use crate::support::command::{Outcome, QUORATE, run};

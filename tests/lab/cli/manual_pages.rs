@@ -1,8 +1,8 @@
 //! The manual pages: complete, and formatted without a warning.
 
-use quorate::cli::command::CommandGroup;
-use quorate::cli::commands;
-use quorate::settings::keys;
+use quorate_cli::command::CommandGroup;
+use quorate_cli::commands;
+use quorate_config::settings::keys;
 
 use crate::support::command::{QUORATE, run};
 use crate::support::skipping::tell_skipped;

@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 
-use quorate::wire::control::CONTROL_FRAME_MAX;
+use quorate_config::wire::control::CONTROL_FRAME_MAX;
 use serde_json::{Value, json};
 
 use super::completions::in_bash;
@@ -451,7 +451,7 @@ fn a_recurring_silence_is_added_once_and_ended_by_the_same_words() {
     ask(node, "silence job --from 2020-03-01~22:00~UTC --for 2h")
         .refused(65, &["2020-03-02T00:00:00Z", "past"]);
     ask(node, "silence job --until 2020-03-01~22:00").refused(2, &["past"]);
-    if quorate::system::time_zone::is_unknown("Europe/Berln") {
+    if quorate_system::time_zone::is_unknown("Europe/Berln") {
         ask(node, "silence job --daily 02:00-03:00~Europe/Berln")
             .refused(65, &["nothing was changed", "zone `Europe/Berln`"]);
     }

@@ -4,12 +4,12 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
-use quorate::cli::client::{self, Client, ClientError};
-use quorate::daemon::control::operators::SESSIONS_PER_KEY_MAX;
-use quorate::daemon::monitor::control::MonitorRequest;
-use quorate::settings::paths::{Flags, Paths, ResolvedPath};
-use quorate::wire::control::{Request, Response};
-use quorate::wire::run_session::RunWhile;
+use quorate_cli::client::{self, Client, ClientError};
+use quorate_config::settings::paths::{Flags, Paths, ResolvedPath};
+use quorate_config::wire::control::{Request, Response};
+use quorate_config::wire::run_session::RunWhile;
+use quorate_monitor::daemon::control::MonitorRequest;
+use quorate_node::control::operators::SESSIONS_PER_KEY_MAX;
 
 use crate::support::cluster::Cluster;
 use crate::support::command::{Outcome, QUORATE, run};

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use quorate::daemon::monitor::stored_record::decode_record;
+use quorate_monitor::daemon::stored_record::decode_record;
 use serde_json::Value;
 
 use crate::support::cluster::Cluster;

@@ -116,7 +116,7 @@ fn a_record_that_is_copied_stale_or_incomplete_releases_nothing() {
         fs::set_permissions(&file, Permissions::from_mode(mode)).unwrap();
         restart(cluster);
     };
-    let living = quorate::system::procfs::Process::own().unwrap().id();
+    let living = quorate_system::procfs::Process::own().unwrap().id();
     for (key, value) in [
         ("/numbered_by", json!("another-boot pid:[1]")),
         ("/master/directory", json!([1, 2])),

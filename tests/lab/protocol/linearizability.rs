@@ -13,8 +13,8 @@ use std::sync::{Arc, Mutex};
 use std::thread::{Builder, JoinHandle};
 use std::time::Duration;
 
-use quorate::wire::control::{DocumentReport, EditReport, Request, Response};
-use quorate::wire::control_frame;
+use quorate_config::wire::control::{DocumentReport, EditReport, Request, Response};
+use quorate_config::wire::control_frame;
 
 use crate::lab::support::network::Network;
 use crate::support::cluster::{Cluster, loopback_addresses};

@@ -2,9 +2,9 @@
 
 use std::fs;
 
-use quorate::protocol::durable::Durable;
-use quorate::protocol::holders::HolderRecord;
-use quorate::wire::{holder_record, record};
+use quorate_config::wire::{holder_record, record};
+use quorate_protocol::durable::Durable;
+use quorate_protocol::holders::HolderRecord;
 use rustix::fs::{CWD, Mode, mkfifoat};
 use rustix::process::{Signal, kill_process};
 

@@ -5,7 +5,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use quorate::system::cgroup::Own;
+use quorate_system::cgroup::Own;
 use rustix::process::{Pid, Resource, Rlimit, Signal, kill_process, prlimit};
 
 use crate::lab::support::extensions::freeze_run;
@@ -24,7 +24,7 @@ impl Freezer {
         let groups = fs::read_to_string("/proc/self/cgroup").ok()?;
         let mounts = fs::read_to_string("/proc/self/mountinfo").ok()?;
         let name = format!("quorate-test-{}", std::process::id());
-        let group = quorate::system::cgroup::place_in(&groups, &mounts)?.join(name);
+        let group = quorate_system::cgroup::place_in(&groups, &mounts)?.join(name);
         fs::create_dir(&group).ok()?;
         let freezer = Self { group };
         for pid in processes {
@@ -187,7 +187,7 @@ fn group_of(stage: &RunCluster) -> Option<PathBuf> {
     let pid = *stage.living().first()?;
     let groups = fs::read_to_string(format!("/proc/{pid}/cgroup")).ok()?;
     let mounts = fs::read_to_string("/proc/self/mountinfo").ok()?;
-    let group = quorate::system::cgroup::place_in(&groups, &mounts)?;
+    let group = quorate_system::cgroup::place_in(&groups, &mounts)?;
     let is_own = |group: &Path| {
         group.file_name().is_some_and(|name| name.to_str().unwrap().starts_with("quorate-run-"))
     };

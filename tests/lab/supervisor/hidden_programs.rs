@@ -6,7 +6,7 @@ use std::fs;
 use std::os::unix::fs::chown;
 use std::path::PathBuf;
 
-use quorate::system::cgroup::{Cgroup, Own, place_in};
+use quorate_system::cgroup::{Cgroup, Own, place_in};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::without_cgroups::{kill_both, start, uncontained};

@@ -38,7 +38,7 @@ fn hand_over(stage: &mut RunCluster, to: &str) {
 fn group_of(pid: i32) -> Option<PathBuf> {
     let groups = fs::read_to_string(format!("/proc/{pid}/cgroup")).ok()?;
     let mounts = fs::read_to_string("/proc/self/mountinfo").ok()?;
-    quorate::system::cgroup::place_in(&groups, &mounts)
+    quorate_system::cgroup::place_in(&groups, &mounts)
 }
 
 /// The one that belongs to that keeper, as soon as it is in it; none where none can be made.

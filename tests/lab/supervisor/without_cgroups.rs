@@ -4,11 +4,11 @@
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 
-use quorate::daemon::workload::reaper::TrackedRun;
-use quorate::protocol::types::Term;
-use quorate::system::clock;
-use quorate::system::pidfd::PidFd;
-use quorate::system::procfs::{Process, SharedSnapshot, children_of};
+use quorate_node::workload::reaper::TrackedRun;
+use quorate_protocol::types::Term;
+use quorate_system::clock;
+use quorate_system::pidfd::PidFd;
+use quorate_system::procfs::{Process, SharedSnapshot, children_of};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 

@@ -2,8 +2,8 @@
 
 use std::net::SocketAddr;
 
-use quorate::monitor::observation::ProbeOutcome;
-use quorate::wire::services::{ServiceReport, ServiceState};
+use quorate_alerting::observation::ProbeOutcome;
+use quorate_config::wire::services::{ServiceReport, ServiceState};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 

@@ -1,7 +1,7 @@
 //! Waits for the verdict of `quorate status`.
 
-use quorate::wire::control::StatusReport;
-use quorate::wire::findings::Finding;
+use quorate_config::wire::control::StatusReport;
+use quorate_config::wire::findings::Finding;
 
 use crate::support::node::Node;
 use crate::support::polling::eventually;

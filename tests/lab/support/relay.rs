@@ -17,7 +17,7 @@ use std::sync::{Arc, Mutex};
 use std::thread::Builder;
 use std::time::Duration;
 
-use quorate::supervisor::child_limits::run_ahead;
+use quorate_supervisor::child_limits::run_ahead;
 
 use crate::support::cluster::{Cluster, loopback_addresses};
 use crate::support::cluster_builder::ClusterBuilder;

@@ -1,6 +1,6 @@
 //! The history after restarts and crashes: who was master, when, for how long, and why it ended.
 
-use quorate::wire::control::{EventReport, ReignReport, StatusReport};
+use quorate_config::wire::control::{EventReport, ReignReport, StatusReport};
 use serde::de::DeserializeOwned;
 
 use crate::support::cluster::Cluster;

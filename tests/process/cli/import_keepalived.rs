@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use quorate::settings::service;
+use quorate_config::settings::service;
 
 use crate::support::command::{Outcome, QUORATE, run};
 use crate::support::generated::assert_snapshot;

@@ -1,4 +1,4 @@
-//! The parts of the daemon, as in `src/daemon`.
+//! The parts of the daemon, as in `src/node`.
 
 pub(crate) mod documents;
 pub(crate) mod hooks;

@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use quorate::protocol::durable::ATTACHMENT_MARK;
+use quorate_protocol::durable::ATTACHMENT_MARK;
 use rustix::process::Signal;
 
 use crate::support::cluster::Cluster;

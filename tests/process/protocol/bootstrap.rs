@@ -86,7 +86,7 @@ fn the_events_tell_the_election_as_json_lines() {
     cluster.settles();
     let printed = cluster.nodes[0].ask(&["events", "--json"]).printed();
     let elected = printed.lines().find(|line| line.contains("\"elected\""));
-    let event: quorate::wire::control::EventReport =
+    let event: quorate_config::wire::control::EventReport =
         serde_json::from_str(elected.expect("the election is told")).unwrap();
     assert_eq!((event.schema, event.node.as_str()), (1, "alpha"));
 }

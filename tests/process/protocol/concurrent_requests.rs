@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::thread;
 
-use quorate::cli::client;
-use quorate::settings::paths::ResolvedPath;
-use quorate::wire::control::{HandoverReport, Request, Response};
+use quorate_cli::client;
+use quorate_config::settings::paths::ResolvedPath;
+use quorate_config::wire::control::{HandoverReport, Request, Response};
 
 use crate::support::cluster::Cluster;
 use crate::support::time_scale::PATIENCE;

@@ -4,7 +4,7 @@
 use std::fs::{self, File};
 use std::time::Duration;
 
-use quorate::system::clock::Stopwatch;
+use quorate_system::clock::Stopwatch;
 use rustix::process::Signal;
 
 use crate::support::cluster::{Cluster, acting, report};

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use quorate_protocol::text::Name;
+
 use super::world::{World, index_of};
-use crate::monitor::config::CheckMode;
-use crate::monitor::identity::Definition;
-use crate::protocol::text::Name;
+use crate::config::CheckMode;
+use crate::identity::Definition;
 
 /// What an edit changes beside the name.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use quorate_protocol::types::Rng;
+
 use super::oracles::Oracles;
 use super::world::{self, Provider, Route, World, check_name, contact_name};
-use crate::protocol::types::Rng;
 
 /// One seed in this many has hundreds of targets.
 const LARGE_ONE_IN: u64 = 500;

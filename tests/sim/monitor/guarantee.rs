@@ -3,11 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_protocol::text::Name;
+
 use super::world::{Provider, RETRY_AFTER, Route, World};
-use crate::monitor::delivery::HOURLY_MAX;
-use crate::monitor::message::Notice;
-use crate::monitor::record::{Incident, NoticeKind};
-use crate::protocol::text::Name;
+use crate::delivery::HOURLY_MAX;
+use crate::message::Notice;
+use crate::record::{Incident, NoticeKind};
 
 /// The seconds until a notice arrives from the first voter that tries. A commit takes a whole
 /// second here, and so does every request.

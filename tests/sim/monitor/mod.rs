@@ -22,7 +22,7 @@ use std::env;
 use std::ops::Range;
 use std::panic::catch_unwind;
 
-use crate::monitor::mutant::{DISABLED, MonitorRule};
+use crate::mutant::{DISABLED, MonitorRule};
 
 /// The seeds of every `cargo test`.
 const SEEDS: Range<u64> = 1..501;

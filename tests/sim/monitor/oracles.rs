@@ -4,10 +4,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use quorate_protocol::text::Name;
+
 use super::guarantee::Guarantee;
 use super::world::{Arrival, World};
-use crate::monitor::record::{AttemptId, CheckState, NoticeKind, Record};
-use crate::protocol::text::Name;
+use crate::record::{AttemptId, CheckState, NoticeKind, Record};
 
 /// An outage that a stable cluster sees for this many seconds is an incident.
 const DETECTED_WITHIN: u64 = 24;

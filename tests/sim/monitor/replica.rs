@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::monitor::currency::{Confirmation, RecordSpan, UptimeCounter};
-use crate::monitor::record::Record;
-use crate::monitor::time::Now;
+use crate::currency::{Confirmation, RecordSpan, UptimeCounter};
+use crate::record::Record;
+use crate::time::Now;
 
 #[derive(Default)]
 pub(crate) struct Replica {

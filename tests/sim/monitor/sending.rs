@@ -4,15 +4,16 @@
 use std::collections::BTreeSet;
 use std::mem;
 
+use quorate_protocol::types::Rng;
+
 use super::world::World;
-use crate::monitor::delivery;
-use crate::monitor::dispatch::{MESSAGES_MAX, PermitRequest};
-use crate::monitor::message::{
+use crate::delivery;
+use crate::dispatch::{MESSAGES_MAX, PermitRequest};
+use crate::message::{
     ContactMessage, Notice, NoticeOutcome, Receipt, RefusedAddress, SendFailure, SendFailureKind,
     SendOutcome,
 };
-use crate::monitor::record::{AttemptId, NoticeKind, SendAttempt};
-use crate::protocol::types::Rng;
+use crate::record::{AttemptId, NoticeKind, SendAttempt};
 
 /// The pause that a provider asks for when it limits the rate, in seconds.
 pub(crate) const RETRY_AFTER: u64 = 20;

@@ -3,13 +3,14 @@
 
 use std::time::Duration;
 
+use quorate_protocol::types::Rng;
+
 use super::edits::Rename;
 use super::faults::{may_lead, repair_nodes};
 use super::stability_oracles::StabilityOracles;
 use super::world::{self, Provider, World};
-use crate::monitor::command::MonitorCommand;
-use crate::monitor::config::CheckMode;
-use crate::protocol::types::Rng;
+use crate::command::MonitorCommand;
+use crate::config::CheckMode;
 
 /// How far apart the beats of a check may be, and how far apart they are, in seconds.
 pub(super) const BEAT_LIMIT: u64 = 20;

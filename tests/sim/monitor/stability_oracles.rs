@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_protocol::text::Name;
+use quorate_protocol::time::WallTime;
+
 use super::stability::BEAT_LIMIT;
 use super::world::{World, check_name, index_of, true_time};
-use crate::monitor::config::CheckMode;
-use crate::monitor::record::{CheckState, Incident, NoticeKind, Record, Silence, Subject};
-use crate::protocol::text::Name;
-use crate::protocol::time::WallTime;
+use crate::config::CheckMode;
+use crate::record::{CheckState, Incident, NoticeKind, Record, Silence, Subject};
 
 /// No observation counts for longer than this many seconds.
 const FORGOTTEN_AFTER: u64 = 20;

@@ -5,14 +5,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_protocol::text::Name;
+use quorate_protocol::time::WallTime;
+use quorate_protocol::types::Rng;
+
 use super::faults::{may_lead, repair_nodes};
 use super::world::{self, World, check_name, contact_name, index_of, node_name};
-use crate::monitor::delivery::HOURLY_MAX;
-use crate::monitor::record::{AttemptId, CheckState, Incident, NoticeKind, Record, Subject};
-use crate::monitor::roster::{ClusterSample, Roster};
-use crate::protocol::text::Name;
-use crate::protocol::time::WallTime;
-use crate::protocol::types::Rng;
+use crate::delivery::HOURLY_MAX;
+use crate::record::{AttemptId, CheckState, Incident, NoticeKind, Record, Subject};
+use crate::roster::{ClusterSample, Roster};
 
 /// What a stable cluster sees for this many seconds is its verdict.
 const DETECTED_WITHIN: u64 = 24;

@@ -7,13 +7,13 @@ use std::time::Duration;
 
 pub(crate) use super::world::node_name;
 use super::world::{self, World};
-use crate::monitor::command::MonitorCommand;
-use crate::monitor::config::{MonitorConfig, WatchPolicy};
-use crate::monitor::findings::{FindingSample, FindingsSample};
-use crate::monitor::message::{ContactMessage, SendFailure, SendFailureKind};
-use crate::monitor::quorum::{QuorumInputs, QuorumMemory, QuorumWatch};
-use crate::monitor::record::{Incident, NoticeKind, Record};
-use crate::monitor::roster::{ClusterSample, Roster, VoterLink, VoterSample};
+use crate::command::MonitorCommand;
+use crate::config::{MonitorConfig, WatchPolicy};
+use crate::findings::{FindingSample, FindingsSample};
+use crate::message::{ContactMessage, SendFailure, SendFailureKind};
+use crate::quorum::{QuorumInputs, QuorumMemory, QuorumWatch};
+use crate::record::{Incident, NoticeKind, Record};
+use crate::roster::{ClusterSample, Roster, VoterLink, VoterSample};
 
 #[derive(Default)]
 pub(crate) struct Watcher {

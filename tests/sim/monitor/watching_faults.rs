@@ -5,10 +5,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use quorate_protocol::types::Rng;
+
 use super::watching::{self, Told, WatchedWorld, node_name};
 use super::world::check_name;
-use crate::monitor::record::{CheckState, NoticeKind, Subject};
-use crate::protocol::types::Rng;
+use crate::record::{CheckState, NoticeKind, Subject};
 
 /// The delays of `watch`, in seconds.
 const SILENT: u64 = 8;

@@ -8,18 +8,18 @@ use std::time::Duration;
 
 use super::replica::Replica;
 pub(crate) use super::sending::{Arrival, Provider, RETRY_AFTER, Route, Sender};
-use crate::monitor::clock::ClusterClock;
-use crate::monitor::command::MonitorCommand;
-use crate::monitor::config::{CheckPolicy, ContactPolicy, MonitorConfig};
-use crate::monitor::coordinator::Coordinator;
-use crate::monitor::identity::Definition;
-use crate::monitor::observation::{ProbeOutcome, ProbeResult};
-use crate::monitor::record::{CheckState, Record, Subject};
-use crate::monitor::reports::{ObservationBatch, ReportTable};
-use crate::monitor::schedule::ProbeSchedule;
-use crate::monitor::time::Now;
-use crate::protocol::text::Name;
-use crate::protocol::time::{LocalTime, WallTime};
+use crate::clock::ClusterClock;
+use crate::command::MonitorCommand;
+use crate::config::{CheckPolicy, ContactPolicy, MonitorConfig};
+use crate::coordinator::Coordinator;
+use crate::identity::Definition;
+use crate::observation::{ProbeOutcome, ProbeResult};
+use crate::record::{CheckState, Record, Subject};
+use crate::reports::{ObservationBatch, ReportTable};
+use crate::schedule::ProbeSchedule;
+use crate::time::Now;
+use quorate_protocol::text::Name;
+use quorate_protocol::time::{LocalTime, WallTime};
 
 thread_local! {
     /// The simulated time of all worlds on this thread.

@@ -5,7 +5,7 @@
 
 use core::time::Duration;
 
-use crate::protocol::durable::Durable;
+use crate::durable::Durable;
 use crate::sim::clock::TrueTime;
 use crate::sim::configs;
 use crate::sim::counters::Count;
@@ -38,11 +38,7 @@ impl Snapshot {
 
 impl World {
     /// The machine that answers when this one calls that node.
-    pub(crate) fn reached(
-        &self,
-        from: usize,
-        id: &crate::protocol::types::NodeId,
-    ) -> Option<usize> {
+    pub(crate) fn reached(&self, from: usize, id: &crate::types::NodeId) -> Option<usize> {
         let there = self.at_address(id)?;
         let twins = self.twins().filter(|twins| twins.original == there);
         let copy = twins.filter(|twins| twins.answers & 1 << from != 0).map(|twins| twins.copy);

@@ -6,18 +6,18 @@
 use core::time::Duration;
 use std::collections::BTreeMap;
 
-use crate::protocol::duplicate_detector::{ALONE_MIN, DuplicateDetector, HelloVerdict, PROBATION};
-use crate::protocol::types::NodeId as PeerName;
+use crate::duplicate_detector::{ALONE_MIN, DuplicateDetector, HelloVerdict, PROBATION};
+use crate::types::NodeId as PeerName;
 
-use crate::protocol::durable::Durable;
-use crate::protocol::effects::Input;
-use crate::protocol::types::StorageId;
+use crate::durable::Durable;
+use crate::effects::Input;
 use crate::sim::clock::TrueTime;
 use crate::sim::configs;
 use crate::sim::counters::Count;
 use crate::sim::missing::Missing;
 use crate::sim::operator::meeting::Watch;
 use crate::sim::world::{Due, World};
+use crate::types::StorageId;
 
 /// What was heard of a disk is written down with the next record, or after this.
 const KEPT_AFTER: Duration = Duration::from_secs(10);

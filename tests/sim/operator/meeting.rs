@@ -4,15 +4,14 @@
 
 use core::time::Duration;
 
-use crate::protocol::durable::Durable;
-use crate::protocol::effects::Input;
-use crate::protocol::meeting::{
+use crate::durable::Durable;
+use crate::effects::Input;
+use crate::meeting::{
     ASK_EVERY, Claim, Completion, DECISION_WITHIN, DecisionWait, ESTABLISHED_AFTER, Exclusions,
     Leadership, NOTICE_EVERY, StartCause, Tag, Verdict, ends_beside_rival,
 };
-use crate::protocol::membership::Member;
-use crate::protocol::recovery::Recovery;
-use crate::protocol::types::{Hash, NodeId};
+use crate::membership::Member;
+use crate::recovery::Recovery;
 use crate::sim::clock::TrueTime;
 use crate::sim::configs;
 use crate::sim::counters::Count;
@@ -20,6 +19,7 @@ use crate::sim::lineage::generation_at;
 use crate::sim::missing::Missing;
 use crate::sim::operator::Operators;
 use crate::sim::world::{Due, World};
+use crate::types::{Hash, NodeId};
 
 /// The shortest pause between two rounds of questions.
 const PAUSE_MIN: Duration = Duration::from_secs(1);

@@ -3,10 +3,9 @@
 
 use core::time::Duration;
 
-use crate::protocol::durable::{Document, Durable, Identity};
-use crate::protocol::membership::{Member, MemberRole};
-use crate::protocol::recovery::{self, Survivor};
-use crate::protocol::types::{Position, StorageId};
+use crate::durable::{Document, Durable, Identity};
+use crate::membership::{Member, MemberRole};
+use crate::recovery::{self, Survivor};
 use crate::sim::configs::{self, Seat, Settings};
 use crate::sim::counters::Count;
 use crate::sim::faults::Kind;
@@ -14,6 +13,7 @@ use crate::sim::lineage::generation_at;
 use crate::sim::machine::Nap;
 use crate::sim::missing::Missing;
 use crate::sim::world::World;
+use crate::types::{Position, StorageId};
 
 /// The time of day when a run begins.
 const STARTED_AT_MS: u64 = 1_800_000_000_000;

@@ -1,8 +1,8 @@
 //! Scenes in which the attachment changes at an inconvenient moment.
 
 use super::SECOND;
-use crate::protocol::effects::ClientRequest;
-use crate::protocol::membership::Failback;
+use crate::effects::ClientRequest;
+use crate::membership::Failback;
 use crate::sim::configs;
 use crate::spec::protocol::test_cluster::{A, B, C, TestCluster};
 

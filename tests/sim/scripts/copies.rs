@@ -2,7 +2,7 @@
 //! Never decides what a scene is played without; `scripts` does.
 
 use super::{D, SECOND};
-use crate::protocol::membership::Failback;
+use crate::membership::Failback;
 use crate::spec::protocol::test_cluster::{A, B, C, TestCluster};
 
 /// R54: c misses an edit that a and b have; b forgets it, and a dies.

@@ -3,11 +3,11 @@
 use core::time::Duration;
 
 use super::{SECOND, TICK};
-use crate::protocol::effects::{ClientRequest, Input};
-use crate::protocol::message::{Message, Release};
-use crate::protocol::types::Term;
+use crate::effects::{ClientRequest, Input};
+use crate::message::{Message, Release};
 use crate::sim::configs;
 use crate::spec::protocol::test_cluster::{A, B, C, TestCluster};
+use crate::types::Term;
 
 /// a gives mastership away and gets it back. Returns its earlier term.
 fn lead_twice(stage: &mut TestCluster) -> Term {

@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use super::{D, E, SECOND};
-use crate::protocol::effects::ClientRequest;
+use crate::effects::ClientRequest;
 use crate::sim::configs::{self, Customs};
 use crate::spec::protocol::test_cluster::{A, B, C, TestCluster};
 

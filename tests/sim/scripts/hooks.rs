@@ -3,8 +3,8 @@
 use core::time::Duration;
 
 use super::{SECOND, TICK};
-use crate::protocol::effects::{ClientReply, ClientRequest, Input, StepDownReason};
-use crate::protocol::message::HandoverRefusal;
+use crate::effects::{ClientReply, ClientRequest, Input, StepDownReason};
+use crate::message::HandoverRefusal;
 use crate::sim::configs;
 use crate::spec::protocol::test_cluster::{A, B, C, TestCluster};
 use crate::spec::protocol::undoing::{FAILING, slow};

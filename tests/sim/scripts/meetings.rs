@@ -2,9 +2,9 @@
 //! Never decides what a scene is played without; `scripts` does.
 
 use super::{D, SECOND, TICK};
-use crate::protocol::effects::Input;
-use crate::protocol::meeting::{ASK_EVERY, DECISION_WITHIN};
-use crate::protocol::membership::MemberRole;
+use crate::effects::Input;
+use crate::meeting::{ASK_EVERY, DECISION_WITHIN};
+use crate::membership::MemberRole;
 use crate::spec::protocol::test_cluster::{A, B, C, TestCluster};
 
 fn acts(stage: &TestCluster, node: usize) -> bool {

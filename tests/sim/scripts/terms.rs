@@ -4,10 +4,10 @@
 use std::sync::Arc;
 
 use super::SECOND;
-use crate::protocol::effects::ClientRequest;
-use crate::protocol::types::{TERM_JUMP_MAX, Term};
+use crate::effects::ClientRequest;
 use crate::sim::configs;
 use crate::spec::protocol::test_cluster::{A, B, C, TestCluster};
+use crate::types::{TERM_JUMP_MAX, Term};
 
 /// The document names a term far beyond any that a node believes unasked; c learns of it later.
 pub(super) fn the_document_names_a_term(mut stage: TestCluster) {

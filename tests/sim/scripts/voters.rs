@@ -4,12 +4,12 @@
 use core::time::Duration;
 
 use super::{D, E, SECOND, TICK};
-use crate::protocol::membership::MemberRole;
-use crate::protocol::message::{Append, Message};
-use crate::protocol::status::CurrentRole;
-use crate::protocol::timing::Timing;
+use crate::membership::MemberRole;
+use crate::message::{Append, Message};
 use crate::sim::configs;
 use crate::spec::protocol::test_cluster::{A, B, C, TestCluster};
+use crate::status::CurrentRole;
+use crate::timing::Timing;
 
 /// R19 (Ongaro): a adds e in one term and b removes d in the next, neither with a majority of the
 /// voters before the change; a third majority then knows nothing of what b committed.

@@ -7,19 +7,14 @@ use std::sync::Arc;
 
 use super::scenario::Plan;
 use super::world::{Bus, Channel, Event, NODES, millis, seconds, time_of};
-use crate::protocol::effects::{
-    ActivityOrder, ClientRequest, Event as NodeEvent, Input, StopReason,
-};
-use crate::protocol::fitness::{Fitness, Unfitness};
-use crate::protocol::holders::{HolderRecord, HolderReports, Target};
-use crate::protocol::lease_holders::{
+use crate::effects::{ActivityOrder, ClientRequest, Event as NodeEvent, Input, StopReason};
+use crate::fitness::{Fitness, Unfitness};
+use crate::holders::{HolderRecord, HolderReports, Target};
+use crate::lease_holders::{
     ActivationGate, HolderId, LeaseHolders, LeaseSpan, LeaseUpdate, StopTime,
 };
-use crate::protocol::membership::Override;
-use crate::protocol::node::Node;
-use crate::protocol::status::{CurrentRole, PeerStatus, Status};
-use crate::protocol::types::{NodeId, Position, RequestId, Term};
-use crate::protocol::undo::{UndoReport, UndoState};
+use crate::membership::Override;
+use crate::node::Node;
 use crate::runner::effects::{DaemonOrder, Input as RunnerInput};
 use crate::runner::knowledge;
 use crate::runner::lease::Limits;
@@ -27,6 +22,9 @@ use crate::runner::messages::{MaintenanceKind, RunnerReport, Situation};
 use crate::sim::clock::TrueTime;
 use crate::sim::configs;
 use crate::sim::disk::{Disk, Ending};
+use crate::status::{CurrentRole, PeerStatus, Status};
+use crate::types::{NodeId, Position, RequestId, Term};
+use crate::undo::{UndoReport, UndoState};
 
 /// The `--grace` of every job.
 const JOB_GRACE: Duration = seconds(10);

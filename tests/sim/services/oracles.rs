@@ -9,12 +9,12 @@ use super::runner::Runner;
 use super::scenario::Scenario;
 use super::steps::{RESOURCES, Resource};
 use super::world::{Bus, millis, seconds};
-use crate::protocol::holders::HolderReports;
-use crate::protocol::types::Term;
+use crate::holders::HolderReports;
 use crate::runner::messages::{RunnerPhase, RunnerReport, RunnerUndo, ServiceState};
 use crate::runner::record::{AppliedStep, FoundRecord};
 use crate::sim::clock::TrueTime;
 use crate::sim::configs;
+use crate::types::Term;
 
 /// What a move may cost beyond the `stop` of the service.
 const HANDOVER_MAX: Duration = millis(400);

@@ -12,15 +12,15 @@ use super::host::{Afterwards, Host, Process};
 use super::oracles::is_whole;
 use super::steps::{Resource, TYPO};
 use super::world::{Bus, NODES, millis, seconds};
-use crate::protocol::effects::ClientRequest;
-use crate::protocol::holders::HolderReports;
-use crate::protocol::membership::Failback;
-use crate::protocol::timing::Timing;
+use crate::effects::ClientRequest;
+use crate::holders::HolderReports;
+use crate::membership::Failback;
 use crate::runner::definition::{Definition, ScriptStep, Step};
 use crate::runner::effects::Input as RunnerInput;
 use crate::runner::record::FoundRecord;
 use crate::sim::clock::TrueTime;
 use crate::sim::configs::{self, Settings};
+use crate::timing::Timing;
 
 /// How often operators look, and faults may strike.
 const TURN: Duration = millis(1100);

@@ -7,12 +7,12 @@ use std::collections::BTreeMap;
 use super::host::Host;
 use super::oracles::Oracles;
 use super::scenario::Scenario;
-use crate::protocol::effects::Input;
-use crate::protocol::types::Moment;
+use crate::effects::Input;
 use crate::runner::effects::{DaemonOrder, FileOrder, Input as RunnerInput};
 use crate::sim::clock::TrueTime;
 use crate::sim::queue::Queue;
 use crate::sim::random::Draw;
+use crate::types::Moment;
 
 pub(super) const NODES: usize = 3;
 /// So many events of one instant are a process that spins.

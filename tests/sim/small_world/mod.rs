@@ -28,11 +28,11 @@ mod state;
 
 use std::env;
 
-use crate::protocol::mutant::Rule;
-use crate::protocol::types::Term;
+use crate::mutant::Rule;
 use crate::sim::small_world::moves::{Kind, Move};
 use crate::sim::small_world::search::{Bounds, Report, search, tell};
 use crate::sim::small_world::state::Small;
+use crate::types::Term;
 
 /// What every `cargo test` looks at when one thing goes wrong, and when two do.
 const ONE_DEVIATION: [(Root, Bounds); 2] =

@@ -4,13 +4,13 @@
 
 use std::sync::Arc;
 
-use crate::protocol::effects::{ClientRequest, Input};
-use crate::protocol::message::Message;
-use crate::protocol::types::RequestId;
+use crate::effects::{ClientRequest, Input};
+use crate::message::Message;
 use crate::sim::configs;
 use crate::sim::disk::Health;
 use crate::sim::machine::Nap;
 use crate::sim::small_world::state::{Due, SIZE, Small};
+use crate::types::RequestId;
 
 /// One thing that may happen.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

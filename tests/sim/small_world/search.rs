@@ -9,11 +9,11 @@ use std::collections::{BTreeSet, VecDeque};
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use crate::protocol::types::Term;
 use crate::sim::clock::TrueTime;
 use crate::sim::replay::words_of;
 use crate::sim::small_world::moves::{Kind, Move};
 use crate::sim::small_world::state::{HEARTBEAT, Small};
+use crate::types::Term;
 
 /// How far a search goes.
 #[derive(Clone, Copy, Debug)]

@@ -7,14 +7,12 @@ use std::collections::VecDeque;
 use std::hash::DefaultHasher;
 use std::sync::Arc;
 
-use crate::protocol::durable::Durable;
-use crate::protocol::effects::{ActivityOrder, ClientRequest, Effects, Input};
-use crate::protocol::membership::Failback;
-use crate::protocol::message::Message;
-use crate::protocol::mutant::Rule;
-use crate::protocol::node::Node;
-use crate::protocol::timing::Timing;
-use crate::protocol::types::{RequestId, Term};
+use crate::durable::Durable;
+use crate::effects::{ActivityOrder, ClientRequest, Effects, Input};
+use crate::membership::Failback;
+use crate::message::Message;
+use crate::mutant::Rule;
+use crate::node::Node;
 use crate::sim::clock::{Clocks, TrueTime};
 use crate::sim::configs::{self, Settings};
 use crate::sim::disk::{Disk, Ending};
@@ -26,6 +24,8 @@ use crate::sim::random::Draw;
 use crate::sim::trace_text;
 use crate::sim::verdicts::View;
 use crate::sim::world::Broken;
+use crate::timing::Timing;
+use crate::types::{RequestId, Term};
 
 /// So many nodes.
 pub(crate) const SIZE: usize = 3;

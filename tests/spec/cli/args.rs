@@ -3,23 +3,23 @@
 use std::ffi::OsString;
 use std::time::Duration;
 
-use quorate::cli::args::{Args, UsageError};
-use quorate::cli::command::{Access, CommandGroup};
-use quorate::cli::commands;
-use quorate::cli::commands::apply::{ApplyOptions, ApplySource};
-use quorate::cli::commands::config::TimingSource;
-use quorate::cli::commands::demo::{DemoOptions, Show, Traces};
-use quorate::cli::commands::hook::{self, HookTest};
-use quorate::cli::commands::run::{Containment, Ending, RunOptions, WaitLimit};
-use quorate::cli::commands::wait::WaitCondition;
-use quorate::cli::help;
-use quorate::cli::parse::{self, Invocation};
-use quorate::cli::terminal::style::Style;
-use quorate::cli::timing::Preset;
-use quorate::protocol::types::NodeId;
-use quorate::settings::hooks::HookName;
-use quorate::system::installation::with_paths;
-use quorate::wire::run_session::RunWhile;
+use quorate_cli::args::{Args, UsageError};
+use quorate_cli::command::{Access, CommandGroup};
+use quorate_cli::commands;
+use quorate_cli::commands::apply::{ApplyOptions, ApplySource};
+use quorate_cli::commands::config::TimingSource;
+use quorate_cli::commands::hook::{self, HookTest};
+use quorate_cli::commands::run::{Containment, Ending, RunOptions, WaitLimit};
+use quorate_cli::commands::wait::WaitCondition;
+use quorate_cli::help;
+use quorate_cli::parse::{self, Invocation};
+use quorate_cli::terminal::style::Style;
+use quorate_cli::timing::Preset;
+use quorate_config::settings::hooks::HookName;
+use quorate_config::wire::run_session::RunWhile;
+use quorate_demo::{DemoOptions, Show, Traces};
+use quorate_protocol::types::NodeId;
+use quorate_system::installation::with_paths;
 
 use super::commands::World;
 use crate::support::generated::assert_snapshot_of_cases;
@@ -303,7 +303,7 @@ fn the_help_of_every_command_begins_with_examples_of_it_that_the_parser_accepts(
         assert!(!page.contains("\n  --state-dir"), "{page}");
         for example in topic.examples.replace("\\\n", "").lines() {
             let commands = crate::support::shell::calls(example).into_iter().map(|words| {
-                let call = quorate::cli::parse::parse(words.iter().map(OsString::from));
+                let call = quorate_cli::parse::parse(words.iter().map(OsString::from));
                 call.unwrap_or_else(|error| panic!("{example}: {error}")).command
             });
             assert!(commands.collect::<Vec<_>>().contains(&topic.name), "{example}");

@@ -1,17 +1,19 @@
 //! The assessment: what "all is well" needs, which cause comes first, and what becomes an incident.
 
-use quorate::assessment::{self, SelfReports, older};
-use quorate::daemon::monitor::samples::sample;
-use quorate::monitor::record::Subject;
-use quorate::wire::codes::Code;
-use quorate::wire::control::{
+use quorate_alerting::record::Subject;
+use quorate_config::assessment::{self, SelfReports, older};
+use quorate_config::wire::codes::Code;
+use quorate_config::wire::control::{
     LinkState, OverrideReport, PeerReport, QuorumReport, RankReport, RankingReport, SaidReport,
     StatusReport,
 };
-use quorate::wire::findings::{Effect, Finding, SelfReport};
-use quorate::wire::frame::Class;
-use quorate::wire::monitoring::{MonitoringReport, ObstacleReport};
-use quorate::wire::services::{ServiceNodeReport, ServiceProblem, ServiceReport, ServiceState};
+use quorate_config::wire::findings::{Effect, Finding, SelfReport};
+use quorate_config::wire::frame::Class;
+use quorate_config::wire::monitoring::{MonitoringReport, ObstacleReport};
+use quorate_config::wire::services::{
+    ServiceNodeReport, ServiceProblem, ServiceReport, ServiceState,
+};
+use quorate_monitor::daemon::samples::sample;
 
 use super::reports::{follower, full_disk, peer};
 use crate::support::generated::{assert_snapshot, assert_snapshot_of_cases};

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use quorate::cli::commands::{maintenance, node};
-use quorate::cli::edit::change::{Change, ChangeFlags, NewNode};
-use quorate::cli::terminal::console::Format;
-use quorate::protocol::types::NodeId;
-use quorate::settings::yaml_edit::YamlValue;
+use quorate_cli::commands::{maintenance, node};
+use quorate_cli::edit::change::{Change, ChangeFlags, NewNode};
+use quorate_cli::terminal::console::Format;
+use quorate_config::settings::yaml_edit::YamlValue;
+use quorate_protocol::types::NodeId;
 
 use super::args::{assert_usage_errors, complaint, options};
 

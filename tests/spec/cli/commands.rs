@@ -7,17 +7,17 @@ use std::path::Path;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use quorate::cli::client::{self, Awaited, Client, ClientError};
-use quorate::cli::parse;
-use quorate::cli::terminal::console::Console;
-use quorate::cli::terminal::style::Style;
-use quorate::settings::paths::{Paths, ResolvedPath};
-use quorate::wire::control::{
+use quorate_cli::client::{self, Awaited, Client, ClientError};
+use quorate_cli::parse;
+use quorate_cli::terminal::console::Console;
+use quorate_cli::terminal::style::Style;
+use quorate_config::settings::paths::{Paths, ResolvedPath};
+use quorate_config::wire::control::{
     DocumentReport, ErrorReport, EventReport, HandoverReport, PositionReport, Request, Response,
     SCHEMA, StatusReport,
 };
-use quorate::wire::control_frame;
-use quorate::wire::currency::CurrencyCheck;
+use quorate_config::wire::control_frame;
+use quorate_config::wire::currency::CurrencyCheck;
 use tempfile::TempDir;
 
 use super::reports::{alone, elected, follower, master};

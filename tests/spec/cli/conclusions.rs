@@ -1,11 +1,11 @@
 //! What `quorate doctor` says at its end, and whom it names as the next master.
 
-use quorate::cli::commands::doctor::facts::Facts;
-use quorate::cli::commands::doctor::findings::Diagnosis;
-use quorate::cli::commands::doctor::render::page;
-use quorate::cli::terminal::style::Style;
-use quorate::daemon::setup::inspect::Space;
-use quorate::wire::control::{FactsReport, RankReport, RankingReport};
+use quorate_cli::commands::doctor::facts::Facts;
+use quorate_cli::commands::doctor::findings::Diagnosis;
+use quorate_cli::commands::doctor::render::page;
+use quorate_cli::terminal::style::Style;
+use quorate_config::wire::control::{FactsReport, RankReport, RankingReport};
+use quorate_node::setup::inspect::Space;
 
 use super::doctor::facts;
 use crate::support::generated::{assert_snapshot, assert_snapshot_of_cases};

@@ -1,6 +1,6 @@
 //! The diff of two texts, as it is shown.
 
-use quorate::cli::terminal::diff::difference;
+use quorate_cli::terminal::diff::difference;
 
 use crate::support::generated::{assert_snapshot, assert_snapshot_of_cases};
 

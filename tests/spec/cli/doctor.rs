@@ -3,21 +3,21 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use quorate::cli::commands::doctor::facts::{Daemon, Facts};
-use quorate::cli::commands::doctor::findings::Diagnosis;
-use quorate::cli::commands::doctor::names::ResolverSetup;
-use quorate::cli::commands::doctor::render::{page, problems};
-use quorate::cli::terminal::style::Style;
-use quorate::daemon::setup::inspect::{FileFacts, Found, Purpose, Space, Start};
-use quorate::protocol::types::NodeId;
-use quorate::settings::node::NodeSettings;
-use quorate::system::installation::with_paths;
-use quorate::wire::codes::Code;
-use quorate::wire::control::{
+use quorate_cli::commands::doctor::facts::{Daemon, Facts};
+use quorate_cli::commands::doctor::findings::Diagnosis;
+use quorate_cli::commands::doctor::names::ResolverSetup;
+use quorate_cli::commands::doctor::render::{page, problems};
+use quorate_cli::terminal::style::Style;
+use quorate_config::settings::node::NodeSettings;
+use quorate_config::wire::codes::Code;
+use quorate_config::wire::control::{
     AlarmReport, ClockReport, FactsReport, LinkState, PeerReport, RankingReport, RoomReport,
     SaidReport, StatusReport, TimingReport, WritesReport,
 };
-use quorate::wire::findings::{Finding, Weight};
+use quorate_config::wire::findings::{Finding, Weight};
+use quorate_node::setup::inspect::{FileFacts, Found, Purpose, Space, Start};
+use quorate_protocol::types::NodeId;
+use quorate_system::installation::with_paths;
 
 use super::assessment::assessed;
 use super::reports::{alone, follower, full_disk, peer};

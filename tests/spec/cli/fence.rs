@@ -6,9 +6,9 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use quorate::cli::commands::fence::{check, token};
-use quorate::protocol::types::Term;
-use quorate::system::failure::{Exit, Failure};
+use quorate_cli::commands::fence::{check, token};
+use quorate_protocol::types::Term;
+use quorate_system::failure::{Exit, Failure};
 use rustix::fs::{CWD, FlockOperation, Mode, flock, mkfifoat};
 use tempfile::TempDir;
 

@@ -1,10 +1,10 @@
 //! `quorate history`: masterships and their durations, calculated from events.
 
-use quorate::cli::commands::history::table;
-use quorate::cli::query::masterships::{periods, periods_without_daemon};
-use quorate::cli::terminal::style::Style;
-use quorate::cli::terminal::width::width;
-use quorate::wire::control::{
+use quorate_cli::commands::history::table;
+use quorate_cli::query::masterships::{periods, periods_without_daemon};
+use quorate_cli::terminal::style::Style;
+use quorate_cli::terminal::width::width;
+use quorate_config::wire::control::{
     ChangeReport, EventReport, HistoryEnd, ReignReport, Request, Response,
 };
 

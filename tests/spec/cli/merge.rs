@@ -1,6 +1,6 @@
 //! The merge of two changes of one text: both are kept, or the conflict is shown.
 
-use quorate::cli::edit::merge::{Conflict, merge, shown};
+use quorate_cli::edit::merge::{Conflict, merge, shown};
 
 use crate::support::generated::assert_snapshot;
 

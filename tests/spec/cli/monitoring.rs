@@ -2,17 +2,18 @@
 
 use std::ffi::OsString;
 
-use quorate::assessment::alerts::outdated_voters;
-use quorate::cli::commands::monitoring::{ReportPeriod, entry::EntryCommand};
-use quorate::cli::parse;
-use quorate::cli::query::watch::Printable;
-use quorate::cli::terminal::style::Style;
-use quorate::cli::terminal::width::width;
-use quorate::daemon::monitor::formats::{CheckReport, ChecksReport};
-use quorate::settings::yaml_edit::{self, entries};
-use quorate::system::clock::wall_text_of_seconds;
-use quorate::wire::control::StatusReport;
-use quorate::wire::monitoring::MonitoringReport;
+use quorate_cli::parse;
+use quorate_cli::query::watch::Printable;
+use quorate_cli::terminal::style::Style;
+use quorate_cli::terminal::width::width;
+use quorate_config::assessment::alerts::outdated_voters;
+use quorate_config::settings::yaml_edit::{self, entries};
+use quorate_config::wire::control::StatusReport;
+use quorate_config::wire::monitoring::MonitoringReport;
+use quorate_monitor::commands::ReportPeriod;
+use quorate_monitor::commands::entry::EntryCommand;
+use quorate_monitor::formats::{CheckReport, ChecksReport};
+use quorate_system::clock::wall_text_of_seconds;
 
 use super::reports::{follower, peer};
 use crate::spec::settings::SHOP;

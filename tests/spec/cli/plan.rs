@@ -1,8 +1,8 @@
 //! The steps from one cluster.yaml to another, and their effect on the quorum.
 
-use quorate::cli::edit::plan::{arithmetic, steps};
-use quorate::protocol::membership::{Member, Membership};
-use quorate::settings::cluster;
+use quorate_cli::edit::plan::{arithmetic, steps};
+use quorate_config::settings::cluster;
+use quorate_protocol::membership::{Member, Membership};
 
 use crate::support::generated::assert_snapshot_of_cases;
 

@@ -1,11 +1,11 @@
 //! contrib/doc/commands.md, generated from the tables of commands and exit codes:
 //! `UPDATE_DOCUMENTS=1 cargo test cli::reference`.
 
-use quorate::cli::command::{CommandSpec, Flag, GLOBAL_FLAGS};
-use quorate::cli::commands;
-use quorate::cli::help::GROUP_TITLES;
-use quorate::cli::terminal::width::wrapped;
-use quorate::wire::codes;
+use quorate_cli::command::{CommandSpec, Flag, GLOBAL_FLAGS};
+use quorate_cli::commands;
+use quorate_cli::help::GROUP_TITLES;
+use quorate_cli::terminal::width::wrapped;
+use quorate_config::wire::codes;
 
 use crate::support::generated::assert_written;
 

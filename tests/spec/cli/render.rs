@@ -1,8 +1,8 @@
 //! The output of commands for people.
 
-use quorate::cli::query::render;
-use quorate::cli::terminal::style::{Style, round_trip, span};
-use quorate::wire::control::{
+use quorate_cli::query::render;
+use quorate_cli::terminal::style::{Style, round_trip, span};
+use quorate_config::wire::control::{
     EventReport, FreshnessReport, HealthReport, MasterReport, OverrideReport, PeerReport,
     QuorumReport, RoomReport, StatusReport,
 };

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate::wire::control::{
+use quorate_config::wire::control::{
     EventReport, LinkState, MasterReport, PeerReport, PositionReport, QuorumReport, RoomReport,
     SCHEMA, SaidReport, StatusReport,
 };
@@ -55,7 +55,7 @@ pub(super) fn follower() -> StatusReport {
         promise_reason: None,
         peers: vec![peer("alpha"), peer("charlie")],
         blockers: vec![],
-        ranking: quorate::wire::control::RankingReport::default(),
+        ranking: quorate_config::wire::control::RankingReport::default(),
         objections: vec![],
         health: None,
         freshness: None,

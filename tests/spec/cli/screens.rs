@@ -1,9 +1,11 @@
 //! The status on screens of many sizes: it fits, and shows what needs attention.
 
-use quorate::cli::query::render::{screen as rendered, status};
-use quorate::cli::terminal::style::Style;
-use quorate::cli::terminal::width::width;
-use quorate::wire::control::{HealthReport, LinkState, OverrideReport, PeerReport, StatusReport};
+use quorate_cli::query::render::{screen as rendered, status};
+use quorate_cli::terminal::style::Style;
+use quorate_cli::terminal::width::width;
+use quorate_config::wire::control::{
+    HealthReport, LinkState, OverrideReport, PeerReport, StatusReport,
+};
 
 use super::reports::{alone, follower, master, peer};
 use crate::support::generated::{assert_snapshot, assert_snapshot_of_cases};

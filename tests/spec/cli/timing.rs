@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use quorate::cli::timing::{Budget, presets, table};
-use quorate::protocol::timing::Timing;
+use quorate_cli::timing::{Budget, presets, table};
+use quorate_protocol::timing::Timing;
 
 const PAGE: &str = "contrib/doc/timing.md";
 

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use quorate::cli::trust::{self, PathComponent, SocketFacts};
+use quorate_cli::trust::{self, PathComponent, SocketFacts};
 
 const US: u32 = 1000;
 const DAEMON: u32 = 200;

@@ -1,7 +1,7 @@
 //! The width of text in columns, and how it is shortened.
 
-use quorate::cli::terminal::style::{Style, Tone};
-use quorate::cli::terminal::width::{lines, sanitized, start, width, wrapped};
+use quorate_cli::terminal::style::{Style, Tone};
+use quorate_cli::terminal::width::{lines, sanitized, start, width, wrapped};
 
 const UNICODE: Style = Style { is_coloured: true, is_unicode: true, size: None };
 

@@ -4,15 +4,15 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use quorate::daemon::core::objections::{Objection, ObjectionSource, Objections};
-use quorate::daemon::health::HealthWatch;
-use quorate::daemon::health::fitness::NodeHealth;
-use quorate::daemon::health::freshness::{self, Freshness};
-use quorate::daemon::health::rise_fall::{Health, RiseFall};
-use quorate::daemon::probes::schedule;
-use quorate::protocol::fitness::{Fitness, Unfitness};
-use quorate::protocol::types::Moment;
-use quorate::settings::node;
+use quorate_config::settings::node;
+use quorate_node::core::objections::{Objection, ObjectionSource, Objections};
+use quorate_node::health::HealthWatch;
+use quorate_node::health::fitness::NodeHealth;
+use quorate_node::health::freshness::{self, Freshness};
+use quorate_node::health::rise_fall::{Health, RiseFall};
+use quorate_node::probes::schedule;
+use quorate_protocol::fitness::{Fitness, Unfitness};
+use quorate_protocol::types::Moment;
 
 use crate::spec::settings::saved::saved;
 

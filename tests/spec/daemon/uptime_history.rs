@@ -5,11 +5,11 @@ use std::fs;
 use std::ops::Range;
 use std::path::PathBuf;
 
-use quorate::daemon::monitor::history::exchange::PeerListing;
-use quorate::daemon::monitor::history::{SampleStep, Uptime, UptimeHistory};
-use quorate::monitor::record::CheckState::{self, Down, Partly, Paused, Unknown, Unreachable, Up};
-use quorate::monitor::record::{Incident, Record, Subject, SubjectState};
-use quorate::protocol::time::WallTime;
+use quorate_alerting::record::CheckState::{self, Down, Partly, Paused, Unknown, Unreachable, Up};
+use quorate_alerting::record::{Incident, Record, Subject, SubjectState};
+use quorate_monitor::history::exchange::PeerListing;
+use quorate_monitor::history::{SampleStep, Uptime, UptimeHistory};
+use quorate_protocol::time::WallTime;
 use tempfile::TempDir;
 
 const HOUR: u64 = 3600;

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_protocol::time::WallTime;
+
 use super::{NOTHING, check, settled, shows};
-use crate::monitor::beats::{BeatSchedule, Calendar};
-use crate::monitor::command::MonitorCommand;
-use crate::monitor::config::{CheckMode, CheckPolicy};
-use crate::monitor::mutant::MonitorRule;
-use crate::monitor::record::{CheckState, Subject};
-use crate::protocol::time::WallTime;
+use crate::beats::{BeatSchedule, Calendar};
+use crate::command::MonitorCommand;
+use crate::config::{CheckMode, CheckPolicy};
+use crate::mutant::MonitorRule;
+use crate::record::{CheckState, Subject};
 use crate::sim::monitor::edits::Rename;
 use crate::sim::monitor::world::{World, config, true_time};
 

@@ -5,11 +5,11 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::{NOTHING, check, contact, settled, shows};
-use crate::monitor::command::MonitorCommand;
-use crate::monitor::delivery;
-use crate::monitor::message::{Receipt, SendFailure, SendOutcome};
-use crate::monitor::mutant::MonitorRule;
-use crate::monitor::record::{NoticeKind, Record};
+use crate::command::MonitorCommand;
+use crate::delivery;
+use crate::message::{Receipt, SendFailure, SendOutcome};
+use crate::mutant::MonitorRule;
+use crate::record::{NoticeKind, Record};
 use crate::sim::monitor::watching::{self, WatchedWorld};
 use crate::sim::monitor::world::{Provider, Route, World, check_name, config, contact_name};
 

@@ -2,14 +2,15 @@
 
 use std::time::Duration;
 
+use quorate_protocol::time::WallTime;
+
 use super::{NOTHING, check, settled, shows};
-use crate::monitor::command::MonitorCommand;
-use crate::monitor::config::{CheckMode, MonitorConfig};
-use crate::monitor::identity::Definition;
-use crate::monitor::mutant::MonitorRule;
-use crate::monitor::record::{Incident, Record, Subject};
-use crate::monitor::retention;
-use crate::protocol::time::WallTime;
+use crate::command::MonitorCommand;
+use crate::config::{CheckMode, MonitorConfig};
+use crate::identity::Definition;
+use crate::mutant::MonitorRule;
+use crate::record::{Incident, Record, Subject};
+use crate::retention;
 use crate::sim::monitor::edits::Rename;
 use crate::sim::monitor::world::{check_name, config};
 

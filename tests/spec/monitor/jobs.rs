@@ -4,15 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::monitor::coordinator::Coordinator;
-use crate::monitor::record::{Record, Subject};
-use crate::monitor::reports::ReportTable;
-use crate::monitor::time::Now;
-use crate::protocol::jobs::{
+use quorate_protocol::jobs::{
     ATTEMPTS_MAX, Claim, JOBS_MAX, JobOutcome, JobRecord, RUNS_MAX, RunEnd, Slot, SlotState,
 };
-use crate::protocol::time::{LocalTime, WallTime};
+use quorate_protocol::time::{LocalTime, WallTime};
+
+use crate::coordinator::Coordinator;
+use crate::record::{Record, Subject};
+use crate::reports::ReportTable;
 use crate::sim::monitor::watching::config;
+use crate::time::Now;
 
 const DAY: u64 = 24 * 60;
 

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use super::{NOTHING, check, contact, settled, shows};
-use crate::monitor::command::MonitorCommand;
-use crate::monitor::delivery::HOURLY_MAX;
-use crate::monitor::mutant::MonitorRule;
-use crate::monitor::record::UNDELIVERED_MAX;
+use crate::command::MonitorCommand;
+use crate::delivery::HOURLY_MAX;
+use crate::mutant::MonitorRule;
+use crate::record::UNDELIVERED_MAX;
 use crate::sim::monitor::world::{
     Provider, RETRY_AFTER, Route, World, check_name, config, contact_name,
 };

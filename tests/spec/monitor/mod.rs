@@ -11,8 +11,8 @@ mod verdicts;
 mod warnings;
 mod watching;
 
-use crate::monitor::config::{CheckPolicy, ContactPolicy, MonitorConfig};
-use crate::monitor::mutant::MonitorRule;
+use crate::config::{CheckPolicy, ContactPolicy, MonitorConfig};
+use crate::mutant::MonitorRule;
 use crate::sim::monitor::misses;
 use crate::sim::monitor::world::{World, check_name, contact_name, index_of};
 

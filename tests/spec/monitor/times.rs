@@ -2,14 +2,15 @@
 
 use std::time::Duration;
 
+use quorate_protocol::time::LocalTime;
+
 use super::{NOTHING, check, settled, shows};
-use crate::monitor::clock::{BEHIND_RECORD_MAX, ClockSample, ClusterClock};
-use crate::monitor::command::MonitorCommand;
-use crate::monitor::config::CheckMode;
-use crate::monitor::mutant::MonitorRule;
-use crate::monitor::time::Now;
-use crate::protocol::time::LocalTime;
+use crate::clock::{BEHIND_RECORD_MAX, ClockSample, ClusterClock};
+use crate::command::MonitorCommand;
+use crate::config::CheckMode;
+use crate::mutant::MonitorRule;
 use crate::sim::monitor::world::{World, check_name, config, true_time};
+use crate::time::Now;
 
 const MONTH_MS: i64 = 30 * 86_400_000;
 

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use super::{NOTHING, check, settled, shows};
-use crate::monitor::command::MonitorCommand;
-use crate::monitor::config::CheckMode;
-use crate::monitor::mutant::MonitorRule;
-use crate::monitor::record::{CheckState, Record};
-use crate::monitor::verdict::MISSING_FOR;
+use crate::command::MonitorCommand;
+use crate::config::CheckMode;
+use crate::mutant::MonitorRule;
+use crate::record::{CheckState, Record};
 use crate::sim::monitor::world::{World, check_name, config};
+use crate::verdict::MISSING_FOR;
 
 /// M1
 #[test]

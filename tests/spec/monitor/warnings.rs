@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use super::{NOTHING, check, contact, settled, shows};
-use crate::monitor::command::MonitorCommand;
-use crate::monitor::config::{CheckMode, Severity};
-use crate::monitor::delivery::{HOURLY_MAX, HOURLY_WARNINGS_MAX};
-use crate::monitor::message::Notice;
-use crate::monitor::mutant::MonitorRule;
-use crate::monitor::observation::{ProbeOutcome, ProbeResult};
-use crate::monitor::record::{CheckState, OPEN_MAX};
+use crate::command::MonitorCommand;
+use crate::config::{CheckMode, Severity};
+use crate::delivery::{HOURLY_MAX, HOURLY_WARNINGS_MAX};
+use crate::message::Notice;
+use crate::mutant::MonitorRule;
+use crate::observation::{ProbeOutcome, ProbeResult};
+use crate::record::{CheckState, OPEN_MAX};
 use crate::sim::monitor::edits::Rename;
 use crate::sim::monitor::world::{World, check_name, config, index_of, true_time};
 

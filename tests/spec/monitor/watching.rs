@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use super::{NOTHING, check, contact, shows};
-use crate::monitor::command::MonitorCommand;
-use crate::monitor::config::{CheckMode, MonitorConfig, WatchPolicy};
-use crate::monitor::findings::FindingSample;
-use crate::monitor::mutant::MonitorRule;
-use crate::monitor::record::{CheckState, Subject};
-use crate::monitor::services::{ServiceCondition, ServiceSample};
+use crate::command::MonitorCommand;
+use crate::config::{CheckMode, MonitorConfig, WatchPolicy};
+use crate::findings::FindingSample;
+use crate::mutant::MonitorRule;
+use crate::record::{CheckState, Subject};
+use crate::services::{ServiceCondition, ServiceSample};
 use crate::sim::monitor::watching::{WatchedWorld, config, node_name};
 use crate::sim::monitor::world::check_name;
 

@@ -1,14 +1,14 @@
 //! What monitored targets send: DNS messages, certificates, echo replies, redirects and the output
 //! of plugins. Every parser gets every input.
 
-use quorate::daemon::monitor::client::cookies::CookieJar;
-use quorate::daemon::monitor::client::redact::redact;
-use quorate::daemon::monitor::client::resolver::Resolver;
-use quorate::daemon::monitor::client::{certificate, charset, dns_message};
-use quorate::daemon::monitor::probe::command::performance_data;
-use quorate::daemon::monitor::probe::ping::reply_number;
-use quorate::settings::monitoring::url::Url;
-use quorate::settings::spelling::targets::RECORD_TYPES;
+use quorate_config::settings::spelling::targets::RECORD_TYPES;
+use quorate_probe::client::cookies::CookieJar;
+use quorate_probe::client::redact::redact;
+use quorate_probe::client::resolver::Resolver;
+use quorate_probe::client::{certificate, charset, dns_message};
+use quorate_probe::kinds::command::performance_data;
+use quorate_probe::kinds::ping::reply_number;
+use quorate_probe::settings::url::Url;
 
 use super::Target;
 

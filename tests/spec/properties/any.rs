@@ -2,21 +2,21 @@
 
 use std::time::Duration;
 
-use quorate::protocol::durable::{Byline, Document, Durable};
-use quorate::protocol::edit::{Edit, EditOutcome, EditReply, Rejection};
-use quorate::protocol::fitness::Unfitness;
-use quorate::protocol::membership::{ChangeRefusal, Unheard};
-use quorate::protocol::message::{
+use quorate_config::wire::codec::hash_of;
+use quorate_protocol::durable::{Byline, Document, Durable};
+use quorate_protocol::edit::{Edit, EditOutcome, EditReply, Rejection};
+use quorate_protocol::fitness::Unfitness;
+use quorate_protocol::membership::{ChangeRefusal, Unheard};
+use quorate_protocol::message::{
     Append, AppendAck, Echo, Fetch, Handover, HandoverRefusal, HandoverReply, Heartbeat,
     HeartbeatAck, HeartbeatReply, Message, Offer, PeerState, Release, Released, VoteRefusal,
     VoteReply, VoteRequest,
 };
-use quorate::protocol::outlook::{
+use quorate_protocol::outlook::{
     ExitRule, MasterPosition, MovedByHand, Outlook, PendingFailback, SampleReport, SampleState,
 };
-use quorate::protocol::types::{Hash, Moment, NodeId, Nonce, Position, Rng, StorageId, Term};
-use quorate::protocol::undo::{UndoReport, UndoState};
-use quorate::wire::codec::hash_of;
+use quorate_protocol::types::{Hash, Moment, NodeId, Nonce, Position, Rng, StorageId, Term};
+use quorate_protocol::undo::{UndoReport, UndoState};
 
 use super::sample::{document, id, identity};
 

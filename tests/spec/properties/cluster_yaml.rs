@@ -4,8 +4,8 @@
 use std::fmt::Write as _;
 use std::time::{Duration, SystemTime};
 
-use quorate::protocol::membership::{ClusterConfig, Failback, Override, Policy};
-use quorate::settings::{self, ConfigError, cluster, config_check, duration, percent};
+use quorate_config::settings::{self, ConfigError, cluster, config_check, duration, percent};
+use quorate_protocol::membership::{ClusterConfig, Failback, Override, Policy};
 
 use super::Target;
 

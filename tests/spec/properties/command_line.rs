@@ -3,8 +3,8 @@
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
 
-use quorate::cli::help;
-use quorate::cli::parse::{Invocation, parse};
+use quorate_cli::help;
+use quorate_cli::parse::{Invocation, parse};
 
 use super::Target;
 

@@ -2,10 +2,9 @@
 
 use std::io::Write;
 
+use quorate_config::wire::control::{Request, Response};
+use quorate_config::wire::control_frame;
 use serde_json::{Map, Value, json};
-
-use quorate::wire::control::{Request, Response};
-use quorate::wire::control_frame;
 
 use super::any::Any;
 use crate::spec::daemon::control::socket::{ask, connect, served};

@@ -3,7 +3,7 @@
 
 use std::io::{self, Read};
 
-use quorate::wire::frame::{Class, Frame, FrameError, Frames, header};
+use quorate_config::wire::frame::{Class, Frame, FrameError, Frames, header};
 
 use super::Target;
 

@@ -1,7 +1,7 @@
 //! The hello of a session: read completely, or refused in one short line.
 
-use quorate::wire::frame::Class;
-use quorate::wire::hello::{Hello, HelloError};
+use quorate_config::wire::frame::Class;
+use quorate_config::wire::hello::{Hello, HelloError};
 
 use super::Target;
 use super::sample::identity;

@@ -1,6 +1,6 @@
 //! The head of an HTTP request: one request or one error, however its bytes are split.
 
-use quorate::wire::http::{HEAD_BYTES_MAX, HttpError, Method, head_end, request};
+use quorate_config::wire::http::{HEAD_BYTES_MAX, HttpError, Method, head_end, request};
 
 use super::Target;
 

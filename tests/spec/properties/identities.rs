@@ -1,10 +1,10 @@
 //! Identity files survive a round trip, and are rejected if they are cut anywhere.
 
-use quorate::wire::control::Request;
-use quorate::wire::control_frame::{self, ControlFrameError};
-use quorate::wire::hello::Hello;
-use quorate::wire::record::{self, RecordError};
-use quorate::wire::{codec, frame};
+use quorate_config::wire::control::Request;
+use quorate_config::wire::control_frame::{self, ControlFrameError};
+use quorate_config::wire::hello::Hello;
+use quorate_config::wire::record::{self, RecordError};
+use quorate_config::wire::{codec, frame};
 
 use super::any::Any;
 use super::sample::parse_config;

@@ -1,10 +1,10 @@
 //! Join requests and their replies: complete or rejected, and small enough for their frame.
 
-use quorate::protocol::types::{ClusterId, NodeId, StorageId};
-use quorate::wire::codec::hash_of;
-use quorate::wire::frame::Class;
-use quorate::wire::join::{JoinAnswer, JoinRequest};
-use quorate::wire::proof::Proof;
+use quorate_config::wire::codec::hash_of;
+use quorate_config::wire::frame::Class;
+use quorate_config::wire::join::{JoinAnswer, JoinRequest};
+use quorate_config::wire::proof::Proof;
+use quorate_protocol::types::{ClusterId, NodeId, StorageId};
 
 use super::Target;
 use super::sample::config;

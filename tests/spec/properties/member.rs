@@ -5,19 +5,19 @@
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use quorate::protocol::durable::{Document, Durable, Identity};
-use quorate::protocol::effects::{
+use quorate_config::settings::cluster;
+use quorate_config::wire::codec::{decode, encode, hash_of};
+use quorate_protocol::durable::{Document, Durable, Identity};
+use quorate_protocol::effects::{
     ActivityOrder, ClientRequest, ClockFault, Effects, Input, StepDownReason,
 };
-use quorate::protocol::membership::ClusterConfig;
-use quorate::protocol::message::{
+use quorate_protocol::membership::ClusterConfig;
+use quorate_protocol::message::{
     AppendAck, Echo, Envelope, HandoverReply, HeartbeatAck, HeartbeatReply, Message, PeerState,
     VoteReply, VoteRequest,
 };
-use quorate::protocol::node::Node;
-use quorate::protocol::types::{Moment, NodeId, Position, RequestId, StorageId, Term};
-use quorate::settings::cluster;
-use quorate::wire::codec::{decode, encode, hash_of};
+use quorate_protocol::node::Node;
+use quorate_protocol::types::{Moment, NodeId, Position, RequestId, StorageId, Term};
 
 use super::Target;
 use super::any::{Any, Near};

@@ -1,9 +1,9 @@
 //! Peer messages: an accepted message is encoded again as it came, and fits its frame.
 
-use quorate::protocol::message::Message;
-use quorate::settings::cluster;
-use quorate::wire::codec::{BODY_MAX, carries_document, decode, encode, hash_of};
-use quorate::wire::frame::Class;
+use quorate_config::settings::cluster;
+use quorate_config::wire::codec::{BODY_MAX, carries_document, decode, encode, hash_of};
+use quorate_config::wire::frame::Class;
+use quorate_protocol::message::Message;
 
 use super::any::Any;
 use super::cluster_yaml::{LATER, SHOP};

@@ -1,6 +1,6 @@
 //! node.yaml: settings that survive a round trip, or an error with a valid position.
 
-use quorate::settings::{self, node};
+use quorate_config::settings::{self, node};
 
 use super::Target;
 use super::cluster_yaml::{YAML_WORDS, check_problem, check_undecoded};

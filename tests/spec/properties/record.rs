@@ -1,8 +1,8 @@
 //! The state file: an accepted record is complete and consistent, and survives a round trip.
 
-use quorate::settings::cluster;
-use quorate::wire::codec::hash_of;
-use quorate::wire::record::{RecordError, decode, encode};
+use quorate_config::settings::cluster;
+use quorate_config::wire::codec::hash_of;
+use quorate_config::wire::record::{RecordError, decode, encode};
 use serde_json::Value;
 
 use super::any::Any;

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use quorate::protocol::durable::{Document, Identity};
-use quorate::protocol::membership::{
+use quorate_config::wire::codec::hash_of;
+use quorate_protocol::durable::{Document, Identity};
+use quorate_protocol::membership::{
     ClusterConfig, Election, Failback, Member, MemberRole, Membership, Policy,
 };
-use quorate::protocol::timing::Timing;
-use quorate::protocol::types::{ClusterId, NodeId, Pin, Position, StorageId, Term};
-use quorate::wire::codec::hash_of;
+use quorate_protocol::timing::Timing;
+use quorate_protocol::types::{ClusterId, NodeId, Pin, Position, StorageId, Term};
 
 pub(crate) fn id(name: &str) -> NodeId {
     NodeId::new(name).unwrap()

@@ -1,8 +1,10 @@
 //! Join tokens: they survive a round trip, one changed character is noticed, and no error repeats
 //! any part of a token.
 
-use quorate::protocol::types::{ClusterId, NodeId, Pin};
-use quorate::wire::token::{InviteId, SEEDS_MAX, Secret, Seed, TOKEN_MAX, Token, TokenError};
+use quorate_config::wire::token::{
+    InviteId, SEEDS_MAX, Secret, Seed, TOKEN_MAX, Token, TokenError,
+};
+use quorate_protocol::types::{ClusterId, NodeId, Pin};
 
 use super::Target;
 

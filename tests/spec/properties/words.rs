@@ -1,9 +1,9 @@
 //! Values of settings: durations, percentages, addresses, names, ids. They survive a round trip, or
 //! are rejected with a reason.
 
-use quorate::protocol::types::{ClusterId, Hash, NodeId};
-use quorate::settings::address::Address;
-use quorate::settings::{duration, percent, suggest};
+use quorate_config::settings::address::Address;
+use quorate_config::settings::{duration, percent, suggest};
+use quorate_protocol::types::{ClusterId, Hash, NodeId};
 
 use super::Target;
 

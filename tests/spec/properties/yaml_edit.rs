@@ -3,10 +3,10 @@
 //! The result says exactly what was requested, with every comment in its place, or the edit is
 //! refused and left to a person.
 
-use quorate::protocol::membership::{Member, MemberRole, Membership};
-use quorate::protocol::types::{Pin, StorageId};
-use quorate::settings::cluster;
-use quorate::settings::yaml_edit::{YamlEdit, YamlEditError, YamlValue, write};
+use quorate_config::settings::cluster;
+use quorate_config::settings::yaml_edit::{YamlEdit, YamlEditError, YamlValue, write};
+use quorate_protocol::membership::{Member, MemberRole, Membership};
+use quorate_protocol::types::{Pin, StorageId};
 
 use super::Target;
 use super::any::Any;

@@ -3,9 +3,9 @@
 //!
 //! The parser accepts all of them.
 
-use quorate::protocol::membership::{Member, MemberRole};
-use quorate::protocol::types::{Pin, StorageId};
-use quorate::settings::names;
+use quorate_config::settings::names;
+use quorate_protocol::membership::{Member, MemberRole};
+use quorate_protocol::types::{Pin, StorageId};
 
 use super::any::Any;
 use super::sample::id;

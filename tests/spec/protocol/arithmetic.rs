@@ -2,10 +2,10 @@
 
 use core::time::Duration;
 
-use crate::protocol::quorum::{VoteResult, VoteTally, majority, nth_largest};
-use crate::protocol::timing::{Timing, TimingError};
-use crate::protocol::types::Moment;
+use crate::quorum::{VoteResult, VoteTally, majority, nth_largest};
 use crate::sim::configs;
+use crate::timing::{Timing, TimingError};
+use crate::types::Moment;
 
 fn ms(count: u64) -> Duration {
     Duration::from_millis(count)

@@ -5,10 +5,10 @@ use core::time::Duration;
 use std::sync::Arc;
 
 use super::test_cluster::{A, B, C, TestCluster};
-use crate::protocol::effects::{ClientReply, ClientRequest, EditOutcome};
-use crate::protocol::membership::{Failback, MemberRole};
-use crate::protocol::timing::Timing;
+use crate::effects::{ClientReply, ClientRequest, EditOutcome};
+use crate::membership::{Failback, MemberRole};
 use crate::sim::configs::{self, Customs, Settings};
+use crate::timing::Timing;
 
 /// Longer than any back-off at the lan timing.
 const LONG: Duration = Duration::from_secs(20);

@@ -6,14 +6,14 @@ use std::env;
 use std::sync::{Arc, Mutex};
 
 use super::test_cluster::{A, B, C, TestCluster};
-use crate::protocol::effects::{ClientReply, ClientRequest, ComparedPosition, Event};
-use crate::protocol::membership::{Failback, MemberRole, Policy};
-use crate::protocol::message::HandoverRefusal;
-use crate::protocol::status::{FailoverBlocker, LagLimit};
-use crate::protocol::timing::Timing;
+use crate::effects::{ClientReply, ClientRequest, ComparedPosition, Event};
+use crate::membership::{Failback, MemberRole, Policy};
+use crate::message::HandoverRefusal;
 use crate::sim::configs::{self, Customs, Settings};
 use crate::sim::history::Fact;
 use crate::sim::random::Draw;
+use crate::status::{FailoverBlocker, LagLimit};
+use crate::timing::Timing;
 
 const SECOND: Duration = Duration::from_secs(1);
 const NO_LAG: Customs = Customs { max_lag: Some(0), ..Customs::PLAIN };

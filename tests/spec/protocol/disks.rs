@@ -3,13 +3,13 @@
 use core::time::Duration;
 
 use super::test_cluster::{A, B, C, TestCluster};
-use crate::protocol::disk_state::DiskState;
-use crate::protocol::effects::{ClientReply, EditOutcome};
-use crate::protocol::membership::{Failback, MemberRole};
-use crate::protocol::message::{Envelope, Fetch, Message};
-use crate::protocol::timing::Timing;
-use crate::protocol::types::{Moment, Position, Term};
+use crate::disk_state::DiskState;
+use crate::effects::{ClientReply, EditOutcome};
+use crate::membership::{Failback, MemberRole};
+use crate::message::{Envelope, Fetch, Message};
 use crate::sim::configs::{self, Settings};
+use crate::timing::Timing;
+use crate::types::{Moment, Position, Term};
 
 /// Promises: P5
 #[test]

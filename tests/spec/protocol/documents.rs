@@ -4,13 +4,13 @@ use alloc::sync::Arc;
 use core::time::Duration;
 
 use super::test_cluster::{A, B, C, TestCluster};
-use crate::protocol::edit::Edit;
-use crate::protocol::effects::{ClientReply, ClientRequest, EditOutcome, Rejection};
-use crate::protocol::membership::Failback;
-use crate::protocol::message::Message;
-use crate::protocol::timing::Timing;
-use crate::protocol::types::{Nonce, Term};
+use crate::edit::Edit;
+use crate::effects::{ClientReply, ClientRequest, EditOutcome, Rejection};
+use crate::membership::Failback;
+use crate::message::Message;
 use crate::sim::configs::{self, Settings};
+use crate::timing::Timing;
+use crate::types::{Nonce, Term};
 
 const NEW: Failback = Failback::After(Duration::from_secs(77));
 

@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
 use super::test_cluster::{A, B, C, TestCluster};
-use crate::protocol::durable::Document;
-use crate::protocol::effects::{Alarm, ChangeReason, Event};
-use crate::protocol::membership::{Failback, MemberRole, Policy};
-use crate::protocol::status::{CurrentRole, MasterSource};
-use crate::protocol::timing::Timing;
+use crate::durable::Document;
+use crate::effects::{Alarm, ChangeReason, Event};
+use crate::membership::{Failback, MemberRole, Policy};
 use crate::sim::configs::{self, Customs, Settings};
 use crate::sim::history::Fact;
+use crate::status::{CurrentRole, MasterSource};
+use crate::timing::Timing;
 
 /// Promises: P7, P8
 /// R67

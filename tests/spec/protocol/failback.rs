@@ -4,13 +4,13 @@
 use core::time::Duration;
 
 use super::test_cluster::{A, B, C, TestCluster};
-use crate::protocol::effects::{ClientReply, ClientRequest, StepDownReason, StopReason};
-use crate::protocol::membership::Failback;
-use crate::protocol::message::HandoverRefusal;
-use crate::protocol::outlook::PendingFailback;
-use crate::protocol::status::{CurrentRole, Predecessor, TermEnd};
-use crate::protocol::timing::Timing;
+use crate::effects::{ClientReply, ClientRequest, StepDownReason, StopReason};
+use crate::membership::Failback;
+use crate::message::HandoverRefusal;
+use crate::outlook::PendingFailback;
 use crate::sim::configs;
+use crate::status::{CurrentRole, Predecessor, TermEnd};
+use crate::timing::Timing;
 
 const DELAY: Duration = Duration::from_secs(10);
 const SECOND: Duration = Duration::from_secs(1);

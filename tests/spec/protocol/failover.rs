@@ -4,15 +4,15 @@
 use core::time::Duration;
 
 use super::test_cluster::{A, B, C, TestCluster};
-use crate::protocol::effects::{ClientReply, EditOutcome, Rejection};
-use crate::protocol::membership::{Failback, MemberRole};
-use crate::protocol::status::{PromiseReason, TermEnd};
-use crate::protocol::timing::Timing;
+use crate::effects::{ClientReply, EditOutcome, Rejection};
+use crate::membership::{Failback, MemberRole};
 use crate::sim::configs::{self, Settings};
 use crate::sim::plan::Plan;
 use crate::sim::random::Draw;
 use crate::sim::trace::Detail;
 use crate::sim::world::World;
+use crate::status::{PromiseReason, TermEnd};
+use crate::timing::Timing;
 
 const MS: Duration = Duration::from_millis(1);
 const SECOND: Duration = Duration::from_secs(1);

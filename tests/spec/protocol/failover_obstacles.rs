@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
-use crate::protocol::membership::Unheard;
-use crate::protocol::status::FailoverBlocker;
+use crate::membership::Unheard;
 use crate::sim::configs;
+use crate::status::FailoverBlocker;
 
 use super::test_cluster::{A, B, C, TestCluster};
 

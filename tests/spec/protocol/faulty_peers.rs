@@ -3,12 +3,12 @@
 use core::time::Duration;
 
 use super::test_cluster::{A, B, C, TestCluster};
-use crate::protocol::message::{
+use crate::message::{
     Append, AppendAck, Fetch, Heartbeat, HeartbeatAck, HeartbeatReply, Message, Offer, PeerState,
     Release, Released, VoteRefusal, VoteReply, VoteRequest,
 };
-use crate::protocol::types::{Hash, Moment, Nonce, Position, TERM_JUMP_MAX, Term};
 use crate::sim::configs;
+use crate::types::{Hash, Moment, Nonce, Position, TERM_JUMP_MAX, Term};
 
 const AHEAD: Position = Position { term: Term(u64::MAX), version: u64::MAX };
 

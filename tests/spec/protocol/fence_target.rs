@@ -4,13 +4,13 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use crate::protocol::fence_target::{FenceTarget, SeenChange};
-use crate::protocol::holders::Target;
-use crate::protocol::types::{NodeId, Term};
+use crate::fence_target::{FenceTarget, SeenChange};
+use crate::holders::Target;
+use crate::types::{NodeId, Term};
 
 use super::test_cluster::{A, B, C, TestCluster};
-use crate::protocol::effects::{ChangeReason, ClientRequest, Event};
-use crate::protocol::membership::{Failback, MemberRole};
+use crate::effects::{ChangeReason, ClientRequest, Event};
+use crate::membership::{Failback, MemberRole};
 use crate::sim::configs;
 use crate::sim::history::Fact;
 

@@ -4,12 +4,12 @@ use core::time::Duration;
 
 use super::test_cluster::{A, B, C, TestCluster};
 use super::undoing::{FAILING, slow};
-use crate::protocol::effects::{ClientReply, ClientRequest, Input};
-use crate::protocol::fitness::{Fitness, ServiceFitness, Unfitness};
-use crate::protocol::membership::Failback;
-use crate::protocol::message::HandoverRefusal;
-use crate::protocol::timing::Timing;
+use crate::effects::{ClientReply, ClientRequest, Input};
+use crate::fitness::{Fitness, ServiceFitness, Unfitness};
+use crate::membership::Failback;
+use crate::message::HandoverRefusal;
 use crate::sim::configs::{Customs, name};
+use crate::timing::Timing;
 
 const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);
@@ -288,7 +288,7 @@ fn a_failback_that_is_planned_stops_nothing_if_a_job_begins_before_the_replies()
     cluster.set_delay(Duration::from_millis(10));
     let is_planned = |it: &TestCluster| {
         let role = &it.world.machines[B].node.as_ref().unwrap().role;
-        matches!(role, crate::protocol::node::Role::Master(master) if master.plan.is_some())
+        matches!(role, crate::node::Role::Master(master) if master.plan.is_some())
     };
     cluster.await_that("the failback is planned", is_planned);
     cluster.world.feed(B, Input::RunsJob(true));

@@ -1,8 +1,8 @@
 //! Two clusters with one id: both sides agree which one stops. A node that is only behind, or does
 //! not belong to it, never stops a running cluster.
 
-use crate::protocol::founding::Lineage;
-use crate::protocol::types::{Hash, Position, Rng, Term};
+use crate::founding::Lineage;
+use crate::types::{Hash, Position, Rng, Term};
 
 fn lineage(revision: u64, position: (u64, u64), voters: usize, hash: u8) -> Lineage {
     let position = Position { term: Term(position.0), version: position.1 };

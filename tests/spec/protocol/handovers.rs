@@ -3,16 +3,12 @@
 use core::time::Duration;
 
 use super::test_cluster::{A, B, C, TestCluster};
-use crate::protocol::durable::{Document, Durable};
-use crate::protocol::effects::{
-    ChangeReason, ClientReply, ClientRequest, StepDownReason, StopReason,
-};
-use crate::protocol::message::{
-    HandoverRefusal, HeartbeatAck, HeartbeatReply, Message, PeerState, Release,
-};
-use crate::protocol::status::CurrentRole;
-use crate::protocol::timing::Timing;
+use crate::durable::{Document, Durable};
+use crate::effects::{ChangeReason, ClientReply, ClientRequest, StepDownReason, StopReason};
+use crate::message::{HandoverRefusal, HeartbeatAck, HeartbeatReply, Message, PeerState, Release};
 use crate::sim::configs::{self, Customs};
+use crate::status::CurrentRole;
+use crate::timing::Timing;
 
 fn transfer_to(node: usize) -> ClientRequest {
     ClientRequest::Transfer { to: Some(configs::name(node)) }

@@ -3,11 +3,11 @@
 use core::time::Duration;
 
 use super::test_cluster::{A, B, C, TestCluster};
-use crate::protocol::effects::{ClientReply, ClientRequest};
-use crate::protocol::membership::Failback;
-use crate::protocol::message::HandoverRefusal;
-use crate::protocol::timing::Timing;
+use crate::effects::{ClientReply, ClientRequest};
+use crate::membership::Failback;
+use crate::message::HandoverRefusal;
 use crate::sim::configs::{self, Customs};
+use crate::timing::Timing;
 
 /// Promises: P8, P9
 #[test]

@@ -4,13 +4,13 @@ use core::time::Duration;
 
 use super::test_cluster::{A, B, C, TestCluster};
 use super::undoing::{FAILING, slow};
-use crate::protocol::effects::{ClientRequest, Input};
-use crate::protocol::holders::{HolderRecord, HolderReports, Target};
-use crate::protocol::status::Suspension;
-use crate::protocol::types::{NodeId, Term};
-use crate::protocol::undo::{UndoReport, UndoState};
+use crate::effects::{ClientRequest, Input};
+use crate::holders::{HolderRecord, HolderReports, Target};
 use crate::sim::configs::{Customs, name};
 use crate::sim::guard::Hooks;
+use crate::status::Suspension;
+use crate::types::{NodeId, Term};
+use crate::undo::{UndoReport, UndoState};
 
 const SECOND: Duration = Duration::from_secs(1);
 const FENCING: Hooks = Hooks { has_fence: true, ..slow(SECOND) };

@@ -3,11 +3,11 @@
 use core::time::Duration;
 
 use super::test_cluster::{A, B, C, TestCluster};
-use crate::protocol::effects::{ClientReply, ClientRequest};
-use crate::protocol::message::HandoverRefusal;
-use crate::protocol::status::Ineligibility;
-use crate::protocol::types::Term;
+use crate::effects::{ClientReply, ClientRequest};
+use crate::message::HandoverRefusal;
 use crate::sim::configs::{self, Customs};
+use crate::status::Ineligibility;
+use crate::types::Term;
 
 const SECOND: Duration = Duration::from_secs(1);
 /// Longer than any back-off at the lan timing.

@@ -3,10 +3,10 @@
 use core::time::Duration;
 
 use super::test_cluster::{A, B, C, TestCluster};
-use crate::protocol::membership::{Failback, MemberRole};
-use crate::protocol::status::CurrentRole;
-use crate::protocol::timing::Timing;
+use crate::membership::{Failback, MemberRole};
 use crate::sim::configs::Settings;
+use crate::status::CurrentRole;
+use crate::timing::Timing;
 
 /// Promises: P1, P6
 /// F34

@@ -3,12 +3,12 @@
 use core::time::Duration;
 
 use super::test_cluster::{A, B, C, TestCluster};
-use crate::protocol::meeting::{
+use crate::meeting::{
     Claim, Completion, DECISION_WITHIN, DecisionWait, ESTABLISHED_AFTER, Exclusions, Leadership,
     Standing, StartCause, Tag, Verdict, ends_beside_rival,
 };
-use crate::protocol::recovery::Recovery;
-use crate::protocol::types::{Hash, Term};
+use crate::recovery::Recovery;
+use crate::types::{Hash, Term};
 
 const TAG: Tag = Hash([1; 32]);
 const OTHER_TAG: Tag = Hash([2; 32]);

@@ -5,13 +5,11 @@ use alloc::sync::Arc;
 use core::time::Duration;
 
 use super::test_cluster::{A, B, C, TestCluster};
-use crate::protocol::effects::{ClientReply, ClientRequest, EditOutcome, Rejection};
-use crate::protocol::membership::{
-    ChangeRefusal, Failback, Member, MemberRole, Membership, Unheard,
-};
-use crate::protocol::timing::Timing;
-use crate::protocol::types::Pin;
+use crate::effects::{ClientReply, ClientRequest, EditOutcome, Rejection};
+use crate::membership::{ChangeRefusal, Failback, Member, MemberRole, Membership, Unheard};
 use crate::sim::configs::{self, Settings};
+use crate::timing::Timing;
+use crate::types::Pin;
 
 const D: usize = 3;
 const E: usize = 4;

@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use super::test_cluster::{A, B, C, TestCluster};
-use crate::protocol::effects::{ClientRequest, StepDownReason};
-use crate::protocol::membership::Failback;
-use crate::protocol::timing::Timing;
+use crate::effects::{ClientRequest, StepDownReason};
+use crate::membership::Failback;
 use crate::sim::configs::{self, Customs};
+use crate::timing::Timing;
 
 const PAGE: &str = "contrib/doc/policies.md";
 /// The line above the table.
@@ -33,7 +33,7 @@ const CAUSES: [(&str, Cause); 13] = [
     }),
     ("a preferred node has been up for `failback`", |cluster| {
         let customs = configs::settings(&cluster.disk(A).committed).customs;
-        let policy = crate::protocol::membership::Policy::Priority;
+        let policy = crate::membership::Policy::Priority;
         cluster.edit_customs(A, Customs { policy, ..customs });
     }),
     ("its health command fails", |cluster| cluster.set_health(A, false)),

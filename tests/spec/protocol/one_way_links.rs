@@ -3,8 +3,8 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use crate::protocol::effects::Event;
-use crate::protocol::membership::{Failback, MemberRole};
+use crate::effects::Event;
+use crate::membership::{Failback, MemberRole};
 use crate::sim::configs;
 use crate::sim::history::Fact;
 

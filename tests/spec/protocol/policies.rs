@@ -4,13 +4,13 @@
 use core::time::Duration;
 
 use super::test_cluster::{A, B, C, TestCluster};
-use crate::protocol::effects::{ClientReply, ClientRequest, EditOutcome, Rejection};
-use crate::protocol::membership::{ChangeRefusal, Failback, Policy};
-use crate::protocol::message::HandoverRefusal;
-use crate::protocol::status::Ineligibility;
-use crate::protocol::timing::Timing;
-use crate::protocol::types::NodeId;
+use crate::effects::{ClientReply, ClientRequest, EditOutcome, Rejection};
+use crate::membership::{ChangeRefusal, Failback, Policy};
+use crate::message::HandoverRefusal;
 use crate::sim::configs::{self, Customs};
+use crate::status::Ineligibility;
+use crate::timing::Timing;
+use crate::types::NodeId;
 
 /// Longer than any hold-off or back-off at the lan timing.
 const LONG: Duration = Duration::from_secs(10);

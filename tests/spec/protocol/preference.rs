@@ -3,10 +3,10 @@
 use core::time::Duration;
 
 use super::test_cluster::{A, B, C, TestCluster};
-use crate::protocol::membership::Failback;
-use crate::protocol::timing::Timing;
-use crate::protocol::types::NodeId;
+use crate::membership::Failback;
 use crate::sim::configs;
+use crate::timing::Timing;
+use crate::types::NodeId;
 
 const COOLDOWN: Duration = Duration::from_secs(10);
 

@@ -3,12 +3,12 @@
 
 use core::time::Duration;
 
-use crate::protocol::durable::{Durable, Identity};
-use crate::protocol::membership::Failback;
-use crate::protocol::recovery::{Recovery, Survivor, first_state, first_term};
-use crate::protocol::timing::Timing;
-use crate::protocol::types::Term;
+use crate::durable::{Durable, Identity};
+use crate::membership::Failback;
+use crate::recovery::{Recovery, Survivor, first_state, first_term};
 use crate::sim::configs::{self, Settings};
+use crate::timing::Timing;
+use crate::types::Term;
 
 fn survivor(record: &Durable) -> Survivor<'_> {
     Survivor {

@@ -3,10 +3,10 @@
 use core::time::Duration;
 
 use super::test_cluster::{A, TestCluster};
-use crate::protocol::effects::{Input, StopLimit};
-use crate::protocol::lease_holders::{HolderId, LeaseHolders, LeaseSpan, LeaseUpdate, StopTime};
-use crate::protocol::timing::Timing;
-use crate::protocol::types::{Moment, Term};
+use crate::effects::{Input, StopLimit};
+use crate::lease_holders::{HolderId, LeaseHolders, LeaseSpan, LeaseUpdate, StopTime};
+use crate::timing::Timing;
+use crate::types::{Moment, Term};
 
 const TERM: Term = Term(1);
 const TIMING: Timing = Timing::DEFAULT;

@@ -3,12 +3,12 @@
 use core::time::Duration;
 
 use super::test_cluster::{A, B, C, TestCluster};
-use crate::protocol::effects::{ChangeReason, ClientReply, ClientRequest, EditOutcome};
-use crate::protocol::membership::Failback;
-use crate::protocol::message::HandoverRefusal;
-use crate::protocol::status::Suspension;
-use crate::protocol::timing::Timing;
+use crate::effects::{ChangeReason, ClientReply, ClientRequest, EditOutcome};
+use crate::membership::Failback;
+use crate::message::HandoverRefusal;
 use crate::sim::configs::{self, Customs};
+use crate::status::Suspension;
+use crate::timing::Timing;
 
 const SECOND: Duration = Duration::from_secs(1);
 /// Longer than any back-off at the lan timing.

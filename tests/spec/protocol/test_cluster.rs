@@ -4,15 +4,12 @@
 
 use core::time::Duration;
 
-use crate::protocol::durable::{Document, Durable};
-use crate::protocol::effects::{ClientReply, ClientRequest, Fitness, Input};
-use crate::protocol::fitness::Unfitness;
-use crate::protocol::membership::{Failback, MemberRole};
-use crate::protocol::message::Message;
-use crate::protocol::mutant::Mutation;
-use crate::protocol::status::{CurrentRole, RankedMember, Status};
-use crate::protocol::timing::Timing;
-use crate::protocol::types::{Moment, Term};
+use crate::durable::{Document, Durable};
+use crate::effects::{ClientReply, ClientRequest, Fitness, Input};
+use crate::fitness::Unfitness;
+use crate::membership::{Failback, MemberRole};
+use crate::message::Message;
+use crate::mutant::Mutation;
 use crate::sim::clock::TrueTime;
 use crate::sim::configs::{self, Customs, Settings};
 use crate::sim::data::{Database, Replica};
@@ -25,6 +22,9 @@ use crate::sim::plan::Plan;
 use crate::sim::random::Draw;
 use crate::sim::trace::Detail;
 use crate::sim::world::{Due, Listener, World};
+use crate::status::{CurrentRole, RankedMember, Status};
+use crate::timing::Timing;
+use crate::types::{Moment, Term};
 
 /// Long enough for anything these tests wait for.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(30);

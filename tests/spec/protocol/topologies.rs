@@ -4,9 +4,9 @@
 use core::time::Duration;
 
 use super::test_cluster::{A, B, C, TestCluster};
-use crate::protocol::membership::Failback;
-use crate::protocol::timing::Timing;
-use crate::protocol::types::Term;
+use crate::membership::Failback;
+use crate::timing::Timing;
+use crate::types::Term;
 
 const D: usize = 3;
 const E: usize = 4;

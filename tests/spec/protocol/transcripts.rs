@@ -29,7 +29,7 @@ const LUCK: u64 = 10;
 const INDEX: &str = "README.md";
 
 fn folder() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../transcripts")
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../tests/transcripts")
 }
 
 /// Held by whoever reads or writes a page: a test must not read what another is half done with.

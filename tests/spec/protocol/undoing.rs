@@ -4,13 +4,13 @@ use core::time::Duration;
 
 use super::holders::not_undone;
 use super::test_cluster::{A, B, C, TestCluster};
-use crate::protocol::effects::{ClientReply, ClientRequest, Input, StepDownReason};
-use crate::protocol::holders::HolderRecord;
-use crate::protocol::membership::Failback;
-use crate::protocol::message::HandoverRefusal;
-use crate::protocol::undo::{ReleasedTerm, UndoState};
+use crate::effects::{ClientReply, ClientRequest, Input, StepDownReason};
+use crate::holders::HolderRecord;
+use crate::membership::Failback;
+use crate::message::HandoverRefusal;
 use crate::sim::configs::{attach, name};
 use crate::sim::guard::Hooks;
+use crate::undo::{ReleasedTerm, UndoState};
 
 const SECOND: Duration = Duration::from_secs(1);
 

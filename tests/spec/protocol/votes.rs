@@ -3,15 +3,15 @@
 use core::time::Duration;
 
 use super::test_cluster::{A, B, C};
-use crate::protocol::durable::Durable;
-use crate::protocol::lease::Promise;
-use crate::protocol::membership::Failback;
-use crate::protocol::message::{VoteRefusal, VoteRequest};
-use crate::protocol::mutant::Mutation;
-use crate::protocol::timing::Timing;
-use crate::protocol::types::{Hash, Moment, Nonce, Position, TERM_JUMP_MAX, Term};
-use crate::protocol::vote::VoteContext;
+use crate::durable::Durable;
+use crate::lease::Promise;
+use crate::membership::Failback;
+use crate::message::{VoteRefusal, VoteRequest};
+use crate::mutant::Mutation;
 use crate::sim::configs::{self, Settings};
+use crate::timing::Timing;
+use crate::types::{Hash, Moment, Nonce, Position, TERM_JUMP_MAX, Term};
+use crate::vote::VoteContext;
 
 const NOW: Moment = Moment { boot_ns: 1_000_000_000, raw_ns: 1_000_000_000 };
 const SECOND: Duration = Duration::from_secs(1);

@@ -2,13 +2,13 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use quorate::daemon::http::monitoring::beat_command;
-use quorate::monitor::beats::due_after;
-use quorate::monitor::command::MonitorCommand;
-use quorate::monitor::config::{CheckMode, CheckPolicy};
-use quorate::protocol::time::{WallTime, as_ms};
-use quorate::settings::monitoring::cron;
-use quorate::system::time_zone;
+use quorate_alerting::beats::due_after;
+use quorate_alerting::command::MonitorCommand;
+use quorate_alerting::config::{CheckMode, CheckPolicy};
+use quorate_monitor::http::beat_command;
+use quorate_monitor::settings::cron;
+use quorate_protocol::time::{WallTime, as_ms};
+use quorate_system::time_zone;
 
 use super::SHOP;
 use super::checks::{check_zones, monitoring};
@@ -86,7 +86,7 @@ fn a_wrong_schedule_is_refused_with_the_field_that_is_wrong() {
         ("@reboot", "it is not @hourly"),
     ] {
         let text = format!("{SHOP}checks: [{{name: a, beat: '{schedule}'}}]");
-        let problem = quorate::settings::cluster::parse(&text, "f").unwrap_err().to_string();
+        let problem = quorate_config::settings::cluster::parse(&text, "f").unwrap_err().to_string();
         assert!(problem.contains(words), "{problem}");
     }
 }

@@ -2,18 +2,19 @@
 
 use std::time::{Duration, SystemTime};
 
-use quorate::daemon::documents::voter_support;
-use quorate::daemon::monitor::windows::Windows;
-use quorate::monitor::config::CheckMode;
-use quorate::protocol::time::{WallTime, as_ms};
-use quorate::protocol::types::NodeId;
-use quorate::settings::cluster;
-use quorate::settings::monitoring;
-use quorate::settings::monitoring::url::Url;
-use quorate::settings::yaml_edit::{self, YamlEdit};
-use quorate::wire::hello::FeatureLevel;
+use quorate_alerting::config::CheckMode;
+use quorate_config::settings::cluster;
+use quorate_config::settings::yaml_edit::{self, YamlEdit};
+use quorate_config::wire::hello::FeatureLevel;
+use quorate_monitor::daemon::windows::Windows;
+use quorate_monitor::settings;
+use quorate_node::documents::voter_support;
+use quorate_probe::settings::url::Url;
+use quorate_protocol::time::{WallTime, as_ms};
+use quorate_protocol::types::NodeId;
 
 use super::{SHOP, assert_refused, refusal};
+
 pub(crate) use crate::support::documents::monitoring;
 use crate::support::skipping::has_time_zones;
 
@@ -25,7 +26,7 @@ fn every_recipe_for_a_check_is_valid() {
     let checks = blocks.flat_map(|block| monitoring(block.split("```").next().unwrap()).checks);
     let kinds: std::collections::BTreeSet<_> = checks.map(|check| check.kind()).collect();
     assert_eq!(kinds.len(), 11);
-    assert_eq!(monitoring::parse(&format!("{SHOP}checks:\n")), Ok(None));
+    assert_eq!(settings::parse(&format!("{SHOP}checks:\n")), Ok(None));
 }
 
 #[test]
@@ -87,7 +88,7 @@ fn a_check_of_a_later_release_is_left_out_and_the_document_is_not_understood() {
     for keys in ["grpc: a", "ping: a, ttl: 3", "dns: {name: a, type: LOC}", "beat: 1ms"] {
         let body = format!("{SHOP}checks: [{{name: a, {keys}}}, {{name: b, ping: b, needs: a}}]");
         assert!(!cluster::parse_agreed(&body, "").unwrap().is_understood, "{keys}");
-        let known = monitoring::parse(&body).unwrap().unwrap();
+        let known = settings::parse(&body).unwrap().unwrap();
         assert!(known.check("a").is_none() && known.config.checks["b"].needs.is_empty());
     }
 }
@@ -99,7 +100,7 @@ fn only_a_recovery_removes_a_node_that_a_check_runs_on() {
     let refused = yaml_edit::write(&format!("{SHOP}{checks}"), &removal).unwrap_err().to_string();
     assert!(refused.contains("take it out of `on`"), "{refused}");
     let body = yaml_edit::write(&format!("{SHOP}forced: yes\n{checks}"), &removal).unwrap();
-    let checks = monitoring::parse(&body).unwrap().unwrap().config.checks;
+    let checks = settings::parse(&body).unwrap().unwrap().config.checks;
     assert!(checks["a"].nodes.len() == 1 && checks["b"].is_paused);
 }
 
@@ -251,7 +252,7 @@ fn a_misspelt_zone_is_refused_unless_the_document_has_it_already() {
 pub(super) fn check_zones(before: &str, text: &str) -> Result<(), String> {
     let zones = cluster::ClusterDocument::parse(text, "cluster.yaml").unwrap().zones;
     let outcome =
-        zones.check(before, (text, "cluster.yaml"), quorate::system::time_zone::is_unknown);
+        zones.check(before, (text, "cluster.yaml"), quorate_system::time_zone::is_unknown);
     outcome.map_err(|problem| problem.to_string())
 }
 

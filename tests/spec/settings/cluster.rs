@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use quorate::cli::timing::Budget;
-use quorate::protocol::membership::{ClusterConfig, Failback, Member, MemberRole, Policy};
-use quorate::protocol::timing::Timing;
-use quorate::protocol::types::{ClusterId, NodeId, Pin, Position, StorageId, Term};
-use quorate::settings::{cluster, config_check};
+use quorate_cli::timing::Budget;
+use quorate_config::settings::{cluster, config_check};
+use quorate_protocol::membership::{ClusterConfig, Failback, Member, MemberRole, Policy};
+use quorate_protocol::timing::Timing;
+use quorate_protocol::types::{ClusterId, NodeId, Pin, Position, StorageId, Term};
 
 use super::{SHOP, assert_refused, refusal, shop_with};
 

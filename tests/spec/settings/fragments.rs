@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use quorate::settings::monitoring;
-use quorate::settings::monitoring::fragment::{self, is_fragment};
-use quorate::settings::yaml_edit::changes::as_json;
+use quorate_config::settings::yaml_edit::changes::as_json;
+use quorate_monitor::settings;
+use quorate_monitor::settings::fragment::{self, is_fragment};
 
 use super::SHOP;
 
@@ -35,7 +35,7 @@ fn entries_are_added_with_their_comments_and_only_once() {
         - {name: db, tcp: 'db:5432', needs: [old], notify: [phone], timeout: 9s}  # ours\n";
     assert!(merged.text.starts_with(&format!("{SHOP}{checks}")), "{}", merged.text);
     assert_eq!([merged.checks.join(" "), merged.contacts.join(" ")], ["shop db", "phone"]);
-    let settings = monitoring::parse(&merged.text).unwrap().unwrap();
+    let settings = settings::parse(&merged.text).unwrap().unwrap();
     assert_eq!((settings.silences.len(), &*settings.config.checks["old"].notify[0]), (1, "phone"));
     let again = fragment::merge(&merged.text, FRAGMENT, "f").unwrap();
     assert_eq!((again.text, again.checks.len(), again.differences), (merged.text, 0, Vec::new()));
@@ -97,7 +97,7 @@ fn the_layout_of_neither_text_matters() {
     for (document, text) in documents.iter().flat_map(|it| fragments.map(|text| (it, text))) {
         let merged =
             fragment::merge(document, text, "f").unwrap_or_else(|why| panic!("{text}: {why}"));
-        let settings = monitoring::parse(&merged.text).unwrap().unwrap();
+        let settings = settings::parse(&merged.text).unwrap().unwrap();
         assert_eq!(Vec::from_iter(settings.checks.iter().map(|it| it.target())), ["a", "b"]);
     }
 }
@@ -112,11 +112,11 @@ fn a_mistake_is_located_in_the_fragment() {
 #[test]
 fn a_probe_gets_only_its_check_the_nodes_and_the_name_servers() {
     let body = fragment::merge(&format!("{SHOP}{OLD}"), FRAGMENT, "f").unwrap().text;
-    let all = monitoring::parse(&body).unwrap().unwrap();
+    let all = settings::parse(&body).unwrap().unwrap();
     let names = ["shop", "db"].map(String::from);
     let documents = fragment::for_probes((&body, &all), &names, Duration::from_secs(3));
     for (name, document) in names.iter().zip(documents) {
-        let own = monitoring::parse(&document).unwrap().unwrap();
+        let own = settings::parse(&document).unwrap().unwrap();
         assert_eq!((own.checks.len(), own.contacts.len()), (1, 0));
         assert_eq!(own.checks[0].probe, all.check(name).unwrap().probe);
         assert_eq!(own.checks[0].timeout, Duration::from_secs(3));

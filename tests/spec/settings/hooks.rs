@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use quorate::settings::hooks::{ArgvStyle, HookName, Hooks, OnFail};
-use quorate::settings::{node, node_check};
+use quorate_config::settings::hooks::{ArgvStyle, HookName, Hooks, OnFail};
+use quorate_config::settings::{node, node_check};
 
 fn hooks(text: &str) -> Hooks {
     let text = format!("id: a\nhooks: {text}\n");

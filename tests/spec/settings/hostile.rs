@@ -1,7 +1,7 @@
 //! Hostile YAML is rejected quickly, with its position (H58-H64).
 
-use quorate::protocol::types::Rng;
-use quorate::settings::{self, cluster, config_check, node};
+use quorate_config::settings::{self, cluster, config_check, node};
+use quorate_protocol::types::Rng;
 
 use super::{SHOP, assert_refused, refusal, shop_with};
 

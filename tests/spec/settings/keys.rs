@@ -3,15 +3,15 @@
 //! contrib/doc/configuration.md is generated from it: `UPDATE_DOCUMENTS=1 cargo test
 //! settings::keys`.
 
-use quorate::cli::help;
-use quorate::cli::terminal::width::wrapped;
-use quorate::settings::cluster::ClusterDocument;
-use quorate::settings::keys::{File, Key, Mapping, VALUES, files};
-use quorate::settings::monitoring::{CHECK, FullSections};
-use quorate::settings::node::{self, NodeSettings};
-use quorate::settings::operators::Operator;
-use quorate::settings::service::{self, Service};
-use quorate::settings::{ConfigError, duration};
+use quorate_cli::help;
+use quorate_cli::terminal::width::wrapped;
+use quorate_config::settings::cluster::ClusterDocument;
+use quorate_config::settings::keys::{File, Key, Mapping, VALUES, files};
+use quorate_config::settings::node::{self, NodeSettings};
+use quorate_config::settings::operators::Operator;
+use quorate_config::settings::service::{self, Service};
+use quorate_config::settings::{ConfigError, duration};
+use quorate_monitor::settings::{CHECK, FullSections};
 
 use crate::support::generated::assert_written;
 
@@ -354,7 +354,7 @@ fn the_examples_of_all_files_are_valid_and_the_commands_that_the_table_names_exi
 #[test]
 fn what_an_address_is_without_a_key_is_what_the_node_uses() {
     let default = files()[0].top.get("http").unwrap().without().unwrap();
-    assert!(default.starts_with(quorate::settings::http::HTTP_DEFAULT));
+    assert!(default.starts_with(quorate_config::settings::http::HTTP_DEFAULT));
 }
 
 /// A paragraph of the page.

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use quorate::protocol::types::NodeId;
-use quorate::settings::hooks::{ArgvStyle, Hooks, OnFail};
-use quorate::settings::http::{HttpListen, HttpSettings, IpNetwork};
-use quorate::settings::monitoring::CommandPolicy;
-use quorate::settings::node::{self, LogFormat, LogSettings, NodeSettings};
-use quorate::settings::probe::{HealthProbe, PositionProbe};
-use quorate::settings::web::{WebListen, WebListener};
+use quorate_config::settings::hooks::{ArgvStyle, Hooks, OnFail};
+use quorate_config::settings::http::{HttpListen, HttpSettings, IpNetwork};
+use quorate_config::settings::node::{self, LogFormat, LogSettings, NodeSettings};
+use quorate_config::settings::probe::{HealthProbe, PositionProbe};
+use quorate_config::settings::web::{WebListen, WebListener};
+use quorate_monitor::settings::CommandPolicy;
+use quorate_protocol::types::NodeId;
 
 fn parse(text: &str) -> NodeSettings {
     node::parse(text, "node.yaml").expect("the file must be accepted")

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use quorate::settings::paths::{Flags, Paths, ResolvedPath};
+use quorate_config::settings::paths::{Flags, Paths, ResolvedPath};
 
 fn resolve(variables: &[(&str, &str)], euid: u32) -> Paths {
     let find = |name: &str| variables.iter().find(|(key, _)| *key == name);

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use quorate::settings::node::{self, NodeSettings};
-use quorate::settings::node_check;
-use quorate::settings::probe::{HealthProbe, PositionProbe};
+use quorate_config::settings::node::{self, NodeSettings};
+use quorate_config::settings::node_check;
+use quorate_config::settings::probe::{HealthProbe, PositionProbe};
 
 fn parse(text: &str) -> NodeSettings {
     node::parse(&format!("id: a\n{text}\n"), "node.yaml").expect("the file must be accepted")

@@ -1,9 +1,9 @@
 //! Files as people, editors and programs save them: the same settings and the same document, with
 //! values that earlier releases read, too.
 
-use quorate::protocol::types::Position;
-use quorate::settings::node::NodeSettings;
-use quorate::settings::{self, FileKind, cluster, kind_of, node};
+use quorate_config::settings::node::NodeSettings;
+use quorate_config::settings::{self, FileKind, cluster, kind_of, node};
+use quorate_protocol::types::Position;
 
 use super::{SHOP, refusal, shop_with};
 

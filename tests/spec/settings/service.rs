@@ -1,6 +1,6 @@
 //! Service files, and `KEY=VALUE` arguments for them.
 
-use quorate::settings::service::{self, Service, Step};
+use quorate_config::settings::service::{self, Service, Step};
 
 fn parse(text: &str) -> Service {
     service::parse("web", text, "web.yaml").unwrap_or_else(|why| panic!("{why}\n{text}"))

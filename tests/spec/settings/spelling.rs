@@ -3,13 +3,13 @@
 
 use std::ffi::OsString;
 
-use quorate::cli::commands::monitoring::entry::EntryCommand;
-use quorate::cli::commands::monitoring::window::{in_one_zone, local_date};
-use quorate::cli::parse;
-use quorate::settings::cluster::ClusterDocument;
-use quorate::settings::monitoring::{self, review};
-use quorate::settings::{assignment, cluster, service, time, yaml_edit};
-use quorate::system::clock::wall_text_of_seconds;
+use quorate_cli::parse;
+use quorate_config::settings::cluster::ClusterDocument;
+use quorate_config::settings::{assignment, cluster, service, time, yaml_edit};
+use quorate_monitor::commands::entry::EntryCommand;
+use quorate_monitor::commands::window::{in_one_zone, local_date};
+use quorate_monitor::settings::{self, review};
+use quorate_system::clock::wall_text_of_seconds;
 use serde_json::Value;
 
 use super::{SHOP, assert_refused};
@@ -33,7 +33,7 @@ fn words(line: &str) -> Vec<String> {
 fn after(before: &str, line: &str) -> Result<String, String> {
     let sorted = parse::sort(words(line).into_iter().map(OsString::from));
     let command = sorted.and_then(|mut it| EntryCommand::parse(&mut it.args));
-    let settings = monitoring::parse(before).unwrap();
+    let settings = settings::parse(before).unwrap();
     let edits = command.map_err(|error| error.to_string())?.edits(settings.as_ref())?;
     yaml_edit::write(before, &edits).map_err(|error| error.to_string())
 }
@@ -313,7 +313,7 @@ checks:
 #[test]
 fn a_committed_document_means_what_it_meant_to_the_release_that_committed_it() {
     let body = format!("{SHOP}checks: [{{name: a, http: 'http://a', expect: 2xx}}]");
-    let settings = monitoring::parse(&body).unwrap().unwrap();
+    let settings = settings::parse(&body).unwrap().unwrap();
     assert_eq!(settings.checks[0].probe.as_ref().unwrap().expect.body, ["2xx"]);
 }
 

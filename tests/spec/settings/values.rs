@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use quorate::settings::duration::{self, DurationError};
-use quorate::settings::{ConfigError, percent};
+use quorate_config::settings::duration::{self, DurationError};
+use quorate_config::settings::{ConfigError, percent};
 
 #[test]
 fn a_duration_is_numbers_with_units() {

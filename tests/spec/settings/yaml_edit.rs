@@ -1,8 +1,8 @@
 //! Automatic edits of cluster.yaml: the difference that an operator sees.
 
-use quorate::protocol::membership::{Member, MemberRole};
-use quorate::protocol::types::{NodeId, Pin, StorageId};
-use quorate::settings::yaml_edit::{YamlEdit, YamlEditError, YamlValue, write};
+use quorate_config::settings::yaml_edit::{YamlEdit, YamlEditError, YamlValue, write};
+use quorate_protocol::membership::{Member, MemberRole};
+use quorate_protocol::types::{NodeId, Pin, StorageId};
 
 use super::{SHOP, shop_with};
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use quorate::protocol::types::Moment;
-use quorate::supervisor::kill_backoff::KillBackoff;
+use quorate_protocol::types::Moment;
+use quorate_supervisor::kill_backoff::KillBackoff;
 
 fn at(ms: u64) -> Moment {
     Moment { boot_ns: ms * 1_000_000, raw_ns: ms * 1_000_000 }

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use quorate::protocol::types::Moment;
-use quorate::supervisor::stop_schedule::{Act, StopSchedule};
+use quorate_protocol::types::Moment;
+use quorate_supervisor::stop_schedule::{Act, StopSchedule};
 
 fn at(ms: u64) -> Moment {
     Moment { boot_ns: ms * 1_000_000, raw_ns: ms * 1_000_000 }

@@ -3,14 +3,14 @@
 pub(crate) use crate::support::documents::parse_config;
 use std::path::{Path, PathBuf};
 
-use quorate::daemon::storage::state_dir::StateDir;
-use quorate::daemon::storage::state_file::StateFile;
-use quorate::protocol::durable::{Document, Durable, Identity};
-use quorate::protocol::membership::{Member, MemberRole};
-use quorate::protocol::types::{ClusterId, NodeId, Pin, Position, StorageId, Term};
-use quorate::settings::cluster;
-use quorate::settings::paths::{Paths, ResolvedPath};
-use quorate::wire::state_metadata::StateMetadata;
+use quorate_config::settings::cluster;
+use quorate_config::settings::paths::{Paths, ResolvedPath};
+use quorate_config::wire::state_metadata::StateMetadata;
+use quorate_node::storage::state_dir::StateDir;
+use quorate_node::storage::state_file::StateFile;
+use quorate_protocol::durable::{Document, Durable, Identity};
+use quorate_protocol::membership::{Member, MemberRole};
+use quorate_protocol::types::{ClusterId, NodeId, Pin, Position, StorageId, Term};
 
 /// A place on disk that goes away with the test.
 pub(crate) struct TestDir(tempfile::TempDir);

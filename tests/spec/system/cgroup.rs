@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use quorate::system::cgroup::{Own, place_in};
+use quorate_system::cgroup::{Own, place_in};
 
 use crate::support::skipping::tell_skipped;
 

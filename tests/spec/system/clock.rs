@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use quorate::daemon::core::clock_watch::ClockWatch;
-use quorate::protocol::effects::ClockFault;
-use quorate::protocol::types::Moment;
-use quorate::system::clock::{self, Reading};
+use quorate_node::core::clock_watch::ClockWatch;
+use quorate_protocol::effects::ClockFault;
+use quorate_protocol::types::Moment;
+use quorate_system::clock::{self, Reading};
 
 const DEAD_AFTER: Duration = Duration::from_secs(4);
 const START: Reading = Reading {

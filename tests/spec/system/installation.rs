@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use quorate::system::installation::{manual_of, with_paths};
+use quorate_system::installation::{manual_of, with_paths};
 
 #[test]
 fn the_manual_is_that_of_the_installation_or_else_that_of_the_sources() {

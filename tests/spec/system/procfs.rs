@@ -1,9 +1,9 @@
 //! Which processes exist and which belong to a run, by /proc.
 
-use quorate::system::clock::Stopwatch;
-use quorate::system::environment_scan::{EnvironmentScan, Mark};
-use quorate::system::procfs::{Process, Snapshot};
-use quorate::system::run_processes::RunProcesses;
+use quorate_system::clock::Stopwatch;
+use quorate_system::environment_scan::{EnvironmentScan, Mark};
+use quorate_system::procfs::{Process, Snapshot};
+use quorate_system::run_processes::RunProcesses;
 
 /// No process has so high a number.
 const FIRST: i32 = 1 << 30;

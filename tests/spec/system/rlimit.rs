@@ -1,6 +1,6 @@
 //! The number of open files that the daemon requests.
 
-use quorate::system::rlimit::{FILES_WANTED, soft_limit};
+use quorate_system::rlimit::{FILES_WANTED, soft_limit};
 use rustix::process::Rlimit;
 
 /// F109

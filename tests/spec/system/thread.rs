@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Barrier, mpsc};
 
-use quorate::system::thread::{ThreadCache, spawn_with_stack};
+use quorate_system::thread::{ThreadCache, spawn_with_stack};
 
 #[test]
 fn a_thread_that_cannot_start_is_named_in_the_error() {

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use quorate::protocol::types::Moment;
-use quorate::system::clock;
-use quorate::system::timer::{BootTimer, DELAY_MIN, RETRY_MAX, ring_at};
+use quorate_protocol::types::Moment;
+use quorate_system::clock;
+use quorate_system::timer::{BootTimer, DELAY_MIN, RETRY_MAX, ring_at};
 
 const NOW: Moment = Moment { boot_ns: 50_000_000_000, raw_ns: 40_000_000_000 };
 

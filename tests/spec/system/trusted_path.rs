@@ -4,7 +4,7 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt, chown, lchown, symlink};
 use std::path::{Path, PathBuf};
 
-use quorate::system::trusted_path;
+use quorate_system::trusted_path;
 use rustix::process::geteuid;
 use tempfile::TempDir;
 

@@ -2,14 +2,14 @@
 
 use base64ct::{Base64, Encoding};
 use miniz_oxide::inflate::decompress_to_vec_zlib;
-use quorate::daemon::monitor::stored_record::{decode_record, encode_record};
-use quorate::monitor::config::CHECKS_MAX;
-use quorate::monitor::record::{CheckState, NoticeKind, Record, Subject, SubjectState};
-use quorate::protocol::message::{Message, Offer};
-use quorate::protocol::time::WallTime;
-use quorate::protocol::types::Rng;
-use quorate::wire::attachment::{attach, has_incident_record, inherit, named, with_named};
-use quorate::wire::patch;
+use quorate_alerting::config::CHECKS_MAX;
+use quorate_alerting::record::{CheckState, NoticeKind, Record, Subject, SubjectState};
+use quorate_config::wire::attachment::{attach, has_incident_record, inherit, named, with_named};
+use quorate_config::wire::patch;
+use quorate_monitor::daemon::stored_record::{decode_record, encode_record};
+use quorate_protocol::message::{Message, Offer};
+use quorate_protocol::time::WallTime;
+use quorate_protocol::types::Rng;
 
 use super::document;
 

@@ -1,19 +1,19 @@
 //! The author and the time of a change: they travel with the document, and decide nothing.
 
-use quorate::protocol::durable::{Byline, Document};
-use quorate::protocol::message::{Message, Offer};
-use quorate::protocol::types::{Position, Term};
-use quorate::settings::cluster;
-use quorate::settings::users::name_of;
-use quorate::wire::codec::{carries_document, encode};
-use quorate::wire::record;
+use quorate_config::settings::cluster;
+use quorate_config::settings::users::name_of;
+use quorate_config::wire::codec::{carries_document, encode};
+use quorate_config::wire::record;
+use quorate_protocol::durable::{Byline, Document};
+use quorate_protocol::message::{Message, Offer};
+use quorate_protocol::types::{Position, Term};
 
 use super::{document, read};
 
 /// A state file as it was written before documents had bylines.
 const EARLIER: &[u8] = include_bytes!("state-without-bylines");
 
-fn parse_config(body: &str) -> Result<quorate::protocol::membership::ClusterConfig, String> {
+fn parse_config(body: &str) -> Result<quorate_protocol::membership::ClusterConfig, String> {
     cluster::parse_agreed(body, "cluster.yaml").map_err(|problem| problem.to_string())
 }
 

@@ -3,15 +3,15 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quorate::daemon::events::describe;
-use quorate::protocol::effects::{
+use quorate_config::wire::codes::{self, Code, Severity};
+use quorate_node::events::describe;
+use quorate_protocol::effects::{
     Alarm, ChangeReason, ClockFault, ElectionTiming, Event, Rejection, StopReason,
 };
-use quorate::protocol::membership::ChangeRefusal;
-use quorate::protocol::message::{HandoverRefusal, VoteRefusal};
-use quorate::protocol::types::{Position, Term};
-use quorate::system::failure::Exit;
-use quorate::wire::codes::{self, Code, Severity};
+use quorate_protocol::membership::ChangeRefusal;
+use quorate_protocol::message::{HandoverRefusal, VoteRefusal};
+use quorate_protocol::types::{Position, Term};
+use quorate_system::failure::Exit;
 
 use crate::spec::support::fixtures::node;
 
@@ -311,7 +311,7 @@ fn every_code_is_lower_case_with_dashes_and_explained_in_sentences() {
 
 #[test]
 fn the_commands_of_an_advice_exist() {
-    let help = quorate::cli::help::shown_names().collect::<BTreeSet<_>>();
+    let help = quorate_cli::help::shown_names().collect::<BTreeSet<_>>();
     for code in Code::all() {
         for (_, rest) in [code.row().means, code.row().advice].into_iter().flat_map(|text| {
             text.match_indices("quorate ").map(|(at, word)| (at, &text[at + word.len()..]))
@@ -324,7 +324,7 @@ fn the_commands_of_an_advice_exist() {
 
 #[test]
 fn every_exit_code_of_the_daemon_and_of_every_command_is_explained() {
-    let shown = quorate::cli::commands::commands::all().flat_map(|topic| topic.exits);
+    let shown = quorate_cli::commands::commands::all().flat_map(|topic| topic.exits);
     for code in shown.map(|(code, _)| *code) {
         assert!(Code::find(&code.to_string()).is_some(), "{code}");
     }

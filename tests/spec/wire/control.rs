@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate::wire::control::{Request, Response};
+use quorate_config::wire::control::{Request, Response};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use quorate::protocol::message::{Echo, HeartbeatAck, Message};
-use quorate::protocol::types::Moment;
-use quorate::wire::delta::DeltaBase;
-use quorate::wire::frame::Class;
+use quorate_config::wire::delta::DeltaBase;
+use quorate_config::wire::frame::Class;
+use quorate_protocol::message::{Echo, HeartbeatAck, Message};
+use quorate_protocol::types::Moment;
 
 use crate::spec::properties::any::Any;
 

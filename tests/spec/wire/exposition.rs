@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate::wire::prometheus::{Kind, PrometheusText, seconds};
+use quorate_config::wire::prometheus::{Kind, PrometheusText, seconds};
 
 #[test]
 fn what_means_something_else_in_a_label_is_escaped() {

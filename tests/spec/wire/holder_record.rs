@@ -1,10 +1,10 @@
 //! The record of holders beside the two records of releases 0.7 to 0.9 (R170).
 
-use quorate::protocol::durable::Document;
-use quorate::protocol::holders::HolderRecord;
-use quorate::protocol::types::{Position, Term};
-use quorate::wire::attachment::{named, with_named};
-use quorate::wire::holder_record::{read, write};
+use quorate_config::wire::attachment::{named, with_named};
+use quorate_config::wire::holder_record::{read, write};
+use quorate_protocol::durable::Document;
+use quorate_protocol::holders::HolderRecord;
+use quorate_protocol::types::{Position, Term};
 use serde_json::{Value, json};
 
 use super::{document, id};

@@ -1,6 +1,6 @@
 //! HTTP parsing and formatting: which heads are requests, and what a response looks like.
 
-use quorate::wire::http::{
+use quorate_config::wire::http::{
     HEAD_BYTES_MAX, HEADERS_MAX, HttpError, HttpRequest, HttpResponse, Method, head_end, request,
 };
 

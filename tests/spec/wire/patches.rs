@@ -1,10 +1,10 @@
 //! Documents as patches (R92).
 
-use quorate::protocol::durable::Document;
-use quorate::protocol::message::{Message, Offer};
-use quorate::protocol::types::Rng;
-use quorate::wire::codec::{self, WireError};
-use quorate::wire::patch::{apply, compress, encode};
+use quorate_config::wire::codec::{self, WireError};
+use quorate_config::wire::patch::{apply, compress, encode};
+use quorate_protocol::durable::Document;
+use quorate_protocol::message::{Message, Offer};
+use quorate_protocol::types::Rng;
 
 use super::document;
 

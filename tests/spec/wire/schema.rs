@@ -6,10 +6,10 @@
 use std::collections::BTreeSet;
 
 use log::Level;
-use quorate::cli::command::CommandGroup;
-use quorate::cli::commands;
-use quorate::daemon::events::logger::{self as lines, Shape};
-use quorate::protocol::types::NodeId;
+use quorate_cli::command::CommandGroup;
+use quorate_cli::commands;
+use quorate_node::events::logger::{self as lines, Shape};
+use quorate_protocol::types::NodeId;
 use serde_json::Value;
 
 use crate::support::generated::assert_written;

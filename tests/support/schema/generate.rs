@@ -1,7 +1,7 @@
 //! Generates contrib/doc/quorate.schema.json with schemars. The comments of the types are its
 //! descriptions.
 
-use quorate::{cli, daemon, wire};
+use quorate_config::wire;
 use schemars::Schema;
 use schemars::generate::SchemaSettings;
 use schemars::transform::{RecursiveTransform, Transform};
@@ -25,19 +25,19 @@ pub(crate) fn schema() -> Value {
         generator.subschema_for::<wire::document_archive::RevisionReport>(),
         generator.subschema_for::<wire::control::DocumentReport>(),
         generator.subschema_for::<wire::control::CodeReport>(),
-        generator.subschema_for::<cli::commands::explain::WhoReport>(),
-        generator.subschema_for::<cli::commands::node::NodesReport>(),
-        generator.subschema_for::<cli::commands::doctor::DoctorReport>(),
-        generator.subschema_for::<cli::commands::config::ArithmeticReport>(),
-        generator.subschema_for::<cli::commands::config::PresetsReport>(),
-        generator.subschema_for::<cli::commands::config::OriginReport>(),
-        generator.subschema_for::<cli::commands::services::ServicesReport>(),
+        generator.subschema_for::<quorate_cli::commands::explain::WhoReport>(),
+        generator.subschema_for::<quorate_cli::commands::node::NodesReport>(),
+        generator.subschema_for::<quorate_cli::commands::doctor::DoctorReport>(),
+        generator.subschema_for::<quorate_cli::commands::config::ArithmeticReport>(),
+        generator.subschema_for::<quorate_cli::commands::config::PresetsReport>(),
+        generator.subschema_for::<quorate_cli::commands::config::OriginReport>(),
+        generator.subschema_for::<quorate_cli::commands::services::ServicesReport>(),
         generator.subschema_for::<wire::control::InviteReport>(),
         generator.subschema_for::<wire::operator::OperatorReport>(),
         generator.subschema_for::<wire::control::KeyReport>(),
         generator.subschema_for::<wire::jobs::JobsReport>(),
         generator.subschema_for::<wire::web::WebReport>(),
-        generator.subschema_for::<cli::commands::monitoring::contacts::ContactReport>(),
+        generator.subschema_for::<quorate_cli::commands::monitoring::contacts::ContactReport>(),
         generator.subschema_for::<wire::monitoring::ChecksReport>(),
         generator.subschema_for::<wire::monitoring::CheckDetailReport>(),
         generator.subschema_for::<wire::monitoring::ProbesReport>(),
@@ -53,8 +53,8 @@ pub(crate) fn schema() -> Value {
         generator.subschema_for::<wire::pages::LaterReport>(),
         generator.subschema_for::<wire::pages::UptimeSeriesReport>(),
         generator.subschema_for::<wire::pages::PublicStatusReport>(),
-        generator.subschema_for::<daemon::hooks::context::HookInput>(),
-        generator.subschema_for::<daemon::events::logger::LogLine>(),
+        generator.subschema_for::<quorate_node::hooks::context::HookInput>(),
+        generator.subschema_for::<quorate_node::events::logger::LogLine>(),
     ];
     let mut definitions = Map::new();
     for (name, definition) in generator.take_definitions(false) {

@@ -1,12 +1,13 @@
 //! Advice about clocks, disk, releases and limits: what works now, but with little margin.
 
-use crate::cli::terminal::style::{round_trip, span};
-use crate::protocol::timing::Timing;
-use crate::settings::names;
-use crate::system::installation::with_paths;
-use crate::wire::codes::Code;
-use crate::wire::control::{FactsReport, LinkState, PeerReport, StatusReport};
-use crate::wire::findings::{Finding, Weight};
+use quorate_config::settings::names;
+use quorate_config::wire::codes::Code;
+use quorate_config::wire::control::{FactsReport, LinkState, PeerReport, StatusReport};
+use quorate_config::wire::findings::{Finding, Weight};
+use quorate_protocol::timing::Timing;
+use quorate_system::installation::with_paths;
+
+use crate::terminal::style::{round_trip, span};
 
 /// Older alarms are not reported.
 const ALARM_LATELY_MS: u64 = 60 * 60 * 1_000;

@@ -1,10 +1,10 @@
 //! Everything that `quorate doctor` examines, from the daemon, the files and the system.
 
-use crate::daemon::setup::inspect::{FileFacts, Space, Start};
-use crate::protocol::timing::Timing;
-use crate::settings::node::NodeSettings;
-use crate::wire::control::{FactsReport, TimingReport};
-use crate::wire::findings::Finding;
+use quorate_config::settings::node::NodeSettings;
+use quorate_config::wire::control::{FactsReport, TimingReport};
+use quorate_config::wire::findings::Finding;
+use quorate_node::setup::inspect::{FileFacts, Space, Start};
+use quorate_protocol::timing::Timing;
 
 /// All facts.
 #[derive(Debug)]

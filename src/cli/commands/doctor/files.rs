@@ -1,12 +1,13 @@
 //! Findings about files, node.yaml and disk space, with or without a running daemon.
 
+use quorate_config::wire::codes::Code;
+use quorate_config::wire::findings::{Finding, Weight};
+use quorate_node::setup::inspect::{FileFacts, Found, Purpose, Start};
+use quorate_system::installation::with_paths;
+
 use super::environment::recovered;
 use super::facts::{Daemon, Facts};
-use crate::cli::terminal::style::span;
-use crate::daemon::setup::inspect::{FileFacts, Found, Purpose, Start};
-use crate::system::installation::with_paths;
-use crate::wire::codes::Code;
-use crate::wire::findings::{Finding, Weight};
+use crate::terminal::style::span;
 
 /// The only finding on a machine that has nothing of a node. With some of it, each part that is
 /// missing is a finding.

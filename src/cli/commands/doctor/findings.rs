@@ -1,16 +1,17 @@
 //! Diagnosis of `quorate doctor`: the findings of the daemon's assessment, and those that only the
 //! doctor has, about files and settings that no promise depends on at the moment.
 
+use quorate_config::assessment::connectivity::Connectivity;
+use quorate_config::assessment::what_if::{Consequence, consequences};
+use quorate_config::assessment::{self, alerts};
+use quorate_config::wire::codes::Code;
+use quorate_config::wire::control::SummaryReport;
+use quorate_config::wire::findings::{Effect, Finding, Weight};
+use quorate_system::installation::with_paths;
+
 use super::facts::{Daemon, Facts};
 use super::{environment, files};
-use crate::assessment::connectivity::Connectivity;
-use crate::assessment::what_if::{Consequence, consequences};
-use crate::assessment::{self, alerts};
-use crate::cli::timing::Budget;
-use crate::system::installation::with_paths;
-use crate::wire::codes::Code;
-use crate::wire::control::SummaryReport;
-use crate::wire::findings::{Effect, Finding, Weight};
+use crate::timing::Budget;
 
 #[derive(Debug)]
 pub struct Diagnosis {

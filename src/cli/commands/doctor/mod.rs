@@ -4,30 +4,32 @@
 use core::time::Duration;
 use std::path::Path;
 
-use schemars::JsonSchema;
-use serde::Serialize;
-
-use crate::assessment::older;
-use crate::assessment::what_if::Consequence;
-use crate::cli::args::Args;
-use crate::cli::client::{self, Answer, ClientError};
-use crate::cli::command::CommandGroup::Query;
-use crate::cli::command::{CommandSpec, JSON, OUTPUT_FAILED, Parsed, action, spec, switch};
-use crate::cli::input;
-use crate::cli::terminal::console::Format;
-use crate::cli::timing::Budget;
-use crate::daemon::setup::inspect;
-use crate::protocol::types::NodeId;
-use crate::settings::node::{self, LISTEN_DEFAULT, NodeSettings};
-use crate::settings::paths::{Paths, ResolvedPath};
-use crate::system::failure::Exit;
-use crate::system::{installation, procfs, trusted_path};
-use crate::wire::codes::Code;
-use crate::wire::control::{FactsReport, LinkState, Request, Response, SCHEMA, SummaryReport};
-use crate::wire::findings::{Finding, Weight};
 use facts::{Daemon, Facts};
 use findings::Diagnosis;
 use names::ResolverSetup;
+use quorate_config::assessment::older;
+use quorate_config::assessment::what_if::Consequence;
+use quorate_config::settings::node::{self, LISTEN_DEFAULT, NodeSettings};
+use quorate_config::settings::paths::{Paths, ResolvedPath};
+use quorate_config::wire::codes::Code;
+use quorate_config::wire::control::{
+    FactsReport, LinkState, Request, Response, SCHEMA, SummaryReport,
+};
+use quorate_config::wire::findings::{Finding, Weight};
+use quorate_node::setup::inspect;
+use quorate_protocol::types::NodeId;
+use quorate_system::failure::Exit;
+use quorate_system::{installation, procfs, trusted_path};
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use crate::args::Args;
+use crate::client::{self, Answer, ClientError};
+use crate::command::CommandGroup::Query;
+use crate::command::{CommandSpec, JSON, OUTPUT_FAILED, Parsed, action, spec, switch};
+use crate::input;
+use crate::terminal::console::Format;
+use crate::timing::Budget;
 
 pub mod facts;
 pub mod findings;

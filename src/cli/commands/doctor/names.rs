@@ -4,9 +4,9 @@
 //! does not use the services in /etc/nsswitch.conf, such as mDNS, and appends `search` domains only
 //! to names with fewer than `ndots` dots (musl: src/network/lookup_name.c, `name_from_dns_search`).
 
-use crate::settings::address::Address;
-use crate::wire::codes::Code;
-use crate::wire::findings::{Finding, Weight};
+use quorate_config::settings::address::Address;
+use quorate_config::wire::codes::Code;
+use quorate_config::wire::findings::{Finding, Weight};
 
 /// Domains that resolve names by multicast (RFC 6762).
 const MULTICAST: &str = ".local";

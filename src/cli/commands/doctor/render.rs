@@ -1,16 +1,17 @@
 //! Text output of `quorate doctor`: what needs attention, and with `--all` the facts. That page ends
 //! with what matters most, since its first lines may have scrolled away.
 
+use quorate_config::assessment::connectivity::Connectivity;
+use quorate_config::settings::names;
+use quorate_config::wire::control::{FactsReport, LinkState, PeerReport};
+use quorate_config::wire::findings::{Finding, Weight};
+
 use super::facts::{Daemon, Facts};
 use super::files;
 use super::findings::Diagnosis;
-use crate::assessment::connectivity::Connectivity;
-use crate::cli::query::render::{self, failback_lines};
-use crate::cli::terminal::style::{Style, Tone, round_trip, span};
-use crate::cli::terminal::width;
-use crate::settings::names;
-use crate::wire::control::{FactsReport, LinkState, PeerReport};
-use crate::wire::findings::{Finding, Weight};
+use crate::query::render::{self, failback_lines};
+use crate::terminal::style::{Style, Tone, round_trip, span};
+use crate::terminal::width;
 
 /// Longest name that the matrix shows in full.
 const NAME_MAX: usize = 12;

@@ -7,13 +7,14 @@ use core::time::Duration;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-use crate::cli::args::Args;
-use crate::cli::command::CommandGroup::Fence;
-use crate::cli::command::{CommandSpec, Operand, Parsed, action, option, spec};
-use crate::cli::terminal::console::Outcome;
-use crate::protocol::types::Term;
-use crate::system::failure::{Exit, Failure};
-use crate::wire::environment::TERM;
+use quorate_config::wire::environment::TERM;
+use quorate_protocol::types::Term;
+use quorate_system::failure::{Exit, Failure};
+
+use crate::args::Args;
+use crate::command::CommandGroup::Fence;
+use crate::command::{CommandSpec, Operand, Parsed, action, option, spec};
+use crate::terminal::console::Outcome;
 
 /// Elections do not leave a larger gap between one master's term and the next.
 const BEYOND_ELECTIONS: u64 = 1 << 16;

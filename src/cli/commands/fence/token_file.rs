@@ -16,17 +16,17 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use crossbeam_channel::bounded;
+use quorate_config::settings;
+use quorate_protocol::types::Term;
+use quorate_system::clock::Stopwatch;
+use quorate_system::failure::{Exit, Failure};
+use quorate_system::thread;
 use rustix::fs::{
     AtFlags, FileType, FlockOperation, Mode, OFlags, fchmod, flock, fstat, openat, statat,
 };
 use rustix::io::Errno;
 
-use crate::cli::commands::fence::token;
-use crate::protocol::types::Term;
-use crate::settings;
-use crate::system::clock::Stopwatch;
-use crate::system::failure::{Exit, Failure};
-use crate::system::thread;
+use crate::commands::fence::token;
 
 /// Longer than any term, also as UTF-16 with blanks around it.
 const TOKEN_BYTES_MAX: usize = 128;

@@ -4,18 +4,18 @@ use std::io;
 use std::os::fd::AsFd;
 use std::time::Duration;
 
+use quorate_config::wire::control::Response;
+use quorate_protocol::types::Moment;
+use quorate_supervisor::handle::{RunSupervisorHandle, SupervisorEvent};
+use quorate_supervisor::process_tree::ProcessTree;
+use quorate_supervisor::signals::SignalFlags;
+use quorate_supervisor::{BootTimer, ring_at};
 use rustix::event::{PollFd, PollFlags, poll};
 use signal_hook::consts::{
     SIGCHLD, SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGTSTP, SIGUSR1, SIGUSR2, SIGWINCH,
 };
 
-use crate::cli::client::{Client, ClientError};
-use crate::protocol::types::Moment;
-use crate::supervisor::handle::{RunSupervisorHandle, SupervisorEvent};
-use crate::supervisor::process_tree::ProcessTree;
-use crate::supervisor::signals::SignalFlags;
-use crate::supervisor::{self, BootTimer, ring_at};
-use crate::wire::control::Response;
+use crate::client::{Client, ClientError};
 
 /// A reply that has begun to arrive must be complete within this time.
 const ANSWER_WITHIN: Duration = Duration::from_secs(1);
@@ -86,7 +86,7 @@ impl EventSource {
         if let Some(event) = self.at_once(supervisor) {
             return event;
         }
-        self.alarm.arm(wake.map(|wake| ring_at(supervisor::now(), wake)));
+        self.alarm.arm(wake.map(|wake| ring_at(quorate_supervisor::now(), wake)));
         let mut all =
             vec![PollFd::new(&self.flags, PollFlags::IN), PollFd::new(&self.alarm, PollFlags::IN)];
         all.extend(

@@ -1,28 +1,28 @@
 //! `quorate run --once`: waits until some node has started the slot, and runs CMD if that is this
-//! one. See [`crate::wire::jobs`].
+//! one. See [`quorate_config::wire::jobs`].
 
 use std::time::Duration;
 
 use log::Level;
+use quorate_config::wire::control::{Request, Response};
+use quorate_config::wire::environment;
+use quorate_config::wire::jobs::{JobChange, JobStep, JobVerdict, JobsReport, SLOT_STARTED};
+use quorate_config::wire::run_session::GrantReport;
+use quorate_protocol::jobs::{self, Claim, Slot};
+use quorate_protocol::text::Name;
+use quorate_protocol::time::{WallTime, as_ms};
+use quorate_protocol::types::Moment;
+use quorate_supervisor::exec;
+use quorate_supervisor::handle::is_by_our_clocks;
+use quorate_system::clock;
+use quorate_system::failure::{Exit, Failure};
 
 use super::events::{self, RunEvent};
 use super::mastership::MasterRun;
 use super::{Next, OTHER_CLOCKS, RunClient, TRY_AGAIN, may_pass, print, refuse};
-use crate::cli::args::{Args, UsageError};
-use crate::cli::client::{self, ANSWER_LIMIT, Client, ClientError};
-use crate::cli::commands::jobs::CHANGE_LIMIT;
-use crate::protocol::jobs::{self, Claim, Slot};
-use crate::protocol::text::Name;
-use crate::protocol::time::{WallTime, as_ms};
-use crate::protocol::types::Moment;
-use crate::supervisor::handle::is_by_our_clocks;
-use crate::supervisor::{self, exec};
-use crate::system::clock;
-use crate::system::failure::{Exit, Failure};
-use crate::wire::control::{Request, Response};
-use crate::wire::environment;
-use crate::wire::jobs::{JobChange, JobStep, JobVerdict, JobsReport, SLOT_STARTED};
-use crate::wire::run_session::GrantReport;
+use crate::args::{Args, UsageError};
+use crate::client::{self, ANSWER_LIMIT, Client, ClientError};
+use crate::commands::jobs::CHANGE_LIMIT;
 
 pub(super) const WAIT_DEFAULT: Duration = Duration::from_secs(600);
 pub(super) const GRACE_DEFAULT: Duration = Duration::from_secs(90);
@@ -77,7 +77,7 @@ impl<'a> JobClient<'a> {
     pub(super) fn new(run: RunClient<'a>, options: &JobOptions, wait: Duration) -> Self {
         let slot = Slot::containing(WallTime(clock::read().wall_ns / 1_000_000), options.per);
         let claim = Claim { job: options.name.clone(), slot, repeats: options.repeats };
-        let began = supervisor::now();
+        let began = quorate_supervisor::now();
         Self { run, claim, wait, began, give_up: began.after(wait) }
     }
 
@@ -125,7 +125,7 @@ impl<'a> JobClient<'a> {
                     return code.map_or(Next::Reconnect, Next::Exit);
                 }
                 Ok(JobVerdict::Running) => {
-                    self.give_up = supervisor::now().after(self.wait);
+                    self.give_up = quorate_supervisor::now().after(self.wait);
                     continue;
                 }
                 Ok(JobVerdict::Wait) if !self.is_overdue() => continue,
@@ -152,17 +152,17 @@ impl<'a> JobClient<'a> {
         client: &mut Client,
         grant: &mut Option<GrantReport>,
     ) -> Result<JobVerdict, Next> {
-        let now = supervisor::now();
+        let now = quorate_supervisor::now();
         let pause = (now.waited_since(self.began) / 10).clamp(ASK_AGAIN, TRY_AGAIN);
         let (mut wake, mut is_sent) = (now.after(pause), false);
         loop {
-            if supervisor::now().has_surely_reached(wake) {
+            if quorate_supervisor::now().has_surely_reached(wake) {
                 let grace_ms = self.run.grace().map_or(0, as_ms);
                 let step = JobStep::Claim { claim: self.claim.clone(), grace_ms };
                 if is_sent || client.send(&Request::Job { step }).is_err() {
                     return Err(Next::Reconnect);
                 }
-                (wake, is_sent) = (supervisor::now().after(COMMIT_WITHIN), true);
+                (wake, is_sent) = (quorate_supervisor::now().after(COMMIT_WITHIN), true);
             }
             match self.run.event_source.next_event(Some(client), None, Some(wake)) {
                 RunEvent::Daemon(Response::Job { verdict }) if is_sent => return Ok(verdict),
@@ -171,7 +171,7 @@ impl<'a> JobClient<'a> {
                     return Err(Next::Exit(refuse(OTHER_CLOCKS, exec::FAILED)));
                 }
                 RunEvent::Daemon(Response::Granted(new)) => {
-                    self.began = supervisor::now();
+                    self.began = quorate_supervisor::now();
                     self.give_up = self.give_up.latest(self.began.after(COMMIT_WITHIN));
                     *grant = Some(*new);
                 }
@@ -197,7 +197,7 @@ impl<'a> JobClient<'a> {
 
     /// Runs CMD. Returns the exit code, or none if the slot has to start again.
     fn start(&mut self, client: &mut Option<Client>, grant: GrantReport) -> Option<u8> {
-        let grant = GrantReport { at: supervisor::now().into(), ..grant };
+        let grant = GrantReport { at: quorate_supervisor::now().into(), ..grant };
         let mut run_spec = self.run.run_spec(&grant);
         run_spec.environment.push((environment::JOB.to_owned(), self.claim.job.to_string()));
         run_spec.environment.push((environment::SLOT.to_owned(), self.slot()));
@@ -216,7 +216,7 @@ impl<'a> JobClient<'a> {
             Level::Warn,
             &format!("job {}: {message}; waiting to start it again", self.claim.job),
         );
-        self.give_up = supervisor::now().after(self.wait);
+        self.give_up = quorate_supervisor::now().after(self.wait);
         None
     }
 
@@ -247,7 +247,7 @@ impl<'a> JobClient<'a> {
     }
 
     fn is_overdue(&self) -> bool {
-        supervisor::now().has_surely_reached(self.give_up)
+        quorate_supervisor::now().has_surely_reached(self.give_up)
     }
 
     fn slot(&self) -> String {

@@ -7,27 +7,27 @@ use std::path::Path;
 use std::time::Duration;
 
 use log::Level;
+use quorate_config::wire::control::{Request, Response};
+use quorate_config::wire::jobs::{JobStep, JobVerdict};
+use quorate_config::wire::json::milliseconds;
+use quorate_config::wire::run_session::{KeptRun, SpanReport};
+use quorate_protocol::jobs::RunEnd;
+use quorate_protocol::types::Moment;
+use quorate_supervisor::exec;
+use quorate_supervisor::handle::{
+    Leftovers, ReadySupervisor, RunSpec, RunSupervisorHandle, SupervisorEvent,
+};
+use quorate_supervisor::kill_backoff::KillBackoff;
+use quorate_supervisor::process_tree::Left;
+use quorate_system::failure::Exit;
+use quorate_system::installation::with_paths;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGWINCH};
 
 use super::job::{ASK_AGAIN, COMMIT_WITHIN};
-use crate::cli::client::Client;
-use crate::cli::commands::run::events::{self, EventSource, RunEvent};
-use crate::cli::commands::run::restarts::{After, Restarts};
-use crate::cli::commands::run::{Ending, print, refuse};
-use crate::protocol::jobs::RunEnd;
-use crate::protocol::types::Moment;
-use crate::supervisor::handle::{
-    Leftovers, ReadySupervisor, RunSpec, RunSupervisorHandle, SupervisorEvent,
-};
-use crate::supervisor::kill_backoff::KillBackoff;
-use crate::supervisor::process_tree::Left;
-use crate::supervisor::{self, exec};
-use crate::system::failure::Exit;
-use crate::system::installation::with_paths;
-use crate::wire::control::{Request, Response};
-use crate::wire::jobs::{JobStep, JobVerdict};
-use crate::wire::json::milliseconds;
-use crate::wire::run_session::{KeptRun, SpanReport};
+use crate::client::Client;
+use crate::commands::run::events::{self, EventSource, RunEvent};
+use crate::commands::run::restarts::{After, Restarts};
+use crate::commands::run::{Ending, print, refuse};
 
 /// How long a start is retried if the machine is too busy for it.
 const START_WITHIN: Duration = Duration::from_secs(10);
@@ -115,7 +115,7 @@ impl<'a> MasterRun<'a> {
     ) -> Outcome {
         let mut tried_since = None;
         let code = loop {
-            let started = supervisor::now();
+            let started = quorate_supervisor::now();
             let end = self.once(client, ending);
             if self.is_lost {
                 break Exit::TryAgain.code();
@@ -127,7 +127,8 @@ impl<'a> MasterRun<'a> {
                     started
                 }
             };
-            let may_try = !supervisor::now().has_surely_reached(tried_since.after(START_WITHIN));
+            let may_try =
+                !quorate_supervisor::now().has_surely_reached(tried_since.after(START_WITHIN));
             if matches!(end, CommandEnd::NotBegun) && self.asked.is_none() && may_try {
                 continue;
             }
@@ -136,7 +137,7 @@ impl<'a> MasterRun<'a> {
             if ending == Ending::Leave || self.asked.is_some() {
                 break code;
             }
-            match restarts.ended(supervisor::now().waited_since(started), has_failed) {
+            match restarts.ended(quorate_supervisor::now().waited_since(started), has_failed) {
                 After::Pause(pause) => self.rest(client, pause),
                 After::GiveAway => {
                     self.report_gone(client);
@@ -163,10 +164,11 @@ impl<'a> MasterRun<'a> {
 
     /// Runs CMD as a job whose start is committed, and has its result recorded.
     pub(super) fn run_job(&mut self, client: &mut Option<Client>) -> JobExit {
-        let started = supervisor::now();
+        let started = quorate_supervisor::now();
         let end = loop {
             let end = self.once(client, Ending::Leave);
-            let may_try = !supervisor::now().has_surely_reached(started.after(START_WITHIN));
+            let may_try =
+                !quorate_supervisor::now().has_surely_reached(started.after(START_WITHIN));
             if !matches!(end, CommandEnd::NotBegun)
                 || self.is_lost
                 || self.asked.is_some()
@@ -182,7 +184,7 @@ impl<'a> MasterRun<'a> {
             }
             CommandEnd::Late | CommandEnd::NotBegun | CommandEnd::Failed(_) => None,
         };
-        let took_ms = milliseconds(supervisor::now().waited_since(started));
+        let took_ms = milliseconds(quorate_supervisor::now().waited_since(started));
         if !self.record_end(client, RunEnd { code: own_code, took_ms }) && own_code.is_some() {
             print(
                 Level::Warn,
@@ -200,11 +202,11 @@ impl<'a> MasterRun<'a> {
     /// Returns whether `end` was committed. The daemon goes on trying afterwards, but an end of
     /// mastership no longer waits for that.
     fn record_end(&mut self, client: &mut Option<Client>, end: RunEnd) -> bool {
-        let limit = supervisor::now().after(COMMIT_WITHIN);
+        let limit = quorate_supervisor::now().after(COMMIT_WITHIN);
         let request = Request::Job { step: JobStep::Ended(end) };
-        let mut next_question = Some(supervisor::now());
+        let mut next_question = Some(quorate_supervisor::now());
         while let Some(connection) = client {
-            let now = supervisor::now();
+            let now = quorate_supervisor::now();
             if next_question.take_if(|at| now.has_surely_reached(*at)).is_some()
                 && connection.send(&request).is_err()
             {
@@ -219,7 +221,7 @@ impl<'a> MasterRun<'a> {
             match self.event_source.next_event(client.as_mut(), None, Some(wake)) {
                 RunEvent::Daemon(Response::Job { verdict: JobVerdict::Done }) => return true,
                 RunEvent::Daemon(Response::Job { .. }) => {
-                    next_question = Some(supervisor::now().after(ASK_AGAIN));
+                    next_question = Some(quorate_supervisor::now().after(ASK_AGAIN));
                 }
                 event @ (RunEvent::Signal(_)
                 | RunEvent::Supervisor(_)
@@ -297,9 +299,9 @@ impl<'a> MasterRun<'a> {
     fn await_time(&mut self, client: &mut Option<Client>) {
         while !self.is_lost
             && self.asked.is_none()
-            && supervisor::now().may_have_reached(self.span.until.into())
+            && quorate_supervisor::now().may_have_reached(self.span.until.into())
         {
-            self.listen(client, supervisor::now().after(LOOK_AGAIN));
+            self.listen(client, quorate_supervisor::now().after(LOOK_AGAIN));
         }
     }
 
@@ -321,7 +323,8 @@ impl<'a> MasterRun<'a> {
         let mut end = None;
         let mut is_given_up = false;
         loop {
-            if !is_given_up && supervisor::now().may_have_reached(supervisor.given_up_at()) {
+            if !is_given_up && quorate_supervisor::now().may_have_reached(supervisor.given_up_at())
+            {
                 is_given_up = true;
                 supervisor.give_up();
             }
@@ -395,7 +398,7 @@ impl<'a> MasterRun<'a> {
                 self.is_lost = true;
                 // CMD gets its stop time, not the rest of the lease: the next daemon waits for it.
                 let stop = Moment::from(self.span.kill).waited_since(self.span.until.into());
-                let kill = supervisor::now().after(stop);
+                let kill = quorate_supervisor::now().after(stop);
                 supervisor.into_iter().for_each(|supervisor| supervisor.stop(kill));
             }
         }
@@ -422,7 +425,7 @@ impl<'a> MasterRun<'a> {
     fn clear(&mut self, client: &mut Option<Client>, rest: &Leftovers) {
         let mut backoff = KillBackoff::default();
         while rest.sweep(&self.event_source.tree) == Left::Something {
-            let now = supervisor::now();
+            let now = quorate_supervisor::now();
             if backoff.is_report_due(now) {
                 let names = self.event_source.tree.names();
                 let message = format!("still alive after SIGKILL: {names}");
@@ -434,8 +437,11 @@ impl<'a> MasterRun<'a> {
 
     /// Waits for `span` while nothing is running, unless the run ends in the meantime.
     fn rest(&mut self, client: &mut Option<Client>, span: Duration) {
-        let end = supervisor::now().after(span);
-        while !supervisor::now().has_surely_reached(end) && !self.is_lost && self.asked.is_none() {
+        let end = quorate_supervisor::now().after(span);
+        while !quorate_supervisor::now().has_surely_reached(end)
+            && !self.is_lost
+            && self.asked.is_none()
+        {
             self.listen(client, end);
         }
     }

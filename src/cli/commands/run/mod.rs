@@ -7,26 +7,27 @@ use std::ffi::OsString;
 use std::io::{self, IsTerminal};
 use std::time::Duration;
 
-use log::Level;
-
-use crate::cli::args::{Args, UsageError};
-use crate::cli::client::{self, ANSWER_LIMIT, Client, ClientError};
-use crate::cli::command::CommandGroup::{Internal, Run};
-use crate::cli::command::{
-    CommandSpec, DENIED, Operand, Parsed, UNREACHABLE, action, option, spec, switch,
-};
-use crate::protocol::backoff::RESTARTS;
-use crate::protocol::types::Moment;
-use crate::settings::paths::ResolvedPath;
-use crate::supervisor::handle::{RunSpec, check_cgroup, is_by_our_clocks};
-use crate::supervisor::{self, exec, resume_timer, run_supervisor};
-use crate::system::failure::{Exit, Failure};
-use crate::system::journal;
-use crate::wire::control::{HandoverReport, Request, Response};
-use crate::wire::environment;
-use crate::wire::run_session::{GrantReport, RunWhile};
 use events::{EventSource, RunEvent};
 use job::JobClient;
+use log::Level;
+use quorate_config::settings::paths::ResolvedPath;
+use quorate_config::wire::control::{HandoverReport, Request, Response};
+use quorate_config::wire::environment;
+use quorate_config::wire::run_session::{GrantReport, RunWhile};
+use quorate_protocol::backoff::RESTARTS;
+use quorate_protocol::types::Moment;
+use quorate_supervisor::handle::{RunSpec, check_cgroup, is_by_our_clocks};
+use quorate_supervisor::{exec, resume_timer, run_supervisor};
+use quorate_system::failure::{Exit, Failure};
+use quorate_system::journal;
+
+use crate::args::{Args, UsageError};
+use crate::client::{self, ANSWER_LIMIT, Client, ClientError};
+use crate::command::CommandGroup::{Internal, Run};
+use crate::command::{
+    CommandSpec, DENIED, Operand, Parsed, UNREACHABLE, action, option, spec, switch,
+};
+
 pub use job::JobOptions;
 use mastership::{MasterRun, Outcome};
 use prestart::PrestartedSupervisor;
@@ -289,7 +290,7 @@ impl<'a> RunClient<'a> {
             return JobClient::new(self, job, wait).run();
         }
         let give_up = match self.options.timeout {
-            WaitLimit::Limited(timeout) => Some(supervisor::now().after(timeout)),
+            WaitLimit::Limited(timeout) => Some(quorate_supervisor::now().after(timeout)),
             WaitLimit::None | WaitLimit::Endless => None,
         };
         loop {
@@ -317,7 +318,7 @@ impl<'a> RunClient<'a> {
 
     /// Connects to the daemon. With `--restart`, waits for one that is not running yet.
     fn connect(&mut self, give_up: Option<Moment>) -> Result<Client, u8> {
-        let (mut has_warned, began) = (false, supervisor::now());
+        let (mut has_warned, began) = (false, quorate_supervisor::now());
         loop {
             let trouble = match self.try_connect() {
                 Ok(client) => return Ok(client),
@@ -333,7 +334,7 @@ impl<'a> RunClient<'a> {
                 print(Level::Warn, &format!("waiting: {}", failure.message));
             }
             // After a crash, the next daemon releases mastership once this run is back (R80).
-            let pause = supervisor::now().waited_since(began) / 10;
+            let pause = quorate_supervisor::now().waited_since(began) / 10;
             self.pause(pause.clamp(TRY_AGAIN / 25, TRY_AGAIN), give_up)?;
         }
     }
@@ -346,8 +347,8 @@ impl<'a> RunClient<'a> {
 
     /// Waits for `span`. The error is the exit code if the run ends in the meantime.
     fn pause(&mut self, span: Duration, give_up: Option<Moment>) -> Result<(), u8> {
-        let end = supervisor::now().after(span);
-        while !supervisor::now().has_surely_reached(end) {
+        let end = quorate_supervisor::now().after(span);
+        while !quorate_supervisor::now().has_surely_reached(end) {
             match self.event_source.next_event(None, None, Some(end)) {
                 RunEvent::Signal(number) if events::ends(number) => {
                     return Err(events::code(number));
@@ -367,8 +368,8 @@ impl<'a> RunClient<'a> {
     }
 
     fn too_long(&self, give_up: Option<Moment>) -> Option<u8> {
-        let is_over =
-            !self.has_begun && give_up.is_some_and(|end| supervisor::now().has_surely_reached(end));
+        let is_over = !self.has_begun
+            && give_up.is_some_and(|end| quorate_supervisor::now().has_surely_reached(end));
         is_over.then(|| refuse("this node did not become master in time", Exit::TimedOut.code()))
     }
 

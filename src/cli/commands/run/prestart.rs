@@ -6,10 +6,9 @@
 use std::ffi::OsString;
 use std::time::Duration;
 
-use crate::protocol::types::Moment;
-use crate::supervisor;
-use crate::supervisor::handle::ReadySupervisor;
-use crate::supervisor::process_tree::ProcessTree;
+use quorate_protocol::types::Moment;
+use quorate_supervisor::handle::ReadySupervisor;
+use quorate_supervisor::process_tree::ProcessTree;
 
 /// How long a run waits before it prepares a supervisor. While mastership moves, the machine has
 /// other work to do.
@@ -27,7 +26,7 @@ pub(super) struct PrestartedSupervisor {
 impl PrestartedSupervisor {
     /// The wait for mastership begins.
     pub(super) fn begin(&mut self) {
-        self.at = Some(supervisor::now().after(READY_AFTER));
+        self.at = Some(quorate_supervisor::now().after(READY_AFTER));
     }
 
     /// Reaps processes that have ended, and starts a supervisor for `cmd` when it is time. If that
@@ -38,7 +37,7 @@ impl PrestartedSupervisor {
             let has_ended = status.exited() || status.signaled();
             self.supervisor.take_if(|supervisor| has_ended && supervisor.pid() == pid);
         });
-        if self.at.is_some_and(|at| supervisor::now().has_surely_reached(at)) {
+        if self.at.is_some_and(|at| quorate_supervisor::now().has_surely_reached(at)) {
             self.at = None;
             let started = ReadySupervisor::start(cmd, None);
             self.supervisor = started

@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use crate::protocol::backoff::{Backoff, restart_pause};
+use quorate_protocol::backoff::{Backoff, restart_pause};
 
 /// A program that ends earlier than this after its start has failed quickly.
 const QUICK: Duration = Duration::from_secs(10);

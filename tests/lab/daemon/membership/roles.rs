@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::PathBuf;
 
-use quorate::wire::control::StatusReport;
+use quorate_config::wire::control::StatusReport;
 use serde_json::Value;
 
 use crate::support::cluster::{Cluster, loopback_addresses, report};

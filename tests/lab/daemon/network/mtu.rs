@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use quorate::wire::codec::hash_of;
+use quorate_config::wire::codec::hash_of;
 
 use crate::lab::support::namespace_cluster::NamespaceCluster;
 use crate::support::cluster::report;

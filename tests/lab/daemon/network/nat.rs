@@ -3,7 +3,8 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
-use quorate::wire::token::Token;
+use Side::{Inside, Outside};
+use quorate_config::wire::token::Token;
 use rustix::process::Signal;
 
 use crate::lab::support::network::{Nat, Side};
@@ -13,8 +14,6 @@ use crate::support::command::must;
 use crate::support::node::Node;
 use crate::support::polling::eventually;
 use crate::support::rejoining::told;
-
-use Side::{Inside, Outside};
 
 const RECOVER: [&str; 4] = ["recover", "--generation", "--cluster", "shop"];
 

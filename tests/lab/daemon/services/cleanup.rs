@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use quorate::wire::services::ServiceState;
+use quorate_config::wire::services::ServiceState;
 use rustix::process::Signal;
 
 use super::{ServiceCluster, TIMING, problems};

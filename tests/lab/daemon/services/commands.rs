@@ -2,7 +2,7 @@
 
 use std::os::unix::fs::PermissionsExt;
 
-use quorate::wire::services::ServiceState;
+use quorate_config::wire::services::ServiceState;
 
 use super::{ServiceCluster, problems};
 use crate::support::command::{QUORATE, run};

@@ -4,8 +4,8 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::net::TcpStream;
 
-use quorate::wire::codes::Code;
-use quorate::wire::services::{ServiceReport, ServiceState};
+use quorate_config::wire::codes::Code;
+use quorate_config::wire::services::{ServiceReport, ServiceState};
 use rustix::process::{Signal, kill_process};
 
 use super::ServiceCluster;

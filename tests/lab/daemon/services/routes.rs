@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use quorate::wire::services::ServiceState;
+use quorate_config::wire::services::ServiceState;
 
 use super::{ServiceCluster, TIMING};
 use crate::lab::support::network::Network;

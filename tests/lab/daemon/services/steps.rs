@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use quorate::system::cgroup::{Own, place_in};
-use quorate::wire::services::{ServiceReport, ServiceState};
+use quorate_config::wire::services::{ServiceReport, ServiceState};
+use quorate_system::cgroup::{Own, place_in};
 use rustix::process::{Signal, kill_process};
 
 use super::{ONE, ServiceCluster, problems};

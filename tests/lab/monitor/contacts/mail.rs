@@ -2,7 +2,7 @@
 
 use std::io::{BufRead, BufReader, Write};
 
-use quorate::monitor::message::SendFailureKind::{LeaseEnded, Rejected, Temporary, Unanswered};
+use quorate_alerting::message::SendFailureKind::{LeaseEnded, Rejected, Temporary, Unanswered};
 use serde_json::Value;
 
 use super::{Sender, about, assert_has, down, many, message, up};

@@ -2,8 +2,8 @@
 
 use std::fs::{self, File};
 
-use quorate::monitor::message::{Notice, SendFailureKind};
-use quorate::monitor::record::NoticeKind;
+use quorate_alerting::message::{Notice, SendFailureKind};
+use quorate_alerting::record::NoticeKind;
 use serde_json::Value;
 use tempfile::TempDir;
 

@@ -6,7 +6,7 @@ use std::thread;
 use std::time::Duration;
 
 use miniz_oxide::deflate::{compress_to_vec, compress_to_vec_zlib};
-use quorate::system::clock::pause;
+use quorate_system::clock::pause;
 
 use super::{Probed, answering, node, page, probe, probe_on, request, server, site};
 use crate::lab::support::host::is_installed;

@@ -1,6 +1,6 @@
 //! TLS with nginx: chains, names, dates, pins and client certificates.
 
-use quorate::protocol::time::WallTime;
+use quorate_protocol::time::WallTime;
 
 use super::nginx::Nginx;
 use super::{node, probe_on};

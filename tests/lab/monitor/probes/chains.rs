@@ -4,8 +4,8 @@
 use std::fs::{self, File};
 use std::net::TcpStream;
 
-use quorate::daemon::monitor::probe::ProbeContext;
-use quorate::protocol::time::WallTime;
+use quorate_probe::kinds::ProbeContext;
+use quorate_protocol::time::WallTime;
 use tempfile::TempDir;
 
 use super::{Probed, node, probe_on};

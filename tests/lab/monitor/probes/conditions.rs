@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::net::{Shutdown, SocketAddr};
 
-use quorate::monitor::observation::ProbeOutcome;
+use quorate_alerting::observation::ProbeOutcome;
 
 use super::{Probed, answering, node, probe, request, server};
 use crate::lab::support::host::is_isolated;
@@ -160,7 +160,7 @@ fn imported_for(text: &str, target: SocketAddr) -> ProbeOutcome {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, text.replace('@', &target.to_string())).unwrap();
     let lines = run(&[], [QUORATE, "import", file.path().to_str().unwrap()]).printed();
-    quorate::daemon::monitor::check::run(&monitoring(&lines).checks[0], &node("")).outcome
+    quorate_monitor::daemon::check::run(&monitoring(&lines).checks[0], &node("")).outcome
 }
 
 #[test]

@@ -7,7 +7,7 @@ use std::net::TcpStream;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::thread;
 
-use quorate::wire::http::percent_decoded;
+use quorate_config::wire::http::percent_decoded;
 use serde_json::{Value, json};
 
 use super::{Probed, node, probe};
@@ -69,7 +69,7 @@ fn a_container_is_up_while_it_runs_and_is_healthy_and_the_proxy_allows_nothing_e
     let container = |name: &str| {
         let lines = block("```yaml\n").replace("8375/web", &format!("8375/{name}"));
         let settings = crate::support::documents::monitoring(&lines);
-        Probed(quorate::daemon::monitor::check::run(&settings.checks[0], &node("")))
+        Probed(quorate_monitor::daemon::check::run(&settings.checks[0], &node("")))
     };
     container("plain").up("");
     container("sick").down("(unhealthy)");

@@ -6,8 +6,8 @@ use std::net::TcpListener;
 use std::sync::{Arc, Mutex};
 use std::thread;
 
-use quorate::daemon::monitor::probe::ProbeContext;
-use quorate::monitor::observation::ProbeOutcome;
+use quorate_alerting::observation::ProbeOutcome;
+use quorate_probe::kinds::ProbeContext;
 use rustls::pki_types::PrivateKeyDer;
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use serde_json::json;

@@ -3,8 +3,8 @@
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
 
-use quorate::daemon::monitor::client::program::permit;
-use quorate::settings::monitoring::CommandPolicy;
+use quorate_monitor::settings::CommandPolicy;
+use quorate_probe::client::program::permit;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use rustix::thread::{CapabilitySet, capabilities, set_capabilities};
 use tempfile::TempDir;
@@ -47,7 +47,7 @@ fn a_node_without_descriptors_or_privileges_blames_no_target() {
         return;
     }
     give_up(CapabilitySet::SETUID);
-    let refused = quorate::daemon::monitor::client::program::account("65534").unwrap_err();
+    let refused = quorate_probe::client::program::account("65534").unwrap_err();
     assert!(refused.contains("checks.conf"), "{refused}");
     let limit = getrlimit(Resource::Nofile);
     setrlimit(Resource::Nofile, Rlimit { current: Some(3), ..limit }).unwrap();

@@ -1,7 +1,7 @@
 //! What goes along with a redirect: cookies, the probed address and the login of a proxy.
 
-use quorate::daemon::monitor::client::cookies::CookieJar;
-use quorate::settings::monitoring::url::Url;
+use quorate_probe::client::cookies::CookieJar;
+use quorate_probe::settings::url::Url;
 
 use super::nginx::Nginx;
 use super::{page, probe, site};

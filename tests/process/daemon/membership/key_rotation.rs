@@ -5,11 +5,11 @@ use std::fs;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use quorate::daemon::network::next_key::SpareKeys;
-use quorate::daemon::network::tls::{self, Keys, PinnedKeys};
-use quorate::protocol::types::NodeId;
-use quorate::settings::cluster;
-use quorate::wire::control::KeyReport;
+use quorate_config::settings::cluster;
+use quorate_config::wire::control::KeyReport;
+use quorate_node::network::next_key::SpareKeys;
+use quorate_node::network::tls::{self, Keys, PinnedKeys};
+use quorate_protocol::types::NodeId;
 
 use crate::process::daemon::network::hostile::{Session, call};
 use crate::support::cluster::{Cluster, acting, report};

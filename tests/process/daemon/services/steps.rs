@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use quorate::wire::services::{ServiceReport, ServiceState};
+use quorate_config::wire::services::{ServiceReport, ServiceState};
 use rustix::process::Signal;
 
 use super::{ONE, ServiceCluster, problems};

@@ -4,10 +4,10 @@
 
 use std::fs::{self, File};
 
-use quorate::daemon::storage::write_error::{Step, Verdict, verdict};
-use quorate::protocol::durable::Durable;
-use quorate::settings::cluster;
-use quorate::wire::record;
+use quorate_config::settings::cluster;
+use quorate_config::wire::record;
+use quorate_node::storage::write_error::{Step, Verdict, verdict};
+use quorate_protocol::durable::Durable;
 use rustix::io::Errno;
 
 use crate::spec::daemon::storage::power_cuts::{STEPS, Step as Played};

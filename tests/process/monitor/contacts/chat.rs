@@ -1,7 +1,7 @@
 //! What reaches people through chat and push services: mentions, links, and what makes a sound.
 
-use quorate::monitor::message::Notice;
-use quorate::monitor::record::NoticeKind;
+use quorate_alerting::message::Notice;
+use quorate_alerting::record::NoticeKind;
 use serde_json::json;
 
 use super::{Sender, about, about_contact, assert_has, down, many, up};
@@ -128,6 +128,6 @@ fn a_long_subject_loses_part_of_the_name_and_not_what_happened() {
 #[test]
 #[cfg(debug_assertions)]
 fn a_key_of_only_the_first_notice_would_be_caught() {
-    let rule = quorate::monitor::mutant::MonitorRule::IdCoversContent;
+    let rule = quorate_alerting::mutant::MonitorRule::IdCoversContent;
     assert!(super::misses(rule, the_key_of_a_combined_message_covers_all_its_notices));
 }

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use quorate::monitor::message::SendFailureKind::{LeaseEnded, Rejected, Temporary, Unanswered};
+use quorate_alerting::message::SendFailureKind::{LeaseEnded, Rejected, Temporary, Unanswered};
 
 use super::providers::{PROVIDERS, TOKEN};
 use super::{Sender, assert_has, down, message};
@@ -161,7 +161,7 @@ fn pushover_is_left_alone_for_five_seconds_after_a_failure_of_its_own() {
 #[test]
 #[cfg(debug_assertions)]
 fn trust_in_the_status_alone_would_be_caught() {
-    let rule = quorate::monitor::mutant::MonitorRule::ConfirmedAnswer;
+    let rule = quorate_alerting::mutant::MonitorRule::ConfirmedAnswer;
     assert!(super::misses(rule, an_answer_that_does_not_confirm_the_message_is_no_delivery));
 }
 
@@ -177,6 +177,6 @@ fn a_token_that_a_provider_quotes_is_removed_from_the_failure() {
 #[test]
 #[cfg(debug_assertions)]
 fn a_failure_without_redaction_would_be_caught() {
-    let rule = quorate::monitor::mutant::MonitorRule::Redaction;
+    let rule = quorate_alerting::mutant::MonitorRule::Redaction;
     assert!(super::misses(rule, a_token_that_a_provider_quotes_is_removed_from_the_failure));
 }

@@ -1,8 +1,8 @@
 //! What a person sees at a glance, in each provider's own means: color, priority and link.
 
-use quorate::monitor::config::Severity;
-use quorate::monitor::message::Notice;
-use quorate::monitor::record::{CheckState, NoticeKind, ReportCounts};
+use quorate_alerting::config::Severity;
+use quorate_alerting::message::Notice;
+use quorate_alerting::record::{CheckState, NoticeKind, ReportCounts};
 use serde_json::json;
 
 use super::{Sender, WEB, about, acknowledged, assert_has, down, up, warning};

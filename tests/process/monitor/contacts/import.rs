@@ -1,7 +1,7 @@
 //! `quorate import` on a sample for each tool. `UPDATE_DOCUMENTS=1` writes the expected output.
 
-use quorate::settings::config_check;
-use quorate::settings::monitoring::Probe;
+use quorate_config::settings::config_check;
+use quorate_monitor::settings::Probe;
 
 use super::{assert_has, document};
 use crate::support::command::make_executable;
@@ -30,7 +30,7 @@ fn the_name_servers_of_quptime_apply_to_every_check_without_its_own() {
     assert_has(&lines, &["\nresolvers: [192.0.2.1]\n"]);
     let lines =
         lines.replacen("checks:\n", "checks:\n  - {name: own, ping: a, resolvers: []}\n", 1);
-    let settings = quorate::settings::monitoring::parse(&document(&lines)).unwrap().unwrap();
+    let settings = quorate_monitor::settings::parse(&document(&lines)).unwrap().unwrap();
     let servers = |name| {
         format!("{:?}", settings.check(name).unwrap().probe.as_ref().unwrap().transport.resolvers)
     };
@@ -206,7 +206,7 @@ fn a_check_that_could_be_up_on_less_evidence_is_paused_and_has_a_comment() {
         ),
     ] {
         let lines = import(&text).printed();
-        let settings = quorate::settings::monitoring::parse(&document(&lines)).unwrap().unwrap();
+        let settings = quorate_monitor::settings::parse(&document(&lines)).unwrap().unwrap();
         assert!(settings.config.checks["a"].is_paused, "{lines}");
         assert!(lines.lines().any(|it| it.starts_with("    # ") && it.contains(lost)), "{lines}");
     }
@@ -215,7 +215,7 @@ fn a_check_that_could_be_up_on_less_evidence_is_paused_and_has_a_comment() {
 /// What is probed for the only check of `text`.
 fn imported_probe(text: &str) -> Probe {
     let lines = document(&import(text).printed());
-    let settings = quorate::settings::monitoring::parse(&lines).unwrap().unwrap();
+    let settings = quorate_monitor::settings::parse(&lines).unwrap().unwrap();
     Probe::clone(settings.checks[0].probe.as_ref().unwrap())
 }
 

@@ -3,7 +3,7 @@
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 
-use quorate::monitor::message::ContactMessage;
+use quorate_alerting::message::ContactMessage;
 use serde_json::json;
 
 use super::{Sender, about, assert_has, down, message, up};

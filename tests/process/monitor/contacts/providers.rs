@@ -1,8 +1,8 @@
 //! Each HTTP provider as its documentation describes it. The sources are beside the code that
 //! makes the requests.
 
-use quorate::monitor::message::Notice;
-use quorate::monitor::record::NoticeKind;
+use quorate_alerting::message::Notice;
+use quorate_alerting::record::NoticeKind;
 use serde_json::{Value, json};
 
 use super::{Sender, about, about_contact, assert_has, down, many, up};

@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use quorate::monitor::message::{Notice, SendFailureKind};
+use quorate_alerting::message::{Notice, SendFailureKind};
 use serde_json::json;
 
 use super::{Sender, WEB, about, acknowledged, assert_has, down, many, up, warning};

@@ -4,9 +4,9 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use quorate::settings::cluster;
-use quorate::settings::keys::{Secrecy, files};
-use quorate::settings::masks::{in_words, masked, restored};
+use quorate_config::settings::cluster;
+use quorate_config::settings::keys::{Secrecy, files};
+use quorate_config::settings::masks::{in_words, masked, restored};
 
 use super::get;
 use super::{Sender, assert_has, document};

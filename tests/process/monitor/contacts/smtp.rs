@@ -3,9 +3,9 @@
 use std::io::{BufRead, BufReader, Write};
 use std::time::Duration;
 
-use quorate::monitor::message::ContactMessage;
-use quorate::monitor::message::SendFailureKind::{Rejected, Temporary};
-use quorate::system::clock::pause;
+use quorate_alerting::message::ContactMessage;
+use quorate_alerting::message::SendFailureKind::{Rejected, Temporary};
+use quorate_system::clock::pause;
 
 use super::{Sender, assert_has, down, message};
 use crate::support::polling::eventually;
@@ -96,7 +96,7 @@ fn a_server_that_is_not_reached_costs_only_the_shorter_limit() {
     for keys in [mail, format!("webhook: \"https://{}\", insecure: true", mute.address)] {
         let sender = Sender::to(&format!("{keys}, timeout: 2m"));
         let reach_within = Some(Duration::from_millis(100));
-        let watch = quorate::system::clock::Stopwatch::start();
+        let watch = quorate_system::clock::Stopwatch::start();
         let failure = Sender { reach_within, ..sender }.failure();
         assert_eq!(failure.kind, Temporary);
         assert_has(&failure.reason, &["timed out"]);

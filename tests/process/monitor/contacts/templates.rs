@@ -1,8 +1,8 @@
 //! Conditions and filters in templates, and the requests that a webhook makes of them.
 
-use quorate::monitor::message::{Notice, NoticeOutcome};
-use quorate::monitor::record::CheckState;
-use quorate::settings::cluster;
+use quorate_alerting::message::{Notice, NoticeOutcome};
+use quorate_alerting::record::CheckState;
+use quorate_config::settings::cluster;
 use serde_json::json;
 
 use super::{Sender, about, assert_has, document, down, many, message, up, warning};

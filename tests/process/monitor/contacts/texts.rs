@@ -1,9 +1,9 @@
 //! What messages say, and what the settings of contacts refuse.
 
-use quorate::daemon::monitor::contact::SendPurpose;
-use quorate::monitor::message::{ContactMessage, Notice};
-use quorate::monitor::record::NoticeKind;
-use quorate::settings::cluster;
+use quorate_alerting::message::{ContactMessage, Notice};
+use quorate_alerting::record::NoticeKind;
+use quorate_config::settings::cluster;
+use quorate_monitor::contact::SendPurpose;
 
 use super::{Sender, about, assert_has, document, down, many, message, up};
 use crate::support::generated::assert_snapshot;
@@ -114,7 +114,7 @@ fn every_recipe_of_the_page_is_valid() {
     for recipe in recipes {
         cluster::parse(&document(recipe.split("```").next().unwrap()), "recipe").unwrap();
     }
-    for (name, _) in quorate::settings::monitoring::template_variable::VARIABLES {
+    for (name, _) in quorate_monitor::settings::template_variable::VARIABLES {
         assert_has(page, &[&format!("`{name}`")]);
     }
 }

@@ -5,11 +5,11 @@ use std::io::{Read, Write};
 use std::net::TcpListener;
 use std::time::Duration;
 
-use quorate::daemon::monitor::client::Client;
-use quorate::daemon::monitor::client::stream::Stream;
-use quorate::monitor::observation::ProbeOutcome;
-use quorate::system::clock::pause;
-use quorate::system::poll::Deadline;
+use quorate_alerting::observation::ProbeOutcome;
+use quorate_probe::client::Client;
+use quorate_probe::client::stream::Stream;
+use quorate_system::clock::pause;
+use quorate_system::poll::Deadline;
 
 use super::{answering, node, probe, request, server};
 use crate::spec::properties::any::Any;

@@ -6,8 +6,8 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-use quorate::daemon::monitor::client::ClientError;
-use quorate::daemon::probes::unit;
+use quorate_node::probes::unit;
+use quorate_probe::client::ClientError;
 use tempfile::tempdir;
 
 use super::probe;

@@ -5,9 +5,9 @@ use std::net::{SocketAddr, UdpSocket};
 use std::thread;
 use std::time::Duration;
 
-use quorate::daemon::monitor::client::Client;
-use quorate::daemon::monitor::client::resolver::Resolver;
-use quorate::system::poll::Deadline;
+use quorate_probe::client::Client;
+use quorate_probe::client::resolver::Resolver;
+use quorate_system::poll::Deadline;
 
 use super::{node, probe, server};
 

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use quorate::daemon::control::report::{self, StatusInputs};
-use quorate::daemon::health::fitness::FitnessReport;
-use quorate::daemon::network::ConnectionStatus;
-use quorate::protocol::effects::{ClientReply, EditOutcome, Rejection};
-use quorate::protocol::message::HandoverRefusal;
-use quorate::protocol::node::Node;
-use quorate::protocol::types::{Moment, Position, Term};
-use quorate::wire::control::StatusReport;
+use quorate_config::wire::control::StatusReport;
+use quorate_node::control::report::{self, StatusInputs};
+use quorate_node::health::fitness::FitnessReport;
+use quorate_node::network::ConnectionStatus;
+use quorate_protocol::effects::{ClientReply, EditOutcome, Rejection};
+use quorate_protocol::message::HandoverRefusal;
+use quorate_protocol::node::Node;
+use quorate_protocol::types::{Moment, Position, Term};
 
 use crate::spec::support::fixtures::{founding, member, node};
 

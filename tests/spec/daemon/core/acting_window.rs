@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use quorate::daemon::core::acting_window::ActingWindow;
-use quorate::protocol::types::{Moment, Term};
+use quorate_node::core::acting_window::ActingWindow;
+use quorate_protocol::types::{Moment, Term};
 
 const NOW: Moment = Moment { boot_ns: 5_000_000_000, raw_ns: 4_000_000_000 };
 

@@ -3,15 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate::daemon::core::driver::Driver;
-use quorate::daemon::input_sink::InputSink;
-use quorate::daemon::storage::state_file::StateWriter;
-use quorate::protocol::effects::{ClientReply, ClientRequest, Input};
-use quorate::protocol::node::Node;
-use quorate::protocol::status::CurrentRole;
-use quorate::protocol::types::Term;
-use quorate::system::clock;
-use quorate::wire::control::EventReport;
+use quorate_config::wire::control::EventReport;
+use quorate_node::core::driver::Driver;
+use quorate_node::input_sink::InputSink;
+use quorate_node::storage::state_file::StateWriter;
+use quorate_protocol::effects::{ClientReply, ClientRequest, Input};
+use quorate_protocol::node::Node;
+use quorate_protocol::status::CurrentRole;
+use quorate_protocol::types::Term;
+use quorate_system::clock;
 
 use crate::spec::support::fixtures::{TestDir, alone};
 

@@ -4,14 +4,14 @@ use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate::daemon::core::lease_holders::MastershipPhase;
-use quorate::daemon::core::lease_holders::{
+use quorate_node::core::lease_holders::MastershipPhase;
+use quorate_node::core::lease_holders::{
     ActivationGate, HOLDERS_MAX, HolderId, LeaseHolders, LeaseSpan, LeaseUpdate, Mailbox,
     Mailboxes, StopTime,
 };
-use quorate::protocol::effects::StopLimit;
-use quorate::protocol::timing::Timing;
-use quorate::protocol::types::{Moment, Term};
+use quorate_protocol::effects::StopLimit;
+use quorate_protocol::timing::Timing;
+use quorate_protocol::types::{Moment, Term};
 
 const KILL_TIME: Duration = Duration::from_millis(100);
 

@@ -1,6 +1,6 @@
 //! The stall detector: what counts as a stalled core, and what does not (R76, F108).
 
-use quorate::daemon::core::stall_detector::{LoopProgress, Marks, StallDetector, StallVerdict};
+use quorate_node::core::stall_detector::{LoopProgress, Marks, StallDetector, StallVerdict};
 
 const SECOND: u64 = 1_000_000_000;
 

@@ -2,10 +2,12 @@
 
 use std::fs;
 
-use quorate::daemon::documents::archive::surplus;
-use quorate::daemon::documents::document_report;
-use quorate::wire::control::DocumentReport;
-use quorate::wire::document_archive::{Archive, BYTES_MAX, decode, encode, find, revision_of};
+use quorate_config::wire::control::DocumentReport;
+use quorate_config::wire::document_archive::{
+    Archive, BYTES_MAX, decode, encode, find, revision_of,
+};
+use quorate_node::documents::archive::surplus;
+use quorate_node::documents::document_report;
 use tempfile::tempdir;
 
 use crate::spec::properties::sample::document;

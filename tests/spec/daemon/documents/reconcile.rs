@@ -1,10 +1,10 @@
 //! The exported cluster.yaml: how it is reconciled with the last export and the committed document.
 
-use quorate::daemon::documents::reconcile::ReconcileAction::{
+use quorate_node::documents::reconcile::ReconcileAction::{
     Export, Note, Propose, Rest, SetAside, Tell,
 };
-use quorate::daemon::documents::reconcile::{DocumentVersion, FileContent, ReconcileAction, judge};
-use quorate::protocol::types::{Hash, Position, Term};
+use quorate_node::documents::reconcile::{DocumentVersion, FileContent, ReconcileAction, judge};
+use quorate_protocol::types::{Hash, Position, Term};
 
 const NONE: Option<u8> = None;
 

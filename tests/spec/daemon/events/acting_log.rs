@@ -4,12 +4,12 @@ use std::io::{self, Write};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use quorate::daemon::events::acting_log::{self, ActingLog};
-use quorate::daemon::events::async_writer::LINES_MAX;
-use quorate::daemon::input_sink::InputSink;
-use quorate::protocol::effects::Input;
-use quorate::protocol::types::{Moment, Term};
-use quorate::system::clock;
+use quorate_node::events::acting_log::{self, ActingLog};
+use quorate_node::events::async_writer::LINES_MAX;
+use quorate_node::input_sink::InputSink;
+use quorate_protocol::effects::Input;
+use quorate_protocol::types::{Moment, Term};
+use quorate_system::clock;
 
 use crate::spec::daemon::core::driver::{PATIENCE, running_with, wait_for};
 use crate::spec::support::fixtures::{TestDir, node};

@@ -5,13 +5,13 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::Path;
 use std::sync::Arc;
 
-use quorate::daemon::events::history::{self, History};
-use quorate::daemon::events::{DaemonEvent, EventRing, Stamp};
-use quorate::protocol::effects::{ChangeReason, Event, StopReason};
-use quorate::protocol::types::Term;
-use quorate::wire::codes::Code;
-use quorate::wire::control::EventReport;
-use quorate::wire::history::{EventLog, FILE, FILE_BYTES_MAX, OLDER_FILE};
+use quorate_config::wire::codes::Code;
+use quorate_config::wire::control::EventReport;
+use quorate_config::wire::history::{EventLog, FILE, FILE_BYTES_MAX, OLDER_FILE};
+use quorate_node::events::history::{self, History};
+use quorate_node::events::{DaemonEvent, EventRing, Stamp};
+use quorate_protocol::effects::{ChangeReason, Event, StopReason};
+use quorate_protocol::types::Term;
 
 use super::acting_log::Paper;
 use crate::spec::daemon::core::driver::PATIENCE;

@@ -1,7 +1,7 @@
 //! The format of log lines.
 
 use log::Level;
-use quorate::daemon::events::logger::{Repeats, Shape, line};
+use quorate_node::events::logger::{Repeats, Shape, line};
 
 use crate::spec::support::fixtures::node;
 

@@ -1,8 +1,8 @@
 //! What a hook receives: arguments, environment and one JSON object.
 
-use quorate::daemon::hooks::context::{HookContext, HookRole};
-use quorate::settings::hooks::ArgvStyle;
-use quorate::wire::environment;
+use quorate_config::settings::hooks::ArgvStyle;
+use quorate_config::wire::environment;
+use quorate_node::hooks::context::{HookContext, HookRole};
 use serde_json::{Value, json};
 
 use crate::support::schema::assert_described;

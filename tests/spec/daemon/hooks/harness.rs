@@ -3,13 +3,13 @@
 
 use std::time::Duration;
 
-use quorate::daemon::hooks::scheduler::{
+use quorate_config::settings::hooks::OnFail;
+use quorate_node::hooks::scheduler::{
     HookPolicy, HookScheduler, SchedulerAction, SchedulerInput, State,
 };
-use quorate::protocol::types::{Moment, Term};
-use quorate::protocol::undo::UndoState;
-use quorate::settings::hooks::OnFail;
-use quorate::supervisor::hooks::messages::HookExit;
+use quorate_protocol::types::{Moment, Term};
+use quorate_protocol::undo::UndoState;
+use quorate_supervisor::hooks::messages::HookExit;
 
 /// Every hook is there.
 pub(super) const ALL: HookPolicy = HookPolicy {

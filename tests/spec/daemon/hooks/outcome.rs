@@ -1,9 +1,9 @@
 //! How the outcome of a hook is reported.
 
-use quorate::daemon::hooks::outcome::{HookOutcome, daemon_event};
-use quorate::settings::hooks::HookName;
-use quorate::supervisor::hooks::messages::HookExit;
-use quorate::wire::codes::Code;
+use quorate_config::settings::hooks::HookName;
+use quorate_config::wire::codes::Code;
+use quorate_node::hooks::outcome::{HookOutcome, daemon_event};
+use quorate_supervisor::hooks::messages::HookExit;
 
 fn told(end: HookExit, last: Option<&str>) -> Option<(Code, String)> {
     let ran = HookOutcome { end, last: last.map(str::to_owned), dropped: 0, took_ms: 120 };

@@ -1,6 +1,6 @@
 //! Which part of a hook's output is logged.
 
-use quorate::supervisor::hooks::output::{BYTES_MAX, Lines};
+use quorate_supervisor::hooks::output::{BYTES_MAX, Lines};
 
 fn taken(lines: &mut Lines, bytes: &[u8]) -> Vec<String> {
     let mut told = Vec::new();

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use quorate::daemon::hooks::scheduler::{CHECK_EVERY, HookPolicy, SchedulerInput, State};
-use quorate::protocol::types::{Rng, Term};
-use quorate::protocol::undo::UndoState;
-use quorate::settings::hooks::OnFail;
-use quorate::supervisor::hooks::messages::HookExit;
+use quorate_config::settings::hooks::OnFail;
+use quorate_node::hooks::scheduler::{CHECK_EVERY, HookPolicy, SchedulerInput, State};
+use quorate_protocol::types::{Rng, Term};
+use quorate_protocol::undo::UndoState;
+use quorate_supervisor::hooks::messages::HookExit;
 
 use super::harness::{ALL, STOP, SchedulerHarness};
 

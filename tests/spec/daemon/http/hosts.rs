@@ -1,8 +1,8 @@
 //! Which host names a request may use for a node.
 
-use quorate::daemon::http::host_header::HostAllowlist;
-use quorate::settings::http::HttpListen;
-use quorate::settings::node::NodeSettings;
+use quorate_config::settings::http::HttpListen;
+use quorate_config::settings::node::NodeSettings;
+use quorate_node::http::host_header::HostAllowlist;
 
 use crate::spec::support::fixtures::node;
 

@@ -3,15 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate::daemon::core::snapshot::{ConfiguredRole, Snapshot};
-use quorate::daemon::http::haproxy_agent;
-use quorate::daemon::http::role_check::{ProbeQuestion, ProbeSnapshot};
-use quorate::daemon::input_sink::InputSink;
-use quorate::protocol::effects::Input;
-use quorate::protocol::membership::MemberRole;
-use quorate::protocol::status::{CurrentRole, StatusSummary};
-use quorate::protocol::types::Term;
-use quorate::system::clock;
+use quorate_node::core::snapshot::{ConfiguredRole, Snapshot};
+use quorate_node::http::haproxy_agent;
+use quorate_node::http::role_check::{ProbeQuestion, ProbeSnapshot};
+use quorate_node::input_sink::InputSink;
+use quorate_protocol::effects::Input;
+use quorate_protocol::membership::MemberRole;
+use quorate_protocol::status::{CurrentRole, StatusSummary};
+use quorate_protocol::types::Term;
+use quorate_system::clock;
 
 use crate::spec::daemon::core::driver::{PATIENCE, running, wait_for};
 use crate::spec::support::fixtures::{TestDir, node};

@@ -1,7 +1,7 @@
 //! Which new addresses of members one document can contain together.
 
-use quorate::daemon::membership::address_change::{Moves, writable};
-use quorate::protocol::membership::Membership;
+use quorate_node::membership::address_change::{Moves, writable};
+use quorate_protocol::membership::Membership;
 
 use crate::spec::support::fixtures::{member, node};
 

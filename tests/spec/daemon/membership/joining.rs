@@ -1,14 +1,14 @@
 //! Which nodes may join, by one document and one request, and where a token is valid.
 
-use quorate::daemon::membership::admission::{Admission, judge};
-use quorate::daemon::network::join_handler::{JoinAttempt, JoinRefusal};
-use quorate::protocol::durable::Document;
-use quorate::protocol::types::{ClusterId, NodeId, Pin, Position, StorageId, Term};
-use quorate::settings::cluster;
-use quorate::settings::pending_members::{INVITES_MAX, parse_pending_members};
-use quorate::wire::join::{JoinAnswer, JoinRequest};
-use quorate::wire::proof::{Proof, kept};
-use quorate::wire::token::{InviteId, Secret, Seed, Token, TokenError};
+use quorate_config::settings::cluster;
+use quorate_config::settings::pending_members::{INVITES_MAX, parse_pending_members};
+use quorate_config::wire::join::{JoinAnswer, JoinRequest};
+use quorate_config::wire::proof::{Proof, kept};
+use quorate_config::wire::token::{InviteId, Secret, Seed, Token, TokenError};
+use quorate_node::membership::admission::{Admission, judge};
+use quorate_node::network::join_handler::{JoinAttempt, JoinRefusal};
+use quorate_protocol::durable::Document;
+use quorate_protocol::types::{ClusterId, NodeId, Pin, Position, StorageId, Term};
 
 const CLUSTER: ClusterId = ClusterId([7; 16]);
 const NUMBER: [u8; 32] = [3; 32];

@@ -1,9 +1,9 @@
 //! Temporary settings end when their time is over, and not before.
 
-use quorate::daemon::control::report;
-use quorate::daemon::membership::override_expiry::{FirstSeen, has_end, over};
-use quorate::protocol::membership::{ClusterConfig, Override};
-use quorate::settings::{cluster, yaml_edit};
+use quorate_config::settings::{cluster, yaml_edit};
+use quorate_node::control::report;
+use quorate_node::membership::override_expiry::{FirstSeen, has_end, over};
+use quorate_protocol::membership::{ClusterConfig, Override};
 
 const NINE: u64 = 1_772_355_600_000;
 

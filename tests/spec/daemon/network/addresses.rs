@@ -2,13 +2,13 @@
 
 use std::net::SocketAddr;
 
-use quorate::daemon::network::connect::{
+use quorate_node::network::connect::{
     AddressHistory, ConnectError, ConnectOptions, Dialer, Sources, source_for, with_interface,
 };
-use quorate::daemon::network::listen_sockets::instead;
-use quorate::daemon::network::outbox::Outbox;
-use quorate::daemon::network::socket::by_turns;
-use quorate::daemon::setup::init::own_address::{OwnAddress, judge};
+use quorate_node::network::listen_sockets::instead;
+use quorate_node::network::outbox::Outbox;
+use quorate_node::network::socket::by_turns;
+use quorate_node::setup::init::own_address::{OwnAddress, judge};
 use rustix::io::Errno;
 use rustix::net::{AddressFamily, SocketType, bind, listen, socket};
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use quorate::protocol::duplicate_detector::{DuplicateDetector, HelloVerdict};
-use quorate::protocol::types::NodeId;
+use quorate_protocol::duplicate_detector::{DuplicateDetector, HelloVerdict};
+use quorate_protocol::types::NodeId;
 
 const PATIENCE: Duration = Duration::from_secs(6);
 

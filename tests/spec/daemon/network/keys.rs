@@ -4,9 +4,9 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::PathBuf;
 
-use quorate::daemon::network::next_key::SpareKeys;
-use quorate::daemon::network::tls::{KeyError, Keys};
-use quorate::protocol::types::Pin;
+use quorate_node::network::next_key::SpareKeys;
+use quorate_node::network::tls::{KeyError, Keys};
+use quorate_protocol::types::Pin;
 
 use crate::spec::wire::id;
 

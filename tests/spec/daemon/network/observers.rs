@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 
-use quorate::protocol::message::Append;
+use quorate_protocol::message::Append;
 
 use super::*;
 

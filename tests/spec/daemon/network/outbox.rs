@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use quorate::daemon::network::outbox::{CAPACITY, Outbox};
-use quorate::protocol::message::{Fetch, Message, Offer, PeerState, Release};
-use quorate::protocol::types::{Moment, Position, StorageId, Term};
+use quorate_node::network::outbox::{CAPACITY, Outbox};
+use quorate_protocol::message::{Fetch, Message, Offer, PeerState, Release};
+use quorate_protocol::types::{Moment, Position, StorageId, Term};
 
 use crate::spec::wire::document;
 

@@ -8,17 +8,17 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use quorate::cli::commands::fence;
-use quorate::daemon::setup::init::{InitOptions, prepare};
-use quorate::daemon::setup::recovery;
-use quorate::daemon::setup::used_terms::{highest_under, naming};
-use quorate::daemon::storage::state_dir::StateDir;
-use quorate::daemon::storage::state_file::StateFile;
-use quorate::protocol::durable::{Document, Durable};
-use quorate::protocol::types::{ClusterId, Position, Rng, Term};
-use quorate::settings::cluster;
-use quorate::system::clock;
-use quorate::wire::state_metadata::StateMetadata;
+use quorate_cli::commands::fence;
+use quorate_config::settings::cluster;
+use quorate_config::wire::state_metadata::StateMetadata;
+use quorate_node::setup::init::{InitOptions, prepare};
+use quorate_node::setup::recovery;
+use quorate_node::setup::used_terms::{highest_under, naming};
+use quorate_node::storage::state_dir::StateDir;
+use quorate_node::storage::state_file::StateFile;
+use quorate_protocol::durable::{Document, Durable};
+use quorate_protocol::types::{ClusterId, Position, Rng, Term};
+use quorate_system::clock;
 
 use crate::spec::support::fixtures::{TestDir, alone, parse_config};
 use crate::support::cluster::unused_address;

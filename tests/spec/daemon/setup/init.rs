@@ -2,13 +2,13 @@
 
 use std::fs;
 
-use quorate::daemon::setup::init::{CommandOutput, InitOptions, prepare};
-use quorate::daemon::storage::state_dir::StateDir;
-use quorate::daemon::storage::state_file::StateFile;
-use quorate::protocol::durable::Durable;
-use quorate::protocol::types::Term;
-use quorate::settings::cluster;
-use quorate::system::failure::{Exit, Failure};
+use quorate_config::settings::cluster;
+use quorate_node::setup::init::{CommandOutput, InitOptions, prepare};
+use quorate_node::storage::state_dir::StateDir;
+use quorate_node::storage::state_file::StateFile;
+use quorate_protocol::durable::Durable;
+use quorate_protocol::types::Term;
+use quorate_system::failure::{Exit, Failure};
 
 use crate::spec::support::fixtures::{TestDir, parse_config};
 use crate::support::cluster::unused_address;

@@ -1,6 +1,6 @@
 //! The histogram of durations.
 
-use quorate::daemon::storage::histogram::Histogram;
+use quorate_node::storage::histogram::Histogram;
 
 #[test]
 fn a_span_counts_in_each_step_that_it_does_not_exceed() {

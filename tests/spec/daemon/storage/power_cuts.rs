@@ -7,10 +7,10 @@
 
 use std::fs;
 
-use quorate::daemon::storage::state_dir::StateDir;
-use quorate::daemon::storage::state_file::StateFile;
-use quorate::system::failure::Exit;
-use quorate::wire::record;
+use quorate_config::wire::record;
+use quorate_node::storage::state_dir::StateDir;
+use quorate_node::storage::state_file::StateFile;
+use quorate_system::failure::Exit;
 
 use crate::spec::support::fixtures::{TestDir, alone, chmod, later, parse_config};
 

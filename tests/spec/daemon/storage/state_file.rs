@@ -4,16 +4,16 @@ use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::sync::Mutex;
 
-use quorate::daemon::input_sink::InputSink;
-use quorate::daemon::setup::identity;
-use quorate::daemon::storage::state_dir::StateDir;
-use quorate::daemon::storage::state_file::{STATE_FILE_MAX, StateFile, StateWriter};
-use quorate::daemon::storage::volume::{News, Space, Volume};
-use quorate::daemon::storage::write_error::{Step, Verdict, verdict};
-use quorate::protocol::effects::Input;
-use quorate::system::failure::{Exit, Failure};
-use quorate::wire::record;
-use quorate::wire::state_metadata::StateMetadata;
+use quorate_config::wire::record;
+use quorate_config::wire::state_metadata::StateMetadata;
+use quorate_node::input_sink::InputSink;
+use quorate_node::setup::identity;
+use quorate_node::storage::state_dir::StateDir;
+use quorate_node::storage::state_file::{STATE_FILE_MAX, StateFile, StateWriter};
+use quorate_node::storage::volume::{News, Space, Volume};
+use quorate_node::storage::write_error::{Step, Verdict, verdict};
+use quorate_protocol::effects::Input;
+use quorate_system::failure::{Exit, Failure};
 use rustix::io::Errno;
 
 use crate::spec::support::fixtures::{TestDir, alone, chmod, later, parse_config};

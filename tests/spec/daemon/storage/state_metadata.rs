@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use quorate::daemon::storage::disk_metadata::DiskMetadata;
-use quorate::daemon::storage::machine_binding::{differences, here, joined};
-use quorate::protocol::outlook::MasterPosition;
-use quorate::protocol::types::{ClusterId, Hash, NodeId, Pin, StorageId, Term};
-use quorate::wire::backup::Backup;
-use quorate::wire::record::{self, RecordError};
-use quorate::wire::state_metadata::{Binding, DiskProgress, Former, HoldOff, StateMetadata};
+use quorate_config::wire::backup::Backup;
+use quorate_config::wire::record::{self, RecordError};
+use quorate_config::wire::state_metadata::{Binding, DiskProgress, Former, HoldOff, StateMetadata};
+use quorate_node::storage::disk_metadata::DiskMetadata;
+use quorate_node::storage::machine_binding::{differences, here, joined};
+use quorate_protocol::outlook::MasterPosition;
+use quorate_protocol::types::{ClusterId, Hash, NodeId, Pin, StorageId, Term};
 
 use crate::spec::support::fixtures::{TestDir, alone, parse_config};
 

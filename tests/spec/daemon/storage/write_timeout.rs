@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate::daemon::storage::write_timeout::{WRITE_LIMIT, WriteInProgress, WriteTimeout};
+use quorate_node::storage::write_timeout::{WRITE_LIMIT, WriteInProgress, WriteTimeout};
 
 const START: u64 = 100_000_000_000;
 

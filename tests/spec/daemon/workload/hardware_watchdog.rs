@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use quorate::daemon::core::lease_holders::{CoreState, MastershipPhase};
-use quorate::daemon::workload::watchdog_policy::{
+use quorate_node::core::lease_holders::{CoreState, MastershipPhase};
+use quorate_node::workload::watchdog_policy::{
     HELD_MAX, LOOK_EVERY, WatchdogAction, WatchdogPolicy,
 };
-use quorate::protocol::types::{Moment, Term};
+use quorate_protocol::types::{Moment, Term};
 
 const TERM: Term = Term(7);
 /// Twice that fits into a lease.

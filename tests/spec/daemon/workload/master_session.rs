@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use quorate::daemon::input_sink::InputSink;
-use quorate::protocol::effects::Input;
-use quorate::protocol::status::CurrentRole;
-use quorate::wire::control::{Request, Response};
-use quorate::wire::control_frame;
-use quorate::wire::run_session::RunWhile;
+use quorate_config::wire::control::{Request, Response};
+use quorate_config::wire::control_frame;
+use quorate_config::wire::run_session::RunWhile;
+use quorate_node::input_sink::InputSink;
+use quorate_protocol::effects::Input;
+use quorate_protocol::status::CurrentRole;
 
 use crate::spec::daemon::control::socket::{ask, connect, serve, served};
 use crate::spec::daemon::core::driver::{PATIENCE, running, wait_for};

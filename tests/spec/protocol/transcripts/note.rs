@@ -1,10 +1,10 @@
 //! One fact of a transcript, and its wording.
 
-use crate::protocol::durable::Durable;
-use crate::protocol::effects::{ActivityOrder, ClientReply, EditOutcome, Event};
-use crate::protocol::message::{HeartbeatReply, Message, Release, VoteReply, VoteRequest};
-use crate::protocol::types::{NodeId, Term};
+use crate::durable::Durable;
+use crate::effects::{ActivityOrder, ClientReply, EditOutcome, Event};
+use crate::message::{HeartbeatReply, Message, Release, VoteReply, VoteRequest};
 use crate::sim::history::Fact;
+use crate::types::{NodeId, Term};
 
 /// A fact that outlives the moment. Nodes are named by index.
 pub(super) enum Note {

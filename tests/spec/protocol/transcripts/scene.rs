@@ -4,14 +4,14 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 use std::sync::mpsc::{Receiver, channel};
 
-use crate::protocol::effects::{ActivityOrder, ClientRequest};
-use crate::protocol::membership::Failback;
-use crate::protocol::message::Message;
-use crate::protocol::timing::Timing;
-use crate::protocol::types::Term;
+use crate::effects::{ActivityOrder, ClientRequest};
+use crate::membership::Failback;
+use crate::message::Message;
 use crate::sim::configs::{self, Settings};
 use crate::sim::history::Fact;
 use crate::spec::protocol::test_cluster::{PATIENCE, TestCluster};
+use crate::timing::Timing;
+use crate::types::Term;
 
 use super::note::{self, Note};
 use super::script::{Hope, Step, name};

@@ -6,7 +6,7 @@
 use core::time::Duration;
 use std::collections::BTreeMap;
 
-use crate::protocol::types::Term;
+use crate::types::Term;
 
 use super::script::name;
 

@@ -3,7 +3,7 @@
 
 use std::thread::scope;
 
-use quorate::daemon::http::web::throttle::ATTEMPTS_MAX;
+use quorate_web::throttle::ATTEMPTS_MAX;
 use serde_json::json;
 
 use super::{Browser, PASSWORD, colleague, enable, signed_in, started, token_in};

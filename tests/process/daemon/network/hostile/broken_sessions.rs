@@ -7,11 +7,11 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
-use quorate::protocol::message::{Fetch, Heartbeat, Message, Offer};
-use quorate::protocol::types::{ClusterId, Position, Term};
-use quorate::wire::codec::encode;
-use quorate::wire::frame::Class;
-use quorate::wire::hello::Hello;
+use quorate_config::wire::codec::encode;
+use quorate_config::wire::frame::Class;
+use quorate_config::wire::hello::Hello;
+use quorate_protocol::message::{Fetch, Heartbeat, Message, Offer};
+use quorate_protocol::types::{ClusterId, Position, Term};
 
 use super::canary::{Canary, log, wait_for_line};
 use super::correct_replies::Actor;

@@ -3,16 +3,16 @@
 use std::fs;
 use std::path::Path;
 
-use quorate::protocol::durable::{Document, Durable, Identity};
-use quorate::protocol::membership::{ClusterConfig, Member};
-use quorate::protocol::message::{
+use quorate_config::settings::cluster::parse_agreed;
+use quorate_config::wire::hello::Hello;
+use quorate_config::wire::record;
+use quorate_protocol::durable::{Document, Durable, Identity};
+use quorate_protocol::membership::{ClusterConfig, Member};
+use quorate_protocol::message::{
     AppendAck, Heartbeat, HeartbeatAck, HeartbeatReply, Message, PeerState, VoteReply, VoteRequest,
 };
-use quorate::protocol::types::{NodeId, Term};
-use quorate::settings::cluster::parse_agreed;
-use quorate::system::clock;
-use quorate::wire::hello::Hello;
-use quorate::wire::record;
+use quorate_protocol::types::{NodeId, Term};
+use quorate_system::clock;
 
 /// A voter without a disk.
 #[derive(Clone, Debug)]

@@ -3,13 +3,13 @@
 
 use std::sync::Arc;
 
-use quorate::protocol::durable::Document;
-use quorate::protocol::message::{
+use quorate_config::wire::codec::hash_of;
+use quorate_config::wire::frame::Class;
+use quorate_protocol::durable::Document;
+use quorate_protocol::message::{
     Append, HeartbeatAck, HeartbeatReply, Message, Offer, Release, VoteRefusal, VoteRequest,
 };
-use quorate::protocol::types::{Nonce, Position, Term};
-use quorate::wire::codec::hash_of;
-use quorate::wire::frame::Class;
+use quorate_protocol::types::{Nonce, Position, Term};
 
 use super::canary::{Canary, log, wait_for_line};
 use super::correct_replies::parse_config;

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use quorate::protocol::durable::Document;
-use quorate::protocol::message::{Append, Heartbeat, Message};
-use quorate::protocol::types::{Position, Term};
-use quorate::wire::codec::hash_of;
-use quorate::wire::frame::Class;
-use quorate::wire::hello::Hello;
+use quorate_config::wire::codec::hash_of;
+use quorate_config::wire::frame::Class;
+use quorate_config::wire::hello::Hello;
+use quorate_protocol::durable::Document;
+use quorate_protocol::message::{Append, Heartbeat, Message};
+use quorate_protocol::types::{Position, Term};
 use rustix::process::Signal;
 use serde_json::Value;
 

@@ -11,11 +11,11 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Condvar, Mutex};
 use std::thread::Builder;
 
-use quorate::daemon::network::tls::{self, Keys, PinnedKeys};
-use quorate::protocol::message::Message;
-use quorate::protocol::types::NodeId;
-use quorate::wire::codec::decode;
-use quorate::wire::frame::{Class, Frames};
+use quorate_config::wire::codec::decode;
+use quorate_config::wire::frame::{Class, Frames};
+use quorate_node::network::tls::{self, Keys, PinnedKeys};
+use quorate_protocol::message::Message;
+use quorate_protocol::types::NodeId;
 use rustls::{ClientConfig, ServerConfig, ServerConnection, StreamOwned};
 
 use super::correct_replies::{Actor, parse_config};
@@ -264,7 +264,7 @@ fn read(
         let read = frames.read(&mut stream).map_err(|e| io::Error::other(e.to_string()))?;
         let Some(frame) = read else { continue };
         if frame.class == Class::Hello {
-            let hello = quorate::wire::hello::Hello::decode(&frame.payload);
+            let hello = quorate_config::wire::hello::Hello::decode(&frame.payload);
             from = Some(hello.expect("the daemon says a sound hello").node);
             continue;
         }

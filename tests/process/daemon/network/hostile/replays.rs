@@ -4,9 +4,9 @@
 
 use std::collections::VecDeque;
 
-use quorate::protocol::message::{HeartbeatReply, Message, VoteRefusal};
-use quorate::protocol::types::Term;
-use quorate::wire::hello::Hello;
+use quorate_config::wire::hello::Hello;
+use quorate_protocol::message::{HeartbeatReply, Message, VoteRefusal};
+use quorate_protocol::types::Term;
 
 use super::canary::{Canary, fresh, wait_for_line};
 use super::peer::{Peer, honest};

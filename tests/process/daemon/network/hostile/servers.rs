@@ -6,10 +6,10 @@ use std::net::{TcpListener, TcpStream};
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate::protocol::message::{Fetch, Message};
-use quorate::protocol::types::{ClusterId, Position};
-use quorate::wire::frame::Class;
-use quorate::wire::hello::Hello;
+use quorate_config::wire::frame::Class;
+use quorate_config::wire::hello::Hello;
+use quorate_protocol::message::{Fetch, Message};
+use quorate_protocol::types::{ClusterId, Position};
 use rustix::net::sockopt;
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
 

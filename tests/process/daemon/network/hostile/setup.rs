@@ -1,7 +1,7 @@
 //! The common setup: alpha and bravo are real daemons, charlie is scripted, and a canary watches.
 
-use quorate::protocol::message::{Heartbeat, Message};
-use quorate::protocol::types::Term;
+use quorate_protocol::message::{Heartbeat, Message};
+use quorate_protocol::types::Term;
 
 use super::canary::Canary;
 use super::peer::{Peer, honest};

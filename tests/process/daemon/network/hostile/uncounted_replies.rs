@@ -2,8 +2,8 @@
 //!
 //! Each test first shows that a correct reply would have counted.
 
-use quorate::protocol::message::{AppendAck, HeartbeatAck, Message};
-use quorate::protocol::types::{Nonce, Position, StorageId, Term};
+use quorate_protocol::message::{AppendAck, HeartbeatAck, Message};
+use quorate_protocol::types::{Nonce, Position, StorageId, Term};
 
 use super::canary::Canary;
 use super::peer::{Peer, Script, honest};
@@ -128,7 +128,7 @@ fn a_voter_that_keeps_its_connection_and_never_answers_counts_as_down() {
         scene.cluster.until("it is connected and not heard", |view| {
             let peers = &report(view, name)?.peers;
             let is_mute = |peer: &&_| {
-                let peer: &quorate::wire::control::PeerReport = peer;
+                let peer: &quorate_config::wire::control::PeerReport = peer;
                 peer.id == "charlie" && peer.link == "connected" && !peer.heard
             };
             peers.iter().find(is_mute).map(|_| ())

@@ -8,12 +8,12 @@ use std::io::{ErrorKind, Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::sync::Arc;
 
-use quorate::daemon::network::tls::{self, Keys, PinnedKeys};
-use quorate::protocol::founding::Lineage;
-use quorate::protocol::types::{Hash, NodeId, Position, StorageId, Term};
-use quorate::wire::cluster_query::{self, ClusterAnswer, ClusterQuery, disk_named, named};
-use quorate::wire::frame::Class;
-use quorate::wire::proof::EXPORT_LABEL;
+use quorate_config::wire::cluster_query::{self, ClusterAnswer, ClusterQuery, disk_named, named};
+use quorate_config::wire::frame::Class;
+use quorate_config::wire::proof::EXPORT_LABEL;
+use quorate_node::network::tls::{self, Keys, PinnedKeys};
+use quorate_protocol::founding::Lineage;
+use quorate_protocol::types::{Hash, NodeId, Position, StorageId, Term};
 use rcgen::{CertificateParams, CustomExtension, KeyPair, PKCS_ECDSA_P256_SHA256, PKCS_ED25519};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};

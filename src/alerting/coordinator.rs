@@ -1,0 +1,251 @@
+//! Monitoring during one mastership: changes a draft of the record, proposes it, and releases the
+//! messages that a committed record announces (M7, N1).
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_protocol::jobs::JobRecord;
+use quorate_protocol::text::Name;
+use quorate_protocol::time::LocalTime;
+
+use crate::command::{CommandRefusal, MonitorCommand};
+use crate::config::MonitorConfig;
+use crate::dispatch::{Dispatcher, PermitRequest};
+use crate::incidents::IncidentTracker;
+use crate::message::{ContactMessage, Receipt};
+use crate::mutant::{MonitorRule, keeps};
+use crate::record::{Record, SendAttempt};
+use crate::reports::ReportTable;
+use crate::roster::Roster;
+use crate::services;
+use crate::time::Now;
+use crate::voters::VoterTracker;
+use crate::{delivery, findings, job_incidents, notify, outcome};
+
+/// A master whose changes have not been committed for this long cannot alert.
+const STUCK_AFTER: Duration = Duration::from_secs(30);
+
+/// The master's side of monitoring.
+#[derive(Clone, Debug)]
+pub struct Coordinator {
+    term: u64,
+    draft: Record,
+    /// The record whose commit is awaited.
+    proposed: Option<Arc<Record>>,
+    /// The last record that is known to be committed.
+    committed: Arc<Record>,
+    /// Since when proposals have not been committed.
+    waiting_since: Option<LocalTime>,
+    tracker: IncidentTracker,
+    voter_tracker: VoterTracker,
+    dispatcher: Dispatcher,
+    voters: Vec<Name>,
+    /// Whether there are contacts, and all of them are failing.
+    is_mute: bool,
+    next_heartbeat: LocalTime,
+}
+
+impl Coordinator {
+    /// `node` takes over in `term`, with the committed record (M7).
+    pub fn new(term: u64, node: Name, committed: Arc<Record>, now: Now) -> Self {
+        let mut draft = if keeps(MonitorRule::TakeOver) {
+            Record::clone(&committed)
+        } else {
+            Record::default()
+        };
+        Self {
+            term,
+            dispatcher: Dispatcher::new(term, node, &mut draft, now),
+            draft,
+            proposed: None,
+            committed,
+            waiting_since: None,
+            tracker: IncidentTracker::new(now),
+            voters: Vec::new(),
+            is_mute: false,
+            voter_tracker: VoterTracker::new(now),
+            next_heartbeat: now.local,
+        }
+    }
+
+    /// The term of this mastership.
+    pub fn term(&self) -> u64 {
+        self.term
+    }
+
+    /// Takes what this node knows of the voters, for the next steps.
+    pub fn observe(&mut self, roster: &Roster) {
+        self.voter_tracker.roster.clone_from(roster);
+    }
+
+    /// Sets the nodes that may be asked to send (N8).
+    pub fn set_voters(&mut self, voters: Vec<Name>) {
+        self.voters = voters;
+    }
+
+    /// The master, and then the other voters that it or a peer heard at the last step.
+    pub fn senders(&self) -> &[Name] {
+        self.dispatcher.senders()
+    }
+
+    /// Whether `node` may write for an attempt (N9).
+    pub fn permit(&mut self, node: &Name, request: PermitRequest, now: Now) -> bool {
+        self.dispatcher.permit(node, request, now.local)
+    }
+
+    /// Takes the starts and results of jobs from their committed record, before a step (R130).
+    pub fn follow_jobs(&mut self, config: &MonitorConfig, jobs: &JobRecord, now: Now) {
+        self.follow_edits(config, now);
+        job_incidents::judge(&mut self.draft, &mut self.tracker.beats, config, jobs, now);
+    }
+
+    /// Judges all checks, and begins the attempts that are due. `windows` are the checks that are
+    /// in a maintenance window.
+    pub fn step(
+        &mut self,
+        config: &MonitorConfig,
+        reports: &ReportTable,
+        windows: &BTreeSet<Name>,
+        now: Now,
+    ) {
+        self.follow_edits(config, now);
+        let record = &mut self.draft;
+        record.limit_times(now.wall);
+        let exists = |check: &Option<Name>| check.iter().all(|it| config.checks.contains_key(it));
+        let roster = &self.voter_tracker.roster;
+        let is_known = |name: &Option<Name>| {
+            name.iter().all(|it| config.can_silence(it) || roster.has_service(it))
+        };
+        record.silences.retain(|silence| now.wall < silence.until && is_known(&silence.check));
+        record.notes.retain(|note| exists(&note.check));
+        delivery::follow_config(record, config);
+        self.voter_tracker.judge(record, config, windows, now);
+        findings::judge(record, config, &self.voter_tracker.roster, now);
+        services::judge(record, config, &self.voter_tracker.roster, now);
+        self.tracker.judge(record, (config, reports), (&self.voter_tracker.roster, windows), now);
+        notify::add_recipients(record, config, windows, now.wall);
+        self.dispatcher.follow_voters(&self.voters, (reports, &self.voter_tracker.roster), now);
+        self.dispatcher.step(record, (config, windows), now);
+        let mut active = config.contacts.iter().filter(|(_, it)| !it.is_paused).peekable();
+        self.is_mute = active.peek().is_some() && active.all(|(name, _)| record.is_failing(name));
+        notify::prune(record, config);
+        if !config.keeps_record() && record.incidents.is_empty() {
+            *record = Record::default();
+        }
+    }
+
+    /// Takes the outcome of an attempt, of this master or an earlier one.
+    pub fn receive(&mut self, config: &MonitorConfig, receipt: &Receipt, now: Now) {
+        self.follow_edits(config, now);
+        self.dispatcher.receive(&mut self.draft, config, receipt, now);
+    }
+
+    /// Applies a command to the draft.
+    ///
+    /// # Errors
+    /// Why it changes nothing.
+    pub fn command(
+        &mut self,
+        config: &MonitorConfig,
+        command: MonitorCommand,
+        now: Now,
+    ) -> Result<(), CommandRefusal> {
+        if !command.names_service(&self.voter_tracker.roster) {
+            command.validate(config)?;
+        }
+        self.voter_tracker.note_vacancy(&mut self.draft, config, now);
+        self.follow_edits(config, now);
+        command.apply((&mut self.draft, config), &mut self.tracker.beats, now)
+    }
+
+    /// Brings the names in the draft in line with `config`, before anything looks one up (M16).
+    fn follow_edits(&mut self, config: &MonitorConfig, now: Now) {
+        if let Some(renames) = self.draft.follow_edits(config, now.wall) {
+            self.tracker.rename(&renames);
+        }
+    }
+
+    /// The settings of `contact` were changed, perhaps corrected: it is tried again at once.
+    pub fn retry_now(&mut self, contact: &Name) {
+        if let Some(index) = self.draft.contacts.iter().position(|state| state.name == *contact) {
+            self.draft.contacts[index].addresses.clear();
+            outcome::retry_now(&mut self.draft, index);
+        }
+    }
+
+    /// The record to commit, if the draft has changed and no other proposal is pending.
+    pub fn propose(&mut self, now: Now) -> Option<Arc<Record>> {
+        if self.proposed.is_some() || self.is_committed() {
+            return None;
+        }
+        self.waiting_since.get_or_insert(now.local);
+        Some(Arc::clone(self.proposed.insert(Arc::new(self.draft.clone()))))
+    }
+
+    /// The proposal is on a majority of the disks.
+    pub fn proposal_committed(&mut self) {
+        if let Some(record) = self.proposed.take() {
+            (self.committed, self.waiting_since) = (record, None);
+        }
+    }
+
+    /// The proposal was refused, or its outcome is not known. The draft is proposed again.
+    pub fn proposal_failed(&mut self) {
+        self.proposed = None;
+    }
+
+    /// The proposal does not fit into a document. Reasons are the only part of the record that
+    /// targets determine, so the next one has none: an alert without a reason is better than none.
+    pub fn proposal_too_large(&mut self) {
+        self.proposal_failed();
+        let pointer: Arc<str> = "see `quorate checks`".into();
+        self.tracker.beats.forget_logs();
+        self.draft.states.values_mut().for_each(|state| state.beat_log = None);
+        let beats = self.draft.states.values_mut().filter_map(|state| state.beat_failure.as_mut());
+        let incidents = self.draft.incidents.iter_mut().map(|incident| &mut incident.reason);
+        beats.chain(incidents).for_each(|reason| reason.clone_from(&pointer));
+    }
+
+    /// Whether everything in the draft is committed.
+    pub fn is_committed(&self) -> bool {
+        self.waiting_since.is_none() && self.draft == *self.committed
+    }
+
+    /// The messages that the master sends now, each once: those whose attempt is committed (N1).
+    /// Other voters find theirs in the record.
+    pub fn release(&mut self, now: Now) -> Vec<(SendAttempt, ContactMessage)> {
+        let record = if keeps(MonitorRule::CommitFirst) { &*self.committed } else { &self.draft };
+        let own = record.attempts().filter(|(.., it)| self.dispatcher.release(it.id, now.local));
+        own.map(|(state, open, it)| {
+            (it.clone(), delivery::message(record, (state, open), now.wall))
+        })
+        .collect()
+    }
+
+    /// This mastership is about to end: no further attempt begins. Returns whether the outcome of
+    /// every attempt is committed, so that the successor repeats none.
+    pub fn drain(&mut self) -> bool {
+        self.dispatcher.is_draining = true;
+        let mut attempts = self.draft.attempts().chain(self.committed.attempts());
+        !attempts.any(|(.., attempt)| attempt.id.0 == self.term)
+    }
+
+    /// The end takes long, so attempts begin again.
+    pub fn resume(&mut self) {
+        self.dispatcher.is_draining = false;
+    }
+
+    /// Whether the dead man's switch has to be told now that the cluster is watching. A master that
+    /// cannot commit, or has no contact that works, cannot alert, and lets the switch fire (N6).
+    pub fn take_heartbeat(&mut self, interval: Duration, now: Now) -> bool {
+        let is_stuck = self.waiting_since.is_some_and(|it| now.local.since(it) >= STUCK_AFTER)
+            && keeps(MonitorRule::HonestHeartbeat);
+        let is_mute = self.is_mute && keeps(MonitorRule::HeartbeatNeedsContact);
+        let is_due = now.local >= self.next_heartbeat && !is_stuck && !is_mute;
+        if is_due {
+            self.next_heartbeat = now.local.after(interval);
+        }
+        is_due
+    }
+}

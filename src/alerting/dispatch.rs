@@ -1,0 +1,291 @@
+//! Assigns messages to voters, and follows their attempts (N8, N9).
+//!
+//! An attempt names its sender in the committed record. A sender other than the master finds it
+//! there, claims it from the master, and keeps asking for a permit to write. A permit is a span of
+//! time that the sender counts from its own request, so no clocks are compared.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use quorate_protocol::text::Name;
+use quorate_protocol::time::{LocalTime, as_ms};
+use serde::{Deserialize, Serialize};
+
+use crate::config::{ContactPolicy, MonitorConfig};
+use crate::delivery::Outbox;
+use crate::message::{Receipt, SendFailure, SendFailureKind, SendOutcome};
+use crate::mutant::{MonitorRule, keeps};
+use crate::notify;
+use crate::outcome::Recording;
+use crate::record::{AttemptId, ContactState, OpenMessage, Record, SendAttempt};
+use crate::reports::ReportTable;
+use crate::roster::Roster;
+use crate::time::Now;
+
+/// The longest permit. It ends well before its attempt counts as lost.
+pub const PERMIT_MAX: Duration = Duration::from_secs(2);
+/// How often a sender asks for a permit while its attempt lasts.
+pub const PERMIT_INTERVAL: Duration = Duration::from_secs(1);
+/// An attempt whose sender has not asked for this long is lost. A new master waits as long for the
+/// receipts of its predecessor's attempts (N2).
+const LOST_AFTER: Duration = Duration::from_secs(5);
+/// How long a voter has to claim an attempt. One of an earlier release never does.
+const CLAIM_WITHIN: Duration = Duration::from_secs(3);
+/// How long all voters but the last may take together to find that they cannot reach a server.
+const REACH_BUDGET: Duration = Duration::from_secs(24);
+const REACH_MAX: Duration = Duration::from_secs(12);
+/// An attempt that has taken this long no longer keeps the next message waiting (N10).
+const OVERTAKE_AFTER: Duration = Duration::from_secs(5);
+/// A contact gets no further message while it has this many.
+pub const MESSAGES_MAX: usize = 8;
+/// For how long a voter that has failed is asked last.
+const UNABLE_FOR: Duration = Duration::from_secs(3600);
+
+/// What a voter asks of the master before it writes to a provider.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum PermitRequest {
+    /// To begin this attempt. It is granted once, so a voter that restarts does not begin it again.
+    Claim(AttemptId),
+    /// To go on with it.
+    Renew(AttemptId),
+}
+
+/// An attempt of this term whose outcome is not known.
+#[derive(Clone, Debug)]
+struct Assignment {
+    sender: Name,
+    /// When it was committed.
+    released: Option<LocalTime>,
+    /// When its sender last got a permit.
+    permitted: Option<LocalTime>,
+}
+
+/// The attempts of one mastership.
+#[derive(Clone, Debug)]
+pub(super) struct Dispatcher {
+    term: u64,
+    took_over: LocalTime,
+    /// The master, the voters that it reaches directly, and then those behind a peer.
+    senders: Vec<Name>,
+    count: u64,
+    assignments: BTreeMap<AttemptId, Assignment>,
+    pub(super) is_draining: bool,
+}
+
+impl Dispatcher {
+    /// Takes over the messages in `record`.
+    pub(super) fn new(term: u64, master: Name, record: &mut Record, now: Now) -> Self {
+        record.adopt_messages();
+        Self {
+            term,
+            took_over: now.local,
+            senders: vec![master],
+            count: 0,
+            assignments: BTreeMap::new(),
+            is_draining: false,
+        }
+    }
+
+    pub(super) fn senders(&self) -> &[Name] {
+        &self.senders
+    }
+
+    pub(super) fn follow_voters(
+        &mut self,
+        voters: &[Name],
+        (reports, roster): (&ReportTable, &Roster),
+        now: Now,
+    ) {
+        self.senders.truncate(1);
+        let master = self.senders[0].clone();
+        let others = voters.iter().filter(|it| **it != master && keeps(MonitorRule::AnyVoterSends));
+        let is_direct = |node: &&Name| reports.is_heard(node, now.local);
+        let relayed = others.clone().filter(|it| {
+            roster.is_behind_peer(it) && !is_direct(it) && keeps(MonitorRule::SenderBehindPeer)
+        });
+        self.senders.extend(others.filter(is_direct).chain(relayed).cloned());
+    }
+
+    /// Ends the attempts that are lost, and begins those that are due.
+    pub(super) fn step(
+        &mut self,
+        record: &mut Record,
+        (config, windows): (&MonitorConfig, &BTreeSet<Name>),
+        now: Now,
+    ) {
+        for (index, contact) in config.contacts.values().enumerate() {
+            record.contacts[index].unable.retain(|it| now.wall.since(it.at) < UNABLE_FOR);
+            self.end_lost(record, (index, contact), now);
+            let outbox =
+                Outbox { record, state: &record.contacts[index], contact, windows, now: now.wall };
+            let is_working = |it: &&Name| config.contacts.get(*it).is_some_and(|it| !it.is_paused);
+            let fallback = contact.otherwise.as_ref().filter(is_working);
+            let overdue = fallback.map(|fallback| (fallback, outbox.overdue()));
+            record.contacts[index].messages = self.next_messages(&outbox, now);
+            record.contacts[index].summarize();
+            if let Some((fallback, numbers)) = overdue {
+                for incident in
+                    record.incidents.iter_mut().filter(|it| numbers.contains(&it.number))
+                {
+                    if !incident.subject.is_contact(fallback) {
+                        notify::add_recipient(incident, fallback, now.wall);
+                    }
+                }
+            }
+        }
+        let open: BTreeSet<_> = record.attempts().map(|(.., attempt)| attempt.id).collect();
+        self.assignments.retain(|id, _| open.contains(id));
+    }
+
+    fn end_lost(
+        &mut self,
+        record: &mut Record,
+        (index, contact): (usize, &ContactPolicy),
+        now: Now,
+    ) {
+        let is_lost = |message: &mut OpenMessage| {
+            message.attempt.as_ref().is_some_and(|attempt| self.is_lost(attempt, now.local))
+        };
+        let lost: Vec<_> = record.contacts[index].messages.extract_if(.., is_lost).collect();
+        let mut recording =
+            Recording { record, index, contact, senders: &self.senders, now: now.wall };
+        for mut message in lost {
+            let assignment = message.attempt.take().and_then(|it| self.assignments.remove(&it.id));
+            if assignment.as_ref().is_none_or(|it| it.permitted.is_some()) {
+                message = recording.abandon(message);
+            }
+            match assignment {
+                Some(Assignment { sender, .. }) => {
+                    recording.receive(&message, &sender, &lost_contact_with(&sender));
+                }
+                None if message.notices.is_empty() => {}
+                None => recording.record.contacts[index].messages.push(message),
+            }
+        }
+    }
+
+    fn is_lost(&self, attempt: &SendAttempt, now: LocalTime) -> bool {
+        match self.assignments.get(&attempt.id) {
+            None => now.since(self.took_over) >= LOST_AFTER,
+            Some(it) if it.sender == self.senders[0] || !keeps(MonitorRule::LostSender) => false,
+            Some(Assignment { permitted: Some(last), .. }) => now.since(*last) >= LOST_AFTER,
+            Some(Assignment { released, .. }) => {
+                released.is_some_and(|it| now.since(it) >= CLAIM_WITHIN)
+            }
+        }
+    }
+
+    /// The messages of a contact after this step.
+    fn next_messages(&mut self, outbox: &Outbox<'_>, now: Now) -> Vec<OpenMessage> {
+        let mut messages = outbox.state.messages.clone();
+        if outbox.is_closed() || self.is_draining {
+            return messages;
+        }
+        messages.retain(|it| it.attempt.is_some() || it.is_repetition || !outbox.is_withheld(it));
+        let is_recent = |message: &OpenMessage| match &message.attempt {
+            _ if !keeps(MonitorRule::Overtake) => true,
+            None => false,
+            Some(attempt) => self
+                .assignments
+                .get(&attempt.id)
+                .is_none_or(|it| it.released.is_none_or(|at| now.local.since(at) < OVERTAKE_AFTER)),
+        };
+        // A message that passes to another voter goes first, unless it has taken long already.
+        let is_next = |it: &OpenMessage| it.attempt.is_none() && it.failed_on.len() <= 1;
+        let is_busy = messages.iter().any(|it| is_recent(it) || is_next(it));
+        if !is_busy && messages.len() < MESSAGES_MAX {
+            messages.extend(outbox.next_message());
+        }
+        for message in messages.iter_mut().filter(|it| it.attempt.is_none()) {
+            message.attempt = Some(self.assign(outbox.state, message));
+        }
+        messages
+    }
+
+    /// Chooses the voter that has tried this message least often, and among those the one whose
+    /// last failure is the oldest.
+    fn assign(&mut self, state: &ContactState, message: &OpenMessage) -> SendAttempt {
+        let tries = |node: &Name| message.failed_on.iter().filter(|it| *it == node).count();
+        let rank = |node: &&Name| {
+            let failed = state.unable.iter().position(|it| it.node == **node);
+            (tries(node), failed.filter(|_| keeps(MonitorRule::UnableLast)))
+        };
+        let sender = self.senders.iter().min_by_key(rank).expect("the master is a sender").clone();
+        let has_next = self.senders.iter().any(|it| *it != sender && tries(it) == 0);
+        self.count += 1;
+        let id = (self.term, self.count);
+        self.assignments
+            .insert(id, Assignment { sender: sender.clone(), released: None, permitted: None });
+        let limit_ms = has_next.then(|| as_ms(reach_within(self.senders.len())));
+        let is_unanswered =
+            message.failure.as_ref().is_some_and(|it| it.kind == SendFailureKind::Unanswered);
+        SendAttempt {
+            id,
+            sender,
+            reach_within_ms: limit_ms.filter(|_| keeps(MonitorRule::ReachLimit)),
+            answer_within_ms: limit_ms.filter(|_| is_unanswered && keeps(MonitorRule::AnswerLimit)),
+        }
+    }
+
+    /// Notes that `attempt` is committed. Returns whether the master has to begin it now.
+    pub(super) fn release(&mut self, attempt: AttemptId, now: LocalTime) -> bool {
+        let new = self.assignments.get_mut(&attempt).filter(|it| it.released.is_none());
+        let Some(assignment) = new else { return false };
+        assignment.released = Some(now);
+        assignment.sender == self.senders[0]
+    }
+
+    /// Whether `node` may write, for at most [`PERMIT_MAX`] and within the lease (N9). It can know
+    /// of an attempt only from the committed record.
+    pub(super) fn permit(&mut self, node: &Name, request: PermitRequest, now: LocalTime) -> bool {
+        let (PermitRequest::Claim(id) | PermitRequest::Renew(id)) = request;
+        let own = self.assignments.get_mut(&id).filter(|it| it.sender == *node);
+        let Some(assignment) = own.filter(|it| it.sender != self.senders[0]) else { return false };
+        let is_granted = assignment.permitted.is_some() == (request == PermitRequest::Renew(id))
+            || !keeps(MonitorRule::ClaimOnce);
+        if is_granted {
+            assignment.permitted = Some(now);
+        }
+        is_granted
+    }
+
+    /// Records the outcome of an attempt, unless that was recorded or abandoned before.
+    pub(super) fn receive(
+        &mut self,
+        record: &mut Record,
+        config: &MonitorConfig,
+        Receipt { attempt, outcome }: &Receipt,
+        now: Now,
+    ) {
+        let is_meant = |it: &OpenMessage| it.attempt.as_ref().is_some_and(|it| it.id == *attempt);
+        let place = |(index, state): (_, &ContactState)| {
+            Some((index, state.messages.iter().position(is_meant)?))
+        };
+        let Some((index, place)) = record.contacts.iter().enumerate().find_map(place) else {
+            return;
+        };
+        let Some(contact) = config.contacts.get(&record.contacts[index].name) else { return };
+        let message = record.contacts[index].messages.remove(place);
+        let sender = message.attempt.as_ref().map(|it| it.sender.clone()).unwrap_or_default();
+        // The lease of this term holds, so that voter has got no answer from the master.
+        let is_cut_off =
+            self.assignments.remove(attempt).is_some_and(|it| it.sender != self.senders[0])
+                && outcome.of(0).failure().is_some_and(|it| it.kind == SendFailureKind::LeaseEnded);
+        let outcome = if is_cut_off { &lost_contact_with(&sender) } else { outcome };
+        Recording { record, index, contact, senders: &self.senders, now: now.wall }
+            .receive(&message, &sender, outcome);
+        record.contacts[index].summarize();
+    }
+}
+
+/// How long one of `senders` voters may take to reach a server, while another could try.
+pub fn reach_within(senders: usize) -> Duration {
+    let others = u32::try_from(senders.saturating_sub(1)).unwrap_or(u32::MAX);
+    (REACH_BUDGET / others.max(1)).min(REACH_MAX)
+}
+
+fn lost_contact_with(sender: &Name) -> SendOutcome {
+    let reason = format!("the sender, {sender}, lost its connection to the master");
+    SendOutcome::of_all(Err(SendFailure::temporary(reason)))
+}

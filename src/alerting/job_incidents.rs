@@ -1,0 +1,91 @@
+//! From the record of jobs to beats and incidents (R130). The master reads both from the committed
+//! record, so a result is reported once, whichever node is lost when.
+
+use std::collections::BTreeSet;
+
+use quorate_protocol::jobs::{JobOutcome, JobRecord, JobRun};
+use quorate_protocol::text::Name;
+
+use crate::beats::{self, Beats};
+use crate::config::{CheckMode, CheckPolicy, MonitorConfig};
+use crate::incidents;
+use crate::record::{Record, Subject};
+use crate::time::Now;
+
+/// Reports the changes of `jobs` that `record` does not reflect yet.
+pub(super) fn judge(
+    record: &mut Record,
+    beats: &mut Beats,
+    config: &MonitorConfig,
+    jobs: &JobRecord,
+    now: Now,
+) {
+    for open in record.incidents.iter_mut().filter(|it| it.ended.is_none()) {
+        let Subject::Job(name) = &open.subject else { continue };
+        if !jobs.jobs.contains_key(name) || has_beat(config, name) || !config.watch.covers_cluster()
+        {
+            (open.ended, open.is_withdrawn) = (Some(now.wall), true);
+        }
+    }
+    if !config.keeps_record() {
+        return;
+    }
+    let mut changed = jobs.changed_since(record.job_changes);
+    if record.job_changes == 0 {
+        // Monitoring is new, and the past of each job is of no interest.
+        let is_latest = |name: &Name, run: &JobRun| {
+            jobs.jobs[name].runs.iter().all(|other| other.change <= run.change)
+        };
+        changed.retain(|(name, run)| is_latest(name, run));
+    }
+    let mut failed = BTreeSet::new();
+    for (name, run) in changed {
+        // An incident gets its recipients only after this step, and must be open until then.
+        if failed.contains(name) {
+            return;
+        }
+        failed.extend(run.failure().map(|_| name));
+        if has_beat(config, name) {
+            beat(record, beats, (name, &config.checks[name]), run, now);
+        } else if config.watch.covers_cluster() {
+            report(record, name, run, now);
+        }
+        record.job_changes = run.change;
+    }
+}
+
+fn has_beat(config: &MonitorConfig, name: &Name) -> bool {
+    config.checks.get(name).is_some_and(|check| matches!(check.mode, CheckMode::Beat(_)))
+}
+
+/// A start is a sign of life, but ends no failure.
+fn beat(
+    record: &mut Record,
+    beats: &mut Beats,
+    (name, check): (&Name, &CheckPolicy),
+    run: &JobRun,
+    now: Now,
+) {
+    let (_, state) = beats::job(record, name, now.wall);
+    let is_running = run.outcome == JobOutcome::Running;
+    let failure =
+        if is_running { state.beat_failure.clone() } else { run.failure().map(Into::into) };
+    beats.arrive((name, state), check, failure, now);
+    if is_running && check.beat.limits_runs_once {
+        beats.start((name, state), now);
+    }
+}
+
+/// One incident lasts from the first failure to the next success.
+fn report(record: &mut Record, name: &Name, run: &JobRun, now: Now) {
+    let subject = Subject::Job(name.clone());
+    let has_room = record.room_for_outages() > 0;
+    let open = record.incidents.iter_mut().find(|it| it.ended.is_none() && it.subject == subject);
+    match (open, run.failure()) {
+        (Some(open), None) if run.outcome == JobOutcome::Succeeded => open.ended = Some(now.wall),
+        (None, Some(reason)) if has_room => {
+            incidents::begin(record, subject, reason.into(), now.wall);
+        }
+        (Some(_) | None, _) => {}
+    }
+}

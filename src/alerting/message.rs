@@ -1,0 +1,246 @@
+//! A message for a contact, and the outcome of sending it.
+
+use quorate_protocol::text::Name;
+use serde::{Deserialize, Serialize};
+
+use crate::record::{AttemptId, CheckState, Incident, NoticeKind};
+
+/// Most notices in one attempt for a contact that gets them one by one. If the sender dies, this
+/// many may be repeated.
+pub const SEPARATE_MAX: usize = 50;
+
+/// What a contact is told about one incident.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Notice {
+    pub kind: NoticeKind,
+    /// How many reminders this contact got before.
+    pub reminders: u32,
+    /// The incident. It may have ended before its beginning could be delivered.
+    pub incident: Incident,
+}
+
+impl Notice {
+    /// The state of its subject before what it reports.
+    pub fn previous_state(&self) -> CheckState {
+        match self.kind {
+            NoticeKind::Down => self.incident.state_before.unwrap_or(CheckState::Up),
+            NoticeKind::StillDown | NoticeKind::Acknowledged | NoticeKind::Up => {
+                self.incident.state()
+            }
+        }
+    }
+
+    /// The state afterwards. An outage may end in a warning.
+    pub fn state(&self) -> CheckState {
+        match self.kind {
+            NoticeKind::Up if self.incident.is_withdrawn => CheckState::Paused,
+            NoticeKind::Up => self.incident.state_after.unwrap_or(CheckState::Up),
+            NoticeKind::Down | NoticeKind::StillDown | NoticeKind::Acknowledged => {
+                self.incident.state()
+            }
+        }
+    }
+
+    /// Identifies this notice among those for one contact, in every attempt of every master (N2).
+    /// It consists of digits, letters and hyphens.
+    pub fn id(&self) -> String {
+        let (number, word) = (self.incident.number, self.kind.word());
+        match self.kind {
+            NoticeKind::Down | NoticeKind::Acknowledged | NoticeKind::Up => {
+                format!("{number}-{word}")
+            }
+            NoticeKind::StillDown => format!("{number}-{word}-{}", self.reminders + 1),
+        }
+    }
+}
+
+/// The notices that go to one contact in one attempt. A contact that combines them gets one text;
+/// any other gets them one by one, in this order.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ContactMessage {
+    pub contact: Name,
+    /// The notices; at least one.
+    pub notices: Vec<Notice>,
+    /// Whether it may have been delivered before. It then has the same notices as before (N2).
+    pub is_repetition: bool,
+    /// Whether the contact has had its messages for this hour, and only gets summaries (N4).
+    pub is_summary: bool,
+    /// The one address of a mail contact that gets it. The others have these notices already.
+    pub only: Option<String>,
+}
+
+impl ContactMessage {
+    /// A message that is sent for the first time, to all addresses.
+    pub fn new(contact: Name, notices: Vec<Notice>) -> Self {
+        Self { contact, notices, is_repetition: false, is_summary: false, only: None }
+    }
+}
+
+/// The outcome of an attempt to send a message, for each of its notices.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(from = "EncodedOutcome", into = "EncodedOutcome")]
+pub struct SendOutcome {
+    /// The outcomes of the first notices, if they were sent one by one.
+    pub each: Vec<NoticeOutcome>,
+    /// The outcome of all further notices.
+    pub rest: NoticeOutcome,
+    /// The addresses of a mail that did not get it, although others did.
+    pub refused: Vec<RefusedAddress>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum NoticeOutcome {
+    Delivered,
+    Failed(SendFailure),
+    NotTried,
+}
+
+/// An address that a mail server deferred (`Temporary`) or refused (`Rejected`).
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct RefusedAddress {
+    pub address: String,
+    pub failure: SendFailure,
+}
+
+impl SendOutcome {
+    /// The outcome of one request that carried all notices.
+    pub fn of_all(sent: Result<Vec<RefusedAddress>, SendFailure>) -> Self {
+        let (rest, refused) = match sent {
+            Ok(refused) => (NoticeOutcome::Delivered, refused),
+            Err(failure) => (NoticeOutcome::Failed(failure), Vec::new()),
+        };
+        Self { each: Vec::new(), rest, refused }
+    }
+
+    /// Sends `notices` one by one (N10). A failure skips only the later notices of its incident.
+    /// The attempt ends early with the lease, at a request for a pause, or once it `is_late`.
+    pub fn of_each(
+        notices: &[Notice],
+        mut send: impl FnMut(&Notice) -> Result<(), SendFailure>,
+        is_late: impl Fn() -> bool,
+    ) -> Self {
+        let (mut each, mut failed) = (Vec::new(), Vec::new());
+        for notice in notices {
+            if failed.contains(&notice.incident.number) {
+                each.push(NoticeOutcome::NotTried);
+                continue;
+            }
+            let failure = send(notice).err();
+            let ends_attempt = failure.as_ref().is_some_and(|it| {
+                it.kind == SendFailureKind::LeaseEnded || it.retry_after_ms.is_some()
+            });
+            failed.extend(failure.as_ref().map(|_| notice.incident.number));
+            each.push(failure.map_or(NoticeOutcome::Delivered, NoticeOutcome::Failed));
+            if ends_attempt || is_late() {
+                break;
+            }
+        }
+        Self { each, rest: NoticeOutcome::NotTried, refused: Vec::new() }
+    }
+
+    /// The outcome of the notice at `index`.
+    pub fn of(&self, index: usize) -> &NoticeOutcome {
+        self.each.get(index).unwrap_or(&self.rest)
+    }
+
+    /// How many of the `count` notices of the message were delivered.
+    pub fn delivered(&self, count: usize) -> usize {
+        (0..count).filter(|index| *self.of(*index) == NoticeOutcome::Delivered).count()
+    }
+
+    /// The first failure, of a notice or of an address.
+    pub fn failure(&self) -> Option<&SendFailure> {
+        let failed = self.each.iter().chain([&self.rest]).find_map(NoticeOutcome::failure);
+        failed.or(self.refused.first().map(|it| &it.failure))
+    }
+}
+
+impl NoticeOutcome {
+    pub fn failure(&self) -> Option<&SendFailure> {
+        match self {
+            Self::Failed(failure) => Some(failure),
+            Self::Delivered | Self::NotTried => None,
+        }
+    }
+}
+
+/// [`SendOutcome`] between nodes. Release 0.6 writes and reads only the first two fields.
+#[derive(Serialize, Deserialize)]
+struct EncodedOutcome {
+    /// How many notices, from the first on, were delivered; it may exceed their number.
+    delivered: u32,
+    /// Why the next one was not.
+    failure: Option<SendFailure>,
+    #[serde(default)]
+    details: Option<(Vec<NoticeOutcome>, NoticeOutcome, Vec<RefusedAddress>)>,
+}
+
+impl From<SendOutcome> for EncodedOutcome {
+    fn from(SendOutcome { each, rest, refused }: SendOutcome) -> Self {
+        let is_missing =
+            |(_, outcome): &(u32, &NoticeOutcome)| **outcome != NoticeOutcome::Delivered;
+        let first = (0..).zip(each.iter().chain([&rest])).find(is_missing);
+        Self {
+            delivered: first.map_or(u32::MAX, |(index, _)| index),
+            failure: first.and_then(|(_, outcome)| outcome.failure().cloned()),
+            details: Some((each, rest, refused)),
+        }
+    }
+}
+
+impl From<EncodedOutcome> for SendOutcome {
+    fn from(EncodedOutcome { delivered, failure, details }: EncodedOutcome) -> Self {
+        let (each, rest, refused) = details.unwrap_or_else(|| match failure {
+            None => (Vec::new(), NoticeOutcome::Delivered, Vec::new()),
+            Some(failure) => {
+                let delivered = (delivered as usize).min(SEPARATE_MAX);
+                let mut each = vec![NoticeOutcome::Delivered; delivered];
+                if delivered == 0 {
+                    return (each, NoticeOutcome::Failed(failure), Vec::new());
+                }
+                each.push(NoticeOutcome::Failed(failure));
+                (each, NoticeOutcome::NotTried, Vec::new())
+            }
+        });
+        Self { each, rest, refused }
+    }
+}
+
+/// Why a message was not delivered.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct SendFailure {
+    /// What follows from it.
+    pub kind: SendFailureKind,
+    /// One line for people, without secrets.
+    pub reason: String,
+    /// The pause that the provider has asked for, in milliseconds.
+    pub retry_after_ms: Option<u64>,
+}
+
+impl SendFailure {
+    pub fn temporary(reason: String) -> Self {
+        Self { kind: SendFailureKind::Temporary, reason, retry_after_ms: None }
+    }
+}
+
+/// What follows from a failure.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum SendFailureKind {
+    /// It was not delivered, and a later attempt may succeed.
+    Temporary,
+    /// The provider refuses it, and will do so again.
+    Rejected,
+    /// It was not sent, because the lease had ended. This is no fault of the contact.
+    LeaseEnded,
+    /// It was sent, but no answer came: it may have been delivered.
+    Unanswered,
+}
+
+/// The outcome of an attempt, for whichever node is master by then.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Receipt {
+    pub attempt: AttemptId,
+    pub outcome: SendOutcome,
+}

@@ -1,0 +1,185 @@
+//! Which notices each contact is owed: escalation, reminders, acknowledgements and silences (N2, N5).
+//!
+//! There is no queue of messages. What is due is the difference between an incident and what its
+//! recipients were last told, so it survives every failover and silence.
+
+use std::collections::BTreeSet;
+
+use quorate_protocol::text::Name;
+use quorate_protocol::time::WallTime;
+
+use crate::config::{ContactPolicy, MonitorConfig};
+use crate::mutant::{MonitorRule, keeps};
+use crate::record::{ENDED_KEPT, Incident, NoticeKind, Recipient, Record, UNDELIVERED_MAX};
+use crate::retention;
+
+/// Whether nothing may be sent about `incident`. `windows` are the checks that are in a maintenance
+/// window of cluster.yaml (N5).
+pub(super) fn is_silenced(
+    record: &Record,
+    incident: &Incident,
+    windows: &BTreeSet<Name>,
+    now: WallTime,
+) -> bool {
+    incident.subject.silence_name().is_some_and(|name| is_name_silenced(record, name, windows, now))
+}
+
+/// Whether a silence or a maintenance window covers the check or voter of that name.
+pub(super) fn is_name_silenced(
+    record: &Record,
+    name: &str,
+    windows: &BTreeSet<Name>,
+    now: WallTime,
+) -> bool {
+    (windows.contains(name) || record.silence_of(name, now).is_some())
+        && keeps(MonitorRule::Silences)
+}
+
+/// Whether `incident` is a warning whose check is down. It is neither repeated nor escalated
+/// meanwhile, since that would read as if the outage were over (M20).
+pub(super) fn is_behind_outage(record: &Record, incident: &Incident) -> bool {
+    incident.is_warning
+        && record.states.get(&incident.subject).is_some_and(|state| state.is_failing)
+        && keeps(MonitorRule::QuietWarning)
+}
+
+/// Adds the contacts whose time has come to each open incident. From then on they get its beginning
+/// and its end, however soon it ends.
+pub(super) fn add_recipients(
+    record: &mut Record,
+    config: &MonitorConfig,
+    windows: &BTreeSet<Name>,
+    now: WallTime,
+) {
+    for index in 0..record.incidents.len() {
+        let incident = &record.incidents[index];
+        if incident.ended.is_some()
+            || is_acknowledged(incident)
+            || is_behind_outage(record, incident)
+            || is_silenced(record, incident, windows, now)
+        {
+            continue;
+        }
+        let failing = config.contacts.keys().find(|name| incident.subject.is_contact(name));
+        let told = failing.map(|name| told_of_contact(record, config, name));
+        let incident = &mut record.incidents[index];
+        let named = incident.subject.contacts(config);
+        for (name, contact) in &config.contacts {
+            let is_concerned = told.as_deref().or(named).is_some_and(|it| it.contains(name));
+            let is_time =
+                now.since(incident.since) >= contact.after || !keeps(MonitorRule::Escalation);
+            if is_concerned && is_time && !contact.is_paused {
+                add_recipient(incident, name, now);
+            }
+        }
+    }
+}
+
+/// Makes `contact` a recipient of `incident`, unless it is one.
+pub(super) fn add_recipient(incident: &mut Incident, contact: &Name, now: WallTime) {
+    if incident.recipient(contact).is_none() {
+        let new = Recipient { contact: contact.clone(), at: now, ..Recipient::default() };
+        incident.recipients.push(new);
+    }
+}
+
+/// The notices that `recipient` has yet to get, in order, each with the time from which it is due.
+pub(super) fn pending(
+    incident: &Incident,
+    recipient: &Recipient,
+    contact: &ContactPolicy,
+) -> impl Iterator<Item = (NoticeKind, WallTime)> + use<> {
+    let given_up = recipient
+        .retry
+        .as_ref()
+        .filter(|it| recipient.is_given_up && recipient.told == Some(it.kind));
+    // What was given up is sent after all, as long as it is true (N13). Release 0.6 left no retry.
+    let is_revived = recipient.is_given_up
+        && recipient
+            .retry
+            .as_ref()
+            .is_none_or(|_| given_up.is_some_and(|it| it.pause_ms.is_some()));
+    let at = recipient.at;
+    let (first, next) = match (incident.ended, recipient.told) {
+        (None, None) => (Some((NoticeKind::Down, at)), None),
+        (None, Some(NoticeKind::Down)) if is_revived => (Some((NoticeKind::Down, at)), None),
+        (_, Some(NoticeKind::Up)) => {
+            (None, given_up.filter(|_| is_revived).map(|_| (NoticeKind::Up, at)))
+        }
+        (Some(_), Some(NoticeKind::Down))
+            if given_up.is_some() && recipient.unconfirmed.is_none() =>
+        {
+            (None, None)
+        }
+        (Some(ended), told) => {
+            let is_wanted = contact.wants_recovery && keeps(MonitorRule::Recovery);
+            (
+                told.is_none().then_some((NoticeKind::Down, at)),
+                is_wanted.then_some((NoticeKind::Up, ended)),
+            )
+        }
+        (None, Some(_)) if is_acknowledged(incident) => {
+            let is_wanted = contact.wants_acknowledgement && !recipient.knows_acknowledgement;
+            (None, is_wanted.then_some((NoticeKind::Acknowledged, at)))
+        }
+        (None, Some(_)) => {
+            let time = recipient.settled.or(contact.repeat.map(|span| at.after(span)));
+            (None, time.map(|time| (NoticeKind::StillDown, time)))
+        }
+    };
+    first.into_iter().chain(next)
+}
+
+/// The contacts that are told that `failing` does not work (N3): its `otherwise` and those that
+/// want to be, and if none of these works, all that have not declined.
+fn told_of_contact(record: &Record, config: &MonitorConfig, failing: &Name) -> Vec<Name> {
+    let otherwise = config.contacts.get(failing).and_then(|it| it.otherwise.as_ref());
+    let others = config.contacts.iter().filter(|(name, contact)| {
+        *name != failing && !contact.is_paused && contact.wants_failing_contacts != Some(false)
+    });
+    let first = others.clone().filter(|(name, contact)| {
+        contact.wants_failing_contacts == Some(true) || Some(*name) == otherwise
+    });
+    let first: Vec<_> = first.map(|(name, _)| name.clone()).collect();
+    match first.iter().all(|name| record.is_failing(name)) {
+        true => others.map(|(name, _)| name.clone()).collect(),
+        false => first,
+    }
+}
+
+fn is_acknowledged(incident: &Incident) -> bool {
+    incident.acknowledged.is_some() && keeps(MonitorRule::Acknowledgement)
+}
+
+/// Keeps the record within its limits (N1): drops incidents that all recipients have received (M18), and
+/// undelivered ones if there are too many. Those are counted as given up.
+pub(super) fn prune(record: &mut Record, config: &MonitorConfig) {
+    let Record { incidents, contacts, .. } = record;
+    let kept_max = if config.keeps_record() { ENDED_KEPT } else { 0 };
+    if incidents.len() <= kept_max {
+        return;
+    }
+    let owed = |incident: &Incident, name: &Name| {
+        let both = incident.recipient(name).zip(config.contacts.get(name));
+        both.map_or(0, |(recipient, contact)| pending(incident, recipient, contact).count() as u64)
+    };
+    let mut is_kept = vec![true; incidents.len()];
+    let (mut delivered, mut undelivered) = (0, 0);
+    for index in retention::by_priority(incidents) {
+        let incident = &incidents[index];
+        let is_beyond = if contacts.iter().all(|contact| owed(incident, &contact.name) == 0) {
+            delivered += 1;
+            delivered > kept_max
+        } else {
+            undelivered += 1;
+            undelivered > UNDELIVERED_MAX
+        };
+        let mut sending = contacts.iter().flat_map(|contact| &contact.sending);
+        if is_beyond && !sending.any(|(number, _)| *number == incident.number) {
+            is_kept[index] = false;
+            contacts.iter_mut().for_each(|it| it.given_up += owed(incident, &it.name));
+        }
+    }
+    let mut is_kept = is_kept.into_iter();
+    incidents.retain(|_| is_kept.next() == Some(true));
+}

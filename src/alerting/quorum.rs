@@ -1,0 +1,474 @@
+//! The alert of voters that have no master (M10). It is the one message that no majority has
+//! committed.
+//!
+//! ```text
+//! no master ─► delay ─► open ─► share ─► store ─► send
+//! a master ─► end ─► the master adopts the incident, and sends the recovery
+//! ```
+//!
+//! The voters on one side of a split take turns in the order of their names, and share what they
+//! have sent. So a side sends one alert, also if its first voter cannot send. Any of them may find
+//! a master and have the recovery sent, so a side that has lost one of them needs a new alert.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use quorate_protocol::text::Name;
+use quorate_protocol::time::{LocalTime, WallTime};
+use serde::{Deserialize, Serialize};
+
+use crate::config::MonitorConfig;
+use crate::message::{ContactMessage, Notice, SendFailure, SendFailureKind};
+use crate::mutant::{MonitorRule, keeps};
+use crate::notify;
+use crate::record::{Incident, NoticeKind, Record, Subject, WHOLE_CLUSTER};
+use crate::roster::{KnownVoter, Roster};
+use crate::time::{Now, in_words};
+
+/// How long a voter waits for each one before it: more than a request usually takes.
+const TURN: Duration = Duration::from_secs(15);
+/// The time for an election after a daemon has started, with its quiet period.
+const ELECTION_WITHIN: Duration = Duration::from_secs(30);
+/// The pause after the first failure. It doubles with each further one.
+const PAUSE_MIN: Duration = Duration::from_secs(5);
+const PAUSE_MAX: Duration = Duration::from_secs(60);
+/// A message that got no answer this often counts as delivered.
+const UNANSWERED_MAX: u32 = 3;
+/// Most ended incidents that wait for a master.
+const ENDED_MAX: usize = 8;
+
+/// An incident about the quorum, as the voters of one side share it.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct QuorumAlert {
+    pub incident: Incident,
+    /// The contacts that may have got it, although none has confirmed that.
+    pub uncertain: BTreeSet<Name>,
+    /// The voters that have it.
+    pub holders: BTreeSet<Name>,
+}
+
+impl QuorumAlert {
+    fn may_have_arrived(&self) -> bool {
+        !self.uncertain.is_empty() || self.incident.recipients.iter().any(|it| it.told.is_some())
+    }
+
+    fn mark_told(&mut self, contact: &Name, now: WallTime) {
+        notify::add_recipient(&mut self.incident, contact, now);
+        let own = self.incident.recipients.iter_mut().filter(|it| it.contact == *contact);
+        for recipient in own.filter(|it| it.told.is_none()) {
+            (recipient.told, recipient.at) = (Some(NoticeKind::Down), now);
+        }
+        self.uncertain.remove(contact);
+    }
+}
+
+/// What a node remembers across restarts.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct QuorumMemory {
+    /// Since when there has been no master, while the alert is not due yet.
+    pub unjudged_since: Option<WallTime>,
+    pub open: Option<QuorumAlert>,
+    /// Those that no master has adopted yet, oldest first.
+    pub ended: Vec<Incident>,
+}
+
+/// What decisions about the quorum depend on. `record` is the last one that this node knows.
+#[derive(Clone, Copy)]
+pub struct QuorumInputs<'a> {
+    pub config: &'a MonitorConfig,
+    pub record: &'a Record,
+    pub windows: &'a BTreeSet<Name>,
+    pub roster: &'a Roster,
+    pub now: Now,
+}
+
+#[derive(Clone, Debug, Default)]
+struct Attempts {
+    failed: u32,
+    unanswered: u32,
+    not_before: LocalTime,
+}
+
+/// One voter's side of M10.
+#[derive(Clone, Debug, Default)]
+pub struct QuorumWatch {
+    memory: QuorumMemory,
+    /// From when this node sends the open alert; not set yet after a restart.
+    turn: Option<LocalTime>,
+    attempts: BTreeMap<Name, Attempts>,
+    /// Since when one of its holders has been silent.
+    apart_since: Option<LocalTime>,
+    /// When this side last lacked a quorum only because voters were rebooting.
+    waited_for_reboot: Option<LocalTime>,
+}
+
+impl QuorumWatch {
+    pub fn restore(memory: QuorumMemory) -> Self {
+        let memory = if keeps(MonitorRule::QuorumMemory) { memory } else { Default::default() };
+        Self { memory, ..Self::default() }
+    }
+
+    pub fn memory(&self) -> &QuorumMemory {
+        &self.memory
+    }
+
+    /// Opens the alert when its time has come, and ends it when there is a master.
+    pub fn advance(&mut self, inputs: &QuorumInputs<'_>) {
+        let QuorumInputs { config, record, roster, now, .. } = *inputs;
+        // It is kept only where the alert is still to come.
+        let stored = self.memory.unjudged_since.take();
+        if roster.is_removed {
+            return self.withdraw(inputs);
+        }
+        if let Some(judged) = roster.judged_since() {
+            return self.end(now.wall_at(judged), now.wall);
+        }
+        self.memory.open.take_if(|own| is_adopted(record, &own.incident));
+        let Some(delay) = config.watch.quorum.filter(|_| record.watch.is_active) else { return };
+        let (turn, before) = (TURN.min(delay), voters_before(roster));
+        self.retire_if_apart(roster, delay, now);
+        if self.memory.open.is_some() {
+            self.turn.get_or_insert(now.local.after(turn * (before + 1)));
+            return;
+        }
+        if !config.watch.covers_cluster() || !config.watch.voters.contains(&roster.node) {
+            return;
+        }
+        let (last_judged, reboot) = (roster.last_judged(), config.watch.reboot + turn * before);
+        let election = ELECTION_WITHIN.min(delay);
+        if self.excuses_reboot(roster, reboot, election, now) && keeps(MonitorRule::CleanStop) {
+            return;
+        }
+        // After a longer absence this node cannot tell whether the others had a master meanwhile.
+        let stored = stored.filter(|since| now.wall.since(*since) < reboot);
+        let remembered = stored.filter(|_| last_judged.is_none());
+        let observed = now.wall_at(last_judged.unwrap_or(now.local.before(roster.unjudged_for)));
+        let since = remembered.map_or(observed, |since| since.min(observed));
+        let is_booting = last_judged.is_none() && now.uptime() < reboot;
+        let is_due = !roster.has_judge()
+            && roster.unjudged_for >= election
+            && roster.unjudged_for + observed.since(since) >= delay + turn * before
+            && !(is_booting && keeps(MonitorRule::Boot))
+            && keeps(MonitorRule::NoQuorum);
+        if !is_due {
+            // An ordinary failover is over before anything is written.
+            let is_worth_storing = roster.unjudged_for >= turn && now.wall.since(since) < reboot;
+            self.memory.unjudged_since = stored.or(is_worth_storing.then_some(since));
+        } else {
+            // Two sides that open one in the same millisecond need different numbers.
+            let earlier = config.watch.voters.iter().filter(|it| **it <= roster.node).count();
+            let number = now.wall.0.saturating_sub(earlier as u64);
+            let subject = Subject::Quorum(roster.node.clone());
+            let mut incident = Incident::new(
+                number,
+                subject,
+                format!("unconfirmed: {}", reason(roster)).into(),
+                since,
+            );
+            incident.seen_by = side(roster).cloned().collect();
+            incident.seen_by.sort();
+            let (uncertain, holders) = (BTreeSet::new(), [roster.node.clone()].into());
+            self.replace(QuorumAlert { incident, uncertain, holders }, Some(now.local));
+        }
+    }
+
+    /// Whether voters are rebooting, or have just returned from that and need the time to elect.
+    fn excuses_reboot(
+        &mut self,
+        roster: &Roster,
+        reboot: Duration,
+        election: Duration,
+        now: Now,
+    ) -> bool {
+        if is_waiting_for_reboot(roster, reboot, now) {
+            self.waited_for_reboot = Some(now.local);
+            return true;
+        }
+        let has_majority = side(roster).count() * 2 > roster.voters.len() + 1;
+        has_majority && self.waited_for_reboot.is_some_and(|at| now.local.since(at) < election)
+    }
+
+    /// No master adopts the alerts of a removed node, so it keeps only the recoveries that it owes.
+    fn withdraw(&mut self, &QuorumInputs { config, record, roster, now, .. }: &QuorumInputs<'_>) {
+        self.end(now.wall, now.wall);
+        let wants_recovery = |name: &Name| {
+            config.contacts.get(name).is_some_and(|it| it.wants_recovery && !it.is_paused)
+        };
+        self.memory.ended.retain_mut(|incident| {
+            incident.is_withdrawn = true;
+            incident.reason = "this node was removed from the cluster".into();
+            incident.recipients.retain(|it| it.told.is_some() && wants_recovery(&it.contact));
+            incident.subject == Subject::Quorum(roster.node.clone())
+                && !incident.recipients.is_empty()
+                && !is_adopted(record, incident)
+        });
+    }
+
+    /// The recoveries that a removed node has to send now.
+    fn withdrawals(&self, now: LocalTime) -> Vec<ContactMessage> {
+        let mut messages = Vec::new();
+        for incident in self.memory.ended.iter().filter(|it| it.is_withdrawn) {
+            for name in incident.recipients.iter().map(|it| &it.contact) {
+                let attempts = self.attempts.get(name);
+                if attempts.is_none_or(|it| now >= it.not_before) {
+                    let incident = incident.clone();
+                    let notice = Notice { kind: NoticeKind::Up, reminders: 0, incident };
+                    let is_repetition = attempts.is_some_and(|it| it.unanswered > 0);
+                    let message = ContactMessage::new(name.clone(), vec![notice]);
+                    messages.push(ContactMessage { is_repetition, ..message });
+                }
+            }
+        }
+        messages
+    }
+
+    fn retire_if_apart(&mut self, roster: &Roster, delay: Duration, now: Now) {
+        let is_gone = |name: &Name| roster.voter(name).is_some_and(KnownVoter::is_silent);
+        let alert = self.memory.open.as_ref().filter(|it| it.holders.iter().any(is_gone));
+        let Some(alert) = alert.filter(|_| keeps(MonitorRule::SideChanges)) else {
+            self.apart_since = None;
+            return;
+        };
+        // Doubles, for voters whose links keep changing.
+        let delay = delay * (1 << self.memory.ended.len().min(ENDED_MAX));
+        if !alert.may_have_arrived() {
+            self.memory.open = None;
+        } else if now.local.since(*self.apart_since.get_or_insert(now.local)) >= delay {
+            self.end(now.wall, now.wall);
+        }
+    }
+
+    /// Takes the open alert of a peer.
+    pub fn merge(&mut self, mut theirs: QuorumAlert, inputs: &QuorumInputs<'_>) {
+        let QuorumInputs { record, roster, now, .. } = *inputs;
+        let number = theirs.incident.number;
+        // The peer was away while there was a master, and its alert is about an earlier outage.
+        let is_over = is_adopted(record, &theirs.incident)
+            || self.memory.ended.iter().any(|it| rank(it) == rank(&theirs.incident))
+            || roster.last_judged().is_some_and(|it| now.wall_at(it) > WallTime(number));
+        if is_over && keeps(MonitorRule::StaleAlert) || !keeps(MonitorRule::OncePerSide) {
+            return;
+        }
+        let is_superseded = |own: &QuorumAlert| {
+            let is_by = |holder: &Name| theirs.incident.subject == Subject::Quorum(holder.clone());
+            own.may_have_arrived() && own.incident.number < number && own.holders.iter().any(is_by)
+        };
+        if self.memory.open.as_ref().is_some_and(is_superseded) {
+            self.end(now.wall, now.wall);
+        }
+        theirs.holders.insert(roster.node.clone());
+        match &mut self.memory.open {
+            Some(own) if rank(&own.incident) == rank(&theirs.incident) => {
+                for recipient in theirs.incident.recipients.iter().filter(|it| it.told.is_some()) {
+                    own.mark_told(&recipient.contact, recipient.at);
+                }
+                own.holders.append(&mut theirs.holders);
+            }
+            Some(own) if own.may_have_arrived() => {}
+            Some(own)
+                if !theirs.may_have_arrived() && rank(&own.incident) < rank(&theirs.incident) => {}
+            Some(_) | None => self.replace(theirs, None),
+        }
+    }
+
+    /// The messages to send now. The memory has to be stored first, and [`Self::sent`] called for
+    /// each before the next call.
+    pub fn begin_attempts(&mut self, inputs: &QuorumInputs<'_>) -> Vec<ContactMessage> {
+        let QuorumInputs { config, roster, now, .. } = *inputs;
+        if roster.is_removed {
+            return self.withdrawals(now.local);
+        }
+        let is_turn = self.turn.is_some_and(|turn| now.local >= turn) && !roster.has_judge();
+        let may_send = is_turn && config.watch.quorum.is_some() && !is_silenced(inputs);
+        let Some(alert) = self.memory.open.as_mut().filter(|_| may_send) else { return Vec::new() };
+        let active = |name: &Name| config.contacts.get(name).filter(|it| !it.is_paused);
+        let lasted = now.wall.since(alert.incident.since);
+        for name in &config.watch.notify {
+            if active(name).is_some_and(|contact| lasted >= contact.after) {
+                notify::add_recipient(&mut alert.incident, name, now.wall);
+            }
+        }
+        let failing = self.attempts.iter().filter(|(_, attempts)| attempts.failed > 1);
+        for fallback in failing.filter_map(|(name, _)| active(name)?.otherwise.as_ref()) {
+            notify::add_recipient(&mut alert.incident, fallback, now.wall);
+        }
+        let mut messages = Vec::new();
+        for name in
+            alert.incident.recipients.iter().filter(|it| it.told.is_none()).map(|it| &it.contact)
+        {
+            let is_pausing = self.attempts.get(name).is_some_and(|it| now.local < it.not_before);
+            if active(name).is_some() && !is_pausing {
+                let is_repetition = !alert.uncertain.insert(name.clone());
+                messages.push(ContactMessage { is_repetition, ..message(&alert.incident, name) });
+            }
+        }
+        messages
+    }
+
+    /// Takes the outcome of a message of [`Self::begin_attempts`].
+    pub fn sent(&mut self, message: &ContactMessage, failure: Option<&SendFailure>, now: Now) {
+        let contact = &message.contact;
+        let is_about = |incident: &Incident, kind: NoticeKind| {
+            message
+                .notices
+                .iter()
+                .any(|it| it.incident.number == incident.number && it.kind == kind)
+        };
+        if let Some(ended) = self.memory.ended.iter_mut().find(|it| is_about(it, NoticeKind::Up)) {
+            if is_delivered(&mut self.attempts, contact, failure, now) {
+                ended.recipients.retain(|it| it.contact != *contact);
+            }
+            return;
+        }
+        let open = self.memory.open.as_mut().filter(|it| is_about(&it.incident, NoticeKind::Down));
+        let Some(alert) = open else { return };
+        if is_delivered(&mut self.attempts, contact, failure, now) {
+            alert.mark_told(contact, now.wall);
+        } else if failure.is_some_and(|it| it.kind != SendFailureKind::Unanswered)
+            && !message.is_repetition
+        {
+            alert.uncertain.remove(contact);
+        }
+    }
+
+    /// The master has adopted that incident, or will never do so.
+    pub fn forget(&mut self, number: u64) {
+        self.memory.ended.retain(|incident| incident.number != number);
+    }
+
+    fn replace(&mut self, alert: QuorumAlert, turn: Option<LocalTime>) {
+        (self.memory.open, self.turn) = (Some(alert), turn);
+        self.attempts.clear();
+        self.apart_since = None;
+    }
+
+    fn end(&mut self, ended: WallTime, now: WallTime) {
+        let Some(mut alert) = self.memory.open.take() else { return };
+        // The recovery has all the facts, so it is all that these contacts still need.
+        for contact in alert.uncertain.clone() {
+            alert.mark_told(&contact, now);
+        }
+        alert.incident.ended = Some(ended.max(alert.incident.since));
+        let all = &mut self.memory.ended;
+        all.drain(..all.len().saturating_sub(ENDED_MAX - 1));
+        all.push(alert.incident);
+    }
+}
+
+/// Counts an attempt. Returns whether its message needs no further one.
+fn is_delivered(
+    all: &mut BTreeMap<Name, Attempts>,
+    contact: &Name,
+    failure: Option<&SendFailure>,
+    now: Now,
+) -> bool {
+    let Some(failure) = failure else {
+        all.remove(contact);
+        return true;
+    };
+    let attempts = all.entry(contact.clone()).or_default();
+    let pause = PAUSE_MIN.saturating_mul(2_u32.saturating_pow(attempts.failed)).min(PAUSE_MAX);
+    let asked = Duration::from_millis(failure.retry_after_ms.unwrap_or(0));
+    attempts.not_before = now.local.after(pause.max(asked));
+    attempts.failed = attempts.failed.saturating_add(1);
+    let is_unanswered = failure.kind == SendFailureKind::Unanswered;
+    attempts.unanswered += u32::from(is_unanswered);
+    is_unanswered && attempts.unanswered >= UNANSWERED_MAX
+}
+
+/// The alert for one contact.
+pub fn message(incident: &Incident, contact: &Name) -> ContactMessage {
+    let notice = Notice { kind: NoticeKind::Down, reminders: 0, incident: incident.clone() };
+    ContactMessage::new(contact.clone(), vec![notice])
+}
+
+/// On the master: adds an ended incident of one side to the record, which makes its recovery due.
+/// A contact that the side has not reached is told only if nothing was watched, and only once.
+pub(super) fn adopt(record: &mut Record, mut incident: Incident, now: WallTime) {
+    if !matches!(incident.subject, Subject::Quorum(_)) {
+        return;
+    }
+    // Its clock may have been ahead, and recorded times are never in the future (M15).
+    incident.recipients.iter_mut().for_each(|it| it.at = it.at.min(now));
+    // The isolated side could not know which numbers the others have used.
+    while let Some(index) = record.index_of(incident.number) {
+        let known = &mut record.incidents[index];
+        if known.subject == incident.subject {
+            incident
+                .recipients
+                .retain(|it| it.told.is_some() && known.recipient(&it.contact).is_none());
+            known.recipients.append(&mut incident.recipients);
+            return;
+        }
+        incident.number = incident.number.wrapping_add(1);
+    }
+    let ended = incident.ended.unwrap_or(now).min(now);
+    (incident.since, incident.ended) = (incident.since.min(ended), Some(ended));
+    let unwatched = record.watch.vacant_within(incident.since, ended);
+    incident.reason = match unwatched {
+        Duration::ZERO => "the other nodes kept a quorum; monitoring continued".into(),
+        span => format!("monitoring was interrupted for {}", in_words(span)).into(),
+    };
+    let others = record.incidents.iter().filter(|other| {
+        matches!(other.subject, Subject::Quorum(_)) && other.ended > Some(incident.since)
+    });
+    incident.recipients.retain(|it| {
+        let is_covered = others.clone().any(|other| other.recipient(&it.contact).is_some());
+        it.told.is_some() || !unwatched.is_zero() && !is_covered
+    });
+    record.last_number = record.last_number.max(incident.number);
+    let place = record.incidents.partition_point(|other| other.number < incident.number);
+    record.incidents.insert(place, incident);
+}
+
+fn is_adopted(record: &Record, incident: &Incident) -> bool {
+    record.incident(incident.number).is_some_and(|known| known.subject == incident.subject)
+}
+
+/// Of two alerts that no contact has received, the lower one is kept.
+fn rank(incident: &Incident) -> (u64, &Subject) {
+    (incident.number, &incident.subject)
+}
+
+/// This node and the voters that it reaches.
+fn side(roster: &Roster) -> impl Iterator<Item = &Name> {
+    roster.peers().chain([&roster.node])
+}
+
+/// Whether this side has no quorum only because voters have stopped cleanly, less than `reboot` ago.
+fn is_waiting_for_reboot(roster: &Roster, reboot: Duration, now: Now) -> bool {
+    let mut missing = roster.voters.iter().filter(|voter| voter.is_silent());
+    missing.clone().count() * 2 > roster.voters.len()
+        && missing.all(|voter| voter.stopped().is_some_and(|at| now.local.since(at) < reboot))
+}
+
+fn voters_before(roster: &Roster) -> u32 {
+    roster.peers().map(|peer| u32::from(*peer < roster.node)).sum()
+}
+
+/// Silences apply if they cover everything, all voters on this side, or all that are missing.
+fn is_silenced(&QuorumInputs { record, windows, roster, now, .. }: &QuorumInputs<'_>) -> bool {
+    let covers = |name: &str| notify::is_name_silenced(record, name, windows, now.wall);
+    let mut missing = roster.voters.iter().filter(|voter| voter.is_silent()).peekable();
+    covers(WHOLE_CLUSTER)
+        || side(roster).all(|name| covers(name))
+        || missing.peek().is_some() && missing.all(|voter| covers(&voter.name))
+}
+
+fn reason(roster: &Roster) -> String {
+    let (all, here) = (roster.voters.len() + 1, side(roster).count());
+    let missing = roster.voters.iter().filter(|it| roster.peers().all(|peer| *peer != it.name));
+    let missing: Vec<_> = missing.map(|voter| &*voter.name).collect();
+    let missing = missing.join(", ");
+    if here * 2 > all {
+        format!("{here} of {all} voters are connected, but none is master: monitoring has stopped")
+    } else if here * 2 == all {
+        format!(
+            "no response from {missing}; {here} of {all} voters do not make a quorum: monitoring \
+             has stopped"
+        )
+    } else {
+        format!("no response from {missing}; unless they have a quorum, monitoring has stopped")
+    }
+}

@@ -1,0 +1,809 @@
+//! The incident record: states, incidents, and what each contact was told. It is replicated with
+//! cluster.yaml, but is none of its revisions (N1).
+//!
+//! Its serialized form is stored and sent between releases: a new field needs a default.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::{fmt, slice};
+
+use quorate_protocol::text::Name;
+use quorate_protocol::time::WallTime;
+use serde::{Deserialize, Serialize};
+
+use crate::clock;
+use crate::config::{CheckMode, CheckPolicy, MonitorConfig, Severity};
+use crate::identity::{ByEntry, EntryIdentity, FirstNames};
+use crate::message::SendFailure;
+use crate::mutant::{MonitorRule, keeps};
+use crate::observation::ProbeOutcome;
+use crate::voters::WatchRecord;
+
+/// Most open outages, and most open warnings. A further one is opened when there is room.
+pub const OPEN_MAX: usize = 1000;
+/// Most ended incidents whose notices still wait for a contact.
+pub const UNDELIVERED_MAX: usize = 1000;
+/// How many ended incidents are kept beyond those, for people.
+pub const ENDED_KEPT: usize = 50;
+
+/// Stands for the cluster itself where silences name checks and nodes. No name is empty, so only a
+/// silence of everything covers it.
+pub const WHOLE_CLUSTER: &str = "";
+
+/// Everything that a master takes over from its predecessor.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Record {
+    /// The highest number of an incident or a note.
+    pub last_number: u64,
+    /// The state of each subject that has been judged.
+    pub states: BTreeMap<Subject, SubjectState>,
+    /// The checks and contacts that the names in this record refer to (M16).
+    #[serde(skip_serializing_if = "ByEntry::is_empty")]
+    pub identities: ByEntry<EntryIdentity>,
+    /// Open and recent incidents, in the order of their numbers.
+    pub incidents: Vec<Incident>,
+    /// The state of delivery to each contact.
+    pub contacts: Vec<ContactState>,
+    /// The silences of `quorate silence`.
+    pub silences: Vec<Silence>,
+    /// The notes of `quorate note`, oldest first.
+    pub notes: Vec<Note>,
+    /// The nodes whose own network is down (M3).
+    pub isolated: Vec<Name>,
+    #[serde(skip_serializing_if = "WatchRecord::is_empty")]
+    pub watch: WatchRecord,
+    /// The changes of the record of jobs that are reported (R130).
+    #[serde(skip_serializing_if = "is_default")]
+    pub job_changes: u64,
+    /// Whether a voter was last seen with a release that knows no warnings (M21).
+    #[serde(skip_serializing_if = "is_default")]
+    pub warnings_are_outages: bool,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
+/// What can be down.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[serde(into = "String", from = "String")]
+pub enum Subject {
+    /// A check, and the node if each has a state of its own.
+    Check(Name, Option<Name>),
+    /// A contact to which nothing can be delivered (N3).
+    Contact(Name),
+    /// A voter that does not respond (M8).
+    Node(Name),
+    /// The change of master after one was lost (M8).
+    Failover,
+    /// The quorum, as missed by this voter and those that it reaches (M10).
+    Quorum(Name),
+    /// The monitoring of a check that has no verdict, and the node if each has its own (M11).
+    Unwatched(Name, Option<Name>),
+    /// A service that runs nowhere, or has failed.
+    Service(Name),
+    /// A job that has no `beat` check of its name (R130).
+    Job(Name),
+    /// A finding about the cluster that lasts, by its id: `CODE [of SERVICE] [on NODE]` (M25).
+    Finding(Name),
+}
+
+impl Subject {
+    /// The subjects of one check.
+    pub fn all_of<'a>(name: &'a Name, check: &'a CheckPolicy) -> impl Iterator<Item = Self> + 'a {
+        let is_each = check.mode == CheckMode::EachNode;
+        let nodes = check.nodes.iter().filter(move |_| is_each).cloned().map(Some);
+        nodes.chain((!is_each).then_some(None)).map(|node| Self::Check(name.clone(), node))
+    }
+
+    pub fn check(&self) -> Option<&Name> {
+        match self {
+            Self::Check(name, _) | Self::Unwatched(name, _) => Some(name),
+            Self::Contact(_)
+            | Self::Node(_)
+            | Self::Service(_)
+            | Self::Job(_)
+            | Self::Finding(_)
+            | Self::Failover
+            | Self::Quorum(_) => None,
+        }
+    }
+
+    /// The node of its check, if each has a state of its own.
+    pub fn node(&self) -> Option<&Name> {
+        match self {
+            Self::Check(_, node) | Self::Unwatched(_, node) => node.as_ref(),
+            Self::Contact(_)
+            | Self::Node(_)
+            | Self::Service(_)
+            | Self::Job(_)
+            | Self::Finding(_)
+            | Self::Failover
+            | Self::Quorum(_) => None,
+        }
+    }
+
+    /// The nodes that vote on it, if `check` is its check.
+    pub fn nodes<'a>(&'a self, check: &'a CheckPolicy) -> &'a [Name] {
+        self.node().map_or(&check.nodes, slice::from_ref)
+    }
+
+    /// The contacts that cluster.yaml names for it; none for a contact, which concerns the others.
+    pub fn contacts<'a>(&self, config: &'a MonitorConfig) -> Option<&'a [Name]> {
+        match self {
+            Self::Check(name, _) | Self::Unwatched(name, _) => {
+                Some(config.checks.get(name).map_or(&[], |check| &check.notify))
+            }
+            Self::Node(_)
+            | Self::Service(_)
+            | Self::Job(_)
+            | Self::Finding(_)
+            | Self::Failover
+            | Self::Quorum(_) => Some(&config.watch.notify),
+            Self::Contact(_) => None,
+        }
+    }
+
+    /// The name under which silences and maintenance windows cover it, if they do.
+    pub fn silence_name(&self) -> Option<&str> {
+        match self {
+            Self::Check(name, _)
+            | Self::Unwatched(name, _)
+            | Self::Node(name)
+            | Self::Service(name) => Some(name),
+            Self::Failover | Self::Quorum(_) | Self::Job(_) => Some(WHOLE_CLUSTER),
+            Self::Finding(id) => Some(id.rsplit_once(' ').map_or(WHOLE_CLUSTER, |(_, name)| name)),
+            Self::Contact(_) => None,
+        }
+    }
+
+    /// Whether `quorate ack NAME` means it.
+    pub fn is_named(&self, name: &Name) -> bool {
+        self.silence_name() == Some(name) || self.is_contact(name)
+    }
+
+    /// Whether it is the contact of that name.
+    pub fn is_contact(&self, name: &Name) -> bool {
+        matches!(self, Self::Contact(own) if own == name)
+    }
+}
+
+impl fmt::Display for Subject {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Check(name, None) => f.write_str(name),
+            Self::Check(name, Some(node)) => write!(f, "{name} on {node}"),
+            Self::Contact(name) => write!(f, "contact {name}"),
+            Self::Node(name) => write!(f, "node {name}"),
+            Self::Service(name) => write!(f, "service {name}"),
+            Self::Job(name) => write!(f, "job {name}"),
+            Self::Finding(id) => write!(f, "finding {id}"),
+            Self::Failover => f.write_str("master"),
+            Self::Quorum(node) => write!(f, "quorum at {node}"),
+            Self::Unwatched(name, None) => write!(f, "monitoring of {name}"),
+            Self::Unwatched(name, Some(node)) => write!(f, "monitoring of {name} on {node}"),
+        }
+    }
+}
+
+/// Keys of JSON are text. No name is empty, contains a tab, or ends in a space. Releases before 0.7
+/// read a subject that does end in one as a check that was removed, and withdraw its incident.
+impl From<Subject> for String {
+    fn from(subject: Subject) -> Self {
+        match subject {
+            Subject::Check(name, None) => name.to_string(),
+            Subject::Check(name, Some(node)) => format!("{name}\t{node}"),
+            Subject::Contact(name) => format!("\t{name}"),
+            Subject::Unwatched(name, Some(node)) => format!("monitoring of {name} \t{node}"),
+            Subject::Node(_)
+            | Subject::Service(_)
+            | Subject::Job(_)
+            | Subject::Finding(_)
+            | Subject::Failover
+            | Subject::Quorum(_)
+            | Subject::Unwatched(..) => {
+                format!("{subject} ")
+            }
+        }
+    }
+}
+
+impl From<String> for Subject {
+    fn from(text: String) -> Self {
+        let (first, node) = match text.split_once('\t') {
+            None => (text.as_str(), None),
+            Some(("", name)) => return Self::Contact(name.into()),
+            Some((first, node)) => (first, Some(Name::from(node))),
+        };
+        let named = |prefix| first.strip_prefix(prefix)?.strip_suffix(' ').map(Name::from);
+        if let Some(name) = named("service ").filter(|_| node.is_none()) {
+            return Self::Service(name);
+        }
+        if let (Some(name), None) = (named("job "), &node) {
+            return Self::Job(name);
+        }
+        if let (Some(id), None) = (named("finding "), &node) {
+            return Self::Finding(id);
+        }
+        match (named("node "), named("quorum at "), named("monitoring of "), node) {
+            (Some(name), _, _, None) => Self::Node(name),
+            (_, Some(name), _, None) => Self::Quorum(name),
+            (_, _, Some(name), node) => Self::Unwatched(name, node),
+            (.., None) if first == "master " => Self::Failover,
+            (.., node) => Self::Check(first.into(), node),
+        }
+    }
+}
+
+/// The cluster's verdict on a subject.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum CheckState {
+    /// No node sees it down.
+    Up,
+    /// It is up, but a majority warns of it (M19).
+    Warning,
+    /// Some nodes see it down, but too few (M4).
+    Partly,
+    /// A majority sees it down (M3).
+    Down,
+    /// It fails while something that it needs is down (M5).
+    Unreachable,
+    /// It is not probed.
+    Paused,
+    /// No node can judge it.
+    #[default]
+    #[serde(other)]
+    Unknown,
+}
+
+impl CheckState {
+    /// Its name in all output.
+    pub fn word(self) -> &'static str {
+        match self {
+            Self::Up => "up",
+            Self::Warning => "warning",
+            Self::Partly => "partly",
+            Self::Down => "down",
+            Self::Unreachable => "unreachable",
+            Self::Paused => "paused",
+            Self::Unknown => "unknown",
+        }
+    }
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct SubjectState {
+    pub state: CheckState,
+    /// Since when it holds.
+    pub since: WallTime,
+    /// Whether it has gone down and not come up since, whatever is known of it now.
+    pub is_failing: bool,
+    /// When that last changed: a few times, oldest first (M5).
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub changes: Vec<WallTime>,
+    /// The last recorded beat. Of frequent beats, one in ten minutes is recorded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub beat: Option<WallTime>,
+    /// The failure that this beat reported.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub beat_failure: Option<Arc<str>>,
+    /// When its job started, until that has a result (M24).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub beat_started: Option<WallTime>,
+    /// The last line that its job has logged since its last start.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub beat_log: Option<Arc<str>>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub warning: WarningState,
+}
+
+impl SubjectState {
+    /// The outcome that agrees with the last decisions.
+    pub fn verdict(&self) -> ProbeOutcome {
+        match (self.is_failing, self.warning.is_raised) {
+            (true, _) => ProbeOutcome::Down,
+            (false, true) => ProbeOutcome::Warning,
+            (false, false) => ProbeOutcome::Up,
+        }
+    }
+}
+
+/// The warning of a subject. An outage leaves it as it is (M20).
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct WarningState {
+    pub is_raised: bool,
+    /// When that last changed: a few times, oldest first (M5).
+    pub changes: Vec<WallTime>,
+}
+
+/// One outage or one warning of one subject.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Incident {
+    /// Identifies it within the cluster (N2).
+    pub number: u64,
+    /// What is down.
+    pub subject: Subject,
+    /// The names in its keys, if its subject or a recipient was renamed (M16).
+    #[serde(default, skip_serializing_if = "FirstNames::is_empty")]
+    pub first_names: FirstNames,
+    /// When it began.
+    pub since: WallTime,
+    /// Why, in one line.
+    pub reason: Arc<str>,
+    /// The nodes that saw it begin.
+    pub seen_by: Vec<Name>,
+    /// When it ended.
+    pub ended: Option<WallTime>,
+    /// Whether it ended because its subject was removed or paused.
+    pub is_withdrawn: bool,
+    /// Whether its subject keeps changing between up and down (M5).
+    pub is_flapping: bool,
+    /// Who acknowledged it, and when (N5).
+    pub acknowledged: Option<(Arc<str>, WallTime)>,
+    /// The contacts that know of it, or have to.
+    pub recipients: Vec<Recipient>,
+    /// Whether it is a warning, and no outage (M19).
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_warning: bool,
+    /// It stays as it began, since receivers identify an alert by its labels.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub severity: Severity,
+    /// The state of its check before it began, unless that was up.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub state_before: Option<CheckState>,
+    /// The same when it had ended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub state_after: Option<CheckState>,
+    /// The votes when it began, and when it ended.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub opening: ReportCounts,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub closing: ReportCounts,
+    /// Whether it began during planned work, and has not outlasted that (M22).
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_planned: bool,
+    /// When the planned work ended that it has outlasted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub overran: Option<WallTime>,
+}
+
+/// How many nodes saw the problem of an incident, and how many did not.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct ReportCounts {
+    pub passing: u16,
+    pub failing: u16,
+}
+
+impl Incident {
+    /// An open incident without recipients.
+    pub fn new(number: u64, subject: Subject, reason: Arc<str>, since: WallTime) -> Self {
+        Self {
+            number,
+            subject,
+            first_names: FirstNames::default(),
+            since,
+            reason,
+            seen_by: Vec::new(),
+            ended: None,
+            is_withdrawn: false,
+            is_flapping: false,
+            acknowledged: None,
+            recipients: Vec::new(),
+            is_warning: false,
+            severity: Severity::Critical,
+            state_before: None,
+            state_after: None,
+            opening: ReportCounts::default(),
+            closing: ReportCounts::default(),
+            is_planned: false,
+            overran: None,
+        }
+    }
+
+    /// Its key, which stays the same through failovers, recoveries and renames (N2, M16).
+    pub fn key(&self, cluster: &str) -> String {
+        format!("{cluster}/{}/{}", self.first_subject(), self.number)
+    }
+
+    /// Makes it an outage or a warning of `check`, with the severity that follows.
+    pub fn classify(&mut self, check: &CheckPolicy, is_warning: bool) {
+        let highest = if is_warning { Severity::Warning } else { Severity::Critical };
+        (self.is_warning, self.severity) = (is_warning, check.severity.min(highest));
+    }
+
+    /// The state that it stands for.
+    pub fn state(&self) -> CheckState {
+        if self.is_warning { CheckState::Warning } else { CheckState::Down }
+    }
+
+    /// Since when it is no planned work; none if all of it is (M22).
+    pub fn unplanned_since(&self) -> Option<WallTime> {
+        (!self.is_planned).then(|| self.overran.unwrap_or(self.since))
+    }
+
+    /// What `contact` knows of it.
+    pub fn recipient(&self, contact: &Name) -> Option<&Recipient> {
+        self.recipients.iter().find(|recipient| recipient.contact == *contact)
+    }
+}
+
+/// What a contact is told about an incident.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum NoticeKind {
+    /// It has begun.
+    Down,
+    /// It goes on.
+    StillDown,
+    /// An operator has acknowledged it (N5). Release 0.6 cannot read this, so it is never in
+    /// [`Recipient::told`] or [`ContactState::sending`].
+    Acknowledged,
+    /// It has ended.
+    Up,
+}
+
+impl NoticeKind {
+    /// Its name in all output.
+    pub fn word(self) -> &'static str {
+        match self {
+            Self::Down => "down",
+            Self::StillDown => "still-down",
+            Self::Acknowledged => "acknowledged",
+            Self::Up => "up",
+        }
+    }
+}
+
+/// How much one contact knows of one incident.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Recipient {
+    pub contact: Name,
+    /// The last notice that was delivered or given up; none while the first is due.
+    pub told: Option<NoticeKind>,
+    /// When that was, or since when the first notice is due.
+    pub at: WallTime,
+    /// How many reminders it got.
+    pub reminders: u32,
+    /// Since when it has to be told that the subject has stopped flapping and is down (M5).
+    pub settled: Option<WallTime>,
+    /// Whether that last notice was given up (N3).
+    pub is_given_up: bool,
+    /// The failures of the next notice, or of the one that was given up.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retry: Option<Retry>,
+    /// The last notice that may have arrived, although no answer has confirmed it (N2).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unconfirmed: Option<NoticeKind>,
+    /// The mail addresses that have not got the last notice (N10).
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missed_by: Vec<String>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub knows_acknowledgement: bool,
+}
+
+impl Recipient {
+    /// Its times, all of which are past.
+    fn times_mut(&mut self) -> impl Iterator<Item = &mut WallTime> {
+        let retry = self.retry.iter_mut().flat_map(|it| [&mut it.since, &mut it.last]);
+        retry.chain([&mut self.at]).chain(&mut self.settled)
+    }
+}
+
+/// The failures of one notice (N3).
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Retry {
+    pub kind: NoticeKind,
+    /// When it first failed, and when its last round ended.
+    pub since: WallTime,
+    pub last: WallTime,
+    /// How often all voters have failed.
+    pub rounds: u32,
+    /// The pause after `last`; none if it waits until the contact works again (N13).
+    pub pause_ms: Option<u64>,
+    /// How often it was sent without an answer (N11).
+    pub copies: u32,
+    /// How often it was sent after it was given up, or before its next copy was due (N13).
+    pub revivals: u32,
+    /// Whether the provider rejected it in the last round.
+    pub is_rejected: bool,
+    /// Whether something else has reached the contact since it first failed.
+    pub is_overtaken: bool,
+}
+
+impl Retry {
+    pub(super) fn new(kind: NoticeKind, now: WallTime) -> Self {
+        Self {
+            kind,
+            since: now,
+            last: now,
+            rounds: 0,
+            pause_ms: Some(0),
+            copies: 0,
+            revivals: 0,
+            is_rejected: false,
+            is_overtaken: false,
+        }
+    }
+}
+
+/// Identifies an attempt to deliver: the term of its master, and a count within that term.
+pub type AttemptId = (u64, u64);
+
+/// The state of delivery to one contact.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ContactState {
+    pub name: Name,
+    /// The messages that are being sent, or are about to pass to another voter.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub messages: Vec<OpenMessage>,
+    /// The notices of all `messages`. Release 0.6 knows one message at a time, and reads and writes
+    /// only this field and the next two.
+    pub sending: Vec<(u64, NoticeKind)>,
+    /// The attempt that carries exactly these notices, if there is one.
+    pub attempt: Option<AttemptId>,
+    /// Whether another attempt may have delivered them.
+    pub is_repetition: bool,
+    /// When the latest messages were delivered, oldest first (N4).
+    pub delivered: Vec<WallTime>,
+    /// The rounds in which no voter could deliver, since the last success (N3).
+    pub failures: Option<FailureStreak>,
+    /// The voters whose last attempt failed, the latest last (N8).
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unable: Vec<UnableSender>,
+    /// The mail addresses that the server did not accept last time (N10).
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub addresses: Vec<AddressFailure>,
+    /// How many notices were given up.
+    pub given_up: u64,
+}
+
+impl ContactState {
+    /// Derives the fields that release 0.6 reads from `messages`.
+    pub(super) fn summarize(&mut self) {
+        let all = self.messages.iter().flat_map(|message| &message.notices).copied();
+        self.sending = all.filter(|(_, kind)| *kind != NoticeKind::Acknowledged).collect();
+        (self.attempt, self.is_repetition) = match &self.messages[..] {
+            [one] if one.notices == self.sending => {
+                (one.attempt.as_ref().map(|it| it.id), one.is_repetition)
+            }
+            _ => (None, !self.sending.is_empty()),
+        };
+    }
+
+    /// Its times, all of which are past.
+    fn times_mut(&mut self) -> impl Iterator<Item = &mut WallTime> {
+        let streaks =
+            self.addresses.iter_mut().map(|it| &mut it.failures).chain(&mut self.failures);
+        let failed = streaks.flat_map(|it| [&mut it.since, &mut it.last]);
+        failed.chain(self.unable.iter_mut().map(|it| &mut it.at)).chain(&mut self.delivered)
+    }
+}
+
+/// Notices that are sent together. They stay the same from one voter to the next, and so does the
+/// id of their message (N8).
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct OpenMessage {
+    /// By incident number.
+    pub notices: Vec<(u64, NoticeKind)>,
+    /// The one mail address that it is for, if the others have these notices.
+    pub only: Option<String>,
+    /// Whether an earlier attempt may have delivered them (N2).
+    pub is_repetition: bool,
+    /// The senders of its earlier attempts, and the most specific of their failures.
+    pub failed_on: Vec<Name>,
+    pub failure: Option<SendFailure>,
+    /// The attempt whose outcome is not known yet.
+    pub attempt: Option<SendAttempt>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct SendAttempt {
+    pub id: AttemptId,
+    /// The voter that makes it; empty if that was a master of release 0.6.
+    pub sender: Name,
+    /// How long it may take to reach the server, if another voter could try next.
+    pub reach_within_ms: Option<u64>,
+    /// The same for the whole request, if an earlier voter has waited for an answer in vain.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub answer_within_ms: Option<u64>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct UnableSender {
+    pub node: Name,
+    pub at: WallTime,
+    pub reason: Arc<str>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct AddressFailure {
+    pub address: String,
+    /// Whether it was refused for good. It is then only tried with the next notice.
+    pub is_refused: bool,
+    pub failures: FailureStreak,
+}
+
+/// Consecutive failures to deliver to one contact.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct FailureStreak {
+    /// When the first one was.
+    pub since: WallTime,
+    /// When the last one was.
+    pub last: WallTime,
+    /// How many there were.
+    pub count: u32,
+    /// The pause after the last one, in milliseconds.
+    pub pause_ms: u64,
+    /// The part of it that the provider has asked for, which new notices wait for too.
+    #[serde(default)]
+    pub asked_ms: u64,
+    /// The reason of the last one.
+    pub reason: Arc<str>,
+}
+
+/// A time without messages about a check (N5).
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Silence {
+    /// The check or voter; none for everything.
+    pub check: Option<Name>,
+    /// When it ends.
+    pub until: WallTime,
+    /// Who asked for it.
+    pub by: Arc<str>,
+}
+
+/// An operator's words for the visitors of the public page.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Note {
+    /// Identifies it.
+    pub number: u64,
+    /// The check that it is about, if it is about one.
+    pub check: Option<Name>,
+    /// When it was written.
+    pub at: WallTime,
+    pub text: Arc<str>,
+}
+
+impl Record {
+    /// The verdict on `subject`.
+    pub fn state_of(&self, subject: &Subject) -> CheckState {
+        self.states.get(subject).map(|known| known.state).unwrap_or_default()
+    }
+
+    /// The incidents that have not ended.
+    pub fn open_incidents(&self) -> impl Iterator<Item = &Incident> {
+        self.incidents.iter().filter(|incident| incident.ended.is_none())
+    }
+
+    /// How many more outages may be opened. Warnings take none of that room (M20).
+    pub(super) fn room_for_outages(&self) -> usize {
+        let counts = |it: &&Incident| !it.is_warning || !keeps(MonitorRule::RoomForOutages);
+        OPEN_MAX.saturating_sub(self.open_incidents().filter(counts).count())
+    }
+
+    /// The checks under planned work: those in `windows`, and the silenced ones. A silence does not
+    /// turn an outage that has begun already into planned work. A check that is unreachable only
+    /// because of such work is part of it (M22).
+    pub fn planned_work(
+        &self,
+        config: &MonitorConfig,
+        mut windows: BTreeSet<Name>,
+        now: WallTime,
+    ) -> BTreeSet<Name> {
+        let mut silenced = BTreeSet::new();
+        for silence in self.silences.iter().filter(|it| now < it.until) {
+            match &silence.check {
+                Some(name) => silenced.extend([name]),
+                None => silenced.extend(self.states.keys().filter_map(Subject::check)),
+            }
+        }
+        for outage in self.open_incidents().filter(|it| !it.is_warning && !it.is_planned) {
+            if let Subject::Check(name, _) = &outage.subject {
+                silenced.remove(name);
+            }
+        }
+        windows.extend(silenced.into_iter().cloned());
+        let unplanned_in = |state: CheckState| {
+            let subjects = self.states.iter().filter(move |(_, it)| it.state == state);
+            let mut names = BTreeSet::new();
+            names
+                .extend(subjects.filter_map(|it| it.0.check()).filter(|it| !windows.contains(*it)));
+            names
+        };
+        let (down, mut behind) =
+            (unplanned_in(CheckState::Down), unplanned_in(CheckState::Unreachable));
+        behind.retain(|name| {
+            let needs = config.checks.get(*name).map_or(&[][..], |it| it.needs.as_slice());
+            needs.iter().any(|it| windows.contains(it))
+                && !needs.iter().chain([*name]).any(|it| down.contains(it))
+        });
+        windows.extend(behind.into_iter().cloned());
+        windows
+    }
+
+    /// The incident with that number.
+    pub fn incident(&self, number: u64) -> Option<&Incident> {
+        self.index_of(number).map(|index| &self.incidents[index])
+    }
+
+    /// The attempts whose outcome is not known.
+    pub fn attempts(&self) -> impl Iterator<Item = (&ContactState, &OpenMessage, &SendAttempt)> {
+        self.contacts.iter().flat_map(|state| {
+            state.messages.iter().filter_map(move |it| Some((state, it, it.attempt.as_ref()?)))
+        })
+    }
+
+    /// Whether `contact` is an open incident (N3).
+    pub fn is_failing(&self, contact: &Name) -> bool {
+        self.open_incidents().any(|incident| incident.subject.is_contact(contact))
+    }
+
+    /// Takes over the messages that a master of release 0.6 has left.
+    pub(super) fn adopt_messages(&mut self) {
+        for state in self.contacts.iter_mut().filter(|it| it.messages.is_empty()) {
+            let attempt = |id| SendAttempt { id, ..SendAttempt::default() };
+            state.messages.extend((!state.sending.is_empty()).then(|| OpenMessage {
+                notices: state.sending.clone(),
+                is_repetition: state.is_repetition,
+                attempt: state.attempt.map(attempt),
+                ..OpenMessage::default()
+            }));
+        }
+    }
+
+    pub(super) fn index_of(&self, number: u64) -> Option<usize> {
+        self.incidents.binary_search_by_key(&number, |incident| incident.number).ok()
+    }
+
+    /// The longest silence of `quorate silence` that covers `check` at `now`.
+    pub fn silence_of(&self, check: &str, now: WallTime) -> Option<&Silence> {
+        let covers = |it: &&Silence| it.check.as_deref().is_none_or(|name| name == check);
+        self.silences.iter().filter(covers).filter(|it| now < it.until).max_by_key(|it| it.until)
+    }
+
+    /// A number that was never used. It follows the wall clock, so that a cluster that was restored
+    /// from an old backup does not repeat keys, which receivers would drop as duplicates (N2).
+    pub(super) fn next_number(&mut self, now: WallTime) -> u64 {
+        self.last_number = self.last_number.saturating_add(1).max(now.0);
+        self.last_number
+    }
+
+    /// The latest time of a past event. The present is not before it (M15).
+    pub fn latest_time(&self) -> WallTime {
+        let mut latest = WallTime(0);
+        self.clone().past_times(|time| latest = latest.max(*time));
+        latest
+    }
+
+    /// Moves past events that are dated after `now` to `now`. Cluster time goes back that far only
+    /// when the clocks have long contradicted the record (M15); such times would delay messages.
+    pub(super) fn limit_times(&mut self, now: WallTime) {
+        self.past_times(|time| {
+            if time.since(now) > clock::TOLERANCE * 2 {
+                *time = now;
+            }
+        });
+    }
+
+    fn past_times(&mut self, mut visit: impl FnMut(&mut WallTime)) {
+        for state in self.states.values_mut() {
+            visit(&mut state.since);
+            state.beat_started.iter_mut().for_each(&mut visit);
+            state.changes.iter_mut().chain(&mut state.beat).for_each(&mut visit);
+            state.warning.changes.iter_mut().for_each(&mut visit);
+        }
+        self.watch.times_mut().for_each(&mut visit);
+        for incident in &mut self.incidents {
+            visit(&mut incident.since);
+            incident.ended.iter_mut().chain(&mut incident.overran).for_each(&mut visit);
+            incident.recipients.iter_mut().flat_map(Recipient::times_mut).for_each(&mut visit);
+        }
+        self.contacts.iter_mut().flat_map(ContactState::times_mut).for_each(&mut visit);
+    }
+}

@@ -1,0 +1,205 @@
+//! What one node knows of the voters and of the master over time. Every node keeps it, so that a
+//! new master knows for how long a voter has been silent, and for how long nothing was judged.
+
+use std::time::Duration;
+
+use quorate_protocol::text::Name;
+use quorate_protocol::time::LocalTime;
+
+use crate::findings::FindingTimes;
+use crate::services::ServiceSample;
+
+/// A shorter mastership has judged nothing.
+const TENURE_MIN: Duration = Duration::from_secs(2);
+/// A longer pause between two observations means that this process did not run.
+const PAUSE_MAX: Duration = Duration::from_secs(2);
+/// For how long after its announcement a node that stops may still be heard.
+const STOP_WITHIN: Duration = Duration::from_secs(5);
+
+/// The cluster at one moment, as the election sees it from one node.
+#[derive(Clone, Debug, Default)]
+pub struct ClusterSample {
+    /// All voters but this node.
+    pub voters: Vec<VoterSample>,
+    pub master: Option<Name>,
+    /// The holder of the lease. It judges and alerts even while it may not act as master.
+    pub judge: Option<Name>,
+    /// Whether all voters know incidents about nodes; `None` while the release of one is not known.
+    pub is_upgraded: Option<bool>,
+    /// The same for warnings.
+    pub knows_warnings: Option<bool>,
+    /// Whether this node has learned that the cluster goes on without it.
+    pub is_removed: bool,
+    /// The former masters that may still hold something, and for which no master waits.
+    pub holders: Vec<Name>,
+}
+
+#[derive(Clone, Debug)]
+pub struct VoterSample {
+    pub name: Name,
+    pub link: VoterLink,
+    /// The time since it was last heard here or by a peer, if it ever was.
+    pub silent_for: Option<Duration>,
+    /// Whether it is on standby, or the cluster in maintenance.
+    pub is_excused: bool,
+}
+
+/// How a voter is heard.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum VoterLink {
+    Direct,
+    ThroughPeer,
+    Silent,
+}
+
+/// Another voter.
+#[derive(Clone, Debug)]
+pub struct KnownVoter {
+    pub name: Name,
+    pub link: VoterLink,
+    pub(super) is_excused: bool,
+    pub(super) last_heard: Option<LocalTime>,
+    /// When this node first listed it.
+    pub(super) listed: LocalTime,
+    announced_stop: Option<LocalTime>,
+}
+
+impl KnownVoter {
+    pub(super) fn is_silent(&self) -> bool {
+        self.link == VoterLink::Silent
+    }
+
+    /// When it stopped cleanly, if it has not been heard since.
+    pub(super) fn stopped(&self) -> Option<LocalTime> {
+        self.announced_stop.filter(|at| self.last_heard <= Some(at.after(STOP_WITHIN)))
+    }
+}
+
+/// A time in which one node held the lease.
+#[derive(Clone, Debug)]
+struct Tenure {
+    judge: Name,
+    from: LocalTime,
+    until: LocalTime,
+}
+
+impl Tenure {
+    fn counts(&self) -> bool {
+        self.until.since(self.from) >= TENURE_MIN
+    }
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Roster {
+    pub(super) node: Name,
+    /// All voters but this node.
+    pub voters: Vec<KnownVoter>,
+    pub(super) master: Option<Name>,
+    pub(super) is_upgraded: Option<bool>,
+    pub(super) knows_warnings: Option<bool>,
+    pub(super) is_removed: bool,
+    pub(super) holders: Vec<Name>,
+    /// For how long this process has run without a judge.
+    pub(super) unjudged_for: Duration,
+    /// The services, each with the time since which it has not been running.
+    pub(super) services: Vec<(ServiceSample, LocalTime)>,
+    /// The findings of the assessment.
+    pub findings: FindingTimes,
+    observed: Option<LocalTime>,
+    current: Option<Tenure>,
+    /// The last one that counts, before the current one.
+    previous: Option<Tenure>,
+}
+
+impl Roster {
+    pub fn new(node: Name) -> Self {
+        Self { node, ..Self::default() }
+    }
+
+    /// Takes a sample. It expects about one per second.
+    pub fn observe(&mut self, sample: ClusterSample, now: LocalTime) {
+        let known = |VoterSample { name, link, silent_for, is_excused }| {
+            let old = self.voter(&name);
+            let heard = silent_for.map(|span| now.before(span));
+            KnownVoter {
+                last_heard: heard.max(old.and_then(|old| old.last_heard)),
+                listed: old.map_or(now, |old| old.listed),
+                announced_stop: old.and_then(|old| old.announced_stop),
+                name,
+                link,
+                is_excused,
+            }
+        };
+        self.voters = sample.voters.into_iter().map(known).collect();
+        (self.master, self.is_upgraded) = (sample.master, sample.is_upgraded);
+        (self.knows_warnings, self.is_removed) = (sample.knows_warnings, sample.is_removed);
+        self.holders = sample.holders;
+        let ended = self.current.take_if(|it| Some(&it.judge) != sample.judge.as_ref());
+        self.previous = ended.filter(Tenure::counts).or(self.previous.take());
+        if let Some(judge) = sample.judge {
+            self.current.get_or_insert(Tenure { judge, from: now, until: now }).until = now;
+        }
+        let passed = self.observed.replace(now).map_or(Duration::ZERO, |last| now.since(last));
+        self.unjudged_for = match self.judged_since() {
+            Some(_) => Duration::ZERO,
+            None => self.unjudged_for + passed.min(PAUSE_MAX),
+        };
+    }
+
+    /// Takes the states of all services. It expects them at each change.
+    pub fn observe_services(&mut self, samples: Vec<ServiceSample>, now: LocalTime) {
+        let known = |sample: ServiceSample| {
+            let old = self.services.iter().find(|(old, _)| old.continues_in(&sample));
+            (sample, old.map_or(now, |(_, since)| *since))
+        };
+        self.services = samples.into_iter().map(known).collect();
+    }
+
+    pub(super) fn has_service(&self, name: &Name) -> bool {
+        self.services.iter().any(|(service, _)| service.name == *name)
+    }
+
+    /// The daemon of `voter` is about to exit, on request.
+    pub fn note_stop(&mut self, voter: &str, now: LocalTime) {
+        let named = self.voters.iter_mut().filter(|it| *it.name == *voter);
+        named.for_each(|it| it.announced_stop = Some(now));
+    }
+
+    /// The voters that this node reaches directly.
+    pub fn peers(&self) -> impl Iterator<Item = &Name> {
+        self.voters.iter().filter(|it| it.link == VoterLink::Direct).map(|it| &it.name)
+    }
+
+    /// Whether that voter is reachable only through a peer.
+    pub fn is_behind_peer(&self, name: &str) -> bool {
+        self.voter(name).is_some_and(|it| it.link == VoterLink::ThroughPeer)
+    }
+
+    pub(super) fn voter(&self, name: &str) -> Option<&KnownVoter> {
+        self.voters.iter().find(|it| *it.name == *name)
+    }
+
+    /// Whether a node holds the lease now, however briefly.
+    pub fn has_judge(&self) -> bool {
+        self.current.is_some()
+    }
+
+    /// Since when the present judge has held the lease, once that is long enough to count.
+    pub(super) fn judged_since(&self) -> Option<LocalTime> {
+        self.current.as_ref().filter(|it| it.counts()).map(|it| it.from)
+    }
+
+    /// When this process last knew of a judge.
+    pub(super) fn last_judged(&self) -> Option<LocalTime> {
+        self.current.as_ref().filter(|it| it.counts()).or(self.previous.as_ref()).map(|it| it.until)
+    }
+
+    /// For a node that has taken over at `took_over`: when the previous judge ended, if this
+    /// process has seen one, and when this one began.
+    pub(super) fn vacancy(&self, took_over: LocalTime) -> (Option<LocalTime>, LocalTime) {
+        match self.current.as_ref().filter(|it| it.judge == self.node) {
+            Some(own) => (self.previous.as_ref().map(|it| it.until), own.from),
+            None => (self.last_judged(), took_over),
+        }
+    }
+}

@@ -1,0 +1,129 @@
+//! When one node probes one check, and when a result is confirmed (M1, M2).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_protocol::time::{LocalTime, as_ms};
+
+use crate::config::CheckPolicy;
+use crate::mutant::{MonitorRule, keeps};
+use crate::observation::{Observation, ProbeOutcome, ProbeResult};
+use crate::time::Now;
+
+/// The shortest time between two probes out of turn.
+const HURRY_PAUSE: Duration = Duration::from_secs(10);
+
+/// The probes of one check on this node.
+#[derive(Clone, Debug)]
+pub struct ProbeSchedule {
+    /// This node's place within the interval, in milliseconds of the wall clock.
+    offset_ms: u64,
+    /// When the next probe is due; none while one runs and no other is wanted soon.
+    next: Option<LocalTime>,
+    /// When the running probe began.
+    running: Option<Now>,
+    /// The earliest time for another probe out of turn.
+    may_hurry: LocalTime,
+    /// An outcome that differs from the confirmed one, and how often in a row it was seen.
+    streak: Option<(ProbeOutcome, u32)>,
+    /// How many results in a row differed from the confirmed one, in whatever way.
+    unconfirmed: u32,
+    confirmed: Option<Observation>,
+}
+
+impl ProbeSchedule {
+    /// The schedule of `node`, whose first probe is due at `first`; none if it does not probe that
+    /// check. The name spreads the checks over the interval, and the nodes divide it (M1).
+    pub fn new(name: &str, check: &CheckPolicy, node: &str, first: LocalTime) -> Option<Self> {
+        let place = check.nodes.iter().position(|it| **it == *node).filter(|_| !check.is_paused)?;
+        let place = if keeps(MonitorRule::Stagger) { place as u64 } else { 0 };
+        let mix = |sum: u64, byte| (sum ^ u64::from(byte)).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        let share_ms = as_ms(check.every) * place / check.nodes.len() as u64;
+        Some(Self {
+            offset_ms: (name.bytes().fold(0, mix) >> 32) + share_ms,
+            next: Some(first),
+            running: None,
+            may_hurry: LocalTime(0),
+            streak: None,
+            unconfirmed: 0,
+            confirmed: None,
+        })
+    }
+
+    /// When the next probe is due; none while one runs.
+    pub fn due(&self) -> Option<LocalTime> {
+        self.next.filter(|_| self.running.is_none())
+    }
+
+    /// The confirmed view of this node.
+    pub fn observation(&self) -> Option<&Observation> {
+        self.confirmed.as_ref()
+    }
+
+    /// A probe begins.
+    pub fn begin(&mut self, now: Now) {
+        self.running = Some(now);
+        self.next = None;
+    }
+
+    /// Asks for a probe out of turn at `time`, because a decision may be waiting for it.
+    pub fn hurry(&mut self, time: LocalTime) {
+        let time = time.max(self.may_hurry);
+        if self.streak.is_none() && self.next.is_none_or(|next| time < next) {
+            self.next = Some(time);
+            self.may_hurry = time.after(HURRY_PAUSE);
+        }
+    }
+
+    /// The same, unless this node has also found `outcome`, or one of the two is no finding.
+    pub fn hurry_unless(&mut self, outcome: ProbeOutcome, time: LocalTime) {
+        let own = self.confirmed.as_ref().map_or(outcome, |known| known.result.outcome);
+        if own != outcome && ![own, outcome].contains(&ProbeOutcome::Error) {
+            self.hurry(time);
+        }
+    }
+
+    /// The probe has ended. Returns what to report, unless it has to be confirmed first (M2).
+    pub fn finish(
+        &mut self,
+        check: &CheckPolicy,
+        result: ProbeResult,
+        now: Now,
+    ) -> Option<&Observation> {
+        let began = self.running.take()?;
+        let outcome = result.outcome;
+        let before = self.confirmed.as_ref().map(|known| known.result.outcome);
+        let needed = match outcome {
+            _ if before == Some(outcome) || !keeps(MonitorRule::Confirm) => 1,
+            ProbeOutcome::Warning if before == Some(ProbeOutcome::Down) => check.rises,
+            ProbeOutcome::Down | ProbeOutcome::Warning => check.fails,
+            ProbeOutcome::Up => check.rises,
+            ProbeOutcome::Error => 1,
+        };
+        let seen = self.streak.take().filter(|(it, _)| *it == outcome).map_or(1, |(_, n)| n + 1);
+        self.unconfirmed = self.unconfirmed.saturating_add(1);
+        // A warning lies between up and down, so every other change is evidence for it too (M19).
+        let is_between = outcome == ProbeOutcome::Warning && keeps(MonitorRule::MixedStreak);
+        if (if is_between { self.unconfirmed } else { seen }) < needed {
+            self.streak = Some((outcome, seen));
+            self.next = Some(now.local.after(check.confirm));
+            return None;
+        }
+        self.unconfirmed = 0;
+        let turn = self.next_turn(check, now);
+        self.next = Some(self.next.map_or(turn, |hurried| hurried.min(turn)));
+        let same = self.confirmed.as_ref().filter(|_| before == Some(outcome));
+        let (confirmed, since) = same.map_or((began.local, began.wall), |o| (o.confirmed, o.since));
+        let result =
+            Arc::new(if keeps(MonitorRule::PlainText) { result.bounded() } else { result });
+        Some(self.confirmed.insert(Observation { result, probed: began.local, confirmed, since }))
+    }
+
+    /// This node's next place in the interval. One that is less than a tenth of the interval away
+    /// is skipped: the probe that has just ended serves for it.
+    fn next_turn(&self, check: &CheckPolicy, now: Now) -> LocalTime {
+        let every_ms = as_ms(check.every).max(1);
+        let left_ms = every_ms - (now.wall.0 + self.offset_ms) % every_ms;
+        LocalTime(now.local.0 + left_ms + if left_ms < every_ms / 10 { every_ms } else { 0 })
+    }
+}

@@ -1,0 +1,136 @@
+//! Checks whose target no node sees up, although they have no incident. They are never shown as up
+//! (M12), and after some intervals that is an incident of its own (M11).
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_protocol::text::{Name, REASON_BYTES_MAX, one_line};
+use quorate_protocol::time::LocalTime;
+
+use crate::config::{CheckMode, CheckPolicy};
+use crate::identity::{Renames, rename_keys};
+use crate::mutant::{MonitorRule, keeps};
+use crate::observation::ProbeOutcome;
+use crate::record::{CheckState, Record, Subject};
+use crate::roster::Roster;
+use crate::time::Now;
+use crate::verdict::{Evidence, Tally};
+use crate::voters;
+
+/// However short its interval, a check may be without a verdict for this long.
+const DELAY_MIN: Duration = Duration::from_secs(10);
+
+/// The subjects that no node sees up, during one mastership.
+#[derive(Clone, Debug, Default)]
+pub(super) struct UnseenTargets(BTreeMap<Subject, Unseen>);
+
+#[derive(Clone, Debug)]
+struct Unseen {
+    since: LocalTime,
+    /// The earliest time for an incident.
+    not_before: LocalTime,
+    /// Whether a node that is heard has not reported yet.
+    is_awaited: bool,
+}
+
+impl UnseenTargets {
+    /// Takes the votes on `subject`. Returns whether it must not be shown as up.
+    pub(super) fn count(
+        &mut self,
+        (subject, check): (&Subject, &CheckPolicy),
+        tally: &Tally,
+        now: LocalTime,
+    ) -> bool {
+        if tally.up > 0 {
+            self.0.remove(subject);
+            return false;
+        }
+        let is_awaited = tally.able > tally.down;
+        let new = Unseen { since: now, not_before: now.after(DELAY_MIN), is_awaited };
+        let unseen = self.0.entry(subject.clone()).or_insert(new);
+        unseen.is_awaited = is_awaited;
+        (tally.down > 0 || now.since(unseen.since) >= check.validity())
+            && keeps(MonitorRule::UnseenIsNotUp)
+    }
+
+    pub(super) fn rename(&mut self, renames: &Renames) {
+        rename_keys(&mut self.0, |old| Some(renames.of(old)).filter(|new| new != old));
+    }
+
+    pub(super) fn retain(&mut self, is_judged: impl Fn(&Subject) -> bool) {
+        self.0.retain(|subject, _| is_judged(subject));
+    }
+
+    /// The reason of the incident that has to begin now about `subject`, which has no verdict.
+    /// `is_explained` means that another incident reports the cause.
+    pub(super) fn overdue(
+        &mut self,
+        (record, evidence): (&Record, &Evidence<'_>),
+        (subject, check): (&Subject, &CheckPolicy),
+        is_explained: bool,
+        now: Now,
+    ) -> Option<Arc<str>> {
+        let delay = check.every * evidence.config.watch.checks?;
+        let unseen = self.0.get_mut(subject)?;
+        if is_explained && keeps(MonitorRule::OneCause) {
+            unseen.not_before = now.local.after(delay.max(DELAY_MIN));
+        }
+        let first_probes = if unseen.is_awaited { check.validity() } else { Duration::ZERO };
+        let is_due = record.watch.is_active
+            && now.wall.since(record.states.get(subject)?.since) >= delay
+            && now.local >= unseen.not_before.after(first_probes)
+            && keeps(MonitorRule::UnwatchedCheck);
+        let name = subject.check()?;
+        is_due.then(|| reason(evidence, (name, check), subject.nodes(check)))
+    }
+}
+
+/// Whether `subject` has neither a verdict nor an outage.
+pub(super) fn is_unwatched(record: &Record, subject: &Subject) -> bool {
+    record.states.get(subject).is_some_and(|it| it.state == CheckState::Unknown && !it.is_failing)
+}
+
+/// Whether all nodes of `subject` are silent voters, and its contacts are told of that or need not
+/// be.
+pub(super) fn are_nodes_away(
+    (record, evidence, roster): (&Record, &Evidence<'_>, &Roster),
+    (subject, check): (&Subject, &CheckPolicy),
+    is_silenced: impl Fn(&Name) -> bool,
+    now: Now,
+) -> bool {
+    let config = evidence.config;
+    let are_told = config.watch.nodes.is_some()
+        && config.watch.covers_cluster()
+        && check.notify.iter().all(|contact| config.watch.notify.contains(contact));
+    subject.nodes(check).iter().all(|node| {
+        roster.voter(node).filter(|voter| voter.is_silent()).is_some_and(|voter| {
+            let is_planned = voter.is_excused
+                || is_silenced(node)
+                || voters::is_rebooting(&record.watch, config, voter, now);
+            if is_planned { check.mode == CheckMode::EachNode } else { are_told }
+        })
+    })
+}
+
+fn reason(
+    evidence: &Evidence<'_>,
+    (name, check): (&Name, &CheckPolicy),
+    nodes: &[Name],
+) -> Arc<str> {
+    let with = |outcome| {
+        evidence.reports.of(name).iter().find(|it| {
+            it.outcome() == outcome && nodes.contains(&it.node) && it.is_valid(check, evidence.now)
+        })
+    };
+    let down = with(ProbeOutcome::Down)
+        .map(|it| format!("only {} sees it down: {}", it.node, it.observation.result.reason));
+    let error = with(ProbeOutcome::Error)
+        .map(|it| format!("{} cannot probe it: {}", it.node, it.observation.result.reason));
+    let found: Vec<_> = down.into_iter().chain(error).collect();
+    let text = match found.as_slice() {
+        [] => format!("no results from {}", nodes.join(", ")),
+        _ => found.join("; "),
+    };
+    one_line(&text, 2 * REASON_BYTES_MAX).into()
+}

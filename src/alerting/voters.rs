@@ -1,0 +1,241 @@
+//! What the master reports about the cluster itself: silent voters, changes of master, and the
+//! times without one (M8, M9).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use quorate_protocol::text::Name;
+use quorate_protocol::time::{LocalTime, WallTime};
+use serde::{Deserialize, Serialize};
+
+use crate::config::MonitorConfig;
+use crate::mutant::{MonitorRule, keeps};
+use crate::record::{Record, Subject, WHOLE_CLUSTER};
+use crate::reports::SILENT_AFTER;
+use crate::roster::{KnownVoter, Roster};
+use crate::time::{Now, in_words};
+use crate::{incidents, notify};
+
+/// A shorter time without a master is a failover, and is not recorded.
+const VACANCY_MIN: Duration = Duration::from_secs(10);
+const VACANCIES_KEPT: usize = 4;
+
+/// The part of the record that is about the cluster itself. Releases before 0.7 drop it.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct WatchRecord {
+    /// Whether all voters were seen with a release that knows these incidents (M9).
+    pub is_active: bool,
+    /// The silent voters that stopped cleanly, and when.
+    pub stopped: BTreeMap<Name, WallTime>,
+    /// The last master, while failovers are reported.
+    pub master: Option<Name>,
+    /// The latest times without a judge, oldest first. One whose beginning is not known begins
+    /// where the one before it ends, or at zero.
+    pub vacancies: Vec<(WallTime, WallTime)>,
+}
+
+impl WatchRecord {
+    pub(super) fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    pub(super) fn times_mut(&mut self) -> impl Iterator<Item = &mut WallTime> {
+        let vacancies = self.vacancies.iter_mut().flat_map(|(from, until)| [from, until]);
+        self.stopped.values_mut().chain(vacancies)
+    }
+
+    /// For how long nothing was judged between two times.
+    pub(super) fn vacant_within(&self, from: WallTime, until: WallTime) -> Duration {
+        self.vacancies.iter().map(|it| it.1.min(until).since(it.0.max(from))).sum()
+    }
+}
+
+/// What a master knows beyond the record in order to judge the voters.
+#[derive(Clone, Debug)]
+pub(super) struct VoterTracker {
+    pub(super) roster: Roster,
+    took_over: LocalTime,
+    has_noted_vacancy: bool,
+}
+
+impl VoterTracker {
+    pub(super) fn new(now: Now) -> Self {
+        Self { roster: Roster::default(), took_over: now.local, has_noted_vacancy: false }
+    }
+
+    /// Opens and ends the incidents about voters and failovers.
+    pub(super) fn judge(
+        &mut self,
+        record: &mut Record,
+        config: &MonitorConfig,
+        windows: &BTreeSet<Name>,
+        now: Now,
+    ) {
+        let watch = &mut record.watch;
+        let was_active = watch.is_active && keeps(MonitorRule::UpgradeIsRecorded);
+        let is_upgraded = self.roster.is_upgraded.unwrap_or(was_active);
+        watch.is_active = (is_upgraded || !keeps(MonitorRule::UpgradeFirst))
+            && (config.watch.covers_cluster() || config.watch.checks.is_some());
+        self.note_vacancy(record, config, now);
+        self.note_stops(&mut record.watch, config, now);
+        for open in record.incidents.iter_mut().filter(|it| it.ended.is_none()) {
+            let Subject::Node(name) = &open.subject else { continue };
+            let is_heard = self.roster.voter(name).is_some_and(|it| !it.is_silent());
+            let is_back = is_heard || *name == self.roster.node;
+            let is_lost =
+                self.roster.holders.contains(name) || self.roster.findings.has(&open.subject);
+            open.ended = (is_back && !is_lost).then_some(now.wall);
+        }
+        // The roster may be older than the document.
+        for voter in self.roster.voters.iter().filter(|it| config.watch.voters.contains(&it.name)) {
+            self.judge_voter(record, config, voter, now);
+        }
+        self.report_failover(record, config, windows, now);
+    }
+
+    /// Records for how long nothing was judged before this mastership.
+    pub(super) fn note_vacancy(&mut self, record: &mut Record, config: &MonitorConfig, now: Now) {
+        let vacancies = &mut record.watch.vacancies;
+        let Some(delay) = config.watch.quorum.filter(|_| config.watch.covers_cluster()) else {
+            return vacancies.clear();
+        };
+        if std::mem::replace(&mut self.has_noted_vacancy, true) {
+            return;
+        }
+        let (from, until) = self.roster.vacancy(self.took_over);
+        let from = from.map(|it| now.wall_at(it)).max(vacancies.last().map(|it| it.1));
+        let (from, until) = (from.unwrap_or_default(), now.wall_at(until));
+        if until.since(from) >= VACANCY_MIN.min(delay) && keeps(MonitorRule::Vacancies) {
+            vacancies.drain(..vacancies.len().saturating_sub(VACANCIES_KEPT - 1));
+            vacancies.push((from, until));
+        }
+    }
+
+    fn note_stops(&self, watch: &mut WatchRecord, config: &MonitorConfig, now: Now) {
+        let silent = self.roster.voters.iter().filter(|it| it.is_silent());
+        let stopped = silent.filter(|_| config.watch.nodes.is_some()).filter_map(|voter| {
+            let recorded = watch.stopped.get(&voter.name).copied();
+            let time = recorded.or(voter.stopped().map(|it| now.wall_at(it)))?;
+            Some((voter.name.clone(), time))
+        });
+        watch.stopped = stopped.collect();
+    }
+
+    fn judge_voter(
+        &self,
+        record: &mut Record,
+        config: &MonitorConfig,
+        voter: &KnownVoter,
+        now: Now,
+    ) {
+        let Some(delay) = config.watch.nodes else { return };
+        let subject = Subject::Node(voter.name.clone());
+        if record.open_incidents().any(|it| it.subject == subject) {
+            return;
+        }
+        let is_reported = record.watch.is_active && config.watch.covers_cluster();
+        let holds = is_reported && self.roster.holders.contains(&voter.name);
+        if let Some(master) = self.roster.master.as_ref().filter(|_| holds) {
+            // This is the one case in which a resource may be on two nodes, so nothing delays it.
+            let name = &voter.name;
+            let state = if voter.is_silent() {
+                format!("no response; {}", self.consequence())
+            } else {
+                "its cleanup is unfinished".to_owned()
+            };
+            let reason = format!(
+                "{state}; it may still hold what it set up as master while {master} acts; once it \
+                 holds nothing, run quorate fence-confirm {name} on {master}"
+            );
+            let incident = incidents::begin(record, subject, reason.into(), now.wall);
+            incident.seen_by = vec![self.roster.node.clone()];
+            return;
+        }
+        let stopped = record.watch.stopped.get(&voter.name).copied();
+        let last_heard = voter.last_heard.unwrap_or(voter.listed);
+        let is_due = is_reported
+            && voter.is_silent()
+            // A finding that explains the silence gives the better reason (M25).
+            && !self.roster.findings.has(&subject)
+            && now.local.since(last_heard) >= delay
+            // A node that was cut off until its election has yet to reach the others.
+            && now.local.since(self.took_over) >= SILENT_AFTER.min(delay)
+            && !(voter.is_excused && keeps(MonitorRule::Standby))
+            && !is_rebooting(&record.watch, config, voter, now)
+            && keeps(MonitorRule::SilentVoter);
+        if is_due {
+            let since = stopped.unwrap_or(now.wall_at(last_heard));
+            let span = in_words(now.wall.since(since));
+            let what = match stopped {
+                Some(_) => format!("its daemon was stopped {span} ago"),
+                None => format!("no response for {span}"),
+            };
+            let vacancy = if self.roster.master.is_none() { "; no node is master" } else { "" };
+            let reason = format!("{what}{vacancy}; {}", self.consequence());
+            let incident = incidents::begin(record, subject, reason.into(), now.wall);
+            (incident.since, incident.seen_by) = (since, vec![self.roster.node.clone()]);
+        }
+    }
+
+    fn consequence(&self) -> String {
+        let all = self.roster.voters.len() + 1;
+        let left = all - self.roster.voters.iter().filter(|it| it.is_silent()).count();
+        match left.saturating_sub(all / 2) {
+            0 | 1 => format!("{left} of {all} voters are left: one more failure stops the cluster"),
+            more => {
+                format!("{left} of {all} voters are left: {more} more failures stop the cluster")
+            }
+        }
+    }
+
+    /// A change of master is an incident that has ended when it becomes known.
+    fn report_failover(
+        &self,
+        record: &mut Record,
+        config: &MonitorConfig,
+        windows: &BTreeSet<Name>,
+        now: Now,
+    ) {
+        if !config.watch.reports_failovers || !record.watch.is_active {
+            record.watch.master = None;
+            return;
+        }
+        let node = &self.roster.node;
+        if self.roster.master.as_ref() != Some(node) {
+            return;
+        }
+        let before = record.watch.master.replace(node.clone());
+        let Some(old) = before.filter(|old| old != node && keeps(MonitorRule::Failovers)) else {
+            return;
+        };
+        let is_silenced = notify::is_name_silenced(record, WHOLE_CLUSTER, windows, now.wall);
+        let is_lost = self.roster.voter(&old).is_some_and(KnownVoter::is_silent);
+        let how = if is_lost { ", which is not responding" } else { "" };
+        let reason = format!("{node} took over from {old}{how}");
+        let incident = incidents::begin(record, Subject::Failover, reason.into(), now.wall);
+        incident.since =
+            self.roster.vacancy(self.took_over).0.map_or(now.wall, |it| now.wall_at(it));
+        incident.ended = Some(now.wall);
+        for name in config.watch.notify.iter().filter(|_| !is_silenced) {
+            let lasted = now.wall.since(incident.since);
+            if config.contacts.get(name).is_some_and(|it| !it.is_paused && it.after <= lasted) {
+                notify::add_recipient(incident, name, now.wall);
+            }
+        }
+    }
+}
+
+/// Whether a silent voter still has the time of a reboot: it has stopped cleanly, or this machine
+/// has just booted and has not heard it yet, as after a power cut.
+pub(super) fn is_rebooting(
+    watch: &WatchRecord,
+    config: &MonitorConfig,
+    voter: &KnownVoter,
+    now: Now,
+) -> bool {
+    let reboot = config.watch.reboot;
+    let has_stopped = watch.stopped.get(&voter.name).is_some_and(|it| now.wall.since(*it) < reboot);
+    has_stopped && keeps(MonitorRule::CleanStop)
+        || voter.last_heard.is_none() && now.uptime() < reboot && keeps(MonitorRule::Boot)
+}

@@ -1,0 +1,99 @@
+//! Warnings: the target works, but is slow, or will soon stop working (M19, M20).
+//!
+//! A warning is an incident of its own, with its own vote. In the vote on an outage a node that
+//! warns sees the target up. In the vote on a warning, a node that sees the target down agrees with
+//! those that warn. During an outage the warning is not judged, so it neither begins nor ends:
+//!
+//! ```text
+//! target    up │ warning │ down │ warning │ up
+//! warning      ├──────────────────────────┤
+//! outage                 ├──────┤
+//! ```
+
+use std::collections::BTreeMap;
+
+use quorate_protocol::text::Name;
+use quorate_protocol::time::LocalTime;
+
+use crate::config::CheckPolicy;
+use crate::identity::{Renames, rename_keys};
+use crate::incidents::{Ballot, note_change};
+use crate::mutant::{MonitorRule, keeps};
+use crate::observation::ProbeOutcome;
+use crate::record::{Subject, SubjectState};
+use crate::reports::NodeReport;
+use crate::time::Now;
+use crate::verdict::{CheckVerdict, Evidence};
+
+/// When this master last decided that the warning of a subject began, ended or has to wait.
+#[derive(Clone, Debug, Default)]
+pub(super) struct WarningTracker(BTreeMap<Subject, LocalTime>);
+
+/// What the vote on a warning depends on, besides the reports.
+pub(super) struct WarningContext<'a> {
+    /// The nodes that saw the open warning begin.
+    pub(super) witnesses: &'a [Name],
+    /// When the master last decided on an outage.
+    pub(super) outage_decided: LocalTime,
+    /// Whether a dependency is down.
+    pub(super) is_blocked: bool,
+}
+
+impl WarningTracker {
+    pub(super) fn rename(&mut self, renames: &Renames) {
+        rename_keys(&mut self.0, |old| Some(renames.of(old)).filter(|new| new != old));
+    }
+
+    pub(super) fn retain(&mut self, is_judged: impl Fn(&Subject) -> bool) {
+        self.0.retain(|subject, _| is_judged(subject));
+    }
+
+    /// Raises or clears the warning in `state`, whose outage was judged just before.
+    pub(super) fn decide<'a>(
+        &mut self,
+        state: &mut SubjectState,
+        evidence: &Evidence<'a>,
+        (subject, check): (&Subject, &CheckPolicy),
+        context: &WarningContext<'_>,
+        now: Now,
+    ) -> Ballot<'a> {
+        let is_frozen = state.is_failing && keeps(MonitorRule::WarningWaitsForOutage);
+        let Some(name) = subject.check().filter(|_| !is_frozen) else { return Ballot::default() };
+        let was_raised = state.warning.is_raised;
+        let mut outcomes = evidence.reports.of(name).iter().map(NodeReport::outcome);
+        if !was_raised && outcomes.all(|it| it != ProbeOutcome::Warning) {
+            return Ballot::default();
+        }
+        let decided = self.0.get(subject).copied().unwrap_or(evidence.took_over);
+        let strict = Evidence { warning_is: ProbeOutcome::Down, ..*evidence };
+        let (mut tally, mut reports) =
+            strict.tally((name, check), subject.nodes(check), (decided, context.witnesses));
+        // A failure from before a recovery only lags behind it.
+        reports.retain(|it| {
+            it.outcome() == ProbeOutcome::Warning
+                || it.probed >= context.outage_decided
+                || !keeps(MonitorRule::LaggingFailureIsNoWarning)
+        });
+        tally.fresh_down = reports.len();
+        reports.retain(|it| it.outcome() == ProbeOutcome::Warning);
+        let is_held = context.is_blocked || evidence.warning_is == ProbeOutcome::Down;
+        let is_raised = match was_raised {
+            true => {
+                !matches!(tally.verdict_if_down(check), CheckVerdict::Up | CheckVerdict::Partly)
+            }
+            false if is_held || reports.is_empty() => false,
+            false => {
+                matches!(tally.verdict_if_up(check), CheckVerdict::Down | CheckVerdict::PartlyDown)
+                    || !keeps(MonitorRule::WarningMajority)
+            }
+        };
+        if is_raised != was_raised || context.is_blocked && !is_raised {
+            self.0.insert(subject.clone(), now.local);
+        }
+        if is_raised != was_raised {
+            state.warning.is_raised = is_raised;
+            note_change(&mut state.warning.changes, check, now.wall);
+        }
+        Ballot { tally, reports }
+    }
+}

@@ -1,0 +1,3 @@
+pub mod assessment;
+pub mod settings;
+pub mod wire;

@@ -1,0 +1,238 @@
+//! Notes of `quorate config check` on valid files: how many failures the cluster tolerates, what
+//! the timing results in, and settings that are allowed but unwise.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use quorate_protocol::membership::{ClusterConfig, Election, Failback, Member, Membership, Policy};
+use quorate_protocol::timing::Timing;
+
+use super::cluster::{self, ClusterDocument};
+use super::error::ConfigError;
+use super::hooks::{self, HookName, Hooks};
+use super::node::NodeSettings;
+use super::probe::HealthProbe;
+use super::{address::Address, duration, names, percent};
+
+/// Parses a cluster.yaml and returns notes, one per line. Warnings begin with `warning: `.
+pub fn config_check(text: &str, file: &str) -> Result<Vec<String>, ConfigError> {
+    ClusterDocument::parse(text, file).map(|document| document_notes(&document))
+}
+
+/// The same for a parsed one.
+pub fn document_notes(ClusterDocument { config, sections, .. }: &ClusterDocument) -> Vec<String> {
+    let mut notes = vec![cluster_note(config)];
+    notes.extend(timing_notes(&config.timing));
+    notes.push(failback_note(&config.election));
+    notes.extend(warnings(config).into_iter().map(as_warning));
+    notes.extend(sections.note());
+    notes.extend(sections.warning().map(as_warning));
+    notes
+}
+
+/// Only the warnings among those notes.
+pub fn document_warnings(
+    ClusterDocument { config, sections, .. }: &ClusterDocument,
+) -> Vec<String> {
+    warnings(config).into_iter().chain(sections.warning()).map(as_warning).collect()
+}
+
+fn as_warning(message: String) -> String {
+    format!("warning: {message}")
+}
+
+/// Notes on a node.yaml, one per line. Warnings begin with `warning: `.
+pub fn node_check(settings: &NodeSettings) -> Vec<String> {
+    let NodeSettings { id, listen, hooks, health, position, watchdog, .. } = settings;
+    let mut notes = vec![format!("node {id}, listens on {listen}")];
+    notes.extend(hooks.iter().map(hooks_note));
+    notes.extend(health.iter().map(|probe| {
+        let HealthProbe { command, interval, timeout, rise, fall } = probe;
+        let [interval, timeout] = [interval, timeout].map(|span| duration::show(*span));
+        format!(
+            "health: {} every {interval}, timeout {timeout}; {rise} successes in a row make the \
+             node healthy, {fall} failures make it unhealthy",
+            command[0]
+        )
+    }));
+    notes.extend(position.iter().map(|probe| {
+        let [interval, timeout] = [probe.interval, probe.timeout].map(duration::show);
+        format!("position: {} every {interval}, timeout {timeout}", probe.command[0])
+    }));
+    notes.extend(watchdog.iter().map(|device| format!("watchdog: {}", device.display())));
+    let warnings = hooks.iter().flat_map(hooks::warnings);
+    notes.extend(warnings.map(as_warning));
+    notes
+}
+
+fn hooks_note(hooks: &Hooks) -> String {
+    let named = HookName::ALL.into_iter().filter(|name| hooks.command(*name).is_some());
+    let named: Vec<_> = named.map(HookName::word).collect();
+    let tries = hooks.retries + 1;
+    let timeout = duration::show(hooks.timeout);
+    format!(
+        "hooks: {}; timeout {timeout}, at most {tries} attempts, then: {}",
+        named.join(", "),
+        hooks.on_fail.word()
+    )
+}
+
+/// How many voters may fail.
+fn spare(members: &Membership) -> usize {
+    members.voters().count() - members.majority()
+}
+
+fn cluster_note(config: &ClusterConfig) -> String {
+    let members = &config.members;
+    let voters = names::count(members.voters().count(), "voter");
+    let survived = match spare(members) {
+        0 => "no failure".into(),
+        spare => names::count(spare, "failure"),
+    };
+    let needed = members.majority();
+    format!("cluster {}: {voters}, quorum {needed}, tolerates {survived}", config.name)
+}
+
+fn timing_notes(timing: &Timing) -> [String; 3] {
+    let lease = timing.lease_length(timing.shortest_promise());
+    let acting = lease.saturating_sub(timing.stop_budget());
+    let beats = acting.as_nanos() / timing.heartbeat().as_nanos();
+    let [heartbeat, dead_after, stop, stagger] =
+        [timing.heartbeat(), timing.dead_after(), timing.stop(), timing.stagger()]
+            .map(duration::show);
+    let adapts = timing.adapt().map_or_else(String::new, |memory| {
+        let shortest = about(timing.shortest_promise());
+        format!(", adapt {}; with the shortest promise, {shortest}:", duration::show(memory))
+    });
+    [
+        format!(
+            "timing: heartbeat {heartbeat}, dead_after {dead_after}, stop {stop}, drift {}, \
+             stagger {stagger}{adapts}",
+            percent::show(timing.drift_ppm()),
+        ),
+        format!(
+            "a lease lasts {} from the time a heartbeat is sent; a master that gets no answers \
+             starts to stop after {} (stop {stop} + kill {} + margin {} before the lease ends): it \
+             tolerates {} lost heartbeats in a row",
+            about(lease),
+            about(acting),
+            about(timing.kill()),
+            about(timing.margin()),
+            beats.saturating_sub(1),
+        ),
+        format!(
+            "a failed master is replaced at most {} ms after its last heartbeat, plus {stagger} \
+             for each preferred voter that is down too, and a few round trips and disk writes",
+            timing.longest_promise().as_millis(),
+        ),
+    ]
+}
+
+/// Two decimals of a second, or whole milliseconds.
+fn about(span: Duration) -> String {
+    if span < Duration::from_secs(1) {
+        return format!("{}ms", span.as_millis());
+    }
+    format!("{:.2}s", span.as_secs_f64())
+}
+
+fn failback_note(election: &Election) -> String {
+    let preferred = match election.policy {
+        Policy::LowestId => "a node with a lower id",
+        Policy::Priority => "a node with a higher priority",
+        Policy::Seniority => "a node that has been running longer",
+        Policy::Freshest => "a node with fresher data",
+        Policy::Sticky => "no node",
+    };
+    match election.failback {
+        Failback::After(span) if election.policy != Policy::Sticky => format!(
+            "failback: {preferred} gets mastership back once it has been up for {}",
+            duration::show(span)
+        ),
+        Failback::Never | Failback::After(_) => {
+            "failback: never; the master stays until it fails or mastership is moved".into()
+        }
+    }
+}
+
+/// Settings that the policy ignores, with the reason; for `config check` and `doctor`.
+pub fn ignored_settings(config: &ClusterConfig) -> Vec<String> {
+    let Election { policy, failback, .. } = config.election;
+    let mut ignored = Vec::new();
+    let has_priority = |member: &&Member| member.priority != cluster::PRIORITY_DEFAULT;
+    let named: Vec<&str> =
+        config.members.all().filter(has_priority).map(|member| member.id.as_str()).collect();
+    if !named.is_empty() && !matches!(policy, Policy::Priority | Policy::Freshest) {
+        let have = if named.len() == 1 { "has" } else { "have" };
+        ignored.push(format!(
+            "{} {have} a `priority`, which has no effect with `policy: {}`; it has with `policy: \
+             priority`",
+            names::listed(&named),
+            names::of_policy(policy)
+        ));
+    }
+    if policy == Policy::Sticky && failback != Failback::Never {
+        ignored.push(
+            "`failback` has no effect with `policy: sticky`, under which the master stays".into(),
+        );
+    }
+    ignored
+}
+
+fn warnings(config: &ClusterConfig) -> Vec<String> {
+    let members = &config.members;
+    let voters = members.voters().count();
+    let mut warnings = ignored_settings(config);
+    match voters {
+        1 => warnings.push(
+            "only one node votes: nothing replaces it if it fails; three voters tolerate one \
+             failure"
+                .into(),
+        ),
+        2 => warnings.push(
+            "2 nodes vote: the cluster stops if either fails; three voters tolerate one failure"
+                .into(),
+        ),
+        even if even.is_multiple_of(2) => warnings.push(format!(
+            "{even} nodes vote, an even number: they tolerate no more failures ({}) than {} do; \
+             add or remove one",
+            spare(members),
+            even - 1,
+        )),
+        _ => {}
+    }
+    if voters > 1 && members.all().filter(|member| member.may_lead()).count() < 2 {
+        warnings.push("only one node can be master: nothing replaces it if it fails".into());
+    }
+    if config.election.failback == Failback::After(Duration::ZERO) {
+        warnings.push(
+            "failback is 0: a node that keeps restarting takes over mastership each time; the \
+             default is 2m"
+                .into(),
+        );
+    }
+    let local = members.all().filter(|member| is_loopback(member)).count();
+    if local > 0 && local < members.all().count() {
+        warnings.push(
+            "some addresses are loopback addresses, which only their own machine can reach".into(),
+        );
+    }
+    let is_link_local = |member: &Member| {
+        let ip = Address::parse(&member.address).ok().and_then(|address| address.ip());
+        matches!(ip, Some(IpAddr::V6(ip)) if ip.is_unicast_link_local())
+    };
+    if members.all().any(is_link_local) {
+        warnings.push(
+            "some addresses are link-local: each node needs its interface to that link in `listen` \
+             of its node.yaml, as in \"[fe80::1%eth0]:9901\""
+                .into(),
+        );
+    }
+    warnings
+}
+
+fn is_loopback(member: &Member) -> bool {
+    Address::parse(&member.address).is_ok_and(|address| {
+        address.host == "localhost" || address.host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
+    })
+}

@@ -1,0 +1,91 @@
+//! Errors in settings files: what is wrong, where, and what to do about it.
+
+use std::fmt;
+
+/// An error in one file, shown as `file:line:column: message`, followed by the hint.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ConfigError {
+    /// The file's name, as the user knows it.
+    pub file: String,
+    /// The line, counted from 1.
+    pub line: Option<usize>,
+    /// The column, counted from 1, in characters.
+    pub column: Option<usize>,
+    /// What is wrong.
+    pub message: String,
+    /// What to do about it.
+    pub hint: Option<String>,
+    /// Whether a single value stands where a mapping has to.
+    pub needs_mapping: bool,
+}
+
+impl ConfigError {
+    /// An error in the file as a whole.
+    pub fn new(file: &str, message: impl Into<String>) -> Self {
+        let message = message.into();
+        Self {
+            file: file.into(),
+            line: None,
+            column: None,
+            message,
+            hint: None,
+            needs_mapping: false,
+        }
+    }
+
+    /// Adds the location, if it is known.
+    pub(super) fn at(self, place: impl Into<Option<Location>>) -> Self {
+        let place = place.into();
+        Self { line: place.map(|at| at.line), column: place.map(|at| at.column), ..self }
+    }
+
+    /// Adds a hint.
+    pub fn hint(self, hint: impl Into<String>) -> Self {
+        Self { hint: Some(hint.into()), ..self }
+    }
+}
+
+impl fmt::Display for ConfigError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.file)?;
+        for number in [self.line, self.column].into_iter().flatten() {
+            write!(f, ":{number}")?;
+        }
+        write!(f, ": {}", self.message)?;
+        match &self.hint {
+            Some(hint) => write!(f, "\n  {hint}"),
+            None => Ok(()),
+        }
+    }
+}
+
+impl std::error::Error for ConfigError {}
+
+/// A location in a text. Lines and columns count from 1, columns in characters.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct Location {
+    pub(super) line: usize,
+    pub(super) column: usize,
+}
+
+impl Location {
+    /// The location of the byte at `offset` in `text`.
+    pub(super) fn of(text: &str, offset: usize) -> Self {
+        let before = &text[..offset];
+        let line_start = before.rfind('\n').map_or(0, |newline| newline + 1);
+        Self {
+            line: before.matches('\n').count() + 1,
+            column: before[line_start..].chars().count() + 1,
+        }
+    }
+
+    /// The location that the YAML parser reports.
+    pub(super) fn reported_by(error: &serde_yaml::Error) -> Option<Self> {
+        error.location().map(|at| Self { line: at.line(), column: at.column() })
+    }
+
+    /// The character at this location in `text`.
+    pub(super) fn character(self, text: &str) -> Option<char> {
+        text.lines().nth(self.line.checked_sub(1)?)?.chars().nth(self.column.checked_sub(1)?)
+    }
+}

@@ -1,0 +1,60 @@
+//! Parsers for node.yaml and cluster.yaml, and for the durations, addresses and paths in them.
+//! Errors say where the problem is and what to do. Callers read the files and the environment.
+//!
+//! ```text
+//! bytes -decode-> text --yaml--> YamlNode --reader--> Table, Field --keys--> ClusterDocument, NodeSettings
+//!                   |           (spelling)                  |
+//!                   +--------------------- ConfigError -----+--> file:line:column: message, hint
+//!                                      (spans, suggest)
+//! ```
+
+pub mod address;
+pub mod pending_members;
+mod check;
+pub mod cluster;
+mod command;
+pub mod command_policy;
+pub mod credentials;
+mod decode;
+pub mod duration;
+pub mod reader;
+pub mod hooks;
+pub mod host_port;
+pub mod http;
+pub mod keys;
+pub mod spelling;
+pub mod assignment;
+pub mod spans;
+pub mod masks;
+pub mod node;
+mod node_keys;
+pub mod operators;
+pub mod password;
+pub mod web;
+pub mod paths;
+mod overrides;
+pub mod yaml_edit;
+pub mod percent;
+pub mod probe;
+pub mod probe_kinds;
+pub mod extension;
+pub mod error;
+mod kind;
+pub mod service;
+pub mod service_probe;
+pub mod route;
+pub mod suggest;
+mod template;
+pub mod time;
+pub mod timing;
+pub mod users;
+pub mod names;
+pub mod yaml;
+pub mod zones;
+
+pub use check::{config_check, document_notes, document_warnings, ignored_settings, node_check};
+pub use decode::{ReadError, decoded, read_text, text, unix_line_ends};
+pub use error::ConfigError;
+pub use kind::{FileKind, kind_of};
+pub use reader::Requirement;
+pub use yaml::syntax_hint;

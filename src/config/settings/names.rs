@@ -1,0 +1,71 @@
+//! Names of roles and policies in documents.
+
+use quorate_protocol::membership::{MemberRole, Policy};
+
+use super::suggest::is_same;
+
+pub const ROLES: [MemberRole; 3] = [MemberRole::Voter, MemberRole::Witness, MemberRole::Observer];
+
+pub const POLICIES: [Policy; 5] =
+    [Policy::LowestId, Policy::Priority, Policy::Seniority, Policy::Freshest, Policy::Sticky];
+
+/// The name of a role.
+pub const fn of_role(role: MemberRole) -> &'static str {
+    match role {
+        MemberRole::Voter => "voter",
+        MemberRole::Witness => "witness",
+        MemberRole::Observer => "observer",
+    }
+}
+
+/// The role with this name, in any case.
+pub fn role(word: &str) -> Option<MemberRole> {
+    ROLES.into_iter().find(|role| is_same(of_role(*role), word))
+}
+
+/// The name of a policy.
+pub const fn of_policy(policy: Policy) -> &'static str {
+    match policy {
+        Policy::LowestId => "lowest-id",
+        Policy::Priority => "priority",
+        Policy::Seniority => "seniority",
+        Policy::Freshest => "freshest",
+        Policy::Sticky => "sticky",
+    }
+}
+
+/// The policy with this name, in any case, and with `-` or `_`.
+pub fn policy(word: &str) -> Option<Policy> {
+    POLICIES.into_iter().find(|policy| is_same(of_policy(*policy), word))
+}
+
+/// `1 voter`, `2 voters`.
+pub fn count(number: usize, noun: &str) -> String {
+    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
+}
+
+/// `alpha`, `alpha and bravo`, `alpha, bravo and charlie`.
+pub fn listed(names: &[&str]) -> String {
+    match names {
+        [] => String::new(),
+        [one] => (*one).to_owned(),
+        [first @ .., last] => format!("{} and {last}", first.join(", ")),
+    }
+}
+
+/// The first of `total` names: `a, b, c, d, e and 7 more`.
+pub fn abridged(names: &[&str], total: usize) -> String {
+    const NAMED_MAX: usize = 5;
+    let named = &names[..names.len().min(NAMED_MAX)];
+    match total.saturating_sub(named.len()) {
+        0 => listed(named),
+        more => format!("{} and {more} more", named.join(", ")),
+    }
+}
+
+/// `shop-writer does not run on the master alpha`.
+pub fn missing_programs(programs: &[String], master: &str) -> String {
+    let verb = if programs.len() == 1 { "does" } else { "do" };
+    let programs = listed(&programs.iter().map(String::as_str).collect::<Vec<_>>());
+    format!("{programs} {verb} not run on the master {master}")
+}

@@ -1,0 +1,207 @@
+//! Pending members in cluster.yaml: open invitations, and observers that wait for promotion.
+//!
+//! ```yaml
+//! invites:
+//!   - {id: "3f9a1c2e", role: voter, until: "2026-11-22T03:00:00Z", secret: "SHA256:…"}
+//! nodes:
+//!   - {id: "delta", address: "10.0.0.4:9901", role: observer, becomes: voter, key: …, storage: …}
+//! ```
+//!
+//! An invitation for several nodes has one entry for each name, all with the same secret. One of
+//! them has the id that is in the token.
+
+use std::time::Duration;
+
+use humantime::format_rfc3339_seconds;
+use quorate_protocol::membership::MemberRole;
+use quorate_protocol::types::{Hash, NodeId};
+
+use super::cluster::{ClusterDocument, NAME, PEER_ADDRESS, ROLE};
+use super::error::ConfigError;
+use super::keys::{Mapping, Type, choice, entries, keys, text};
+use super::reader::Field;
+use super::yaml_edit::{YamlEdit, YamlValue};
+use super::{names, time};
+
+/// Most invitations that may be open at once (H39).
+pub const INVITES_MAX: usize = 32;
+
+/// How long an invitation is valid by default.
+pub const INVITE_TTL: Duration = Duration::from_secs(60 * 60);
+
+/// Value of `approval` if an operator must approve the node's key.
+const MANUAL: &str = "manual";
+
+const INVITE_HINT: &str = "`quorate invite` writes these lines: do not write them by hand";
+
+pub(super) const INVITES: Type<Vec<Invite>> = entries(&MAPPING, INVITES_MAX).parsed_by(invites);
+pub(super) const APPROVAL: Type<bool> = choice![MANUAL => true].without("no approval is needed");
+
+/// A time in the form that sorts as text.
+pub(super) const UNTIL: Type<String> = text("a time", until);
+pub(super) const SECRET_HASH: Type<Hash> = text("SHA256: and 64 digits of 0-9 a-f", secret);
+
+const MAPPING: Mapping = Mapping::new("invites", &[Invite::KEYS]);
+
+keys! {
+    /// An open invitation. `until` is RFC 3339 in UTC with whole seconds, so that it sorts as text.
+    #[derive(Clone, PartialEq, Eq, Debug)]
+    pub struct Invite {
+        /// The public id of the invitation.
+        pub id: String = text("8 digits of 0-9 a-f", id).required(INVITE_HINT),
+        /// The role of the node that joins with it.
+        pub role: MemberRole = ROLE.or("voter"),
+        /// When it expires.
+        pub until: String = UNTIL.required(INVITE_HINT),
+        /// The hash of the token's secret.
+        pub secret: Hash = SECRET_HASH.required(INVITE_HINT),
+        /// The name that the node must use.
+        pub name: Option<NodeId> = NAME.without("any name"),
+        /// The address at which the voters dial the node, if it cannot dial them.
+        pub address: Option<String> = PEER_ADDRESS.without("the node dials a member"),
+        /// An operator must approve the node's key before it is promoted from observer.
+        pub is_manual as "approval": bool = APPROVAL.or_empty(),
+    }
+}
+
+impl Invite {
+    /// Whether it has expired at `now`, a time in the same format as `until`.
+    pub fn is_over(&self, now: &str) -> bool {
+        self.until.as_str() <= now
+    }
+
+    /// The edits that add it for each of `names`, or once as it is if there are none.
+    pub fn additions(&self, names: &[NodeId]) -> Vec<YamlEdit> {
+        let first = u32::from_str_radix(&self.id, 16).expect("an id has eight hexadecimal digits");
+        let named = |(name, index): (&NodeId, u32)| {
+            let id = format!("{:08x}", first.wrapping_add(index));
+            Self { id, name: Some(name.clone()), ..self.clone() }.addition()
+        };
+        if names.is_empty() {
+            vec![self.addition()]
+        } else {
+            names.iter().zip(0..).map(named).collect()
+        }
+    }
+
+    /// The edit that adds it.
+    pub fn addition(&self) -> YamlEdit {
+        let text = |key: &str, text: String| (key.to_owned(), YamlValue::Text(text));
+        let word = |key: &str, word: &str| (key.to_owned(), YamlValue::Word(word.to_owned()));
+        let mut entries =
+            vec![text("id", self.id.clone()), word("role", names::of_role(self.role))];
+        entries.extend(self.name.iter().map(|name| text("name", name.to_string())));
+        entries.extend(self.address.iter().map(|address| text("address", address.clone())));
+        entries.extend(self.is_manual.then(|| word("approval", MANUAL)));
+        entries.push(text("until", self.until.clone()));
+        entries.push(text("secret", format!("SHA256:{}", self.secret)));
+        YamlEdit::AddItem("invites", YamlValue::Table(entries))
+    }
+}
+
+/// Parses the names of the nodes to invite, which commas separate.
+pub fn parse_names(text: &str) -> Result<Vec<NodeId>, String> {
+    let mut names = Vec::new();
+    for word in text.split(',').map(str::trim) {
+        let name = NodeId::new(word).ok_or_else(|| {
+            let rule = "1 to 64 characters of A-Z a-z 0-9 . _ -";
+            format!("`{}` is not a valid node name: {rule}", word.escape_debug())
+        })?;
+        if !names.contains(&name) {
+            names.push(name);
+        }
+    }
+    Ok(names)
+}
+
+/// An observer that waits for promotion.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct PendingMember {
+    pub id: NodeId,
+    /// The role that it gets.
+    pub becomes: MemberRole,
+    /// Whether its key needs no further approval.
+    pub is_approved: bool,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct PendingMembers {
+    /// The open invitations, in the order of the document.
+    pub invites: Vec<Invite>,
+    /// The observers that wait for promotion, in the order of the document.
+    pub newcomers: Vec<PendingMember>,
+}
+
+impl PendingMembers {
+    /// Edits that remove the invitations that have expired at `now` and the one with the id
+    /// `revoked`, starting from the end.
+    pub fn removals(&self, revoked: &str, now: &str) -> Vec<YamlEdit> {
+        let revoked = self.invites.iter().find(|it| it.id == revoked).map(|it| it.secret);
+        let is_gone = |invite: &Invite| invite.is_over(now) || Some(invite.secret) == revoked;
+        let gone = self.invites.iter().enumerate().rev().filter(|(_, invite)| is_gone(invite));
+        gone.map(|(index, _)| YamlEdit::RemoveItem("invites", index)).collect()
+    }
+}
+
+/// Parses the pending members in a document that the cluster committed.
+pub fn parse_pending_members(text: &str) -> Result<PendingMembers, ConfigError> {
+    ClusterDocument::committed(text).map(|document| document.pending)
+}
+
+fn invites(list: &Field<'_>) -> Result<Vec<Invite>, ConfigError> {
+    let items = list.items()?;
+    if items.len() > INVITES_MAX {
+        let message =
+            format!("{} invitations are open, but at most {INVITES_MAX} may be", items.len());
+        return Err(items[INVITES_MAX].problem(message).hint("remove those that are not needed"));
+    }
+    let mut found: Vec<Invite> = Vec::new();
+    for item in &items {
+        let next = Invite::read(&item.table(&MAPPING)?)?;
+        if found.iter().any(|earlier| earlier.id == next.id) {
+            return Err(item.problem(format!("invitation {} is listed twice", next.id)));
+        }
+        found.push(next);
+    }
+    Ok(found)
+}
+
+fn id(field: &Field<'_>) -> Result<String, ConfigError> {
+    let id = field.hex().ok().filter(|id| is_id(id)).map(str::to_owned);
+    id.ok_or_else(|| field.expected("8 digits of 0-9 a-f, in quotes").hint(INVITE_HINT))
+}
+
+fn until(field: &Field<'_>) -> Result<String, ConfigError> {
+    let expected = "a time like \"2026-11-22T03:00:00Z\"";
+    end(field).ok_or_else(|| field.expected(expected).hint(INVITE_HINT))
+}
+
+fn secret(field: &Field<'_>) -> Result<Hash, ConfigError> {
+    let hash = field.as_text().and_then(|text| Hash::from_hex(text.strip_prefix("SHA256:")?));
+    hash.ok_or_else(|| field.expected("`SHA256:` and 64 digits of 0-9 a-f").hint(INVITE_HINT))
+}
+
+/// The end of an invitation, in the one format in which text order is time order.
+fn end(field: &Field<'_>) -> Option<String> {
+    let text = field.as_text()?;
+    if is_time(text) {
+        return Some(text.to_owned());
+    }
+    let end = format_rfc3339_seconds(time::parse(text)?).to_string();
+    field.respell(YamlValue::Text(end.clone()));
+    Some(end)
+}
+
+fn is_id(text: &str) -> bool {
+    text.len() == 8 && text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
+}
+
+/// Whether a text has the one format in which text order is time order.
+fn is_time(text: &str) -> bool {
+    const SHAPE: &[u8] = b"0000-00-00T00:00:00Z";
+    let fits = |(byte, shape): (u8, &u8)| match shape {
+        b'0' => byte.is_ascii_digit(),
+        other => byte == *other,
+    };
+    text.len() == SHAPE.len() && text.bytes().zip(SHAPE).all(fits)
+}

@@ -1,0 +1,135 @@
+//! The keys of the kinds of probes that every build has: `command`, `tcp`, `process` and `unit`.
+
+use std::fmt;
+use std::path::PathBuf;
+
+use super::error::ConfigError;
+use super::keys::{
+    COMMAND, Key, Kind, Mapping, Release, Secrecy, Spelling, TEXT, choice, keys, text,
+};
+use super::reader::{Field, Table};
+
+pub const TCP_KEY: Key =
+    TEXT.format("an address").spelled(Spelling::Address).key("tcp", "Opens a connection.");
+pub const COMMAND_KEY: Key = COMMAND
+    .secrecy(Secrecy::Arguments)
+    .key("command", "Runs a Nagios plugin, if `checks` of node.yaml allows it.");
+pub const PROCESS_KEY: Key = TEXT
+    .format("a name, or a mapping")
+    .or_mapping(&PROCESS)
+    .since(Release::V0_8)
+    .key("process", "Checks that a process runs on the probing node.");
+pub const UNIT_KEY: Key = TEXT
+    .format("a name")
+    .since(Release::V0_8)
+    .key("unit", "Checks that a service of systemd, OpenRC or runit runs on the probing node.");
+pub const COMMAND_OPTIONS: &[Key] = CommandKeys::KEYS;
+
+keys! {
+    struct CommandKeys {
+        /// What WARNING (1) of a `command` means.
+        warning: Option<bool> =
+            choice!["up" => true, "down" => false].without("a warning; for a service, `down`"),
+        /// What UNKNOWN (3) of a `command` means.
+        unknown: bool = choice!["unknown" => false, "down" => true].or("unknown"),
+    }
+}
+
+/// The plugin of a `command` check.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct CommandProbe {
+    /// The program and its arguments.
+    pub argv: Vec<String>,
+    /// Whether WARNING counts as up or as down, if it is not to be a warning.
+    pub tolerates_warning: Option<bool>,
+    /// Whether UNKNOWN counts as down.
+    pub is_unknown_down: bool,
+}
+
+const PROCESS: Mapping = Mapping::new("process", &[ProcessProbe::KEYS])
+    .about(
+        "At least one key is required. With both, the process of the pid file must have the name.",
+    )
+    .or_only("name");
+
+keys! {
+    #[derive(Clone, PartialEq, Eq, Debug)]
+    pub struct ProcessProbe {
+        /// The name that `ps -e` shows. Only its first 15 bytes are compared.
+        pub name: Option<String> = text("a name without a directory", process_name),
+        /// A file that begins with the process id.
+        pub pidfile: Option<PathBuf> = text("an absolute path with pid in its file name", pidfile),
+    }
+}
+
+/// Which of `kinds` the probe in `table` has, by index, and its target. Refuses the keys of other
+/// kinds.
+pub fn kind_of<'a>(table: &Table<'a>, kinds: &[Kind]) -> Result<(usize, Field<'a>), ConfigError> {
+    let found = kinds.iter().enumerate().find_map(|(at, kind)| Some((at, table.field(&kind.key)?)));
+    let (index, target) = found.ok_or_else(|| {
+        let kinds: Vec<_> = table.mapping().kinds.iter().map(|kind| kind.key.name).collect();
+        table.problem("this check has no target").hint(format!("add one of {}", kinds.join(", ")))
+    })?;
+    let Kind { key: Key { name, .. }, options } = kinds[index];
+    let options = table.mapping().groups.iter().chain(options).copied().flatten();
+    table.refuse_others([name].into_iter().chain(options.map(|key| key.name)), name)?;
+    Ok((index, target))
+}
+
+pub fn command(field: &Field<'_>, table: &Table<'_>) -> Result<CommandProbe, ConfigError> {
+    let CommandKeys { warning: tolerates_warning, unknown: is_unknown_down } =
+        CommandKeys::read(table)?;
+    Ok(CommandProbe { argv: COMMAND.parse(field)?, tolerates_warning, is_unknown_down })
+}
+
+pub fn process(field: &Field<'_>) -> Result<ProcessProbe, ConfigError> {
+    let process = ProcessProbe::read(&field.table(&PROCESS)?)?;
+    if process.name.is_none() && process.pidfile.is_none() {
+        return Err(field.problem("`process` has neither `name` nor `pidfile`").hint("add one"));
+    }
+    Ok(process)
+}
+
+impl fmt::Display for ProcessProbe {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.pidfile {
+            Some(path) => path.display().fmt(f),
+            None => f.write_str(self.name.as_deref().unwrap_or_default()),
+        }
+    }
+}
+
+fn process_name(field: &Field<'_>) -> Result<String, ConfigError> {
+    let name = field.text()?;
+    if (1..=255).contains(&name.len()) && !name.starts_with('/') && !name.contains(char::is_control)
+    {
+        return Ok(name.to_owned());
+    }
+    let hint =
+        "write a name such as haproxy, or a pid file: `process: {pidfile: /run/haproxy.pid}`";
+    Err(field.invalid("the name of a process", hint))
+}
+
+/// The rule for the name keeps editors of cluster.yaml from exploring other files of a node.
+fn pidfile(field: &Field<'_>) -> Result<PathBuf, ConfigError> {
+    let (path, text) = (field.absolute_path()?, field.text()?.to_ascii_lowercase());
+    let is_named = text.rsplit('/').next().is_some_and(|name| name.contains("pid"));
+    if is_named && !text.contains(char::is_control) {
+        return Ok(path);
+    }
+    Err(field.invalid("a pid file", "its name must contain `pid`, as in /run/haproxy.pid"))
+}
+
+/// The characters of systemd.unit(5), and `+`, which other init systems allow. The name is neither
+/// an option, nor a path, nor a pattern.
+pub fn unit_name(field: &Field<'_>) -> Result<String, ConfigError> {
+    let name = field.text()?;
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || ":-_.@+\\".contains(c);
+    if (1..=255).contains(&name.len())
+        && !name.starts_with(['-', '.'])
+        && name.chars().all(is_allowed)
+    {
+        return Ok(name.to_owned());
+    }
+    Err(field.invalid("the name of a unit", "write one like nginx or postgresql@16-main"))
+}

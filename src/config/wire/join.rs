@@ -1,0 +1,129 @@
+//! Request to join a cluster with a token, and its answer: one frame each. The daemon of the member
+//! that receives it decides.
+//!
+//! An answer is a line of JSON; if the node is admitted, the body of the committed document
+//! follows.
+
+use quorate_protocol::durable::Document;
+use quorate_protocol::types::{ClusterId, NodeId, StorageId};
+use serde::{Deserialize, Serialize};
+
+use crate::wire::attachment::replicated_text;
+use crate::wire::codec::{CharterOf, Header, WireError, quoted};
+use crate::wire::proof::Proof;
+use crate::wire::token::InviteId;
+
+/// ALPN protocol id of such a request, with its version.
+pub const PROTOCOL: &[u8] = b"quorate-join/1";
+/// Longest address of a joining node: a DNS name and a port.
+pub const ADDRESS_MAX: usize = 262;
+
+/// A request to join. The node's key is the one that the TLS session verified.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct JoinRequest {
+    /// The cluster of its token.
+    pub cluster: ClusterId,
+    /// The invitation of its token, as printed by [`InviteId`].
+    invite: String,
+    /// The name that the node wants.
+    pub node: NodeId,
+    /// The address for the other nodes, as `host:port`.
+    pub address: String,
+    pub storage: StorageId,
+    /// Proof that it has the token.
+    pub proof: Proof,
+}
+
+impl JoinRequest {
+    /// The request of `node`, with that disk and address.
+    pub fn new(
+        (cluster, invite): (ClusterId, InviteId),
+        node: NodeId,
+        address: String,
+        storage: StorageId,
+        proof: Proof,
+    ) -> Self {
+        Self { cluster, invite: invite.to_string(), node, address, storage, proof }
+    }
+
+    /// The invitation; none if its id is malformed.
+    pub fn invite(&self) -> Option<InviteId> {
+        InviteId::from_hex(&self.invite)
+    }
+
+    /// Encodes the request.
+    pub fn encode(&self) -> Vec<u8> {
+        serde_json::to_vec(self).expect("names and numbers always serialize")
+    }
+
+    /// Decodes the output of [`JoinRequest::encode`].
+    pub fn decode(bytes: &[u8]) -> Result<Self, WireError> {
+        let malformed = |error: &dyn std::fmt::Display| WireError::Malformed(quoted(error));
+        let request: Self = serde_json::from_slice(bytes).map_err(|error| malformed(&error))?;
+        let is_plain = request.address.bytes().all(|byte| byte.is_ascii_graphic());
+        if request.address.len() > ADDRESS_MAX || !is_plain {
+            return Err(malformed(&"invalid address"));
+        }
+        if request.invite().is_none() {
+            return Err(malformed(&"invalid invitation id"));
+        }
+        Ok(request)
+    }
+}
+
+/// Answer to a request to join.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum JoinAnswer {
+    /// The node is a member now, by this committed document.
+    Welcome(Document),
+    /// Not now: nothing was changed, or the outcome is unknown. The node may try again.
+    Later(String),
+    /// Refused. The reason is given only to a node that proved that it has a token.
+    No(String),
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum Line {
+    Welcome { document: Header },
+    Later { why: String },
+    No { why: String },
+}
+
+impl JoinAnswer {
+    /// Encodes the answer.
+    pub fn encode(&self) -> Vec<u8> {
+        let (line, body) = match self {
+            Self::Welcome(document) => {
+                (Line::Welcome { document: Header::of(document) }, Some(replicated_text(document)))
+            }
+            Self::Later(why) => (Line::Later { why: why.clone() }, None),
+            Self::No(why) => (Line::No { why: why.clone() }, None),
+        };
+        let mut bytes = serde_json::to_vec(&line).expect("names and text always serialize");
+        if let Some(body) = body {
+            bytes.push(b'\n');
+            bytes.extend(body.as_bytes());
+        }
+        bytes
+    }
+
+    /// Decodes the output of [`JoinAnswer::encode`].
+    pub fn decode(bytes: &[u8], parse_config: CharterOf<'_>) -> Result<Self, WireError> {
+        let (line, body) = match bytes.iter().position(|byte| *byte == b'\n') {
+            Some(end) => (&bytes[..end], Some(&bytes[end + 1..])),
+            None => (bytes, None),
+        };
+        let line: Line =
+            serde_json::from_slice(line).map_err(|error| WireError::Malformed(quoted(&error)))?;
+        match (line, body) {
+            (Line::Welcome { document }, Some(body)) => {
+                document.with_body(body, parse_config).map(Self::Welcome)
+            }
+            (Line::Welcome { .. }, None) => Err(WireError::NoBody),
+            (Line::Later { why }, None) => Ok(Self::Later(quoted(&why))),
+            (Line::No { why }, None) => Ok(Self::No(quoted(&why))),
+            (Line::Later { .. } | Line::No { .. }, Some(_)) => Err(WireError::Trailing),
+        }
+    }
+}

@@ -1,0 +1,158 @@
+//! What the daemon and the service runner exchange, the replicated record of services, and their
+//! report.
+//!
+//! ```text
+//! runner                                     daemon
+//!   │── service: attach ──────────────────────►│  on the control socket
+//!   │◄──────────────────────────── situation … │  now, and after each change
+//!   │── report … position … ──────────────────►│
+//!   │── hold, on a second connection ─────────►│  once nothing of an earlier runner is left
+//! ```
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::wire::run_session::MomentReport;
+pub use quorate_protocol::runner::messages::{
+    HAS_MISTAKE, LocalService, RunnerPhase, RunnerReport, RunnerUndo, ServiceState, Situation,
+};
+
+/// How many addresses of a service the record keeps for each node.
+pub const RECORDED_ADDRESSES_MAX: usize = 4;
+
+/// The name of the replicated record.
+pub const SERVICE_RECORD: &str = "services";
+/// The obstacle of a node whose release has no services.
+pub const OLDER_RELEASE: &str = "its release cannot run services: upgrade it";
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ServiceRequest {
+    /// The client is the runner. From now on the stream carries its messages and orders.
+    Attach,
+    /// Read the service files again. Answered by `Response::Taken` once the runner has.
+    Reload,
+    /// Have the master restart this service. Answered by `Response::Taken` once it has begun.
+    Restart(String),
+}
+
+/// A message of the daemon to the runner.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum RunnerOrder {
+    Situation(Box<Situation>),
+    /// Run the `position` command now (R96).
+    Sample,
+    Restart(String),
+}
+
+/// A message of the runner to the daemon.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum RunnerMessage {
+    Report(RunnerReport),
+    Position { began: MomentReport, value: Result<u64, String> },
+}
+
+/// What one node has reported to the master.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct NodeServices {
+    /// The term in which it acts as master; zero on other nodes.
+    pub term: u64,
+    pub services: BTreeMap<String, LocalService>,
+    /// Whether it has a `fence` hook or a hardware watchdog.
+    pub is_fenced: bool,
+}
+
+/// The replicated record. It is for comparing and reporting only: nothing is run from it.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ServiceRecord {
+    pub nodes: BTreeMap<String, NodeServices>,
+    /// The services that a master has had, and has not removed. A node that lacks one is unfit.
+    pub required: BTreeSet<String>,
+}
+
+/// A service in the cluster.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ServiceReport {
+    /// The name of its file, without `.yaml`.
+    pub name: String,
+    /// Its state on the master; `idle` if it runs nowhere.
+    pub state: ServiceState,
+    /// The master, if that has the service.
+    pub node: Option<String>,
+    /// Since when it has this state there: RFC 3339, UTC.
+    pub since: Option<String>,
+    /// Its addresses; at most four on a node that does not have the service itself.
+    pub addresses: Vec<String>,
+    /// Why it has failed, or runs nowhere.
+    pub reason: Option<String>,
+    /// The nodes that may lead, and any other that has the service.
+    pub nodes: Vec<ServiceNodeReport>,
+    /// The cases in which it could be on two machines.
+    pub warnings: Vec<String>,
+}
+
+/// A service on one node.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ServiceNodeReport {
+    /// The node's name.
+    pub node: String,
+    /// The state that it has last reported; none if it lacks the service.
+    pub state: Option<ServiceState>,
+    /// Identifies its definition; none if it has no valid one.
+    pub digest: Option<String>,
+    /// Whether its definition is not the master's.
+    pub differs: bool,
+    /// Whether the service could move there.
+    #[serde(default)]
+    pub ready: bool,
+    /// Why it could not.
+    pub obstacle: Option<String>,
+    /// The kind of that obstacle; null if it lies in the node, and `findings` explain it.
+    pub problem: Option<ServiceProblem>,
+    /// What is wrong with its file there.
+    pub mistake: Option<String>,
+    /// Why its `backup` steps do not run there.
+    pub failure: Option<String>,
+}
+
+/// Why a node could not run a service.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum ServiceProblem {
+    /// The node is a witness or an observer.
+    NeverLeads,
+    /// The node does not answer.
+    Unreachable,
+    /// Its release has no services.
+    OlderRelease,
+    /// It lacks the file of the service.
+    Missing,
+    /// That file has a mistake.
+    Mistake,
+    /// A `stop` has failed there.
+    FailedStop,
+    /// Its runner, its network or the `health` of the service fails, or the service has failed there.
+    #[serde(other)]
+    CannotRun,
+}
+
+impl ServiceReport {
+    /// Why it is not available although it should be.
+    pub fn outage(&self) -> Option<String> {
+        let what = match (self.state, &self.node) {
+            (ServiceState::Failed, Some(node)) => format!("it has failed on {node}"),
+            (ServiceState::Failed | ServiceState::Idle, _) => "it runs nowhere".to_owned(),
+            (ServiceState::Starting | ServiceState::Running | ServiceState::Backup, _) => {
+                return None;
+            }
+            (ServiceState::Stopping | ServiceState::Stopped, _) => return None,
+        };
+        Some(self.reason.iter().fold(what, |what, why| format!("{what}: {why}")))
+    }
+}

@@ -1,0 +1,137 @@
+//! `quorate demo`: a real cluster on loopback, to watch and to break. It uses nothing outside its
+//! temporary directory.
+//!
+//! ```text
+//! processes: this program, N times    cluster: directory, files, actions (start, kill, cut, ...)
+//! proxy: the network between nodes    watcher: status and events of each node, as observations
+//! state: what is known of each node   scenario: --once       tui, view: the live screen and keys
+//! ```
+
+use cluster::Cluster;
+use quorate_cli::args::{Args, UsageError};
+use quorate_cli::command::CommandGroup::{Internal, Try};
+use quorate_cli::command::{CommandSpec, Operand, Parsed, action, option, spec, switch};
+use quorate_cli::commands::Capability;
+use quorate_cli::terminal::console::Outcome;
+use quorate_cli::timing::Preset;
+use quorate_supervisor::child_limits;
+use quorate_system::failure::{Exit, Failure};
+use quorate_system::signals;
+
+mod state;
+mod cluster;
+mod tui;
+mod processes;
+mod proxy;
+mod scenario;
+mod view;
+mod watcher;
+
+/// What the demo adds to the program.
+pub const CAPABILITY: Capability =
+    Capability { commands: &[DEMO, NODE], listed_before: "init", groups: &[], daemon: None };
+
+pub(crate) const DEMO: CommandSpec = CommandSpec {
+    flags: &[
+        option("nodes", "N", "number of nodes, 1 to 9 (default 3)"),
+        switch("once", "run the scenario once, then exit"),
+        option("timing", "PRESET", "lan, default, wan or auto (default lan)"),
+        switch("keep", "keep the directory with state and logs"),
+    ],
+    about: "Starts real nodes on this machine's loopback interface, with TLS, in a\n\
+            temporary directory, and shows which one is master. Keys kill, pause, cut off\n\
+            and restart nodes. With --once, or without a terminal, it runs one scenario\n\
+            and prints measured times.",
+    exits: &[(1, "a step of the scenario failed; the logs are shown")],
+    examples: "quorate demo\n\
+               quorate demo --once  # one failover, without a terminal",
+    ..spec("demo", Try, "watch a cluster elect a master and fail over", demo)
+};
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct DemoOptions {
+    /// How many nodes, 1 to 9.
+    pub nodes: usize,
+    /// The live view or the scenario.
+    pub show: Show,
+    /// The timing of the cluster.
+    pub timing: Preset,
+    /// Whether the directory is kept.
+    pub traces: Traces,
+}
+
+/// How the demo is shown.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Show {
+    /// Live, if there is a terminal.
+    Live,
+    /// The scenario, once.
+    Once,
+}
+
+/// What a demo leaves behind.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Traces {
+    /// Nothing.
+    Removed,
+    /// Its directory.
+    Kept,
+}
+
+impl DemoOptions {
+    pub fn parse(args: &mut Args) -> Result<Self, UsageError> {
+        let nodes = match args.text("nodes")? {
+            None => 3,
+            Some(text) => match text.parse() {
+                Ok(nodes @ 1..=9) => nodes,
+                Ok(_) | Err(_) => {
+                    return Err(args.error(format!("--nodes {text}: must be a number from 1 to 9")));
+                }
+            },
+        };
+        let presets = Preset::ALL.map(|preset| (preset.name(), preset));
+        let timing = args.choice("timing", &presets)?;
+        let show = if args.has("once") { Show::Once } else { Show::Live };
+        let traces = if args.has("keep") { Traces::Kept } else { Traces::Removed };
+        Ok(Self { nodes, show, timing, traces })
+    }
+}
+
+fn demo(args: &mut Args) -> Parsed {
+    let options = DemoOptions::parse(args)?;
+    action(move |_, console| {
+        // The proxy is the nodes' network. At a lower priority than theirs, it would delay their
+        // heartbeats on a busy machine.
+        child_limits::run_ahead();
+        let signals = signals::catch_terminal()?;
+        let mut cluster = Cluster::build(&options)?;
+        let is_live = options.show == Show::Live && console.style.size.is_some();
+        let outcome = if is_live {
+            tui::show(&mut cluster, &signals, console.style)
+        } else {
+            scenario::run(&mut cluster, &signals, console)
+        };
+        if outcome.as_ref().is_err_and(|failure| failure.exit == Exit::No) {
+            console.note(&cluster.last_log_lines());
+        }
+        cluster.stop();
+        if let Some(kept) = cluster.kept() {
+            console.note(&format!("state and logs are kept in {}", kept.display()));
+        }
+        outcome
+    })
+}
+
+pub(crate) const NODE: CommandSpec = CommandSpec {
+    operand: Operand::Rest("ARGUMENT"),
+    ..spec("demo-node", Internal, "become a node that ends with the demo", become_node)
+};
+
+/// Turns this process into a node of a demo. Returns only on failure.
+fn become_node(args: &mut Args) -> Parsed {
+    let argv = std::mem::take(&mut args.operands);
+    action(move |_, _| {
+        let error = processes::become_node(&argv);
+        Outcome::Err(Failure::new(Exit::No, format!("cannot start a node of the demo: {error}")))
+    })
+}

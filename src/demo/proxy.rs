@@ -1,0 +1,156 @@
+//! Proxy between the demo's nodes, so that links can be cut without privileges. The nodes connect
+//! to each other through a port of the proxy, which identifies the caller by its loopback address.
+//! Once a link is cut, no more bytes pass over it.
+//!
+//! ```text
+//! alpha 127.0.0.11 --> proxy port of bravo --> bravo 127.0.0.12
+//! ```
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, Read, Write};
+use std::net::{IpAddr, Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use quorate_protocol::membership::VOTERS_MAX;
+use quorate_system::thread;
+
+/// The loopback address of the node at `index`, on which it listens and from which it connects.
+pub(super) fn home(index: usize) -> Ipv4Addr {
+    let last = u8::try_from(index).unwrap_or(u8::MAX).saturating_add(11);
+    Ipv4Addr::new(127, 0, 0, last)
+}
+
+/// One direction of a link: the caller and the called node.
+type Link = (usize, usize);
+
+/// The links that are cut, and the open connections.
+#[derive(Debug, Default)]
+struct Links {
+    cut: BTreeSet<Link>,
+    open: BTreeMap<u64, (Link, [TcpStream; 2])>,
+    next: u64,
+}
+
+/// The proxy of a whole cluster.
+#[derive(Debug)]
+pub(super) struct Proxy {
+    links: Arc<Mutex<Links>>,
+    addresses: Vec<SocketAddr>,
+}
+
+impl Proxy {
+    /// Opens one port for each node; the node at `index` listens at `targets[index]`.
+    ///
+    /// # Errors
+    /// There is no port or no thread left.
+    pub(super) fn open(targets: &[SocketAddr]) -> io::Result<Self> {
+        let links = Arc::new(Mutex::new(Links::default()));
+        let mut addresses = Vec::new();
+        for (to, target) in targets.iter().copied().enumerate() {
+            let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+            addresses.push(listener.local_addr()?);
+            let links = Arc::clone(&links);
+            thread::spawn("proxy", move || {
+                for caller in listener.incoming().flatten() {
+                    if let Err(error) = connect(&links, caller, to, target) {
+                        log::debug!("proxy to {target}: {error}");
+                    }
+                }
+            })?;
+        }
+        Ok(Self { links, addresses })
+    }
+
+    /// The address at which the others reach the node at `index`.
+    pub(super) fn address(&self, index: usize) -> SocketAddr {
+        self.addresses[index]
+    }
+
+    /// Cuts the link from `from` to `to`. Open connections go silent, as if a cable had been
+    /// unplugged.
+    pub(super) fn cut(&self, from: usize, to: usize) {
+        lock(&self.links).cut.insert((from, to));
+    }
+
+    /// Restores the link for new connections. The old ones have lost bytes, so they are closed.
+    pub(super) fn reconnect(&self, from: usize, to: usize) {
+        let mut links = lock(&self.links);
+        links.cut.remove(&(from, to));
+        for (link, ends) in links.open.values() {
+            if *link == (from, to) {
+                close(ends);
+            }
+        }
+    }
+}
+
+impl Drop for Proxy {
+    fn drop(&mut self) {
+        for (_, ends) in lock(&self.links).open.values() {
+            close(ends);
+        }
+    }
+}
+
+/// The state is consistent between any two statements, so a panic elsewhere cannot corrupt it.
+fn lock(links: &Mutex<Links>) -> MutexGuard<'_, Links> {
+    links.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Connects a caller with the node that it calls, unless the link is cut or the caller is unknown.
+fn connect(
+    links: &Arc<Mutex<Links>>,
+    caller: TcpStream,
+    to: usize,
+    target: SocketAddr,
+) -> io::Result<()> {
+    let source = caller.peer_addr()?.ip();
+    let Some(from) = (0..VOTERS_MAX).find(|index| IpAddr::V4(home(*index)) == source) else {
+        return Err(io::Error::other(format!("{source} is not a node of this demo")));
+    };
+    if lock(links).cut.contains(&(from, to)) {
+        return Ok(());
+    }
+    let called = TcpStream::connect(target)?;
+    caller.set_nodelay(true)?;
+    called.set_nodelay(true)?;
+    let ends = [caller.try_clone()?, called.try_clone()?];
+    let id = {
+        let mut links = lock(links);
+        links.next += 1;
+        let id = links.next;
+        links.open.insert(id, ((from, to), ends));
+        id
+    };
+    let pairs = [(caller.try_clone()?, called.try_clone()?), (called, caller)];
+    for (source, sink) in pairs {
+        let links = Arc::clone(links);
+        thread::spawn("pump", move || pump(&links, id, (from, to), source, sink))?;
+    }
+    Ok(())
+}
+
+/// Copies bytes in one direction until an end closes. Bytes that meet a cut link are dropped, and
+/// so is everything after them on this connection, although its ends do not signal.
+fn pump(links: &Mutex<Links>, id: u64, link: Link, mut source: TcpStream, mut sink: TcpStream) {
+    let mut buffer = [0; 16 * 1024];
+    let mut is_broken = false;
+    while let Ok(count @ 1..) = source.read(&mut buffer) {
+        is_broken |= lock(links).cut.contains(&link);
+        if !is_broken && sink.write_all(&buffer[..count]).is_err() {
+            break;
+        }
+    }
+    let removed = lock(links).open.remove(&id);
+    match removed {
+        Some((_, ends)) => close(&ends),
+        None => close(&[source, sink]),
+    }
+}
+
+fn close(ends: &[TcpStream; 2]) {
+    for end in ends {
+        // It may be closed already.
+        let _ = end.shutdown(Shutdown::Both);
+    }
+}

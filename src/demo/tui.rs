@@ -1,0 +1,230 @@
+//! The live demo: draws the state of the cluster, and carries out what the keys ask for. Requests
+//! that may take long run in threads of their own.
+
+use core::time::Duration;
+
+use crossbeam_channel::{Receiver, Sender, bounded, select};
+use quorate_cli::client;
+use quorate_cli::terminal::console::Outcome;
+use quorate_cli::terminal::screen::{self, Screen};
+use quorate_cli::terminal::style::Style;
+use quorate_config::wire::control::{HandoverReport, Request};
+use quorate_system::clock::Stopwatch;
+use quorate_system::failure::{Exit, Failure};
+use quorate_system::signals::TerminalSignal;
+use quorate_system::thread;
+
+use crate::cluster::{Cluster, ProcessState};
+use crate::state::DemoState;
+use crate::view::{self, Row, ScreenText};
+use crate::watcher;
+
+/// How often each node is polled.
+const ASK_EVERY: Duration = Duration::from_millis(100);
+
+/// How often the screen is drawn.
+const DRAW_EVERY: Duration = Duration::from_millis(200);
+
+/// How long a handover may take before its outcome counts as unknown.
+const HANDOVER_LIMIT: Duration = Duration::from_secs(30);
+
+/// Hold-off after a step-down.
+const HOLD_OFF_MS: u64 = 10_000;
+
+/// Shows the cluster until `q`, ^C or a signal.
+pub(super) fn show(
+    cluster: &mut Cluster,
+    signals: &Receiver<TerminalSignal>,
+    style: Style,
+) -> Outcome {
+    let clock = Stopwatch::start();
+    let sockets: Vec<_> = (0..cluster.size()).map(|index| cluster.socket(index).clone()).collect();
+    let observations = watcher::watch(sockets.into_iter(), clock, ASK_EVERY)?;
+    for index in 0..cluster.size() {
+        cluster.start(index)?;
+    }
+    let (answers_in, answers) = bounded(16);
+    let state = DemoState::new(cluster.size());
+    let mut live = Live { cluster, state, clock, selected: 0, answers_in };
+    // If the demo itself is killed, the user finds the files there and can remove them.
+    let place = live.cluster.directory().display().to_string();
+    live.note(format!("state and logs are in {place} until the demo ends"));
+    live.note(format!("web page of the cluster: {}", live.cluster.page()));
+    let mut screen = Screen::enter()?;
+    let keys = screen::keys()?;
+    let mut drawn = Stopwatch::start();
+    live.draw(&mut screen, style)?;
+    loop {
+        select! {
+            recv(observations) -> observation => match observation {
+                Ok(observation) => live.state.take(observation),
+                Err(_) => return Err(Failure::new(Exit::No, "the watchers have stopped")),
+            },
+            recv(keys) -> key => {
+                if live.press(key.unwrap_or(b'q'))? == KeyAction::Leave {
+                    return Ok(Exit::Done);
+                }
+                live.draw(&mut screen, style)?;
+            }
+            recv(answers) -> answer => if let Ok(answer) = answer {
+                live.note(answer);
+            },
+            recv(signals) -> signal => if signal != Ok(TerminalSignal::Resized) {
+                return Ok(Exit::Done);
+            },
+            default(drawn.left_of(DRAW_EVERY)) => {}
+        }
+        if drawn.elapsed() >= DRAW_EVERY {
+            live.reap();
+            live.draw(&mut screen, style)?;
+            drawn = Stopwatch::start();
+        }
+    }
+}
+
+/// What the loop does after a key.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum KeyAction {
+    Stay,
+    Leave,
+}
+
+struct Live<'a> {
+    cluster: &'a mut Cluster,
+    state: DemoState,
+    clock: Stopwatch,
+    selected: usize,
+    answers_in: Sender<String>,
+}
+
+impl Live<'_> {
+    fn press(&mut self, key: u8) -> Result<KeyAction, Failure> {
+        let index = self.selected;
+        match key {
+            b'1'..=b'9' => {
+                let chosen = usize::from(key - b'1');
+                if chosen < self.cluster.size() {
+                    self.selected = chosen;
+                }
+            }
+            b'k' => self.kill(index),
+            b'p' => self.pause_or_resume(index),
+            b'c' => self.cut_or_heal(index),
+            b'r' => self.restart(index)?,
+            b't' => self.transfer(index)?,
+            b's' => self.step_down(index)?,
+            b'q' | b'Q' => return Ok(KeyAction::Leave),
+            _ => {}
+        }
+        Ok(KeyAction::Stay)
+    }
+
+    fn kill(&mut self, index: usize) {
+        if self.cluster.process_state(index) != ProcessState::Ended {
+            self.cluster.kill(index);
+            self.state.restart(index, self.clock.elapsed());
+            self.note(format!("kill -9 {}", self.cluster.name(index)));
+        }
+    }
+
+    fn pause_or_resume(&mut self, index: usize) {
+        let name = self.cluster.name(index);
+        match self.cluster.process_state(index) {
+            ProcessState::Running => {
+                self.cluster.pause(index);
+                self.note(format!("SIGSTOP {name}"));
+            }
+            ProcessState::Paused => {
+                self.cluster.resume(index);
+                self.note(format!("SIGCONT {name}"));
+            }
+            ProcessState::Ended => self.note(format!("{name} is not running: press r to start it")),
+        }
+    }
+
+    fn cut_or_heal(&mut self, index: usize) {
+        let name = self.cluster.name(index);
+        if self.cluster.is_cut(index) {
+            self.cluster.reconnect(index);
+            self.note(format!("{name} is connected again"));
+        } else {
+            self.cluster.cut(index);
+            self.note(format!("{name} is cut off from the others"));
+        }
+    }
+
+    fn restart(&mut self, index: usize) -> Result<(), Failure> {
+        let name = self.cluster.name(index);
+        if self.cluster.process_state(index) != ProcessState::Ended {
+            self.cluster.kill(index);
+        }
+        self.state.restart(index, self.clock.elapsed());
+        self.cluster.start(index)?;
+        self.note(format!("{name} is started"));
+        Ok(())
+    }
+
+    fn transfer(&mut self, index: usize) -> Result<(), Failure> {
+        let to = self.cluster.name(index);
+        self.note(format!("transfer to {to}"));
+        self.ask_master(Request::Transfer { to: Some(to.to_owned()) })
+    }
+
+    fn step_down(&mut self, index: usize) -> Result<(), Failure> {
+        self.note(format!("{} is asked to step down", self.cluster.name(index)));
+        self.ask(index, Request::StepDown { hold_off_ms: HOLD_OFF_MS })
+    }
+
+    /// Sends the request to the acting master; without one, to the selected node, which then gives
+    /// the reason.
+    fn ask_master(&mut self, request: Request) -> Result<(), Failure> {
+        let index = self.state.acting().unwrap_or(self.selected);
+        self.ask(index, request)
+    }
+
+    fn ask(&mut self, index: usize, request: Request) -> Result<(), Failure> {
+        let socket = self.cluster.socket(index).clone();
+        let answers = self.answers_in.clone();
+        thread::spawn("handover", move || {
+            let words = match client::ask::<HandoverReport>(&socket, &request, HANDOVER_LIMIT) {
+                Ok(report) => report.message,
+                Err(error) => error.to_string(),
+            };
+            // When the demo has ended, nothing waits for the answer.
+            let _ = answers.send(words);
+        })?;
+        Ok(())
+    }
+
+    /// Reports the nodes that have ended without being asked to.
+    fn reap(&mut self) {
+        for (index, status) in self.cluster.reap() {
+            self.state.restart(index, self.clock.elapsed());
+            self.note(format!("the daemon of {} ended: {status}", self.cluster.name(index)));
+        }
+    }
+
+    fn note(&mut self, what: String) {
+        self.state.note(self.clock.elapsed(), what);
+    }
+
+    fn draw(&self, screen: &mut Screen, style: Style) -> Result<(), Failure> {
+        let row = |index: usize| Row {
+            name: self.cluster.name(index),
+            process_state: self.cluster.process_state(index),
+            is_cut: self.cluster.is_cut(index),
+            entry: &self.state.nodes[index],
+        };
+        let content = ScreenText {
+            rows: (0..self.cluster.size()).map(row).collect(),
+            state: &self.state,
+            selected: self.selected,
+            timing: self.cluster.timing().name(),
+            now: self.clock.elapsed(),
+        };
+        let size = screen::size();
+        let style = Style { size: Some(size), ..style };
+        screen.draw(&view::screen(&content, style), size)?;
+        Ok(())
+    }
+}

@@ -1,0 +1,278 @@
+//! The result of an import. The parser of cluster.yaml judges each entry, so the output is valid,
+//! and what it refuses is reported in its words.
+
+use std::collections::BTreeMap;
+
+use quorate_alerting::config::{CHECKS_MAX, CONTACTS_MAX, NAME_BYTES_MAX};
+use quorate_config::settings::names::count;
+use quorate_config::settings::yaml_edit::YamlValue;
+use quorate_config::settings::{ConfigError, cluster};
+use quorate_monitor::settings::DOCUMENT_BYTES_MAX;
+use quorate_monitor::settings::silences::SILENCES_MAX;
+use quorate_protocol::text::one_line;
+
+use super::draft::EntryDraft;
+use super::foreign::{Foreign, is_among};
+use super::notes::{NOTE_BYTES_MAX, Notes};
+
+/// What checks and contacts may take of cluster.yaml; the rest is for nodes and silences.
+const ENTRIES_BYTES_MAX: usize = DOCUMENT_BYTES_MAX - (32 << 10);
+/// The keys without which a check is not up more often.
+const HARMLESS: &str = "group description every timeout confirm fails token";
+
+/// An entry whose first key is its kind, or why there is none.
+pub(super) type Drafted = Result<EntryDraft, String>;
+
+/// A check or contact that was accepted.
+struct Accepted {
+    /// How the other tool refers to it.
+    id: String,
+    name: String,
+    entry: EntryDraft,
+}
+
+#[derive(Default)]
+pub(super) struct Conversion {
+    checks: Vec<Accepted>,
+    contacts: Vec<Accepted>,
+    /// The id and the name of each contact of the other tool, also of those that are left out.
+    contact_names: Vec<[String; 2]>,
+    /// Each window with its checks.
+    silences: Vec<(EntryDraft, Vec<String>)>,
+    /// The default contacts.
+    pub(super) notify: Vec<String>,
+    /// The lines of other top-level keys.
+    settings: String,
+    pub(super) notes: Notes,
+    /// Each name that is taken, in lower case after its noun, with the last number that was added to it.
+    names: BTreeMap<String, usize>,
+    bytes: usize,
+    left_out: usize,
+}
+
+impl Conversion {
+    /// Adds a contact, and returns the name that it got.
+    pub(super) fn contact(
+        &mut self,
+        source: &Foreign,
+        [id, wanted]: [&str; 2],
+        drafted: Drafted,
+    ) -> Option<String> {
+        let drafted = within(drafted, self.contacts.len(), CONTACTS_MAX);
+        self.contact_names.push([id, wanted].map(str::to_owned));
+        let (name, entry) = self.accept("contact", wanted, source, drafted)?;
+        self.contacts.push(Accepted { id: id.to_owned(), name: name.clone(), entry });
+        Some(name)
+    }
+
+    /// Adds a check, and returns the name that it got. `notify` has a sign or nothing, and the id
+    /// or name of a contact.
+    pub(super) fn check(
+        &mut self,
+        wanted: &str,
+        source: &Foreign,
+        drafted: Drafted,
+        notify: &[(&str, &str)],
+    ) -> Option<String> {
+        let (mut names, mut drafted) = (Vec::new(), within(drafted, self.checks.len(), CHECKS_MAX));
+        for (sign, id) in notify {
+            let by_name = || self.contacts.iter().find(|it| it.name == *id);
+            match (self.contacts.iter().find(|it| it.id == *id).or_else(by_name), &mut drafted) {
+                (Some(contact), _) => {
+                    let name = format!("{sign}{}", contact.name);
+                    names.retain(|other| *other != name);
+                    names.push(name);
+                }
+                (None, Ok(entry)) => {
+                    let known = self.contact_names.iter().find(|it| it[0] == *id);
+                    entry.lose(&format!("its contact `{}`", known.map_or(*id, |it| &it[1])));
+                }
+                (None, Err(_)) => {}
+            }
+        }
+        if let Ok(entry) = &mut drafted {
+            entry.follow_redirects();
+        }
+        let (name, mut entry) = self.accept("check", wanted, source, drafted)?;
+        // Its user decides whether the rest of its conditions is enough.
+        entry.switch("paused", entry.has_lost_conditions()).list("notify", &names);
+        self.bytes += names.join(", ").len() + "    notify: []\n    paused: true\n".len();
+        self.checks.push(Accepted { id: String::new(), name: name.clone(), entry });
+        Some(name)
+    }
+
+    /// Adds the top-level keys of `settings`.
+    pub(super) fn settings(&mut self, settings: &EntryDraft) {
+        for (key, value) in &settings.entries {
+            let line = format!("{key}: {}\n", value.to_yaml());
+            match parse(&line) {
+                Ok(()) => self.settings += &line,
+                Err(it) => self.lose(&format!("{key} ({})", it.message)),
+            }
+        }
+    }
+
+    /// Adds the maintenance window `title` for `checks`. Without any, it would silence the whole
+    /// cluster, and is dropped.
+    pub(super) fn silence(&mut self, title: &str, drafted: Drafted, checks: &[String]) {
+        if checks.is_empty() {
+            return;
+        }
+        let is_same = |(entry, _): &&mut (EntryDraft, Vec<String>)| {
+            drafted.as_ref().is_ok_and(|it| it.entries == entry.entries)
+        };
+        if let Some((_, others)) = self.silences.iter_mut().find(is_same) {
+            for check in checks {
+                if !others.contains(check) {
+                    others.push(check.clone());
+                }
+            }
+            return;
+        }
+        let drafted = within(drafted, self.silences.len(), SILENCES_MAX);
+        match drafted.and_then(|entry| validated("silence", entry)) {
+            Ok(entry) => self.silences.push((entry, checks.to_vec())),
+            Err(why) => self.leave_out("maintenance window", title, &why),
+        }
+    }
+
+    pub(super) fn check_names(&self) -> Vec<String> {
+        self.checks.iter().map(|it| it.name.clone()).collect()
+    }
+
+    fn accept(
+        &mut self,
+        noun: &'static str,
+        wanted: &str,
+        source: &Foreign,
+        drafted: Drafted,
+    ) -> Option<(String, EntryDraft)> {
+        let base = one_line(wanted.trim(), NAME_BYTES_MAX - " 1000".len());
+        let base = Some(base.trim()).filter(|base| !base.is_empty()).unwrap_or("unnamed");
+        let (name, number) = self.unique(noun, base);
+        let entry = drafted.and_then(|mut entry| {
+            entry.entries.insert(0, ("name".to_owned(), YamlValue::Word(name.clone())));
+            let entry = validated(noun, entry)?;
+            let bytes = self.bytes + section("", &mut std::iter::once(&entry)).len();
+            (bytes <= ENTRIES_BYTES_MAX).then_some(()).ok_or("cluster.yaml would be too large")?;
+            self.bytes = bytes;
+            Ok(entry)
+        });
+        let mut entry = entry.map_err(|why| self.leave_out(noun, base, &why)).ok()?;
+        self.names.insert(format!("{noun} {name}").to_lowercase(), 1);
+        self.names.insert(format!("{noun} {base}").to_lowercase(), number);
+        if name != wanted.trim() {
+            entry.note("renamed, because its name was taken or not valid");
+        }
+        entry.notes.iter().for_each(|note| self.notes.add(noun, &name, note));
+        self.note_unread(noun, &name, source);
+        Some((name, entry))
+    }
+
+    /// A name that is not taken, and the number at its end.
+    fn unique(&self, noun: &str, base: &str) -> (String, usize) {
+        let last = |name: &str| self.names.get(&format!("{noun} {name}").to_lowercase()).copied();
+        let (mut name, mut number) = (base.to_owned(), last(base).unwrap_or(1));
+        while last(&name).is_some() {
+            number += 1;
+            name = format!("{base} {number}");
+        }
+        (name, number)
+    }
+
+    pub(super) fn leave_out(&mut self, noun: &'static str, name: &str, why: &str) {
+        self.left_out += 1;
+        self.notes.add(noun, name, &format!("left out: {why}"));
+    }
+
+    pub(super) fn note_unread(&mut self, noun: &'static str, name: &str, source: &Foreign) {
+        for key in source.unread() {
+            self.notes.add(noun, name, &format!("not converted: {key}"));
+        }
+    }
+
+    /// Notes something that belongs to no entry.
+    pub(super) fn lose(&mut self, what: &str) {
+        self.notes.add_general(&format!("the file: not converted: {what}"));
+    }
+
+    pub(super) fn summary(&self, tool: &str) -> String {
+        let paused = match self.checks.iter().filter(|it| it.entry.has_lost_conditions()).count() {
+            0 => String::new(),
+            paused => format!(", {paused} paused for what the comments name"),
+        };
+        let (checks, contacts) = (self.checks.len(), self.contacts.len());
+        let (checks, contacts) = (count(checks, "check"), count(contacts, "contact"));
+        let left_out = self.left_out;
+        format!("Imported from {tool}: {checks} and {contacts}; {left_out} left out{paused}.")
+    }
+
+    /// The lines for cluster.yaml.
+    pub(super) fn lines(&self) -> Result<String, String> {
+        let mut text = section("checks", &mut self.checks.iter().map(|it| &it.entry))
+            + &section("contacts", &mut self.contacts.iter().map(|it| &it.entry));
+        if text.is_empty() {
+            return Err("it has no check or contact that can be converted".to_owned());
+        }
+        for (key, list) in &EntryDraft::default().list("notify", &self.notify).entries {
+            text += &format!("{key}: {}\n", list.to_yaml());
+        }
+        let mut silences = Vec::new();
+        for (window, checks) in &self.silences {
+            let mut entry = EntryDraft { entries: window.entries.clone(), notes: Vec::new() };
+            entry.list("checks", checks);
+            silences.push(entry);
+        }
+        text += &self.settings;
+        text += &section("silences", &mut silences.iter());
+        parse(&text)
+            .map_err(|it| format!("it does not fit into a cluster.yaml: {}", it.message))?;
+        Ok(text)
+    }
+}
+
+fn section(key: &str, entries: &mut dyn Iterator<Item = &EntryDraft>) -> String {
+    let mut lines = String::new();
+    for entry in entries {
+        for (index, (key, value)) in entry.entries.iter().enumerate() {
+            lines +=
+                &format!("  {} {key}: {}\n", if index == 0 { '-' } else { ' ' }, value.to_yaml());
+        }
+        for note in entry.lost_conditions() {
+            lines += &format!("    # {}\n", one_line(note, NOTE_BYTES_MAX));
+        }
+    }
+    if lines.is_empty() { lines } else { format!("{key}:\n{lines}") }
+}
+
+/// `entry` without the options that the parser refuses. Its name and kind cannot be left out, nor
+/// what a check expects: it would be up when it should not.
+fn validated(what: &str, mut entry: EntryDraft) -> Drafted {
+    let lines = |entry: &EntryDraft| section(&format!("{what}s"), &mut std::iter::once(entry));
+    while let Err(problem) = parse(&lines(&entry)) {
+        // Each key has one line, and the first of them is line 2.
+        let index = problem.line.unwrap_or(0).saturating_sub(2);
+        let is_needed = |(key, _): &(String, YamlValue)| key == "expect" || key == "invert";
+        if index < 2 || entry.entries.get(index).is_none_or(is_needed) {
+            return Err(problem.message);
+        }
+        let (key, _) = entry.entries.remove(index);
+        let lost = format!("{key} ({})", problem.message);
+        match what == "check" && !is_among(&key, HARMLESS) {
+            true => entry.lose_evidence(&lost),
+            false => entry.lose(&lost),
+        };
+    }
+    Ok(entry)
+}
+
+/// Parses `lines` as part of the smallest valid document.
+fn parse(lines: &str) -> Result<(), ConfigError> {
+    let id = "a".repeat(32);
+    let node = format!("{{id: a, address: \"a:1\", key: \"SHA256:{id}{id}\", storage: {id}}}");
+    cluster::parse(&format!("{lines}cluster: a\nid: {id}\nnodes: [{node}]\n"), "").map(drop)
+}
+
+fn within(drafted: Drafted, count: usize, most: usize) -> Drafted {
+    if count < most { drafted } else { Err(format!("a cluster has at most {most}")) }
+}

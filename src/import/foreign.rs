@@ -1,0 +1,306 @@
+//! The YAML or JSON of another tool, with anchors, merge keys and block scalars, which our own
+//! parser refuses. It records which keys were read, so that all others can be reported.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::{fmt, mem};
+
+use quorate_config::settings::syntax_hint;
+use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
+
+/// Most memory for a text, in which aliases can multiply values: this much, and more for each byte.
+const TREE_BYTES_MAX: usize = 64 << 20;
+const TREE_BYTES_PER_BYTE: usize = 16;
+
+/// A scalar, a list or a mapping.
+#[derive(Default)]
+pub(super) struct Foreign {
+    /// Its key; empty for an item of a list.
+    pub(super) key: String,
+    /// A scalar as text; empty for null.
+    pub(super) value: String,
+    pub(super) children: Vec<Self>,
+    is_number: bool,
+    is_read: Cell<bool>,
+    /// Whether a key was looked up in it.
+    is_entered: Cell<bool>,
+}
+
+impl Foreign {
+    /// An empty value of `key`.
+    pub(super) fn named(key: &str) -> Self {
+        Self { key: key.to_owned(), ..Self::default() }
+    }
+
+    /// Several documents are joined, and a ConfigMap of Kubernetes stands for the files in it.
+    pub(super) fn parse(text: &str) -> Result<Self, String> {
+        if let Some(root) = Self::json(text) {
+            return Ok(root);
+        }
+        let (room, mut root) = (&room_for(text), Self::default());
+        for document in Self::documents(text, room)? {
+            if !document.has("apiVersion") {
+                root.children.extend(document.children);
+            } else if document.text("kind") == "ConfigMap" {
+                for file in document.items("data").iter().filter(|it| it.key.ends_with("ml")) {
+                    for inner in Self::documents(&file.value, room)? {
+                        root.children.extend(inner.children);
+                    }
+                }
+            }
+        }
+        root.coalesce();
+        Ok(root)
+    }
+
+    /// One JSON value, or several in a row, which are joined.
+    pub(super) fn json(text: &str) -> Option<Self> {
+        let seed = Seed { room: &room_for(text), shape: None };
+        let mut json = serde_json::Deserializer::from_str(text);
+        let mut root = seed.deserialize(&mut json).ok()?;
+        while json.end().is_err() {
+            root.children.extend(seed.deserialize(&mut json).ok()?.children);
+        }
+        root.coalesce();
+        Some(root)
+    }
+
+    /// A second pass takes numbers as they are written, as Go does: a password may be `1.10`.
+    fn documents(text: &str, room: &Cell<usize>) -> Result<Vec<Self>, String> {
+        let pass = || serde_yaml::Deserializer::from_str(text);
+        let mut documents = Vec::new();
+        for (first, second) in pass().zip(pass()) {
+            let shape = Seed { room, shape: None }.deserialize(first);
+            let tree = shape.and_then(|it| Seed { room, shape: Some(&it) }.deserialize(second));
+            documents.push(tree.map_err(|error| explained(&error, text))?.merged());
+        }
+        Ok(documents)
+    }
+
+    /// Joins what has the same key, as gatus does for a directory of files: lists are concatenated,
+    /// and mappings merged.
+    pub(super) fn coalesce(&mut self) {
+        let (mut places, mut joined) = (BTreeMap::new(), Vec::new());
+        for child in mem::take(&mut self.children) {
+            let next = self.children.len();
+            let place = *places.entry(child.key.clone()).or_insert(next);
+            if place == next || child.key.is_empty() {
+                self.children.push(child);
+                joined.push(false);
+            } else {
+                self.children[place].children.extend(child.children);
+                joined[place] = true;
+            }
+        }
+        self.children.iter_mut().zip(joined).filter(|it| it.1).for_each(|it| it.0.coalesce());
+    }
+
+    /// The place of each of `items` by its value at `path`, or without a path by its key.
+    pub(super) fn places(items: &[Self], path: &str) -> BTreeMap<String, usize> {
+        let mut places = BTreeMap::new();
+        for (place, item) in items.iter().enumerate() {
+            let id = if path.is_empty() { &item.key } else { item.text(path) };
+            places.entry(id.to_owned()).or_insert(place);
+        }
+        places
+    }
+
+    /// Resolves `<<` (<https://yaml.org/type/merge.html>).
+    fn merged(mut self) -> Self {
+        let mut inherited = Vec::new();
+        for child in mem::take(&mut self.children).into_iter().map(Self::merged) {
+            if child.key != "<<" {
+                self.children.push(child);
+                continue;
+            }
+            for part in child.children {
+                if part.key.is_empty() {
+                    inherited.extend(part.children)
+                } else {
+                    inherited.push(part)
+                }
+            }
+        }
+        let mut keys = Self::places(if inherited.is_empty() { &[] } else { &self.children }, "");
+        for entry in inherited {
+            if keys.insert(entry.key.clone(), 0).is_none() {
+                self.children.push(entry);
+            }
+        }
+        self
+    }
+
+    pub(super) fn has(&self, key: &str) -> bool {
+        self.children.iter().any(|child| child.key == key)
+    }
+
+    /// The value at `path`, such as `client.timeout`, which counts as read with all that is in it.
+    pub(super) fn find(&self, path: &str) -> Option<&Self> {
+        let mut keys = path.split('.');
+        let found = keys.try_fold(self, |it, key| {
+            it.is_entered.set(true);
+            it.children.iter().find(|it| it.key == key)
+        })?;
+        found.is_read.set(true);
+        Some(found)
+    }
+
+    /// Empty if it is missing.
+    pub(super) fn text(&self, path: &str) -> &str {
+        self.find(path).map_or("", |found| &found.value)
+    }
+
+    pub(super) fn text_or<'a>(&'a self, path: &str, default: &'a str) -> &'a str {
+        Some(self.text(path)).filter(|text| !text.is_empty()).unwrap_or(default)
+    }
+
+    /// Its whole part. Anything but a number stays unread.
+    pub(super) fn number(&self, path: &str) -> Option<u64> {
+        let found = self.find(path)?;
+        let number = found.value.split('.').next()?.parse().ok();
+        found.is_read.set(number.is_some());
+        number
+    }
+
+    pub(super) fn is_on(&self, path: &str) -> bool {
+        is_among(self.text(path), "true yes on y 1")
+    }
+
+    pub(super) fn is_off(&self, path: &str) -> bool {
+        is_among(self.text(path), "false no off n 0")
+    }
+
+    /// The items of a list or mapping. A scalar in its place stays unread.
+    pub(super) fn items(&self, path: &str) -> &[Self] {
+        let Some(found) = self.find(path) else { return &[] };
+        found.is_read.set(found.value.is_empty());
+        &found.children
+    }
+
+    pub(super) fn texts(&self, path: &str) -> Vec<&str> {
+        self.items(path).iter().map(|item| item.value.as_str()).collect()
+    }
+
+    /// Marks `paths`, which are separated by spaces, as without meaning here. A key may have a `*`.
+    pub(super) fn ignore(&self, paths: &str) {
+        for path in paths.split(' ') {
+            let Some((start, end)) = path.split_once('*') else {
+                self.find(path);
+                continue;
+            };
+            let is_meant = |it: &&Self| it.key.starts_with(start) && it.key.ends_with(end);
+            self.children.iter().filter(is_meant).for_each(|it| it.is_read.set(true));
+        }
+    }
+
+    /// The paths that are set and were not read.
+    pub(super) fn unread(&self) -> Vec<String> {
+        let mut paths = Vec::new();
+        for child in self.children.iter().filter(|it| !it.is_read.get() && it.is_set()) {
+            if child.is_entered.get() && child.value.is_empty() {
+                paths.extend(child.unread().iter().map(|rest| format!("{}.{rest}", child.key)));
+            } else {
+                paths.push(child.key.clone());
+            }
+        }
+        paths
+    }
+
+    pub(super) fn is_set(&self) -> bool {
+        !matches!(&*self.value, "" | "0" | "false") || self.children.iter().any(Self::is_set)
+    }
+}
+
+fn explained(error: &serde_yaml::Error, text: &str) -> String {
+    let (words, line) = (error.to_string(), error.location().map_or(1, |it| it.line()));
+    let has_comment = text.lines().any(|it| it.trim_start().starts_with("//"));
+    let comment = has_comment.then_some("remove the comments that begin with //");
+    comment.or(syntax_hint(text, line, &words)).map_or(words.clone(), |it| format!("{words}; {it}"))
+}
+
+fn room_for(text: &str) -> Cell<usize> {
+    Cell::new(TREE_BYTES_MAX + TREE_BYTES_PER_BYTE * text.len())
+}
+
+/// Whether `text` is one of `words`, which are separated by spaces.
+pub(super) fn is_among(text: &str, words: &str) -> bool {
+    words.split(' ').any(|word| word.eq_ignore_ascii_case(text))
+}
+
+#[derive(Clone, Copy)]
+struct Seed<'a> {
+    room: &'a Cell<usize>,
+    /// The same value from the first pass.
+    shape: Option<&'a Foreign>,
+}
+
+impl Seed<'_> {
+    fn child(self, index: usize) -> Self {
+        Self { shape: self.shape.and_then(|shape| shape.children.get(index)), ..self }
+    }
+}
+
+impl<'de> DeserializeSeed<'de> for Seed<'_> {
+    type Value = Foreign;
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Foreign, D::Error> {
+        let found = match self.shape {
+            Some(shape) if shape.is_number => deserializer.deserialize_str(self)?,
+            _ => deserializer.deserialize_any(self)?,
+        };
+        let left = self.room.get().checked_sub(size_of::<Foreign>() + found.value.len());
+        self.room.set(left.ok_or_else(|| D::Error::custom("too many values"))?);
+        Ok(found)
+    }
+}
+
+macro_rules! visit_numbers {
+    ($($visit:ident $kind:ty),*) => {$(
+        fn $visit<E>(self, number: $kind) -> Result<Foreign, E> {
+            Ok(Foreign { value: number.to_string(), is_number: true, ..Foreign::default() })
+        }
+    )*};
+}
+
+impl<'de> Visitor<'de> for Seed<'_> {
+    type Value = Foreign;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a value without a tag")
+    }
+
+    visit_numbers!(visit_u64 u64, visit_i64 i64, visit_u128 u128, visit_i128 i128, visit_f64 f64);
+
+    fn visit_bool<E: Error>(self, is_on: bool) -> Result<Foreign, E> {
+        self.visit_str(if is_on { "true" } else { "false" })
+    }
+
+    fn visit_str<E>(self, text: &str) -> Result<Foreign, E> {
+        Ok(Foreign { value: text.to_owned(), ..Foreign::default() })
+    }
+
+    fn visit_unit<E>(self) -> Result<Foreign, E> {
+        Ok(Foreign::default())
+    }
+
+    fn visit_none<E>(self) -> Result<Foreign, E> {
+        Ok(Foreign::default())
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut access: A) -> Result<Foreign, A::Error> {
+        let mut list = Foreign::default();
+        while let Some(item) = access.next_element_seed(self.child(list.children.len()))? {
+            list.children.push(item);
+        }
+        Ok(list)
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut access: A) -> Result<Foreign, A::Error> {
+        let mut table = Foreign::default();
+        while let Some(key) = access.next_key_seed(Seed { shape: None, ..self })? {
+            let value = access.next_value_seed(self.child(table.children.len()))?;
+            table.children.push(Foreign { key: key.value, ..value });
+        }
+        Ok(table)
+    }
+}

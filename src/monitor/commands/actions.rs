@@ -1,0 +1,376 @@
+//! Commands that change the incident record or send a message, and their outcomes.
+
+use quorate_alerting::command::{MonitorCommand, NOTE_BYTES_MAX};
+use quorate_alerting::record::{CheckState, NoticeKind};
+use quorate_cli::args::{Args, UsageError};
+use quorate_cli::client::{ClientError, committed};
+use quorate_cli::command::CommandGroup::Monitor;
+use quorate_cli::command::{
+    CommandSpec, DENIED, JSON, NO_ANSWER, Operand, Parsed, UNREACHABLE, action, option, spec,
+    switch,
+};
+use quorate_cli::input::invalid;
+use quorate_cli::terminal::console::{Console, Format, Outcome};
+use quorate_cli::terminal::width::sanitized;
+use quorate_config::settings::paths::ResolvedPath;
+use quorate_config::wire::control::SCHEMA;
+use quorate_protocol::text::{REASON_BYTES_MAX, one_line};
+use quorate_protocol::time::as_ms;
+use quorate_system::clock;
+use quorate_system::failure::{Exit, Failure};
+
+use super::{ask, meant, report, window};
+use crate::daemon::control::MonitorRequest;
+use crate::formats::{ActionReport, IncidentsReport};
+use crate::settings::{self, review};
+
+const REFUSED: (u8, &str) = (1, "refused; see the message");
+const UNCONFIRMED: (u8, &str) = (75, "no master confirmed it in time: repeat the command");
+const RECORDING: &[(u8, &str)] = &[REFUSED, UNREACHABLE, UNCONFIRMED, DENIED];
+
+pub(crate) const ACK: CommandSpec = CommandSpec {
+    operand: Operand::One("CHECK|CONTACT"),
+    flags: &[JSON],
+    about: "Applies to the open incidents of a check, of a failing contact, or of a voter.\n\
+            Contacts that were alerted still get the recovery.",
+    exits: RECORDING,
+    examples: "quorate ack shop",
+    ..spec("ack", Monitor, "stop reminders and escalation for an incident", ack)
+};
+
+fn ack(args: &mut Args) -> Parsed {
+    let name = args.name("CHECK")?.into();
+    record(MonitorCommand::Acknowledge { name, by: String::new() }, args.format())
+}
+
+pub(crate) const SILENCE: CommandSpec = CommandSpec {
+    operand: Operand::Optional("CHECK"),
+    flags: &[
+        option("for", "TIME", "how long, from now"),
+        option("daily", "TIMES", "every day: '02:00-04:00 Europe/Berlin'"),
+        option("weekly", "TIMES", "every week: 'Sat,Sun 02:00-04:00 UTC'"),
+        option("monthly", "TIMES", "every month: 'last Sun 02:00-04:00 UTC'"),
+        option("from", "DATE", "once, from this time: '2027-03-01 22:00'"),
+        option("until", "DATE", "until this time, in place of --for"),
+        switch("end", "end the silence; with --all, every silence"),
+        switch("all", "all checks and nodes, in place of CHECK"),
+        option("group", "GROUP", "each check of this group, in place of CHECK"),
+        JSON,
+    ],
+    about: "Probes continue. What is still down at the end is reported then. The time counts\n\
+            as planned work, unless the check is down already. With --for, CHECK may also be\n\
+            a voter. A schedule in place of --for adds a maintenance window to `silences`\n\
+            in cluster.yaml; the same words with --end remove it. Schedules are in UTC and\n\
+            dates in this machine's time zone, unless they name another.",
+    exits: &[REFUSED, (65, "the schedule is invalid"), UNREACHABLE, UNCONFIRMED, DENIED],
+    examples: "quorate silence shop --for 2h\n\
+               quorate silence shop --end\n\
+               quorate silence shop --from 'tomorrow 02:00' --for 2h\n\
+               quorate silence --all --weekly 'Sun 02:00-04:00 UTC'",
+    ..spec("silence", Monitor, "send no alerts about a check for a while", silence)
+};
+
+fn silence(args: &mut Args) -> Parsed {
+    let (check, group) = (args.operand()?, args.text("group")?);
+    if [check.is_some(), group.is_some(), args.has("all")].iter().filter(|it| **it).count() != 1 {
+        return Err(args.error("use either --group GROUP, CHECK or --all"));
+    }
+    if window::is_scheduled(args) {
+        return window::parse(args, check, group);
+    }
+    let for_ms = match (window::span(args)?, args.has("end")) {
+        (Some(span), false) => as_ms(span).max(1),
+        (None, true) => 0,
+        _ => return Err(args.error("use either --for TIME or --end")),
+    };
+    let command = match group {
+        Some(group) => {
+            MonitorCommand::SilenceGroup { group: group.into(), for_ms, by: String::new() }
+        }
+        None => MonitorCommand::Silence { check: check.map(Into::into), for_ms, by: String::new() },
+    };
+    record(command, args.format())
+}
+
+pub(crate) const BEAT: CommandSpec = CommandSpec {
+    operand: Operand::One("CHECK"),
+    flags: &[
+        option("fail", "REASON", "report that the job failed"),
+        option("exit-code", "N", "the job's exit code; any but 0 is a failure"),
+        switch("start", "report that the job begins; see `max_run`"),
+        option("log", "TEXT", "record a line without a result"),
+        JSON,
+    ],
+    about: "For a check with `beat`, which is down if no beat arrives in time, and from a\n\
+            failure until the next good beat. It prints nothing on success, as cron expects.",
+    exits: RECORDING,
+    examples: "quorate beat backup\n\
+               quorate beat backup --fail 'the disk is full'",
+    ..spec("beat", Monitor, "report that a job has run, or has failed", |args| {
+        record(beat(args)?, args.format())
+    })
+};
+
+fn beat(args: &mut Args) -> Result<MonitorCommand, UsageError> {
+    let given = ["fail", "exit-code", "start", "log"].map(|flag| args.flags.contains_key(flag));
+    if given.iter().filter(|is_given| **is_given).count() > 1 && given[2..].contains(&true) {
+        return Err(args.error("--start and --log cannot be combined with another report"));
+    }
+    if args.flags.remove("start").is_some() {
+        return Ok(MonitorCommand::JobStart(args.name("CHECK")?.into()));
+    }
+    if let Some(text) = args.flags.remove("log") {
+        let line = one_line(&text.to_string_lossy(), REASON_BYTES_MAX);
+        return Ok(MonitorCommand::JobLog { check: args.name("CHECK")?.into(), line });
+    }
+    let failure = match (args.flags.remove("fail"), args.number("exit-code")?) {
+        (Some(_), Some(_)) => return Err(args.error("use either --fail or --exit-code")),
+        (Some(reason), None) if reason.is_empty() => Some("the job failed".to_owned()),
+        // The reason may be the job's output, and no byte of it may prevent the alert.
+        (Some(reason), None) => Some(reason.to_string_lossy().into_owned()),
+        (None, None | Some(0)) => None,
+        (None, Some(code)) => Some(format!("the job exited with {code}")),
+    };
+    Ok(MonitorCommand::Beat { check: args.name("CHECK")?.into(), failure })
+}
+
+pub(crate) const NOTE: CommandSpec = CommandSpec {
+    operand: Operand::Optional("TEXT"),
+    flags: &[
+        option("check", "CHECK", "the check that it is about"),
+        option("remove", "N", "remove the note with this number"),
+        JSON,
+    ],
+    about: "TEXT is plain text of at most 1000 bytes. The last 30 notes are kept;\n\
+            `quorate incidents` lists them with their numbers.",
+    exits: RECORDING,
+    examples: "quorate note 'Orders are delayed.' --check shop",
+    ..spec("note", Monitor, "put a note on the public status page", |args| {
+        record(note(args)?, args.format())
+    })
+};
+
+fn note(args: &mut Args) -> Result<MonitorCommand, UsageError> {
+    match (args.operand()?, args.text("check")?, args.number("remove")?) {
+        (Some(text), _, None) if text.trim().is_empty() || text.len() > NOTE_BYTES_MAX => {
+            Err(args.error(format!("TEXT must have 1 to {NOTE_BYTES_MAX} bytes")))
+        }
+        (Some(text), check, None) => {
+            Ok(MonitorCommand::AddNote { check: check.map(Into::into), text })
+        }
+        (None, None, Some(number)) => Ok(MonitorCommand::RemoveNote(number)),
+        _ => Err(args.error("use either TEXT or --remove N")),
+    }
+}
+
+/// Changes the incident record.
+fn record(command: MonitorCommand, format: Format) -> Parsed {
+    action(move |paths, console| {
+        let attempt = |command: &MonitorCommand| {
+            let done = effect(&paths.socket, command)?;
+            Ok::<_, Failure>(
+                ask(&paths.socket, MonitorRequest::Record(command.clone())).map(|_| done),
+            )
+        };
+        let mut outcome = attempt(&command)?;
+        // Only now: the name may be that of a node or a service too.
+        if let Err(ClientError::Refused(_)) = outcome
+            && let Some(other) = in_other_case(&paths.socket, &command)
+        {
+            outcome = attempt(&other)?;
+        }
+        // cron mails whatever a job prints.
+        if outcome.is_ok()
+            && format == Format::Text
+            && matches!(
+                command,
+                MonitorCommand::Beat { .. }
+                    | MonitorCommand::JobStart(_)
+                    | MonitorCommand::JobLog { .. }
+            )
+        {
+            return Ok(Exit::Done);
+        }
+        conclude(outcome.map_err(ClientError::into_final), None, format, console)
+    })
+}
+
+/// `command` for the check, contact or group whose name differs from its own only in case.
+fn in_other_case(socket: &ResolvedPath, command: &MonitorCommand) -> Option<MonitorCommand> {
+    let mut other = command.clone();
+    let (name, names): (_, review::NameList) = match &mut other {
+        MonitorCommand::Acknowledge { name, .. } => {
+            (name, |all| [review::check_names(all), review::contact_names(all)].concat())
+        }
+        MonitorCommand::Beat { check, .. }
+        | MonitorCommand::JobStart(check)
+        | MonitorCommand::JobLog { check, .. } => (check, review::check_names),
+        MonitorCommand::Silence { check, .. } | MonitorCommand::AddNote { check, .. } => {
+            (check.as_mut()?, review::check_names)
+        }
+        MonitorCommand::SilenceGroup { group, .. } => (group, review::group_names),
+        MonitorCommand::RemoveNote(_)
+        | MonitorCommand::ContactWorks(_)
+        | MonitorCommand::AdoptOutage(_) => return None,
+    };
+    let usual = Some(meant(socket, name, names)).filter(|usual| **usual != **name)?;
+    *name = usual.into();
+    Some(other)
+}
+
+/// What will hold once `command` is recorded.
+fn effect(socket: &ResolvedPath, command: &MonitorCommand) -> Result<String, Failure> {
+    let before = || {
+        report::<IncidentsReport>(socket, MonitorRequest::Incidents(0))
+            .map_err(ClientError::into_final)
+    };
+    Ok(match command {
+        MonitorCommand::Acknowledge { name, .. } => {
+            format!("{name} is acknowledged: no reminders and no escalation until it recovers")
+        }
+        MonitorCommand::Silence { check: None, for_ms: 0, .. } => "all silences have ended".into(),
+        MonitorCommand::Silence { check: Some(check), for_ms: 0, .. } => {
+            if before()?.silences.iter().any(|silence| silence.check.is_none()) {
+                format!("{check} stays silenced with all checks: quorate silence --all --end")
+            } else {
+                format!("the silence of {check} has ended")
+            }
+        }
+        MonitorCommand::Silence { check, for_ms, .. } => {
+            let until = clock::wall_seconds(core::time::Duration::from_millis(*for_ms));
+            format!(
+                "no alerts about {} until {until}",
+                check.as_deref().unwrap_or("any check or node")
+            )
+        }
+        MonitorCommand::SilenceGroup { group, for_ms: 0, .. } => {
+            if before()?.silences.iter().any(|silence| silence.check.is_none()) {
+                format!("group {group} stays silenced with all checks: quorate silence --all --end")
+            } else {
+                format!("the silences of the checks in group {group} have ended")
+            }
+        }
+        MonitorCommand::SilenceGroup { group, for_ms, .. } => {
+            let until = clock::wall_seconds(core::time::Duration::from_millis(*for_ms));
+            format!("no alerts about the checks in group {group} until {until}")
+        }
+        MonitorCommand::AddNote { check, .. } => {
+            let settings = settings::parse(&committed(socket)?.body).map_err(invalid)?;
+            let mut public = settings.iter().flat_map(|it| &it.checks).filter(|it| it.is_public);
+            if public.any(|it| check.as_ref().is_none_or(|name| *name == it.name)) {
+                "the note is on the public page".into()
+            } else {
+                "the note is recorded, but not public: that requires a check with `public: true`"
+                    .into()
+            }
+        }
+        MonitorCommand::RemoveNote(number) => {
+            if before()?.notes.iter().any(|note| note.number == *number) {
+                format!("note {number} is removed")
+            } else {
+                format!("there is no note {number}: nothing to do; quorate incidents lists them")
+            }
+        }
+        MonitorCommand::Beat { .. }
+        | MonitorCommand::JobStart(_)
+        | MonitorCommand::JobLog { .. }
+        | MonitorCommand::ContactWorks(_)
+        | MonitorCommand::AdoptOutage(_) => "recorded".into(),
+    })
+}
+
+pub(crate) const NOTIFY_TEST: CommandSpec = CommandSpec {
+    operand: Operand::One("CONTACT"),
+    flags: &[JSON],
+    about: "Sends from this node, with its secret files. Any voter may be master when an\n\
+            alert is due, so run it on each of them.",
+    exits: &[(1, "no such contact, or not delivered"), UNREACHABLE, NO_ANSWER, DENIED],
+    examples: "quorate notify test phone",
+    ..spec("notify test", Monitor, "send a contact a test message", test)
+};
+
+fn test(args: &mut Args) -> Parsed {
+    let (contact, format) = (args.name("CONTACT")?, args.format());
+    action(move |paths, console| {
+        let settings = settings::parse(&committed(&paths.socket)?.body).map_err(invalid)?;
+        let known = review::contact_names(settings.as_ref());
+        let contact = review::meant(&contact, &known);
+        if !known.contains(&contact) {
+            return Err(Failure::new(Exit::No, review::unknown_name("contact", contact, &known)));
+        }
+        conclude(send(&paths.socket, contact, None), Some(contact), format, console)
+    })
+}
+
+/// `quorate checks CHECK --rehearse`. A contact that fails does not stop it.
+pub(super) fn rehearse(
+    socket: &ResolvedPath,
+    check: &str,
+    state: CheckState,
+    format: Format,
+    console: &mut Console<'_>,
+) -> Outcome {
+    let settings = settings::parse(&committed(socket)?.body).map_err(invalid)?;
+    let found = settings.as_ref().and_then(|it| Some((&it.config, it.config.checks.get(check)?)));
+    let Some((config, policy)) = found else {
+        let known = review::check_names(settings.as_ref());
+        return Err(Failure::new(Exit::No, review::unknown_name("check", check, &known)));
+    };
+    let mut worst = None;
+    for (name, contact) in config.contacts.iter().filter(|it| policy.notify.contains(it.0)) {
+        if !contact.is_paused && (contact.wants_recovery || state != CheckState::Up) {
+            let outcome = send(socket, name, Some((check.to_owned(), state)));
+            let exit = conclude(outcome, Some(name), format, console)?;
+            worst = worst.filter(|worst| *worst != Exit::Done).or(Some(exit));
+        }
+    }
+    worst.ok_or_else(|| {
+        let message = format!("no contact would get this message: see `notify` of {check}");
+        Failure::new(Exit::No, message)
+    })
+}
+
+fn send(
+    socket: &ResolvedPath,
+    contact: &str,
+    rehearsal: Option<(String, CheckState)>,
+) -> Result<String, Failure> {
+    let what = if rehearsal.is_some() { "rehearsal" } else { "test message" };
+    let to = contact.to_owned();
+    let request = match rehearsal {
+        Some((check, CheckState::Warning)) => MonitorRequest::SendWarning(to, check),
+        Some((check, CheckState::Up)) => MonitorRequest::Send(to, Some((check, NoticeKind::Up))),
+        other => MonitorRequest::Send(to, other.map(|(check, _)| (check, NoticeKind::Down))),
+    };
+    match ask(socket, request).map_err(ClientError::into_final) {
+        Ok(_) => Ok(format!("the {what} was delivered to {contact}")),
+        Err(Failure { exit, message }) => {
+            Err(Failure::new(exit, format!("the {what} to {contact} failed: {message}")))
+        }
+    }
+}
+
+/// Prints an outcome, and returns its exit code.
+fn conclude(
+    outcome: Result<String, Failure>,
+    contact: Option<&str>,
+    format: Format,
+    console: &mut Console<'_>,
+) -> Outcome {
+    let (exit, outcome, message) = match outcome {
+        Ok(message) => (Exit::Done, "done", message),
+        Err(Failure { exit: Exit::No, message }) => (Exit::No, "failed", message),
+        Err(Failure { exit: Exit::TryAgain, message }) => (Exit::TryAgain, "unknown", message),
+        Err(error) => return Err(error),
+    };
+    if exit != Exit::Done {
+        console.note(&format!("quorate: {}", sanitized(&message)));
+    } else if format == Format::Text {
+        console.note(&sanitized(&message));
+    }
+    if format == Format::Json {
+        let contact = contact.map(str::to_owned);
+        console.print_json(&ActionReport { schema: SCHEMA, outcome, contact, message })?;
+    }
+    Ok(exit)
+}

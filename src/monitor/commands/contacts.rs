@@ -1,0 +1,96 @@
+//! `quorate contact list`.
+
+use quorate_cli::args::Args;
+use quorate_cli::client::committed;
+use quorate_cli::command::CommandGroup::Monitor;
+use quorate_cli::command::{CommandSpec, JSON, Parsed, QUERYING, action, spec};
+use quorate_cli::input::invalid;
+use quorate_cli::terminal::console::Format;
+use quorate_cli::terminal::style::{Style, Tone};
+use quorate_cli::terminal::table::TextTable;
+use quorate_config::settings::names;
+use quorate_config::wire::control::SCHEMA;
+use quorate_system::failure::Exit;
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use crate::settings::{self, Monitoring, review};
+
+pub(crate) const LIST: CommandSpec = CommandSpec {
+    flags: &[JSON],
+    about: "Shows no address and no secret: see `quorate show`. Failures to deliver are in\n\
+            `quorate incidents`.",
+    exits: QUERYING,
+    examples: "quorate contact list",
+    ..spec("contact list", Monitor, "list the recipients of alerts", list)
+};
+
+/// One contact, `quorate contact list --json`: one object per line.
+#[derive(Serialize, JsonSchema)]
+pub struct ContactReport {
+    /// Always 1.
+    pub schema: u32,
+    /// Its name.
+    pub name: String,
+    /// The key that selects its provider, such as `ntfy`.
+    pub kind: &'static str,
+    /// Whether it is in the `notify` that applies to checks without their own.
+    pub default: bool,
+    /// Whether it gets no messages.
+    pub paused: bool,
+    /// The checks that alert it.
+    pub checks: Vec<String>,
+    /// The contact that gets what cannot be delivered to this one, or null.
+    pub otherwise: Option<String>,
+}
+
+fn list(args: &mut Args) -> Parsed {
+    let format = args.format();
+    action(move |paths, console| {
+        let body = committed(&paths.socket)?.body;
+        let settings = settings::parse(&body).map_err(invalid)?;
+        let defaults = review::default_contacts(&body);
+        let all = settings.map_or_else(Vec::new, |settings| reports(&settings, &defaults));
+        match format {
+            Format::Json => all.iter().try_for_each(|contact| console.print_json(contact))?,
+            Format::Text if all.is_empty() => {
+                console.note("there are no contacts: quorate contact add NAME ntfy=URL --default");
+            }
+            Format::Text => console.print(table(&all, console.style).trim_start_matches('\n'))?,
+        }
+        Ok(Exit::Done)
+    })
+}
+
+fn reports(settings: &Monitoring, defaults: &[String]) -> Vec<ContactReport> {
+    let config = &settings.config;
+    let all = settings.contacts.iter().map(|contact| {
+        let policy = config.contacts.get(&contact.name);
+        let checks = config.checks.iter().filter(|(_, check)| check.notify.contains(&contact.name));
+        ContactReport {
+            schema: SCHEMA,
+            name: contact.name.to_string(),
+            kind: contact.kind(),
+            default: defaults.iter().any(|name| **name == *contact.name),
+            paused: policy.is_some_and(|it| it.is_paused),
+            checks: checks.map(|(name, _)| name.to_string()).collect(),
+            otherwise: policy.and_then(|it| it.otherwise.as_deref()).map(str::to_owned),
+        }
+    });
+    all.collect()
+}
+
+fn table(contacts: &[ContactReport], style: Style) -> String {
+    let mut table = TextTable::new(&["contact", "kind", "alerted about"], style);
+    for contact in contacts {
+        let mut remarks = Vec::new();
+        remarks.extend(contact.paused.then(|| "paused".to_owned()));
+        remarks.extend(contact.default.then(|| "default".to_owned()));
+        remarks.extend(contact.otherwise.as_ref().map(|other| format!("otherwise {other}")));
+        let cells =
+            [contact.name.as_str(), contact.kind, &names::count(contact.checks.len(), "check")];
+        let tone = if contact.paused { Tone::Warn } else { Tone::Strong };
+        table.add(&cells, tone, &remarks.join("; "));
+    }
+    table.text()
+}

@@ -1,0 +1,337 @@
+//! Commands that add, change and remove an entry of `checks` or `contacts`, from `KEY=VALUE` words.
+//! The parser of cluster.yaml decides whether the entry is valid.
+
+use quorate_cli::args::{Args, UsageError};
+use quorate_cli::client::committed;
+use quorate_cli::command::CommandGroup::Monitor;
+use quorate_cli::command::{
+    CommandSpec, DENIED, DRY_RUN, Flag, JSON, Operand, Parsed, REJECTED, UNDECIDED, UNREACHABLE,
+    WAIT, action, spec, switch,
+};
+use quorate_cli::edit::change::{self, Change, ChangeFlags};
+use quorate_cli::input::invalid;
+use quorate_cli::query::watch::Printable;
+use quorate_cli::terminal::console::{Console, Format};
+use quorate_config::settings::keys::Mapping;
+use quorate_config::settings::paths::ResolvedPath;
+use quorate_config::settings::yaml_edit::{YamlEdit, YamlValue};
+use quorate_config::settings::{assignment, spelling};
+use quorate_system::failure::{Exit, Failure};
+
+use super::report;
+use crate::daemon::control::MonitorRequest;
+use crate::formats::ProbesReport;
+use crate::settings::{self, CHECK, CONTACT, Monitoring, review};
+
+/// One of the two lists, and how messages name its entries.
+struct List {
+    key: &'static str,
+    noun: &'static str,
+    placeholder: &'static str,
+    example: &'static str,
+    mapping: &'static Mapping,
+    names: review::NameList,
+    /// The kind of the entry with that name.
+    kind: fn(&Monitoring, &str) -> Option<&'static str>,
+}
+
+const CHECKS: List = List {
+    key: "checks",
+    noun: "check",
+    placeholder: "CHECK",
+    example: "http",
+    mapping: &CHECK,
+    names: review::check_names,
+    kind: |all, name| all.check(name).map(|it| it.kind()),
+};
+const CONTACTS: List = List {
+    key: "contacts",
+    noun: "contact",
+    placeholder: "CONTACT",
+    example: "ntfy",
+    mapping: &CONTACT,
+    names: review::contact_names,
+    kind: |all, name| all.contact(name).map(|it| it.kind()),
+};
+
+const NO_PROBE: Flag = switch("no-probe", "do not probe the check afterwards");
+const DEFAULT: Flag = switch("default", "alert it about checks without their own `notify`");
+
+const EXITS: &[(u8, &str)] = &[
+    REJECTED,
+    (65, "the document would be invalid; see the message"),
+    UNREACHABLE,
+    UNDECIDED,
+    DENIED,
+];
+
+pub(crate) const CHECK_ADD: CommandSpec = CommandSpec {
+    operand: Operand::OneThenMany("CHECK", "KEY=VALUE"),
+    flags: &[NO_PROBE, DRY_RUN, WAIT, JSON],
+    about: "Writes the check into cluster.yaml, in place of one with the same name. One\n\
+         KEY is its kind: http=URL, tcp=HOST:PORT, ping=HOST, tls=HOST, dns=NAME,\n\
+         udp=HOST:PORT, domain=NAME, command='PROGRAM ARGUMENT', process=NAME,\n\
+         unit=NAME, or beat=TIME or beat='CRON SCHEDULE ZONE'. Write nested\n\
+         keys with a dot (expect.status=200), lists of names with commas\n\
+         (notify=ops,phone), and anything else as YAML in brackets. every=TIME is the\n\
+         interval, group=NAME the heading above it on the pages, and public=true shows\n\
+         it on the public page. All keys are in\n\
+         configuration.md.\n\
+         Without --json, it then probes the check from all nodes and shows the results,\n\
+         which do not change the exit code.",
+    exits: EXITS,
+    examples: "quorate check add shop https://shop.example.net/health expect=200\n\
+               quorate check add db tcp=10.0.0.5:5432 every=10s group=Storage public=true\n\
+               quorate check add backup beat=26h notify=ops,phone",
+    ..spec("check add", Monitor, "add a check, or replace it", parse)
+};
+
+pub(crate) const CHECK_SET: CommandSpec = CommandSpec {
+    operand: Operand::OneThenMany("CHECK", "KEY=VALUE"),
+    flags: &[NO_PROBE, DRY_RUN, WAIT, JSON],
+    about: "Changes these keys, written as for `quorate check add`, and keeps the others.\n\
+            KEY= removes a key. name=NEW renames the check, which keeps its history.\n\
+            Then it probes the check, as `quorate check add` does.",
+    exits: EXITS,
+    examples: "quorate check set shop every=1m\n\
+               quorate check set shop name=store",
+    ..spec("check set", Monitor, "change keys of a check", parse)
+};
+
+pub(crate) const CHECK_PAUSE: CommandSpec = CommandSpec {
+    operand: Operand::One("CHECK"),
+    flags: &[DRY_RUN, WAIT, JSON],
+    about: "Its open incident ends, and the time counts as neither up nor down. To go on\n\
+            probing without alerts, use `quorate silence`.",
+    exits: EXITS,
+    examples: "quorate check pause shop",
+    ..spec("check pause", Monitor, "stop probing a check", parse)
+};
+
+pub(crate) const CHECK_RESUME: CommandSpec = CommandSpec {
+    operand: Operand::One("CHECK"),
+    flags: &[DRY_RUN, WAIT, JSON],
+    exits: EXITS,
+    examples: "quorate check resume shop",
+    ..spec("check resume", Monitor, "probe a paused check again", parse)
+};
+
+pub(crate) const CHECK_REMOVE: CommandSpec = CommandSpec {
+    operand: Operand::One("CHECK"),
+    flags: &[DRY_RUN, WAIT, JSON],
+    about: "Its open incident ends. A check that others need cannot be removed.",
+    exits: EXITS,
+    examples: "quorate check remove shop",
+    ..spec("check remove", Monitor, "remove a check", parse)
+};
+
+pub(crate) const CONTACT_ADD: CommandSpec = CommandSpec {
+    operand: Operand::OneThenMany("CONTACT", "KEY=VALUE"),
+    flags: &[DEFAULT, DRY_RUN, WAIT, JSON],
+    about: "Writes the contact into cluster.yaml, in place of one with the same name. One\n\
+         KEY is its kind: email, ntfy, slack, discord, teams, telegram, matrix, gotify,\n\
+         pushover, pagerduty, alertmanager, webhook or command. Other users can read\n\
+         command lines, so give a secret as a file that each node has:\n\
+         email.password.file=/etc/quorate/secrets/smtp. Each kind has a recipe in\n\
+         contacts.md.",
+    exits: EXITS,
+    examples: "quorate contact add phone ntfy=https://ntfy.sh/YOUR-TOPIC --default\n\
+               quorate contact add ops email.to=ops@example.net \\\n  \
+         email.server=smtp.example.net:587",
+    ..spec("contact add", Monitor, "add a recipient of alerts, or replace it", parse)
+};
+
+pub(crate) const CONTACT_SET: CommandSpec = CommandSpec {
+    operand: Operand::OneThenMany("CONTACT", "KEY=VALUE"),
+    flags: &[
+        DEFAULT,
+        switch("no-default", "alert it only about checks that name it"),
+        DRY_RUN,
+        WAIT,
+        JSON,
+    ],
+    about: "Changes these keys, written as for `quorate contact add`, and keeps the others.\n\
+            KEY= removes a key. With --default or --no-default, no KEY is needed.",
+    exits: EXITS,
+    examples: "quorate contact set phone repeat=1h\n\
+               quorate contact set phone --no-default",
+    ..spec("contact set", Monitor, "change keys of a contact", parse)
+};
+
+pub(crate) const CONTACT_REMOVE: CommandSpec = CommandSpec {
+    operand: Operand::One("CONTACT"),
+    flags: &[DRY_RUN, WAIT, JSON],
+    about: "Removes it from the default contacts too. A contact that a check or another\n\
+            contact names cannot be removed.",
+    exits: EXITS,
+    examples: "quorate contact remove phone",
+    ..spec("contact remove", Monitor, "remove a recipient of alerts", parse)
+};
+
+fn parse(args: &mut Args) -> Parsed {
+    let is_probed = matches!(args.command, Some("check add" | "check set"))
+        && !["no-probe", "dry-run", "json"].iter().any(|flag| args.has(flag));
+    let (command, flags) = (EntryCommand::parse(args)?, ChangeFlags::parse(args)?);
+    action(move |paths, console| {
+        let settings = settings::parse(&committed(&paths.socket)?.body).map_err(invalid)?;
+        let (list, name) = (command.list, command.name_in(settings.as_ref()));
+        let known = (list.names)(settings.as_ref());
+        let (is_known, similar) = (known.contains(&name), review::meant(name, &known));
+        if command.verb == "remove" && similar != name {
+            console.note(&format!("note: there is a {} `{similar}`, in other case", list.noun));
+        } else if !is_known && !matches!(command.verb, "add" | "remove") {
+            return Err(Failure::new(Exit::No, review::unknown_name(list.noun, name, &known)));
+        }
+        let edits =
+            command.edits(settings.as_ref()).map_err(|why| Failure::new(Exit::Usage, why))?;
+        let final_name = new_name(&edits).unwrap_or(name).to_owned();
+        let exit = change::edit(&paths.socket, &Change::Entries(edits), flags, console)?;
+        // The check is committed, so a probe that fails must not look like a failed edit.
+        if is_probed
+            && exit == Exit::Done
+            && let Err(Failure { message, .. }) = probe(&paths.socket, &final_name, console)
+        {
+            let again = format!("quorate check {final_name} --now");
+            console
+                .note(&format!("the check is saved, but was not probed: {message}; try {again}"));
+        }
+        Ok(exit)
+    })
+}
+
+/// The command line of one of these commands.
+pub struct EntryCommand {
+    list: &'static List,
+    /// The second word of its name.
+    verb: &'static str,
+    name: String,
+    /// Its `KEY=VALUE` words.
+    words: Vec<String>,
+    /// Whether the entry joins or leaves the default contacts.
+    is_default: Option<bool>,
+}
+
+impl EntryCommand {
+    pub fn parse(args: &mut Args) -> Result<Self, UsageError> {
+        let (noun, verb) = args.command.and_then(|name| name.split_once(' ')).unwrap_or_default();
+        let list = if noun == CONTACTS.noun { &CONTACTS } else { &CHECKS };
+        let is_default = match (args.has("default"), args.has("no-default")) {
+            (true, true) => return Err(args.error("use either --default or --no-default")),
+            (false, false) => (verb == "remove" && noun == CONTACTS.noun).then_some(false),
+            (is_default, _) => Some(is_default),
+        };
+        let (name, mut words) = (args.name(list.placeholder)?, Vec::new());
+        while let Some(word) = args.operand()? {
+            words.push(word);
+        }
+        let is_pair = name.split_once('=').is_some_and(|(key, _)| list.mapping.has(key));
+        let needs_words = verb == "add" || verb == "set" && is_default.is_none();
+        if words.is_empty() && needs_words || is_pair && verb == "add" {
+            let List { placeholder, example, .. } = list;
+            return Err(args.error(format!(
+                "{placeholder} or KEY=VALUE is missing: write quorate {noun} {verb} NAME \
+                 {example}=URL, for example"
+            )));
+        }
+        let command = Self { list, verb, name, words, is_default };
+        // Without the entry, it is not known which keys its kind adds.
+        let is_removal = |word: &String| word.ends_with('=');
+        if !command.words.iter().any(is_removal) {
+            command.edits(None).map_err(|why| args.error(why))?;
+        }
+        Ok(command)
+    }
+
+    /// Its edits of a document with these `settings`.
+    pub fn edits(&self, settings: Option<&Monitoring>) -> Result<Vec<YamlEdit>, String> {
+        let (list, name) = (self.list, self.name_in(settings));
+        let paused = |value| YamlEdit::at(&[list.key, name, "paused"], value);
+        let mut edits = match self.verb {
+            "remove" => vec![YamlEdit::RemoveEntry(list.key, name.to_owned())],
+            "pause" => vec![paused(Some(YamlValue::Switch(true)))],
+            "resume" => vec![paused(None)],
+            "set" => self.changed(name, settings.and_then(|it| (list.kind)(it, name)))?,
+            _ => vec![self.added()?],
+        };
+        let final_name = new_name(&edits).unwrap_or(name).to_owned();
+        edits.extend(self.is_default.map(|is_default| match is_default {
+            true => YamlEdit::PutEntry("notify", YamlValue::Word(final_name)),
+            false => YamlEdit::RemoveEntry("notify", final_name),
+        }));
+        Ok(edits)
+    }
+
+    /// An entry is replaced or removed only by its exact name.
+    fn name_in<'a>(&'a self, settings: Option<&'a Monitoring>) -> &'a str {
+        match self.verb {
+            "add" | "remove" => &self.name,
+            _ => review::meant(&self.name, &(self.list.names)(settings)),
+        }
+    }
+
+    fn added(&self) -> Result<YamlEdit, String> {
+        let mapping = self.list.mapping;
+        let mut keys = vec![("name".to_owned(), YamlValue::Word(self.name.clone()))];
+        for (key, text) in assignment::pairs(mapping, &self.words, None)? {
+            assignment::set(mapping, &mut keys, &key, &text)
+                .map_err(|why| format!("{key} {why}"))?;
+        }
+        Ok(YamlEdit::PutEntry(self.list.key, spelling::of_entry(mapping, YamlValue::Table(keys))))
+    }
+
+    /// One edit for each key, so that the other keys stay even if they are edited meanwhile.
+    fn changed(&self, name: &str, kind: Option<&str>) -> Result<Vec<YamlEdit>, String> {
+        let List { key: list, noun, mapping, .. } = *self.list;
+        let at = |keys: &[&str], value| YamlEdit::at(&[&[list, name], keys].concat(), value);
+        let pairs = assignment::pairs(mapping, &self.words, kind)?;
+        let (mut edits, mut renaming) = (Vec::new(), None);
+        let new_kind = pairs.iter().find_map(|(key, text)| assignment::kind_of(mapping, key, text));
+        // A `tcp` check keeps its option `tls`.
+        if new_kind.is_some() && new_kind != kind {
+            let others =
+                mapping.kinds.iter().map(|it| it.key.name).filter(|it| Some(*it) != new_kind);
+            edits.extend(others.map(|other| at(&[other], None)));
+        }
+        for (index, (key, text)) in pairs.iter().enumerate() {
+            let wrong = |why: &str| format!("{key} {why}");
+            if pairs[..index].iter().any(|(earlier, _)| earlier == key) {
+                return Err(wrong("is given twice"));
+            }
+            let (path, value) = assignment::parse(mapping, key, text).map_err(wrong)?;
+            let value = Some(value).filter(|_| !text.is_empty());
+            if value.is_none() && !mapping.has(path[0]) {
+                return Err(wrong(&format!("is not a key of a {noun}")));
+            }
+            match key.as_str() {
+                "name" => renaming = Some(at(&path, value)),
+                _ => edits.push(at(&path, value)),
+            }
+        }
+        // A rename is recognized by the other keys, unless they change too (M16).
+        if renaming.is_some() && !edits.is_empty() && pairs.iter().all(|(key, _)| key != "was") {
+            edits.push(at(&["was"], Some(YamlValue::Word(name.to_owned()))));
+        }
+        edits.extend(renaming);
+        Ok(edits)
+    }
+}
+
+/// The name that `edits` give their entry, if they rename it.
+fn new_name(edits: &[YamlEdit]) -> Option<&str> {
+    let YamlEdit::At(path, Some(YamlValue::Word(name))) = edits.last()? else { return None };
+    (path.len() == 3 && path[2] == "name").then_some(name)
+}
+
+/// Shows what each node makes of a check that was just saved, unless it is paused or takes beats.
+fn probe(socket: &ResolvedPath, name: &str, console: &mut Console<'_>) -> Result<(), Failure> {
+    let settings = settings::parse(&committed(socket)?.body).map_err(invalid)?;
+    let is_probed = settings.is_some_and(|all| {
+        all.check(name).is_some_and(|it| it.probe.is_some())
+            && all.config.checks.get(name).is_some_and(|it| !it.is_paused)
+    });
+    if is_probed {
+        let results: ProbesReport = report(socket, MonitorRequest::Probe(name.to_owned(), None))?;
+        results.print(Format::Text, console)?;
+    }
+    Ok(())
+}

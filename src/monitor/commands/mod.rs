@@ -1,0 +1,257 @@
+//! Commands about checks, contacts and incidents. Here: the reports `checks`, `incidents` and
+//! `report`, and the requests that all of them send.
+
+pub(crate) mod actions;
+pub mod contacts;
+pub mod entry;
+pub mod probe;
+mod render;
+pub mod window;
+
+use core::time::Duration;
+
+use quorate_alerting::record::CheckState;
+use quorate_cli::args::{Args, UsageError};
+use quorate_cli::client::{ANSWER_LIMIT, Client, ClientError, committed};
+use quorate_cli::command::CommandGroup::Monitor;
+use quorate_cli::command::{
+    CommandSpec, DENIED, Flag, JSON, NO_ANSWER, Operand, Parsed, QUERYING, UNREACHABLE, action,
+    option, spec, switch,
+};
+use quorate_cli::commands::{Capability, Group};
+use quorate_cli::query::watch::{self, Printable};
+use quorate_cli::terminal::console::{Console, Format, Outcome};
+use quorate_config::settings::paths::ResolvedPath;
+use quorate_config::settings::suggest::same_in;
+use quorate_config::wire::control::{Request, Response};
+use quorate_system::clock;
+use quorate_system::failure::{Exit, Failure};
+use serde::de::DeserializeOwned;
+
+use crate::daemon::control::MonitorRequest;
+use crate::formats::{CheckDetailReport, ChecksReport, IncidentsReport, UptimesReport};
+use crate::settings::{self, review};
+
+/// What monitoring adds to the program.
+pub const CAPABILITY: Capability = Capability {
+    commands: &[
+        CHECKS,
+        probe::CHECK,
+        entry::CHECK_ADD,
+        entry::CHECK_SET,
+        entry::CHECK_PAUSE,
+        entry::CHECK_RESUME,
+        entry::CHECK_REMOVE,
+        contacts::LIST,
+        entry::CONTACT_ADD,
+        entry::CONTACT_SET,
+        entry::CONTACT_REMOVE,
+        actions::NOTIFY_TEST,
+        INCIDENTS,
+        actions::ACK,
+        actions::SILENCE,
+        actions::BEAT,
+        actions::NOTE,
+        REPORT,
+    ],
+    listed_before: "status",
+    groups: &[
+        Group { name: "contact", summary: "list and change the recipients of alerts" },
+        Group { name: "notify", summary: "send test messages" },
+    ],
+    daemon: Some(crate::daemon::EXTENSION),
+};
+
+/// Time limit for a report, which may need history from disk, or for a commit across a failover.
+const REPORT_LIMIT: Duration = Duration::from_secs(30);
+/// Time limit for a probe or a message; longer than any `timeout` in cluster.yaml.
+const NETWORK_LIMIT: Duration = Duration::from_secs(330);
+
+pub(crate) const CHECKS: CommandSpec = CommandSpec {
+    operand: Operand::Optional("CHECK"),
+    flags: &[
+        switch("watch", "refresh every second and after each event"),
+        option("rehearse", "STATE", "send CHECK's contacts a simulated down, warning or up"),
+        JSON,
+    ],
+    about: "Shows each check, problems first: its state, uptime and latency, and which\n\
+            nodes see it. With CHECK, shows each node's result, the last failure and\n\
+            recent incidents. Without a master, all states are unknown. A rehearsal is\n\
+            marked as such, is sent at once from this node, and opens no incident.",
+    exits: &[(1, "no such check, or a message was not delivered"), UNREACHABLE, NO_ANSWER, DENIED],
+    examples: "quorate checks\n\
+               quorate checks shop\n\
+               quorate checks shop --rehearse down  # sends an alert as a rehearsal",
+    ..spec("checks", Monitor, "show what is up and what is down", checks)
+};
+
+fn checks(args: &mut Args) -> Parsed {
+    let (is_watch, format) = (args.has("watch"), args.format());
+    if let Some(state) = args.text("rehearse")? {
+        let state = match same_in(&state, ["down", "warning", "up"]) {
+            _ if is_watch => return Err(args.error("use either --watch or --rehearse")),
+            Some("down") => CheckState::Down,
+            Some("warning") => CheckState::Warning,
+            Some(_) => CheckState::Up,
+            None => {
+                return Err(args.error(format!("--rehearse {state}: must be warning, down or up")));
+            }
+        };
+        let check = args.name("CHECK")?;
+        return action(move |paths, console| {
+            let check = meant(&paths.socket, &check, review::check_names);
+            actions::rehearse(&paths.socket, &check, state, format, console)
+        });
+    }
+    let name = args.operand()?;
+    action(move |paths, console| {
+        let name = name.map(|name| meant(&paths.socket, &name, review::check_names));
+        let query = move |socket: &ResolvedPath| match name.clone() {
+            Some(name) => printable::<CheckDetailReport>(socket, MonitorRequest::Check(name)),
+            None => printable::<ChecksReport>(socket, MonitorRequest::Checks),
+        };
+        if is_watch {
+            return watch::watch(&paths.socket, Box::new(query), format, console);
+        }
+        show(query(&paths.socket), format, console)
+    })
+}
+
+pub(crate) const INCIDENTS: CommandSpec = CommandSpec {
+    flags: &[
+        Flag { short: Some('n'), ..option("newest", "N", "how many ended ones (default 20)") },
+        JSON,
+    ],
+    about: "Shows all open incidents and the newest ended ones, with the last notice that\n\
+            each contact got; then the silences and the notes.",
+    exits: QUERYING,
+    examples: "quorate incidents",
+    ..spec("incidents", Monitor, "list outages, silences and notes", incidents)
+};
+
+fn incidents(args: &mut Args) -> Parsed {
+    let (request, format) = (MonitorRequest::Incidents(args.newest()?), args.format());
+    action(move |paths, console| {
+        show(printable::<IncidentsReport>(&paths.socket, request), format, console)
+    })
+}
+
+pub(crate) const REPORT: CommandSpec = CommandSpec {
+    operand: Operand::Optional("YYYY-MM|last"),
+    flags: &[switch("month", "a calendar month in UTC, by default this one"), JSON],
+    about: "Covers the last 30 days, or a month. Planned work, and time in which a check was\n\
+            not monitored, count as neither up nor down. History is kept for a year.",
+    exits: QUERYING,
+    examples: "quorate report\n\
+               quorate report --month last",
+    ..spec("report", Monitor, "print the uptime of each check", uptimes)
+};
+
+fn uptimes(args: &mut Args) -> Parsed {
+    let (period, format) = (period(args)?, args.format());
+    action(move |paths, console| {
+        let bounds = period.bounds(clock::wall_ms());
+        let future = || Failure::new(Exit::Usage, "that month has not begun");
+        let (from, until) = bounds.ok_or_else(future)?;
+        let request = MonitorRequest::Uptimes(from, until);
+        show(printable::<UptimesReport>(&paths.socket, request), format, console)
+    })
+}
+
+fn period(args: &mut Args) -> Result<ReportPeriod, UsageError> {
+    match args.operand()?.as_deref() {
+        None if args.has("month") => Ok(ReportPeriod::ThisMonth),
+        None => Ok(ReportPeriod::Recent),
+        Some("last") => Ok(ReportPeriod::LastMonth),
+        Some(text) => ReportPeriod::month(text)
+            .ok_or_else(|| args.error(format!("{text} is not a month: write 2026-03, or last"))),
+    }
+}
+
+/// The period of `quorate report`. Months are those of UTC.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ReportPeriod {
+    /// The last 30 days.
+    Recent,
+    /// The current month.
+    ThisMonth,
+    /// The month before it.
+    LastMonth,
+    /// The month that starts at this time, in milliseconds since 1970.
+    Month(u64),
+}
+
+impl ReportPeriod {
+    /// The month `YYYY-MM`.
+    pub fn month(text: &str) -> Option<Self> {
+        start_of(text).map(Self::Month)
+    }
+
+    /// Its start and its end, in milliseconds since 1970, as far as it has passed at `now_ms`; none
+    /// if it has not begun.
+    pub fn bounds(self, now_ms: u64) -> Option<(u64, u64)> {
+        const DAY_MS: u64 = 86_400_000;
+        let month_of =
+            |ms: u64| start_of(quorate_system::clock::wall_text_of_seconds(ms).get(..7)?);
+        let start = match self {
+            Self::Recent => return Some((now_ms.saturating_sub(30 * DAY_MS), now_ms)),
+            Self::ThisMonth => month_of(now_ms)?,
+            Self::LastMonth => month_of(month_of(now_ms)?.checked_sub(1)?)?,
+            Self::Month(start) if start <= now_ms => start,
+            Self::Month(_) => return None,
+        };
+        Some((start, month_of(start + 31 * DAY_MS)?.min(now_ms)))
+    }
+}
+
+fn start_of(month: &str) -> Option<u64> {
+    let start = humantime::parse_rfc3339(&format!("{month}-01T00:00:00Z")).ok()?;
+    Some(start.duration_since(std::time::UNIX_EPOCH).ok()?.as_secs() * 1000)
+}
+
+/// `name` in the case that it has among these `names` of the cluster. If the daemon does not answer,
+/// the request that follows reports that.
+fn meant(socket: &ResolvedPath, name: &str, names: review::NameList) -> String {
+    let settings = committed(socket).ok().and_then(|it| settings::parse(&it.body).ok()?);
+    review::meant(name, &names(settings.as_ref())).to_owned()
+}
+
+fn show(report: watch::Answer, format: Format, console: &mut Console<'_>) -> Outcome {
+    report.map_err(ClientError::into_final)?.print(format, console)?;
+    Ok(Exit::Done)
+}
+
+fn printable<T>(socket: &ResolvedPath, request: MonitorRequest) -> watch::Answer
+where
+    T: DeserializeOwned + Printable + 'static,
+{
+    Ok(Box::new(report::<T>(socket, request)?))
+}
+
+fn report<T: DeserializeOwned>(
+    socket: &ResolvedPath,
+    request: MonitorRequest,
+) -> Result<T, ClientError> {
+    let report = serde_json::from_slice(ask(socket, request)?.as_bytes());
+    report.map_err(|_| ClientError::UnexpectedReply(socket.path.clone()))
+}
+
+/// Sends a request, and joins the parts of its report.
+fn ask(socket: &ResolvedPath, request: MonitorRequest) -> Result<String, ClientError> {
+    let is_slow = matches!(
+        request,
+        MonitorRequest::Probe(..) | MonitorRequest::Send(..) | MonitorRequest::SendWarning(..)
+    );
+    let mut client = Client::connect(socket, ANSWER_LIMIT)?;
+    client.set_read_timeout(Some(if is_slow { NETWORK_LIMIT } else { REPORT_LIMIT }))?;
+    client.send(&Request::from(request))?;
+    let mut report = String::new();
+    loop {
+        match client.receive() {
+            Ok(Response::Part { json }) => report.push_str(&json),
+            Ok(Response::Taken) => return Ok(report),
+            Ok(_) => return Err(client.unexpected_reply()),
+            Err(error) => return Err(error),
+        }
+    }
+}

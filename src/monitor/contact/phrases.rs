@@ -1,0 +1,225 @@
+//! What is said about one notice, whatever the contact: its verb, sentence, color and urgency.
+
+use std::time::Duration;
+
+use quorate_alerting::config::Severity;
+use quorate_alerting::message::Notice;
+use quorate_alerting::record::{CheckState, NoticeKind, ReportCounts, Subject};
+use quorate_protocol::text::{one_line, shortened};
+use quorate_protocol::time::WallTime;
+use quorate_system::clock;
+
+use crate::settings::providers::{MessageColor, Urgency};
+use crate::settings::template_variable::VERBS;
+
+pub(super) const VALUE_BYTES_MAX: usize = 400;
+/// The last time that RFC 3339 can express.
+const TIME_MAX: WallTime = WallTime(253_402_300_799_000);
+
+pub(super) fn verb(notice: &Notice) -> &'static str {
+    verb_as(notice, notice.incident.is_warning)
+}
+
+/// The verb for a program that may depend on it: a warning is down, as in its `state`.
+pub(super) fn fixed_verb(notice: &Notice) -> &'static str {
+    verb_as(notice, false)
+}
+
+fn verb_as(notice: &Notice, is_warning: bool) -> &'static str {
+    let [down, flapping, still_down, warning, acknowledged, recovered, cleared, withdrawn] = VERBS;
+    match notice.kind {
+        NoticeKind::Up if notice.incident.is_withdrawn => withdrawn,
+        NoticeKind::Up if is_warning => cleared,
+        NoticeKind::Up => recovered,
+        NoticeKind::Acknowledged => acknowledged,
+        NoticeKind::Down | NoticeKind::StillDown if is_warning => warning,
+        NoticeKind::Down | NoticeKind::StillDown if notice.incident.is_flapping => flapping,
+        NoticeKind::Down => down,
+        NoticeKind::StillDown => still_down,
+    }
+}
+
+/// A failing contact is only a warning: this one works, and gets its own outages.
+pub(super) fn severity(notice: &Notice) -> Severity {
+    match is_about_contact(notice) {
+        true => notice.incident.severity.min(Severity::Warning),
+        false => notice.incident.severity,
+    }
+}
+
+fn is_about_contact(notice: &Notice) -> bool {
+    matches!(notice.incident.subject, Subject::Contact(_))
+}
+
+/// Green only if nothing is left: an outage may end in a warning.
+pub(super) fn color(notice: &Notice) -> MessageColor {
+    let incident = &notice.incident;
+    match notice.kind {
+        NoticeKind::Acknowledged => MessageColor::Grey,
+        NoticeKind::Up if incident.is_withdrawn => MessageColor::Grey,
+        NoticeKind::Up if notice.state() == CheckState::Warning => MessageColor::Amber,
+        NoticeKind::Up => MessageColor::Green,
+        NoticeKind::Down | NoticeKind::StillDown => {
+            match incident.is_warning || is_about_contact(notice) {
+                true => MessageColor::Amber,
+                false => MessageColor::Red,
+            }
+        }
+    }
+}
+
+pub(super) fn urgency(notice: &Notice) -> Urgency {
+    match (notice.kind, severity(notice)) {
+        (NoticeKind::Acknowledged, _) | (_, Severity::Info) => Urgency::Quiet,
+        (NoticeKind::Up, _) | (_, Severity::Warning) => Urgency::Normal,
+        (NoticeKind::Down | NoticeKind::StillDown, Severity::Error | Severity::Critical) => {
+            Urgency::Alarm
+        }
+    }
+}
+
+/// What happened, with names of at most `limit` bytes.
+pub(super) fn sentence(notice: &Notice, now: WallTime, limit: usize) -> String {
+    let (name, incident) = (shortened(name(notice), limit), &notice.incident);
+    let lasted = duration(notice, now);
+    match &incident.subject {
+        Subject::Failover => return "the master has changed".into(),
+        Subject::Quorum(node) if notice.kind == NoticeKind::Up && incident.is_withdrawn => {
+            return format!("{node} was removed after {lasted} without a quorum");
+        }
+        Subject::Quorum(node) if notice.kind == NoticeKind::Up => {
+            return format!("{node} has a quorum again after {lasted}");
+        }
+        Subject::Quorum(node) => return format!("{node} has no quorum (unconfirmed)"),
+        Subject::Job(_) if notice.kind == NoticeKind::Down => {
+            return format!("{name} did not succeed");
+        }
+        Subject::Finding(id) if notice.kind != NoticeKind::Acknowledged => {
+            let id = shortened(id.to_string(), limit);
+            return match notice.kind {
+                NoticeKind::Up => format!("{id} is over after {lasted}"),
+                NoticeKind::StillDown => format!("{id} still needs attention after {lasted}"),
+                NoticeKind::Down | NoticeKind::Acknowledged => format!("{id} needs attention"),
+            };
+        }
+        Subject::Check(..)
+        | Subject::Contact(_)
+        | Subject::Finding(_)
+        | Subject::Job(_)
+        | Subject::Node(_)
+        | Subject::Service(_)
+        | Subject::Unwatched(..) => {}
+    }
+    let rest = if notice.state() == CheckState::Warning { ", but has a warning" } else { "" };
+    match (notice.kind, incident.is_warning) {
+        (NoticeKind::Acknowledged, _) => {
+            format!("{name} was acknowledged by {}", shortened(acknowledged_by(notice), limit))
+        }
+        (NoticeKind::Up, true) if incident.is_withdrawn => {
+            format!("{name} was paused or removed after having a warning for {lasted}")
+        }
+        (NoticeKind::Up, true) => format!("{name} is free of its warning after {lasted}"),
+        (NoticeKind::Down, true) => format!("{name} has a warning"),
+        (NoticeKind::StillDown, true) => format!("{name} still has a warning after {lasted}"),
+        (NoticeKind::Up, false) if incident.is_withdrawn => {
+            format!("{name} was paused or removed after being down for {lasted}")
+        }
+        (NoticeKind::Up, false) if incident.is_flapping => {
+            format!("{name} has recovered and stopped flapping after {lasted}{rest}")
+        }
+        (NoticeKind::Up, false) => {
+            format!("{name} has recovered after being down for {lasted}{rest}")
+        }
+        (NoticeKind::Down | NoticeKind::StillDown, false) if incident.is_flapping => {
+            format!("{name} is flapping between up and down")
+        }
+        (NoticeKind::Down, false) => format!("{name} is down"),
+        (NoticeKind::StillDown, false) => format!("{name} is still down after {lasted}"),
+    }
+}
+
+pub(super) fn name(notice: &Notice) -> String {
+    one_line(&notice.incident.subject.to_string(), VALUE_BYTES_MAX)
+}
+
+/// The name of the check without its node, for programs.
+pub(super) fn check_name(subject: &Subject) -> String {
+    match subject {
+        Subject::Check(name, _) => name.to_string(),
+        Subject::Unwatched(name, _) => Subject::Unwatched(name.clone(), None).to_string(),
+        Subject::Contact(_)
+        | Subject::Node(_)
+        | Subject::Service(_)
+        | Subject::Finding(_)
+        | Subject::Job(_)
+        | Subject::Failover
+        | Subject::Quorum(_) => subject.to_string(),
+    }
+}
+
+pub(super) fn reason(notice: &Notice) -> String {
+    one_line(&notice.incident.reason, VALUE_BYTES_MAX)
+}
+
+/// Empty if nobody has.
+pub(super) fn acknowledged_by(notice: &Notice) -> String {
+    let acknowledged = notice.incident.acknowledged.as_ref();
+    acknowledged.map(|(by, _)| one_line(by, VALUE_BYTES_MAX)).unwrap_or_default()
+}
+
+/// The name by which `quorate ack` knows its incident, if that waits for it.
+pub(super) fn name_to_acknowledge(notice: &Notice) -> Option<&str> {
+    let incident = &notice.incident;
+    let name = match &incident.subject {
+        Subject::Contact(name) => Some(&**name),
+        other @ (Subject::Check(..)
+        | Subject::Unwatched(..)
+        | Subject::Node(_)
+        | Subject::Service(_)
+        | Subject::Finding(_)
+        | Subject::Job(_)
+        | Subject::Failover
+        | Subject::Quorum(_)) => other.silence_name(),
+    };
+    name.filter(|name| {
+        !name.is_empty() && incident.ended.is_none() && incident.acknowledged.is_none()
+    })
+}
+
+/// `quorate ack` for `name`, as a shell takes it.
+pub(super) fn ack_command(name: &str) -> String {
+    let separator = if name.starts_with('-') { "-- " } else { "" };
+    match name.chars().all(|c| c.is_alphanumeric() || "._-/:".contains(c)) {
+        true => format!("quorate ack {separator}{name}"),
+        false => format!("quorate ack {separator}'{}'", name.replace('\'', "'\\''")),
+    }
+}
+
+/// The reports that began its incident, or for a recovery those that ended it.
+pub(super) fn counts(notice: &Notice) -> ReportCounts {
+    if notice.kind == NoticeKind::Up { notice.incident.closing } else { notice.incident.opening }
+}
+
+pub(super) fn duration(notice: &Notice, now: WallTime) -> String {
+    rounded(notice.incident.ended.unwrap_or(now).since(notice.incident.since))
+}
+
+/// RFC 3339, in UTC.
+pub(super) fn time(time: WallTime) -> String {
+    clock::wall_text_of_seconds(time.min(TIME_MAX).0)
+}
+
+/// `span` in its two largest units.
+pub(super) fn rounded(span: Duration) -> String {
+    let seconds = span.as_secs();
+    let (large, small, units) = match seconds {
+        0..60 => (seconds, 0, ['s', 's']),
+        60..3600 => (seconds / 60, seconds % 60, ['m', 's']),
+        3600..86_400 => (seconds / 3600, seconds / 60 % 60, ['h', 'm']),
+        _ => (seconds / 86_400, seconds / 3600 % 24, ['d', 'h']),
+    };
+    match small {
+        0 => format!("{large}{}", units[0]),
+        _ => format!("{large}{} {small}{}", units[0], units[1]),
+    }
+}

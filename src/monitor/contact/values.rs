@@ -1,0 +1,118 @@
+//! The values of the variables in a message, and the facts that they are made of.
+
+use quorate_alerting::message::Notice;
+use quorate_alerting::record::ReportCounts;
+use quorate_config::settings::names;
+use quorate_protocol::text::one_line;
+use quorate_protocol::time::WallTime;
+use quorate_system::time_zone;
+
+use super::phrases::{self, VALUE_BYTES_MAX};
+use super::wording::{SUBJECT_BYTES_MAX, TEXT_BYTES_MAX, Wording};
+use crate::settings::Check;
+use crate::settings::escape::Syntax;
+use crate::settings::template_variable::Variable;
+
+impl Wording<'_> {
+    /// The value for a request or a command about `notices`, with the contact's own subject and
+    /// text. What belongs to one incident is that of the first.
+    pub(super) fn value(&self, notices: &[&Notice], variable: Variable, limit: usize) -> String {
+        match (variable, notices) {
+            (Variable::Subject, _) => {
+                self.subject_within(notices, Syntax::Plain, limit.min(SUBJECT_BYTES_MAX))
+            }
+            (Variable::Text, _) => self.text(notices, Syntax::Plain, limit.min(TEXT_BYTES_MAX)),
+            (Variable::Count, _) => notices.len().to_string(),
+            (Variable::Link, _) => self.link(notices).unwrap_or_default(),
+            (Variable::Color, _) => Self::color(notices).word().to_owned(),
+            (Variable::Emoji, _) => Self::color(notices).emoji().to_owned(),
+            (Variable::Id, [_, _, ..]) => self.message_id(),
+            (Variable::Check, [_, _, ..]) => {
+                let all: Vec<_> = notices.iter().map(|notice| phrases::name(notice)).collect();
+                names::abridged(&all.iter().map(String::as_str).collect::<Vec<_>>(), all.len())
+            }
+            _ => self.built_in(notices[0], variable, usize::MAX),
+        }
+    }
+
+    /// The value for the contact's templates, with the built-in subject and text. Names in the
+    /// subject have at most `limit` bytes.
+    pub(super) fn built_in(&self, notice: &Notice, variable: Variable, limit: usize) -> String {
+        let (incident, cluster) = (&notice.incident, &self.context.settings.cluster);
+        let (check, ReportCounts { passing, failing }) =
+            (|| self.check(notice), phrases::counts(notice));
+        let line = |text: Option<&str>| one_line(text.unwrap_or_default(), VALUE_BYTES_MAX);
+        match variable {
+            Variable::Check => phrases::name(notice),
+            Variable::State => notice.kind.word().to_owned(),
+            Variable::Verb if self.contact.is_program() => phrases::fixed_verb(notice).to_owned(),
+            Variable::Verb => phrases::verb(notice).to_owned(),
+            Variable::Reason => phrases::reason(notice),
+            Variable::Target => line(check().map(Check::target).as_deref()),
+            Variable::Kind => line(check().map(Check::kind)),
+            Variable::Group => line(check().and_then(|it| it.group.as_deref())),
+            Variable::Since => phrases::time(incident.since),
+            Variable::Duration => phrases::duration(notice, self.now),
+            Variable::Time => phrases::time(self.now),
+            Variable::SeenBy => incident.seen_by.join(", "),
+            Variable::Cluster => cluster.to_string(),
+            Variable::Node => self.context.node.to_owned(),
+            Variable::Incident => incident.key(cluster),
+            Variable::Id => self.id(notice),
+            Variable::Repetition => self.message.is_repetition.to_string(),
+            Variable::Purpose => self.context.purpose.word().to_owned(),
+            Variable::Subject => self.headline(notice, limit),
+            Variable::Text => self.details(notice) + &self.advice(&[notice]),
+            Variable::Severity => phrases::severity(notice).word().to_owned(),
+            Variable::Previous => notice.previous_state().word().to_owned(),
+            Variable::Color => phrases::color(notice).word().to_owned(),
+            Variable::Emoji => phrases::color(notice).emoji().to_owned(),
+            Variable::Description => line(check().and_then(|it| it.description.as_deref())),
+            Variable::Runbook => self.runbook(notice).unwrap_or_default(),
+            Variable::Link => self.link(&[notice]).unwrap_or_default(),
+            Variable::AcknowledgedBy => phrases::acknowledged_by(notice),
+            Variable::LocalSince => self.local_time(incident.since),
+            Variable::LocalTime => self.local_time(self.now),
+            Variable::Reports => passing.saturating_add(failing).to_string(),
+            Variable::Passing => passing.to_string(),
+            Variable::Failing => failing.to_string(),
+            Variable::Count => self.latest.len().to_string(),
+        }
+    }
+
+    /// The value for one notice, at its full length.
+    pub(super) fn value_of(&self, notice: &Notice, variable: Variable) -> String {
+        self.value(&[notice], variable, usize::MAX)
+    }
+
+    fn check(&self, notice: &Notice) -> Option<&Check> {
+        self.context.settings.check(notice.incident.subject.check()?).map(|check| &**check)
+    }
+
+    pub(super) fn runbook(&self, notice: &Notice) -> Option<String> {
+        self.check(notice)?.runbook.clone()
+    }
+
+    /// The page of the check that all `notices` are about, or else the first page.
+    pub(super) fn link(&self, notices: &[&Notice]) -> Option<String> {
+        let base = self.context.settings.web_url(self.context.node)?;
+        let first = notices[0].incident.subject.check();
+        let is_one = notices.iter().all(|notice| notice.incident.subject.check() == first);
+        Some(match self.check(notices[0]).filter(|_| is_one) {
+            Some(check) => format!("{base}/checks/{}", Syntax::Url.escape(&check.name)),
+            None => base + "/",
+        })
+    }
+
+    /// In the contact's zone, such as `2026-01-01 01:00:00 CET`. A node that lacks the zone writes
+    /// UTC, and `quorate doctor` reports it.
+    pub(super) fn local_time(&self, time: WallTime) -> String {
+        let zone = self.zone.get_or_init(|| match &self.contact.time_zone {
+            Some(name) => time_zone::named(name),
+            None => time_zone::of_process(),
+        });
+        let (offset_s, name) = time_zone::offset_at(zone.as_ref(), time.0 / 1000);
+        let shifted = WallTime(time.0.saturating_add_signed(i64::from(offset_s) * 1000));
+        phrases::time(shifted).replace(['T', 'Z'], " ") + name
+    }
+}

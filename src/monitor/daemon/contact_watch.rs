@@ -1,0 +1,143 @@
+//! The evidence that an alert would reach a contact, before there is one to send (R194).
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use log::Level;
+use quorate_alerting::message::{ContactMessage, Notice};
+use quorate_alerting::record::{Incident, NoticeKind, Subject};
+use quorate_config::wire::codes::Code;
+use quorate_config::wire::findings::Finding;
+use quorate_node::events::logger::repeated;
+use quorate_protocol::text::Name;
+use quorate_protocol::time::WallTime;
+use quorate_system::clock;
+use quorate_system::poll::Deadline;
+use quorate_system::thread::{lock, spawn};
+
+use crate::contact::{self, SendContext, SendPurpose};
+use crate::daemon::service::Monitor;
+
+/// The interval at which the master connects to the server of a default contact.
+const PROBE_EVERY: Duration = Duration::from_secs(60);
+/// The pause before the first connection, so that the mistakes of a setup can be corrected first.
+const FIRST_AFTER: Duration = Duration::from_secs(30);
+/// The pause after a failure. Only the second one in a row is a finding.
+const RETRY_AFTER: Duration = Duration::from_secs(5);
+/// After this many failures in a row, the usual interval applies again.
+const RETRIES_MAX: u32 = 24;
+
+/// What this node has learned about the contacts of one revision of cluster.yaml.
+#[derive(Debug, Default)]
+pub(super) struct ContactEvidence {
+    revision: u64,
+    /// None unless this node holds the lease.
+    next_probe: Option<Deadline>,
+    is_probing: bool,
+    /// How many probes have failed in a row, and why the last one has.
+    unreachable: Option<(u32, String)>,
+    /// The contacts whose last test message has failed: when, and why.
+    failed_tests: BTreeMap<Name, (WallTime, String)>,
+}
+
+impl Monitor {
+    /// Starts a probe if one is due.
+    pub(super) fn watch_contacts(self: &Arc<Self>) {
+        let committed = self.committed();
+        let is_wanted = self.watches_nodes() && self.driver.lease().term_at(clock::now()).is_some();
+        let mut evidence = lock(&self.contact_evidence);
+        if std::mem::replace(&mut evidence.revision, committed.document.revision)
+            != evidence.revision
+        {
+            evidence.failed_tests.clear();
+            // The edit may have been the repair.
+            evidence.next_probe = evidence.unreachable.as_ref().map(|_| Deadline::now());
+        }
+        if !is_wanted {
+            (evidence.next_probe, evidence.unreachable) = (None, None);
+            return;
+        }
+        let due = *evidence.next_probe.get_or_insert_with(|| Deadline::after(FIRST_AFTER));
+        if !due.has_passed() || evidence.is_probing {
+            return;
+        }
+        let monitor = Arc::clone(self);
+        match spawn("contact-probe", move || monitor.note_probe(monitor.probe_contacts())) {
+            Ok(_) => evidence.is_probing = true,
+            Err(error) => repeated(Level::Warn, format!("cannot probe the contacts: {error}")),
+        }
+    }
+
+    /// Connects to the default contacts until one answers. Returns the first failure if none does.
+    fn probe_contacts(&self) -> Option<String> {
+        let committed = self.committed();
+        let settings = committed.monitoring()?;
+        let (node, probes, purpose) = (&*self.node, &*self.probe_context(), SendPurpose::Probe);
+        let context =
+            SendContext { settings, node, probes, may_send: &|| true, reach_within: None, purpose };
+        let is_active =
+            |name: &&Name| settings.config.contacts.get(*name).is_some_and(|it| !it.is_paused);
+        let mut first = None;
+        for name in settings.config.watch.notify.iter().filter(is_active) {
+            // A provider derives its address from a message, although none is sent.
+            let incident =
+                Incident::new(0, Subject::Contact(name.clone()), "".into(), self.now().wall);
+            let notices = vec![Notice { kind: NoticeKind::Down, reminders: 0, incident }];
+            let message = ContactMessage::new(name.clone(), notices);
+            let outcome = contact::send(settings.contact(name)?, &message, &context);
+            let failure = format!("{name}: {}", outcome.failure()?.reason);
+            first.get_or_insert(failure);
+        }
+        first
+    }
+
+    fn note_probe(&self, failure: Option<String>) {
+        let mut evidence = lock(&self.contact_evidence);
+        let count = evidence.unreachable.as_ref().map_or(0, |it| it.0) + 1;
+        let is_retried = failure.is_some() && count < RETRIES_MAX;
+        evidence.next_probe =
+            Some(Deadline::after(if is_retried { RETRY_AFTER } else { PROBE_EVERY }));
+        (evidence.unreachable, evidence.is_probing) = (failure.map(|why| (count, why)), false);
+    }
+
+    /// Notes the outcome of a test message or a rehearsal.
+    pub(super) fn note_test(&self, contact: &Name, failure: Option<&str>) {
+        let now = self.now().wall;
+        let mut evidence = lock(&self.contact_evidence);
+        if let Some(why) = failure {
+            evidence.failed_tests.insert(contact.clone(), (now, why.to_owned()));
+        } else {
+            evidence.failed_tests.remove(contact);
+            evidence.next_probe = evidence.next_probe.map(|due| match evidence.unreachable {
+                Some(_) => Deadline::now(),
+                None => due,
+            });
+        }
+    }
+
+    /// The findings of this node about the contacts.
+    pub(crate) fn contact_findings(&self) -> Vec<Finding> {
+        if !self.driver.committed().config.is_monitoring {
+            return Vec::new();
+        }
+        let (node, committed) = (&self.node, self.committed());
+        let evidence = lock(&self.contact_evidence);
+        let unreachable = evidence.unreachable.iter().filter(|it| it.0 > 1).map(|(_, why)| {
+            let message = format!("{node} reaches no default contact: {why}");
+            let advice = "check that server, and the route to it";
+            Finding::risk(Code::ContactUnreachable, message, advice)
+        });
+        let is_current = |(name, (at, _)): &(&Name, &(WallTime, String))| {
+            let state = committed.record.contacts.iter().find(|it| it.name == **name);
+            evidence.revision == committed.document.revision
+                && state.and_then(|it| it.delivered.last()).is_none_or(|last| last < at)
+        };
+        let failed = evidence.failed_tests.iter().filter(is_current).map(|(name, (_, why))| {
+            let message = format!("the last test message from {node} to {name} has failed: {why}");
+            let advice = format!("fix the cause, then run quorate notify test {name} on {node}");
+            Finding::risk(Code::ContactBroken, message, advice)
+        });
+        unreachable.chain(failed).collect()
+    }
+}

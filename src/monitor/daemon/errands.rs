@@ -1,0 +1,95 @@
+//! Has one voter after another request the heartbeat, or refresh a receiver, until one succeeds
+//! (N6, N8). Both may be repeated at will, so nothing about them is committed.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use log::Level;
+use quorate_alerting::dispatch;
+use quorate_node::events::logger::repeated;
+use quorate_protocol::text::Name;
+use quorate_protocol::time::as_ms;
+use quorate_protocol::types::Term;
+use quorate_system::thread::{lock, spawn};
+
+use crate::daemon::link::{Errand, LinkAnswer, LinkRequest};
+use crate::daemon::requests::failure_of;
+use crate::daemon::service::Monitor;
+
+/// How long the master waits for another voter to do an errand.
+pub(super) const ANSWER_LIMIT: Duration = Duration::from_secs(15);
+/// Most threads for one errand. Further ones would hang as these do.
+const RUNNING_MAX: usize = 4;
+
+/// The errands of one mastership.
+#[derive(Default)]
+pub(super) struct Errands {
+    /// The voters that have failed at each, the latest last. Each of its threads holds a copy.
+    failed: BTreeMap<Errand, Arc<Mutex<Vec<Name>>>>,
+}
+
+impl Errands {
+    /// Starts `errand` on a thread of its own. `senders` are the voters that can be asked.
+    pub(super) fn start(
+        &mut self,
+        monitor: &Arc<Monitor>,
+        term: Term,
+        senders: &[Name],
+        errand: Errand,
+    ) {
+        let what = match &errand {
+            Errand::Heartbeat => "`heartbeat` was not sent".to_owned(),
+            Errand::Refresh(contact) => format!("the alerts of {contact} were not refreshed"),
+        };
+        let failed = Arc::clone(self.failed.entry(errand.clone()).or_default());
+        if Arc::strong_count(&failed) > RUNNING_MAX + 1 {
+            return repeated(Level::Warn, format!("{what}: earlier requests are still running"));
+        }
+        let (monitor, mut senders) = (Arc::clone(monitor), senders.to_vec());
+        let order = lock(&failed).clone();
+        senders.sort_by_key(|node| order.iter().position(|it| it == node));
+        let started = spawn("alert", move || {
+            let mut reasons = Vec::new();
+            for (index, node) in senders.iter().enumerate() {
+                // Counted as failed meanwhile, so that a voter that hangs is asked last next time.
+                lock(&failed).retain(|it| it != node);
+                lock(&failed).push(node.clone());
+                let limit =
+                    (index + 1 < senders.len()).then(|| dispatch::reach_within(senders.len()));
+                let request = LinkRequest::Errand {
+                    term,
+                    errand: errand.clone(),
+                    reach_within_ms: limit.map(as_ms),
+                };
+                match ask(&monitor, node, &request) {
+                    Ok((LinkAnswer::Done, _)) => return lock(&failed).retain(|it| it != node),
+                    other => reasons.push(format!("{node}: {}", failure_of(other))),
+                }
+            }
+            repeated(Level::Warn, format!("{what}: {}", reasons.join("; ")));
+        });
+        if let Err(error) = started {
+            repeated(Level::Warn, format!("cannot send `heartbeat` or a refresh: {error}"));
+        }
+    }
+}
+
+/// Asks a voter: by way of the others, if only they reach it.
+fn ask(
+    monitor: &Monitor,
+    node: &Name,
+    request: &LinkRequest,
+) -> Result<(LinkAnswer, Vec<u8>), String> {
+    let roster = monitor.watch.roster();
+    let peers: Vec<_> = roster.peers().filter(|_| roster.is_behind_peer(node)).cloned().collect();
+    drop(roster);
+    let mut answer = None;
+    for peer in peers {
+        let last = answer.insert(monitor.ask_via((&peer, node), request, ANSWER_LIMIT));
+        if matches!(last, Ok((LinkAnswer::Done, _))) {
+            break;
+        }
+    }
+    answer.unwrap_or_else(|| monitor.ask(node, (request, &[]), ANSWER_LIMIT))
+}

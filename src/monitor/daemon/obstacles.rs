@@ -1,0 +1,223 @@
+//! What keeps a node from probing or the cluster from alerting, for the assessment and `config check`.
+
+use std::cmp::Reverse;
+use std::path::PathBuf;
+
+use quorate_alerting::config::MonitorConfig;
+use quorate_alerting::observation::ProbeOutcome;
+use quorate_alerting::record::{CheckState, FailureStreak, Subject};
+use quorate_config::settings::names;
+use quorate_config::wire::codes::Code;
+use quorate_config::wire::findings::Effect::{self, Expected, Risk};
+use quorate_config::wire::monitoring::ObstacleReport;
+use quorate_probe::kinds::ProbeContext;
+use quorate_probe::settings::secret::Secret;
+use quorate_protocol::text::Name;
+use quorate_system::time_zone;
+
+use crate::daemon::MonitorView;
+use crate::daemon::report::{current, time};
+use crate::daemon::windows::Windows;
+use crate::settings::cron;
+use crate::settings::{Monitoring, review};
+
+/// Most obstacles with one code. The rest is reported once those are removed.
+const PER_CODE_MAX: usize = 10;
+
+/// Secret files, each with the entry that names it.
+pub(super) type SecretFiles = Vec<(String, PathBuf)>;
+
+/// What the machine of `node` lacks for `settings`, which were read from `body`.
+pub fn of_machine(
+    (body, settings): (&str, &Monitoring),
+    node: &str,
+    context: &ProbeContext,
+) -> Vec<ObstacleReport> {
+    let mut found = of_secrets(&review::secret_files(body, settings, node), node, context);
+    for problem in Windows::new(settings).problems() {
+        add(&mut found, Code::ZoneMissing, Effect::None, problem);
+    }
+    for zone in cron::set_zones(&mut settings.config.clone(), time_zone::named) {
+        let problem = format!(
+            "this machine has no time zone {zone}, so beats with that schedule are down while it \
+             is master; correct the name, or install tzdata and restart quorate"
+        );
+        add(&mut found, Code::ZoneMissing, Effect::None, problem);
+    }
+    let zones = settings.contacts.iter().filter_map(|it| Some((&it.name, it.time_zone.as_ref()?)));
+    for (contact, zone) in zones.filter(|(_, zone)| time_zone::named(zone).is_none()) {
+        let problem = format!(
+            "this machine has no time zone {zone}, so its messages to {contact} have times in \
+             UTC; correct the name, or install tzdata"
+        );
+        add(&mut found, Code::ZoneMissing, Effect::None, problem);
+    }
+    found
+}
+
+/// Those of `files` that `node` cannot read.
+pub(super) fn of_secrets(
+    files: &SecretFiles,
+    node: &str,
+    context: &ProbeContext,
+) -> Vec<ObstacleReport> {
+    let mut found = Vec::new();
+    for (owner, path) in files {
+        if let Err(why) = context.reveal(&Secret::File(path.clone())) {
+            add(
+                &mut found,
+                Code::SecretMissing,
+                Risk,
+                format!("{owner} cannot work on {node}: {why}"),
+            );
+        }
+    }
+    found
+}
+
+/// What is wrong with monitoring in the whole cluster.
+pub fn of_cluster(view: &MonitorView) -> Vec<ObstacleReport> {
+    let mut found = Vec::new();
+    if let Some(message) = review::without_contacts(&view.settings) {
+        // Beside a default contact, or without any contact, silence is a choice.
+        let MonitorConfig { contacts, watch, .. } = &view.settings.config;
+        let is_active = |name: &Name| contacts.get(name).is_some_and(|it| !it.is_paused);
+        let is_chosen = contacts.is_empty() || watch.notify.iter().any(is_active);
+        add(&mut found, Code::NoContact, if is_chosen { Expected } else { Risk }, message);
+    }
+    add_probe_errors(view, &mut found);
+    if view.master.is_none() {
+        let message = "this node gets no verdicts from a master; without a master, no check is \
+                       judged and no outage is reported";
+        add(&mut found, Code::NoAlerts, Risk, message.to_owned());
+        return found;
+    }
+    if let Some(message) = without_verdict(view) {
+        add(&mut found, Code::NoVerdict, Risk, message);
+    }
+    if let Some((effect, message)) = unwatched_nodes(view) {
+        add(&mut found, Code::NodesUnwatched, effect, message);
+    }
+    for node in &view.record.isolated {
+        let message = format!("{node} reaches none of the targets that other nodes reach");
+        add(&mut found, Code::ProbesIsolated, Risk, message);
+    }
+    for contact in &view.record.contacts {
+        let name = &contact.name;
+        if view.settings.config.contacts.get(name).is_none_or(|policy| policy.is_paused) {
+            continue;
+        }
+        if let Some(FailureStreak { since, reason, .. }) = &contact.failures {
+            let message =
+                format!("messages to {name} have failed since {}: {reason}", time(*since));
+            add(&mut found, Code::ContactBroken, Risk, message);
+        }
+        for address in &contact.addresses {
+            let (address, FailureStreak { since, reason, .. }) =
+                (&address.address, &address.failures);
+            let message = format!(
+                "mail to {name} has not reached {address} since {}: {reason}",
+                time(*since)
+            );
+            add(&mut found, Code::ContactBroken, Risk, message);
+        }
+        let is_passed_on = contact.failures.is_none() && contact.messages.is_empty();
+        for sender in contact.unable.iter().filter(|_| is_passed_on) {
+            let (node, at, reason) = (&sender.node, time(sender.at), &sender.reason);
+            let message =
+                format!("{node} could not send to {name} at {at}, so other voters do: {reason}");
+            add(&mut found, Code::ContactBroken, Risk, message);
+        }
+        if contact.given_up > 0 {
+            let count = names::count(contact.given_up.try_into().unwrap_or(usize::MAX), "notice");
+            add(
+                &mut found,
+                Code::NoticesLost,
+                Effect::None,
+                format!("{count} never reached {name}"),
+            );
+        }
+    }
+    found
+}
+
+/// Why an outage could go unnoticed or unreported, for the status of a cluster that has a master.
+pub(super) fn blind_spot(view: &MonitorView, obstacles: &[ObstacleReport]) -> Option<String> {
+    let first =
+        obstacles.iter().filter(|it| it.effect != Effect::None).min_by_key(|it| Reverse(it.effect));
+    view.master.as_ref().and(first).map(|it| it.message.clone())
+}
+
+/// Names the probed checks that are `unknown`, unless a node has yet to probe them once.
+fn without_verdict(view: &MonitorView) -> Option<String> {
+    let mut unknown = Vec::new();
+    for (name, policy) in view.settings.config.checks.iter().filter(|it| !it.1.nodes.is_empty()) {
+        let is_unknown = |subject: &Subject| {
+            let is_awaited = |node: &Name| {
+                view.reports.is_heard(node, view.now.local)
+                    && view.reports.of(name).iter().all(|report| report.node != *node)
+            };
+            let known =
+                view.record.states.get(subject).filter(|it| it.state == CheckState::Unknown);
+            known.is_some_and(|known| {
+                view.now.wall.since(known.since) > policy.validity()
+                    || !policy.nodes.iter().any(is_awaited)
+            })
+        };
+        unknown.extend(Subject::all_of(name, policy).filter(is_unknown).map(|it| it.to_string()));
+    }
+    let unknown: Vec<_> = unknown.iter().map(String::as_str).collect();
+    let listed = || names::abridged(&unknown, unknown.len());
+    (!unknown.is_empty()).then(|| format!("no node can judge {}", listed()))
+}
+
+/// Why a lost voter would go unreported, unless cluster.yaml asks for that.
+fn unwatched_nodes(view: &MonitorView) -> Option<(Effect, String)> {
+    let MonitorConfig { contacts, watch, .. } = &view.settings.config;
+    let is_active = |name: &Name| contacts.get(name).is_some_and(|it| !it.is_paused);
+    let (effect, why) = if watch.nodes.is_none() || watch.voters.len() < 2 || contacts.is_empty() {
+        return None;
+    } else if !watch.notify.iter().any(is_active) {
+        (Risk, "there is no default contact, or it is paused")
+    } else if !view.record.watch.is_active {
+        (Expected, "that begins once the master has seen all voters with release 0.7 or later")
+    } else {
+        return None;
+    };
+    Some((effect, format!("no contact is alerted about a lost node: {why}")))
+}
+
+/// One obstacle for each reason, however many checks and nodes it affects.
+fn add_probe_errors(view: &MonitorView, found: &mut Vec<ObstacleReport>) {
+    let mut reasons: Vec<(&str, [Vec<&str>; 2])> = Vec::new();
+    for (name, policy) in &view.settings.config.checks {
+        let reports = policy.nodes.iter().filter_map(|it| current(view, (name, policy), it).ok());
+        for report in reports.filter(|report| report.outcome() == ProbeOutcome::Error) {
+            let reason = report.observation.result.reason.as_str();
+            if reasons.len() < PER_CODE_MAX && reasons.iter().all(|(known, _)| *known != reason) {
+                reasons.push((reason, Default::default()));
+            }
+            let Some((_, lists)) = reasons.iter_mut().find(|it| it.0 == reason) else { continue };
+            for (list, new) in lists.iter_mut().zip([&*report.node, name]) {
+                if !list.contains(&new) {
+                    list.push(new);
+                }
+            }
+        }
+    }
+    for (reason, lists) in reasons {
+        let [nodes, checks] = lists.map(|list| names::abridged(&list, list.len()));
+        add(
+            found,
+            Code::CannotProbe,
+            Effect::None,
+            format!("{nodes} cannot probe {checks}: {reason}"),
+        );
+    }
+}
+
+fn add(found: &mut Vec<ObstacleReport>, code: Code, effect: Effect, message: String) {
+    if found.iter().filter(|obstacle| obstacle.code == code.name()).count() < PER_CODE_MAX {
+        found.push(ObstacleReport::new(code, effect, message));
+    }
+}

@@ -1,0 +1,83 @@
+//! The findings and services of the cluster, as the rules of incidents take them.
+
+use quorate_alerting::findings::{FindingSample, FindingsSample};
+use quorate_alerting::record::Subject;
+use quorate_alerting::services::{ServiceCondition, ServiceSample};
+use quorate_config::assessment::{Causes, SelfReports};
+use quorate_config::wire::codes::Code;
+use quorate_config::wire::control::StatusReport;
+use quorate_config::wire::findings::{Effect, Finding};
+use quorate_config::wire::services::{ServiceReport, ServiceState};
+use quorate_protocol::membership::ClusterConfig;
+use quorate_protocol::text::{REASON_BYTES_MAX, one_line};
+
+/// The findings that can become incidents, and the voters whose findings are known (M25).
+pub fn sample(status: &StatusReport, reports: &SelfReports) -> FindingsSample {
+    let all = &status.findings;
+    let causes = Causes::of(all);
+    let voters = status.peers.iter().filter(|it| it.votes());
+    let is_observer = |id: &String| status.peers.iter().any(|it| it.id == *id && !it.votes());
+    // An older master would withdraw an incident whose subject it does not know.
+    let is_upgraded =
+        voters.clone().all(|it| it.said.shares_findings || it.said.protocol.is_none());
+    let sample = |finding: &Finding| {
+        let root = causes.root_of(finding);
+        let mut family = causes.family(root).iter().copied();
+        let is_lost = |it: &Finding| {
+            it.node == finding.node && (it.is(Code::CannotVote) || it.is(Code::NodeSilent))
+        };
+        let subject = if root.id == finding.id && family.clone().any(is_lost) {
+            // A voter that is only silent is judged with the times of reboots (M8).
+            Subject::Node(finding.node.as_deref().filter(|_| !finding.is(Code::NodeSilent))?.into())
+        } else if let Some(service) = &finding.service {
+            // One service that fails on several nodes has one cause.
+            Subject::Finding(format!("{} of {service}", finding.code).into())
+        } else {
+            Subject::Finding(finding.id.as_str().into())
+        };
+        let is_excused = status.has_maintenance()
+            || finding.node.as_ref().is_some_and(|id| status.may_be_stopping(id))
+            || status.overrides.iter().any(|it| it.node.is_some() && it.node == finding.node);
+        let is_reported = matches!(subject, Subject::Node(_))
+            || is_upgraded && !family.clone().any(has_own_incident);
+        Some(FindingSample {
+            subject,
+            node: finding.node.as_deref().map(Into::into),
+            reason: one_line(&causes.sentence(finding), REASON_BYTES_MAX).into(),
+            is_cause: root.id == finding.id && is_reported && !is_excused,
+            is_outage: family.any(|it| it.effect == Effect::Outage),
+        })
+    };
+    let troubles = all.iter().filter(|it| it.is_trouble() && !it.node.iter().any(is_observer));
+    let known = voters.clone().filter(|it| it.heard && reports.contains_key(&it.id));
+    FindingsSample {
+        findings: troubles.filter_map(sample).collect(),
+        known: known.map(|it| &it.id).chain([&status.node]).map(|it| it.as_str().into()).collect(),
+    }
+}
+
+/// Services, the quorum and contacts have incidents of their own, or none that could be delivered.
+fn has_own_incident(finding: &Finding) -> bool {
+    let codes = [Code::ServiceDown, Code::NoQuorum, Code::ContactBroken, Code::ContactUnreachable];
+    codes.iter().any(|code| finding.is(*code))
+}
+
+pub(super) fn service_samples(
+    services: &[ServiceReport],
+    config: &ClusterConfig,
+) -> Vec<ServiceSample> {
+    let is_suspended = config.maintenance.as_ref().is_some_and(|it| it.stops);
+    let sample = |service: &ServiceReport| {
+        let condition = match service.outage() {
+            _ if is_suspended || service.state == ServiceState::Stopped => {
+                ServiceCondition::Stopped
+            }
+            Some(why) => ServiceCondition::Down(one_line(&why, REASON_BYTES_MAX)),
+            None if service.state == ServiceState::Running => ServiceCondition::Running,
+            None if service.state == ServiceState::Stopping => ServiceCondition::Stopping,
+            None => ServiceCondition::Starting,
+        };
+        ServiceSample { name: service.name.as_str().into(), condition }
+    };
+    services.iter().map(sample).collect()
+}

@@ -1,0 +1,306 @@
+//! The keys `contacts` and `heartbeat` of cluster.yaml.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use quorate_alerting::config::{CONTACTS_MAX, ContactPolicy};
+use quorate_alerting::identity::Definition;
+use quorate_config::settings::error::ConfigError;
+use quorate_config::settings::keys::{
+    Key, Kind, Mapping, Release, SWITCH, Spelling, Type, column_of, duration, entries, hours, keys,
+    millis, seconds, text,
+};
+use quorate_config::settings::reader::{Field, Table};
+use quorate_config::settings::suggest;
+use quorate_probe::settings::secret::{Login, Secret};
+use quorate_probe::settings::transport::{INSECURE, PROXY, TRUST, Transport};
+use quorate_protocol::text::Name;
+
+use super::providers::{ContactChannel, PROVIDERS, TOPIC};
+use super::request::{BEARER, HttpReceiver, SECRET_URL};
+use super::text_template::{TEMPLATE, TextTemplate};
+use super::window_time::is_zone;
+use super::{ENTRY_NAME, NAME, definition};
+
+/// The time limit of one request, unless a contact sets another.
+pub const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
+/// The same for a mail. Servers delay their greeting on purpose, and look up the addresses.
+const MAIL_TIMEOUT_DEFAULT: Duration = Duration::from_secs(60);
+
+pub(super) const KEY: Key =
+    entries(&CONTACT, CONTACTS_MAX).key("contacts", "The recipients of alerts.");
+
+/// An entry of `contacts`.
+pub const CONTACT: Mapping = Mapping::new(
+    "contacts",
+    &[
+        &[CONTACT_NAME, definition::WAS],
+        PolicyKeys::KEYS,
+        MessageKeys::KEYS,
+        TRUST,
+        INSECURE,
+        PROXY,
+    ],
+)
+.with_kinds(&KINDS)
+.about(
+    "A contact has a name and exactly one of the keys from `email` to `command`. A secret is text, \
+     or `{file: PATH}` with a file that each node has in a directory of `secrets`. A template is \
+     text with variables such as `{{check}}` and conditions, which contacts.md lists.",
+);
+
+const KINDS: [Kind; PROVIDERS.len()] = column_of!(PROVIDERS, kind);
+const CONTACT_NAME: Key = ENTRY_NAME
+    .required("give the contact a name: `name: ops`")
+    .key("name", "Its name in `notify`.");
+
+keys! {
+    struct PolicyKeys {
+        /// It is notified once an incident has lasted this long.
+        after: Duration = duration(Duration::ZERO, hours(720)).or("0s"),
+        /// The interval of reminders.
+        repeat: Option<Duration> = duration(seconds(1), hours(720)).without("no reminders"),
+        /// How long notices are collected for one message. A `webhook` without this key gets each
+        /// notice at once, and so do `pagerduty`, `alertmanager` and `command`.
+        combine: Duration = duration(Duration::ZERO, hours(1)).or("10s"),
+        /// Whether it is notified of the end of an incident.
+        recovery: bool = SWITCH.or("true"),
+        /// Whether it is notified when somebody acknowledges an incident.
+        acknowledgements: Option<bool> = SWITCH
+            .since(Release::V0_9)
+            .without("`true`, except for `webhook`, `command` and `alertmanager`"),
+        /// The fallback for messages that cannot be delivered.
+        otherwise: Option<Name> = NAME.format("the name of a contact"),
+        /// Whether it is notified when another contact fails.
+        failing_contacts: Option<bool> =
+            SWITCH.without("default contacts are; others only if no default contact works"),
+        /// With `true`, it gets no messages.
+        paused: bool = SWITCH.or("false"),
+    }
+}
+
+keys! {
+    struct MessageKeys {
+        /// The subject or title of a notice.
+        subject: Option<TextTemplate> = TEMPLATE.without("the built-in one"),
+        /// The text of a notice.
+        text: Option<TextTemplate> = TEMPLATE.without("the built-in one"),
+        /// The zone of the times in its messages.
+        time_zone: Option<String> = TIME_ZONE.without("the top-level `time_zone`"),
+        /// The time limit of one request, mail or run.
+        timeout: Option<Duration> = duration(millis(100), seconds(120)).without("`10s`, for mail 1m"),
+    }
+}
+
+const TIME_ZONE: Type<String> =
+    text("a name such as `Europe/Berlin`", zone).spelled(Spelling::Zone).since(Release::V0_9);
+pub(super) const DEFAULT_ZONE: Key = TIME_ZONE
+    .without("that of the node that sends")
+    .key("time_zone", "The zone of the times in messages.");
+
+pub(super) const HEARTBEAT: Key = SECRET_URL
+    .format("a URL, or a mapping")
+    .spelled(Spelling::Url)
+    .or_mapping(&HEARTBEAT_KEYS)
+    .key(
+        "heartbeat",
+        "An external service that the master reports to, and that alerts when the reports stop.",
+    );
+const HEARTBEAT_KEYS: Mapping =
+    Mapping::new("heartbeat", &[HeartbeatKeys::KEYS, BEARER, Login::KEYS, TRUST, PROXY])
+        .or_only("url");
+
+keys! {
+    struct HeartbeatKeys {
+        /// It is requested with GET.
+        url: Option<HttpReceiver> = SECRET_URL.without("required unless ntfy is set"),
+        /// A topic of ntfy 2.16 or later, which delivers a message after three missed requests.
+        ntfy: Option<HttpReceiver> = TOPIC,
+        /// The interval of the requests.
+        every: Option<Duration> = duration(seconds(1), hours(12)).without("`1m`, with ntfy 10m"),
+    }
+}
+
+/// How a contact is reached. When it gets messages is in its [`ContactPolicy`].
+#[derive(Clone, PartialEq, Debug)]
+pub struct Contact {
+    pub name: Name,
+    kind: &'static str,
+    pub channel: ContactChannel,
+    /// Replaces the built-in subject.
+    pub subject: Option<TextTemplate>,
+    /// Replaces the built-in text.
+    pub text: Option<TextTemplate>,
+    /// Whether it gets one text for all the notices of a message (N4).
+    pub is_combined: bool,
+    /// The name of the zone of its times; none for that of the sending machine.
+    pub time_zone: Option<String>,
+    /// The time limit of one request, mail or run.
+    pub timeout: Duration,
+    /// How connections are made.
+    pub transport: Transport,
+    /// What output masks of its entry, and no failure may quote (N16).
+    pub secrets: Vec<Secret>,
+}
+
+impl Contact {
+    /// The key that selects its provider, such as `email`.
+    pub fn kind(&self) -> &'static str {
+        self.kind
+    }
+
+    /// Whether it is a program of the operator's that gets each notice.
+    pub fn is_program(&self) -> bool {
+        matches!(self.channel, ContactChannel::Webhook(_) | ContactChannel::Command(_))
+            && !self.is_combined
+    }
+
+    /// Whether its receiver forgets open incidents unless they are sent again each minute.
+    pub fn needs_refresh(&self) -> bool {
+        matches!(self.channel, ContactChannel::Alertmanager(_))
+    }
+}
+
+/// The dead man's switch that the acting master keeps from going off (N6).
+#[derive(Clone, PartialEq, Debug)]
+pub struct Heartbeat {
+    /// Where the requests go.
+    pub receiver: HttpReceiver,
+    /// Whether that is a topic of ntfy.
+    pub is_ntfy: bool,
+    /// The interval of the requests.
+    pub every: Duration,
+    /// How connections are made.
+    pub transport: Transport,
+}
+
+/// The contacts of a document, in its order. Adds their `definitions`.
+pub(super) fn read(
+    document: &Table<'_>,
+    definitions: &mut BTreeMap<Name, Definition>,
+) -> Result<Vec<(Contact, ContactPolicy)>, ConfigError> {
+    let items = document.list(&KEY)?;
+    let mut named: Vec<(Name, Table<'_>)> = Vec::new();
+    for item in &items {
+        let table = item.table(&CONTACT)?;
+        let field = table.required(&CONTACT_NAME)?;
+        let name = NAME.parse(&field)?;
+        if named.iter().any(|(other, _)| *other == name) {
+            return Err(field.problem(format!("two contacts are named `{name}`")));
+        }
+        named.push((name, table));
+    }
+    let names: Vec<&str> = named.iter().map(|(name, _)| &**name).collect();
+    let default_zone = TIME_ZONE.read(document, DEFAULT_ZONE.name)?;
+    let mut contacts = Vec::new();
+    for (name, table) in &named {
+        let mut contact = contact(name, table)?;
+        let policy = policy(&contact, table, &names)?;
+        contact.is_combined = policy.combine.is_some();
+        contact.time_zone = contact.time_zone.or_else(|| default_zone.clone());
+        definition::add(name, table, definitions)?;
+        contacts.push((contact, policy));
+    }
+    Ok(contacts)
+}
+
+fn contact(name: &Name, table: &Table<'_>) -> Result<Contact, ConfigError> {
+    let mut kinds =
+        PROVIDERS.iter().filter_map(|it| Some((it.kind.key.name, it, table.field(&it.kind.key)?)));
+    let Some((kind, provider, field)) = kinds.next() else {
+        let names: Vec<_> = PROVIDERS.iter().map(|it| it.kind.key.name).collect();
+        let hint = format!("add one of these keys: {}", names.join(", "));
+        return Err(table.problem(format!("contact `{name}` has no provider")).hint(hint));
+    };
+    if let Some((second, _, field)) = kinds.next() {
+        let message = format!("contact `{name}` has both `{kind}` and `{second}`");
+        return Err(field.problem(message).hint("write a contact for each"));
+    }
+    let channel = provider.value.parse(&field)?;
+    let MessageKeys { subject, text, time_zone, timeout } = MessageKeys::read(table)?;
+    let is_mail = matches!(channel, ContactChannel::Email(_));
+    Ok(Contact {
+        name: name.clone(),
+        kind,
+        channel,
+        subject,
+        text,
+        is_combined: false,
+        time_zone,
+        timeout: timeout.unwrap_or(if is_mail { MAIL_TIMEOUT_DEFAULT } else { TIMEOUT_DEFAULT }),
+        transport: Transport::of(table)?,
+        secrets: field.secrets().into_iter().map(Secret::Value).collect(),
+    })
+}
+
+fn policy(
+    contact: &Contact,
+    table: &Table<'_>,
+    names: &[&str],
+) -> Result<ContactPolicy, ConfigError> {
+    let keys = PolicyKeys::read(table)?;
+    let is_for_people = contact.channel.is_for_people();
+    let webhook = if let ContactChannel::Webhook(it) = &contact.channel { Some(it) } else { None };
+    let combine = table.find("combine").filter(|_| !is_for_people && !keys.combine.is_zero());
+    if let Some(field) = &combine {
+        if webhook.is_none() {
+            let message = format!("`{}` gets each notice separately and at once", contact.kind);
+            return Err(table.problem(message).hint("remove `combine`"));
+        }
+        field.requires(Release::V0_9);
+    }
+    if keys.acknowledgements == Some(true) && contact.needs_refresh() {
+        let message = "Alertmanager has no acknowledgements";
+        return Err(table.problem_with("acknowledgements", message).hint("remove this key"));
+    }
+    match &keys.otherwise {
+        Some(name) if *name == contact.name => {
+            let message = "`otherwise` names this contact itself";
+            return Err(table.problem_with("otherwise", message).hint("name another one"));
+        }
+        Some(name) if !names.contains(&&**name) => {
+            let meant = suggest::did_you_mean(name, names);
+            let message = format!("`otherwise`: unknown contact `{name}`{meant}");
+            return Err(table.problem_with("otherwise", message));
+        }
+        Some(_) | None => {}
+    }
+    let is_pagerduty = matches!(contact.channel, ContactChannel::PagerDuty(_));
+    let closes_alerts = combine.is_none() && webhook.is_some_and(|it| it.recovery.is_some());
+    Ok(ContactPolicy {
+        after: keys.after,
+        repeat: keys.repeat,
+        combine: (is_for_people || combine.is_some()).then_some(keys.combine),
+        wants_recovery: keys.recovery,
+        keeps_alerts: is_pagerduty || closes_alerts || contact.needs_refresh(),
+        wants_acknowledgement: keys.acknowledgements.unwrap_or(is_for_people || is_pagerduty),
+        wants_failing_contacts: keys.failing_contacts,
+        otherwise: keys.otherwise,
+        is_paused: keys.paused,
+    })
+}
+
+fn zone(field: &Field<'_>) -> Result<String, ConfigError> {
+    let name = field.text()?;
+    if !is_zone(name) {
+        return Err(field.invalid("a time zone", "write one like Europe/Berlin or UTC"));
+    }
+    field.names_zone(name);
+    Ok(name.to_owned())
+}
+
+pub(super) fn heartbeat(document: &Table<'_>) -> Result<Option<Heartbeat>, ConfigError> {
+    let Some(field) = document.field(&HEARTBEAT) else { return Ok(None) };
+    let table = field.table(&HEARTBEAT_KEYS)?;
+    let HeartbeatKeys { url, ntfy, every } = HeartbeatKeys::read(&table)?;
+    let is_ntfy = ntfy.is_some();
+    let receiver =
+        url.xor(ntfy).ok_or_else(|| table.problem("`heartbeat` needs either `url` or `ntfy`"))?;
+    Ok(Some(Heartbeat {
+        receiver: receiver.authenticated(&table)?,
+        is_ntfy,
+        // ntfy.sh accepts 250 messages a day from one address (<https://docs.ntfy.sh/publish/>).
+        every: every.unwrap_or(seconds(if is_ntfy { 600 } else { 60 })),
+        transport: Transport::of(&table)?,
+    }))
+}

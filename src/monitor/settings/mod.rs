@@ -1,0 +1,248 @@
+//! The keys of cluster.yaml for monitoring: checks, contacts, silences and the public page.
+
+mod checks;
+pub(crate) mod definition;
+pub mod modules;
+mod beats;
+pub mod cron;
+pub mod silences;
+pub mod window_time;
+mod window_spelling;
+mod watch;
+mod public;
+pub mod web;
+pub mod review;
+mod renames;
+pub mod fragment;
+pub mod contacts;
+pub mod providers;
+pub mod request;
+pub mod escape;
+pub mod text_template;
+pub mod template_variable;
+mod template_condition;
+
+use std::any::Any;
+use std::sync::Arc;
+
+use quorate_alerting::config::{MonitorConfig, NAME_BYTES_MAX};
+use quorate_config::settings::cluster::{CORE_KEYS, ClusterDocument, SMALL_FILE};
+use quorate_config::settings::error::ConfigError;
+use quorate_config::settings::extension::{Extension, NameKind, SectionContext, Sections};
+use quorate_config::settings::keys::{File, Key, Mapping, Secrecy, Type, text};
+use quorate_config::settings::reader::{Field, Table};
+use quorate_probe::settings::service_probes;
+use quorate_probe::settings::transport;
+use quorate_protocol::text::{Name, one_line};
+
+pub use checks::{CHECK, Check};
+pub use contacts::{CONTACT, Contact, Heartbeat};
+pub use public::{PublicLink, PublicPage};
+pub use quorate_config::settings::command_policy::CommandPolicy;
+pub use quorate_probe::settings::probes::Probe;
+pub use silences::Window;
+use web::WebSettings;
+
+/// Largest document with checks. The incident record travels in the same message.
+pub const DOCUMENT_BYTES_MAX: usize = 384 << 10;
+/// What `quorate recover` may add to that.
+const RECOVERY_BYTES_MAX: usize = 1024;
+
+/// What the full build adds to the settings files.
+pub static EXTENSION: Extension = Extension {
+    cluster_file: &File {
+        top: &Mapping::new("", &[CORE_KEYS[0], CORE_KEYS[1], CORE_KEYS[2], &[web::KEY], SECTIONS]),
+        ..SMALL_FILE
+    },
+    monitoring_keys: SECTIONS,
+    read_sections: FullSections::read,
+    is_fragment: fragment::is_fragment,
+    unrecognized_renames: renames::unrecognized_renames,
+    new_doubt: review::new_doubt,
+    service_file: &service_probes::FILE,
+    read_service_test: service_probes::read,
+    international_name: transport::international_name,
+};
+
+/// The top-level keys about monitoring.
+const SECTIONS: &[Key] = &[
+    checks::KEY,
+    contacts::KEY,
+    contacts::HEARTBEAT,
+    contacts::DEFAULT_ZONE,
+    transport::DEFAULT_RESOLVERS,
+    checks::NOTIFY.without("`[]`").key("notify", "The default contacts of all checks and nodes."),
+    silences::KEY,
+    watch::KEY,
+    public::KEY,
+];
+
+/// A name in any script, which may contain spaces.
+const NAME: Type<Name> = text("text of at most 100 bytes", free_name);
+/// The name of a check or contact.
+const ENTRY_NAME: Type<Name> = NAME.secrecy(Secrecy::Shown);
+
+/// The sections of a document that only the full build reads.
+#[derive(Clone, PartialEq, Debug)]
+pub struct FullSections {
+    /// None while the web interface is off.
+    pub web: Option<WebSettings>,
+    /// None without checks, contacts and heartbeat.
+    pub monitoring: Option<Monitoring>,
+}
+
+impl FullSections {
+    /// Those of `document`.
+    pub fn of(document: &ClusterDocument) -> &Self {
+        (&*document.sections as &dyn Any).downcast_ref().expect(INSTALLED)
+    }
+
+    /// Those of a committed cluster.yaml.
+    fn committed(body: &str) -> Result<Self, ConfigError> {
+        let sections: Box<dyn Any> = ClusterDocument::committed(body)?.sections;
+        Ok(*sections.downcast().expect(INSTALLED))
+    }
+
+    fn read(
+        table: &Table<'_>,
+        context: &SectionContext<'_>,
+    ) -> Result<Box<dyn Sections>, ConfigError> {
+        let web = web::read(table)?;
+        let mut monitoring = read(table, context)?;
+        if let (Some(monitoring), Some(web)) = (&mut monitoring, &web) {
+            monitoring.web_urls = web.base_urls(context.members);
+        }
+        Ok(Box::new(Self { web, monitoring }))
+    }
+}
+
+const INSTALLED: &str = "the full build installs its extension before it parses anything";
+
+impl Sections for FullSections {
+    fn is_monitoring(&self) -> bool {
+        self.monitoring.is_some()
+    }
+
+    fn names(&self, kind: NameKind) -> Vec<&str> {
+        let names = match kind {
+            NameKind::Check => review::check_names,
+            NameKind::Group => review::group_names,
+            NameKind::Contact => review::contact_names,
+        };
+        names(self.monitoring.as_ref())
+    }
+
+    fn note(&self) -> Option<String> {
+        self.monitoring.as_ref().map(review::note)
+    }
+
+    fn warning(&self) -> Option<String> {
+        self.monitoring.as_ref().and_then(review::warning)
+    }
+
+    fn warnings_at(&self, now_ms: u64) -> Vec<String> {
+        review::doubts(self.monitoring.as_ref(), now_ms)
+    }
+}
+
+/// The monitoring sections of a document.
+#[derive(Clone, PartialEq, Debug)]
+pub struct Monitoring {
+    pub cluster: Name,
+    /// What decisions depend on.
+    pub config: MonitorConfig,
+    /// The checks, in the order of the document.
+    pub checks: Vec<Arc<Check>>,
+    /// The contacts, in the order of the document.
+    pub contacts: Vec<Arc<Contact>>,
+    /// The maintenance windows.
+    pub silences: Vec<Window>,
+    /// See [`Self::web_url`].
+    pub web_urls: Vec<(String, String)>,
+    /// The external service that watches the cluster (N6).
+    pub heartbeat: Option<Heartbeat>,
+    pub public: PublicPage,
+}
+
+impl Monitoring {
+    pub fn check(&self, name: &str) -> Option<&Arc<Check>> {
+        self.checks.iter().find(|check| *check.name == *name)
+    }
+
+    /// The base URL of the web interface, without a final slash, for links in an alert that `node`
+    /// sends. A witness links to the first voter. None while the web interface is off.
+    pub fn web_url(&self, node: &str) -> Option<String> {
+        let own = self.web_urls.iter().find(|(name, _)| name == node);
+        own.or(self.web_urls.first()).map(|(_, url)| url.clone())
+    }
+
+    pub fn contact(&self, name: &str) -> Option<&Arc<Contact>> {
+        self.contacts.iter().find(|contact| *contact.name == *name)
+    }
+}
+
+/// Parses a committed cluster.yaml; `None` without checks, contacts and heartbeat. A check or
+/// silence with something that only a later release knows is left out (R44).
+pub fn parse(body: &str) -> Result<Option<Monitoring>, ConfigError> {
+    // Spares most documents the parse. A key in quotes may be written with escapes.
+    if !["checks", "contacts", "heartbeat", "\\"].iter().any(|word| body.contains(word)) {
+        return Ok(None);
+    }
+    FullSections::committed(body).map(|sections| sections.monitoring)
+}
+
+pub(crate) fn is_section(name: &str) -> bool {
+    SECTIONS.iter().any(|key| key.name == name)
+}
+
+fn read(
+    table: &Table<'_>,
+    &SectionContext { cluster, members, bytes }: &SectionContext<'_>,
+) -> Result<Option<Monitoring>, ConfigError> {
+    table.tolerate(refuse_size(table, bytes))?;
+    let mut config = MonitorConfig::default();
+    let mut contacts = Vec::new();
+    for (contact, policy) in
+        table.tolerate(contacts::read(table, &mut config.definitions.contacts))?
+    {
+        config.contacts.insert(contact.name.clone(), policy);
+        contacts.push(Arc::new(contact));
+    }
+    let checks = table.tolerate(checks::read(table, members, &mut config))?;
+    config.watch = table.tolerate(watch::read(table, members, &config))?;
+    let silences = table.tolerate(silences::read(table, &config))?;
+    let heartbeat = table.tolerate(contacts::heartbeat(table))?;
+    let public = table.tolerate(public::read(table))?;
+    if checks.is_empty() && contacts.is_empty() && heartbeat.is_none() {
+        return Ok(None);
+    }
+    let (cluster, web_urls) = (cluster.into(), Vec::new());
+    Ok(Some(Monitoring {
+        cluster,
+        config,
+        checks,
+        contacts,
+        silences,
+        web_urls,
+        heartbeat,
+        public,
+    }))
+}
+
+fn refuse_size(table: &Table<'_>, bytes: usize) -> Result<(), ConfigError> {
+    let most = DOCUMENT_BYTES_MAX + table.find("forced").map_or(0, |_| RECOVERY_BYTES_MAX);
+    let Some(checks) = table.find("checks").filter(|_| bytes > most) else { return Ok(()) };
+    let message = format!("the file has {bytes} bytes, but with checks at most {most} are allowed");
+    Err(checks.problem(message).hint("move certificates and long bodies to files: {file: PATH}"))
+}
+
+fn free_name(field: &Field<'_>) -> Result<Name, ConfigError> {
+    let text = field.text()?;
+    if !text.is_empty() && one_line(text.trim(), NAME_BYTES_MAX) == text {
+        return Ok(text.into());
+    }
+    Err(field.invalid(
+        "a valid name",
+        "a name has 1 to 100 bytes, no control characters, and no space at either end",
+    ))
+}

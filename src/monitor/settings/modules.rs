@@ -1,0 +1,128 @@
+//! The modules of `/probe`: the usual ones of blackbox exporter, and the checks of the document.
+
+use std::time::Duration;
+
+use quorate_config::settings::host_port::HostPort;
+use quorate_probe::settings::expect::Expectation;
+use quorate_probe::settings::probes::{HttpProbe, Probe, ProbeTarget, REDIRECTS_MAX, TcpProbe};
+use quorate_probe::settings::transport::Transport;
+use quorate_probe::settings::url::Url;
+
+use super::{Check, Monitoring};
+
+/// The time limit of a built-in module.
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The check that probes `target` according to `module`. Without a target, a check keeps its own.
+pub fn check(
+    settings: Option<&Monitoring>,
+    module: Option<&str>,
+    target: Option<&str>,
+) -> Result<Check, String> {
+    let module = module.unwrap_or("http_2xx");
+    let Some(check) = settings.and_then(|settings| settings.check(module)) else {
+        let probe = Some(built_in(module, target.ok_or("the parameter `target` is missing")?)?);
+        return Ok(Check::new(module.into(), probe, TIMEOUT));
+    };
+    let mut check = Check::clone(check);
+    let probe = check.probe.as_mut().filter(|probe| is_on_network(&probe.target));
+    let probe = probe.ok_or("only a check of a network target can be a module")?;
+    if let Some(target) = target {
+        redirect(probe, target)?;
+    }
+    Ok(check)
+}
+
+fn is_on_network(target: &ProbeTarget) -> bool {
+    use ProbeTarget::{Dns, Http, Ping, Tcp, Tls, Udp};
+    matches!(target, Http(_) | Tcp(_) | Tls(_) | Ping(_) | Dns(_) | Udp(_))
+}
+
+fn built_in(module: &str, target: &str) -> Result<Probe, String> {
+    let mut expect = Expectation::default();
+    let tcp = |has_tls| {
+        address(target, None).map(|address| TcpProbe {
+            address,
+            has_tls,
+            starttls: None,
+            send: None,
+        })
+    };
+    let target = match module {
+        "http_2xx" | "http_post_2xx" => ProbeTarget::Http(Box::new(HttpProbe {
+            url: url(target)?,
+            method: if module == "http_2xx" { "GET" } else { "POST" }.into(),
+            headers: Vec::new(),
+            body: None,
+            basic: None,
+            bearer: None,
+            redirects: REDIRECTS_MAX,
+        })),
+        "tcp_connect" => ProbeTarget::Tcp(tcp(false)?),
+        "tls_connect" => ProbeTarget::Tls(tcp(true)?),
+        "ssh_banner" => {
+            expect.body.push("SSH-2.0-".into());
+            ProbeTarget::Tcp(tcp(false)?)
+        }
+        "icmp" => ProbeTarget::Ping(address(target, Some(1))?.host),
+        _ => {
+            return Err("unknown module: use http_2xx, http_post_2xx, tcp_connect, tls_connect, \
+                        ssh_banner, icmp, or the name of a check"
+                .into());
+        }
+    };
+    Ok(Probe {
+        target,
+        transport: Transport::default(),
+        expect,
+        expires_in: None,
+        is_inverted: false,
+    })
+}
+
+/// Points `probe` at another target, unless it would send anything that may be a secret. The
+/// patterns name every field, so that a new one has to be considered here.
+#[expect(clippy::wildcard_enum_match_arm, reason = "any other kind keeps its own target")]
+fn redirect(probe: &mut Probe, target: &str) -> Result<(), String> {
+    let has_secret = match &mut probe.target {
+        ProbeTarget::Http(http) => {
+            let HttpProbe { url: own, headers, body, basic, bearer, method: _, redirects: _ } =
+                &mut **http;
+            *own = url(target)?;
+            !headers.is_empty() || body.is_some() || basic.is_some() || bearer.is_some()
+        }
+        ProbeTarget::Tcp(tcp) | ProbeTarget::Tls(tcp) => {
+            let TcpProbe { address: own, send, has_tls: _, starttls: _ } = tcp;
+            *own = address(target, Some(own.port))?;
+            send.is_some()
+        }
+        ProbeTarget::Ping(host) => {
+            *host = address(target, Some(1))?.host;
+            false
+        }
+        // As in blackbox exporter, the target is the name server.
+        ProbeTarget::Dns(dns) => {
+            dns.server = Some(address(target, Some(53))?);
+            false
+        }
+        _ => true,
+    };
+    if has_secret || probe.transport.identity().is_some() {
+        return Err(
+            "this check has credentials, `headers`, `body` or `send`, which go to its own \
+                    target only: leave out `target`, or use another module"
+                .into(),
+        );
+    }
+    Ok(())
+}
+
+/// A target without a scheme means HTTP, as in blackbox exporter.
+fn url(target: &str) -> Result<Url, String> {
+    let scheme = if target.contains("://") { "" } else { "http://" };
+    Url::parse(&format!("{scheme}{target}")).map_err(|why| format!("invalid target: {why}"))
+}
+
+fn address(target: &str, port: Option<u16>) -> Result<HostPort, String> {
+    HostPort::parse(target, port).map_err(|why| format!("invalid target: {why}"))
+}

@@ -1,0 +1,49 @@
+//! Gotify (<https://gotify.net/docs/pushmsg>). The text is plain unless `extras` asks for Markdown.
+
+use quorate_alerting::message::SendFailure;
+use quorate_config::settings::keys::{Mapping, keys, mapping, whole};
+use quorate_probe::settings::secret::{SECRET, Secret};
+use serde_json::json;
+
+use super::{ChatMessage, ChatProvider, ContactChannel, Provider, SEE_MANUAL, TEXT_BYTES_MAX};
+use crate::settings::request::{Confirmation, HttpReceiver, ProviderRequest, SERVER};
+
+pub(super) const PROVIDER: Provider = Provider::new(
+    "gotify",
+    "Pushes through Gotify.",
+    mapping(&MAPPING, |field| Gotify::read(&field.table(&MAPPING)?).map(ContactChannel::chat)),
+);
+const MAPPING: Mapping = Mapping::new("contacts.gotify", &[Gotify::KEYS]);
+
+keys! {
+    #[derive(PartialEq, Debug)]
+    struct Gotify {
+        /// The address of the server, without the path of its API.
+        server: HttpReceiver = SERVER.required(SEE_MANUAL),
+        /// The application's token.
+        token: Secret = SECRET.required(SEE_MANUAL),
+        /// The priority of a message about an outage.
+        priority: u64 = whole(0, 10).or("8"),
+    }
+}
+
+impl ChatProvider for Gotify {
+    fn request(&self, message: &dyn ChatMessage) -> Result<ProviderRequest, SendFailure> {
+        let head = message.head(&self.server)?.at("/message");
+        let (title, text) = message.titled(TEXT_BYTES_MAX);
+        let priority = message.urgency().priority(self.priority, [1, 4]);
+        let title = message.emoji() + &title;
+        let mut body = json!({"title": title, "message": text, "priority": priority});
+        if let Some(link) = message.link() {
+            // <https://gotify.net/docs/msgextras#clientnotification>
+            body["extras"]["client::notification"]["click"]["url"] = link.into();
+        }
+        Ok(ProviderRequest {
+            method: "POST",
+            head: head.with("X-Gotify-Key", &message.reveal(&self.token)?),
+            body: body.to_string(),
+            // `MessageExternal` in model/message.go of gotify/server.
+            confirmation: Confirmation::JsonOrBare(|stored| !stored["id"].is_null()),
+        })
+    }
+}

@@ -1,0 +1,70 @@
+//! Matrix (<https://spec.matrix.org/latest/client-server-api/>). A second request with the same
+//! transaction id and access token returns the first event. Only the users in `m.mentions` are
+//! notified by name, whatever the body contains ("User and room mentions").
+
+use quorate_alerting::message::SendFailure;
+use quorate_config::settings::error::ConfigError;
+use quorate_config::settings::keys::{Mapping, keys, mapping, text};
+use quorate_config::settings::reader::Field;
+use quorate_probe::settings::secret::{SECRET, Secret};
+use serde_json::json;
+
+use super::{
+    ChatMessage, ChatProvider, ContactChannel, Provider, SEE_MANUAL, TEXT_BYTES_MAX, Urgency,
+};
+use crate::settings::escape::Syntax;
+use crate::settings::request::{Confirmation, HttpReceiver, ProviderRequest, SERVER};
+
+pub(super) const PROVIDER: Provider = Provider::new(
+    "matrix",
+    "Posts to an unencrypted Matrix room.",
+    mapping(&MAPPING, |field| Matrix::read(&field.table(&MAPPING)?).map(ContactChannel::chat)),
+);
+const MAPPING: Mapping = Mapping::new("contacts.matrix", &[Matrix::KEYS]);
+
+keys! {
+    #[derive(PartialEq, Debug)]
+    struct Matrix {
+        /// The address of the server, without the path of its API.
+        server: HttpReceiver = SERVER.required(SEE_MANUAL),
+        /// The internal id of the room, which starts with `!`.
+        room: String = text("text", room).required(SEE_MANUAL),
+        /// An access token, the same on all nodes.
+        token: Secret = SECRET.required(SEE_MANUAL),
+    }
+}
+
+fn room(field: &Field<'_>) -> Result<String, ConfigError> {
+    let room = field.text()?;
+    if !room.starts_with('!') {
+        let hint = "write it like \"!abc:example.net\"; clients show it in the room's settings";
+        return Err(field.problem("`room` is not the internal id of a room").hint(hint));
+    }
+    Ok(room.to_owned())
+}
+
+impl ChatProvider for Matrix {
+    fn request(&self, message: &dyn ChatMessage) -> Result<ProviderRequest, SendFailure> {
+        let server = HttpReceiver { token: Some(self.token.clone()), ..self.server.clone() };
+        let (room, id) = (Syntax::Url.escape(&self.room), message.id());
+        let path = format!("/_matrix/client/v3/rooms/{room}/send/m.room.message/{id}");
+        let (mut users, mut mentions) = (message.mentions().unwrap_or_default(), json!({}));
+        if users.contains(&"@room") {
+            mentions["room"] = true.into();
+        }
+        users.retain(|it| it.starts_with('@') && it.contains(':'));
+        if !users.is_empty() {
+            mentions["user_ids"] = users.into();
+        }
+        let text = message.whole(Syntax::Mentions, TEXT_BYTES_MAX);
+        // The default push rule `.m.rule.suppress_notices` keeps a notice silent.
+        let kind = if message.urgency() == Urgency::Quiet { "m.notice" } else { "m.text" };
+        Ok(ProviderRequest {
+            method: "PUT",
+            head: message.head(&server)?.at(&path),
+            body: json!({"msgtype": kind, "body": text, "m.mentions": mentions}).to_string(),
+            // Required by data/api/client-server/room_send.yaml of matrix-org/matrix-spec.
+            confirmation: Confirmation::Json(|response| response["event_id"].is_string()),
+        })
+    }
+}

@@ -1,0 +1,61 @@
+//! Telegram (<https://core.telegram.org/bots/api#sendmessage>). Without `parse_mode`, there is no
+//! markup.
+
+use quorate_alerting::message::SendFailure;
+use quorate_config::settings::keys::{Mapping, Type, ValueType, keys, mapping, whole};
+use quorate_probe::settings::secret::{SECRET, Secret};
+use serde_json::json;
+
+use super::{
+    ChatMessage, ChatProvider, ContactChannel, Provider, SEE_MANUAL, TEXT_BYTES_MAX, Urgency,
+};
+use crate::settings::escape::Syntax;
+use crate::settings::request::{Confirmation, HttpReceiver, ProviderRequest, SERVER};
+
+pub(super) const PROVIDER: Provider = Provider::new(
+    "telegram",
+    "Posts to a chat as a Telegram bot.",
+    mapping(&MAPPING, |field| Telegram::read(&field.table(&MAPPING)?).map(ContactChannel::chat)),
+);
+const MAPPING: Mapping = Mapping::new("contacts.telegram", &[Telegram::KEYS]);
+/// The digits as they are written: the id of a group is a negative number.
+const CHAT: Type<String> = Type::new(ValueType::Verbatim, |field| field.hex().map(str::to_owned));
+
+keys! {
+    #[derive(PartialEq, Debug)]
+    struct Telegram {
+        /// The bot's token.
+        token: Secret = SECRET.required(SEE_MANUAL),
+        /// The id of the chat, or the name of a channel.
+        chat: String = CHAT.required(SEE_MANUAL),
+        /// The topic, in a forum.
+        topic: Option<u64> = whole(1, u64::MAX),
+        /// The address of the server, without the path of its API.
+        server: HttpReceiver = SERVER.or("https://api.telegram.org"),
+    }
+}
+
+impl ChatProvider for Telegram {
+    fn request(&self, message: &dyn ChatMessage) -> Result<ProviderRequest, SendFailure> {
+        let head = message.head(&self.server)?;
+        let token = Syntax::Url.escape(&message.reveal(&self.token)?).replace("%3A", ":");
+        let mut body = json!({
+            "chat_id": self.chat,
+            "text": message.whole(Syntax::Mentions, TEXT_BYTES_MAX),
+            "link_preview_options": {"is_disabled": true},
+        });
+        if let Some(topic) = self.topic {
+            body["message_thread_id"] = topic.into();
+        }
+        if message.urgency() == Urgency::Quiet {
+            body["disable_notification"] = true.into();
+        }
+        Ok(ProviderRequest {
+            method: "POST",
+            head: head.at(&format!("/bot{token}/sendMessage")),
+            body: body.to_string(),
+            // "Making requests": the response always has `ok`, which is true after a success.
+            confirmation: Confirmation::Json(|response| response["ok"] == true),
+        })
+    }
+}

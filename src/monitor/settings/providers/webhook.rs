@@ -1,0 +1,129 @@
+//! The keys of a webhook.
+
+use quorate_config::settings::error::ConfigError;
+use quorate_config::settings::keys::{
+    Mapping, Release, Secrecy, Spelling, TEXT, Type, keys, mapping, one_of,
+};
+use quorate_config::settings::reader::Field;
+use quorate_probe::settings::headers::HEADERS;
+use quorate_probe::settings::secret::{Login, SECRET, Secret};
+use quorate_probe::settings::url::Url;
+
+use super::{ContactChannel, Provider, SEE_MANUAL};
+use crate::settings::request::{BEARER, HttpReceiver, SECRET_URL};
+use crate::settings::text_template::{TEMPLATE, TextTemplate};
+
+pub(super) const PROVIDER: Provider = Provider::new(
+    "webhook",
+    "Sends an HTTP request for each notice, or with `combine` for each message.",
+    SECRET_URL
+        .format("a URL, as a secret, or a mapping")
+        .spelled(Spelling::Url)
+        .or_mapping(&MAPPING)
+        .parsed_by(read),
+);
+const MAPPING: Mapping =
+    Mapping::new("contacts.webhook", &[WebhookKeys::KEYS, BEARER, Login::KEYS]).or_only("url");
+const RECOVERY: Mapping = Mapping::new("contacts.webhook.recovery", &[RecoveryKeys::KEYS])
+    .about("What is missing here is taken from the request for an outage, and so is the login.");
+
+const URL: Type<HttpReceiver> = SECRET_URL.parsed_by(|field| {
+    TextTemplate::check_embedded(field)?;
+    if field.as_text().and_then(|it| Url::parse(it).ok()).is_some_and(|it| it.host.contains('{')) {
+        let hint = "only the path and the query can have variables";
+        return Err(field.problem(format!("the host of {} has braces", field.name())).hint(hint));
+    }
+    SECRET_URL.parse(field)
+});
+const HEADER_TEMPLATES: Type<Vec<(String, Secret)>> = HEADERS.parsed_by(|field| {
+    field.entries()?.iter().try_for_each(|(_, value)| TextTemplate::check_embedded(value))?;
+    HEADERS.parse(field)
+});
+const BODY: Type<TextTemplate> = TEMPLATE.secrecy(Secrecy::IfSensitive);
+
+keys! {
+    struct WebhookKeys {
+        /// The receiver. Its path and query are a template.
+        url: HttpReceiver = URL.required(SEE_MANUAL),
+        /// GET sends no body.
+        method: &'static str = one_of(&["POST", "PUT", "PATCH", "GET"]).or("POST"),
+        /// Further headers, whose values are templates.
+        headers: Vec<(String, Secret)> = HEADER_TEMPLATES.or_empty(),
+        /// The body of the request. Values are escaped for its Content-Type.
+        body: Option<TextTemplate> = BODY.without("the fixed format"),
+        /// Text that the response must contain.
+        expect: Option<String> = TEXT.without("any response with status 2xx"),
+        /// The key for a Standard Webhooks signature: `whsec_` and Base64.
+        secret: Option<Secret> = SECRET,
+        /// The request for the end of an incident.
+        recovery: Option<RecoveryKeys> =
+            mapping(&RECOVERY, |field| RecoveryKeys::read(&field.table(&RECOVERY)?))
+                .since(Release::V0_9)
+                .without("the same request"),
+    }
+}
+
+keys! {
+    struct RecoveryKeys {
+        /// The receiver. Its path and query are a template.
+        url: Option<HttpReceiver> = URL.without("that of the webhook"),
+        /// GET and DELETE do not take over the webhook's body.
+        method: Option<&'static str> =
+            one_of(&["POST", "PUT", "PATCH", "GET", "DELETE"]).without("that of the webhook"),
+        /// Headers that are added to those of the webhook, or replace them.
+        headers: Vec<(String, Secret)> = HEADER_TEMPLATES.or_empty(),
+        /// The body of the request.
+        body: Option<TextTemplate> = BODY.without("that of the webhook"),
+        /// Text that the response must contain; `""` accepts any.
+        expect: Option<String> = TEXT.without("that of the webhook"),
+    }
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Webhook {
+    pub request: WebhookRequest,
+    /// The request for the end of an incident, if that is another one.
+    pub recovery: Option<WebhookRequest>,
+    /// The key for signatures.
+    pub secret: Option<Secret>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct WebhookRequest {
+    pub url: HttpReceiver,
+    pub method: &'static str,
+    /// The first of each name counts.
+    pub headers: Vec<(String, Secret)>,
+    pub body: Option<TextTemplate>,
+    /// Text that the response must contain.
+    pub expect: Option<String>,
+}
+
+impl WebhookRequest {
+    /// Whether it has no body unless one is written for it.
+    pub fn is_bare(&self) -> bool {
+        matches!(self.method, "GET" | "DELETE")
+    }
+
+    fn changed_by(&self, keys: RecoveryKeys) -> Self {
+        let mut changed = self.clone();
+        changed.method = keys.method.unwrap_or(self.method);
+        changed.body = keys.body.or_else(|| self.body.clone().filter(|_| !changed.is_bare()));
+        changed.url.url = keys.url.map_or(changed.url.url, |own| own.url);
+        changed.headers.splice(..0, keys.headers);
+        changed.expect = keys.expect.or(changed.expect);
+        changed
+    }
+}
+
+fn read(field: &Field<'_>) -> Result<ContactChannel, ConfigError> {
+    let table = field.table(&MAPPING)?;
+    let WebhookKeys { url, method, headers, body, expect, secret, recovery } =
+        WebhookKeys::read(&table)?;
+    let request = WebhookRequest { url: url.authenticated(&table)?, method, headers, body, expect };
+    let recovery = recovery.map(|keys| request.changed_by(keys));
+    if recovery.iter().chain([&request]).any(|it| it.method == "GET" && it.body.is_some()) {
+        return Err(field.problem("a GET request has no `body`").hint("use POST"));
+    }
+    Ok(ContactChannel::Webhook(Box::new(Webhook { request, recovery, secret })))
+}

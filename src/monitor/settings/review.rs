@@ -1,0 +1,191 @@
+//! Queries on valid checks and contacts, for commands: their names, their recipients, and the files
+//! that they need.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::{Duration, UNIX_EPOCH};
+
+use quorate_alerting::config::NAME_BYTES_MAX;
+use quorate_config::settings::spans::Step;
+use quorate_config::settings::yaml::{self, YamlNode};
+use quorate_config::settings::yaml_edit::entries;
+use quorate_config::settings::{names, suggest, time};
+use quorate_protocol::text::{Name, one_line};
+
+use super::Monitoring;
+use super::silences::WindowTime;
+
+/// One of the functions that list names.
+pub type NameList = fn(Option<&Monitoring>) -> Vec<&str>;
+
+/// The names of the checks, in the order of the document.
+pub fn check_names(settings: Option<&Monitoring>) -> Vec<&str> {
+    settings.map_or_else(Vec::new, |all| all.checks.iter().map(|it| &*it.name).collect())
+}
+
+/// The names of the contacts, in the order of the document.
+pub fn contact_names(settings: Option<&Monitoring>) -> Vec<&str> {
+    settings.map_or_else(Vec::new, |all| all.contacts.iter().map(|it| &*it.name).collect())
+}
+
+/// The groups of the checks, each once.
+pub fn group_names(settings: Option<&Monitoring>) -> Vec<&str> {
+    let mut groups = Vec::new();
+    for group in settings.iter().flat_map(|all| &all.checks).filter_map(|it| it.group.as_deref()) {
+        if !groups.contains(&group) {
+            groups.push(group);
+        }
+    }
+    groups
+}
+
+/// The names in the top-level `notify` of `body`, which is valid.
+pub fn default_contacts(body: &str) -> Vec<String> {
+    let tree = yaml::read(body, "").unwrap_or(YamlNode::Nothing);
+    entries::named(&tree, "notify").into_iter().map(|(name, _)| name.to_owned()).collect()
+}
+
+/// The error for a name that is not among the `known` ones. `noun` is `check` or `contact`.
+pub fn unknown_name(noun: &str, name: &str, known: &[&str]) -> String {
+    let name = one_line(name, NAME_BYTES_MAX);
+    let hint = match suggest::nearest(&name, known.iter().copied()) {
+        Some(meant) => format!("did you mean `{meant}`?"),
+        None if known.is_empty() => format!("add one with quorate {noun} add"),
+        None => format!("it has {}", names::abridged(known, known.len())),
+    };
+    format!("cluster.yaml has no {noun} `{name}`; {hint}")
+}
+
+/// The one of the `known` names that is `name`, or else differs from it only in case.
+pub fn meant<'a>(name: &'a str, known: &[&'a str]) -> &'a str {
+    let lower = name.to_lowercase();
+    let mut similar =
+        known.iter().filter(|it| it.len() == name.len() && it.to_lowercase() == lower);
+    match (similar.next(), similar.next()) {
+        (Some(only), None) => only,
+        _ => name,
+    }
+}
+
+/// What is valid, but hardly meant, at the time `now_ms`. In a file these are warnings.
+pub fn doubts(settings: Option<&Monitoring>, now_ms: u64) -> Vec<String> {
+    let Some(all) = settings else { return Vec::new() };
+    let lists = [
+        ("check", check_names(settings)),
+        ("contact", contact_names(settings)),
+        ("group", group_names(settings)),
+    ];
+    let mut doubts = Vec::new();
+    for (noun, names) in lists {
+        let mut seen = BTreeMap::<String, String>::new();
+        for name in names {
+            match seen.insert(name.to_lowercase(), name.to_owned()) {
+                Some(other) => doubts.push(format!(
+                    "the {noun}s `{other}` and `{name}` differ only in case: use one of these \
+                     names, or another one"
+                )),
+                // Browsers and curl remove these parts of a path (RFC 3986, 5.2.4).
+                None if noun == "check" && [".", ".."].contains(&name) => doubts.push(format!(
+                    "no URL can name the check `{name}`, as its beats and badges need: choose \
+                     another name"
+                )),
+                None => {}
+            }
+        }
+    }
+    for window in &all.silences {
+        if let WindowTime::Once(_, until) = window.time
+            && until.0 <= now_ms
+        {
+            let end = time::show(UNIX_EPOCH + Duration::from_millis(until.0));
+            doubts.push(format!("the window until {end} is in the past: check its date"));
+        }
+    }
+    doubts
+}
+
+/// The first of the [`doubts`] about the document `after` that does not apply to `before`. A command
+/// or a form is refused for it.
+pub fn new_doubt(before: &str, after: &str, now_ms: u64) -> Option<String> {
+    let of = |body| doubts(super::parse(body).ok().flatten().as_ref(), now_ms);
+    let found = of(after);
+    let known = if found.is_empty() { Vec::new() } else { of(before) };
+    found.into_iter().find(|doubt| !known.contains(doubt))
+}
+
+/// The note for `config check`.
+pub(crate) fn note(settings: &Monitoring) -> String {
+    let checks = names::count(settings.checks.len(), "check");
+    let contacts = names::count(settings.contacts.len(), "contact");
+    format!("monitoring: {checks}, {contacts}")
+}
+
+/// The warning that does not depend on the time, if there is one.
+pub(crate) fn warning(settings: &Monitoring) -> Option<String> {
+    let why = without_contacts(settings)?;
+    Some(format!("{why}; set `notify`, or use quorate contact add --default"))
+}
+
+/// Names the checks whose incidents no contact would get, if there are any.
+pub fn without_contacts(settings: &Monitoring) -> Option<String> {
+    let config = &settings.config;
+    let is_active = |name: &Name| config.contacts.get(name).is_some_and(|it| !it.is_paused);
+    let mut checks = check_names(Some(settings));
+    checks.retain(|name| {
+        config.checks.get(*name).is_some_and(|it| !it.is_paused && !it.notify.iter().any(is_active))
+    });
+    let listed = || names::abridged(&checks, checks.len());
+    (!checks.is_empty()).then(|| format!("no contact is alerted about {}", listed()))
+}
+
+/// Each `{file: PATH}` that `node` needs, once, with the first entry that names it. `settings` were
+/// read from `body`.
+pub fn secret_files(body: &str, settings: &Monitoring, node: &str) -> Vec<(String, PathBuf)> {
+    let mut found = Vec::new();
+    let (Ok(tree), Ok(cluster)) =
+        (yaml::read(body, ""), quorate_config::settings::cluster::parse_agreed(body, ""))
+    else {
+        return found;
+    };
+    let config = &settings.config;
+    for (name, entry) in entries::named(&tree, "checks") {
+        // Any node may receive a beat, and has to compare its token.
+        let is_own = |nodes: &[Name]| nodes.is_empty() || nodes.iter().any(|it| **it == *node);
+        if config.checks.get(name).is_some_and(|it| !it.is_paused && is_own(&it.nodes)) {
+            add_files(entry, &format!("check {name}"), &mut found);
+        }
+    }
+    // Any voter may have to send.
+    if cluster.members.voters().any(|member| member.id.as_str() == node) {
+        for (name, entry) in entries::named(&tree, "contacts") {
+            if config.contacts.get(name).is_some_and(|it| !it.is_paused) {
+                add_files(entry, &format!("contact {name}"), &mut found);
+            }
+        }
+        if let Some(entry) = tree.at(&[Step::Key("heartbeat".into())]) {
+            add_files(entry, "the heartbeat", &mut found);
+        }
+    }
+    found
+}
+
+/// Each `{file: PATH}` of the check `name` in `body`.
+pub fn secret_files_of_check(body: &str, name: &str) -> Vec<PathBuf> {
+    let (Ok(tree), mut found) = (yaml::read(body, ""), Vec::new()) else { return Vec::new() };
+    for (_, entry) in entries::named(&tree, "checks").iter().filter(|(own, _)| *own == name) {
+        add_files(entry, name, &mut found);
+    }
+    found.into_iter().map(|(_, path)| path).collect()
+}
+
+fn add_files(value: &YamlNode, owner: &str, found: &mut Vec<(String, PathBuf)>) {
+    let YamlNode::Table(entries) = value else { return };
+    match entries.as_slice() {
+        [(key, YamlNode::Text(path))] if key == "file" && path.starts_with('/') => {
+            if found.iter().all(|(_, known)| known.as_os_str() != path.as_str()) {
+                found.push((owner.to_owned(), path.into()));
+            }
+        }
+        _ => entries.iter().for_each(|(_, value)| add_files(value, owner, found)),
+    }
+}

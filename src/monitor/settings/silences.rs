@@ -1,0 +1,152 @@
+//! The keys of `silences`: maintenance windows, during which no alert is sent (N5).
+
+use std::time::SystemTime;
+
+use quorate_alerting::config::MonitorConfig;
+use quorate_config::settings::error::ConfigError;
+use quorate_config::settings::keys::{Key, Mapping, Release, Spelling, TEXT, entries, keys, text};
+use quorate_config::settings::reader::{Field, Table};
+use quorate_config::settings::suggest;
+use quorate_protocol::text::Name;
+use quorate_protocol::time::{WallTime, as_ms};
+
+use super::checks;
+use super::window_spelling;
+use super::window_time::Recurrence;
+
+/// Most maintenance windows.
+pub const SILENCES_MAX: usize = 200;
+
+pub(super) const KEY: Key = entries(&SILENCE, SILENCES_MAX).key("silences", "Maintenance windows.");
+/// An entry of `silences`.
+pub const SILENCE: Mapping = Mapping::new("silences", &[Schedule::KEYS, &[CHECKS, GROUP]]).about(
+    "Each has `monthly`, `weekly` or `daily`, or `from` and `until`. The default zone is UTC.",
+);
+const CHECKS: Key = TEXT
+    .format("a list of checks")
+    .list()
+    .without("without `group`, all checks and nodes")
+    .key("checks", "The checks that do not alert during the window.");
+const GROUP: Key = TEXT
+    .format("a group, or a list")
+    .list()
+    .since(Release::V0_9)
+    .key("group", "The same for all checks with this `group`.");
+
+keys! {
+    struct Schedule {
+        /// A window that begins on these days of each month.
+        monthly: Option<WindowTime> =
+            text("days, times and zone: `\"1,last Sun 02:00-04:00 UTC\"`", read_monthly).spelled(Spelling::Own(window_spelling::window))
+                .since(Release::V0_9),
+        /// A window that begins on these days. A longer one names the day of its end:
+        /// `"Fri 18:00-Mon 08:00"`.
+        weekly: Option<WindowTime> =
+            text("days, times and zone: `\"Sat,Sun 02:00-04:00 Europe/Berlin\"`", read_weekly).spelled(Spelling::Own(window_spelling::window)),
+        /// A window on every day.
+        daily: Option<WindowTime> = text("times and zone: `\"23:30-00:15 UTC\"`", read_daily).spelled(Spelling::Own(window_spelling::window)),
+        /// The start of a single window.
+        from: Option<WallTime> = text("a time", wall).spelled(Spelling::Instant),
+        /// Its end.
+        until: Option<WallTime> = text("a time", wall).spelled(Spelling::Instant),
+    }
+}
+
+/// A maintenance window.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Window {
+    /// When it applies.
+    pub time: WindowTime,
+    /// The checks that it applies to; all if `None`.
+    pub checks: Option<Vec<Name>>,
+}
+
+/// When a window applies.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum WindowTime {
+    /// From one time until another.
+    Once(WallTime, WallTime),
+    /// Again and again.
+    Recurring(Recurrence),
+}
+
+pub(super) fn read(top: &Table<'_>, config: &MonitorConfig) -> Result<Vec<Window>, ConfigError> {
+    let mut windows = Vec::new();
+    for item in top.list(&KEY)? {
+        windows.extend(item.if_understood(|| window(&item, config))?);
+    }
+    Ok(windows)
+}
+
+fn window(item: &Field<'_>, config: &MonitorConfig) -> Result<Window, ConfigError> {
+    let table = item.table(&SILENCE)?;
+    table.require_together("from", "until")?;
+    let Schedule { monthly, weekly, daily, from, until } = Schedule::read(&table)?;
+    let mut recurring = [monthly, weekly, daily].into_iter().flatten();
+    let time = match (recurring.next(), recurring.next(), from.zip(until)) {
+        (Some(time), None, None) => time,
+        (None, None, Some((from, until))) if from < until => WindowTime::Once(from, until),
+        (None, None, Some(_)) => {
+            return Err(table.problem_with("until", "`until` is not after `from`"));
+        }
+        _ => {
+            let hint = "write either `monthly`, `weekly` or `daily`, or `from` and `until`";
+            return Err(item.problem("a silence needs exactly one schedule").hint(hint));
+        }
+    };
+    let mut checks = table.field(&CHECKS).map(|field| checks::names(&field, config)).transpose()?;
+    if let Some(field) = table.field(&GROUP) {
+        checks.get_or_insert_default().extend(members(&field, config)?);
+    }
+    Ok(Window { time, checks })
+}
+
+/// The checks of the groups in `field`.
+fn members(field: &Field<'_>, config: &MonitorConfig) -> Result<Vec<Name>, ConfigError> {
+    let mut names = Vec::new();
+    for item in field.one_or_more() {
+        let (group, before) = (item.text()?, names.len());
+        names.extend(config.checks_in(group).cloned());
+        if names.len() == before {
+            let known: Vec<_> =
+                config.checks.values().filter_map(|it| it.group.as_deref()).collect();
+            let meant = suggest::did_you_mean(group, &known);
+            let problem = format!("no check has the group `{}`{meant}", group.escape_debug());
+            return Err(item.problem(problem).hint("give a check this `group`, or remove it here"));
+        }
+    }
+    Ok(names)
+}
+
+fn read_monthly(field: &Field<'_>) -> Result<WindowTime, ConfigError> {
+    let hint = "write \"1,15 02:00-04:00 Europe/Berlin\", \"last 22:00-23:00\" or \
+                \"second Fri 18:00-Mon 08:00\"";
+    recurring(field, Recurrence::monthly, ("a monthly window", hint))
+}
+
+fn read_weekly(field: &Field<'_>) -> Result<WindowTime, ConfigError> {
+    let hint = "write \"Sun 02:00-04:00 Europe/Berlin\", \"Mon-Fri,Sun 23:00-01:00 UTC\" or \
+                \"Fri 18:00-Mon 08:00\"";
+    recurring(field, Recurrence::weekly, ("a weekly window", hint))
+}
+
+fn read_daily(field: &Field<'_>) -> Result<WindowTime, ConfigError> {
+    recurring(field, Recurrence::daily, ("a daily window", "write \"02:00-04:00 Europe/Berlin\""))
+}
+
+fn recurring(
+    field: &Field<'_>,
+    parse: fn(&str) -> Option<Recurrence>,
+    (what, hint): (&str, &'static str),
+) -> Result<WindowTime, ConfigError> {
+    let recurrence = parse(field.text()?).ok_or_else(|| field.invalid(what, hint))?;
+    if !recurrence.is_short() {
+        field.requires(Release::V0_9);
+    }
+    field.names_zone(&recurrence.zone);
+    Ok(WindowTime::Recurring(recurrence))
+}
+
+fn wall(field: &Field<'_>) -> Result<WallTime, ConfigError> {
+    Ok(WallTime(as_ms(field.time()?.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default())))
+}

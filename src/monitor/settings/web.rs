@@ -1,0 +1,73 @@
+//! The key `web` of cluster.yaml: whether the cluster has a web interface.
+
+use quorate_config::settings::error::ConfigError;
+use quorate_config::settings::keys::{Key, Mapping, Release, Type, count, keys, mapping, text};
+use quorate_config::settings::reader::{Field, Table};
+use quorate_probe::settings::url::Url;
+use quorate_protocol::membership::{Member, MemberRole, Membership};
+
+use super::FullSections;
+
+/// The port that `quorate web enable` writes, unless it is given another.
+pub const PORT_DEFAULT: u64 = 9943;
+
+const TYPE: Type<WebSettings> = mapping(&KEYS, |field| WebSettings::read(&field.table(&KEYS)?))
+    .without("it is off")
+    .since(Release::V0_9);
+pub(super) const KEY: Key = TYPE.key("web", "The web interface. `quorate web enable` sets it.");
+const KEYS: Mapping = Mapping::new("web", &[WebSettings::KEYS]).about("See web.md.");
+
+keys! {
+    /// The web interface of a cluster.
+    #[derive(Clone, PartialEq, Eq, Debug)]
+    pub struct WebSettings {
+        /// The port on which the nodes listen.
+        pub port: u32 = count(1, 65_535).or("9943"),
+        /// The address that people use, such as that of a service or a proxy. Alerts link to it.
+        pub url: Option<Url> = text("a URL without a path, such as `https://status.example.net`", origin)
+            .without("alerts link to the node that sends them"),
+    }
+}
+
+impl WebSettings {
+    /// Those of a committed cluster.yaml; none while the web interface is off.
+    pub fn of(body: &str) -> Result<Option<Self>, ConfigError> {
+        // Spares most documents the parse. A key in quotes may be written with escapes.
+        let has_word = body.split(|c: char| !c.is_ascii_alphanumeric()).any(|word| word == "web");
+        if !has_word && !body.contains('\\') {
+            return Ok(None);
+        }
+        FullSections::committed(body).map(|sections| sections.web)
+    }
+
+    /// `address` with the port of the web interface.
+    pub fn beside(&self, address: &str) -> String {
+        format!("{}:{}", address.rsplit_once(':').map_or(address, |it| it.0), self.port)
+    }
+
+    /// The base of the links in the alerts of each node that can be master.
+    pub(super) fn base_urls(&self, members: &Membership) -> Vec<(String, String)> {
+        let senders = members.all().filter(|it| it.role == MemberRole::Voter);
+        senders.map(|it| (it.id.to_string(), self.base_url(it))).collect()
+    }
+
+    /// The base of the links in alerts that `sender` sends.
+    pub fn base_url(&self, sender: &Member) -> String {
+        let own = || format!("https://{}", self.beside(&sender.address));
+        self.url.as_ref().map_or_else(own, Url::origin)
+    }
+}
+
+pub(super) fn read(table: &Table<'_>) -> Result<Option<WebSettings>, ConfigError> {
+    TYPE.read(table, KEY.name)
+}
+
+fn origin(field: &Field<'_>) -> Result<Url, ConfigError> {
+    let has_login = field.text()?.contains('@');
+    let url = Some(Url::read(field)?).filter(|url| url.is_https && url.path == "/" && !has_login);
+    url.ok_or_else(|| {
+        field
+            .problem("`url` must begin with https:// and have no path or login")
+            .hint("give the web interface a name of its own, such as https://status.example.net")
+    })
+}

@@ -1,0 +1,145 @@
+//! Answers to `quorate jobs`, what `quorate doctor` needs to know about jobs, and the requests
+//! between nodes that both need.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crossbeam_channel::bounded;
+use quorate_config::settings::names;
+use quorate_config::wire::codes::Code;
+use quorate_config::wire::control::{Response, SCHEMA};
+use quorate_config::wire::findings::Effect;
+use quorate_config::wire::jobs::{JobChange, JobReport, JobRunReport, JobsReport, UtcOffsets};
+use quorate_config::wire::monitoring::ObstacleReport;
+use quorate_config::wire::peer_link::{PeerAnswer, PeerJobRequest};
+use quorate_protocol::jobs::{JOB_RECORD, JobRecord, JobRun};
+use quorate_protocol::text::Name;
+use quorate_protocol::time::as_ms;
+use quorate_protocol::types::NodeId;
+use quorate_system::poll::Deadline;
+use quorate_system::thread::spawn;
+use quorate_system::time_zone;
+
+use super::{Control, busy, refusal};
+use crate::core::driver::Driver;
+use crate::peer_requests::{ANSWER_LIMIT, PeerRequests};
+use crate::workload::jobs::{self, time};
+
+/// How long `doctor` waits for the time zones of other nodes.
+const ZONES_WITHIN: Duration = Duration::from_secs(1);
+
+impl Control {
+    pub(super) fn jobs(&self) -> Response {
+        let record: JobRecord = self.driver.record(JOB_RECORD).unwrap_or_default();
+        let jobs = record.jobs.iter().map(|(name, job)| JobReport {
+            name: name.to_string(),
+            runs: job.runs.iter().rev().map(run_report).collect(),
+        });
+        let master = self.driver.status().master.map(|master| master.id.to_string());
+        Response::Jobs(JobsReport { schema: SCHEMA, master, jobs: jobs.collect() })
+    }
+
+    pub(super) fn change_jobs(&self, change: JobChange) -> Response {
+        match self.peers.ask_master(&PeerJobRequest::Job(change)) {
+            Ok(PeerAnswer::Recorded(position)) => {
+                self.peers.await_position(position, ANSWER_LIMIT);
+                Response::Taken
+            }
+            Ok(PeerAnswer::Refused(why)) => refusal(&why),
+            Ok(other) => busy(&other.into_failure()),
+            Err(why) => busy(&why),
+        }
+    }
+
+    /// Compares the time zones of the nodes that may run jobs, if the cluster has any jobs.
+    pub(super) fn time_zone_obstacle(&self) -> Option<ObstacleReport> {
+        self.driver.record::<JobRecord>(JOB_RECORD).filter(|record| !record.jobs.is_empty())?;
+        let (config, status) = (self.driver.committed().config, self.driver.status());
+        let nodes = config.members.all().filter(|member| {
+            let is_heard = status.peers.iter().any(|peer| peer.id == member.id && peer.is_heard);
+            member.may_lead() && (is_heard || member.id == status.node)
+        });
+        let mut found = time_zones(&self.peers, nodes.map(|it| it.id.as_str().into()).collect());
+        found.sort();
+        let mut zones: BTreeMap<UtcOffsets, Vec<&str>> = BTreeMap::new();
+        found.iter().for_each(|(node, offsets)| zones.entry(*offsets).or_default().push(node));
+        let zones =
+            zones.iter().map(|(it, nodes)| format!("{} on {}", zone(*it), names::listed(nodes)));
+        let zones: Vec<String> = zones.collect();
+        (zones.len() > 1).then(|| ObstacleReport {
+            code: Code::TimeZonesDiffer.name().to_owned(),
+            effect: Effect::None,
+            message: format!(
+                "the same cron line fires at different times on these nodes: {}",
+                zones.join("; ")
+            ),
+        })
+    }
+}
+
+/// Answers the requests of nodes about jobs.
+pub(super) fn register(driver: &Arc<Driver>, peers: &PeerRequests) {
+    let driver = Arc::clone(driver);
+    peers.register(move |peer, request, _| Some((answer(&driver, peer, request), Vec::new())));
+}
+
+fn answer(driver: &Driver, peer: &NodeId, request: PeerJobRequest) -> PeerAnswer {
+    match request {
+        PeerJobRequest::Job(change) => match jobs::commit(driver, &peer.as_str().into(), &change) {
+            Ok(Ok(())) => PeerAnswer::Recorded(driver.committed().position),
+            Ok(Err(why)) => PeerAnswer::Refused(why),
+            Err(error) => PeerAnswer::Unavailable(error.to_string()),
+        },
+        PeerJobRequest::TimeZone => match time_zone::offsets() {
+            Ok([january, july]) => PeerAnswer::TimeZone(UtcOffsets { january, july }),
+            Err(error) => PeerAnswer::Refused(format!("cannot read /etc/localtime: {error}")),
+        },
+    }
+}
+
+/// The time zone of each of `nodes` that reports one in time.
+fn time_zones(peers: &Arc<PeerRequests>, nodes: Vec<Name>) -> Vec<(Name, UtcOffsets)> {
+    let ((answers, answered), deadline) = (bounded(nodes.len()), Deadline::after(ZONES_WITHIN));
+    for node in nodes {
+        let (peers, answers) = (Arc::clone(peers), answers.clone());
+        let started = spawn("time-zone", move || {
+            match peers.ask(&node, (&PeerJobRequest::TimeZone, &[]), ZONES_WITHIN) {
+                // This fails only if the answer is too late.
+                Ok((PeerAnswer::TimeZone(zone), _)) => drop(answers.send((node, zone))),
+                Ok((other, _)) => log::debug!("no time zone of {node}: {}", other.into_failure()),
+                Err(why) => log::debug!("no time zone of {node}: {why}"),
+            }
+        });
+        if let Err(error) = started {
+            log::warn!("cannot compare time zones: {error}");
+        }
+    }
+    drop(answers);
+    std::iter::from_fn(|| answered.recv_timeout(deadline.left()).ok()).collect()
+}
+
+fn run_report(run: &JobRun) -> JobRunReport {
+    JobRunReport {
+        slot: time(run.slot.from),
+        slot_ms: as_ms(run.slot.until.since(run.slot.from)),
+        result: run.outcome.word().to_owned(),
+        node: run.node.to_string(),
+        term: run.id.map(|(term, _)| term),
+        attempt: run.attempt,
+        at: time(run.at),
+        took_ms: run.end.map(|end| end.took_ms),
+        exit_code: run.end.and_then(|end| end.code),
+    }
+}
+
+fn zone(UtcOffsets { january, july }: UtcOffsets) -> String {
+    let offset = |seconds: i32| {
+        let (sign, minutes) = (if seconds < 0 { '-' } else { '+' }, seconds.unsigned_abs() / 60);
+        format!("UTC{sign}{:02}:{:02}", minutes / 60, minutes % 60)
+    };
+    match january == july {
+        true => offset(january),
+        false => format!("{} ({} in July)", offset(january), offset(july)),
+    }
+}

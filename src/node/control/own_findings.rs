@@ -1,0 +1,244 @@
+//! The findings of this node about itself, which it shares with its peers (R191).
+
+use std::collections::BTreeSet;
+use std::net::{IpAddr, SocketAddr};
+use std::path::Path;
+use std::time::Duration;
+
+use log::Level;
+use quorate_config::assessment;
+use quorate_config::settings::hooks::HookName;
+use quorate_config::settings::names;
+use quorate_config::wire::codes::Code;
+use quorate_config::wire::control::StatusReport;
+use quorate_config::wire::findings::{Finding, SelfReport, Weight};
+use quorate_protocol::durable::Document;
+use quorate_system::interfaces::{Interface, Interfaces, NetworkView, is_link_local};
+use quorate_system::poll::Deadline;
+use quorate_system::thread::lock;
+use quorate_system::{clock, trusted_path};
+
+use super::Control;
+use crate::core::objections::ObjectionSource;
+use crate::events::logger::repeated;
+use crate::workload::usual_programs;
+
+/// For how long an examination of the machine counts as current.
+const EXAMINE_EVERY: Duration = Duration::from_secs(10);
+/// The same while the machine may be the cause of a problem.
+const EXAMINE_SOONER: Duration = Duration::from_secs(1);
+
+/// What takes system calls to find out.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Examination {
+    at: Option<Deadline>,
+    revision: u64,
+    /// None if the interfaces cannot be read.
+    network: Option<NetworkView>,
+    /// About the programs of hooks and the secret files.
+    files: Vec<Finding>,
+}
+
+impl Control {
+    /// Examines the machine again, if that is due. It may block on a disk, so a status never does.
+    pub(super) fn examine_if_due(&self, status: &StatusReport, had_findings: bool) {
+        let Examination { at, revision, .. } = *lock(&self.examination);
+        let is_suspect = had_findings || status.peers.iter().any(|it| it.votes() && !it.heard);
+        let pause = if is_suspect { EXAMINE_SOONER } else { EXAMINE_EVERY };
+        if revision != status.revision || at.is_none_or(|at| Deadline::now().since(at) >= pause) {
+            self.examine();
+        }
+    }
+
+    pub(super) fn examine(&self) {
+        let (node, revision) = (self.driver.name(), self.driver.committed().revision);
+        let network = Interfaces::open().and_then(|mut it| it.view()).inspect_err(|error| {
+            repeated(Level::Info, format!("cannot read the network interfaces: {error}"));
+        });
+        let refused = self.driver.hook_results().read().programs.into_iter().filter_map(|it| {
+            let why = trusted_path::check(Path::new(&it.1)).err()?;
+            let message = format!("hook {} would not be run on {node}: {why}", it.0.word());
+            Some(of_hook(it.0, message, &format!("repair {} on {node}", it.1)))
+        });
+        let of_extensions = self.extensions.iter().flat_map(|it| it.examine_files());
+        let files = refused.chain(of_extensions).collect();
+        let at = Some(Deadline::now());
+        *lock(&self.examination) = Examination { at, revision, network: network.ok(), files };
+    }
+
+    /// `status` has no findings yet.
+    pub(super) fn self_report(&self, status: &StatusReport) -> SelfReport {
+        let (node, document) = (&status.node, self.driver.committed());
+        let Examination { network, files, .. } = lock(&self.examination).clone();
+        let listed = document.config.members.find(self.driver.name());
+        let listed = listed.and_then(|it| it.address.parse::<SocketAddr>().ok());
+        let writing_ms = self.doctor_facts.writing_ms(clock::now());
+        let mut findings = assessment::disk(status, writing_ms);
+        let disk = findings.iter().find(|it| it.is(Code::SpaceLow) || it.is(Code::DiskBad));
+        let services = self.services.iter().flat_map(|it| it.findings(disk)).collect();
+        let hooks = self.hook_findings(status);
+        let objections = self.objection_findings(&hooks);
+        let carrier = network.as_ref().and_then(|it| no_carrier(status, it, listed));
+        let others = [
+            Vec::from_iter(carrier),
+            files,
+            hooks,
+            objections,
+            services,
+            self.election_findings(status, &document),
+            self.extensions.iter().flat_map(|it| it.findings()).collect(),
+        ];
+        for finding in others.into_iter().flatten() {
+            let cause =
+                finding.cause.as_ref().filter(|it| !findings.iter().any(|own| own.id == **it));
+            let cause = cause.map(|id| format!("{id} on {node}")).or(finding.cause.clone());
+            findings.push(Finding { cause, ..finding.on(node) });
+        }
+        let mut report = SelfReport {
+            findings,
+            hooks_term: self.driver.hook_results().read().applied_term,
+            moved_to: network.as_ref().zip(listed).and_then(|(view, it)| moved_to(view, it)),
+            ..SelfReport::default()
+        };
+        // Without the interfaces, only the listed address is known to be this machine's.
+        let own: BTreeSet<IpAddr> = match &network {
+            Some(view) => view.addresses.iter().map(|it| it.ip).collect(),
+            None => listed.iter().map(SocketAddr::ip).collect(),
+        };
+        let connections = self.driver.connections();
+        for voter in document.config.members.voters() {
+            let Some(seen) = connections.get(&voter.id) else { continue };
+            let Some((address, ip)) = seen.reached.clone().zip(seen.reached_ip) else { continue };
+            let id = voter.id.to_string();
+            // Loopback addresses are for trying a cluster out on one machine.
+            if status.votes() && own.contains(&ip) && !ip.is_loopback() {
+                report.same_machine.insert(id.clone());
+            }
+            report.dials.insert(id, Some(address).filter(|it| **it != *voter.address));
+        }
+        report
+    }
+
+    fn hook_findings(&self, status: &StatusReport) -> Vec<Finding> {
+        let node = &status.node;
+        let finding = |(hook, why): (HookName, String)| {
+            let message = format!("on {node}, {why}");
+            let repair = format!("repair that hook, then reload quorate on {node}");
+            match hook {
+                HookName::Check if status.is_master(node) => {
+                    let finding =
+                        Finding::outage(Code::HookBroken, message, "repair what it tests");
+                    Some(finding.about(hook.word()))
+                }
+                HookName::Check => None,
+                HookName::Backup => {
+                    let advice = format!(
+                        "{repair}; or clean up by hand, then run quorate fence-confirm {node} on \
+                         the master"
+                    );
+                    Some(Finding::fault(Code::CleanupFailed, message, advice))
+                }
+                HookName::Master | HookName::Fence | HookName::NoQuorum | HookName::Event => {
+                    Some(of_hook(hook, message, &repair))
+                }
+            }
+        };
+        self.driver.hook_results().read().failures.into_iter().filter_map(finding).collect()
+    }
+
+    fn objection_findings(&self, of_hooks: &[Finding]) -> Vec<Finding> {
+        let node = self.driver.name();
+        let finding = |(source, why): (ObjectionSource, String)| {
+            let (advice, cause) = match source {
+                ObjectionSource::Health => ("repair what its health command tests", None),
+                ObjectionSource::Hooks => {
+                    ("read its log", of_hooks.iter().find(|it| it.is_trouble()))
+                }
+                ObjectionSource::Watchdog => ("see watchdog.md", None),
+                ObjectionSource::Processes => ("end these processes, or reboot it", None),
+                // The services have findings of their own.
+                ObjectionSource::ServiceRunner
+                | ObjectionSource::Services
+                | ObjectionSource::MissingServices => return None,
+            };
+            let message = format!("{node} is unfit to be master: {}: {why}", source.word());
+            Some(Finding::risk(Code::HeldBack, message, advice).about(source.word()).because(cause))
+        };
+        self.fitness.objections().by_source().into_iter().filter_map(finding).collect()
+    }
+
+    /// What would keep this node from taking over, apart from its objections.
+    fn election_findings(&self, status: &StatusReport, document: &Document) -> Vec<Finding> {
+        let (node, mut found) = (&status.node, Vec::new());
+        if !document.config.is_understood {
+            let message = format!(
+                "cluster.yaml uses a feature of a later release: {node} votes, but does not become \
+                 master"
+            );
+            found.push(Finding::risk(Code::NewerWords, message, format!("upgrade {node}")));
+        }
+        let is_heir = status.member.as_deref() == Some("voter") && !status.is_master(node);
+        let programs = self.fitness.survivors().programs();
+        let absent = if is_heir { usual_programs::absent(document, programs) } else { Vec::new() };
+        if !absent.is_empty() {
+            let absent = names::listed(&Vec::from_iter(absent.iter().map(String::as_str)));
+            let message = format!("{node} would not run {absent} as master");
+            let advice = format!("start its quorate run on {node}");
+            found.push(Finding::risk(Code::ProgramNotRunning, message, advice));
+        }
+        found
+    }
+}
+
+/// No failover depends on the hooks `event` and `no_quorum`.
+fn of_hook(hook: HookName, message: String, advice: &str) -> Finding {
+    let finding = match hook {
+        HookName::Event | HookName::NoQuorum => {
+            Finding::new(Weight::Notice, Code::HookBroken, message, advice)
+        }
+        HookName::Master | HookName::Backup | HookName::Fence | HookName::Check => {
+            Finding::risk(Code::HookBroken, message, advice)
+        }
+    };
+    finding.about(hook.word())
+}
+
+/// The addresses at which other machines could reach this one, with their interfaces.
+fn outward(view: &NetworkView) -> impl Iterator<Item = (IpAddr, &Interface)> {
+    let usable = view.addresses.iter().filter(|it| !it.ip.is_loopback() && !is_link_local(it.ip));
+    usable.filter_map(|it| Some((it.ip, view.numbered(it.index)?)))
+}
+
+/// The fault of the interface that has the `listed` address. If that is unknown, as with a name or
+/// after DHCP has withdrawn the address, the faults of a machine that has no working interface.
+fn no_carrier(
+    status: &StatusReport,
+    view: &NetworkView,
+    listed: Option<SocketAddr>,
+) -> Option<Finding> {
+    let is_local = listed.is_some_and(|it| it.ip().is_loopback());
+    let faults: Vec<_> = match outward(view).find(|(ip, _)| listed.map(|it| it.ip()) == Some(*ip)) {
+        Some((_, interface)) => interface.fault().into_iter().collect(),
+        None if is_local || status.quorum.ok => Vec::new(),
+        None if outward(view).any(|(_, it)| it.fault().is_none()) => Vec::new(),
+        None => {
+            view.interfaces.iter().filter(|it| it.is_up()).filter_map(Interface::fault).collect()
+        }
+    };
+    let node = &status.node;
+    let advice = format!("check the cable and the switch of {node}, and that the interface is up");
+    let message = format!("on {node}, {}", faults.join(", "));
+    (!faults.is_empty()).then(|| Finding::outage(Code::NoCarrier, message, advice))
+}
+
+fn moved_to(view: &NetworkView, listed: SocketAddr) -> Option<String> {
+    if listed.ip().is_loopback() || view.addresses.iter().any(|it| it.ip == listed.ip()) {
+        return None;
+    }
+    let mut working =
+        outward(view).filter(|(ip, it)| ip.is_ipv4() == listed.is_ipv4() && it.fault().is_none());
+    Some(match (working.next(), working.next()) {
+        (Some((ip, _)), None) => SocketAddr::new(ip, listed.port()).to_string(),
+        _ => "HOST:PORT".to_owned(),
+    })
+}

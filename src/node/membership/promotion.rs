@@ -1,0 +1,125 @@
+//! Promotes new members to the role for which they were invited. While this node acts as master, it
+//! proposes the edit repeatedly until the protocol accepts it (R46); the protocol decides when a
+//! member is ready.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use quorate_config::settings::names;
+use quorate_config::settings::pending_members::{PendingMember, parse_pending_members};
+use quorate_config::settings::yaml_edit::{YamlEdit, YamlValue};
+use quorate_config::wire::codes::Code;
+use quorate_protocol::durable::Document;
+use quorate_protocol::edit::Rejection;
+use quorate_protocol::types::{Hash, NodeId};
+use quorate_system::poll::Deadline;
+
+use crate::core::driver::Driver;
+use crate::events::DaemonEvent;
+use crate::membership::joining_members::{self, obstacle};
+use crate::membership::propose::{self, EditFailure};
+
+/// The pause between attempts for members that are not ready.
+const TRY_EVERY: Duration = Duration::from_millis(500);
+/// The interval between checks if there is nobody to promote and no event.
+const LOOK_EVERY: Duration = Duration::from_secs(60);
+
+/// The members to promote, and their document.
+#[derive(Default)]
+pub(crate) struct Promotions {
+    document: Option<Hash>,
+    ready: Vec<PendingMember>,
+    /// What was reported about whom: each reason once, even if two of them alternate.
+    reported: BTreeSet<(NodeId, String)>,
+    /// Since when something has kept this node itself from its vote.
+    shut_out: Option<Deadline>,
+}
+
+impl Promotions {
+    /// Tries to promote one member. Returns the time until the next attempt.
+    pub(crate) fn look(&mut self, driver: &Driver, committed: &Document, acts: bool) -> Duration {
+        if self.document != Some(committed.body_hash()) {
+            self.read(committed);
+        }
+        if self.try_all(driver, committed, acts) { TRY_EVERY } else { LOOK_EVERY }
+    }
+
+    /// Returns whether any members are left.
+    fn try_all(&mut self, driver: &Driver, committed: &Document, acts: bool) -> bool {
+        let own = driver.name();
+        if let Some(words) = joining_members::removal(&driver.accepted(), own)
+            && self.reported.insert((own.clone(), words.clone()))
+        {
+            log::warn!("{words}");
+        }
+        if !acts {
+            return self.look_at_own_links(driver, committed);
+        }
+        for newcomer in &self.ready {
+            match promote(driver, committed, newcomer) {
+                Ok(()) => return true,
+                Err(why) => {
+                    let id = &newcomer.id;
+                    if self.reported.insert((id.clone(), why.clone())) {
+                        log::info!("{id} is still an observer: {why}");
+                    }
+                }
+            }
+        }
+        !self.ready.is_empty()
+    }
+
+    fn read(&mut self, committed: &Document) {
+        self.document = Some(committed.body_hash());
+        // An invalid list names no member; the next person who edits it is told what is wrong.
+        let found = parse_pending_members(&committed.body).unwrap_or_default().newcomers;
+        self.ready = found.into_iter().filter(|newcomer| newcomer.is_approved).collect();
+        self.reported.retain(|(id, _)| self.ready.iter().any(|newcomer| newcomer.id == *id));
+    }
+
+    /// If this node itself is waiting for its vote, its log also says why: the person who set it up
+    /// looks there. Returns whether it is waiting.
+    fn look_at_own_links(&mut self, driver: &Driver, committed: &Document) -> bool {
+        let own = driver.name();
+        if !self.ready.iter().any(|newcomer| newcomer.id == *own) {
+            return false;
+        }
+        let member = committed.config.members.find(own);
+        let why = member.and_then(|own| obstacle(own, &driver.status(), &driver.connections()));
+        let Some(why) = why else {
+            self.shut_out = None;
+            return true;
+        };
+        // The others call back in a moment.
+        let since = *self.shut_out.get_or_insert_with(Deadline::now);
+        let is_old = Deadline::now().since(since) >= committed.config.timing.dead_after() * 2;
+        if is_old && self.reported.insert((own.clone(), why.clone())) {
+            log::warn!("this node stays an observer: {why}");
+        }
+        true
+    }
+}
+
+/// Promotes one observer; the error says why it is not possible yet.
+fn promote(driver: &Driver, committed: &Document, newcomer: &PendingMember) -> Result<(), String> {
+    let PendingMember { id, becomes, .. } = newcomer;
+    let role = YamlValue::Word(names::of_role(*becomes).to_owned());
+    let yaml_edits =
+        [YamlEdit::of_node(id, "becomes", None), YamlEdit::of_node(id, "role", Some(role))];
+    let action = format!("promoted {id}");
+    propose::propose(driver, committed, &yaml_edits, &action).map_err(|why| match why {
+        EditFailure::Rejected(Rejection::Members(refusal)) => {
+            let member = committed.config.members.find(id);
+            let link = member.and_then(|it| obstacle(it, &driver.status(), &driver.connections()));
+            link.unwrap_or_else(|| refusal.to_string())
+        }
+        EditFailure::Hopeless(_) | EditFailure::Rejected(_) | EditFailure::Unknown => {
+            why.to_string()
+        }
+    })?;
+    driver.report_event(DaemonEvent::new(
+        Code::NodePromoted,
+        format!("{id} is up to date, and a {} now", names::of_role(*becomes)),
+    ));
+    Ok(())
+}

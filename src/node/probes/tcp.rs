@@ -1,0 +1,74 @@
+//! The `tcp` probe: whether a port accepts a connection.
+
+use std::io;
+use std::net::{SocketAddr, TcpStream};
+
+use crossbeam_channel::{Receiver, bounded};
+use quorate_config::settings::host_port::HostPort;
+use quorate_system::connect::{Race, RaceEvent};
+use quorate_system::poll::Deadline;
+use quorate_system::thread::spawn;
+
+use super::{ClientError, FailedAttempt, ProbeFinding};
+use crate::network::socket::resolved;
+
+/// Connects to one target, whose name the C library resolves. getaddrinfo(3) has no deadline, so it
+/// runs on a thread of its own.
+#[derive(Debug, Default)]
+pub struct TcpConnector {
+    /// The lookup that an earlier probe has left behind. No other one is started until it ends.
+    lookup: Option<Receiver<io::Result<Vec<SocketAddr>>>>,
+}
+
+impl TcpConnector {
+    pub fn probe(&mut self, target: &HostPort, deadline: Deadline) -> ProbeFinding {
+        let addresses = match target.host.parse() {
+            Ok(ip) => vec![SocketAddr::new(ip, target.port)],
+            Err(_) => self.resolve(target, deadline).map_err(|error| {
+                ClientError::remote(format!("cannot resolve {}: {error}", target.host))
+            })?,
+        };
+        connect(&addresses, deadline).map(|_| "connected".into())
+    }
+
+    fn resolve(&mut self, target: &HostPort, deadline: Deadline) -> io::Result<Vec<SocketAddr>> {
+        let lookup = match self.lookup.take() {
+            Some(lookup) => lookup,
+            None => {
+                let ((sender, lookup), address) = (bounded(1), target.to_string());
+                // Sending fails only if the probe has been removed meanwhile.
+                spawn("resolve", move || sender.send(resolved(&address)).ok())?;
+                lookup
+            }
+        };
+        lookup.recv_timeout(deadline.left()).unwrap_or_else(|_| {
+            self.lookup = Some(lookup);
+            Err(io::ErrorKind::TimedOut.into())
+        })
+    }
+}
+
+/// A non-blocking connection to the first of `addresses` that answers.
+pub fn connect(
+    addresses: &[SocketAddr],
+    deadline: Deadline,
+) -> Result<(SocketAddr, TcpStream), ClientError> {
+    let mut race = Race::new(addresses.iter().copied());
+    let mut failure = None;
+    loop {
+        match race.step(|socket, _| socket.set_nodelay(true).map(|()| deadline), None) {
+            RaceEvent::Connected(socket, address) => return Ok((address, socket)),
+            RaceEvent::Failed(address, _) if deadline.has_passed() => {
+                let error = ClientError::remote(format!("timed out connecting to {address}"));
+                return Err(error.of(FailedAttempt::Connect));
+            }
+            RaceEvent::Failed(address, error) => {
+                let error = ClientError::io(&format!("cannot connect to {address}"), &error);
+                failure = Some(error.of(FailedAttempt::Connect).or_earlier(failure));
+            }
+            RaceEvent::Woken | RaceEvent::Exhausted => {
+                return Err(failure.unwrap_or(ClientError::remote("the name has no address")));
+            }
+        }
+    }
+}

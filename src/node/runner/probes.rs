@@ -1,0 +1,252 @@
+//! The `health`, `check` and `position` probes of services. Each has a thread, which wakes the
+//! runner only when its result changes, and ends when its handle is dropped.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use crossbeam_channel::{Sender, bounded};
+use quorate_config::settings::duration;
+use quorate_config::settings::service::ServicePosition;
+use quorate_config::settings::service_probe::{ProbeResources, ServiceProbe, ServiceTest};
+use quorate_config::wire::environment;
+use quorate_protocol::runner::effects::ProbeState;
+use quorate_protocol::text::{REASON_BYTES_MAX, one_line};
+use quorate_protocol::types::Moment;
+use quorate_supervisor::child_limits;
+use quorate_supervisor::oneshot::End;
+use quorate_system::clock;
+use quorate_system::init::Init;
+use quorate_system::poll::{Deadline, Waker};
+use quorate_system::thread::{lock, spawn};
+
+use crate::health::freshness;
+use crate::health::rise_fall::{Health, RiseFall};
+use crate::probes::command::{CommandRunner, EarlierRunHangs, ProbeCommand, stderr_suffix};
+use crate::probes::tcp::TcpConnector;
+use crate::probes::{ProbeFinding, process, schedule, unit};
+use crate::runner::helper;
+use crate::runner::unit::Unit;
+
+/// The longest interval of a check that has not passed yet.
+const STARTING_INTERVAL: Duration = Duration::from_millis(250);
+/// How often a follower asks its init about the units of the master.
+const UNITS_INTERVAL: Duration = Duration::from_secs(2);
+
+/// When a run of the position command began, and its result.
+pub(super) type Sample = (Moment, Result<u64, String>);
+
+/// What all probes need from the runner.
+#[derive(Clone, Debug)]
+pub(super) struct ProbeHost {
+    pub(super) resources: Arc<ProbeResources>,
+    pub(super) waker: Arc<Waker>,
+    pub(super) environment: Vec<(String, String)>,
+}
+
+/// The handle of a thread that repeats one probe.
+#[derive(Debug)]
+pub(super) struct ProbeThread<T> {
+    result: Arc<Mutex<T>>,
+    requests: Sender<()>,
+}
+
+impl ProbeThread<ProbeState> {
+    /// The first run decides alone.
+    pub(super) fn health(service: &str, probe: &ServiceProbe, host: &ProbeHost) -> Self {
+        Self::start_counting(ProbeExecutor::new(service, "health", host), probe, None)
+    }
+
+    /// Failures count once it has passed, or after `grace`.
+    pub(super) fn check(
+        service: &str,
+        probe: &ServiceProbe,
+        grace: Duration,
+        host: &ProbeHost,
+    ) -> Self {
+        Self::start_counting(
+            ProbeExecutor::new(service, "check", host),
+            probe,
+            Some(Deadline::after(grace)),
+        )
+    }
+
+    fn start_counting(
+        mut executor: ProbeExecutor,
+        probe: &ServiceProbe,
+        grace: Option<Deadline>,
+    ) -> Self {
+        let probe = probe.clone();
+        let mut tally = RiseFall::new(probe.rises, probe.fails);
+        if grace.is_some() {
+            tally.count(true);
+        }
+        Self::start(ProbeState::Unknown, ProbeState::Fails, move |verdict| {
+            let outcome = executor.probe(&probe);
+            let is_starting =
+                *lock(verdict) == ProbeState::Unknown && grace.is_some_and(|it| !it.has_passed());
+            if is_starting && outcome.is_err() {
+                return probe.every.min(STARTING_INTERVAL);
+            }
+            tally.count(outcome.is_ok());
+            let new = match (tally.health(), outcome) {
+                (Health::Healthy, Ok(())) => ProbeState::Passes,
+                (Health::Unhealthy, Err(why)) => ProbeState::Fails(why),
+                (Health::Healthy | Health::Unhealthy | Health::Unknown, _) => return probe.every,
+            };
+            // The first reason stays: one that has a time in it would change at every run.
+            let mut verdict = lock(verdict);
+            if std::mem::discriminant(&*verdict) != std::mem::discriminant(&new) {
+                *verdict = new;
+                executor.host.waker.wake();
+            }
+            probe.every
+        })
+    }
+}
+
+impl ProbeThread<Vec<String>> {
+    /// Lists those of `units` that are not known to be stopped.
+    pub(super) fn running_units(units: Vec<String>, host: &ProbeHost) -> Self {
+        let waker = Arc::clone(&host.waker);
+        let unwatched = |why| {
+            log::error!("units that run on this node are not noticed: {why}");
+            Vec::new()
+        };
+        Self::start(Vec::new(), unwatched, move |running| {
+            let may_run = |name: &&String| {
+                Init::running().is_some_and(|init| Unit { init, name }.is_stopped() != Ok(true))
+            };
+            let new: Vec<_> = units.iter().filter(may_run).cloned().collect();
+            if std::mem::replace(&mut *lock(running), new.clone()) != new {
+                waker.wake();
+            }
+            UNITS_INTERVAL
+        })
+    }
+}
+
+/// The verdict of several probes: the first failure, or else whether all are known.
+pub(super) fn verdict(threads: &[ProbeThread<ProbeState>]) -> ProbeState {
+    threads.iter().map(ProbeThread::latest).fold(ProbeState::Passes, |all, one| match (all, one) {
+        (fails @ ProbeState::Fails(_), _) | (_, fails @ ProbeState::Fails(_)) => fails,
+        (ProbeState::Passes, other) => other,
+        (ProbeState::Unknown, _) => ProbeState::Unknown,
+    })
+}
+
+impl ProbeThread<Option<Sample>> {
+    pub(super) fn position(service: &str, position: &ServicePosition, host: &ProbeHost) -> Self {
+        let (executor, position) =
+            (ProbeExecutor::new(service, "position", host), position.clone());
+        Self::start(
+            None,
+            |why| Some((clock::now(), Err(why))),
+            move |sample| {
+                let began = clock::now();
+                let value = executor.position(&position);
+                *lock(sample) = Some((began, value));
+                executor.host.waker.wake();
+                position.interval
+            },
+        )
+    }
+
+    /// Runs it again at once.
+    pub(super) fn request(&self) {
+        // One slot is enough: the next run begins after all requests so far.
+        self.requests.try_send(()).ok();
+    }
+
+    pub(super) fn take(&self) -> Option<Sample> {
+        lock(&self.result).take()
+    }
+}
+
+impl<T: Clone + Send + 'static> ProbeThread<T> {
+    pub(super) fn latest(&self) -> T {
+        lock(&self.result).clone()
+    }
+
+    /// `run` returns the interval until its next call.
+    fn start(
+        first: T,
+        failed: fn(String) -> T,
+        mut run: impl FnMut(&Mutex<T>) -> Duration + Send + 'static,
+    ) -> Self {
+        let (result, (requests, received)) = (Arc::new(Mutex::new(first)), bounded(1));
+        let shared = Arc::clone(&result);
+        let repeat = move || {
+            child_limits::restore_priority();
+            schedule::repeat(&received, || run(&shared));
+        };
+        if let Err(error) = spawn("probe", repeat) {
+            *lock(&result) = failed(format!("cannot start a thread for the probe: {error}"));
+        }
+        Self { result, requests }
+    }
+}
+
+/// Runs one probe, each time that it is due.
+pub(super) struct ProbeExecutor {
+    host: ProbeHost,
+    commands: CommandRunner,
+    connector: TcpConnector,
+}
+
+impl ProbeExecutor {
+    pub(super) fn new(service: &str, event: &str, host: &ProbeHost) -> Self {
+        let mut host = host.clone();
+        let own = [(environment::SERVICE, service), (environment::EVENT, event)];
+        host.environment.extend(own.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        Self { host, commands: CommandRunner::default(), connector: TcpConnector::default() }
+    }
+
+    pub(super) fn probe(&mut self, probe: &ServiceProbe) -> Result<(), String> {
+        let deadline = Deadline::after(probe.timeout);
+        let result = |finding: ProbeFinding| {
+            finding.map(drop).map_err(|error| one_line(&error.message, REASON_BYTES_MAX))
+        };
+        let outcome = match &probe.test {
+            ServiceTest::Command { command, user, tolerates_warning } => self
+                .run_command(command, user.as_deref(), probe.timeout, (*tolerates_warning).into())
+                .map(drop),
+            ServiceTest::Tcp(target) => result(self.connector.probe(target, deadline)),
+            ServiceTest::Process(wanted) => result(process::probe(wanted, drop)),
+            ServiceTest::Unit(name) => {
+                result(unit::probe(name, &self.commands, deadline, &mut Vec::new()))
+            }
+            ServiceTest::Extended(extended) => extended.run(probe.timeout, &self.host.resources),
+        };
+        outcome.map_err(|why| format!("{}: {why}", probe.test))
+    }
+
+    pub(super) fn position(&self, position: &ServicePosition) -> Result<u64, String> {
+        let printed =
+            self.run_command(&position.command, position.user.as_deref(), position.timeout, 0)?;
+        freshness::parse_position(&printed)
+    }
+
+    /// Exit codes up to `code_max` pass.
+    fn run_command(
+        &self,
+        argv: &[String],
+        user: Option<&str>,
+        timeout: Duration,
+        code_max: i32,
+    ) -> Result<Vec<u8>, String> {
+        let argv = &helper::as_user(user, argv);
+        let environment = &self.host.environment;
+        let command = ProbeCommand { argv, environment, ..ProbeCommand::default() };
+        let ran = self.commands.run_for(command, timeout);
+        let ran =
+            ran.map_err(|EarlierRunHangs| "an earlier run was killed, and hangs in the kernel")?;
+        let stderr = stderr_suffix(&ran);
+        match ran.end {
+            End::Code(code) if code <= code_max => Ok(ran.stdout),
+            End::Code(code) => Err(format!("exit code {code}{stderr}")),
+            End::Signal(number) => Err(format!("killed by signal {number}{stderr}")),
+            End::TimedOut => Err(format!("timed out after {}{stderr}", duration::show(timeout))),
+            End::NotStarted(why) => Err(why),
+        }
+    }
+}

@@ -1,0 +1,231 @@
+//! Starts and stops a unit of systemd, OpenRC or runit, through the init's own programs.
+//!
+//! What an init reports about one name is not enough. A unit is stopped when its parts and all
+//! their processes are gone, and it runs only while the parts that it starts run (R150).
+//!
+//! | init | parts | processes |
+//! |---|---|---|
+//! | systemd | units that stop with it, its triggers, what only an umbrella starts | the control groups |
+//! | OpenRC | what only an umbrella needs | the control group, and `RC_SVCNAME` in the environment |
+//! | runit | none | the session of `runsv` |
+
+mod systemd;
+mod openrc;
+mod runit;
+
+use std::io;
+use std::path::Path;
+use std::process::{Command, Output, Stdio};
+use std::time::Duration;
+
+use quorate_system::cgroup::Cgroup;
+use quorate_system::clock::{Stopwatch, pause};
+use quorate_system::init::Init;
+use rustix::process::{Pid, Signal, kill_process};
+
+/// The kernel and the init need a moment after a kill. What takes longer is reported.
+const KILLED_WITHIN: Duration = Duration::from_secs(1);
+/// Where `sv` looks for services, by distribution, unless `SVDIR` is set (sv(8)).
+pub const RUNIT_DIRECTORIES: [&str; 4] =
+    ["/etc/service", "/var/service", "/service", "/run/runit/service"];
+/// The services of quorate itself, which are never a part of a unit.
+const OWN_UNITS: [&str; 2] = ["quorate", "quorate-services"];
+const POLL_MIN: Duration = Duration::from_millis(5);
+const POLL_MAX: Duration = Duration::from_millis(250);
+
+/// Whether systemd keeps to the order of other units when it stops one.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum JobOrder {
+    Kept,
+    /// For a runner that is stopping itself: the unit's stop job would wait for the runner's.
+    Ignored,
+}
+
+/// A unit together with its parts.
+#[derive(Clone, Copy, Debug)]
+pub struct Unit<'a> {
+    pub init: Init,
+    pub name: &'a str,
+}
+
+impl Unit<'_> {
+    /// Waits for as long as the unit is starting; the caller's supervisor has the time limit.
+    pub(super) fn start(self) -> Result<(), String> {
+        let has_started = match self.init {
+            Init::Systemd => systemd::start(self.name)?,
+            Init::OpenRc => openrc::start(self.name)?,
+            Init::Runit => runit::start(self.name)?,
+        };
+        if has_started {
+            self.expect_running("was started and is now")
+        } else {
+            Err(format!("{} cannot be started", self.name))
+        }
+    }
+
+    pub(super) fn verify(self) -> Result<(), String> {
+        self.expect_running("should run and is")
+    }
+
+    fn expect_running(self, phrase: &str) -> Result<(), String> {
+        let states = match self.init {
+            Init::Systemd => systemd::states(self.name)?,
+            Init::OpenRc => openrc::states(self.name)?,
+            Init::Runit => vec![(self.name.to_owned(), runit::state(self.name)?)],
+        };
+        for (name, state) in states {
+            let state = match state {
+                UnitState::Running => continue,
+                UnitState::Stopped => "stopped",
+                UnitState::Changing => "changing",
+                UnitState::Crashed => "crashed",
+            };
+            let role = if name == self.name { "" } else { "its part " };
+            return Err(format!("{role}{name} {phrase}: {state}"));
+        }
+        Ok(())
+    }
+
+    /// Whether the unit, its parts and their processes are known to be gone, and nothing is about
+    /// to start them. It changes nothing. An error means that the state is unknown.
+    pub fn is_stopped(&self) -> Result<bool, String> {
+        match self.init {
+            Init::Systemd => systemd::is_stopped(self.name),
+            Init::OpenRc => openrc::is_stopped(self.name),
+            Init::Runit => runit::is_stopped(self.name),
+        }
+    }
+
+    /// Asks it to stop, and kills it after `within`.
+    pub(super) fn stop(self, within: Duration, order: JobOrder) -> Result<(), String> {
+        let mut stop: Box<dyn UnitStop> = match self.init {
+            Init::Systemd => Box::new(systemd::SystemdStop::new(self.name, order)),
+            Init::OpenRc => Box::new(openrc::OpenRcStop::new(self.name)),
+            Init::Runit => Box::new(runit::RunitStop::new(self.name)),
+        };
+        repeat(within, || stop.ask())
+            .or_else(|_| repeat(KILLED_WITHIN, || stop.kill()))
+            .map_err(|why| format!("{} still runs, or may: {why}", self.name))
+    }
+
+    /// The names of its parts, as the init spells them.
+    pub fn parts(self) -> Result<Vec<String>, String> {
+        match self.init {
+            Init::Systemd => systemd::parts(self.name),
+            Init::OpenRc => openrc::parts(self.name),
+            Init::Runit => Ok(Vec::new()),
+        }
+    }
+
+    /// Returns warnings. An error says why it cannot be a step on this machine (R151).
+    pub(super) fn examine(self) -> Result<Vec<String>, String> {
+        match self.init {
+            Init::Systemd => systemd::examine(self.name),
+            Init::OpenRc => openrc::examine(self.name),
+            Init::Runit => runit::examine(self.name),
+        }
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum UnitState {
+    Running,
+    Stopped,
+    Changing,
+    /// OpenRC counts it as started, but its process is gone.
+    Crashed,
+}
+
+/// A stop under way. Each method is called repeatedly, and succeeds once the unit is known to be
+/// stopped. Until then its error says what is left, or why that is unknown.
+trait UnitStop {
+    fn ask(&mut self) -> Result<(), String>;
+    fn kill(&mut self) -> Result<(), String>;
+}
+
+/// Returns the first success, or the last error after `limit`.
+fn repeat(limit: Duration, mut attempt: impl FnMut() -> Result<(), String>) -> Result<(), String> {
+    let began = Stopwatch::start();
+    loop {
+        let outcome = attempt();
+        if outcome.is_ok() || began.left_of(limit).is_zero() {
+            return outcome;
+        }
+        pause((began.elapsed() / 8).clamp(POLL_MIN, POLL_MAX).min(began.left_of(limit)));
+    }
+}
+
+fn missing(init: Init, name: &str) -> String {
+    format!("{} has no unit {name}: install it, or correct the name", init.word())
+}
+
+fn starts_at_boot(name: &str, remedy: &str) -> String {
+    format!("{name} starts at boot, also where this node is not master: run `{remedy}`")
+}
+
+/// The refusal of an umbrella that has no part. `others` are the units that it starts.
+fn has_no_parts(name: &str, others: &[&str]) -> String {
+    let keys: Vec<_> = others.iter().map(|it| format!("run.unit={it}")).collect();
+    let remedy = if keys.is_empty() { "the unit of the program".into() } else { keys.join(" ") };
+    format!("{name} has no process of its own, and its stop would end nothing: use {remedy}")
+}
+
+fn outlives(name: &str, other: &str) -> String {
+    format!(
+        "{name} starts {other}, which other units need too, so it keeps running after a stop: \
+         add run.unit={other} if it belongs on the master only"
+    )
+}
+
+fn depends_on_quorate(name: &str) -> String {
+    format!(
+        "{name} depends on quorate, so a restart of quorate would start it on a node that is not \
+         master: remove that dependency"
+    )
+}
+
+/// The processes in a control group and below it; none if the group does not exist.
+fn processes_in(group: &Path) -> Result<Vec<i32>, String> {
+    match Cgroup::at(group).members() {
+        Err(_) if matches!(group.try_exists(), Ok(false)) => Ok(Vec::new()),
+        listed => listed.map_err(|error| format!("cannot read {}: {error}", group.display())),
+    }
+}
+
+fn signal_all(pids: &[i32], signal: Signal) {
+    for pid in pids.iter().copied().filter_map(Pid::from_raw) {
+        // It may have ended meanwhile; the next look at the unit decides.
+        let _ = kill_process(pid, signal);
+    }
+}
+
+#[expect(clippy::disallowed_methods, reason = "the programs of an init are started here only")]
+fn command(argv: &[&str]) -> Command {
+    let mut command = Command::new(argv[0]);
+    command.args(&argv[1..]).env("LC_ALL", "C").stdin(Stdio::null());
+    command
+}
+
+/// Runs a program of the init, whose output goes to ours.
+pub fn succeeds(argv: &[&str]) -> Result<bool, String> {
+    command(argv).status().map(|status| status.success()).map_err(|it| cannot_run(argv[0], &it))
+}
+
+fn capture(argv: &[&str]) -> Result<Output, String> {
+    command(argv).output().map_err(|error| cannot_run(argv[0], &error))
+}
+
+fn stdout(output: &Output) -> String {
+    String::from_utf8_lossy(&output.stdout).into_owned()
+}
+
+fn cannot_run(program: &str, error: &io::Error) -> String {
+    format!("cannot run {program}: {error}")
+}
+
+/// What a program has said about its failure.
+fn complaint(program: &str, output: &Output) -> String {
+    let text = String::from_utf8_lossy(&output.stderr) + String::from_utf8_lossy(&output.stdout);
+    let line = text.lines().next().map(|line| format!(": {}", line.trim())).unwrap_or_default();
+    format!("{program} ended with {}{line}", output.status)
+}

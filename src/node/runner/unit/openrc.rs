@@ -1,0 +1,273 @@
+//! Services of OpenRC, by `rc-service`. OpenRC kills nothing, and may not know that what it has
+//! started is dead, nor that what it has stopped is alive. So the processes are looked at too.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
+use std::io;
+use std::path::Path;
+use std::process::{Child, Stdio};
+
+use quorate_system::init::Init;
+use quorate_system::procfs::{Process, environment_of};
+use rustix::fs::{FlockOperation, flock};
+use rustix::process::Signal;
+
+use super::{
+    OWN_UNITS, UnitState, UnitStop, cannot_run, capture, command, complaint, depends_on_quorate,
+    has_no_parts, missing, outlives, processes_in, signal_all, starts_at_boot, stdout, succeeds,
+};
+
+/// The exit codes of `status` (openrc-run(8), sh/supervise-daemon.sh).
+const STARTED: i32 = 0;
+const ERROR: i32 = 1;
+const STOPPED: i32 = 3;
+const CRASHED: i32 = 32;
+const UNSUPERVISED: i32 = 64;
+/// What precedes the name of a service in the path of its control group, by `rc_cgroup_mode` and
+/// by release (sh/rc-cgroup.sh).
+const GROUP_PREFIXES: [&str; 5] = ["openrc.", "unified/openrc.", "", "unified/", "openrc/"];
+
+pub(super) fn start(name: &str) -> Result<bool, String> {
+    // What has crashed counts as started until it is zapped, and so does what it needs.
+    for name in [name.to_owned()].into_iter().chain(related(name, &["ineed"])?) {
+        await_lock(&name)?;
+        forget_if_crashed(&name)?;
+    }
+    for name in parts(name)?.iter().map(String::as_str).chain([name]) {
+        forget_if_crashed(name)?;
+        if !succeeds(&["rc-service", "--ifstopped", name, "start"])? {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// `start` fails while the service is locked, as it is during a restart of quorate (R152).
+fn await_lock(name: &str) -> Result<(), String> {
+    let path = format!("/run/openrc/exclusive/{name}");
+    match File::open(&path).and_then(|file| Ok(flock(&file, FlockOperation::LockShared)?)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        outcome => outcome.map_err(|error| format!("cannot lock {path}: {error}")),
+    }
+}
+
+/// The state of the service, and of each part.
+pub(super) fn states(name: &str) -> Result<Vec<(String, UnitState)>, String> {
+    family(name)?.into_iter().map(|name| state(&name).map(|state| (name, state))).collect()
+}
+
+pub(super) fn is_stopped(name: &str) -> Result<bool, String> {
+    Ok(states(name)?.iter().all(|(_, state)| *state == UnitState::Stopped))
+}
+
+/// What an umbrella starts, unless a runlevel or another service starts it too. Each part comes
+/// after those that it needs.
+pub(super) fn parts(name: &str) -> Result<Vec<String>, String> {
+    if !is_umbrella(name) {
+        return Ok(Vec::new());
+    }
+    let started = related(name, &["ineed", "iwant"])?;
+    let mut parts = Vec::new();
+    for part in started.iter().filter(|it| !is_in_runlevel(it) && !OWN_UNITS.contains(&&it[..])) {
+        let is_inside = |it: &String| it == name || started.contains(it) && !is_in_runlevel(it);
+        if related(part, &["needsme", "wantsme"])?.iter().all(is_inside) {
+            parts.push(part.clone());
+        }
+    }
+    Ok(parts)
+}
+
+pub(super) fn examine(name: &str) -> Result<Vec<String>, String> {
+    if !capture(&["rc-service", "--exists", name])?.status.success() {
+        return Err(missing(Init::OpenRc, name));
+    }
+    let needed = related(name, &["ineed"])?;
+    if needed.iter().any(|it| OWN_UNITS.contains(&&it[..])) {
+        return Err(depends_on_quorate(name));
+    }
+    let mut warnings = Vec::new();
+    if is_umbrella(name) {
+        let (parts, started) = (parts(name)?, related(name, &["ineed", "iwant"])?);
+        let others = started.iter().filter(|it| !parts.contains(it)).map(String::as_str);
+        if parts.is_empty() {
+            return Err(has_no_parts(name, &others.collect::<Vec<_>>()));
+        }
+        warnings.extend(others.filter(|it| !is_in_runlevel(it)).map(|it| outlives(name, it)));
+    }
+    let mut starters = [name.to_owned()].into_iter().chain(related(name, &["needsme", "wantsme"])?);
+    let starter = starters.find(|it| is_in_runlevel(it));
+    warnings.extend(starter.map(|it| starts_at_boot(name, &format!("rc-update del {it}"))));
+    Ok(warnings)
+}
+
+pub(super) struct OpenRcStop<'a> {
+    name: &'a str,
+    /// The `rc-service NAME stop` of each service that was asked.
+    scripts: BTreeMap<String, Child>,
+    /// The services whose remaining processes have got SIGTERM.
+    terminated: BTreeSet<String>,
+}
+
+impl<'a> OpenRcStop<'a> {
+    pub(super) fn new(name: &'a str) -> Self {
+        Self { name, scripts: BTreeMap::new(), terminated: BTreeSet::new() }
+    }
+
+    fn ask_one(&mut self, name: &str) -> Result<(), String> {
+        let Some(script) = self.scripts.get_mut(name) else {
+            let mut stop = command(&["rc-service", name, "stop"]);
+            let spawned = stop.stdout(Stdio::null()).stderr(Stdio::null()).spawn();
+            let script = spawned.map_err(|error| cannot_run("rc-service", &error))?;
+            self.scripts.insert(name.to_owned(), script);
+            return Ok(());
+        };
+        if matches!(script.try_wait(), Ok(None)) {
+            return Ok(());
+        }
+        if status(name)? == STOPPED && self.terminated.insert(name.to_owned()) {
+            signal_all(&processes(name)?, Signal::TERM);
+        }
+        forget_if_crashed(name)
+    }
+}
+
+impl UnitStop for OpenRcStop<'_> {
+    /// Stops one service at a time, each before those that it needs.
+    fn ask(&mut self) -> Result<(), String> {
+        for name in family(self.name)? {
+            if state(&name)? != UnitState::Stopped {
+                self.ask_one(&name)?;
+                return Err(format!("{name} has not stopped"));
+            }
+        }
+        Ok(())
+    }
+
+    fn kill(&mut self) -> Result<(), String> {
+        family(self.name)?.iter().map(|name| kill(name)).fold(Ok(()), Result::and)
+    }
+}
+
+fn kill(name: &str) -> Result<(), String> {
+    // After a lost lease, there may be no time to ask for the status before the kill.
+    if option(name, "pidfile").is_none() && status(name)? != STOPPED {
+        if !is_umbrella(name) {
+            return Err(format!("OpenRC does not know the process of {name}: shorten its retry"));
+        }
+        zap(name)?;
+    }
+    // This includes the script that is stopping it.
+    signal_all(&processes(name)?, Signal::KILL);
+    forget_if_crashed(name)?;
+    (state(name)? == UnitState::Stopped)
+        .then_some(())
+        .ok_or_else(|| format!("{name} has not stopped"))
+}
+
+/// The service and its parts, in the order in which they stop.
+fn family(name: &str) -> Result<Vec<String>, String> {
+    Ok([name.to_owned()].into_iter().chain(parts(name)?.into_iter().rev()).collect())
+}
+
+/// Whether its script has dependencies, and neither a command nor a function that starts anything.
+fn is_umbrella(name: &str) -> bool {
+    // An instance such as `net.eth0` also has the settings of `net` (sh/openrc-run.sh).
+    let base = name.split('.').next().unwrap_or(name);
+    let files = [("init.d", name), ("conf.d", name), ("conf.d", base)];
+    let texts =
+        files.map(|(directory, name)| fs::read_to_string(format!("/etc/{directory}/{name}")));
+    let lines = texts.iter().flatten().flat_map(|text| text.lines()).map(str::trim);
+    let acts = |line: &str| {
+        ["command", "start", "stop", "supervisor", "source "].iter().any(|it| line.contains(it))
+            || line.starts_with(". ")
+    };
+    texts[0].as_ref().is_ok_and(|script| script.contains("openrc-run"))
+        && !lines.filter(|line| !line.starts_with('#')).any(acts)
+}
+
+/// The services in these relations to it, also through other services (openrc-run(8)).
+fn related(name: &str, relations: &[&str]) -> Result<Vec<String>, String> {
+    let mut found = Vec::new();
+    for relation in relations {
+        for other in stdout(&capture(&["rc-service", name, relation])?).split_whitespace() {
+            if other != name && found.iter().all(|it| it != other) {
+                found.push(other.to_owned());
+            }
+        }
+    }
+    Ok(found)
+}
+
+fn is_in_runlevel(name: &str) -> bool {
+    let levels = fs::read_dir("/etc/runlevels").into_iter().flatten().flatten();
+    levels.into_iter().any(|level| level.path().join(name).exists())
+}
+
+fn state(name: &str) -> Result<UnitState, String> {
+    Ok(match (status(name)?, processes(name)?.is_empty()) {
+        (CRASHED | UNSUPERVISED, _) => UnitState::Crashed,
+        (STOPPED, true) => UnitState::Stopped,
+        (STARTED, _) | (_, true) if has_dead_pid(name) => UnitState::Crashed,
+        (STARTED, _) => UnitState::Running,
+        _ => UnitState::Changing,
+    })
+}
+
+fn status(name: &str) -> Result<i32, String> {
+    let output = capture(&["rc-service", name, "status"])?;
+    let code = output.status.code().ok_or_else(|| complaint("rc-service", &output))?;
+    // A script that was uninstalled while its service was stopped has no status.
+    let is_gone = code == ERROR
+        && Path::new("/run/openrc/started").join(name).symlink_metadata().is_err()
+        && capture(&["rc-service", "--ifexists", name, "status"])?.status.success();
+    Ok(if is_gone { STOPPED } else { code })
+}
+
+fn forget_if_crashed(name: &str) -> Result<(), String> {
+    if state(name)? == UnitState::Crashed {
+        signal_all(&processes(name)?, Signal::KILL);
+        zap(name)?;
+    }
+    Ok(())
+}
+
+fn zap(name: &str) -> Result<(), String> {
+    capture(&["rc-service", name, "zap"]).map(drop)
+}
+
+/// The processes in its control group, and those of this PID namespace that have its name in their
+/// environment. A server that sets its process title, as nginx does, overwrites the environment.
+fn processes(name: &str) -> Result<Vec<i32>, String> {
+    let mark = format!("RC_SVCNAME={name}").into_bytes();
+    let namespace_of = |who: &str| fs::read_link(format!("/proc/{who}/ns/pid")).ok();
+    let is_marked = |pid: &i32| {
+        environment_of(*pid).is_some_and(|it| it.contains(&mark))
+            && namespace_of(&pid.to_string()) == namespace_of("self")
+    };
+    let entries = fs::read_dir("/proc").map_err(|it| format!("cannot list the processes: {it}"))?;
+    let pids = entries.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+    let mut found: Vec<_> = pids.filter(is_marked).collect();
+    for prefix in GROUP_PREFIXES {
+        let group = Path::new("/sys/fs/cgroup").join(format!("{prefix}{name}"));
+        // With version 1, /sys/fs/cgroup/NAME would be the whole hierarchy of a controller.
+        let is_group = group.parent().is_some_and(|it| it.join("cgroup.procs").exists());
+        if is_group && group.is_dir() {
+            found.extend(processes_in(&group)?);
+        }
+    }
+    Ok(found)
+}
+
+fn option(name: &str, option: &str) -> Option<String> {
+    let value = fs::read_to_string(format!("/run/openrc/options/{name}/{option}")).ok()?;
+    Some(value.trim_end().to_owned())
+}
+
+/// Whether OpenRC knows its process, and that is gone.
+fn has_dead_pid(name: &str) -> bool {
+    let pid = option(name, "pidfile").and_then(|file| {
+        let text = fs::read_to_string(option(name, "chroot").unwrap_or_default() + &file).ok()?;
+        text.split_whitespace().next()?.parse().ok()
+    });
+    pid.is_some_and(|pid| Process::read(pid).is_ok_and(|found| found.is_none_or(|it| it.is_dead())))
+}

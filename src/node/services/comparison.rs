@@ -1,0 +1,158 @@
+//! The thread `services`: keeps this node's entry in the replicated record up to date, and objects
+//! to this node as master while it lacks a service that a master has had.
+
+use std::time::Duration;
+
+use log::Level;
+use quorate_config::settings::names;
+use quorate_config::settings::service::{SERVICES_MAX, is_name};
+use quorate_config::wire::peer_link::PeerServiceRequest;
+use quorate_config::wire::services::{
+    LocalService, NodeServices, RECORDED_ADDRESSES_MAX, SERVICE_RECORD, ServiceRecord,
+};
+use quorate_protocol::backoff::Backoff;
+use quorate_protocol::membership::{MemberRole, Membership};
+use quorate_protocol::text::one_line;
+use quorate_system::poll::{Deadline, wait_for_waker};
+
+use super::child::RunnerChild;
+use super::{Services, older_nodes};
+use crate::core::driver::{CachedRecord, Driver, RecordUpdateError};
+use crate::core::objections::ObjectionSource;
+use crate::events::logger::repeated;
+
+/// How long the record lags behind a change. A commit in the middle of a handover would delay that.
+const SETTLE: Duration = Duration::from_millis(300);
+const RETRIES: Backoff = Backoff { first: SETTLE, max: Duration::from_secs(5) };
+const IDLE: Duration = Duration::from_secs(3600);
+/// What the record keeps of one service on one node.
+const TEXT_BYTES_MAX: usize = 200;
+
+pub(super) fn run(services: &Services, mut child: RunnerChild) {
+    let mut cache = CachedRecord::<ServiceRecord>::default();
+    let (mut due, mut pause, mut last) = (None, SETTLE, NodeServices::default());
+    let mut next_takeover = Deadline::now();
+    loop {
+        let (committed, name) = (services.driver.committed(), services.driver.name());
+        let (known, own) =
+            (cache.read(&committed, SERVICE_RECORD), bounded(services.own_services()));
+        let members = &committed.config.members;
+        let wanted = merged(known.clone(), name.as_str(), &own, members);
+        let may_lead = members.find(name).is_some_and(|it| it.role == MemberRole::Voter);
+        let lacking = wanted.required.iter().filter(|it| may_lead && !has(&own, it));
+        let lacking: Vec<_> = lacking.map(String::as_str).collect();
+        let lack = (!lacking.is_empty())
+            .then(|| format!("this node lacks {}", names::abridged(&lacking, lacking.len())));
+        services.health.objections().set(ObjectionSource::MissingServices, lack);
+        services.apply_confirmation();
+        services.object();
+        let stopped = services.stopped(&committed);
+        let is_wanted = |name: &String| !stopped.contains(name);
+        let has_work = own.services.iter().any(|(name, it)| it.digest.is_some() && is_wanted(name));
+        if let Some(network) = services.driver.network() {
+            network.require_services(has_work || wanted.required.iter().any(is_wanted));
+        }
+        let takeover = if has_work {
+            older_nodes::take_over(&services.driver, &mut next_takeover)
+        } else {
+            None
+        };
+        let report = services.report();
+        services.extensions.iter().for_each(|it| it.observe_services(&report, &committed.config));
+        let is_current = if own.term == 0 {
+            wanted.nodes.get(name.as_str()) == known.nodes.get(name.as_str())
+        } else {
+            wanted == *known
+        };
+        if std::mem::replace(&mut last, own.clone()) != own && pause > SETTLE || is_current {
+            (due, pause) = (None, SETTLE);
+        }
+        if !is_current && due.get_or_insert_with(|| Deadline::after(pause)).has_passed() {
+            if let Err(why) = services.ask_master(&PeerServiceRequest::Services(own)) {
+                log::debug!("the services of this node are recorded later: {why}");
+            }
+            pause = RETRIES.after(pause);
+            due = Some(Deadline::after(pause));
+        }
+        let state = services.lock();
+        let (lenient, is_attached) = (state.lenient_until, state.is_attached);
+        let is_needed = !state.files.is_empty() || state.abandoned.is_some();
+        drop(state);
+        let respawn = if is_attached { None } else { child.keep_running(is_needed) };
+        let wake = [due, respawn, takeover, lenient.filter(|it| !it.has_passed())]
+            .into_iter()
+            .flatten()
+            .min();
+        if let Err(error) = wait_for_waker(
+            &services.comparison_waker,
+            wake.unwrap_or_else(|| Deadline::after(IDLE)),
+        ) {
+            repeated(Level::Error, format!("cannot wait for changes of services: {error}"));
+        }
+    }
+}
+
+/// On the master: commits what `node` has reported.
+pub(super) fn record(
+    driver: &Driver,
+    node: &str,
+    mut theirs: NodeServices,
+) -> Result<(), RecordUpdateError> {
+    if !driver.voters_keep_records() {
+        return Err(RecordUpdateError::Unknown);
+    }
+    if node != driver.name().as_str() {
+        theirs.term = 0;
+    }
+    let (theirs, config) = (bounded(theirs), driver.committed().config);
+    driver.update_record(SERVICE_RECORD, |old: Option<ServiceRecord>| {
+        let old = old.unwrap_or_default();
+        Some(merged(old.clone(), node, &theirs, &config.members)).filter(|new| *new != old)
+    })
+}
+
+/// A service is required from the time that a master has it, until a master that had it removes it,
+/// or no member has it. So a master that was elected as the last resort stays unfit.
+fn merged(
+    mut record: ServiceRecord,
+    node: &str,
+    new: &NodeServices,
+    members: &Membership,
+) -> ServiceRecord {
+    let old = record.nodes.remove(node).unwrap_or_default();
+    if new.term != 0 {
+        record.required.retain(|name| !has(&old, name));
+        record.required.extend(new.services.keys().filter(|it| has(new, it)).cloned());
+    }
+    record.nodes.extend((!new.services.is_empty()).then(|| (node.to_owned(), new.clone())));
+    record.nodes.retain(|node, _| members.all().any(|it| it.id.as_str() == node));
+    let ServiceRecord { nodes, required } = &mut record;
+    required.retain(|name| nodes.values().any(|node| node.services.contains_key(name)));
+    record
+}
+
+fn has(node: &NodeServices, name: &str) -> bool {
+    node.services.get(name).is_some_and(LocalService::counts)
+}
+
+/// Without what would make the record large, or change it often.
+fn bounded(mut node: NodeServices) -> NodeServices {
+    node.services =
+        node.services.into_iter().filter(|(name, _)| is_name(name)).take(SERVICES_MAX).collect();
+    for service in node.services.values_mut() {
+        service.addresses.truncate(RECORDED_ADDRESSES_MAX);
+        let texts = [
+            &mut service.digest,
+            &mut service.failure,
+            &mut service.obstacle,
+            &mut service.mistake,
+        ];
+        for text in texts.into_iter().flatten().chain(&mut service.addresses) {
+            *text = one_line(text, TEXT_BYTES_MAX);
+        }
+        if node.term == 0 {
+            service.since_ms = 0;
+        }
+    }
+    node
+}

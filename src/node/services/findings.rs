@@ -1,0 +1,104 @@
+//! What this node knows about its services beyond their entries in the record (R192).
+
+use std::time::Duration;
+
+use quorate_config::wire::codes::Code;
+use quorate_config::wire::findings::Finding;
+use quorate_config::wire::services::{RunnerPhase, RunnerReport, ServiceState};
+use quorate_system::poll::Deadline;
+
+use super::{NO_RUNNER, Services, State};
+use crate::core::objections::ObjectionSource;
+
+/// How long the runner may take for a sign of life, and the least time between two requests.
+const PING_WITHIN: Duration = Duration::from_secs(5);
+
+/// A failure of a service on this node as master.
+#[derive(Debug)]
+pub(super) struct FailedStart {
+    digest: Option<String>,
+    reason: String,
+}
+
+impl State {
+    fn awaits_ping(&self) -> bool {
+        self.runner.as_ref().and_then(|it| it.ping).is_some_and(|it| it != self.ping.0)
+    }
+
+    /// A failure counts until the service works here, or is changed. Time alone repairs nothing.
+    pub(super) fn note_failed_starts(&mut self, report: &RunnerReport) {
+        self.failed_starts.retain(|name, failed| {
+            let service = report.services.get(name).filter(|it| it.digest == failed.digest);
+            report.reloads.is_none() || service.is_some_and(|it| it.state != ServiceState::Running)
+        });
+        for (name, service) in &report.services {
+            // Any other obstacle is observed for as long as it lasts.
+            let is_own_fault = service.obstacle.is_none() || service.has_failed_run;
+            if let (ServiceState::Failed, Some(why)) = (service.state, &service.failure)
+                && is_own_fault
+            {
+                let failed = FailedStart { digest: service.digest.clone(), reason: why.clone() };
+                self.failed_starts.insert(name.clone(), failed);
+            }
+        }
+    }
+}
+
+impl Services {
+    /// Asks the runner for a sign of life. A follower would otherwise not notice that it hangs.
+    pub(crate) fn ping(&self) {
+        let mut state = self.lock();
+        if state.is_attached
+            && !state.awaits_ping()
+            && state.ping.1.is_none_or(Deadline::has_passed)
+        {
+            state.ping = (state.ping.0 + 1, Some(Deadline::after(PING_WITHIN)));
+            self.session_waker.wake();
+        }
+    }
+
+    /// `disk` is what may keep the runner from writing its record.
+    pub(crate) fn findings(&self, disk: Option<&Finding>) -> Vec<Finding> {
+        let node = self.driver.name();
+        let objections = self.health.objections().by_source();
+        let objection = objections.into_iter().find(|it| it.0 == ObjectionSource::ServiceRunner);
+        let state = self.lock();
+        let runner = objection.and_then(|(_, why)| {
+            let advice = format!("read the log of quorate-services on {node}");
+            let message = format!("on {node}, {why}");
+            match &state.runner {
+                None if state.abandoned.is_none() => {
+                    let message = format!("on {node}, {NO_RUNNER}");
+                    let advice =
+                        format!("start the service quorate-services on {node}, or read its log");
+                    Some(Finding::fault(Code::RunnerDown, message, advice))
+                }
+                Some(it) if it.services.values().any(|it| it.has_failed_stop) => None,
+                Some(it) if it.phase == RunnerPhase::Ready => {
+                    Some(Finding::risk(Code::RunnerDown, message, advice).because(disk))
+                }
+                Some(_) | None => Some(Finding::risk(Code::RunnerDown, message, advice)),
+            }
+        });
+        let hangs = state.awaits_ping() && state.ping.1.is_some_and(Deadline::has_passed);
+        let hanging = hangs.then(|| {
+            let message = format!("on {node}, the service runner does not answer");
+            Finding::fault(
+                Code::RunnerDown,
+                message,
+                format!("restart the service quorate-services on {node}"),
+            )
+        });
+        let is_past = |name: &String| {
+            let service = state.runner.as_ref().and_then(|it| it.services.get(name));
+            service.is_some_and(|it| matches!(it.state, ServiceState::Idle | ServiceState::Backup))
+        };
+        let failed = state.failed_starts.iter().filter(|it| is_past(it.0)).map(|(name, failed)| {
+            let message =
+                format!("service {name} failed when {node} last ran it: {}", failed.reason);
+            let advice = format!("repair that, then reload quorate on {node}");
+            Finding::risk(Code::StartFailed, message, advice).of(name)
+        });
+        hanging.or(runner).into_iter().chain(failed).collect()
+    }
+}

@@ -1,0 +1,309 @@
+//! The daemon's part in services. It runs nothing of them: [`crate::runner`] does. It tells
+//! the runner what the cluster looks like, passes its reports on to the election, and compares the
+//! services of all nodes.
+
+mod session;
+mod fitness;
+mod findings;
+mod comparison;
+mod older_nodes;
+pub mod report;
+mod child;
+mod marker;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::path::PathBuf;
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use child::RunnerChild;
+use findings::FailedStart;
+use marker::CleanupMarker;
+use quorate_config::settings::cluster::ClusterDocument;
+use quorate_config::settings::node::NodeSettings;
+use quorate_config::settings::paths::Paths;
+use quorate_config::settings::service;
+use quorate_config::wire::peer_link::{PeerAnswer, PeerServiceRequest};
+use quorate_config::wire::services::{
+    LocalService, NodeServices, RunnerOrder, RunnerReport, SERVICE_RECORD, ServiceRecord,
+    ServiceReport,
+};
+use quorate_protocol::durable::Document;
+use quorate_protocol::runner::knowledge;
+use quorate_protocol::types::{Hash, Term};
+use quorate_protocol::undo::UndoState;
+use quorate_system::clock;
+use quorate_system::poll::{Deadline, Waker};
+use quorate_system::thread::{lock, spawn};
+
+use crate::core::driver::{Driver, Notice};
+use crate::extension::Extension;
+use crate::health::fitness::NodeHealth;
+use crate::peer_requests::PeerRequests;
+use crate::runner::files;
+
+/// How long the runner may take to start for the first service, and to read the files.
+const RUNNER_WITHIN: Duration = Duration::from_secs(10);
+/// The most orders that wait for the runner.
+const ORDERS_MAX: usize = 64;
+const NO_RUNNER: &str = "the service runner is not running";
+
+#[derive(Debug)]
+pub struct Services {
+    driver: Arc<Driver>,
+    health: Arc<NodeHealth>,
+    peers: Arc<PeerRequests>,
+    extensions: Vec<Arc<dyn Extension>>,
+    directory: PathBuf,
+    has_own_position: bool,
+    is_fenced: bool,
+    marker: CleanupMarker,
+    state: Mutex<State>,
+    reported: Condvar,
+    session_waker: Arc<Waker>,
+    comparison_waker: Arc<Waker>,
+    /// The stopped services, and the text from which they were read.
+    stopped: Mutex<Option<(Hash, BTreeSet<String>)>>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// The names of the service files, for as long as no runner reports them.
+    files: BTreeSet<String>,
+    is_attached: bool,
+    runner: Option<RunnerReport>,
+    reloads: u64,
+    /// The number of the last request for a sign of life, and when the answer is overdue.
+    ping: (u64, Option<Deadline>),
+    orders: Vec<RunnerOrder>,
+    /// Until then a runner that is starting is no objection: adding the first service must not move
+    /// mastership.
+    lenient_until: Option<Deadline>,
+    /// Set while the node has had steps with a `stop`, its service files are gone, and no runner has
+    /// reported since the start: the number of the last confirmation at that start.
+    abandoned: Option<u64>,
+    /// By service. A reload says that they were repaired.
+    failed_starts: BTreeMap<String, FailedStart>,
+}
+
+impl Services {
+    /// What the services count as until a runner reports (R134). The node has to know that before it
+    /// sends anything. Without service files no runner may ever start, so an operator can confirm.
+    pub(crate) fn first_report(paths: &Paths) -> UndoState {
+        let names = files::names(&service::directory(&paths.config.path));
+        if !names.is_ok_and(|it| it.is_empty()) {
+            knowledge::before_first_report()
+        } else if CleanupMarker::read(&paths.state_dir.path).is_set() {
+            UndoState::Failed(Term(0))
+        } else if RunnerChild::new(paths).has_record() {
+            knowledge::before_first_report()
+        } else {
+            UndoState::Done
+        }
+    }
+
+    /// Objects to this node as master if it has services, until their runner has reported.
+    pub(crate) fn start(
+        driver: &Arc<Driver>,
+        health: &Arc<NodeHealth>,
+        peers: &Arc<PeerRequests>,
+        extensions: &[Arc<dyn Extension>],
+        settings: &NodeSettings,
+        paths: &Paths,
+    ) -> io::Result<Arc<Self>> {
+        let wakers = [Arc::new(Waker::new()?), Arc::new(Waker::new()?)];
+        let [session_waker, comparison_waker] = wakers.clone();
+        let services = Arc::new(Self {
+            driver: Arc::clone(driver),
+            health: Arc::clone(health),
+            peers: Arc::clone(peers),
+            extensions: extensions.to_vec(),
+            directory: service::directory(&paths.config.path),
+            has_own_position: settings.position.is_some(),
+            is_fenced: settings.watchdog.is_some()
+                || settings.hooks.as_ref().is_some_and(|it| it.fence.is_some()),
+            marker: CleanupMarker::read(&paths.state_dir.path),
+            state: Mutex::default(),
+            reported: Condvar::new(),
+            session_waker,
+            comparison_waker,
+            stopped: Mutex::default(),
+        });
+        driver.subscribe(move |notice| {
+            if matches!(
+                notice,
+                Notice::Committed(_)
+                    | Notice::Events
+                    | Notice::GateOpened
+                    | Notice::Holders
+                    | Notice::Jobs
+            ) {
+                wakers.iter().for_each(|waker| waker.wake());
+            }
+        });
+        services.list_files();
+        let child = RunnerChild::new(paths);
+        let mut state = services.lock();
+        state.abandoned =
+            (services.marker.is_set() && state.files.is_empty()).then(|| driver.confirmation());
+        drop(state);
+        services.object();
+        let (answering, watching) = (Arc::clone(&services), Arc::clone(&services));
+        peers.register(move |peer, request, _| {
+            Some((answering.answer_peer(peer.as_str(), request), Vec::new()))
+        });
+        spawn("services", move || comparison::run(&watching, child))?;
+        Ok(services)
+    }
+
+    /// Has the runner read the files again. Returns the number of this request.
+    pub(crate) fn reload(&self) -> u64 {
+        let mut state = self.lock();
+        if state.files.is_empty() && !state.is_attached {
+            state.lenient_until = Some(Deadline::after(RUNNER_WITHIN));
+        }
+        state.failed_starts.clear();
+        state.reloads += 1;
+        let number = state.reloads;
+        drop(state);
+        self.list_files();
+        self.session_waker.wake();
+        self.comparison_waker.wake();
+        number
+    }
+
+    /// The same, and waits until that has had its effect.
+    pub(crate) fn reload_and_wait(&self) -> Result<(), String> {
+        let number = self.reload();
+        let is_pending = |state: &mut State| {
+            (state.is_attached || !state.files.is_empty())
+                && state.runner.as_ref().and_then(|it| it.reloads) < Some(number)
+        };
+        let waited = self.reported.wait_timeout_while(self.lock(), RUNNER_WITHIN, is_pending);
+        match waited.unwrap_or_else(PoisonError::into_inner) {
+            (_, wait) if !wait.timed_out() => Ok(()),
+            (state, _) if state.is_attached => {
+                Err("the service runner has not read the files in time: read its log".into())
+            }
+            _ => Err(format!("{NO_RUNNER}: start the service quorate-services, or read its log")),
+        }
+    }
+
+    /// Has the master restart the service `name`.
+    pub(crate) fn restart(&self, name: &str) -> Result<(), String> {
+        self.ask_master(&PeerServiceRequest::RestartService(name.to_owned()))
+    }
+
+    /// The services of the cluster, for `status`.
+    pub fn report(&self) -> Vec<ServiceReport> {
+        let mut record: ServiceRecord = self.driver.record(SERVICE_RECORD).unwrap_or_default();
+        let own = self.own_services();
+        if record.nodes.is_empty() && own.services.is_empty() {
+            return Vec::new();
+        }
+        record.nodes.insert(self.driver.name().to_string(), own);
+        let committed = self.driver.committed();
+        report::services(
+            &record,
+            &self.driver.status(),
+            &committed.config,
+            &self.stopped(&committed),
+            &older_nodes::find(&self.driver),
+        )
+    }
+
+    fn ask_master(&self, request: &PeerServiceRequest) -> Result<(), String> {
+        let answer = self.peers.ask_master::<PeerAnswer>(request)?;
+        if answer == PeerAnswer::Noted { Ok(()) } else { Err(answer.into_failure()) }
+    }
+
+    fn answer_peer(&self, peer: &str, request: PeerServiceRequest) -> PeerAnswer {
+        let outcome = match request {
+            PeerServiceRequest::Services(theirs) => {
+                comparison::record(&self.driver, peer, theirs).map_err(|why| why.to_string())
+            }
+            PeerServiceRequest::RestartService(name) => self.restart_here(name),
+        };
+        outcome.map_or_else(PeerAnswer::Unavailable, |()| PeerAnswer::Noted)
+    }
+
+    fn restart_here(&self, name: String) -> Result<(), String> {
+        let (own, node) = (self.own_services(), self.driver.name());
+        let is_stopped = self.stopped(&self.driver.committed()).contains(&name);
+        let mut state = self.lock();
+        if own.term == 0 || state.orders.len() >= ORDERS_MAX {
+            return Err(format!("{node} does not act as master now: try again"));
+        }
+        if is_stopped {
+            return Err(format!("{name} is stopped: start it with quorate service start {name}"));
+        }
+        if own.services.get(&name).is_none_or(|it| it.digest.is_none()) {
+            return Err(format!(
+                "the master, {node}, does not run that service: see `quorate services`"
+            ));
+        }
+        state.orders.push(RunnerOrder::Restart(name));
+        self.session_waker.wake();
+        Ok(())
+    }
+
+    fn own_services(&self) -> NodeServices {
+        let term = self.driver.serving(clock::now()).map_or(0, |(term, _)| term.0);
+        let state = self.lock();
+        let services = match state.runner.as_ref().filter(|it| it.reloads.is_some()) {
+            Some(runner) => {
+                let hindered = |(name, it): (&String, &LocalService)| {
+                    (
+                        name.clone(),
+                        LocalService {
+                            obstacle: it.obstacle.clone().or_else(|| runner.obstacle.clone()),
+                            ..it.clone()
+                        },
+                    )
+                };
+                runner.services.iter().map(hindered).collect()
+            }
+            None => {
+                let unknown =
+                    LocalService { obstacle: Some(NO_RUNNER.into()), ..LocalService::default() };
+                state.files.iter().map(|name| (name.clone(), unknown.clone())).collect()
+            }
+        };
+        NodeServices { term, services, is_fenced: self.is_fenced }
+    }
+
+    fn stopped(&self, committed: &Document) -> BTreeSet<String> {
+        let mut known = lock(&self.stopped);
+        known.take_if(|(hash, _)| *hash != committed.body_hash());
+        let read = || {
+            // Spares most documents the parse.
+            let text = Some(&*committed.body).filter(|body| body.contains(service::STOPPED_KEY));
+            let document = text.and_then(|text| ClusterDocument::committed(text).ok());
+            (committed.body_hash(), document.map(|it| it.stopped_services).unwrap_or_default())
+        };
+        known.get_or_insert_with(read).1.clone()
+    }
+
+    /// Ends the wait for a runner that would have nothing to run, if an operator has confirmed.
+    fn apply_confirmation(&self) {
+        let confirmation = self.driver.confirmation();
+        if self.lock().abandoned.take_if(|before| confirmation > *before).is_some() {
+            self.marker.set(false);
+            self.driver.set_service_undo(UndoState::Done);
+        }
+    }
+
+    fn list_files(&self) {
+        match files::names(&self.directory) {
+            Ok(names) => self.lock().files = names,
+            Err(error) => {
+                log::error!("cannot list the services in {}: {error}", self.directory.display())
+            }
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        lock(&self.state)
+    }
+}

@@ -1,0 +1,48 @@
+//! Makes a node of a release without services the last resort. It takes itself for fit, so the
+//! others judge it: they count it as unhealthy, and the first fit one takes mastership over from it.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use log::Level;
+use quorate_config::wire::hello::FeatureLevel;
+use quorate_protocol::effects::ClientRequest;
+use quorate_protocol::types::NodeId;
+use quorate_system::poll::Deadline;
+
+use crate::core::driver::{Driver, View};
+use crate::events::logger::repeated;
+
+/// The interval between two requests to an older master.
+const ASK_EVERY: Duration = Duration::from_secs(1);
+
+/// The members whose latest hello was that of such a release.
+pub(super) fn find(driver: &Driver) -> BTreeSet<NodeId> {
+    let is_older = |level| level < FeatureLevel::SERVICES;
+    let peers = driver.connections().into_iter();
+    peers.filter(|(_, it)| it.peer_info.level.is_some_and(is_older)).map(|(id, _)| id).collect()
+}
+
+/// Asks an older master to hand over to this node, which has a service to run. `next` is the
+/// earliest time of a request. Returns when to call it again.
+pub(super) fn take_over(driver: &Driver, next: &mut Deadline) -> Option<Deadline> {
+    let older = find(driver);
+    if older.is_empty() {
+        return None;
+    }
+    let View { status, ranking, .. } = driver.view();
+    let master = status.master.as_ref().filter(|it| older.contains(&it.id))?;
+    let first = ranking.iter().find(|it| it.ineligibility.is_none() && it.id != master.id);
+    // A transfer away from a master that waits for `fence` would confirm that the lost nodes are out.
+    let is_fenced = !status.has_fence || driver.has_fenced_all(&master.id, master.term);
+    if !(status.moves_by_itself && is_fenced && first.is_some_and(|it| it.id == status.node)) {
+        return Some(Deadline::after(ASK_EVERY));
+    }
+    if next.has_passed() {
+        let why = format!("asking {} to hand over: its release cannot run services", master.id);
+        repeated(Level::Info, why);
+        driver.submit(ClientRequest::Transfer { to: Some(status.node.clone()) });
+        *next = Deadline::after(ASK_EVERY);
+    }
+    Some(*next)
+}

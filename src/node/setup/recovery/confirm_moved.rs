@@ -1,0 +1,36 @@
+//! `quorate confirm-moved`: an operator confirms that a state was moved here and not copied (R53).
+//! A disk that is known to have been rolled back is refused.
+
+use quorate_config::settings::cluster::parse_config;
+use quorate_config::settings::paths::Paths;
+use quorate_system::failure::{Exit, Failure};
+
+use crate::setup::init::CommandOutput;
+use crate::storage::machine_binding;
+use crate::storage::state_dir::StateDir;
+use crate::storage::state_file::StateFile;
+
+/// `quorate confirm-moved`.
+pub fn confirm_moved(paths: &Paths) -> Result<CommandOutput, Failure> {
+    let directory = StateDir::open(&paths.state_dir.path)?;
+    let mut store = StateFile::load(directory, parse_config)?;
+    if let Some(why) = store.disk_metadata().suspended() {
+        let message = format!("{why}; {}", crate::storage::RENEW);
+        return Err(Failure::new(Exit::Config, message));
+    }
+    let then = store.disk_metadata().marks().binding;
+    let now = machine_binding::here(store.directory(), store.last().identity.storage);
+    let found = machine_binding::differences(&then, &now);
+    let node = &store.last().identity.node;
+    let note = if found.is_empty() {
+        format!("the state of {node} has not moved: nothing to confirm")
+    } else {
+        format!(
+            "the state of {node} belongs here now ({}): start `quorate serve`",
+            found.join(", ")
+        )
+    };
+    store.disk_metadata().bind(machine_binding::joined(then, now));
+    store.probe()?;
+    Ok(CommandOutput { text: String::new(), notes: vec![note] })
+}

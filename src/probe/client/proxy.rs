@@ -1,0 +1,69 @@
+//! An HTTP proxy and its login.
+
+use base64ct::{Base64, Encoding};
+use quorate_config::settings::address::Address;
+use quorate_config::wire::http::percent_decoded;
+
+use super::stream::Stream;
+use super::{Client, ClientError, http};
+use crate::settings::url::ProxyUrl;
+
+/// The header with the login. It is for the proxy, and never goes through a tunnel.
+pub const AUTHORIZATION: &str = "Proxy-Authorization";
+
+pub struct Proxy {
+    url: ProxyUrl,
+    /// The value of [`AUTHORIZATION`].
+    pub authorization: Option<String>,
+}
+
+impl Proxy {
+    /// The client's proxy. Its login is in `headers`, or else in its URL.
+    pub fn of(
+        client: Client<'_>,
+        headers: &[(String, String)],
+    ) -> Result<Option<Self>, ClientError> {
+        let Some(secret) = &client.transport.proxy else { return Ok(None) };
+        let text = client.context.reveal(secret).map_err(ClientError::local)?;
+        let url = ProxyUrl::parse(&text)
+            .map_err(|why| ClientError::local(format!("correct the file of `proxy`: {why}")))?;
+        let basic = |login: &String| {
+            format!("Basic {}", Base64::encode_string(percent_decoded(login).as_bytes()))
+        };
+        let given = http::find(headers, AUTHORIZATION).map(str::to_owned);
+        Ok(Some(Self { authorization: given.or(url.login.as_ref().map(basic)), url }))
+    }
+
+    /// The password in its URL.
+    pub fn password(&self) -> Option<String> {
+        Some(percent_decoded(self.url.login.as_ref()?.split_once(':')?.1))
+    }
+
+    pub(super) fn connect<'a>(&self, client: Client<'a>) -> Result<Stream<'a>, ClientError> {
+        Stream::direct(client, &self.url.host, self.url.port)
+    }
+
+    /// A tunnel to a server (RFC 9110, section 9.3.6).
+    pub(super) fn tunnel<'a>(
+        &self,
+        client: Client<'a>,
+        host: &str,
+        port: u16,
+    ) -> Result<Stream<'a>, ClientError> {
+        let address = Address { host, port }.for_others();
+        let mut head = format!("CONNECT {address} HTTP/1.1\r\nHost: {address}\r\n");
+        if let Some(value) = &self.authorization {
+            head += &http::header_line(AUTHORIZATION, value)?;
+        }
+        let mut stream = self.connect(client)?;
+        stream.write_all((head + "\r\n").as_bytes())?;
+        let status = http::final_head(&mut stream)?.status;
+        let remedy = match (status, &self.authorization) {
+            (200..300, _) => return Ok(stream),
+            (407, None) => "; write `proxy` as http://USER:PASSWORD@HOST:PORT",
+            (407, Some(_)) => ": it refuses the login",
+            _ => "",
+        };
+        Err(ClientError::remote(format!("the proxy answers with status {status}{remedy}")))
+    }
+}

@@ -1,0 +1,280 @@
+//! TLS 1.2 and 1.3 with servers that are not quorate: whom to trust, and errors in plain words.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+
+use quorate_protocol::types::Hash;
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{ResolvesClientCert, Resumption};
+use rustls::crypto::verify_tls13_signature_with_raw_key;
+use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms};
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::sign::CertifiedKey;
+use rustls::{AlertDescription, CertificateError, CipherSuite, ClientConfig, ClientConnection};
+use rustls::{DigitallySignedStruct, Error, OtherError, SignatureScheme, SupportedCipherSuite};
+
+use super::certificate::{self, Certificate};
+use super::trust::{self, CachedAlgorithm, ChainEnd, KnownSignatures, Roots, Verification};
+use super::{Client, ClientError};
+use crate::settings::secret::Secret;
+
+/// How to watch a server with which this client has nothing in common.
+pub(super) const WAY_OUT: &str = "use a plain `tcp` check, or a `command` with check_http";
+
+/// Signatures that ring cannot verify: P-521, Ed448, RSA-PSS keys and SHA-1 (RFC 8446, 4.2.3).
+const UNVERIFIABLE_SCHEMES: [u16; 7] = [0x0603, 0x0808, 0x0809, 0x080a, 0x080b, 0x0201, 0x0203];
+
+/// A connection to `host` that offers these `protocols` by ALPN, before its handshake; and its
+/// verifier.
+pub(super) fn connection(
+    client: Client<'_>,
+    host: &str,
+    protocols: &[&str],
+) -> Result<(ClientConnection, Arc<ServerVerifier>), ClientError> {
+    let unusable = |error: Error| ClientError::local(format!("cannot set up TLS: {error}"));
+    let mut provider = rustls::crypto::ring::default_provider();
+    // Browsers prefer it too, and processors compute its hash faster than SHA-384.
+    let preferred = |it: &SupportedCipherSuite| it.suite() == CipherSuite::TLS13_AES_128_GCM_SHA256;
+    let index = provider.cipher_suites.iter().position(preferred).unwrap_or_default();
+    provider.cipher_suites.swap(0, index);
+    let provider = Arc::new(provider);
+    let trust = trust(client)?;
+    let own =
+        client.transport.identity().map(|(chain, key)| identity(client, &provider, chain, key));
+    let own = ClientIdentity { key: own.transpose()?.map(Arc::new), was_requested: false.into() };
+    let verifier = Arc::new(ServerVerifier {
+        trust,
+        own: Arc::new(own),
+        now: client.context.now().0 / 1000,
+        algorithms: provider.signature_verification_algorithms,
+        known: client.context.signatures.clone(),
+        presented: OnceLock::new(),
+    });
+    let mut config = ClientConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .map_err(unusable)?
+        .dangerous()
+        .with_custom_certificate_verifier(verifier.clone())
+        .with_client_cert_resolver(verifier.own.clone());
+    config.resumption = Resumption::disabled();
+    config.alpn_protocols = protocols.iter().map(|it| it.as_bytes().to_vec()).collect();
+    let name = client.transport.sni.as_deref().unwrap_or(host).trim_end_matches('.');
+    let name = ServerName::try_from(name.to_owned()).map_err(|_| {
+        ClientError::remote(format!("quorate's TLS does not accept the name {name}; set `sni`"))
+    })?;
+    Ok((ClientConnection::new(config.into(), name).map_err(unusable)?, verifier))
+}
+
+/// The client's certificate. rustls would refuse one of X.509 version 1, which servers accept.
+fn identity(
+    client: Client<'_>,
+    provider: &CryptoProvider,
+    chain: &Secret,
+    key: &Secret,
+) -> Result<CertifiedKey, ClientError> {
+    let read = |secret| client.context.reveal(secret).map_err(ClientError::local);
+    let key = PrivateKeyDer::from_pem_slice(read(key)?.as_bytes()).map_err(|_| {
+        ClientError::local("`client_key` has no key; it must be PEM, without a passphrase")
+    })?;
+    let key = provider.key_provider.load_private_key(key).map_err(|_| {
+        ClientError::local(
+            "`client_key` must be RSA of 2,048 bits or more, P-256, P-384 or Ed25519",
+        )
+    })?;
+    let chain = read(chain)?;
+    let chain: Vec<_> =
+        CertificateDer::pem_slice_iter(chain.as_bytes()).map_while(Result::ok).collect();
+    let own = chain.first().and_then(|der| Certificate::parse(der));
+    let own = own.ok_or_else(|| ClientError::local("`client_cert` contains no certificate"))?;
+    if key.public_key().is_some_and(|public| *public != *own.key()) {
+        return Err(ClientError::local("`client_key` is not the key of `client_cert`"));
+    }
+    Ok(CertifiedKey::new(chain, key))
+}
+
+/// What a server gets that requests a client certificate.
+#[derive(Debug)]
+pub(super) struct ClientIdentity {
+    key: Option<Arc<CertifiedKey>>,
+    pub(super) was_requested: AtomicBool,
+}
+
+impl ResolvesClientCert for ClientIdentity {
+    fn resolve(&self, _: &[&[u8]], _: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
+        self.was_requested.store(true, Ordering::Relaxed);
+        self.key.clone()
+    }
+
+    fn has_certs(&self) -> bool {
+        self.key.is_some()
+    }
+}
+
+#[derive(Debug)]
+enum Trust {
+    Roots(Arc<Roots>),
+    Pins(Vec<Hash>),
+    Any,
+}
+
+fn trust(Client { context, transport, .. }: Client<'_>) -> Result<Trust, ClientError> {
+    if transport.is_insecure {
+        return Ok(Trust::Any);
+    }
+    if !transport.pins.is_empty() {
+        return Ok(Trust::Pins(transport.pins.clone()));
+    }
+    let Some(ca) = &transport.ca else { return context.roots().map(Trust::Roots) };
+    let mut roots = Roots::parse(&context.reveal(ca).map_err(ClientError::local)?)
+        .ok_or_else(|| ClientError::local("`ca` contains no certificate; it must be PEM"))?;
+    roots.is_private = true;
+    Ok(Trust::Roots(roots.into()))
+}
+
+/// Verifies the certificates of one connection, and describes them even if they are refused.
+#[derive(Debug)]
+pub(super) struct ServerVerifier {
+    trust: Trust,
+    pub(super) own: Arc<ClientIdentity>,
+    /// Cluster time, in seconds: this machine's clock may be wrong (M14).
+    now: u64,
+    algorithms: WebPkiSupportedAlgorithms,
+    known: Arc<KnownSignatures>,
+    pub(super) presented: OnceLock<PresentedChain>,
+}
+
+#[derive(Debug)]
+pub(super) struct PresentedChain {
+    /// The hash of the server's own certificate.
+    pub(super) hash: Hash,
+    /// When each certificate expires, its own first.
+    pub(super) expiries: Vec<u64>,
+    /// The end of the chain, if it was accepted.
+    pub(super) end: Option<ChainEnd>,
+}
+
+impl ServerVerifier {
+    /// If any certificate is accepted, a signature proves nothing. Ignoring it admits devices with
+    /// short or unusual keys.
+    fn signature(
+        &self,
+        own: &[u8],
+        is_signed_by: &dyn Fn(&[u8]) -> bool,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        let is_signed = || Certificate::parse(own).is_some_and(|own| is_signed_by(own.key()));
+        if matches!(self.trust, Trust::Any) || is_signed() {
+            return Ok(HandshakeSignatureValid::assertion());
+        }
+        Err(refusal(
+            "the server's signature is wrong, or made with a key that quorate cannot verify, such \
+             as RSA of less than 2,048 bits; `insecure` accepts it"
+                .into(),
+        ))
+    }
+}
+
+/// Carries `reason` through rustls to [`explain`].
+fn refusal(reason: String) -> Error {
+    CertificateError::Other(OtherError(Arc::new(ClientError::remote(reason)))).into()
+}
+
+impl ServerCertVerifier for ServerVerifier {
+    fn verify_server_cert(
+        &self,
+        own: &CertificateDer<'_>,
+        others: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        _ocsp: &[u8],
+        _machine_time: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        let hash = certificate::hash(own);
+        let expiries: Vec<_> =
+            [own].into_iter().chain(others).map_while(|it| certificate::expiry(it)).collect();
+        let verdict = match &self.trust {
+            Trust::Roots(roots) => {
+                let (all, known) = (self.algorithms.all.iter(), &*self.known);
+                let cached =
+                    Vec::from_iter(all.map(|it| CachedAlgorithm { algorithm: *it, known }));
+                let algorithms = &Vec::from_iter(cached.iter().map(|it| it as _));
+                Verification { roots, own, others, algorithms, now: self.now }.run(name).map(Some)
+            }
+            Trust::Pins(pins) if !pins.contains(&hash) => {
+                Err("the certificate does not match `pin`".into())
+            }
+            Trust::Pins(_) | Trust::Any => Ok(expiries.first().copied().map(ChainEnd::own)),
+        };
+        let end = verdict.clone().unwrap_or_default();
+        self.presented.get_or_init(|| PresentedChain { hash, expiries, end });
+        verdict.map(|_| ServerCertVerified::assertion()).map_err(refusal)
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        own: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        let row = self.algorithms.mapping.iter().find(|(scheme, _)| *scheme == signed.scheme);
+        self.signature(own, &|key| {
+            row.is_some_and(|(_, by)| trust::is_signed(key, by, message, signed.signature()))
+        })
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        own: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.signature(own, &|key| {
+            verify_tls13_signature_with_raw_key(message, &key.into(), signed, &self.algorithms)
+                .is_ok()
+        })
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        let mut schemes = self.algorithms.supported_schemes();
+        if matches!(self.trust, Trust::Any) {
+            schemes.extend(UNVERIFIABLE_SCHEMES.map(SignatureScheme::from));
+        }
+        schemes
+    }
+}
+
+/// The usual failures in plain words, and the others in those of rustls.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the enums of rustls are open")]
+pub(super) fn explain(error: &Error) -> String {
+    use AlertDescription as Alert;
+    let limit = match error {
+        Error::InvalidCertificate(CertificateError::Other(reason)) => return reason.0.to_string(),
+        Error::InvalidMessage(_) => return "the server does not speak TLS on this port".into(),
+        Error::AlertReceived(Alert::UnrecognisedName) => {
+            return "the server does not know this name; `sni` sets another".into();
+        }
+        Error::AlertReceived(Alert::CertificateRequired) => {
+            return "the server requires a client certificate; set `client_cert`".into();
+        }
+        Error::AlertReceived(
+            alert @ (Alert::BadCertificate | Alert::UnknownCA | Alert::CertificateExpired),
+        ) => {
+            return format!(
+                "the server refuses the client certificate ({alert:?}); check `client_cert`"
+            );
+        }
+        Error::AlertReceived(Alert::NoApplicationProtocol) => {
+            return "the server refuses HTTP/1.1, and quorate does not speak HTTP/2; use a `tls` \
+                    check"
+                .into();
+        }
+        Error::AlertReceived(Alert::HandshakeFailure | Alert::InsufficientSecurity) => {
+            "the server refuses the TLS handshake: it needs a client certificate, or what quorate \
+             lacks (RSA key exchange, DHE, CBC, P-521)"
+        }
+        Error::AlertReceived(Alert::ProtocolVersion) | Error::PeerIncompatible(_) => {
+            "the server needs a version or option of TLS that quorate lacks, which has 1.2 and 1.3"
+        }
+        _ => return format!("TLS failed: {error}"),
+    };
+    format!("{limit}; {WAY_OUT}")
+}

@@ -1,0 +1,54 @@
+//! The `domain` probe: when a registration expires, according to its registry. A registry that
+//! fails says nothing about the domain, so that is an error.
+
+use super::ProbeFinding;
+use super::evidence::Evidence;
+use crate::client::rdap::{self, Registration};
+use crate::client::{Client, ClientError, certificate};
+use crate::settings::probes::DomainProbe;
+
+/// The statuses in which a domain is not published in the DNS (RFC 5731, section 2.3; RFC 3915),
+/// by their names in RDAP (RFC 8056, section 2).
+const SUSPENDED: [&str; 4] = ["client hold", "server hold", "redemption period", "pending delete"];
+/// The registry has added a year at the expiry, which the registrar takes back unless it is paid.
+const RENEWED_ON_CREDIT: &str = "auto renew period";
+const DAY_S: u64 = 86_400;
+
+pub(super) fn probe(
+    client: Client<'_>,
+    to: &DomainProbe,
+    evidence: &mut Evidence<'_>,
+) -> ProbeFinding {
+    let (name, now_s) = (&to.name, client.context.now().0 / 1000);
+    let least_s = evidence.probe.expires_in.unwrap_or_default().as_secs();
+    let is_settled = |it: &Registration| {
+        it.expiry_s.is_some_and(|expiry| expiry.saturating_sub(now_s) > least_s)
+            && !SUSPENDED.iter().chain([&RENEWED_ON_CREDIT]).any(|status| it.has(status))
+    };
+    let found = rdap::registration(client, name, to.server.as_ref(), &is_settled);
+    let down = |reason: String| Err(ClientError::remote(reason));
+    let Some(registration) = found.map_err(ClientError::local)? else {
+        return down(format!("{name} is not registered, or is a name within another domain"));
+    };
+    if let Some(expiry_s) = registration.expiry_s {
+        evidence.measure("probe_domain_expiry_timestamp_seconds", expiry_s as f64);
+    }
+    if let Some(status) = SUSPENDED.iter().find(|status| registration.has(status)) {
+        return down(format!("{name} has the status \"{status}\""));
+    }
+    let expiry_s = registration.expiry_s.ok_or_else(|| {
+        ClientError::local(format!("the registry publishes no expiry of {name}; remove this check"))
+    })?;
+    let date = certificate::date(expiry_s);
+    match expiry_s.checked_sub(now_s) {
+        None => return down(format!("{name} expired at {date}")),
+        Some(left_s) if left_s < least_s => evidence.warn(match left_s / DAY_S {
+            ..2 => format!("{name} expires soon, at {date}"),
+            days => format!("{name} expires in {days} days, at {date}"),
+        }),
+        Some(_) if registration.has(RENEWED_ON_CREDIT) => evidence
+            .warn(format!("{name} was renewed at its expiry; check that the registrar is paid")),
+        Some(_) => {}
+    }
+    Ok(format!("{name} expires at {date}"))
+}

@@ -1,0 +1,157 @@
+//! What a probe collects besides its outcome, and the expectations that several kinds share.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use quorate_alerting::observation::{DETAIL_BYTES_MAX, Measurement};
+use quorate_protocol::text::shortened;
+use quorate_protocol::time::WallTime;
+
+use crate::client::redact::redact;
+use crate::client::stream::ConnectionTrace;
+use crate::client::trust::ChainEnd;
+use crate::client::{ClientError, certificate};
+use crate::settings::probes::Probe;
+
+/// How much of an answer is quoted.
+const QUOTE_BYTES_MAX: usize = 600;
+/// How much of a long body counts as a secret; it limits the time for redaction.
+const SECRET_BYTES_MAX: usize = 16 << 10;
+
+/// The transcript and the measurements of one probe.
+pub(super) struct Evidence<'a> {
+    pub(super) probe: &'a Probe,
+    pub(super) measurements: Vec<Measurement>,
+    /// The latency, if that is not the time of the whole probe.
+    pub(super) round_trip: Option<Duration>,
+    /// Lines without secrets: `>` was sent, `<` was received, `*` is a remark.
+    pub(super) transcript: Vec<String>,
+    /// The end of the transcript, as it was received.
+    pub(super) answer: Vec<u8>,
+    /// What is wrong with a target that works.
+    pub(super) warnings: Vec<String>,
+    /// Why `answer` is not the whole answer, if it is not.
+    pub(super) unread: Option<ClientError>,
+    /// Whether the probe fails because of what it has found out about the target.
+    pub(super) is_refuted: bool,
+    secrets: Vec<String>,
+}
+
+impl<'a> Evidence<'a> {
+    pub(super) fn new(probe: &'a Probe) -> Self {
+        let (measurements, transcript, answer, warnings, secrets) = Default::default();
+        Self {
+            probe,
+            measurements,
+            round_trip: None,
+            is_refuted: false,
+            unread: None,
+            transcript,
+            answer,
+            warnings,
+            secrets,
+        }
+    }
+
+    /// Notes a warning. The probe goes on, since a failure takes precedence (M20).
+    pub(super) fn warn(&mut self, reason: String) {
+        if !self.warnings.contains(&reason) {
+            self.warnings.push(reason);
+        }
+    }
+
+    /// Keeps `secret` out of all quotations.
+    pub(super) fn hide(&mut self, secret: &str) {
+        self.secrets.push(shortened(secret.to_owned(), SECRET_BYTES_MAX));
+    }
+
+    /// The same for a text in which any word but the first may be the secret, as in `Bearer x`,
+    /// `AUTH x` or `token=x`. Shorter words than of four bytes would match everywhere.
+    pub(super) fn hide_words(&mut self, text: &str) {
+        const WORDS_MAX: usize = 64;
+        let words = text.split(|c: char| c.is_whitespace() || "=&;\"".contains(c)).skip(1);
+        let short = words.filter(|word| (4..8).contains(&word.len())).take(WORDS_MAX);
+        short.chain([text]).for_each(|word| self.hide(word));
+    }
+
+    /// The beginning of what the target sent, without secrets. Nothing else may show it.
+    pub(super) fn quote(&self, bytes: &[u8]) -> String {
+        let text = String::from_utf8_lossy(&bytes[..bytes.len().min(DETAIL_BYTES_MAX)]);
+        shortened(redact(text.trim(), &self.secrets), QUOTE_BYTES_MAX)
+    }
+
+    pub(super) fn detail(&self) -> String {
+        let mut lines = self.transcript.clone();
+        lines.extend(self.quote(&self.answer).lines().map(|line| format!("< {line}")));
+        lines.join("\n")
+    }
+
+    pub(super) fn measure(&mut self, metric: &'static str, value: f64) {
+        *self.value(metric, None) = value;
+    }
+
+    /// Adds to the time of a phase, which is summed over redirects.
+    pub(super) fn phase(&mut self, metric: &'static str, phase: &str, span: Duration) {
+        *self.value(metric, Some(("phase", phase))) += span.as_secs_f64();
+    }
+
+    /// The value of a series. Prometheus refuses one that appears twice.
+    pub(super) fn value(
+        &mut self,
+        metric: &'static str,
+        label: Option<(&'static str, &str)>,
+    ) -> &mut f64 {
+        let label = label.map(|(name, value)| (name, value.to_owned()));
+        let all = &mut self.measurements;
+        let index = all.iter().take_while(|it| it.metric != metric || it.label != label).count();
+        if index == all.len() {
+            all.push(Measurement { metric, label, value: 0.0 });
+        }
+        &mut all[index].value
+    }
+
+    pub(super) fn address(&mut self, address: SocketAddr, lookup: Duration) {
+        self.measure("probe_dns_lookup_time_seconds", lookup.as_secs_f64());
+        self.measure("probe_ip_protocol", if address.is_ipv4() { 4.0 } else { 6.0 });
+    }
+
+    pub(super) fn connection(&mut self, trace: &ConnectionTrace) {
+        if let Some(address) = trace.address {
+            self.address(address, trace.resolve);
+            self.transcript.push(format!("* connected to {address}"));
+        }
+        if let Some(earliest) = trace.expiries.iter().min() {
+            self.measure("probe_ssl_earliest_cert_expiry", *earliest as f64);
+        }
+        if let Some(end) = &trace.chain_end {
+            self.measure("probe_ssl_last_chain_expiry_timestamp_seconds", end.expiry as f64);
+        }
+        match (trace.version, &trace.fingerprint) {
+            (Some(it), _) => *self.value("probe_tls_version_info", Some(("version", it))) = 1.0,
+            (None, Some(hash)) => self.transcript.push(format!("* certificate SHA256:{hash}")),
+            (None, None) => {}
+        }
+    }
+
+    /// Applies `expires_in` to the accepted chain. Other certificates that the server sends do not
+    /// count.
+    pub(super) fn judge_expiry(
+        &mut self,
+        trace: &ConnectionTrace,
+        now: WallTime,
+    ) -> Result<(), ClientError> {
+        let (Some(least), Some(_)) = (self.probe.expires_in, trace.version) else { return Ok(()) };
+        let unreadable = || ClientError::remote("the certificate has no valid expiry date");
+        let ChainEnd { expiry, member } = trace.chain_end.as_ref().ok_or_else(unreadable)?;
+        let date = certificate::date(*expiry);
+        self.warn(match expiry.checked_sub(now.0 / 1000) {
+            Some(left_s) if left_s >= least.as_secs() => return Ok(()),
+            Some(..172_800) => format!("{member} expires soon, at {date}"),
+            Some(left_s) => {
+                format!("{member} expires in {} days, at {date}", left_s / 86_400)
+            }
+            None => return Err(ClientError::remote(format!("{member} expired at {date}"))),
+        });
+        Ok(())
+    }
+}

@@ -1,0 +1,71 @@
+//! Probes: one attempt to reach the target of a check, with one file for each kind. Measurements
+//! have the names that Prometheus' blackbox exporter gives them.
+
+mod evidence;
+mod conditions;
+mod json;
+mod http;
+mod redirects;
+mod tcp;
+pub mod ping;
+mod dns;
+mod udp;
+mod domain;
+pub mod command;
+mod service;
+
+use std::time::Duration;
+
+use evidence::Evidence;
+use quorate_alerting::observation::{ProbeOutcome, ProbeResult};
+use quorate_config::settings::duration;
+use quorate_node::probes::{ProbeFinding, process, unit};
+use quorate_system::clock::Stopwatch;
+use quorate_system::poll::Deadline;
+
+use super::client::Client;
+use crate::settings::probes::{Probe, ProbeTarget};
+
+pub use super::client::ProbeContext;
+
+/// Probes the target once, for at most `timeout`.
+pub fn run(probe: &Probe, timeout: Duration, context: &ProbeContext) -> ProbeResult {
+    let (watch, deadline) = (Stopwatch::start(), Deadline::after(timeout));
+    let client = Client { context, transport: &probe.transport, deadline, guard: None };
+    let mut evidence = Evidence::new(probe);
+    let finding = match &probe.target {
+        ProbeTarget::Http(request) => http::probe(client, request, &mut evidence),
+        ProbeTarget::Tcp(to) | ProbeTarget::Tls(to) => tcp::probe(client, to, &mut evidence),
+        ProbeTarget::Ping(host) => ping::probe(client, host, &mut evidence),
+        ProbeTarget::Dns(query) => dns::probe(client, query, &mut evidence),
+        ProbeTarget::Command(plugin) => command::probe(client, plugin, &mut evidence),
+        ProbeTarget::Process(wanted) => {
+            process::probe(wanted, |count| evidence.measure("probe_process_count", count as f64))
+        }
+        ProbeTarget::Unit(name) => {
+            unit::probe(name, &context.commands, deadline, &mut evidence.answer)
+        }
+        ProbeTarget::Udp(to) => udp::probe(client, to, &mut evidence),
+        ProbeTarget::Domain(domain) => domain::probe(client, domain, &mut evidence),
+    };
+    let finding = if probe.is_inverted { conditions::invert(finding, &evidence) } else { finding };
+    let latency = evidence.round_trip.unwrap_or_else(|| watch.elapsed());
+    if let Some(limit) = probe.expect.latency.filter(|limit| latency > *limit) {
+        evidence.warn(too_slow(latency, limit));
+    }
+    let (outcome, reason) = match finding {
+        Ok(reason) if evidence.warnings.is_empty() => (ProbeOutcome::Up, reason),
+        Ok(_) => (ProbeOutcome::Warning, evidence.warnings.join("; ")),
+        Err(error) if error.is_local => (ProbeOutcome::Error, error.message),
+        Err(error) => (ProbeOutcome::Down, error.message),
+    };
+    let detail = if outcome == ProbeOutcome::Up { String::new() } else { evidence.detail() };
+    let latency_us = u64::try_from(latency.as_micros()).unwrap_or(u64::MAX);
+    ProbeResult { outcome, reason, latency_us, detail, measurements: evidence.measurements }
+        .bounded()
+}
+
+fn too_slow(latency: Duration, limit: Duration) -> String {
+    let took_ms = latency.as_micros().div_ceil(1000);
+    format!("the answer took {took_ms}ms, expected at most {}", duration::show(limit))
+}

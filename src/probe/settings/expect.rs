@@ -1,0 +1,151 @@
+//! The keys of `expect`: conditions on the response of a target.
+
+use std::time::Duration;
+
+use quorate_config::settings::error::ConfigError;
+use quorate_config::settings::keys::{
+    DURATION, Key, Mapping, Release, Secrecy, Shape, TEXT, TEXTS, Type, ValueType, keys, text,
+};
+use quorate_config::settings::reader::Field;
+use quorate_config::settings::spelling::targets::statuses;
+
+use super::value_test::{PATTERNS, Pattern, ValueTest};
+
+/// The most bytes that regular expressions search, times their size in KiB. A search cannot be
+/// interrupted, so this limits its time.
+const SEARCH_WORK_MAX: usize = 4 << 20;
+
+pub(super) const KEY: Key = TEXT
+    .or_mapping(&MAPPING)
+    .secrecy(Secrecy::Shown)
+    .without("the defaults of its keys")
+    .key("expect", "Conditions on the response. Text stands for `body`.");
+const MAPPING: Mapping =
+    Mapping::new("expect", &[Expectation::KEYS]).about("All conditions must hold.").or_only("body");
+
+keys! {
+    #[derive(Clone, PartialEq, Debug, Default)]
+    pub struct Expectation {
+        /// The HTTP statuses that count as up.
+        pub status: Vec<(u16, u16)> = Type::new(ValueType::Scalar, status)
+            .format("`200`, `2xx`, `200-399`, or a list")
+            .list()
+            .without("2xx")
+            .or_empty(),
+        /// Text that the response or output must contain.
+        pub body: Vec<String> = TEXTS.value(ValueType::Verbatim).or_empty(),
+        /// Text that it must not contain.
+        pub absent: Vec<String> = TEXTS.value(ValueType::Verbatim).or_empty(),
+        /// Regular expressions that it must match.
+        pub matches: Vec<Pattern> = PATTERNS.or_empty(),
+        /// Regular expressions that it must not match.
+        pub not_matches: Vec<Pattern> = PATTERNS.or_empty(),
+        /// JSON pointers into the body, each with a value, a list of values, or the conditions that
+        /// checks.md lists.
+        pub json: Vec<(String, ValueTest)> = Type::new(ValueType::Scalar, json)
+            .format("a mapping, such as `{/db/status: ok, /load: {below: 0.8}}`")
+            .shape(Shape::Pairs)
+            .or_empty(),
+        /// Headers of the response, and text that each must contain.
+        pub headers: Vec<(String, String)> =
+            text("a mapping", literals).shape(Shape::Pairs).or_empty(),
+        /// The start of the URL or path that the target must redirect to.
+        pub redirect: Option<String> = TEXT,
+        /// The check warns if the target takes longer.
+        pub latency: Option<Duration> = DURATION,
+    }
+}
+
+impl Expectation {
+    /// Reads `expect` of a check of this `kind`, which supports only these `conditions`.
+    pub(super) fn of(
+        field: &Field<'_>,
+        kind: &str,
+        conditions: &[&str],
+    ) -> Result<Self, ConfigError> {
+        let table = field.table(&MAPPING)?;
+        table.refuse_others(conditions.iter().copied(), kind)?;
+        if field.is_mapping() {
+            return Self::read(&table);
+        }
+        if !conditions.contains(&"body") {
+            let hint = format!("valid keys: {}", conditions.join(", "));
+            return Err(field.expected("a mapping").hint(hint));
+        }
+        let hint = "put text in quotes; for an HTTP status write `expect: {status: 200}`";
+        Self::read(&table).map_err(|problem| problem.hint(hint))
+    }
+
+    /// Whether a condition is about the body.
+    pub fn reads_body(&self) -> bool {
+        !self.body.is_empty() || self.needs_whole_body()
+    }
+
+    /// Whether reading may not stop once the texts of `body` have arrived.
+    pub fn needs_whole_body(&self) -> bool {
+        let has_patterns = !self.matches.is_empty() || !self.not_matches.is_empty();
+        has_patterns || !self.absent.is_empty() || !self.json.is_empty()
+    }
+
+    /// Whether the beginning of a body that has all expected text meets it.
+    pub fn ignores_end(&self) -> bool {
+        self.absent.is_empty()
+            && self.not_matches.is_empty()
+            && self.json.is_empty()
+            && self.matches.iter().all(Pattern::ignores_end)
+    }
+
+    /// How much of an answer its regular expressions may search.
+    pub fn searched_bytes_max(&self) -> usize {
+        let in_json = self.json.iter().flat_map(|(_, it)| it.matches.iter().chain(&it.not_matches));
+        let all = self.matches.iter().chain(&self.not_matches).chain(in_json);
+        SEARCH_WORK_MAX.checked_div(all.map(|it| it.size_kib).sum()).unwrap_or(usize::MAX)
+    }
+
+    /// Whether some text has to be in the answer.
+    pub fn requires_text(&self) -> bool {
+        !self.body.is_empty() || !self.matches.is_empty()
+    }
+
+    /// Whether some text has to be in it, or must not be.
+    pub fn has_text_conditions(&self) -> bool {
+        self.requires_text() || !self.absent.is_empty() || !self.not_matches.is_empty()
+    }
+
+    /// Whether only a redirect can meet it.
+    pub fn is_redirect(&self) -> bool {
+        let is_3xx = |(first, last): &(u16, u16)| *first >= 300 && *last < 400;
+        self.redirect.is_some() || (!self.status.is_empty() && self.status.iter().all(is_3xx))
+    }
+}
+
+fn status(field: &Field<'_>) -> Result<Vec<(u16, u16)>, ConfigError> {
+    let hint = "write one like 200, 2xx or 200-399, or a list of them";
+    let range = |item: &Field<'_>| {
+        statuses(&item.literal()?).ok_or_else(|| item.invalid("an HTTP status", hint))
+    };
+    field.one_or_more().iter().map(range).collect()
+}
+
+fn json(field: &Field<'_>) -> Result<Vec<(String, ValueTest)>, ConfigError> {
+    let mut tests = Vec::new();
+    for (pointer, value) in field.entries()? {
+        if !pointer.is_empty() && !pointer.starts_with('/') {
+            let message = format!("{} is not a JSON pointer", value.name());
+            return Err(value.problem(message).hint("write `json: {/checks/0/status: ok}`"));
+        }
+        let (test, has_star) = (ValueTest::of(&value)?, pointer.split('/').any(|it| it == "*"));
+        if has_star {
+            value.requires(Release::V0_9);
+        } else if test.any {
+            let message = format!("{} has `any`, but no `*`", value.name());
+            return Err(value.problem(message).hint("for the items of a list, write `/list/*`"));
+        }
+        tests.push((pointer.to_owned(), test));
+    }
+    Ok(tests)
+}
+
+fn literals(field: &Field<'_>) -> Result<Vec<(String, String)>, ConfigError> {
+    field.entries()?.iter().map(|(key, value)| Ok(((*key).to_owned(), value.literal()?))).collect()
+}

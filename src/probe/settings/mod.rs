@@ -1,0 +1,9 @@
+pub mod expect;
+pub mod headers;
+pub mod probes;
+pub mod secret;
+pub mod service_probes;
+pub mod transport;
+pub mod udp;
+pub mod url;
+pub mod value_test;

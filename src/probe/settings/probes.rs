@@ -1,0 +1,532 @@
+//! The kinds of checks that are probed, with the target and the options of each. To add one, add a
+//! row to `PROBES` and a variant to [`ProbeTarget`], and write its file in
+//! `daemon::monitor::probe`.
+
+use std::fmt;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use quorate_config::settings::duration::LONGEST;
+use quorate_config::settings::error::ConfigError;
+use quorate_config::settings::host_port::HostPort;
+use quorate_config::settings::keys::{
+    Key, Kind, Mapping, Release, SWITCH, Secrecy, Spelling, TEXT, TEXTS, Type, ValueType, choice,
+    column_of, duration, hours, keys, select, text, whole,
+};
+use quorate_config::settings::probe_kinds::{self, CommandProbe, ProcessProbe};
+use quorate_config::settings::reader::{Field, Table};
+use quorate_config::settings::spelling::targets::RECORD_TYPES;
+
+use super::expect::{self, Expectation};
+use super::headers::{HEADERS, is_token};
+use super::secret::{Login, SECRET, Secret};
+use super::transport::{HOST, IDENTITY, INSECURE, NETWORK, PROXY, TRUST, Transport, dns_name};
+use super::udp::{UdpKeys, UdpProbe};
+use super::url::Url;
+
+/// Most redirects that a probe follows, as in the Fetch Standard.
+pub const REDIRECTS_MAX: u64 = 20;
+
+struct ProbeKind {
+    kind: Kind,
+    /// The keys of `expect` that it supports.
+    conditions: &'static [&'static str],
+    read: fn(&Field<'_>, &Table<'_>, &mut Expectation) -> Result<ProbeTarget, ConfigError>,
+}
+
+const EXPECT: &[Key] = &[expect::KEY];
+const INVERT: &[Key] = Inversion::KEYS;
+const SEND_KEY: &[Key] = &select(TcpKeys::KEYS, ["send"]);
+const ON_TEXT: &[&str] = &["body", "absent", "matches", "not_matches", "latency"];
+const STARTTLS_KEY: &[Key] = &select(TcpKeys::KEYS, ["starttls"]);
+/// The keys that have an effect only with TLS.
+const TLS: [&[Key]; 4] = [TRUST, INSECURE, IDENTITY, Expiry::KEYS];
+
+/// `tls` follows `tcp`, of which it is also an option.
+const PROBES: &[ProbeKind] = &[
+    ProbeKind {
+        kind: Kind {
+            key: TEXT
+                .format("a URL")
+                .spelled(Spelling::Url)
+                .key("http", "Sends a request; by default, any 2xx status is up."),
+            options: &[
+                EXPECT,
+                INVERT,
+                HttpKeys::KEYS,
+                Login::KEYS,
+                NETWORK,
+                PROXY,
+                TLS[0],
+                TLS[1],
+                TLS[2],
+                TLS[3],
+            ],
+        },
+        conditions: &[
+            "status",
+            "body",
+            "absent",
+            "matches",
+            "not_matches",
+            "json",
+            "headers",
+            "redirect",
+            "latency",
+        ],
+        read: http,
+    },
+    ProbeKind {
+        kind: Kind {
+            key: probe_kinds::TCP_KEY,
+            options: &[
+                EXPECT,
+                INVERT,
+                TcpKeys::KEYS,
+                NETWORK,
+                PROXY,
+                TLS[0],
+                TLS[1],
+                TLS[2],
+                TLS[3],
+            ],
+        },
+        conditions: ON_TEXT,
+        read: tcp,
+    },
+    ProbeKind {
+        kind: Kind {
+            key: HOST.key("ping", "Sends up to three ICMP echo requests; one reply is enough."),
+            options: &[EXPECT, INVERT, NETWORK],
+        },
+        conditions: &["latency"],
+        read: |field, _, _| HOST.parse(field).map(ProbeTarget::Ping),
+    },
+    ProbeKind {
+        kind: Kind {
+            key: TEXT
+                .format("a name, or a mapping")
+                .or_mapping(&DNS)
+                .key("dns", "Queries a name server."),
+            options: &[EXPECT, INVERT, NETWORK],
+        },
+        conditions: ON_TEXT,
+        read: |field, _, expect| dns(field, expect),
+    },
+    ProbeKind {
+        kind: Kind {
+            key: probe_kinds::COMMAND_KEY,
+            options: &[EXPECT, INVERT, probe_kinds::COMMAND_OPTIONS],
+        },
+        conditions: ON_TEXT,
+        read: |field, table, _| probe_kinds::command(field, table).map(ProbeTarget::Command),
+    },
+    ProbeKind {
+        kind: Kind {
+            key: TEXT
+                .value(ValueType::Scalar)
+                .format("an address or a host")
+                .spelled(Spelling::Address)
+                .key(
+                    "tls",
+                    "Verifies a certificate. Together with `tcp`, the value `true` enables TLS.",
+                ),
+            options: &[
+                EXPECT,
+                INVERT,
+                STARTTLS_KEY,
+                NETWORK,
+                PROXY,
+                TLS[0],
+                TLS[1],
+                TLS[2],
+                TLS[3],
+            ],
+        },
+        conditions: &["latency"],
+        read: tls,
+    },
+    ProbeKind {
+        kind: Kind { key: probe_kinds::PROCESS_KEY, options: &[INVERT] },
+        conditions: &[],
+        read: |field, _, _| probe_kinds::process(field).map(ProbeTarget::Process),
+    },
+    ProbeKind {
+        kind: Kind { key: probe_kinds::UNIT_KEY, options: &[INVERT] },
+        conditions: &[],
+        read: |field, _, _| probe_kinds::unit_name(field).map(ProbeTarget::Unit),
+    },
+    ProbeKind {
+        kind: Kind {
+            key: TEXT
+                .format("an address")
+                .spelled(Spelling::Address)
+                .since(Release::V0_9)
+                .key("udp", "Sends `send` in up to three datagrams, and waits for a reply."),
+            options: &[EXPECT, INVERT, SEND_KEY, UdpKeys::KEYS, NETWORK],
+        },
+        conditions: ON_TEXT,
+        read: |field, table, expect| {
+            let send = PAYLOAD.read(table, SEND_KEY[0].name)?;
+            UdpProbe::read(field, table, send, expect).map(ProbeTarget::Udp)
+        },
+    },
+    ProbeKind {
+        kind: Kind {
+            key: TEXT
+                .format("a registered domain")
+                .spelled(Spelling::Host)
+                .since(Release::V0_9)
+                .key("domain", "Asks its registry by RDAP when it expires."),
+            options: &[DomainKeys::KEYS, NETWORK, PROXY, TRUST, Expiry::KEYS],
+        },
+        conditions: &[],
+        read: |field, table, _| domain(field, table),
+    },
+];
+
+/// The kinds of a mapping for [`read`].
+pub const KINDS: [Kind; PROBES.len()] = column_of!(PROBES, kind);
+
+keys! {
+    struct HttpKeys {
+        /// The method of the request.
+        method: Option<String> =
+            text("a method, such as `HEAD`", method).without("`GET`; with a body, POST"),
+        /// Headers of the request.
+        headers: Vec<(String, Secret)> = HEADERS.or_empty(),
+        /// The body of the request.
+        body: Option<Secret> = PAYLOAD,
+        /// How many redirects are followed.
+        redirects: Option<u64> =
+            whole(0, REDIRECTS_MAX).without("`20`; none if a redirect is expected"),
+        /// The token for bearer authentication.
+        bearer: Option<Secret> = SECRET,
+    }
+}
+
+const PAYLOAD: Type<Secret> =
+    SECRET.value(ValueType::Verbatim).format("text, or {file: PATH}").secrecy(Secrecy::IfSensitive);
+
+keys! {
+    struct TcpKeys {
+        /// What a `tcp` or `udp` check sends.
+        send: Option<Secret> = PAYLOAD,
+        /// The protocol in which a `tcp` or `tls` check requests TLS.
+        starttls: Option<(StartTls, u16)> = STARTTLS,
+        /// Enables TLS.
+        tls: bool = SWITCH.or("false"),
+    }
+}
+
+/// Each protocol with its usual port.
+const STARTTLS: Type<(StartTls, u16)> = choice![
+    "smtp" => (StartTls::Smtp, 25),
+    "imap" => (StartTls::Imap, 143),
+    "pop3" => (StartTls::Pop3, 110),
+    "ftp" => (StartTls::Ftp, 21),
+    "postgres" => (StartTls::Postgres, 5432),
+];
+
+keys! {
+    struct Expiry {
+        /// The check warns if the certificate or the domain expires within this time.
+        expires_in: Option<Duration> =
+            duration(Duration::ZERO, LONGEST).without("14d for the kind tls, 30d for domain, otherwise none"),
+    }
+}
+
+keys! {
+    struct Inversion {
+        /// The check is up while its target is known to fail, and down while it works.
+        invert: bool = SWITCH.since(Release::V0_9).or("false"),
+    }
+}
+
+keys! {
+    struct DomainKeys {
+        /// The base URL of the RDAP server for a `domain`.
+        rdap: Option<Url> = text("a URL", Url::read).spelled(Spelling::Url).without("the one that IANA lists"),
+    }
+}
+
+/// The value of `expect` for a name that must not exist.
+const NXDOMAIN: &str = "NXDOMAIN";
+const RECORD_NAMES: [&str; RECORD_TYPES.len()] = column_of!(RECORD_TYPES, 0);
+const DNS: Mapping = Mapping::new("dns", &[DnsKeys::KEYS]).or_only("name");
+
+keys! {
+    struct DnsKeys {
+        /// What is looked up.
+        name: String = HOST
+            .parsed_by(dns_name)
+            .format("a name, or an IP address").spelled(Spelling::Host)
+            .required("add the name to look up: `name: shop.example.net`"),
+        /// The type of the records.
+        record as "type": Option<(&'static str, u16)> =
+            Type::choice(&RECORD_NAMES, |field, key| {
+                let index = field.index_in(key.words)?;
+                // Those after CAA.
+                field.requires(if index < 10 { Release::Any } else { Release::V0_9 });
+                Ok(RECORD_TYPES[index])
+            })
+            .without("`A`; for an address, PTR"),
+        /// Records that must be among the answers, or `NXDOMAIN` if the name must not exist.
+        expect: Vec<String> = TEXTS.without("any answer").or_empty(),
+        /// Text that must be part of an answer.
+        contains: Vec<String> = TEXTS.or_empty(),
+        /// The server that is queried.
+        server: Option<HostPort> = text("an address or a host", |it| HostPort::read(it, Some(53))).spelled(Spelling::Address)
+            .without("the usual name servers"),
+    }
+}
+
+/// How a check is probed.
+#[derive(Clone, PartialEq, Debug)]
+pub struct Probe {
+    pub target: ProbeTarget,
+    pub transport: Transport,
+    pub expect: Expectation,
+    /// How long its certificate or domain must remain valid.
+    pub expires_in: Option<Duration>,
+    /// Whether a failure of the target is up.
+    pub is_inverted: bool,
+}
+
+/// The target of a check.
+#[derive(Clone, PartialEq, Debug)]
+pub enum ProbeTarget {
+    Http(Box<HttpProbe>),
+    Tcp(TcpProbe),
+    /// A TLS handshake.
+    Tls(TcpProbe),
+    /// An ICMP echo from this host.
+    Ping(String),
+    Dns(DnsProbe),
+    /// A Nagios plugin.
+    Command(CommandProbe),
+    Process(ProcessProbe),
+    /// A service of the init system.
+    Unit(String),
+    Udp(UdpProbe),
+    Domain(DomainProbe),
+}
+
+/// The registration of a `domain` check.
+#[derive(Clone, PartialEq, Debug)]
+pub struct DomainProbe {
+    /// In lower case, without a final dot.
+    pub name: String,
+    /// The base URL of its RDAP server, if not that of IANA's list.
+    pub server: Option<Url>,
+}
+
+/// The request of an `http` check.
+#[derive(Clone, PartialEq, Debug)]
+pub struct HttpProbe {
+    pub url: Url,
+    pub method: String,
+    pub headers: Vec<(String, Secret)>,
+    pub body: Option<Secret>,
+    pub basic: Option<Login>,
+    /// The token for bearer authentication.
+    pub bearer: Option<Secret>,
+    /// How many redirects are followed.
+    pub redirects: u64,
+}
+
+/// The connection of a `tcp` or `tls` check.
+#[derive(Clone, PartialEq, Debug)]
+pub struct TcpProbe {
+    pub address: HostPort,
+    pub has_tls: bool,
+    /// The protocol in which TLS is requested first.
+    pub starttls: Option<StartTls>,
+    pub send: Option<Secret>,
+}
+
+/// A protocol that begins in plain text.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum StartTls {
+    /// RFC 3207.
+    Smtp,
+    /// RFC 9051, section 6.2.1.
+    Imap,
+    /// RFC 2595, section 4.
+    Pop3,
+    /// RFC 4217.
+    Ftp,
+    /// `SSLRequest` of the PostgreSQL protocol.
+    Postgres,
+}
+
+/// The query of a `dns` check.
+#[derive(Clone, PartialEq, Debug)]
+pub struct DnsProbe {
+    /// The name, or an address for a reverse lookup.
+    pub name: String,
+    /// One of [`RECORD_TYPES`].
+    pub record: (&'static str, u16),
+    /// Answers that must all be there.
+    pub answers: Vec<String>,
+    /// Texts that must each be part of an answer.
+    pub contains: Vec<String>,
+    /// Whether the name must not exist.
+    pub expects_nxdomain: bool,
+    /// The name server, if not the usual ones.
+    pub server: Option<HostPort>,
+}
+
+impl ProbeTarget {
+    /// Its key in the document.
+    pub fn kind(&self) -> &'static str {
+        match self {
+            Self::Http(_) => "http",
+            Self::Tcp(_) => "tcp",
+            Self::Tls(_) => "tls",
+            Self::Ping(_) => "ping",
+            Self::Dns(_) => "dns",
+            Self::Command(_) => "command",
+            Self::Process(_) => "process",
+            Self::Unit(_) => "unit",
+            Self::Udp(_) => "udp",
+            Self::Domain(_) => "domain",
+        }
+    }
+}
+
+impl fmt::Display for Probe {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", self.target.kind(), self.target)
+    }
+}
+
+impl fmt::Display for ProbeTarget {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Http(http) => f.write_str(&http.url.without_query()),
+            Self::Tcp(tcp) | Self::Tls(tcp) => tcp.address.fmt(f),
+            Self::Ping(host) => f.write_str(host),
+            Self::Dns(dns) => write!(f, "{} {}", dns.name, dns.record.0),
+            Self::Command(plugin) => plugin.argv[0].escape_debug().fmt(f),
+            Self::Process(process) => process.fmt(f),
+            Self::Unit(name) | Self::Domain(DomainProbe { name, .. }) => f.write_str(name),
+            Self::Udp(udp) => udp.address.fmt(f),
+        }
+    }
+}
+
+pub fn has_target(table: &Table<'_>) -> bool {
+    KINDS.iter().any(|kind| table.field(&kind.key).is_some())
+}
+
+/// The probe in a mapping that has the [`KINDS`].
+pub fn read(table: &Table<'_>) -> Result<Probe, ConfigError> {
+    let (index, field) = probe_kinds::kind_of(table, &KINDS)?;
+    let ProbeKind { kind, conditions, read } = &PROBES[index];
+    let name = kind.key.name;
+    let expect = table.field(&expect::KEY).map(|field| Expectation::of(&field, name, conditions));
+    let mut expect = expect.transpose()?.unwrap_or_default();
+    let target = read(&field, table, &mut expect)?;
+    let is_inverted = Inversion::read(table)?.invert;
+    if is_inverted && expect.latency.is_some() {
+        let problem = table.problem_with("invert", "`latency` has no effect with `invert`");
+        return Err(problem.hint("remove one"));
+    }
+    let days = [("tls", 14), ("domain", 30)].into_iter().find(|(kind, _)| *kind == name);
+    let expires_in = Expiry::read(table)?.expires_in.or(days.map(|(_, days)| hours(days * 24)));
+    Ok(Probe { target, transport: Transport::of(table)?, expect, expires_in, is_inverted })
+}
+
+fn http(
+    field: &Field<'_>,
+    table: &Table<'_>,
+    expect: &mut Expectation,
+) -> Result<ProbeTarget, ConfigError> {
+    let HttpKeys { method, headers, body, redirects, bearer } = HttpKeys::read(table)?;
+    let basic = Login::read(table)?;
+    if bearer.is_some() && basic.is_some() {
+        let message = "`bearer` and `password` exclude each other";
+        return Err(table.problem_with("bearer", message).hint("keep one"));
+    }
+    let method = method.unwrap_or_else(|| if body.is_some() { "POST" } else { "GET" }.into());
+    if redirects > Some(10)
+        && let Some(field) = table.field(&select(HttpKeys::KEYS, ["redirects"])[0])
+    {
+        field.requires(Release::V0_9);
+    }
+    let redirects = redirects.unwrap_or(if expect.is_redirect() { 0 } else { REDIRECTS_MAX });
+    let url = Url::read(field)?;
+    Ok(ProbeTarget::Http(Box::new(HttpProbe {
+        url,
+        method,
+        headers,
+        body,
+        basic,
+        bearer,
+        redirects,
+    })))
+}
+
+fn method(field: &Field<'_>) -> Result<String, ConfigError> {
+    let method = Some(field.text()?).filter(|text| is_token(text)).map(str::to_ascii_uppercase);
+    method.ok_or_else(|| field.invalid("a method", "write one like GET, HEAD or POST"))
+}
+
+fn tcp(
+    field: &Field<'_>,
+    table: &Table<'_>,
+    _: &mut Expectation,
+) -> Result<ProbeTarget, ConfigError> {
+    let TcpKeys { send, starttls, tls } = TcpKeys::read(table)?;
+    let (starttls, port) = starttls.unzip();
+    let has_tls = tls || starttls.is_some();
+    if !has_tls && let Some(option) = TLS.into_iter().flatten().find_map(|key| table.field(key)) {
+        let message = format!("{} has no effect without TLS", option.name());
+        return Err(option.problem(message).hint("add `tls: true` or `starttls`"));
+    }
+    Ok(ProbeTarget::Tcp(TcpProbe {
+        address: HostPort::read(field, port)?,
+        has_tls,
+        starttls,
+        send,
+    }))
+}
+
+fn tls(
+    field: &Field<'_>,
+    table: &Table<'_>,
+    _: &mut Expectation,
+) -> Result<ProbeTarget, ConfigError> {
+    let (starttls, port) = STARTTLS.read(table, STARTTLS_KEY[0].name)?.unzip();
+    let address = HostPort::read(field, port.or(Some(443)))?;
+    Ok(ProbeTarget::Tls(TcpProbe { address, has_tls: true, starttls, send: None }))
+}
+
+fn dns(field: &Field<'_>, conditions: &mut Expectation) -> Result<ProbeTarget, ConfigError> {
+    let DnsKeys { name, record, expect, contains, server } = DnsKeys::read(&field.table(&DNS)?)?;
+    let usual = if name.parse::<IpAddr>().is_ok() { ("PTR", 12) } else { ("A", 1) };
+    let record = record.unwrap_or(usual);
+    // It may be written in the check's own `expect` too.
+    let mut all = expect.iter().chain(&conditions.body);
+    let expects_nxdomain = all.any(|it| it.eq_ignore_ascii_case(NXDOMAIN));
+    if expects_nxdomain {
+        field.requires(Release::V0_9);
+        if expect.len() + contains.len() + conditions.body.len() > 1
+            || conditions.needs_whole_body()
+        {
+            let problem = field.problem("a name that does not exist has no records to compare");
+            return Err(problem.hint("expect either NXDOMAIN or records"));
+        }
+    }
+    let answers = expect;
+    Ok(ProbeTarget::Dns(DnsProbe { name, record, answers, contains, expects_nxdomain, server }))
+}
+
+fn domain(field: &Field<'_>, table: &Table<'_>) -> Result<ProbeTarget, ConfigError> {
+    let host = HOST.parse(field).ok().map(|host| host.trim_end_matches('.').to_ascii_lowercase());
+    let name = host.filter(|name| name.contains('.') && name.parse::<IpAddr>().is_err());
+    let hint = "write the name that was registered, such as example.net, without www";
+    let name = name.ok_or_else(|| field.invalid("a domain", hint))?;
+    Ok(ProbeTarget::Domain(DomainProbe { name, server: DomainKeys::read(table)?.rdap }))
+}

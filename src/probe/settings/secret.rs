@@ -1,0 +1,91 @@
+//! A password or token in cluster.yaml: its value, or the path of a file that each node has.
+
+use std::fmt;
+use std::path::PathBuf;
+
+use quorate_config::settings::error::ConfigError;
+use quorate_config::settings::keys::{Key, Mapping, Secrecy, TEXT, Type, keys, text};
+use quorate_config::settings::reader::{Field, Table};
+
+/// Longest secret, in bytes: enough for a private key.
+pub const SECRET_BYTES_MAX: usize = 16 * 1024;
+
+pub const SECRET: Type<Secret> = text("a secret", Secret::read).secrecy(Secrecy::Whole);
+
+const HINT: &str = "write it in quotes, or as {file: /etc/quorate/secrets/NAME}";
+const IN_FILE: Mapping = Mapping::new("secret", &[InFile::KEYS]);
+
+keys! {
+    struct InFile {
+        /// The file, on each node.
+        file: PathBuf = text("an absolute path", |field| field.absolute_path()).required(HINT),
+    }
+}
+
+/// A secret. `ProbeContext::reveal` returns its value.
+#[derive(Clone, PartialEq, Eq)]
+pub enum Secret {
+    /// It is written in the document.
+    Value(String),
+    /// It is in this file, which is read each time it is needed.
+    File(PathBuf),
+}
+
+impl Secret {
+    /// Reads text or `{file: PATH}`. No error quotes the value.
+    pub fn read(field: &Field<'_>) -> Result<Self, ConfigError> {
+        // Tests read every key, so a new one cannot be left out of masks and redaction (N16).
+        debug_assert!(field.secrecy() != Secrecy::Plain, "declare {} as secret", field.name());
+        if field.has_key("file") {
+            return InFile::read(&field.table(&IN_FILE)?).map(|keys| Self::File(keys.file));
+        }
+        let value = field.as_text().ok_or_else(|| field.expected("text").hint(HINT))?;
+        if !(1..=SECRET_BYTES_MAX).contains(&value.len()) {
+            let message = format!("{} must have 1 to {SECRET_BYTES_MAX} bytes", field.name());
+            return Err(field.problem(message));
+        }
+        Ok(Self::Value(value.to_owned()))
+    }
+
+    /// Its value, if that is written in the document.
+    pub fn inline(&self) -> Option<&str> {
+        match self {
+            Self::Value(value) => Some(value),
+            Self::File(_) => None,
+        }
+    }
+}
+
+impl fmt::Debug for Secret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Value(_) => f.write_str("<secret>"),
+            Self::File(path) => write!(f, "{{file: {}}}", path.display()),
+        }
+    }
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Login {
+    pub user: String,
+    pub password: Secret,
+}
+
+keys! {
+    struct LoginKeys {
+        /// The user name for authentication.
+        user: Option<String> = TEXT,
+        /// The password of `user`.
+        password: Option<Secret> = SECRET,
+    }
+}
+
+impl Login {
+    pub const KEYS: &[Key] = LoginKeys::KEYS;
+
+    pub fn read(table: &Table<'_>) -> Result<Option<Self>, ConfigError> {
+        table.require_together("user", "password")?;
+        let LoginKeys { user, password } = LoginKeys::read(table)?;
+        Ok(user.zip(password).map(|(user, password)| Self { user, password }))
+    }
+}

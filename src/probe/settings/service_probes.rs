@@ -1,0 +1,39 @@
+//! The probes of service files in the full build: every kind of check, with its keys.
+
+use std::sync::Arc;
+
+use quorate_config::settings::error::ConfigError;
+use quorate_config::settings::keys::{File, Mapping};
+use quorate_config::settings::reader::Table;
+use quorate_config::settings::service;
+use quorate_config::settings::service_probe::{SMALL_PROBE, ServiceTest};
+
+use super::probes::{self, ProbeTarget};
+
+pub const FILE: File = File {
+    example: "address: [192.0.2.10, \"2001:db8::10 dev eth0\"]\n\
+              run:\n  \
+                - {start: [/usr/local/sbin/attach], stop: [/usr/local/sbin/detach]}\n  \
+                - {unit: nginx}\n\
+              check: {http: \"http://127.0.0.1/health\"}\n\
+              stop: 30s\n",
+    top: &Mapping::new("", &[&service::keys_with(&PROBE)]),
+    ..service::SMALL_FILE
+};
+
+const PROBE: Mapping = SMALL_PROBE.with_kinds(&probes::KINDS).about(
+    "One of the kinds of `checks` in cluster.yaml, with its keys. A `command` passes with exit \
+     code 0, or also 1 with `warning: up`. It needs no permission in node.yaml, and runs as root \
+     or as `user`.",
+);
+
+#[expect(clippy::wildcard_enum_match_arm, reason = "a new kind needs no arm")]
+pub fn read(table: &Table<'_>) -> Result<ServiceTest, ConfigError> {
+    let probe = probes::read(table)?;
+    Ok(match probe.target {
+        ProbeTarget::Command(command) => command.into(),
+        ProbeTarget::Process(process) if !probe.is_inverted => ServiceTest::Process(process),
+        ProbeTarget::Unit(name) if !probe.is_inverted => ServiceTest::Unit(name),
+        _ => ServiceTest::Extended(Arc::new(probe)),
+    })
+}

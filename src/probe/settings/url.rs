@@ -1,0 +1,154 @@
+//! URLs of HTTP and HTTPS, as browsers read them (the URL Standard of WHATWG). Errors never quote
+//! one, since it may contain a token.
+
+use std::fmt;
+
+use quorate_config::settings::address::Address;
+use quorate_config::settings::error::ConfigError;
+use quorate_config::settings::host_port::HostPort;
+use quorate_config::settings::keys::Release;
+use quorate_config::settings::reader::Field;
+use url::Host;
+
+/// Longest URL, in bytes.
+const URL_BYTES_MAX: usize = 16 << 10;
+const NO_SCHEME: &str = "it does not begin with http:// or https://";
+
+/// A valid URL, without its fragment.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Url {
+    /// Whether it uses TLS.
+    pub is_https: bool,
+    /// A name in lower case and ASCII, or an IP address without brackets.
+    pub host: String,
+    pub port: u16,
+    /// The path and the query, in printable ASCII; it begins with a slash.
+    pub path: String,
+}
+
+impl Url {
+    /// Parses an absolute URL.
+    pub fn parse(text: &str) -> Result<Self, String> {
+        let parsed = absolute(text)?;
+        if login(&parsed).is_some() {
+            return Err("it contains a user name; use the keys for authentication".into());
+        }
+        Self::of(&parsed)
+    }
+
+    /// Leaves out a login.
+    fn of(url: &url::Url) -> Result<Self, String> {
+        let host = match url.host().filter(|_| ["http", "https"].contains(&url.scheme())) {
+            Some(Host::Ipv6(ip)) => ip.to_string(),
+            Some(host @ (Host::Domain(_) | Host::Ipv4(_))) => host.to_string(),
+            None => return Err(NO_SCHEME.into()),
+        };
+        let port = url.port_or_known_default().filter(|port| *port > 0).ok_or("its port is 0")?;
+        let path = url[url::Position::BeforePath..url::Position::AfterQuery].to_owned();
+        if host.len() + path.len() > URL_BYTES_MAX {
+            return Err(format!("it is longer than {URL_BYTES_MAX} bytes"));
+        }
+        Ok(Self { is_https: url.scheme() == "https", host, port, path })
+    }
+
+    pub fn read(field: &Field<'_>) -> Result<Self, ConfigError> {
+        let text = field.text()?;
+        Self::note_release(field, text);
+        Self::parse(text).map_err(|why| {
+            field
+                .problem(format!("{} is not a valid URL: {why}", field.name()))
+                .hint("write one like \"https://shop.example.net/health\"")
+        })
+    }
+
+    /// Releases before 0.9 accept only the hosts that a node can have, and no login.
+    pub fn note_release(field: &Field<'_>, text: &str) {
+        let after_scheme = text.trim().split_once("://").unwrap_or_default().1;
+        if !HostPort::is_traditional(after_scheme.split(['/', '?', '#']).next().unwrap_or_default())
+        {
+            field.requires(Release::V0_9);
+        }
+    }
+
+    /// The host, and the port unless it is the usual one.
+    pub fn authority(&self) -> String {
+        let full = Address { host: &self.host, port: self.port }.for_others();
+        full.strip_suffix(&format!(":{}", usual_port(self.is_https))).unwrap_or(&full).to_owned()
+    }
+
+    /// The scheme and the authority.
+    pub fn origin(&self) -> String {
+        format!("{}://{}", self.scheme(), self.authority())
+    }
+
+    /// All but the query, which may contain a token.
+    pub fn without_query(&self) -> String {
+        self.origin() + self.path_only()
+    }
+
+    /// The path without the query.
+    pub fn path_only(&self) -> &str {
+        self.path.split('?').next().unwrap_or_default()
+    }
+
+    /// Resolves a reference, such as the `Location` of a redirect. A login in it is not used.
+    pub fn join(&self, reference: &str) -> Result<Self, String> {
+        let joined = url::Url::parse(&self.to_string()).and_then(|base| base.join(reference));
+        Self::of(&joined.map_err(|error| error.to_string())?)
+    }
+
+    fn scheme(&self) -> &'static str {
+        if self.is_https { "https" } else { "http" }
+    }
+}
+
+impl fmt::Display for Url {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}{}", self.origin(), self.path)
+    }
+}
+
+fn usual_port(is_https: bool) -> u16 {
+    if is_https { 443 } else { 80 }
+}
+
+/// The URL of an HTTP proxy.
+pub struct ProxyUrl {
+    pub host: String,
+    pub port: u16,
+    /// `USER:PASSWORD`, percent-encoded.
+    pub login: Option<String>,
+}
+
+impl ProxyUrl {
+    pub fn parse(text: &str) -> Result<Self, String> {
+        let parsed = absolute(text)?;
+        match Url::of(&parsed)? {
+            Url { is_https: false, host, port, path } if path == "/" => {
+                Ok(Self { host, port, login: login(&parsed) })
+            }
+            Url { .. } => Err("it has https:// or a path".into()),
+        }
+    }
+}
+
+/// Browsers repair `http:host` and drop line breaks. In a document these are mistakes, and would
+/// keep masks from finding the secrets.
+fn absolute(text: &str) -> Result<url::Url, String> {
+    let (scheme, rest) = text.trim().split_once("://").unwrap_or_default();
+    if !["http", "https"].iter().any(|known| known.eq_ignore_ascii_case(scheme)) {
+        return Err(NO_SCHEME.into());
+    }
+    if rest.starts_with(['/', '\\']) {
+        return Err("it has no host".into());
+    }
+    if rest.contains(|it: char| it.is_ascii_control()) {
+        return Err("it contains a control character".into());
+    }
+    url::Url::parse(text.trim()).map_err(|error| error.to_string())
+}
+
+fn login(url: &url::Url) -> Option<String> {
+    let login = format!("{}:{}", url.username(), url.password().unwrap_or_default());
+    Some(login).filter(|login| login != ":")
+}

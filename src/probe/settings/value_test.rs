@@ -1,0 +1,152 @@
+//! The conditions on one value of a JSON answer, and regular expressions.
+
+use std::fmt;
+
+use quorate_config::settings::error::ConfigError;
+use quorate_config::settings::keys::{
+    Mapping, Release, SWITCH, Shape, TEXTS, Type, ValueType, keys, text,
+};
+use quorate_config::settings::reader::Field;
+use regex_lite::{Regex, RegexBuilder};
+
+/// Most regular expressions of one key.
+const PATTERNS_MAX: usize = 8;
+/// The sizes to which a compiled expression is rounded up, in KiB.
+const PATTERN_SIZES_KIB: [usize; 5] = [1, 2, 4, 8, 16];
+
+pub(super) const PATTERNS: Type<Vec<Pattern>> =
+    text("a regular expression, or a list of at most 8", patterns)
+        .value(ValueType::Verbatim)
+        .shape(Shape::OneOrMore)
+        .since(Release::V0_9);
+const VALUES: Type<Vec<String>> = Type::new(ValueType::Scalar, values).shape(Shape::OneOrMore);
+const NUMBER: Type<f64> = Type::new(ValueType::Scalar, number);
+const MAPPING: Mapping = Mapping::new("expect.json", &[ValueTest::KEYS]).or_only("is");
+
+keys! {
+    /// What a value must be like. All conditions must hold.
+    #[derive(Clone, PartialEq, Debug, Default)]
+    pub struct ValueTest {
+        /// It is one of these.
+        pub is: Vec<String> = VALUES.or_empty(),
+        /// It is none of these.
+        pub not: Vec<String> = VALUES.or_empty(),
+        /// It is a greater number.
+        pub above: Option<f64> = NUMBER,
+        /// It is this number, or a greater one.
+        pub at_least: Option<f64> = NUMBER,
+        /// It is a smaller number.
+        pub below: Option<f64> = NUMBER,
+        /// It is this number, or a smaller one.
+        pub at_most: Option<f64> = NUMBER,
+        /// Its text contains each of these.
+        pub contains: Vec<String> = TEXTS.or_empty(),
+        /// Its text matches each of these.
+        pub matches: Vec<Pattern> = PATTERNS.or_empty(),
+        /// Its text matches none of these.
+        pub not_matches: Vec<Pattern> = PATTERNS.or_empty(),
+        /// Whether it is present and not null.
+        pub exists: Option<bool> = SWITCH,
+        /// The conditions on the number of its items, keys or characters.
+        pub length: Option<Box<ValueTest>> =
+            Type::new(ValueType::Scalar, |field| ValueTest::of(field).map(Box::new)),
+        /// One of the values that `*` selects is enough.
+        pub any: bool = SWITCH.or("false"),
+    }
+}
+
+impl ValueTest {
+    /// Reads a value, a list of values, or a mapping of conditions.
+    pub(super) fn of(field: &Field<'_>) -> Result<Self, ConfigError> {
+        if field.is_mapping() || field.is_list() {
+            field.requires(Release::V0_9);
+        }
+        let test = Self::read(&field.table(&MAPPING)?)?;
+        let (name, any) = (field.name(), test.any);
+        if test == (Self { any, ..Self::default() }) {
+            let problem = field.problem(format!("{name} has no condition"));
+            return Err(problem.hint("write a value, or a condition such as {exists: true}"));
+        }
+        if test.exists == Some(false) && test != (Self { exists: Some(false), ..Self::default() }) {
+            let message = format!("{name} has further conditions on a value that must not exist");
+            return Err(field.problem(message).hint("keep `exists: false`, or the others"));
+        }
+        Ok(test)
+    }
+
+    /// Whether it only excludes values. It then holds for an empty list.
+    pub fn only_excludes(&self) -> bool {
+        let rest = Self { not: Vec::new(), not_matches: Vec::new(), ..self.clone() };
+        self.exists == Some(false) || rest == Self::default()
+    }
+}
+
+/// A valid regular expression.
+#[derive(Clone, Debug)]
+pub struct Pattern {
+    regex: Regex,
+    /// Its compiled size. A search takes at most a time in proportion to this, for each byte.
+    pub size_kib: usize,
+}
+
+impl Pattern {
+    /// Whether it matches anywhere in `text`.
+    pub fn is_in(&self, text: &str) -> bool {
+        self.regex.is_match(text)
+    }
+
+    /// Whether a match in the beginning of a text is certainly one in the whole text.
+    pub fn ignores_end(&self) -> bool {
+        !["$", "\\z", "\\b", "\\B", "\\>"].iter().any(|it| self.regex.as_str().contains(it))
+    }
+}
+
+impl PartialEq for Pattern {
+    fn eq(&self, other: &Self) -> bool {
+        self.regex.as_str() == other.regex.as_str()
+    }
+}
+
+impl fmt::Display for Pattern {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "`{}`", self.regex.as_str())
+    }
+}
+
+fn patterns(field: &Field<'_>) -> Result<Vec<Pattern>, ConfigError> {
+    let (items, name) = (field.one_or_more(), field.name());
+    if items.len() > PATTERNS_MAX {
+        let problem = field.problem(format!("{name} has more than {PATTERNS_MAX} items"));
+        return Err(problem.hint("join alternatives with `|`"));
+    }
+    let mut patterns = Vec::new();
+    for item in &items {
+        let mut builder = RegexBuilder::new(item.text()?);
+        let mut compile = |size_kib: usize| {
+            builder.size_limit(size_kib << 10).build().map(|regex| Pattern { regex, size_kib })
+        };
+        let [smaller @ .., largest] = PATTERN_SIZES_KIB;
+        let small = smaller.into_iter().find_map(|size_kib| compile(size_kib).ok());
+        patterns.push(small.map_or_else(|| compile(largest), Ok).map_err(|why| {
+            item.problem(format!("{name} is not a valid regular expression: {why}")).hint(
+                "write it in single quotes, without look-around, backreferences, Unicode classes \
+                 or counts of several hundred",
+            )
+        })?);
+    }
+    Ok(patterns)
+}
+
+fn values(field: &Field<'_>) -> Result<Vec<String>, ConfigError> {
+    let items = field.one_or_more();
+    if items.is_empty() {
+        let problem = field.problem(format!("{} lists no value", field.name()));
+        return Err(problem.hint("to expect an empty list, write {length: 0}"));
+    }
+    items.iter().map(Field::literal_or_number).collect()
+}
+
+fn number(field: &Field<'_>) -> Result<f64, ConfigError> {
+    let number = field.literal_or_number()?.trim().parse().ok().filter(|it: &f64| it.is_finite());
+    number.ok_or_else(|| field.invalid("a number", "write one like 3, 0.8 or -20, without a unit"))
+}

@@ -1,0 +1,172 @@
+//! The election protocol: decides which node is master, as a pure function of inputs and time.
+//!
+//! It uses no clock, disk, socket, thread or random source. A test forbids `std` in it.
+//!
+//! ```text
+//!             Input                                Effects (by value, executed in field order)
+//!  tick, message, disk, client  ──►  Node::step  ──►  orders · persist · mail · answers · events
+//!                                        │
+//!                  time ── input ── everything due ── events ── invariants
+//! ```
+//!
+//! It is Raft's leader election with pre-vote, plus leases that rest on promises of the voters. One
+//! replicated document, cluster.yaml, takes the place of the log.
+//!
+//! New here? The eleven conversations between nodes in `tests/transcripts` show all of it at work.
+//! `contrib/doc/internals/rules.md` explains the rules that comments cite, such as R1.
+//!
+//! # Words
+//!
+//! | word | meaning |
+//! |---|---|
+//! | member | a node that the document lists: voter, witness or observer |
+//! | voter | a member whose vote counts, from the disk that the document lists for it |
+//! | witness | a voter that never leads |
+//! | observer | a member that receives the document and does not vote |
+//! | term | a number that rises with each election, as in Raft; also the fencing token |
+//! | master | the winner of a term; it *acts* from `ActivityOrder::Start` to `ActivityOrder::Stop` or `Drain` |
+//! | promise | a voter's assurance to vote for no other node for a certain time |
+//! | lease | the time in which a master may act; it rests on the promises of a majority |
+//! | quiet period | the time after a start in which a node does not vote, because old promises may still run |
+//! | document | the replicated cluster.yaml; the *accepted* one forms majorities, all else follows the *committed* one |
+//! | attachment | data that is replicated with the document, but is none of its revisions |
+//! | position | (term, version): the place of a document in history |
+//! | freshness | the position of a node's data, from `position` in node.yaml; a *sample* is one run of that command |
+//! | handover | a planned change of master: stop, release the term, call the successor |
+//! | failback | the handover to a preferred node that has returned |
+//! | incumbent | the last master, as far as a node knows |
+//! | held off | does not stand for a while after a step-down, unless no other node can lead |
+//! | standby | set by an operator: the node does not lead as long as another can |
+//! | maintenance | set by an operator: mastership moves only when operators move it |
+//! | unfit | starting, leaving, broken, or failing in some services: the node leads only if no fitter one can |
+//! | in sync | the node's data is complete; the document may require this of a master |
+//! | rank | the number of better-placed nodes that are heard; it delays a candidacy and is never a veto |
+//!
+//! # Messages
+//!
+//! | purpose | messages |
+//! |---|---|
+//! | sign of life | `Beat` |
+//! | lease | `Heartbeat`, `HeartbeatAck` |
+//! | election | `PreVote`, `PreVoteReply`, `Vote`, `VoteReply` |
+//! | document | `Append`, `AppendAck`, `Fetch`, `Offer` |
+//! | handover | `Release`, `TimeoutNow` |
+//! | forwarded requests of operators | `Handover`, `HandoverReply`, `Edit`, `EditReply` |
+//!
+//! [`message`] says who sends each of them, and when.
+//!
+//! # The promises
+//!
+//! - **P1 One master.** At most one node acts at any time.
+//! - **P2 One winner per term.** Each master has a higher term than the one before.
+//! - **P3 One vote per term** and disk, for ever.
+//! - **P4 A committed document is never lost** while a majority of the disks survives.
+//! - **P5 Nothing is sent or counted before it is durable.**
+//! - **P6 Everything that runs under mastership is dead before the lease ends.**
+//! - **P7 There is a master again** within a stated time after a majority can communicate.
+//! - **P8 The preferred node leads** if it can, and returns only by a handover.
+//! - **P9 A planned handover takes round trips, not leases.**
+//! - **P10 A minority, a stranger or a wiped node changes nothing.**
+//! - **P11 A failed disk silences its own node,** never the cluster.
+//! - **P12 No message can crash a node,** or make it grow beyond its limits.
+//!
+//! # Modules, in reading order
+//!
+//! Data first, then rules, the state that all roles share, the roles, and the node that combines
+//! them.
+
+#![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that cannot go on fails"))]
+#![cfg_attr(
+    test,
+    allow(clippy::cast_possible_truncation, clippy::wildcard_enum_match_arm, reason = "in tests")
+)]
+
+extern crate alloc;
+
+// data
+pub mod types;
+pub mod time;
+pub mod text;
+pub mod timing;
+pub mod membership;
+pub mod durable;
+pub mod recovery;
+pub mod meeting;
+pub mod edit;
+pub mod founding;
+pub mod fitness;
+pub mod outlook;
+pub mod undo;
+pub mod holders;
+mod departure;
+pub mod message;
+pub mod alarm;
+pub mod effects;
+pub mod status;
+pub mod encoding;
+// rules
+pub mod mutant;
+pub mod backoff;
+pub mod quorum;
+pub mod lease;
+pub(crate) mod deadline;
+pub(crate) mod liveness;
+pub(crate) mod register;
+pub(crate) mod vote;
+// shared state
+pub(crate) mod activity;
+pub(crate) mod disk_state;
+pub(crate) mod node_state;
+pub(crate) mod sampling;
+pub(crate) mod lag;
+pub(crate) mod preference;
+pub(crate) mod fitness_order;
+pub(crate) mod eligibility;
+pub(crate) mod ranking;
+pub(crate) mod succession;
+pub(crate) mod promise;
+mod undo_tracking;
+pub(crate) mod failback;
+pub(crate) mod adaptive;
+pub(crate) mod beats;
+pub(crate) mod crash_release;
+// roles
+pub(crate) mod transition;
+pub(crate) mod follower;
+pub(crate) mod candidate;
+pub(crate) mod lease_renewal;
+pub(crate) mod replication;
+pub(crate) mod handover;
+pub(crate) mod membership_change;
+pub(crate) mod edit_tracker;
+pub(crate) mod edit_check;
+pub(crate) mod master;
+// the node
+pub(crate) mod cluster_view;
+pub(crate) mod pending_handover;
+pub(crate) mod inbox;
+pub(crate) mod forwarded_edit;
+pub mod node;
+pub(crate) mod view;
+// what acts under its mastership
+pub mod lease_holders;
+pub mod jobs;
+pub(crate) mod job_mutant;
+pub mod duplicate_detector;
+pub mod fence_target;
+pub mod runner;
+
+#[cfg(test)]
+#[path = "../../tests/sim/mod.rs"]
+mod sim;
+#[cfg(test)]
+#[path = "../../tests/spec"]
+mod spec {
+    pub(crate) mod protocol;
+}
+#[cfg(test)]
+#[path = "../../tests/support"]
+mod support {
+    #[allow(dead_code, reason = "the check of real daemons uses the rest")]
+    pub(crate) mod linearizability;
+}

@@ -1,0 +1,64 @@
+//! What a daemon knows about the services of its node. It sees nothing of them itself, so whatever
+//! no runner has reported to this daemon is unknown (R134).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::fitness::{ServiceFitness, Unfitness};
+use crate::runner::messages::{LocalService, RunnerPhase, RunnerReport, RunnerUndo};
+use crate::runner::mutant::{RunnerRule, keeps};
+use crate::types::{Label, Term};
+use crate::undo::UndoState;
+
+/// What the services of a node that has had any count as until its runner has reported.
+pub fn before_first_report() -> UndoState {
+    if keeps(RunnerRule::UnknownUntilReported) {
+        UndoState::Pending(Term(0))
+    } else {
+        UndoState::Done
+    }
+}
+
+/// What the state of the runner means for a node that has services (R175). `before` is the last
+/// result.
+pub fn runner_unfitness(
+    runner: Option<&RunnerReport>,
+    before: Option<Unfitness>,
+) -> Option<Unfitness> {
+    let Some(runner) = runner else {
+        // A runner that has exited as it was told to has not failed (R178).
+        return before.filter(|it| *it == Unfitness::Leaving).or(Some(Unfitness::Broken));
+    };
+    runner.obstacle.as_ref().map(|_| match runner.phase {
+        RunnerPhase::Leaving => Unfitness::Leaving,
+        RunnerPhase::Starting => Unfitness::Starting,
+        RunnerPhase::Ready => Unfitness::Broken,
+    })
+}
+
+/// The services that would not work on this node, if there are any.
+pub fn failing_services(runner: &RunnerReport) -> Option<Unfitness> {
+    let failing = runner.services.iter().filter(|(_, service)| service.obstacle.is_some());
+    let services: BTreeSet<_> = failing.map(|(name, _)| name.as_str().into()).collect();
+    (!services.is_empty()).then_some(Unfitness::Failing { services })
+}
+
+/// The services that this node would run as master.
+pub fn service_fitness(runner: &RunnerReport) -> BTreeMap<Label, ServiceFitness> {
+    let fitness = |service: &LocalService| ServiceFitness {
+        digest: service.digest.as_deref().map(Label::from),
+        has_failed_run: service.has_failed_run,
+        awaits_stop: service.awaits_stop,
+    };
+    let counted = runner.services.iter().filter(|(_, service)| service.counts());
+    counted.map(|(name, service)| (name.as_str().into(), fitness(service))).collect()
+}
+
+impl From<RunnerUndo> for UndoState {
+    fn from(undo: RunnerUndo) -> Self {
+        match undo {
+            RunnerUndo::Done => Self::Done,
+            RunnerUndo::Pending(term) => Self::Pending(Term(term)),
+            RunnerUndo::Failed(term) => Self::Failed(Term(term)),
+        }
+    }
+}

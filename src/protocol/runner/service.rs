@@ -1,0 +1,488 @@
+//! One service on this node: brings its addresses and steps to what the role of the node asks for,
+//! restarts it after a failure, and decides when the node is ineligible to run it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::backoff::{Backoff, restart_pause};
+use crate::runner::cleanup::{Cleanup, master_term};
+use crate::runner::definition::{Definition, Role, Step};
+use crate::runner::effects::{FailureCause, ProbeState, ServiceObservation, ServiceOrder};
+use crate::runner::lease::Limits;
+use crate::runner::messages::{HAS_MISTAKE, LocalService, MaintenanceKind, ServiceState};
+use crate::runner::mutant::{RunnerRule, keeps};
+use crate::runner::record::AppliedStep;
+use crate::runner::round::Round;
+use crate::runner::sequence::Sequence;
+use crate::types::Moment;
+
+/// Failures within this time of each other count as a row.
+const ROW_WITHIN: Duration = Duration::from_secs(600);
+/// How long a node is ineligible, from the second failure in a row on.
+const INELIGIBLE: Backoff = Backoff::from_secs(60, 480);
+/// How long the stop of a failed service may take: it may hang.
+const FAILED_STOP_MAX: Duration = Duration::from_secs(5);
+/// The time between the request to end and the kill, for steps that need no lease.
+const BACKUP_STOP_TIME: Duration = Duration::from_secs(2);
+/// The deadline of such steps, in boot time: they run until they are stopped.
+const NEVER: Moment = Moment { boot_ns: u64::MAX / 2, raw_ns: u64::MAX / 2 };
+
+#[derive(Debug, Default)]
+struct Failures {
+    in_a_row: u32,
+    last: Option<Moment>,
+    restart_at: Option<Moment>,
+    /// The last one, until the service works again or its role ends.
+    reason: Option<String>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct ServiceRun {
+    name: String,
+    /// The last valid content of its file; none once that is deleted.
+    pub(super) definition: Option<Arc<Definition>>,
+    /// What is wrong with the present content.
+    pub(super) mistake: Option<String>,
+    /// Whether its file has appeared at a reload. Nothing depends on it until it is valid.
+    pub(super) is_addition: bool,
+    /// Whether any of its steps may have been started, because the record was lost (R135).
+    pub(super) has_lost_record: bool,
+    observed: ServiceObservation,
+    sequence: Option<Sequence>,
+    pub(super) cleanup: Cleanup,
+    /// The role and term in which it should run.
+    wanted: Option<(Role, u64)>,
+    is_stopped: bool,
+    of_master: Failures,
+    of_backup: Failures,
+    /// Why it is down, while maintenance keeps it from being restarted (R144).
+    left_down: Option<String>,
+    /// Until when this node is ineligible because the service has failed here, and why.
+    ineligible: Option<(Moment, String)>,
+    state: ServiceState,
+    since_ms: u64,
+}
+
+impl ServiceRun {
+    pub(super) fn new(name: &str) -> Self {
+        Self { name: name.to_owned(), ..Self::default() }
+    }
+
+    /// Takes the content of its file. What has not changed goes on undisturbed.
+    pub(super) fn define(&mut self, new: Option<Definition>, round: &Round<'_>) {
+        if self.definition.as_deref() == new.as_ref() {
+            return;
+        }
+        let old = std::mem::replace(&mut self.definition, new.map(Arc::new));
+        (self.of_master, self.of_backup, self.ineligible) = Default::default();
+        let Some(new) = self.definition.clone() else { return };
+        old.iter().for_each(|old| self.cleanup.note_change(old, &new));
+        let has_lost_record = std::mem::take(&mut self.has_lost_record);
+        if round.lease.is_some() && !has_lost_record {
+            return;
+        }
+        // The init may have started a unit, as it does after the installation of a package (R142).
+        for applied in [Role::Backup, Role::Master]
+            .into_iter()
+            .flat_map(|role| round.foreign_steps(&self.name, &new, (role, 0)))
+        {
+            let AppliedStep { step, context, .. } = &applied;
+            let is_known = old.as_ref().is_some_and(|old| old.steps(context.role).contains(step))
+                || self.cleanup.steps().any(|it| it.step == *step);
+            let is_unit = context.role == Role::Master && step.unit().is_some();
+            if !is_known && (is_unit || has_lost_record && step.has_stop()) {
+                self.cleanup.add(applied);
+            }
+        }
+    }
+
+    /// Brings the service one step closer to what is wanted.
+    pub(super) fn advance(&mut self, round: &mut Round<'_>) {
+        let observed = round.observed.services.get(&self.name).cloned().unwrap_or_default();
+        let has_lost_address = observed.address_losses > self.observed.address_losses;
+        if self.observed.network_fault.is_some() && observed.network_fault.is_none() {
+            // The failures so far may have been those of the network.
+            (self.of_master.in_a_row, self.of_master.restart_at) = (0, None);
+        }
+        self.observed = observed;
+        self.follow_duty(round);
+        if let Some(sequence) = self.sequence.take() {
+            self.advance_sequence(sequence, round);
+        }
+        if has_lost_address && self.left_down.is_none() && keeps(RunnerRule::RestartAfterAddress) {
+            self.restart_for_address(round);
+        }
+        self.watch_units(round);
+        self.cleanup.advance(self.definition.as_deref(), round);
+        self.order_addresses(round);
+        self.start_wanted(round);
+        self.order_checks(round);
+        self.note_recovery();
+    }
+
+    fn follow_duty(&mut self, round: &Round<'_>) {
+        self.is_stopped = round.situation.stopped.contains(&self.name);
+        let duty = round.duty.filter(|_| self.definition.is_some() && !self.is_stopped);
+        let wanted = duty.map(|duty| (duty.role, duty.term));
+        if std::mem::replace(&mut self.wanted, wanted) != wanted {
+            for failures in [&mut self.of_master, &mut self.of_backup] {
+                (failures.reason, failures.restart_at) = (None, None);
+            }
+        }
+        let is_over = |until: Moment| self.is_stopped || round.now.has_surely_reached(until);
+        self.ineligible.take_if(|(until, _)| is_over(*until));
+    }
+
+    fn advance_sequence(&mut self, mut sequence: Sequence, round: &mut Round<'_>) {
+        sequence.observe(round);
+        let (now, role) = (round.now, sequence.context.role);
+        let is_wanted = self.wanted == Some((role, sequence.context.term))
+            && self.definition.as_ref().is_some_and(|it| sequence.has_steps(it.steps(role)));
+        if !is_wanted {
+            sequence.stop_in_order(now);
+        }
+        let limits = limits(role, round);
+        if now.may_have_reached(limits.until) {
+            sequence.stop(limits.until);
+        }
+        self.left_down = None;
+        if !sequence.is_stopping() {
+            self.judge(&mut sequence, round);
+        }
+        sequence.advance(limits, round);
+        if sequence.has_ended() {
+            sequence.finish(&mut self.cleanup, round);
+        } else {
+            self.sequence = Some(sequence);
+        }
+    }
+
+    /// Stops a sequence that has failed, unless an operator may have stopped it by hand (R144).
+    fn judge(&mut self, sequence: &mut Sequence, round: &mut Round<'_>) {
+        let failed_check = match &self.observed.checks {
+            Some(ProbeState::Fails(why)) => Some(format!("check {why}")),
+            Some(ProbeState::Passes | ProbeState::Unknown) | None => None,
+        };
+        let failed_step = sequence.failures().next().map(|it| it.message.clone());
+        let Some(why) = failed_step.or(failed_check) else { return };
+        let is_left_alone = round.situation.maintenance.is_some()
+            && sequence.was_started
+            && sequence.has_runs()
+            && sequence.failures().all(|it| it.cause == FailureCause::WentDown)
+            && keeps(RunnerRule::MaintenanceLeavesDown);
+        if is_left_alone {
+            self.left_down = Some(format!("not restarted during maintenance: {why}"));
+        } else {
+            self.fail(sequence.context.role, why, round);
+            sequence.stop(round.now.after(sequence.context.stop_time().min(FAILED_STOP_MAX)));
+        }
+    }
+
+    fn fail(&mut self, role: Role, why: String, round: &mut Round<'_>) {
+        let has_steps = self.definition.as_ref().is_some_and(|it| !it.steps(role).is_empty());
+        // A fault of the network makes the node ineligible by itself, and only while it lasts.
+        let moves = self.definition.as_ref().is_some_and(|it| it.moves_on_failure)
+            && self.observed.network_fault.is_none();
+        let (now, failures) = (round.now, self.failures(role));
+        let is_in_row =
+            failures.last.replace(now).is_some_and(|last| now.waited_since(last) < ROW_WITHIN);
+        failures.in_a_row = if is_in_row { failures.in_a_row.saturating_add(1) } else { 1 };
+        let count = failures.in_a_row;
+        failures.restart_at = has_steps.then(|| now.after(restart_pause(count)));
+        if failures.reason.replace(why.clone()).is_none() || has_steps {
+            round.effects.warnings.push(format!("service {}: {why}", self.name));
+        }
+        if role == Role::Master && moves && (count > 1 || !has_steps) {
+            let span = INELIGIBLE.pause(count.saturating_sub(2));
+            self.ineligible = Some((now.after(span), why));
+        }
+    }
+
+    /// The kernel removes routes together with an address, and sockets may have lost it (R143).
+    fn restart_for_address(&mut self, round: &mut Round<'_>) {
+        let Some(sequence) = &mut self.sequence else { return };
+        if sequence.context.role == Role::Master && sequence.has_runs() && !sequence.is_stopping() {
+            sequence.stop_in_order(round.now);
+            let message = "an address had to be added again; restarting its steps";
+            round.effects.warnings.push(format!("service {}: {message}", self.name));
+        }
+    }
+
+    /// Stops the units of `run` that somebody has started on a node without the lease (R142). An
+    /// operator who has stopped the service everywhere may run them by hand.
+    fn watch_units(&mut self, round: &mut Round<'_>) {
+        let is_watched = round.lease.is_none()
+            && !self.is_stopped
+            && round.situation.maintenance != Some(MaintenanceKind::Stopped)
+            && self.master_sequence().is_none()
+            && master_term(self.cleanup.steps()).is_none()
+            && keeps(RunnerRule::StrayUnit);
+        let definition = self.definition.clone().filter(|_| is_watched).unwrap_or_default();
+        let is_backup = |name: &str| definition.backup.iter().any(|it| it.unit() == Some(name));
+        let units = definition.run.iter().filter_map(Step::unit).filter(|it| !is_backup(it));
+        let units: Vec<_> = units.map(str::to_owned).collect();
+        let order = match &self.observed.running_units {
+            None if !units.is_empty() => ServiceOrder::WatchUnits(units),
+            Some(_) if units.is_empty() => ServiceOrder::StopWatchingUnits,
+            Some(running) if !running.is_empty() => {
+                let term = round.situation.follows.as_ref().map_or(0, |(term, _)| *term);
+                for applied in round.foreign_steps(&self.name, &definition, (Role::Master, term)) {
+                    if running.iter().any(|name| applied.step.unit() == Some(name)) {
+                        round.effects.warnings.push(format!(
+                            "service {}: {} runs although this node is not master; stopping it",
+                            self.name, applied.step
+                        ));
+                        self.cleanup.add(applied);
+                    }
+                }
+                ServiceOrder::StopWatchingUnits
+            }
+            Some(_) | None => return,
+        };
+        self.order(order, round);
+    }
+
+    /// Addresses stay while the steps stop in order, and go at once when the lease is lost.
+    fn order_addresses(&self, round: &mut Round<'_>) {
+        let is_stopping = self.master_sequence().is_some_and(Sequence::is_stopping);
+        let is_lost = round.lease.is_none_or(|it| round.now.may_have_reached(it.until));
+        let is_permanent = self.definition.as_ref().is_some_and(|it| it.is_permanent);
+        let may_add = round.is_known_holder || !is_permanent;
+        let ServiceObservation { has_new_addresses, holds_addresses, .. } = self.observed;
+        if has_new_addresses && !is_stopping && (may_add || !self.is_master()) {
+            self.order(ServiceOrder::ConfigureAddresses, round);
+        }
+        if self.is_master() && !holds_addresses && may_add {
+            self.order(ServiceOrder::HoldAddresses, round);
+        } else if !self.is_master() && holds_addresses && (!is_stopping || is_lost) {
+            self.order(ServiceOrder::ReleaseAddresses, round);
+        }
+    }
+
+    fn start_wanted(&mut self, round: &mut Round<'_>) {
+        let (Some(duty), Some(definition), Some(_)) =
+            (round.duty, self.definition.clone(), self.wanted)
+        else {
+            return;
+        };
+        let steps = definition.steps(duty.role);
+        let failures = self.failures(duty.role);
+        failures.restart_at.take_if(|at| round.now.may_have_reached(*at));
+        if failures.restart_at.is_none()
+            && self.sequence.is_none()
+            && (duty.role == Role::Master || !steps.is_empty())
+            && let Some(inherited) = self.cleanup.hand_over(duty.role, steps)
+        {
+            let context = round.context(&self.name, &definition, duty);
+            self.sequence = Some(Sequence::new(context, steps, inherited));
+        }
+        let may_start = duty.role == Role::Backup || self.has_its_addresses();
+        if let Some(sequence) = self.sequence.as_mut().filter(|_| may_start) {
+            sequence.start_next(limits(duty.role, round), round);
+        }
+    }
+
+    fn has_its_addresses(&self) -> bool {
+        let observed = &self.observed;
+        observed.holds_addresses && observed.are_addresses_settled && !observed.has_new_addresses
+    }
+
+    /// Checks run from the time that all steps are started until those begin to stop.
+    fn order_checks(&mut self, round: &mut Round<'_>) {
+        let sequence = self.master_sequence().filter(|it| !it.is_stopping());
+        let has_failed =
+            self.left_down.is_none() && matches!(self.observed.checks, Some(ProbeState::Fails(_)));
+        let is_starting = |it: &Sequence| !it.was_started && !it.is_started();
+        let order = match (&self.observed.checks, sequence, &self.definition) {
+            (Some(_), sequence, _) if has_failed || sequence.is_none_or(is_starting) => {
+                ServiceOrder::StopChecks
+            }
+            (None, Some(sequence), Some(it))
+                if sequence.is_started() && self.has_its_addresses() =>
+            {
+                // Without steps, nothing has been restarted that would need time.
+                let is_retry = it.run.is_empty() && self.of_master.reason.is_some();
+                ServiceOrder::StartChecks {
+                    grace: if is_retry { Duration::ZERO } else { it.grace },
+                }
+            }
+            _ => return,
+        };
+        self.order(order, round);
+    }
+
+    fn note_recovery(&mut self) {
+        let has_steps = self.sequence.as_ref().is_some_and(Sequence::has_runs);
+        if self.works() && self.of_master.reason.take().is_some() && !has_steps {
+            self.ineligible = None;
+        }
+        if self.is_started() {
+            self.of_backup.reason = None;
+        }
+    }
+
+    fn order(&self, order: ServiceOrder, round: &mut Round<'_>) {
+        round.effects.services.push((self.name.clone(), order));
+    }
+
+    /// A reload says that what failed when this node was master has been repaired (R192).
+    pub(super) fn forget_failed_runs(&mut self) {
+        if !self.is_master() {
+            self.ineligible = None;
+        }
+    }
+
+    /// Stops and starts its steps, as an operator has asked for.
+    pub(super) fn restart(&mut self, now: Moment) {
+        (self.of_master, self.ineligible) = Default::default();
+        self.sequence.iter_mut().for_each(|sequence| sequence.stop_in_order(now));
+        // The next report is news, even if the restart is over by then.
+        self.state = ServiceState::Stopping;
+    }
+
+    fn failures(&mut self, role: Role) -> &mut Failures {
+        match role {
+            Role::Master => &mut self.of_master,
+            Role::Backup => &mut self.of_backup,
+        }
+    }
+
+    fn is_master(&self) -> bool {
+        self.wanted.is_some_and(|(role, _)| role == Role::Master)
+    }
+
+    fn is_started(&self) -> bool {
+        self.sequence.as_ref().is_some_and(Sequence::is_started)
+    }
+
+    fn works(&self) -> bool {
+        self.is_started() && self.observed.checks == Some(ProbeState::Passes)
+    }
+
+    pub(super) fn master_sequence(&self) -> Option<&Sequence> {
+        self.sequence.as_ref().filter(|it| it.context.role == Role::Master)
+    }
+
+    /// Whether no process of it is running.
+    pub(super) fn is_idle(&self) -> bool {
+        self.sequence.is_none() && self.cleanup.is_idle()
+    }
+
+    /// Whether nothing is left of a service whose file was deleted.
+    pub(super) fn is_gone(&self) -> bool {
+        let has_file = self.definition.is_some() || self.mistake.is_some();
+        let has_addresses = self.observed.has_new_addresses || self.observed.holds_addresses;
+        !has_file && !has_addresses && self.sequence.is_none() && self.cleanup.is_empty()
+    }
+
+    pub(super) fn knows_health(&self) -> bool {
+        self.definition.is_none() || self.observed.health != ProbeState::Unknown
+    }
+
+    pub(super) fn to_record(&self) -> impl Iterator<Item = &AppliedStep> + Clone {
+        self.cleanup.steps().chain(self.sequence.iter().flat_map(Sequence::to_record))
+    }
+
+    /// The term of which it may hold something that the end of a lease does not remove; zero if
+    /// that is not known.
+    pub(super) fn open_term(&self) -> Option<u64> {
+        let is_permanent = self.definition.as_ref().is_some_and(|it| it.is_permanent);
+        let permanent = self.wanted.filter(|_| is_permanent && self.is_master()).map(|it| it.1);
+        master_term(self.to_record()).max(permanent).max(self.has_lost_record.then_some(0))
+    }
+
+    /// How long a planned stop of its steps may take; none without steps.
+    pub(super) fn stop_time(&self) -> Option<Duration> {
+        let running = self.master_sequence().filter(|it| it.has_runs());
+        let defined = self.definition.as_ref().filter(|it| !it.run.is_empty());
+        running.map(|it| it.context.stop_time()).max(defined.map(|it| it.stop))
+    }
+
+    pub(super) fn next_wake(&self, now: Moment) -> Option<Moment> {
+        let all = [
+            self.sequence.as_ref().and_then(|it| it.next_wake(now)),
+            self.cleanup.next_wake(),
+            self.of_master.restart_at,
+            self.of_backup.restart_at,
+            self.ineligible.as_ref().map(|it| it.0),
+        ];
+        all.into_iter().flatten().reduce(Moment::earliest)
+    }
+
+    /// `store_failure` says why nothing new can be recorded.
+    pub(super) fn report(&mut self, store_failure: Option<&str>, wall_ms: u64) -> LocalService {
+        let role = self.wanted.map(|it| it.0);
+        let hindrance = self.hindrance();
+        let unrecorded = store_failure.filter(|_| !self.works()).map(str::to_owned);
+        let failure = self.left_down.clone().or(match role {
+            Some(Role::Master) => {
+                self.of_master.reason.clone().or(hindrance.clone()).or(unrecorded)
+            }
+            Some(Role::Backup) => self.of_backup.reason.clone(),
+            None => None,
+        });
+        let state = match role {
+            Some(Role::Master) if failure.is_some() => ServiceState::Failed,
+            Some(Role::Master) if self.works() => ServiceState::Running,
+            Some(Role::Master) => ServiceState::Starting,
+            _ if self.master_sequence().is_some() => ServiceState::Stopping,
+            Some(Role::Backup) if self.is_started() => ServiceState::Backup,
+            None if self.is_stopped && self.sequence.is_none() && self.cleanup.is_empty() => {
+                ServiceState::Stopped
+            }
+            Some(Role::Backup) | None => ServiceState::Idle,
+        };
+        if std::mem::replace(&mut self.state, state) != state || self.since_ms == 0 {
+            self.since_ms = wall_ms;
+        }
+        let ineligible =
+            self.ineligible.as_ref().map(|(_, why)| format!("it has failed on this node: {why}"));
+        let definition = self.definition.as_deref();
+        let has_stop_step = |step: &Step| matches!(step, Step::Script(_)) && step.has_stop();
+        LocalService {
+            digest: definition.map(|it| it.digest.clone()),
+            addresses: definition.map(|it| it.addresses.clone()).unwrap_or_default(),
+            state,
+            since_ms: self.since_ms,
+            failure: failure.or_else(|| self.last_failed_stop()),
+            has_failed_run: hindrance.is_none() && ineligible.is_some(),
+            has_failed_stop: self.cleanup.failed().next().is_some(),
+            awaits_stop: master_term(self.cleanup.steps()).is_some(),
+            awaits_backup: role == Some(Role::Backup)
+                && !self.is_started()
+                && definition.is_some_and(|it| !it.backup.is_empty()),
+            obstacle: hindrance.or(ineligible),
+            mistake: self.mistake.clone(),
+            has_stop_step: definition.is_some_and(|it| it.run.iter().any(has_stop_step)),
+            is_permanent: definition.is_some_and(|it| it.is_permanent),
+        }
+    }
+
+    /// The service runs again after its `stop` has failed. Nothing shows that the next one will work.
+    fn last_failed_stop(&self) -> Option<String> {
+        let why = self.sequence.as_ref()?.inherited.failure.as_ref()?;
+        Some(format!("its last stop failed: {why}"))
+    }
+
+    /// Why it could not work on this node.
+    fn hindrance(&self) -> Option<String> {
+        let failed_stop = self.cleanup.failed().next().map(|(_, why)| why.to_owned());
+        if failed_stop.is_some() || self.is_stopped {
+            return failed_stop;
+        }
+        if self.definition.is_none() {
+            return (self.mistake.is_some() && !self.is_addition).then(|| HAS_MISTAKE.to_owned());
+        }
+        self.observed.network_fault.clone().or_else(|| match &self.observed.health {
+            ProbeState::Fails(why) => Some(format!("health {why}")),
+            ProbeState::Passes | ProbeState::Unknown => None,
+        })
+    }
+}
+
+fn limits(role: Role, round: &Round<'_>) -> Limits {
+    match role {
+        Role::Master => round.lease.unwrap_or(Limits { until: round.now, kill: round.now }),
+        Role::Backup => Limits { until: NEVER, kill: NEVER.after(BACKUP_STOP_TIME) },
+    }
+}

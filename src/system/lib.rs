@@ -1,0 +1,32 @@
+//! The operating system as the rest of quorate uses it: one file for each interface of the kernel.
+
+pub mod atomic_file;
+pub mod account;
+pub mod cgroup;
+pub mod clock;
+pub mod connect;
+pub mod epoll;
+pub mod environment_scan;
+pub mod failure;
+pub mod init;
+pub mod installation;
+pub mod interfaces;
+pub mod journal;
+pub mod neighbours;
+mod netlink;
+pub mod kill;
+pub mod peer_credentials;
+pub mod pidfd;
+pub mod poll;
+pub mod procfs;
+pub mod rlimit;
+pub mod routes;
+pub mod run_processes;
+pub mod sandbox;
+pub mod signals;
+pub mod tcp_reset;
+pub mod thread;
+pub mod time_zone;
+pub mod timer;
+pub mod trusted_path;
+pub mod watchdog_device;

@@ -1,0 +1,266 @@
+//! `quorate web` and `quorate operator password`: the web interface, and the one-time links with
+//! which operators set their passwords. The secret of a link is generated in this process, and
+//! printed only after the cluster has committed its hash.
+
+use std::time::Duration;
+
+use quorate_cli::args::Args;
+use quorate_cli::client::{self, ANSWER_LIMIT};
+use quorate_cli::command::CommandGroup::Nodes;
+use quorate_cli::command::{
+    CommandSpec, DENIED, EDITING, JSON, Operand, Parsed, UNREACHABLE, action, option, spec,
+};
+use quorate_cli::commands::operator::{self, operators};
+use quorate_cli::commands::{Capability, Group};
+use quorate_cli::edit::propose::{CurrentDocument, conclude, edited};
+use quorate_cli::input::invalid;
+use quorate_cli::terminal::console::{Console, Format};
+use quorate_config::settings::names;
+use quorate_config::settings::operators::{Operator, Permission};
+use quorate_config::settings::paths::ResolvedPath;
+use quorate_config::settings::yaml_edit::{YamlEdit, YamlValue};
+use quorate_config::wire::control::Request;
+use quorate_config::wire::web::WebReport;
+use quorate_monitor::settings::web::{PORT_DEFAULT, WebSettings};
+use quorate_node::setup::identity;
+use quorate_protocol::types::{Hash, NodeId};
+use quorate_system::clock::{self, Stopwatch, pause};
+use quorate_system::failure::{Exit, Failure};
+
+/// What the web interface adds to the program.
+pub const CAPABILITY: Capability = Capability {
+    commands: &[PASSWORD, ENABLE, DISABLE, STATUS],
+    listed_before: "serve",
+    groups: &[Group { name: "web", summary: "open and close the web interface" }],
+    daemon: Some(crate::extension::EXTENSION),
+};
+
+/// How long a link is valid.
+const LINK_TTL: Duration = Duration::from_secs(24 * 60 * 60);
+/// How long the nodes may take to follow an edit, and the time between two queries.
+const FOLLOWED_WITHIN: Duration = Duration::from_secs(5);
+const LOOK_EVERY: Duration = Duration::from_millis(100);
+
+pub(crate) const ENABLE: CommandSpec = CommandSpec {
+    flags: &[
+        option("operator", "NAME", "the first operator (default admin)"),
+        option("url", "URL", "the address that people use, if it is not a node's"),
+        option("port", "PORT", "the port on all nodes (default 9943)"),
+    ],
+    about: "Every voter then serves the web interface over HTTPS, unless its node.yaml has\n\
+         `web: off`. Prints their addresses. If no administrator has a password yet, or\n\
+         the one named by --operator has none, it also prints a link at which to set\n\
+         one. See web.md.",
+    exits: EDITING,
+    examples: "quorate web enable\n\
+               quorate web enable --url https://quorate.example.net",
+    ..spec("web enable", Nodes, "open the web interface on all nodes", enable)
+};
+
+fn enable(args: &mut Args) -> Parsed {
+    let named = args.text("operator")?.map(|word| operator::named(args, &word)).transpose()?;
+    let (url, port) = (args.text("url")?, args.number("port")?);
+    action(move |paths, console| {
+        let first = named.clone().or(NodeId::new("admin")).expect("that is a name");
+        let (token, mut has_link) = (new_token(&first)?, false);
+        let report = edited(&paths.socket, |current| {
+            let set = |key, value| YamlEdit::at(&["web", key], Some(value));
+            let port = port.or(settings(current)?.is_none().then_some(PORT_DEFAULT));
+            let mut edits = Vec::from_iter(port.map(|port| set("port", YamlValue::Whole(port))));
+            edits.extend(url.clone().map(|url| set("url", YamlValue::Text(url))));
+            let all = operators(current)?;
+            let is_meant = |it: &&Operator| {
+                it.name == first || named.is_none() && it.permission == Permission::Admin
+            };
+            has_link = all.iter().filter(is_meant).all(|it| it.password.is_none());
+            if has_link {
+                let is_new = all.iter().all(|it| it.name != first);
+                edits.extend(link_edits(&all, &first, is_new.then_some(Permission::Admin), &token));
+            }
+            Ok(edits)
+        })?;
+        let revision = report.revision;
+        conclude(report, Format::Text, console)?;
+        let web = followed(&paths.socket, revision)?;
+        console.print(&listing(&web))?;
+        warn_of_links(&paths.socket, &web, console)?;
+        if has_link {
+            print_link(&web, &first, &token, console)?;
+        }
+        Ok(Exit::Done)
+    })
+}
+
+pub(crate) const DISABLE: CommandSpec = CommandSpec {
+    about: "Each node closes its listener as soon as it has the new cluster.yaml. Operators\n\
+            keep their passwords and sessions. The port and the URL are forgotten.",
+    exits: EDITING,
+    examples: "quorate web disable",
+    ..spec("web disable", Nodes, "close the web interface on all nodes", disable)
+};
+
+fn disable(_: &mut Args) -> Parsed {
+    action(|paths, console| {
+        let mut flags = String::new();
+        let report = edited(&paths.socket, |current| {
+            flags = settings(current)?.map(|it| flags_of(&it)).unwrap_or_default();
+            Ok(vec![YamlEdit::at(&["web"], None)])
+        })?;
+        let exit = conclude(report, Format::Text, console)?;
+        if !flags.is_empty() {
+            console.note(&format!("to open it at the same address: quorate web enable{flags}"));
+        }
+        Ok(exit)
+    })
+}
+
+/// The flags of `web enable` that differ from its defaults, each after a space.
+fn flags_of(WebSettings { port, url }: &WebSettings) -> String {
+    let port = (u64::from(*port) != PORT_DEFAULT).then(|| format!(" --port {port}"));
+    let url = url.as_ref().map(|url| format!(" --url {}", url.origin()));
+    port.unwrap_or_default() + &url.unwrap_or_default()
+}
+
+pub(crate) const STATUS: CommandSpec = CommandSpec {
+    flags: &[JSON],
+    about: "Asks every node where it serves the web interface, or why it does not. The\n\
+            fingerprint of a certificate is the one that a browser shows with its warning.",
+    exits: &[(1, "no node serves the web interface"), UNREACHABLE, DENIED],
+    examples: "quorate web status",
+    ..spec("web status", Nodes, "show where the web interface is served", status)
+};
+
+fn status(args: &mut Args) -> Parsed {
+    let format = args.format();
+    action(move |paths, console| {
+        let web = followed(&paths.socket, None)?;
+        match format {
+            Format::Json => console.print_json(&web)?,
+            Format::Text if web.enabled => console.print(&listing(&web))?,
+            Format::Text => console.note("the web interface is off: quorate web enable opens it"),
+        }
+        Ok(if web.nodes.iter().any(|it| it.url.is_some()) { Exit::Done } else { Exit::No })
+    })
+}
+
+pub(crate) const PASSWORD: CommandSpec = CommandSpec {
+    operand: Operand::One("OPERATOR"),
+    flags: &[option("permission", "LEVEL", "read (default for a new one), operate or admin")],
+    about: "Prints a link at which the operator sets a password for the web interface. It\n\
+            works once, within a day. The operator is added if necessary. A previous\n\
+            password or link is revoked at once, and its sessions end.",
+    exits: EDITING,
+    examples: "quorate operator password oncall --permission operate",
+    ..spec("operator password", Nodes, "print a link to set or reset a password", password)
+};
+
+fn password(args: &mut Args) -> Parsed {
+    let (name, permission) = (operator::operator(args)?, operator::permission(args)?);
+    action(move |paths, console| {
+        let token = new_token(&name)?;
+        let report = edited(&paths.socket, |current| {
+            let off = "the web interface is off: run quorate web enable first";
+            settings(current)?.ok_or_else(|| Failure::new(Exit::No, off))?;
+            Ok(link_edits(&operators(current)?, &name, permission, &token))
+        })?;
+        let revision = report.revision;
+        conclude(report, Format::Text, console)?;
+        print_link(&followed(&paths.socket, revision)?, &name, &token, console)?;
+        Ok(Exit::Done)
+    })
+}
+
+fn settings(current: &CurrentDocument) -> Result<Option<WebSettings>, Failure> {
+    WebSettings::of(&current.report.body).map_err(invalid)
+}
+
+fn new_token(name: &NodeId) -> Result<String, Failure> {
+    Ok(format!("{name}~{}", Hash(identity::random()?)))
+}
+
+/// The edits that replace the password of `name` with a link.
+fn link_edits(
+    all: &[Operator],
+    name: &NodeId,
+    permission: Option<Permission>,
+    token: &str,
+) -> Vec<YamlEdit> {
+    let present = all.iter().find(|it| it.name == *name);
+    let operator = present.cloned().unwrap_or_else(|| Operator::without_key(name.clone()));
+    let mut edits = Vec::from_iter(present.is_none().then(|| operator.addition()));
+    edits.extend(
+        permission.map(|it| operator.edit("permission", Some(YamlValue::Word(it.word().into())))),
+    );
+    edits.extend(operator.with_link(token, clock::wall_seconds(LINK_TTL)).login_edits());
+    edits
+}
+
+/// The state of all listeners, once those that answer follow `revision`.
+fn followed(socket: &ResolvedPath, revision: Option<u64>) -> Result<WebReport, Failure> {
+    let asked = Stopwatch::start();
+    loop {
+        let web: WebReport = client::ask(socket, &Request::Web {}, ANSWER_LIMIT + FOLLOWED_WITHIN)?;
+        let lags = |own: Option<u64>| own.is_some() && own < revision;
+        let is_behind =
+            web.nodes.iter().any(|it| lags(it.revision)) || !web.enabled && revision.is_some();
+        if !is_behind || asked.left_of(FOLLOWED_WITHIN).is_zero() {
+            return Ok(web);
+        }
+        pause(LOOK_EVERY);
+    }
+}
+
+fn listing(web: &WebReport) -> String {
+    let width = web.nodes.iter().map(|it| it.node.len()).max().unwrap_or(0);
+    let mut text = web.url.as_ref().map(|url| format!("{url}/\n")).unwrap_or_default();
+    for node in &web.nodes {
+        let reason = || format!("off: {}", node.reason.as_deref().unwrap_or("it is starting"));
+        text += &format!("{:width$}  {}\n", node.node, node.url.clone().unwrap_or_else(reason));
+        if let Some(fingerprint) = &node.certificate {
+            text += &format!("{:width$}  SHA-256 {fingerprint}\n", "");
+        }
+    }
+    text
+}
+
+/// Without `url`, an alert links to the address that cluster.yaml implies for its sender.
+fn warn_of_links(
+    socket: &ResolvedPath,
+    web: &WebReport,
+    console: &mut Console<'_>,
+) -> Result<(), Failure> {
+    let current = CurrentDocument::of(socket)?;
+    let Some(settings) = settings(&current)?.filter(|it| it.url.is_none()) else { return Ok(()) };
+    let differs = web.nodes.iter().filter(|node| node.revision.is_some()).filter(|node| {
+        let member = current.config.members.all().find(|it| it.id.as_str() == node.node);
+        member.is_some_and(|it| it.may_lead() && node.url != Some(settings.base_url(it) + "/"))
+    });
+    let differs: Vec<&str> = differs.map(|node| node.node.as_str()).collect();
+    if !differs.is_empty() {
+        console.note(&format!(
+            "warning: links in alerts from {} will not work; give the address that people use \
+             with --url",
+            names::listed(&differs)
+        ));
+    }
+    Ok(())
+}
+
+/// The secret is in the fragment, which a browser sends to no server or proxy.
+fn print_link(
+    web: &WebReport,
+    name: &NodeId,
+    token: &str,
+    console: &mut Console<'_>,
+) -> Result<(), Failure> {
+    // A plain listener accepts only its proxy.
+    let mut of_nodes = web.nodes.iter().filter_map(|it| it.url.as_deref());
+    let base = web.url.as_deref().or_else(|| of_nodes.find(|url| url.starts_with("https:")));
+    if base.is_none() {
+        console.note("replace ADDRESS with that of your proxy, or of a node once it listens");
+    }
+    let base = base.unwrap_or("https://ADDRESS");
+    console.note(&format!("{name} sets a password at this link, which works once, within a day:"));
+    console.print(&format!("{}/setup#{token}\n", base.trim_end_matches('/')))?;
+    Ok(())
+}

@@ -1,0 +1,314 @@
+//! Who a request comes from, and how that begins and ends: sign-in, one-time links, changes of the
+//! password and sign-out.
+
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use log::Level;
+use quorate_config::settings::cluster::hash;
+use quorate_config::settings::operators::Operator;
+use quorate_config::settings::password::PasswordHash;
+use quorate_config::settings::yaml_edit;
+use quorate_config::wire::attachment;
+use quorate_config::wire::codec::quoted;
+use quorate_config::wire::http::{HttpResponse, Method};
+use quorate_config::wire::web::{SIGN_OUT_RECORD, SessionName, SignOuts};
+use quorate_node::events::logger::repeated;
+use quorate_node::setup::identity;
+use quorate_protocol::durable::Document;
+use quorate_system::clock::{self, pause};
+use quorate_system::thread::{lock, spawn};
+use serde_json::json;
+
+use super::extension::WebInterface;
+use super::guards::CSRF_HEADER;
+use super::session::{CookieKind, WebSession};
+use super::throttle::{Guesser, LoginThrottle};
+use super::{ApiCall, ApiError, ApiResult, WebRouter};
+
+/// OWASP's Authentication Cheat Sheet asks for this length where there is no second factor.
+const PASSWORD_CHARS_MIN: usize = 15;
+const PASSWORD_CHARS_MAX: usize = 256;
+/// The pause between attempts to record a sign-out.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// What this node remembers about sign-ins.
+#[derive(Default)]
+pub(super) struct SignIn {
+    throttle: LoginThrottle,
+    /// Sessions that were signed out here, and that no master has recorded yet.
+    unrecorded: Mutex<Vec<SessionName>>,
+}
+
+/// An authenticated operator.
+pub(super) struct Visitor {
+    pub(super) operator: Operator,
+    /// None if the proxy has named the operator.
+    session: Option<WebSession>,
+}
+
+impl Visitor {
+    /// The proxy's session is not known here, so its requests rely on the other guards.
+    fn csrf_token(&self) -> String {
+        self.session.as_ref().map_or_else(|| "proxy".to_owned(), WebSession::csrf_token)
+    }
+
+    fn own_session(&self) -> Result<&WebSession, ApiError> {
+        let refusal = || ApiError::new(409, "the proxy has signed you in: do this there");
+        self.session.as_ref().ok_or_else(refusal)
+    }
+}
+
+impl WebRouter {
+    /// The operator of `call`, according to `document`.
+    pub(super) fn visitor(
+        &self,
+        call: &ApiCall<'_>,
+        document: &Document,
+    ) -> Result<Visitor, ApiError> {
+        let header = self.plan.listener.operator_header.as_deref().unwrap_or_default();
+        let visitor = match call.request.headers(header).collect::<Vec<_>>()[..] {
+            [] | [""] => self.signed_in(call, document)?,
+            [name] => {
+                let operator = self.operators.named(document, name).ok_or_else(|| {
+                    let reason = format!(
+                        "the proxy has named the operator `{}`, whom cluster.yaml does not list",
+                        quoted(&name)
+                    );
+                    ApiError::new(403, &reason)
+                })?;
+                Visitor { operator, session: None }
+            }
+            _ => return Err(ApiError::new(403, "the proxy has named more than one operator")),
+        };
+        // The time that a comparison of hashes takes reveals nothing about the token.
+        let token = call.request.header(CSRF_HEADER).unwrap_or_default();
+        if call.request.method == Method::Post && hash(token) != hash(&visitor.csrf_token()) {
+            return Err(ApiError::new(
+                403,
+                "the CSRF token is of another session: reload the page",
+            ));
+        }
+        Ok(visitor)
+    }
+
+    fn signed_in(&self, call: &ApiCall<'_>, document: &Document) -> Result<Visitor, ApiError> {
+        let refusal = || ApiError::new(401, "sign in first");
+        let session = self.cookie(call, document, CookieKind::Brief);
+        let session = session.filter(|it| it.kind != CookieKind::Device).ok_or_else(refusal)?;
+        // In this order: a sign-out leaves that list only after this node has committed it.
+        let is_unrecorded = lock(&self.sign_in.unrecorded).contains(&session.name());
+        let record: Option<SignOuts> =
+            attachment::named(&self.pages.driver.committed(), SIGN_OUT_RECORD)
+                .map_err(|why| ApiError::new(503, &format!("cannot read the sign-outs: {why}")))?;
+        if is_unrecorded || record.is_some_and(|all| all.has(&session.name())) {
+            return Err(refusal());
+        }
+        let operator = self.operators.named(document, &session.operator).ok_or_else(refusal)?;
+        Ok(Visitor { operator, session: Some(session) })
+    }
+
+    /// The valid cookie with the name of that kind.
+    fn cookie(
+        &self,
+        call: &ApiCall<'_>,
+        document: &Document,
+        kind: CookieKind,
+    ) -> Option<WebSession> {
+        let name = kind.name(&document.config) + "=";
+        let mut cookies = call.request.headers("cookie").flat_map(|it| it.split(';'));
+        let value = cookies.find_map(|it| it.trim().strip_prefix(name.as_str()))?;
+        let password_of = |name: &str| self.operators.named(document, name)?.password;
+        WebSession::verified(value, &document.config, &password_of, self.now_ms())
+    }
+
+    /// `GET /api/session`.
+    pub(super) fn renew(&self, mut visitor: Visitor, document: &Document) -> ApiResult {
+        visitor.session.iter_mut().for_each(|session| session.renewed_ms = self.now_ms());
+        self.session_answer(&visitor, None, document)
+    }
+
+    /// `POST /api/login`.
+    pub(super) fn login(&self, call: &ApiCall<'_>) -> ApiResult {
+        let document = self.pages.driver.committed();
+        let operator = self.operators.named(&document, call.body.name.trim());
+        let device = self.cookie(call, &document, CookieKind::Device);
+        let device = device.filter(|it| it.operator == call.body.name.trim());
+        let client = device.as_ref().map_or(Guesser::at(call.client), |it| Guesser::Known(it.id));
+        let stored = operator.as_ref().and_then(|it| it.password.as_ref());
+        let is_right = self.verify(client, call.client, stored, &call.body.password)?;
+        let wrong = || ApiError::new(401, "wrong name or password");
+        self.begin(call, operator.filter(|_| is_right).ok_or_else(wrong)?, &document)
+    }
+
+    /// `POST /api/setup`. The link has 256 random bits, so it needs no throttle, and works for an
+    /// operator whose address is throttled.
+    pub(super) fn setup(&self, call: &ApiCall<'_>) -> ApiResult {
+        let token = &call.body.token;
+        let owner = |document: &Document| {
+            let name = token.split_once('~').unwrap_or_default().0;
+            let now = clock::wall_text_of_seconds(self.now_ms());
+            let operator = self.operators.named(document, name);
+            operator.filter(|it| it.accepts_link(token, &now)).ok_or_else(|| {
+                repeated(Level::Warn, format!("web: refused a link from {}", call.client));
+                if !self.web.monitor.knows_latest_document() {
+                    let reason = "this node does not know this link, but has no master and may be \
+                                  behind: try again later, or at the address of another node";
+                    return ApiError::new(503, reason);
+                }
+                let reason = "this link was used already, was replaced, or has expired: `quorate \
+                              operator password NAME` on a node prints a new one";
+                ApiError::new(401, reason)
+            })
+        };
+        owner(&self.pages.driver.committed())?;
+        self.set_password(call, Guesser::Known(random_id()?), &owner)
+    }
+
+    /// `POST /api/password`.
+    pub(super) fn change_password(&self, call: &ApiCall<'_>, visitor: &Visitor) -> ApiResult {
+        let client = Guesser::Known(visitor.own_session()?.id);
+        check_length(&call.body.password)?;
+        if !self.verify(
+            client,
+            call.client,
+            visitor.operator.password.as_ref(),
+            &call.body.current,
+        )? {
+            return Err(ApiError::new(422, "the current password is wrong").at("current"));
+        }
+        self.set_password(call, client, &|document| Ok(self.visitor(call, document)?.operator))
+    }
+
+    /// `POST /api/logout`. Other nodes learn of it from the master.
+    pub(super) fn logout(&self, visitor: &Visitor, document: &Document) -> ApiResult {
+        let (session, web) = (visitor.own_session()?.name(), &self.web);
+        log::info!("web: operator {} signs out", session.0);
+        lock(&self.sign_in.unrecorded).push(session.clone());
+        let mut answer = HttpResponse::json(200, "{}");
+        if let Err(why) = self.sign_in.record(web, &session) {
+            let (sign_in, web) = (Arc::clone(&self.sign_in), Arc::clone(web));
+            let retry = move || {
+                while sign_in.record(&web, &session).is_err() {
+                    pause(RETRY_PAUSE);
+                }
+            };
+            spawn("sign-out", retry)?;
+            let reason = format!("signed out on this node; the others follow later: {why}");
+            answer = ApiError::new(503, &reason).answer();
+        }
+        answer.lines += &CookieKind::Brief.header(&document.config, "");
+        Ok(answer)
+    }
+
+    fn verify(
+        &self,
+        client: Guesser,
+        address: IpAddr,
+        stored: Option<&PasswordHash>,
+        password: &str,
+    ) -> Result<bool, ApiError> {
+        let mut verify = || PasswordHash::verify(stored, password);
+        let is_right = self.sign_in.throttle.attempt(client, &mut verify).map_err(throttled)?;
+        if !is_right {
+            // The name is not logged: it may be a password in the wrong field.
+            log::warn!("web: wrong name or password from {address}");
+        }
+        Ok(is_right)
+    }
+
+    /// Stores the new password of the operator that `owner` finds in the document that is replaced,
+    /// and begins a session.
+    fn set_password(
+        &self,
+        call: &ApiCall<'_>,
+        client: Guesser,
+        owner: &dyn Fn(&Document) -> Result<Operator, ApiError>,
+    ) -> ApiResult {
+        check_length(&call.body.password)?;
+        let (salt, mut password) = (identity::random()?, None);
+        let mut compute = || {
+            password = Some(PasswordHash::new(&call.body.password, &salt));
+            true
+        };
+        self.sign_in.throttle.attempt(client, &mut compute).map_err(throttled)?;
+        let mut changed = None;
+        self.commit(&mut |document| {
+            let (password, old) = (password.clone(), owner(document)?);
+            let new = changed.insert(Operator { password, link: None, link_until: None, ..old });
+            let body = yaml_edit::write(&document.body, &new.login_edits())?;
+            Ok(self.pages.control.edit_as(&new.name, document.revision, &body))
+        })?;
+        let operator = changed.expect("an edit was committed");
+        log::info!("web: operator {} has set a password from {}", operator.name, call.client);
+        self.begin(call, operator, &self.pages.driver.committed())
+    }
+
+    /// Begins a session, always with a new id.
+    fn begin(&self, call: &ApiCall<'_>, operator: Operator, document: &Document) -> ApiResult {
+        log::info!("web: operator {} signs in from {}", operator.name, call.client);
+        let (id, now_ms) = (random_id()?, self.now_ms());
+        let kind = if call.body.remember { CookieKind::Remembered } else { CookieKind::Brief };
+        let name = operator.name.to_string();
+        let session = WebSession { operator: name, id, began_ms: now_ms, renewed_ms: now_ms, kind };
+        let device = WebSession { id: random_id()?, kind: CookieKind::Device, ..session.clone() };
+        self.session_answer(&Visitor { operator, session: Some(session) }, Some(&device), document)
+    }
+
+    fn session_answer(
+        &self,
+        visitor: &Visitor,
+        device: Option<&WebSession>,
+        Document { config, .. }: &Document,
+    ) -> ApiResult {
+        let Visitor { operator, session } = visitor;
+        let driver = &self.pages.driver;
+        let report = json!({
+            "operator": operator.name.as_str(),
+            "permission": operator.permission.word(),
+            "csrf": visitor.csrf_token(),
+            "node": driver.name().as_str(),
+            "cluster": &*config.name,
+            "proxy": session.is_none(),
+        });
+        let mut answer = HttpResponse::json(200, report.to_string());
+        let keys =
+            driver.network().ok_or(ApiError::new(503, "this node is starting"))?.present_keys();
+        for (cookie, password) in session.iter().chain(device).zip(operator.password.iter().cycle())
+        {
+            answer.lines += &cookie.kind.header(config, &cookie.signed(&keys, config, password));
+        }
+        Ok(answer)
+    }
+
+    pub(super) fn now_ms(&self) -> u64 {
+        self.web.monitor.now().wall.0
+    }
+}
+
+impl SignIn {
+    fn record(&self, web: &WebInterface, session: &SessionName) -> Result<(), String> {
+        web.sign_out(session)?;
+        lock(&self.unrecorded).retain(|other| other != session);
+        Ok(())
+    }
+}
+
+fn check_length(password: &str) -> Result<(), ApiError> {
+    if (PASSWORD_CHARS_MIN..=PASSWORD_CHARS_MAX).contains(&password.chars().count()) {
+        return Ok(());
+    }
+    let reason = format!("a password has {PASSWORD_CHARS_MIN} to {PASSWORD_CHARS_MAX} characters");
+    Err(ApiError::new(422, &reason).at("password"))
+}
+
+fn random_id() -> Result<u128, ApiError> {
+    Ok(u128::from_le_bytes(identity::random()?))
+}
+
+fn throttled(wait: Duration) -> ApiError {
+    let seconds = wait.as_secs() + 1;
+    let reason = format!("too many attempts: try again in {seconds} s");
+    ApiError { retry_after_s: Some(seconds), ..ApiError::new(429, &reason) }
+}

@@ -1,0 +1,228 @@
+//! All that the public may know. The page, its feeds and its badges are made from this alone, and
+//! it has no field for a target, a node or a reason.
+
+use std::time::Duration;
+
+use quorate_alerting::config::CheckPolicy;
+use quorate_alerting::record::{CheckState, Incident, Note, Subject};
+use quorate_config::wire::control::SCHEMA;
+use quorate_config::wire::json;
+use quorate_monitor::daemon::{MonitorView, report};
+use quorate_monitor::formats::NoteReport;
+use quorate_monitor::formats::{PublicCheckReport, PublicIncidentReport, PublicStatusReport};
+use quorate_monitor::history::{SampleStep, Uptime, UptimeHistory};
+use quorate_monitor::http::uptime::{downtimes, total};
+use quorate_monitor::settings::Check;
+use quorate_protocol::text::Name;
+use quorate_protocol::time::WallTime;
+
+const DAYS: u64 = 365;
+/// The days of `down_ms` and `uptime_ppm`.
+const RECENT_DAYS: usize = 90;
+const DAY: Duration = Duration::from_secs(86_400);
+/// Most incidents that are shown: open ones, then the latest.
+const INCIDENTS_MAX: usize = 50;
+/// Most ended warnings among them, so that they do not displace outages.
+const WARNINGS_MAX: usize = 10;
+/// How many days ahead maintenance is announced.
+const ANNOUNCED_DAYS: u32 = 7;
+
+/// The state of a public check, from the least to the most serious.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) enum PublicState {
+    Paused,
+    Up,
+    Maintenance,
+    Unknown,
+    Degraded,
+    Down,
+}
+
+impl PublicState {
+    pub(super) fn word(self) -> &'static str {
+        ["paused", "up", "maintenance", "unknown", "degraded", "down"][self as usize]
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct PublicStatus {
+    pub(super) title: String,
+    pub(super) now: WallTime,
+    pub(super) checks: Vec<PublicCheck>,
+    pub(super) incidents: Vec<PublicIncident>,
+    /// Newest first.
+    pub(super) notes: Vec<Note>,
+}
+
+#[derive(Debug)]
+pub(super) struct PublicCheck {
+    pub(super) name: Name,
+    pub(super) state: PublicState,
+    /// Of the last 30 days.
+    pub(super) uptime_ppm: Option<u64>,
+    /// Of today and yesterday.
+    pub(super) latency_us: Option<u64>,
+    report: Option<Box<PublicCheckReport>>,
+}
+
+#[derive(Debug)]
+pub(super) struct PublicIncident {
+    pub(super) number: u64,
+    pub(super) check: Name,
+    pub(super) since: WallTime,
+    pub(super) ended: Option<WallTime>,
+    pub(super) is_withdrawn: bool,
+    /// `Down`, or `Degraded` for a warning.
+    pub(super) state: PublicState,
+}
+
+impl PublicStatus {
+    /// None if no check is public.
+    pub(super) fn of(view: &MonitorView, history: &UptimeHistory) -> Option<Self> {
+        let (settings, now) = (&view.settings, view.now.wall);
+        let public = settings.checks.iter().filter(|check| check.is_public);
+        let public = public.filter_map(|it| Some((&**it, settings.config.checks.get(&it.name)?)));
+        let planned = report::planned_work(view);
+        let check =
+            |it: (&Check, _)| PublicCheck::of(it, planned.contains(&it.0.name), view, history);
+        let checks: Vec<_> = public.map(check).collect();
+        checks.first()?;
+        let is_public = |name: &Name| checks.iter().any(|check| check.name == *name);
+        let from = now.before(Duration::from_secs(DAYS * DAY.as_secs()));
+        let mut all = view.all_incidents(history);
+        all.retain(|incident| incident.ended.unwrap_or(now) >= from);
+        let those = |is_wanted: fn(&&Incident) -> bool| all.iter().rev().filter(is_wanted);
+        let ordered = those(|it| it.ended.is_none() && !it.is_warning)
+            .chain(those(|it| it.ended.is_none() && it.is_warning))
+            .chain(those(|it| it.ended.is_some()));
+        let mut warnings = 0;
+        let incidents = ordered.filter_map(|it| {
+            let Subject::Check(check, _) = &it.subject else { return None };
+            let check = Some(check).filter(|name| is_public(name))?.clone();
+            let (number, since, ended) = (it.number, it.unplanned_since()?, it.ended);
+            let state = if it.is_warning { PublicState::Degraded } else { PublicState::Down };
+            let is_limited = it.is_warning && ended.is_some();
+            warnings += usize::from(is_limited);
+            let is_withdrawn = it.is_withdrawn;
+            (!is_limited || warnings <= WARNINGS_MAX).then_some(PublicIncident {
+                number,
+                check,
+                since,
+                ended,
+                is_withdrawn,
+                state,
+            })
+        });
+        let notes = view.record.notes.iter().rev().filter(|note| note.at >= from);
+        Some(Self {
+            title: settings.public.title().to_owned(),
+            now,
+            incidents: incidents.take(INCIDENTS_MAX).collect(),
+            notes: notes.filter(|it| it.check.as_ref().is_none_or(is_public)).cloned().collect(),
+            checks,
+        })
+    }
+
+    /// The most serious state.
+    pub(super) fn state(&self) -> PublicState {
+        self.checks.iter().map(|check| check.state).max().unwrap_or(PublicState::Unknown)
+    }
+
+    pub(super) fn headline(&self) -> String {
+        let state = self.state();
+        let names: Vec<&str> =
+            self.checks.iter().filter(|it| it.state == state).map(|it| &*it.name).collect();
+        let (who, verb) = match names[..] {
+            [one] => (one.to_owned(), "is"),
+            [one, other] => (format!("{one} and {other}"), "are"),
+            _ => (format!("{} services", names.len()), "are"),
+        };
+        match state {
+            PublicState::Paused => "Monitoring is paused".to_owned(),
+            PublicState::Up => "All systems operational".to_owned(),
+            PublicState::Maintenance => format!("{who} {verb} under maintenance"),
+            PublicState::Unknown => format!("The status of {who} is unknown"),
+            PublicState::Degraded | PublicState::Down => format!("{who} {verb} {}", state.word()),
+        }
+    }
+
+    /// `status.json`. Takes the large report of each check, which nothing else needs.
+    pub(super) fn take_json(&mut self) -> String {
+        let incident = |it: &PublicIncident| PublicIncidentReport {
+            number: it.number,
+            check: it.check.to_string(),
+            since: report::time(it.since),
+            ended: it.ended.map(report::time),
+            state: it.state.word().to_owned(),
+        };
+        let note = |it: &Note| NoteReport {
+            number: it.number,
+            check: it.check.as_deref().map(str::to_owned),
+            time: report::time(it.at),
+            text: it.text.to_string(),
+        };
+        json::of(&PublicStatusReport {
+            schema: SCHEMA,
+            time: report::time(self.now),
+            title: self.title.clone(),
+            state: self.state().word().to_owned(),
+            headline: self.headline(),
+            checks: self.checks.iter_mut().filter_map(|it| Some(*it.report.take()?)).collect(),
+            incidents: self.incidents.iter().map(incident).collect(),
+            notes: self.notes.iter().map(note).collect(),
+        })
+    }
+}
+
+impl PublicCheck {
+    /// A check with `on: each` is one entry, with the worst state and day of any of its nodes.
+    fn of(
+        (check, policy): (&Check, &CheckPolicy),
+        is_planned: bool,
+        view: &MonitorView,
+        history: &UptimeHistory,
+    ) -> Self {
+        let (name, now) = (check.name.clone(), view.now.wall);
+        let (mut state, mut days) = (PublicState::Paused, Vec::new());
+        for subject in Subject::all_of(&name, policy) {
+            state = state.max(match report::state(view, &subject) {
+                CheckState::Partly if policy.alerts_if_partly => PublicState::Degraded,
+                CheckState::Warning => PublicState::Degraded,
+                CheckState::Up | CheckState::Partly => PublicState::Up,
+                CheckState::Down | CheckState::Unreachable => PublicState::Down,
+                CheckState::Paused => PublicState::Paused,
+                CheckState::Unknown => PublicState::Unknown,
+            });
+            let own = history.series(&view.history_of(&subject), (SampleStep::Day, DAYS), now);
+            days.resize(own.len(), Uptime::default());
+            for (day, own) in days.iter_mut().zip(own) {
+                *day = core::cmp::max_by_key(*day, own, |it| (it.down_s, it.up_s));
+            }
+        }
+        let window = view.windows.next(&name, now);
+        let (mut from, mut until) =
+            window.filter(|it| it.0 < now.after(DAY * ANNOUNCED_DAYS)).unzip();
+        if let Some(silence) = view.record.silence_of(&name, now).filter(|_| is_planned) {
+            from = from.filter(|from| *from <= now);
+            until = from.and(until).max(Some(silence.until));
+        }
+        if state != PublicState::Paused && is_planned {
+            state = PublicState::Maintenance;
+        }
+        let (earlier, recent) = days.split_at(days.len().saturating_sub(RECENT_DAYS));
+        let unmonitored = earlier.iter().take_while(|day| day.judged_s() == 0).count();
+        let report = Some(Box::new(PublicCheckReport {
+            name: name.to_string(),
+            group: check.group.as_deref().map(str::to_owned),
+            state: state.word().to_owned(),
+            maintenance_from: from.map(report::time),
+            maintenance_until: until.map(report::time),
+            uptime_ppm: total(recent).up_ppm(),
+            down_ms: downtimes(recent),
+            earlier_down_ms: downtimes(&earlier[unmonitored..]),
+            year_uptime_ppm: total(&days).up_ppm(),
+        }));
+        let last = |count| total(&days[days.len().saturating_sub(count)..]);
+        Self { name, state, uptime_ppm: last(30).up_ppm(), latency_us: last(2).latency_us, report }
+    }
+}
