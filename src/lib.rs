@@ -1,64 +1,52 @@
 //! quorate: exactly one master among a handful of machines, and never two.
 //!
-//! # Overview
-//!
 //! ```text
 //!           cli ── asks ──► unix socket ──┐
 //!                                         ▼
-//!   peers ◄── TLS ──► daemon ── Input ──► protocol ── Effects ──► daemon ──► disk, peers, log
-//!                       ▲                                │
-//!                    settings: node.yaml, cluster.yaml   └─ pure: same input, same effects
+//!   peers ◄── TLS ──► node ── Input ──► protocol ── Effects ──► node ──► disk, peers, log
+//!                      ▲                                │
+//!                   config: node.yaml, cluster.yaml     └─ pure: same input, same effects
 //! ```
 //!
-//! A node is a state machine: [`protocol::node::Node::step`] takes an event and the time, and
-//! returns what has to be done. The daemon does it. So does the simulator in `tests/sim`, which
-//! injects faults, and checks the promises after every event.
+//! The election is a state machine that takes an event and the time, and returns what has to be
+//! done. The daemon does it. So does the simulator in `tests/sim`, which injects faults, and checks
+//! the promises after every event.
 //!
-//! # Modules
+//! Each folder below `src` is a crate, whose `lib.rs` says where to begin reading. A crate may use
+//! those in its row, and all that they may use. These crates are the small build:
 //!
-//! | module | what it does | may use |
+//! | crate | what it does | may use |
 //! |---|---|---|
-//! | [`protocol`] | **decides** who is master: no clock, disk, socket, thread or random source | nothing |
-//! | [`monitor`] | **judges** monitored targets, and decides which alerts are due; as pure as `protocol` | `protocol` |
-//! | [`runner`] | **decides** which steps of services start and stop; as pure as `protocol` | `protocol` |
-//! | [`system`] | **wraps** the operating system, one file for each interface of the kernel | `protocol` |
-//! | [`wire`] | **encodes** messages, the state file, control requests and reports | `protocol`, `monitor`, `runner` |
-//! | [`settings`] | **parses** node.yaml and cluster.yaml | `protocol`, `monitor`, `runner`, `system::installation`, `system::interfaces::is_link_local`, `system::routes::RT_TABLE_MAIN` |
-//! | [`assessment`] | **finds** what keeps a cluster from being well, and why; as pure as `protocol` | `wire`, `settings::names`, `system::installation` |
-//! | [`supervisor`] | **runs** programs that need mastership, and kills them in time | `protocol::types`, `system`, `wire` |
-//! | [`daemon`] | **does** what the protocol decides: network, disk, programs, HTTP | `protocol`, `monitor`, `runner`, `system`, `wire`, `settings`, `assessment`, `supervisor` |
-//! | [`cli`] | **asks** a daemon and prints its answer | `protocol`, `monitor`, `runner`, `system`, `wire`, `settings`, `assessment`, `supervisor`, `daemon::serve`, `daemon::setup`, `daemon::storage::state_file::last_write`, `daemon::hooks::context`, `daemon::network::operator_client`, `daemon::runner` |
+//! | `protocol` | decides who is master, which jobs run, and which steps of services start and stop | nothing |
+//! | `system` | wraps the interfaces of the kernel | `protocol` |
+//! | `config` | parses the settings files, encodes messages and reports, and assesses a cluster | `system` |
+//! | `supervisor` | runs programs that need mastership, and kills them in time | `config` |
+//! | `node` | is the daemon, and does what the protocol decides: network, disk, programs, HTTP | `supervisor` |
+//! | `cli` | parses the command line, asks a daemon, and prints its answer | `node` |
 //!
-//! `tests/tidy/imports.rs` reads this table and checks every import against it. It also checks
-//! that no folders import each other in a cycle.
+//! The feature `full`, which is on by default, adds these:
 //!
-//! # Folders of the daemon
+//! | crate | what it does | may use |
+//! |---|---|---|
+//! | `alerting` | decides which targets are down, and which alerts are due | `protocol` |
+//! | `probe` | probes one target once: HTTP, TLS, DNS, ping and the other kinds | `node`, `alerting` |
+//! | `monitor` | runs checks and sends alerts; has their keys and commands | `cli`, `probe` |
+//! | `web` | serves the status page, the public page and the web interface | `monitor` |
+//! | `import` | converts the settings of other tools | `monitor` |
+//! | `demo` | runs a cluster on loopback, to watch and to break | `cli` |
 //!
-//! | folder | subject |
-//! |---|---|
-//! | `core` | the node's state behind the one lock, its clock, and who acts under its lease |
-//! | `network` | connections between nodes: sends heartbeats and all other messages |
-//! | `storage` | the state file, and disks that fail or are full |
-//! | `documents` | cluster.yaml as a file, its archive, and edits by hand |
-//! | `membership` | edits that the daemon makes itself: joins, promotions, new addresses |
-//! | `workload` | `quorate run`: the lease of each run, and killing what remains of it |
-//! | `runner` | the service runner, a process of its own: executes what [`runner`] decides |
-//! | `services` | the daemon's side of that runner, and the comparison of services between nodes |
-//! | `hooks` | programs that run when the role changes |
-//! | `health` | programs that say whether this node is fit to lead |
-//! | `monitor` | probes of monitored targets, messages to contacts, uptime history |
-//! | `control` | the unix socket, remote operators, the status, and the findings of this node |
-//! | `http` | `/master` for load balancers, `/metrics`, the status page |
-//! | `events` | log, history and followers |
-//! | `setup` | what happens while no daemon runs: `init`, `join`, `recover` |
+//! [`assemble`] joins them, and is the only code that depends on the feature.
 //!
-//! # What is not here
-//!
-//! No async runtime, no external store, no multicast, no global state, no wall clock in any
-//! decision about mastership, no second lock around the protocol, no `unsafe`.
+//! There is no async runtime, external store, multicast or `unsafe`, no wall clock in any decision
+//! about mastership, and no second lock around the protocol. The crates are not a library: their
+//! interfaces change with every release.
 
-/// Adds the capabilities of the full build to this process. The small build has none.
+/// Tells the crates which build this process is. It has to be called before anything else.
 pub fn assemble() {
+    // A reproducible build contains no path.
+    if option_env!("SOURCE_DATE_EPOCH").is_none() {
+        quorate_system::installation::set_sources(env!("CARGO_MANIFEST_DIR"));
+    }
     #[cfg(feature = "full")]
     {
         use quorate_cli::commands::{self, Capability};

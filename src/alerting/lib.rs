@@ -1,5 +1,6 @@
 //! Monitoring: decides which targets are down and which messages are due, as pure functions of
-//! observations, time and configuration. It uses no clock, disk, socket or thread.
+//! observations, time and configuration. It uses only `protocol`, and no clock, disk, socket or
+//! thread. Begin reading at [`coordinator`].
 //!
 //! ```text
 //!  every node                     the master

@@ -1,11 +1,15 @@
 //! The command line interface: parses the command line, sends requests to the daemon and prints its
-//! answers; and the demo. Commands that write a node's files call the daemon's modules for that.
+//! answers. Commands that write a node's files call the daemon's modules for that.
 //!
 //! ```text
 //! words --parse--> Args --commands::FAMILY--> Action --client--> socket --> daemon
 //!                              |                 |
 //!                    help, man, complete      terminal
 //! ```
+//!
+//! It uses `node` and the crates below it. The crates of the full build add their commands as a
+//! [`commands::Capability`]. Begin reading at [`command`], which declares what a command is.
+//! `embedded` links to the files of `contrib` that the program contains.
 
 use std::ffi::OsString;
 use std::io;

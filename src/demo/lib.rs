@@ -6,6 +6,8 @@
 //! proxy: the network between nodes    watcher: status and events of each node, as observations
 //! state: what is known of each node   scenario: --once       tui, view: the live screen and keys
 //! ```
+//!
+//! It uses `cli` and the crates below it. Begin reading at `scenario.rs`.
 
 use cluster::Cluster;
 use quorate_cli::args::{Args, UsageError};

@@ -7,6 +7,9 @@
 //! ```
 //!
 //! No check is up on less evidence than its original: one that has lost a condition is paused.
+//!
+//! It uses `monitor` and the crates below it. Begin reading at `TOOLS` in this file; `gatus.rs` is a
+//! typical converter.
 
 mod sources;
 mod sqlite;

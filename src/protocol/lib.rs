@@ -1,6 +1,7 @@
 //! The election protocol: decides which node is master, as a pure function of inputs and time.
 //!
-//! It uses no clock, disk, socket, thread or random source. A test forbids `std` in it.
+//! It uses no other crate of quorate, and no clock, disk, socket, thread or random source. The rules
+//! of [`jobs`] and of the service [`runner`] are here too, and are as pure.
 //!
 //! ```text
 //!             Input                                Effects (by value, executed in field order)
@@ -12,48 +13,9 @@
 //! It is Raft's leader election with pre-vote, plus leases that rest on promises of the voters. One
 //! replicated document, cluster.yaml, takes the place of the log.
 //!
-//! New here? The eleven conversations between nodes in `tests/transcripts` show all of it at work.
-//! `contrib/doc/internals/rules.md` explains the rules that comments cite, such as R1.
-//!
-//! # Words
-//!
-//! | word | meaning |
-//! |---|---|
-//! | member | a node that the document lists: voter, witness or observer |
-//! | voter | a member whose vote counts, from the disk that the document lists for it |
-//! | witness | a voter that never leads |
-//! | observer | a member that receives the document and does not vote |
-//! | term | a number that rises with each election, as in Raft; also the fencing token |
-//! | master | the winner of a term; it *acts* from `ActivityOrder::Start` to `ActivityOrder::Stop` or `Drain` |
-//! | promise | a voter's assurance to vote for no other node for a certain time |
-//! | lease | the time in which a master may act; it rests on the promises of a majority |
-//! | quiet period | the time after a start in which a node does not vote, because old promises may still run |
-//! | document | the replicated cluster.yaml; the *accepted* one forms majorities, all else follows the *committed* one |
-//! | attachment | data that is replicated with the document, but is none of its revisions |
-//! | position | (term, version): the place of a document in history |
-//! | freshness | the position of a node's data, from `position` in node.yaml; a *sample* is one run of that command |
-//! | handover | a planned change of master: stop, release the term, call the successor |
-//! | failback | the handover to a preferred node that has returned |
-//! | incumbent | the last master, as far as a node knows |
-//! | held off | does not stand for a while after a step-down, unless no other node can lead |
-//! | standby | set by an operator: the node does not lead as long as another can |
-//! | maintenance | set by an operator: mastership moves only when operators move it |
-//! | unfit | starting, leaving, broken, or failing in some services: the node leads only if no fitter one can |
-//! | in sync | the node's data is complete; the document may require this of a master |
-//! | rank | the number of better-placed nodes that are heard; it delays a candidacy and is never a veto |
-//!
-//! # Messages
-//!
-//! | purpose | messages |
-//! |---|---|
-//! | sign of life | `Beat` |
-//! | lease | `Heartbeat`, `HeartbeatAck` |
-//! | election | `PreVote`, `PreVoteReply`, `Vote`, `VoteReply` |
-//! | document | `Append`, `AppendAck`, `Fetch`, `Offer` |
-//! | handover | `Release`, `TimeoutNow` |
-//! | forwarded requests of operators | `Handover`, `HandoverReply`, `Edit`, `EditReply` |
-//!
-//! [`message`] says who sends each of them, and when.
+//! Begin with the conversations between nodes in `tests/transcripts`, then read [`node::Node::step`].
+//! In `contrib/doc/internals`, terms.md explains the words, and rules.md the rules that comments
+//! cite, such as R1.
 //!
 //! # The promises
 //!

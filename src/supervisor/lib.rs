@@ -1,6 +1,6 @@
 //! Supervisors: start what runs under mastership, and make sure that all of it is dead before the
 //! lease can end. A supervisor does not ask the daemon who is master; it only knows until when its
-//! program may run.
+//! program may run. It uses `protocol`, `system` and `config`. Begin reading at [`run_supervisor`].
 //!
 //! ```text
 //! quorate run (client) ── begin, extend, stop, kill ──────►  supervisor ── exec ──►  CMD

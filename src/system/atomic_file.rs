@@ -1,6 +1,6 @@
 //! Atomic replacement of small files: afterwards the new file is complete and on disk, or the old
 //! one is unchanged. The state file has stricter requirements; see
-//! [`quorate_node::storage::state_dir`].
+//! the daemon's `storage::state_dir`.
 
 use std::ffi::OsString;
 use std::fs::{self, File, OpenOptions, Permissions};

@@ -4,20 +4,22 @@
 //! names when the text is shown.
 
 use std::path::{Path, PathBuf};
-use std::sync::LazyLock;
+use std::sync::{LazyLock, OnceLock};
 use std::{fs, io};
 
 use crate::procfs::Snapshot;
 
-/// The sources, which cargo keeps after `cargo install`. A reproducible build contains no path.
-const SOURCES: Option<&str> = match option_env!("SOURCE_DATE_EPOCH") {
-    Some(_) => None,
-    None => Some(env!("CARGO_MANIFEST_DIR")),
-};
+static SOURCES: OnceLock<&str> = OnceLock::new();
 
 static MANUAL: LazyLock<String> = LazyLock::new(|| {
-    manual_of(&std::env::current_exe().unwrap_or_default(), SOURCES.map(Path::new))
+    manual_of(&std::env::current_exe().unwrap_or_default(), SOURCES.get().map(Path::new))
 });
+
+/// Names the directory of the sources, which cargo keeps after `cargo install`. The first call
+/// counts.
+pub fn set_sources(directory: &'static str) {
+    SOURCES.get_or_init(|| directory);
+}
 
 /// The path of this program, if that is in a directory for programs, and so not just a download or
 /// a build.

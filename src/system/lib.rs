@@ -1,4 +1,7 @@
 //! The operating system as the rest of quorate uses it: one file for each interface of the kernel.
+//!
+//! It uses only the types of `protocol`. Each file stands by itself; begin with [`clock`], which
+//! explains the clocks of a lease, and [`poll`], where all waiting happens.
 
 pub mod atomic_file;
 pub mod account;

@@ -7,6 +7,10 @@
 //!                               host,     cookie ► control::operators      /api/request
 //!                               origin    CSRF   ► edits                   /api/edit, …
 //! ```
+//!
+//! It also serves the status page on the read-only port, and the public page (`public`) on both.
+//! `assets` has the scripts and styles. It uses `monitor` and the crates below it. Begin reading at
+//! `WebRouter::route` in this file.
 
 mod extension;
 mod listener;

@@ -96,7 +96,9 @@ pub(crate) fn report(seed: u64, missing: Option<Missing>) -> String {
 }
 
 fn script_file(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_TARGET_TMPDIR")).join(name)
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/tmp");
+    std::fs::create_dir_all(&folder).unwrap();
+    folder.canonicalize().unwrap().join(name)
 }
 
 fn keep(file: &Path, text: &str) {

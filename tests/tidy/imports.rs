@@ -1,5 +1,5 @@
-//! Checks the imports against the table of modules in `src/lib.rs`, and that folders form no
-//! cycles.
+//! Checks the manifests against the table of crates in `src/lib.rs`, and what the compiler does not
+//! check within a crate: that folders form no cycles, and the layers of the protocol.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -31,31 +31,36 @@ const ROLES: [&str; 3] = ["follower", "candidate", "master"];
 const HUB: [&str; 5] = ["node", "inbox", "pending_handover", "forwarded_edit", "view"];
 
 #[test]
-fn every_module_uses_only_what_the_table_in_lib_rs_allows() {
-    let table = table();
-    assert!(table.len() > 5, "the table in src/lib.rs is read: {table:?}");
-    let mut wrong = Vec::new();
-    for source in rust_files("src").iter().filter(|source| source.path.matches('/').count() > 1) {
-        let allowed = &table[room_of(source)];
-        for used in uses(source) {
-            let at_home = starts_with(&used, room_of(source));
-            if !at_home && !allowed.iter().any(|allowed| starts_with(&used, allowed)) {
-                wrong.push(format!("{} uses {used}", source.path));
-            }
-        }
-    }
-    assert!(wrong.is_empty(), "see the table in src/lib.rs:\n{}", wrong.join("\n"));
-}
-
-/// The table in `src/lib.rs`: each module and what it may use besides itself.
-fn table() -> BTreeMap<String, Vec<String>> {
-    let page = fs::read_to_string(root().join("src/lib.rs")).expect("the library has a first page");
+fn the_table_in_lib_rs_has_every_crate_with_those_that_it_uses() {
+    let page = fs::read_to_string(root().join("src/lib.rs")).unwrap();
     let quoted = |cell: &str| cell.split('`').skip(1).step_by(2).map(str::to_owned).collect();
     let row = |line: &str| {
-        let cells: Vec<&str> = line.strip_prefix("//! | [`")?.split('|').collect();
+        let cells: Vec<&str> = line.strip_prefix("//! | `")?.split('|').collect();
         Some((cells[0].split('`').next()?.to_owned(), quoted(cells[2])))
     };
-    page.lines().filter_map(row).collect()
+    let table: BTreeMap<String, BTreeSet<String>> = page.lines().filter_map(row).collect();
+    let roots = rust_files("src");
+    let crates =
+        roots.iter().filter_map(|it| it.path.strip_prefix("src/")?.strip_suffix("/lib.rs"));
+    let crates: BTreeSet<_> = crates.collect();
+    assert_eq!(table.keys().map(String::as_str).collect::<BTreeSet<_>>(), crates);
+    for name in crates {
+        // A crate may also use all that the crates in its row may use.
+        let (mut allowed, mut open) = (BTreeSet::new(), vec![name]);
+        while let Some(next) = open.pop() {
+            open.extend(table[next].iter().map(String::as_str).filter(|it| allowed.insert(*it)));
+        }
+        for used in dependencies(name).iter().filter_map(|it| it.strip_prefix("quorate-")) {
+            assert!(allowed.contains(used), "{name} uses {used}: see the table in src/lib.rs");
+        }
+    }
+}
+
+/// The names below `[dependencies]` in the manifest of a crate.
+fn dependencies(name: &str) -> Vec<String> {
+    let manifest = fs::read_to_string(root().join("src").join(name).join("Cargo.toml")).unwrap();
+    let section = manifest.split("[dependencies]").nth(1).unwrap().split("\n[").next().unwrap();
+    section.lines().filter_map(|line| Some(line.split_once(".workspace")?.0.to_owned())).collect()
 }
 
 #[test]
@@ -102,22 +107,16 @@ fn is_below(path: &str, folder: &str) -> bool {
 
 /// `core` and `alloc` have no clock, file, socket, thread or random source.
 #[test]
-fn the_protocol_uses_neither_std_nor_any_dependency_but_serde() {
-    let manifest = fs::read_to_string(root().join("Cargo.toml")).unwrap();
-    let section = manifest.split("[dependencies]").nth(1).unwrap().split("\n[").next().unwrap();
-    let names =
-        section.lines().filter_map(|line| Some(line.split_once(" = ")?.0.replace('-', "_")));
-    let mut forbidden: BTreeSet<_> = names.chain(["std".to_owned()]).collect();
-    assert!(forbidden.remove("serde") && forbidden.contains("rustix"), "{forbidden:?}");
-    for source in rust_files("src/protocol") {
+fn the_protocol_uses_nothing_that_can_read_a_clock_or_a_file() {
+    // `humantime` prints a date, and `schemars` describes types. Neither reads a clock.
+    assert_eq!(dependencies("protocol"), ["humantime", "schemars", "serde"]);
+    let sources = rust_files("src/protocol").into_iter();
+    // Only the simulator is built with the switches, which are local to a thread.
+    for source in sources.filter(|it| !it.path.ends_with("mutant.rs")) {
         let code = source.code();
         for path in code.split(|c: char| !c.is_alphanumeric() && c != '_' && c != ':') {
-            // These two print a date, and read no clock.
-            if ["humantime::format_rfc3339_seconds", "std::time::UNIX_EPOCH"].contains(&path) {
-                continue;
-            }
-            let first = path.trim_start_matches(':').split_once("::").map(|(first, _)| first);
-            assert!(!first.is_some_and(|it| forbidden.contains(it)), "{} uses {path}", source.path);
+            let is_std = path.trim_start_matches(':').starts_with("std::");
+            assert!(!is_std || path == "std::time::UNIX_EPOCH", "{} uses {path}", source.path);
         }
     }
 }
@@ -143,14 +142,6 @@ fn nobody_in_the_protocol_uses_the_hub_from_outside() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-#[test]
-fn only_the_program_uses_the_library_by_its_name() {
-    let inside = rust_files("src").into_iter().filter(|source| source.path != "src/main.rs");
-    let wrong: Vec<_> =
-        inside.filter(|source| source.code().contains("quorate::")).map(|s| s.path).collect();
-    assert!(wrong.is_empty(), "write crate:: instead: {wrong:?}");
-}
-
 /// Every use of one protocol file by another that is `wrong(user, used)`.
 fn protocol_uses(wrong: impl Fn(&str, &str) -> bool) -> Vec<String> {
     let mut found = Vec::new();
@@ -170,18 +161,12 @@ fn part(text: &str, separator: char, index: usize) -> String {
     text.split(separator).nth(index).unwrap_or_default().to_owned()
 }
 
-/// The folder of `src` a file lives in; for the front page, its own name.
-fn room_of(source: &Source) -> &str {
-    let below = &source.path["src/".len()..];
-    below.split(['/', '.']).next().unwrap_or_default()
-}
-
 /// Whether `used` is the module `allowed` or lies in it.
 fn starts_with(used: &str, allowed: &str) -> bool {
     used == allowed || used.strip_prefix(allowed).is_some_and(|rest| rest.starts_with("::"))
 }
 
-/// Every path of this crate that `source` mentions, without its leading `crate::`.
+/// Every path of its own crate that `source` mentions, beginning with the name of the crate.
 fn uses(source: &Source) -> Vec<String> {
     uses_in(&module_of(&source.path), &code_of(&source.text))
 }
@@ -195,9 +180,10 @@ fn module_of(path: &str) -> Vec<String> {
 
 fn uses_in(module: &[String], code: &str) -> Vec<String> {
     let mut found = Vec::new();
-    for (keyword, base) in
-        [("crate::", String::new()), ("super::", module[..module.len().max(1) - 1].join("::"))]
-    {
+    for (keyword, base) in [
+        ("crate::", module.first().cloned().unwrap_or_default()),
+        ("super::", module[..module.len().max(1) - 1].join("::")),
+    ] {
         for (at, _) in code.match_indices(keyword) {
             let is_whole_word = !code[..at].ends_with(|c: char| c.is_alphanumeric() || c == '_');
             // `super::super::x` is read at its second `super`, one room too deep: never written.
@@ -233,15 +219,15 @@ fn tree<'a>(base: &str, text: &'a str, found: &mut Vec<String>) -> &'a str {
 
 #[test]
 fn an_import_tree_is_read_whole() {
-    let code = "use crate::{wire, protocol::{units::{NodeId, Term as T}, node::*}};\n\
-                let x = crate::daemon::clock::now();\nuse super::quorum;";
+    let code = "use crate::{quorum, {units::{NodeId, Term as T}, node::*}};\n\
+                let x = crate::clock::now();\nuse super::quorum;";
     let module = ["protocol".to_owned(), "vote".to_owned()];
     let wanted = [
-        "wire",
+        "protocol::quorum",
         "protocol::units::NodeId",
         "protocol::units::Term",
         "protocol::node::",
-        "daemon::clock::now",
+        "protocol::clock::now",
         "protocol::quorum",
     ];
     assert_eq!(uses_in(&module, code), wanted);

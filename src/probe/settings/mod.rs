@@ -1,3 +1,5 @@
+//! The keys of probes: their kinds, what they expect, and how they connect.
+
 pub mod expect;
 pub mod headers;
 pub mod probes;

@@ -324,7 +324,7 @@ fn the_commands_of_an_advice_exist() {
 
 #[test]
 fn every_exit_code_of_the_daemon_and_of_every_command_is_explained() {
-    let shown = quorate_cli::commands::commands::all().flat_map(|topic| topic.exits);
+    let shown = quorate_cli::commands::all().flat_map(|topic| topic.exits);
     for code in shown.map(|(code, _)| *code) {
         assert!(Code::find(&code.to_string()).is_some(), "{code}");
     }

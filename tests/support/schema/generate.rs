@@ -2,6 +2,7 @@
 //! descriptions.
 
 use quorate_config::wire;
+use quorate_monitor::formats;
 use schemars::Schema;
 use schemars::generate::SchemaSettings;
 use schemars::transform::{RecursiveTransform, Transform};
@@ -37,13 +38,13 @@ pub(crate) fn schema() -> Value {
         generator.subschema_for::<wire::control::KeyReport>(),
         generator.subschema_for::<wire::jobs::JobsReport>(),
         generator.subschema_for::<wire::web::WebReport>(),
-        generator.subschema_for::<quorate_cli::commands::monitoring::contacts::ContactReport>(),
-        generator.subschema_for::<wire::monitoring::ChecksReport>(),
-        generator.subschema_for::<wire::monitoring::CheckDetailReport>(),
-        generator.subschema_for::<wire::monitoring::ProbesReport>(),
-        generator.subschema_for::<wire::monitoring::IncidentsReport>(),
-        generator.subschema_for::<wire::monitoring::UptimesReport>(),
-        generator.subschema_for::<wire::monitoring::ActionReport>(),
+        generator.subschema_for::<quorate_monitor::commands::contacts::ContactReport>(),
+        generator.subschema_for::<formats::ChecksReport>(),
+        generator.subschema_for::<formats::CheckDetailReport>(),
+        generator.subschema_for::<formats::ProbesReport>(),
+        generator.subschema_for::<formats::IncidentsReport>(),
+        generator.subschema_for::<formats::UptimesReport>(),
+        generator.subschema_for::<formats::ActionReport>(),
         generator.subschema_for::<wire::control::EditReport>(),
         generator.subschema_for::<wire::control::HandoverReport>(),
         generator.subschema_for::<wire::pages::ClusterReport>(),
@@ -51,8 +52,8 @@ pub(crate) fn schema() -> Value {
         generator.subschema_for::<wire::pages::ConfigReport>(),
         generator.subschema_for::<wire::pages::VerdictReport>(),
         generator.subschema_for::<wire::pages::LaterReport>(),
-        generator.subschema_for::<wire::pages::UptimeSeriesReport>(),
-        generator.subschema_for::<wire::pages::PublicStatusReport>(),
+        generator.subschema_for::<formats::UptimeSeriesReport>(),
+        generator.subschema_for::<formats::PublicStatusReport>(),
         generator.subschema_for::<quorate_node::hooks::context::HookInput>(),
         generator.subschema_for::<quorate_node::events::logger::LogLine>(),
     ];

@@ -190,8 +190,9 @@ fn what_every_program_reads_is_described_and_every_field_has_a_value_somewhere()
     hear_all(&mut judge, &mut cluster, "alpha");
     // With checks or jobs only: the tests of their commands read these.
     let monitoring = concat!(
-        include_str!("../../../../src/wire/monitoring.rs"),
-        include_str!("../../../../src/wire/jobs.rs")
+        include_str!("../../../../src/monitor/formats.rs"),
+        include_str!("../../../../src/config/wire/monitoring.rs"),
+        include_str!("../../../../src/config/wire/jobs.rs")
     );
     let is_elsewhere = |field: &&String| {
         let owner = field.split('.').next().unwrap();
