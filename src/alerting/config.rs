@@ -34,6 +34,18 @@ impl MonitorConfig {
         !self.checks.is_empty() || self.watch.covers_cluster()
     }
 
+    /// Takes the `small` nodes, which cannot probe, out of every check. Otherwise one node beside
+    /// two small ones would never be enough for an outage (M26). A check that only has such nodes
+    /// keeps them, and is reported as one that no node can judge.
+    pub fn exclude(&mut self, small: &[Name]) {
+        for check in self.checks.values_mut() {
+            let others: Vec<_> = check.nodes.iter().filter(|it| !small.contains(it)).collect();
+            if (1..check.nodes.len()).contains(&others.len()) {
+                check.nodes = others.into_iter().cloned().collect();
+            }
+        }
+    }
+
     /// The names of the checks in `group`.
     pub fn checks_in<'a>(&'a self, group: &'a str) -> impl Iterator<Item = &'a Name> {
         let own = self.checks.iter().filter(move |(_, it)| it.group.as_deref() == Some(group));

@@ -443,8 +443,9 @@ fn is_waiting_for_reboot(roster: &Roster, reboot: Duration, now: Now) -> bool {
         && missing.all(|voter| voter.stopped().is_some_and(|at| now.local.since(at) < reboot))
 }
 
+/// How many voters on this side have their turn to send before this node (M26).
 fn voters_before(roster: &Roster) -> u32 {
-    roster.peers().map(|peer| u32::from(*peer < roster.node)).sum()
+    roster.peers().map(|peer| u32::from(*peer < roster.node && !roster.small.contains(peer))).sum()
 }
 
 /// Silences apply if they cover everything, all voters on this side, or all that are missing.

@@ -32,6 +32,8 @@ pub struct ClusterSample {
     pub is_removed: bool,
     /// The former masters that may still hold something, and for which no master waits.
     pub holders: Vec<Name>,
+    /// The members that run the small build, and so send no alerts.
+    pub small: Vec<Name>,
 }
 
 #[derive(Clone, Debug)]
@@ -99,6 +101,7 @@ pub struct Roster {
     pub(super) knows_warnings: Option<bool>,
     pub(super) is_removed: bool,
     pub(super) holders: Vec<Name>,
+    pub(super) small: Vec<Name>,
     /// For how long this process has run without a judge.
     pub(super) unjudged_for: Duration,
     /// The services, each with the time since which it has not been running.
@@ -133,7 +136,7 @@ impl Roster {
         self.voters = sample.voters.into_iter().map(known).collect();
         (self.master, self.is_upgraded) = (sample.master, sample.is_upgraded);
         (self.knows_warnings, self.is_removed) = (sample.knows_warnings, sample.is_removed);
-        self.holders = sample.holders;
+        (self.holders, self.small) = (sample.holders, sample.small);
         let ended = self.current.take_if(|it| Some(&it.judge) != sample.judge.as_ref());
         self.previous = ended.filter(Tenure::counts).or(self.previous.take());
         if let Some(judge) = sample.judge {

@@ -250,7 +250,8 @@ fn read<'a>(
     let AccessKeys { invites, operators } = AccessKeys::read(&table)?;
     let context =
         SectionContext { cluster: top.cluster.as_str(), members: &members, bytes: text.len() };
-    let (sections, is_supported) = extension::read_sections(&table, &context)?;
+    let sections = extension::read_sections(&table, &context)?;
+    let is_supported = extension::is_full() || !sections.needs_full_build();
     let ElectionKeys { policy, failback, auto_failover, max_lag, max_lag_on_failover, .. } =
         top.election;
     let failback = failback.unwrap_or(failback_of(policy));

@@ -60,6 +60,9 @@ pub trait Sections: Any + Debug + Send + Sync {
     /// Whether there are checks, contacts or a heartbeat.
     fn is_monitoring(&self) -> bool;
 
+    /// Whether there is monitoring or a web interface, so that a master has to be the full build.
+    fn needs_full_build(&self) -> bool;
+
     /// The names that the sections define, in the order of the document.
     fn names(&self, kind: NameKind) -> Vec<&str>;
 
@@ -146,11 +149,16 @@ const fn unread(name: &'static str) -> Key {
 #[derive(Debug)]
 struct UnreadSections {
     is_monitoring: bool,
+    has_web: bool,
 }
 
 impl Sections for UnreadSections {
     fn is_monitoring(&self) -> bool {
         self.is_monitoring
+    }
+
+    fn needs_full_build(&self) -> bool {
+        self.is_monitoring || self.has_web
     }
 
     fn names(&self, _: NameKind) -> Vec<&str> {
@@ -170,13 +178,13 @@ impl Sections for UnreadSections {
     }
 }
 
-/// Reads the sections of the full build, and tells whether this build can do what they ask for.
+/// Reads the sections of the full build.
 pub(super) fn read_sections(
     table: &Table<'_>,
     context: &SectionContext<'_>,
-) -> Result<(Box<dyn Sections>, bool), ConfigError> {
+) -> Result<Box<dyn Sections>, ConfigError> {
     if let Some(extension) = installed() {
-        return Ok(((extension.read_sections)(table, context)?, true));
+        return (extension.read_sections)(table, context);
     }
     let is_set = |name: &str| {
         let is_empty = |it: &YamlNode| [YamlNode::Nothing, YamlNode::List(Vec::new())].contains(it);
@@ -184,7 +192,9 @@ pub(super) fn read_sections(
     };
     // The other sections only say how these are carried out.
     let is_monitoring = ["checks", "contacts", "heartbeat"].into_iter().any(is_set);
-    Ok((Box::new(UnreadSections { is_monitoring }), !is_monitoring && !is_set("web")))
+    // Even `web:` without a value opens the web interface.
+    let has_web = table.entries().iter().any(|(key, _)| key == "web");
+    Ok(Box::new(UnreadSections { is_monitoring, has_web }))
 }
 
 /// In the small build, refuses a `text` whose unread sections are not those of the document

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
 
+use crate::settings::extension;
 use quorate_protocol::durable::Identity;
 use quorate_protocol::types::{ClusterId, NodeId, StorageId};
 use serde::{Deserialize, Serialize};
@@ -87,6 +88,9 @@ pub struct Hello {
     /// What the sender supports. Releases before 0.7 send none.
     #[serde(default, skip_serializing_if = "FeatureLevel::is_base")]
     pub level: FeatureLevel,
+    /// Whether the sender is the small build, which neither probes nor sends alerts.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub small: bool,
     /// An address at which the sender can be reached.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub address: Option<String>,
@@ -218,6 +222,7 @@ impl Hello {
             newest: (newest != oldest).then_some(newest),
             release: Some(env!("CARGO_PKG_VERSION").into()),
             level: FeatureLevel::CURRENT,
+            small: !extension::is_full(),
             address: None,
             http: None,
             cluster: identity.cluster,

@@ -8,6 +8,7 @@ use quorate_alerting::identity::ByEntry;
 use quorate_alerting::record::Record;
 use quorate_node::core::driver::Driver;
 use quorate_protocol::durable::Document;
+use quorate_protocol::text::Name;
 use quorate_protocol::time::WallTime;
 use quorate_protocol::types::Position;
 use quorate_system::time_zone;
@@ -21,6 +22,8 @@ use crate::settings::{self, Monitoring, cron};
 /// A committed document, decoded.
 pub(super) struct CommittedState {
     pub(super) document: Document,
+    /// The members with the small build. They take no part in monitoring (M26).
+    pub(super) small: Arc<[Name]>,
     pub(super) settings: Option<(Arc<Monitoring>, Arc<Windows>)>,
     pub(super) record: Arc<Record>,
     pub(super) shown: Arc<ShownState>,
@@ -58,12 +61,15 @@ impl ShownState {
         copy: &RecordCopy,
         body: &str,
         attached: &str,
+        small: &[Name],
         now: WallTime,
     ) -> Result<Self, String> {
         let settings = if copy.revision == self.revision {
             self.settings.clone()
         } else {
-            settings::parse(body).map_err(|problem| problem.to_string())?.map(with_windows)
+            settings::parse(body)
+                .map_err(|problem| problem.to_string())?
+                .map(|it| in_effect(it, small))
         };
         let attached = (!attached.is_empty()).then(|| attached.into());
         let record = Arc::new(decode_record(attached.as_ref())?);
@@ -74,22 +80,30 @@ impl ShownState {
 impl CommittedState {
     /// Decodes the parts of `document` that differ from `before`.
     pub(super) fn of(
-        document: Document,
+        (document, small): (Document, Arc<[Name]>),
         before: Option<&Self>,
         driver: &Driver,
         now: WallTime,
     ) -> Self {
-        let same_text = before.filter(|it| it.document.body_hash() == document.body_hash());
-        let settings = same_text.map_or_else(|| parse(&document, driver), |it| it.settings.clone());
+        let same_text = before
+            .filter(|it| it.document.body_hash() == document.body_hash() && it.small == small);
+        let settings =
+            same_text.map_or_else(|| parse(&document, &small, driver), |it| it.settings.clone());
         let same_record = before.filter(|it| it.document.attached() == document.attached());
         let record = same_record.map_or_else(|| decode(&document, driver), |it| it.record.clone());
         let place = (document.position, document.revision);
         let shown = Arc::new(ShownState::new(place, settings.clone(), Arc::clone(&record), now));
-        Self { document, settings, record, shown }
+        Self { document, small, settings, record, shown }
     }
 
     pub(super) fn monitoring(&self) -> Option<&Arc<Monitoring>> {
         self.settings.as_ref().map(|(settings, _)| settings)
+    }
+
+    /// The voters that take part in monitoring.
+    pub(super) fn voters(&self) -> Vec<Name> {
+        let voters = self.document.config.members.voters().map(|it| Name::from(it.id.as_str()));
+        voters.filter(|it| !self.small.contains(it)).collect()
     }
 
     /// The checks and contacts; none of either if the document has no monitoring.
@@ -104,17 +118,22 @@ impl CommittedState {
     }
 }
 
-fn parse(document: &Document, driver: &Driver) -> Option<(Arc<Monitoring>, Arc<Windows>)> {
+fn parse(
+    document: &Document,
+    small: &[Name],
+    driver: &Driver,
+) -> Option<(Arc<Monitoring>, Arc<Windows>)> {
     document.config.is_monitoring.then_some(())?;
     let settings = settings::parse(&document.body).unwrap_or_else(|problem| {
         driver.report_event(events::failure(format!("this node cannot run any check: {problem}")));
         None
     })?;
-    Some(with_windows(settings))
+    Some(in_effect(settings, small))
 }
 
-/// Adds what depends on the time zones of this machine.
-fn with_windows(mut settings: Monitoring) -> (Arc<Monitoring>, Arc<Windows>) {
+/// Adds what depends on the time zones of this machine, and on the builds of the other nodes.
+fn in_effect(mut settings: Monitoring, small: &[Name]) -> (Arc<Monitoring>, Arc<Windows>) {
+    settings.config.exclude(small);
     cron::set_zones(&mut settings.config, time_zone::named);
     let windows = Windows::new(&settings);
     (Arc::new(settings), Arc::new(windows))

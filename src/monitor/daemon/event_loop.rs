@@ -23,7 +23,7 @@ use crate::daemon::mastership::MonitorMastership;
 use crate::daemon::prober::Prober;
 use crate::daemon::recorder::Recorder;
 use crate::daemon::report_links::{RECEIPTS_KEPT, ReportLinks};
-use crate::daemon::self_watch::ClusterSampler;
+use crate::daemon::self_watch::{ClusterSampler, small_nodes};
 use crate::daemon::sending;
 use crate::daemon::service::Monitor;
 use crate::settings::Check;
@@ -65,6 +65,7 @@ struct MonitorLoop<'a> {
 pub(super) fn run(monitor: &Arc<Monitor>) {
     // The election goes first.
     child_limits::restore_priority();
+    monitor.set_small_nodes(&small_nodes(&monitor.driver));
     let _recorder = Recorder::start(monitor);
     let mut state = MonitorLoop {
         monitor,
@@ -115,7 +116,9 @@ impl MonitorLoop<'_> {
         let driver = &self.monitor.driver;
         let acting = driver.lease().term_at(clock::now());
         let before = std::mem::replace(&mut self.committed, self.monitor.committed());
-        if before.document.revision != self.committed.document.revision {
+        if before.document.revision != self.committed.document.revision
+            || before.small != self.committed.small
+        {
             self.configure();
             self.mastership.iter_mut().for_each(|it| it.reconfigure(&before, &self.committed));
         }

@@ -163,8 +163,7 @@ impl MonitorMastership {
         let monitor = &self.monitor;
         let windows = committed.settings.as_ref().map(|(_, windows)| windows.active(now.wall));
         let windows = windows.unwrap_or_default();
-        let voters = committed.document.config.members.voters();
-        self.coordinator.set_voters(voters.map(|it| it.id.as_str().into()).collect());
+        self.coordinator.set_voters(committed.voters());
         self.coordinator.observe(&monitor.watch.roster());
         let jobs = self.jobs.read(&committed.document, JOB_RECORD);
         self.coordinator.follow_jobs(committed.config(), jobs, now);

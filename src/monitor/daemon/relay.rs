@@ -69,7 +69,8 @@ fn fetch(monitor: &Monitor, peer: &Name) -> Result<RelayedState, String> {
     } else {
         let text = String::from_utf8(bytes).map_err(|error| error.to_string())?;
         let (attachment, body) = text.split_once('\n').ok_or("the answer is incomplete")?;
-        Arc::new(known.succeeded_by(&copy, body, attachment, monitor.now().wall)?)
+        let small = &monitor.committed().small;
+        Arc::new(known.succeeded_by(&copy, body, attachment, small, monitor.now().wall)?)
     };
     let confirmation = Confirmation {
         master: copy.master,

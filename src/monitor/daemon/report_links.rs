@@ -66,6 +66,7 @@ impl ReportLinks {
             it.votes() && committed.config().keeps_record() || probing.contains(&it.id.as_str())
         };
         let all = committed.document.config.members.all().filter(takes_part);
+        let all = all.filter(|it| committed.small.iter().all(|small| **small != *it.id.as_str()));
         let (me, mut peers): (Vec<_>, Vec<_>) =
             all.partition(|member| member.id == *self.monitor.driver.name());
         // Observers have no connections to each other.

@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::daemon::self_watch::small_nodes;
 use crossbeam_channel::{RecvTimeoutError, bounded};
 use quorate_alerting::command::{CommandRefusal, MonitorCommand};
 use quorate_alerting::config::MonitorConfig;
@@ -114,7 +115,9 @@ impl Monitor {
         let settings = self.settings_with(&body, check)?;
         let found = settings.check(check).expect("these settings have the check");
         log_secret_files(&body, found, author);
-        let policy = &settings.config.checks[check];
+        let mut config = settings.config.clone();
+        config.exclude(&small_nodes(&self.driver));
+        let policy = &config.checks[check];
         let limit = policy.timeout + ANSWER_LIMIT;
         let start = |node: &Name| {
             let (monitor, node, body) = (Arc::clone(self), node.clone(), Arc::clone(&body));

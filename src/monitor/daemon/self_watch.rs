@@ -89,6 +89,7 @@ impl ClusterSampler {
         }
         self.next = local.after(SAMPLE_INTERVAL);
         let sample = sample(&monitor.driver, monitor.now().wall);
+        monitor.set_small_nodes(&sample.small);
         monitor.watch.roster().observe(sample, local);
         monitor.watch_contacts();
         let has_work = monitor.decide_quorum(|watch, inputs| {
@@ -136,6 +137,7 @@ fn sample(driver: &Driver, now: WallTime) -> ClusterSample {
     holders.retain(|_| !record.has_fence || status.acting_until.is_some());
     ClusterSample {
         holders: holders.iter().map(name).collect(),
+        small: small_nodes(driver),
         voters: config.members.voters().filter(|it| it.id != status.node).map(voter).collect(),
         master: master.map(name),
         judge: judge.map(name),
@@ -144,6 +146,11 @@ fn sample(driver: &Driver, now: WallTime) -> ClusterSample {
         is_removed: driver.accepted().config.members.find(&status.node).is_none()
             || driver.network().is_some_and(|network| network.is_removed()),
     }
+}
+
+/// The members that are known to run the small build.
+pub(super) fn small_nodes(driver: &Driver) -> Vec<Name> {
+    driver.small_peers().iter().map(|id| id.as_str().into()).collect()
 }
 
 impl Monitor {

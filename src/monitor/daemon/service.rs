@@ -64,6 +64,7 @@ pub struct Monitor {
 
 struct LatestDocument {
     document: Document,
+    small: Arc<[Name]>,
     /// Whether the `monitor` thread runs, and will look at it.
     has_thread: bool,
 }
@@ -121,7 +122,11 @@ impl Monitor {
             peers: Arc::clone(peers),
             history: UptimeHistory::new(state_dir),
             watch: WatchState::load(driver.name().as_str().into(), state_dir),
-            latest: Mutex::new(LatestDocument { document: driver.committed(), has_thread: false }),
+            latest: Mutex::new(LatestDocument {
+                document: driver.committed(),
+                small: Arc::default(),
+                has_thread: false,
+            }),
             latest_changed: Condvar::new(),
             decoded: Mutex::default(),
             relayed: Mutex::default(),
@@ -236,10 +241,17 @@ impl Monitor {
         relayed.filter(|copy| copy.position > own.position).unwrap_or(own)
     }
 
+    /// The other voters that take part in monitoring.
     pub(super) fn other_voters(&self) -> Vec<Name> {
-        let committed = self.committed();
-        let voters = committed.document.config.members.voters();
-        voters.map(|it| Name::from(it.id.as_str())).filter(|it| *it != self.node).collect()
+        self.committed().voters().into_iter().filter(|it| *it != self.node).collect()
+    }
+
+    /// Takes the members that are known to run the small build.
+    pub(super) fn set_small_nodes(&self, small: &[Name]) {
+        let mut latest = lock(&self.latest);
+        if *latest.small != *small {
+            latest.small = small.into();
+        }
     }
 
     /// Uptime, latency and ended incidents, as this node keeps them.
@@ -255,15 +267,18 @@ impl Monitor {
     /// The committed document, decoded by the first thread that asks for it.
     pub(super) fn committed(&self) -> Arc<CommittedState> {
         let mut decoded = lock(&self.decoded);
-        let document = lock(&self.latest).document.clone();
+        let latest = lock(&self.latest);
+        let (document, small) = (latest.document.clone(), Arc::clone(&latest.small));
+        drop(latest);
         let current = match decoded.take() {
-            Some(known) if known.document.position == document.position => known,
+            Some(known) if known.document.position == document.position && known.small == small => {
+                known
+            }
             before => {
                 let now = machine_time().wall;
-                let new = CommittedState::of(document, before.as_deref(), &self.driver, now);
-                let voters = new.document.config.members.voters().map(|it| it.id.as_str().into());
-                let (voters, recorded) = (voters.collect(), new.record.latest_time());
-                self.clock().follow(voters, recorded);
+                let new =
+                    CommittedState::of((document, small), before.as_deref(), &self.driver, now);
+                self.clock().follow(new.voters(), new.record.latest_time());
                 Arc::new(new)
             }
         };

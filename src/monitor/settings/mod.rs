@@ -123,6 +123,10 @@ impl Sections for FullSections {
         self.monitoring.is_some()
     }
 
+    fn needs_full_build(&self) -> bool {
+        self.monitoring.is_some() || self.web.is_some()
+    }
+
     fn names(&self, kind: NameKind) -> Vec<&str> {
         let names = match kind {
             NameKind::Check => review::check_names,

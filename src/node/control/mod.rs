@@ -479,8 +479,7 @@ impl Control {
             Ok(document) => document,
             Err(problem) => return refusal(&problem.to_string()),
         };
-        let level = Some(self.driver.lowest_known_level());
-        if let Err(why) = voter_support::check(level, &committed.body, &document.body) {
+        if let Err(why) = voter_support::check_edit(&self.driver, &committed.body, &document.body) {
             return refusal(&why);
         }
         document.byline = byline;

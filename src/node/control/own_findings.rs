@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use log::Level;
 use quorate_config::assessment;
+use quorate_config::settings::extension;
 use quorate_config::settings::hooks::HookName;
 use quorate_config::settings::names;
 use quorate_config::wire::codes::Code;
@@ -170,7 +171,20 @@ impl Control {
     /// What would keep this node from taking over, apart from its objections.
     fn election_findings(&self, status: &StatusReport, document: &Document) -> Vec<Finding> {
         let (node, mut found) = (&status.node, Vec::new());
-        if !document.config.is_understood {
+        if !document.config.is_understood && !extension::is_full() {
+            // A witness or an observer would not become master anyway.
+            if status.member.as_deref() == Some("voter") {
+                let message = format!(
+                    "cluster.yaml uses a feature that the small build on {node} lacks: {node} \
+                     votes, but does not become master"
+                );
+                let advice = format!(
+                    "install the full build of quorate on {node}, or run quorate node set {node} \
+                     role=witness"
+                );
+                found.push(Finding::risk(Code::NewerWords, message, advice));
+            }
+        } else if !document.config.is_understood {
             let message = format!(
                 "cluster.yaml uses a feature of a later release: {node} votes, but does not become \
                  master"

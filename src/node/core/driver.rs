@@ -460,6 +460,12 @@ impl Driver {
         levels.fold(FeatureLevel::CURRENT, Ord::min)
     }
 
+    /// The other members that were the small build at their latest hello to this process.
+    pub fn small_peers(&self) -> Vec<NodeId> {
+        let small = self.connections().into_iter().filter(|(_, it)| it.peer_info.is_small);
+        small.map(|(id, _)| id).collect()
+    }
+
     /// Whether named records may be committed: no voter is known to run a release that would drop
     /// them. A voter that is away does not prevent it, since a record may be about that very voter.
     pub fn voters_keep_records(&self) -> bool {

@@ -204,8 +204,8 @@ impl ManualEdits {
             Ok(document)
         });
         let document = checked.map_err(|problem| problem.to_string()).and_then(|document| {
-            let level = Some(self.driver.lowest_known_level());
-            voter_support::check(level, &self.committed.body, &document.body).map(|()| document)
+            voter_support::check_edit(&self.driver, &self.committed.body, &document.body)
+                .map(|()| document)
         });
         match document {
             Ok(mut document) => {

@@ -16,6 +16,8 @@ pub struct PeerInfo {
     pub protocol: Option<u32>,
     /// What it supports; none before its hello.
     pub level: Option<FeatureLevel>,
+    /// Whether it is the small build.
+    pub is_small: bool,
     /// Whether it reports findings about itself.
     pub shares_findings: bool,
     /// The address that it announces.
@@ -44,6 +46,7 @@ impl PeerDirectory {
         let peer_info = all.entry(peer.clone()).or_default();
         peer_info.release = hello.release.clone();
         peer_info.level = Some(hello.level);
+        peer_info.is_small = hello.small;
         peer_info.shares_findings = hello.findings;
         peer_info.http = hello.http.clone();
         peer_info.protocol = SPOKEN.common(hello.versions());

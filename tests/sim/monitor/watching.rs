@@ -183,6 +183,7 @@ impl WatchedWorld {
             is_upgraded: knows_all.then(|| self.watchers.iter().all(|it| !it.is_outdated)),
             knows_warnings: knows_all.then(|| self.watchers.iter().all(|it| !it.is_outdated)),
             is_removed: self.watchers[node].is_removed,
+            small: Vec::new(),
             holders: (0..self.watchers.len())
                 .filter(|it| self.watchers[*it].is_holder)
                 .map(node_name)
