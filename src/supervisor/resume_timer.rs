@@ -28,7 +28,9 @@ impl ResumeTimer {
 
     /// Sets it to fire when CLOCK_BOOTTIME reads `at_boot_ns`, in place of any earlier setting.
     pub fn arm(&mut self, at_boot_ns: u64) {
-        let at = Expiration::OneShot(Duration::from_nanos(at_boot_ns).into());
+        // The seconds of a `timespec` may have 32 bits.
+        let latest = Duration::from_secs(i32::MAX.unsigned_abs().into());
+        let at = Expiration::OneShot(Duration::from_nanos(at_boot_ns).min(latest).into());
         if let Some(timer) = &mut self.0 {
             let set = timer.set(at, TimerSetTimeFlags::TFD_TIMER_ABSTIME);
             set.expect("our own timer takes every normalised time");

@@ -4,7 +4,7 @@
 //! The path of an asset, `assets/EDITION/NAME`, has a hash of the assets of its page, so that browsers can keep
 //! them: each request costs a connection.
 
-use std::hash::{DefaultHasher, Hash, Hasher};
+use std::hash::{DefaultHasher, Hasher};
 use std::sync::LazyLock;
 
 use quorate_config::wire::http::{HttpRequest, HttpResponse};
@@ -63,7 +63,8 @@ fn status_page(access: &str) -> HttpResponse {
 impl PageAssets {
     pub(super) fn new(own: &'static [(&'static str, &'static str)]) -> Self {
         let mut hasher = DefaultHasher::new();
-        (SHARED, own).hash(&mut hasher);
+        // Without lengths, whose size differs between machines.
+        SHARED.iter().chain(own).for_each(|(_, text)| hasher.write(text.as_bytes()));
         Self { own, folder: format!("assets/{:x}", hasher.finish()) }
     }
 

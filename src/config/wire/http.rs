@@ -263,13 +263,13 @@ fn body_length(headers: &[httparse::Header<'_>]) -> Option<usize> {
             return None;
         }
         if header.name.eq_ignore_ascii_case("content-length") {
-            let number: usize = core::str::from_utf8(header.value).ok()?.parse().ok()?;
+            let number: u64 = core::str::from_utf8(header.value).ok()?.parse().ok()?;
             if length.replace(number).is_some() || number.to_string().as_bytes() != header.value {
                 return None;
             }
         }
     }
-    length.or(Some(0))
+    Some(usize::try_from(length.unwrap_or(0)).unwrap_or(usize::MAX))
 }
 
 /// Whether chunks, and nothing else, delimit the body (H50).
