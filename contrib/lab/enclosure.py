@@ -8,7 +8,7 @@ import subprocess
 import sys
 import tempfile
 
-import lab
+from .process import fail
 
 CLONE_NEWNS, CLONE_NEWPID = 0x00020000, 0x20000000
 PR_SET_PDEATHSIG = 1
@@ -22,7 +22,7 @@ def inside(body, keep):
     libc = ctypes.CDLL(None, use_errno=True)
     place = tempfile.mkdtemp(prefix="quorate-chaos-")
     if libc.unshare(CLONE_NEWPID):
-        lab.fail("this machine forbids namespaces: run as root")
+        fail("this machine forbids namespaces: run as root")
     child = os.fork()
     if child == 0:
         libc.prctl(PR_SET_PDEATHSIG, signal.SIGKILL)
@@ -56,7 +56,7 @@ def reap_until(worker):
 def enclosed(libc, body, place):
     try:
         if libc.unshare(CLONE_NEWNS):
-            lab.fail("this machine forbids mount namespaces: run as root")
+            fail("this machine forbids mount namespaces: run as root")
         subprocess.run(["mount", "--make-rprivate", "/"], check=True)
         subprocess.run(["mount", "-t", "proc", "proc", "/proc"], check=True)
         subprocess.run(["mount", "-t", "tmpfs", "-o", "mode=755", "none", "/run"], check=True)
