@@ -271,7 +271,10 @@ fn framing(response: &HttpResponse) -> Result<Framing, ClientError> {
 
 fn length(text: &str, radix: u32) -> Result<usize, ClientError> {
     let digits = text.split(';').next().unwrap_or_default().trim();
-    usize::from_str_radix(digits, radix).map_err(|_| malformed("a length is not a number"))
+    let length =
+        u64::from_str_radix(digits, radix).map_err(|_| malformed("a length is not a number"))?;
+    // On a 32-bit machine, the limit on the body ends the read long before the clamped length.
+    Ok(usize::try_from(length).unwrap_or(usize::MAX))
 }
 
 /// The body without its framing.
