@@ -19,7 +19,7 @@ WATCHDOG = "watchdog"
 
 def must(*words):
     line = [str(word) for word in words]
-    done = subprocess.run(line, capture_output=True, text=True, timeout=lab.PATIENCE)
+    done = subprocess.run(line, capture_output=True, text=True, timeout=lab.PATIENCE, check=False)
     if done.returncode:
         lab.fail(f"{' '.join(line)}: {done.stderr.strip()}")
     return done.stdout
@@ -156,7 +156,7 @@ class Unit(Foreign):
         before = self.show()["ExecMainPID"]
         # A run must not start a daemon that the plan keeps down.
         must(*self.systemctl, "start", "--no-block", "--job-mode=ignore-dependencies", name)
-        started = lambda: {self.show()["ExecMainPID"]} - {before, "0"}  # noqa: E731
+        started = lambda: {self.show()["ExecMainPID"]} - {before, "0"}
         (inner,) = lab.until(f"systemd starts {name}", started)
         children = Path(f"/proc/{init}/task/{init}/children").read_text().split()
         super().__init__(next((int(c) for c in children if status_field(c, "NSpid") == inner), 0))

@@ -232,7 +232,7 @@ class World:
         for node in self.nodes:
             status = node.status() if node.name not in self.down else None
             if node.name in sick or (status and status["storage_failed"]):
-                lab.until("what its hooks did is undone", lambda: self.has_guard(node))
+                lab.until("what its hooks did is undone", lambda node=node: self.has_guard(node))
                 self.kill(node)
             self.start(node)
         for asking in self.asking:

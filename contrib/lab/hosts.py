@@ -38,7 +38,9 @@ def debian():
 def attempt(line, **more):
     """Runs a program without a terminal, so that a question fails."""
     words = [str(word) for word in line]
-    return subprocess.run(words, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=900, **more)
+    return subprocess.run(
+        words, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=900, check=False, **more
+    )
 
 
 def printed(done):

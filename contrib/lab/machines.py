@@ -56,7 +56,7 @@ class Machine:
         subprocess.run(program, input="\n".join(lines) + "\n", text=True, check=True)
 
     def heal(self):
-        self.do(*"nft flush chain inet cut input".split())
+        self.do("nft", "flush", "chain", "inet", "cut", "input")
 
 
 def network(count):
@@ -77,7 +77,7 @@ def own_network():
         subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
         return True
     kinds = ["-n"] if os.geteuid() == 0 else ["-Urn"]
-    if subprocess.run(["unshare", *kinds, "true"], stderr=subprocess.DEVNULL).returncode:
+    if subprocess.run(["unshare", *kinds, "true"], stderr=subprocess.DEVNULL, check=False).returncode:
         return False
     os.environ["QUORATE_BENCH_INSIDE"] = "1"
     os.execvp("unshare", ["unshare", *kinds, sys.executable, *sys.argv])

@@ -28,7 +28,7 @@ class Outside:
         if not own_network():
             fail("this machine forbids network namespaces: run as root")
         self.pid = os.getpid()
-        self.do(*"ip link add bridge address 02:00:00:00:00:01 type bridge".split())
+        self.do("ip", "link", "add", "bridge", "address", "02:00:00:00:00:01", "type", "bridge")
         self.do("ip", "address", "add", f"{self.address}/24", "dev", "bridge")
         self.do("ip", "address", "add", f"{self.provider}/24", "dev", "bridge")
         self.do("ip", "link", "set", "bridge", "up")
