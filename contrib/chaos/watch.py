@@ -63,19 +63,6 @@ class Watch:
             thread.join()
 
 
-def settled(view, count):
-    """The master's name, if it acts and all hear and follow it and may vote."""
-    seen = [status for status in view.values() if status]
-    if len(seen) < count:
-        return None
-    acting = [status["node"] for status in seen if status["role"] == "master"]
-    if len(acting) != 1 or any((s["master"] or {}).get("id") != acting[0] for s in seen):
-        return None
-    peers = [peer for status in seen for peer in status["peers"]]
-    is_ready = all(p["heard"] and p["vote_ready"] and p["hears_us"] for p in peers)
-    return acting[0] if is_ready else None
-
-
 def unlogged(answers, evidence):
     """Every yes that no acting log knows of: then the logs prove nothing."""
     reigns = evidence.of_reigns()

@@ -5,8 +5,19 @@ Only Python's standard library. Every process it starts ends with it.
 
 from .etcd import Etcd
 from .machines import Machine, loopback_bytes, network, own_network
-from .process import PATIENCE, ROOT, Process, binary, fail, until
-from .quorate import NAMES, TIMINGS, Node, Quorate
+from .process import (
+    PATIENCE,
+    ROOT,
+    Process,
+    binary,
+    cpu_ns,
+    fail,
+    family,
+    kill_together,
+    memory_kib,
+    until,
+)
+from .quorate import NAMES, TIMINGS, Node, Quorate, logs_on_failure, settled_master
 
 __all__ = [
     "NAMES",
@@ -19,9 +30,15 @@ __all__ = [
     "Process",
     "Quorate",
     "binary",
+    "cpu_ns",
     "fail",
+    "family",
+    "kill_together",
+    "logs_on_failure",
     "loopback_bytes",
+    "memory_kib",
     "network",
     "own_network",
+    "settled_master",
     "until",
 ]

@@ -1,21 +1,29 @@
-"""Starts programs that end with this one, and finds the one under test."""
+"""Starts, measures and ends programs, and finds the one under test."""
 
 import atexit
+import contextlib
+import os
 import signal
 import subprocess
 import sys
 import time
+from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
+from typing import IO, Any, NoReturn, TypeVar
 
 ROOT = Path(__file__).resolve().parents[2]
 PATIENCE = 60.0
 
+Found = TypeVar("Found")
+# A file, a descriptor, or None for the output of this program.
+Log = IO[Any] | int | None
 
-def fail(message):
+
+def fail(message: str) -> NoReturn:
     sys.exit(f"error: {message}")
 
 
-def binary(given):
+def binary(given: str | None) -> str:
     """The quorate to measure: the given one, or the newest release build of this checkout."""
     static = ROOT / "target/static/x86_64-unknown-linux-musl/release/quorate"
     built = [p for p in (static, ROOT / "target/release/quorate") if p.exists()]
@@ -26,7 +34,7 @@ def binary(given):
     return str(max(built, key=lambda p: p.stat().st_mtime))
 
 
-def until(what, found, patience=PATIENCE, pause=0.005):
+def until(what: str, found: Callable[[], Found | None], patience: float = PATIENCE, pause: float = 0.005) -> Found:
     """Waits until `found()` gives something true; gives that."""
     deadline = time.monotonic() + patience
     while True:
@@ -41,7 +49,7 @@ def until(what, found, patience=PATIENCE, pause=0.005):
 class Process:
     """A program that ends with this one."""
 
-    def __init__(self, line, log):
+    def __init__(self, line: Sequence[object], log: Log) -> None:
         self.child = subprocess.Popen(
             [str(word) for word in line],
             stdin=subprocess.DEVNULL,
@@ -51,34 +59,62 @@ class Process:
         atexit.register(self.kill)
 
     @property
-    def pid(self):
+    def pid(self) -> int:
         return self.child.pid
 
-    def poll(self):
+    def poll(self) -> int | None:
         """Its exit code, or None while it runs."""
         return self.child.poll()
 
-    def send(self, number):
+    def send(self, number: int) -> None:
         self.child.send_signal(number)
 
-    def kill(self):
+    def kill(self) -> None:
         if self.child.poll() is None:
             self.child.kill()
             self.child.send_signal(signal.SIGCONT)
             self.child.wait()
 
-    def wait(self):
+    def wait(self) -> int:
         return self.child.wait(timeout=PATIENCE)
 
-    def cpu_ns(self):
-        """Time on a processor so far, over all threads, in nanoseconds."""
-        total = 0
-        for task in Path(f"/proc/{self.pid}/task").iterdir():
-            total += int((task / "schedstat").read_text().split()[0])
-        return total
+    def cpu_ns(self) -> int:
+        return cpu_ns([self.pid])
 
-    def rss_kib(self):
-        for line in Path(f"/proc/{self.pid}/status").read_text().splitlines():
-            if line.startswith("VmRSS:"):
-                return int(line.split()[1])
-        fail(f"process {self.pid} has no memory")
+    def rss_kib(self) -> int:
+        return memory_kib([self.pid])
+
+
+def family(pid: int) -> list[int]:
+    """The process and its descendants, parents first."""
+    found = [pid]
+    for parent in found:
+        for children in Path(f"/proc/{parent}/task").glob("*/children"):
+            with contextlib.suppress(OSError):
+                found += map(int, children.read_text().split())
+    return found
+
+
+def kill_together(pids: Sequence[int]) -> None:
+    """Kills processes so that none can react to the death of another. `pids` has parents first."""
+    for number in (signal.SIGSTOP, signal.SIGKILL):
+        # Children first: the kernel resumes a stopped process group when it is orphaned.
+        for pid in reversed(pids):
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, number)
+
+
+def cpu_ns(pids: Iterable[int]) -> int:
+    """Processor time so far, over all threads."""
+    tasks = [task for pid in pids for task in Path(f"/proc/{pid}/task").iterdir()]
+    return sum(int((task / "schedstat").read_text().split()[0]) for task in tasks)
+
+
+def memory_kib(pids: Iterable[int], field: str = "VmRSS") -> int:
+    """The sum of one field of /proc/PID/status."""
+
+    def of(pid: int) -> int:
+        _, _, rest = Path(f"/proc/{pid}/status").read_text().partition(f"{field}:")
+        return int(rest.split()[0]) if rest else fail(f"process {pid} has no memory")
+
+    return sum(map(of, pids))

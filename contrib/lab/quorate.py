@@ -1,6 +1,7 @@
 """Real quorate daemons: one node, and a cluster founded as an operator would."""
 
 import atexit
+import contextlib
 import json
 import queue
 import random
@@ -9,11 +10,15 @@ import signal
 import socket
 import struct
 import subprocess
+import sys
 import tempfile
 import threading
 import time
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
+from typing import Any, Self
 
+from .machines import Machine
 from .process import PATIENCE, Process, fail, until
 
 # What goes into cluster.yaml, and what follows from it in seconds: heartbeat, dead_after, stagger.
@@ -55,9 +60,12 @@ class Node:
     def line(self, *words):
         return [*self.prefix, self.program, *words, *self.places]
 
-    def ask(self, *words):
+    def attempt(self, *words: object) -> subprocess.CompletedProcess[str]:
         line = [str(word) for word in self.line(*words)]
-        done = subprocess.run(line, capture_output=True, text=True, timeout=PATIENCE)
+        return subprocess.run(line, capture_output=True, text=True, timeout=PATIENCE, check=False)
+
+    def ask(self, *words):
+        done = self.attempt(*words)
         if done.returncode:
             fail(f"{' '.join(words)} on {self.name}: {done.stderr.strip()}")
         return done.stdout
@@ -82,6 +90,17 @@ class Node:
             return receive(door)
 
 
+@contextlib.contextmanager
+def logs_on_failure(place: Path) -> Iterator[None]:
+    """Prints the logs of the nodes in `place` if the block fails."""
+    try:
+        yield
+    except BaseException:
+        for log in sorted(place.glob("*/log")):
+            print(f"---- {log.parent.name}\n{log.read_text()}", file=sys.stderr)
+        raise
+
+
 def send(door, request):
     body = json.dumps(request).encode()
     door.sendall(struct.pack(">I", len(body)) + body)
@@ -100,6 +119,18 @@ def exactly(door, count):
             raise ConnectionError("closed")
         data += more
     return data
+
+
+def settled_master(reports: Sequence[Any]) -> str | None:
+    """The master's name, if it acts and all nodes reach it, follow it and may vote. Each node has one report."""
+    if not all(reports):
+        return None
+    acting = [it["node"] for it in reports if it["role"] == "master"]
+    if len(acting) != 1 or any((it["master"] or {}).get("id") != acting[0] for it in reports):
+        return None
+    peers = [peer for it in reports for peer in it["peers"]]
+    is_ready = all(it["heard"] and it["hears_us"] and (it["vote_ready"] or it["role"] == "observer") for it in peers)
+    return acting[0] if is_ready else None
 
 
 class Quorate:
@@ -132,6 +163,12 @@ class Quorate:
         self.events = queue.Queue()
         self.found(timing, failback, more_members)
 
+    @classmethod
+    def on(cls, machines: Sequence[Machine], program: str, timing: str, port: int = 9901, **more: Any) -> Self:
+        """A cluster with one node on each machine."""
+        addresses = [f"{machine.address}:{port}" for machine in machines]
+        return cls(program, timing, len(machines), addresses, [machine.prefix for machine in machines], **more)
+
     def found(self, timing, failback, more_members):
         for node in self.nodes:
             node.settle_in()
@@ -142,6 +179,13 @@ class Quorate:
         file.write_text(text)
         for node in self.nodes:
             node.ask("init", "--from", str(file))
+
+    def add_services(self, services: Mapping[str, str]) -> None:
+        """Gives every node these service files, by name. Call it before the daemons start."""
+        for node in self.nodes:
+            (node.home / "services").mkdir()
+            for name, text in services.items():
+                (node.home / f"services/{name}.yaml").write_text(text)
 
     def node(self, name):
         return next(node for node in self.nodes if node.name == name)
@@ -185,24 +229,26 @@ class Quorate:
                 return arrival, event
 
     def settled(self):
-        """The master's name, if it acts and all hear and follow it and may vote."""
-        seen = [node.status() for node in self.nodes]
-        if not all(seen):
-            return None
-        acting = [s["node"] for s in seen if s["role"] == "master"]
-        if len(acting) != 1 or any((s["master"] or {}).get("id") != acting[0] for s in seen):
-            return None
-        ready = all(
-            peer["heard"]
-            and peer["hears_us"]
-            and (peer["vote_ready"] or peer["role"] == "observer")
-            for s in seen
-            for peer in s["peers"]
-        )
-        return acting[0] if ready else None
+        return settled_master([node.status() for node in self.nodes])
 
     def settle(self):
         return until("the quorate cluster settles", self.settled)
+
+    def await_services(self, count: int) -> Node:
+        """Waits until that many services run, and every node could take them over. Gives the master."""
+
+        def found() -> Node | None:
+            master = self.settled()
+            report = master and self.node(master).status()
+            if not report:
+                return None
+            is_ready = [
+                service["state"] == "running" and not any(node.get("obstacle") for node in service["nodes"])
+                for service in report.get("services", [])
+            ]
+            return self.node(master) if is_ready == [True] * count else None
+
+        return until("the services run", found, pause=0.1)
 
     def crash_failover(self, heartbeat):
         """Seconds from kill -9 of the master until another node says that it acts."""
