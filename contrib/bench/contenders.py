@@ -5,7 +5,6 @@ All are judged alike: by when the log line arrives in which a node says that it 
 
 import os
 import shutil
-import signal
 import subprocess
 import tempfile
 import threading
@@ -13,6 +12,7 @@ import time
 from pathlib import Path
 
 import lab
+from lab import keepalived
 
 
 class Cluster:
@@ -54,21 +54,18 @@ class Cluster:
         return lab.until("there is one master", lambda: len(found := self.masters()) == 1 and found)[0]
 
     def pids(self, index):
-        """The daemon, after its children."""
+        """The daemon and its children."""
         pid = self.daemons[index].pid
-        return [*map(int, Path(f"/proc/{pid}/task/{pid}/children").read_text().split()), pid]
+        return [pid, *map(int, Path(f"/proc/{pid}/task/{pid}/children").read_text().split())]
 
     def kill(self, index):
-        pids = self.pids(index)
-        for number in (signal.SIGSTOP, signal.SIGKILL):
-            for pid in pids:
-                os.kill(pid, number)
+        lab.kill_together(self.pids(index))
         self.daemons[index].wait()
         self.ended[index] = time.monotonic()
 
     def plug(self, index, is_in):
         """Connects a machine to the bridge or takes it off; it keeps its carrier."""
-        self.machines[index].hub.do("ip", "link", "set", f"port{index}", *(["master", "bridge"] if is_in else ["nomaster"]))
+        self.machines[index].plug(*(["master", "bridge"] if is_in else ["nomaster"]))
 
 
 class Quorate(Cluster):
@@ -76,8 +73,7 @@ class Quorate(Cluster):
 
     def __init__(self, program, timing):
         super().__init__()
-        addresses = [f"{machine.address}:9901" for machine in self.machines]
-        self.cluster = lab.Quorate(program, timing, addresses=addresses, prefixes=[m.prefix for m in self.machines])
+        self.cluster = lab.Quorate.on(self.machines, program, timing)
 
     def line(self, index):
         node = self.cluster.nodes[index]
@@ -112,11 +108,8 @@ class Keepalived(Cluster):
     begins, ends = "Entering MASTER STATE", "Entering BACKUP STATE"
 
     def line(self, index):
-        own = self.place / str(time.monotonic_ns())
-        keys = f"version 3,nopreempt,interface wire,virtual_router_id 7,priority {100 - index * 5},advert_int 0.25"
-        own.write_text("\n".join(["vrrp_instance bench {", *keys.split(","), "virtual_ipaddress {\n10.99.1.100\n}\n}\n"]))
-        line = ["keepalived", "--dont-fork", "--vrrp", "--no-syslog", "--log-console", f"--use-file={own}"]
-        return [*line, f"--pid={own}.pid", f"--vrrp_pid={own}.vrrp"]
+        settings = [f"priority {100 - index * 5}", *keepalived.advertising_every(0.25)]
+        return keepalived.line(self.place, "10.99.1.100", *settings)
 
 
 def busy_loops():

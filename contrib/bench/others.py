@@ -10,6 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import lab
+from lab import keepalived
 
 # A program that lives this long after its daemon was killed counts as not stopped. The lease of
 # `etcdctl lock` lasts 10 s by default.
@@ -19,20 +20,7 @@ REST_S = 1.5
 PROGRAM = '#!/bin/sh\necho "$1 $$" >>{place}/begun\necho $$ >{place}/$1.pid\nexec sleep 100000\n'
 # A backup takes over (256 - priority) / 256 s after the master resigned (VRRP's skew time),
 # so 254 is the fastest setting.
-KEEPALIVED = """
-vrrp_instance bench {{
-    state BACKUP
-    nopreempt
-    interface wire
-    virtual_router_id 7
-    priority 254
-    virtual_ipaddress {{
-        10.99.1.100/24
-    }}
-    notify_master "{place}/start {index}" root
-    notify_stop "{place}/stop {index}" root
-}}
-"""
+KEEPALIVED_PRIORITY = 254
 START = '#!/bin/sh\nsetsid {place}/program "$1" &\n'
 STOP = '#!/bin/sh\nread -r pid <{place}/$1.pid && kill "$pid"\n'
 
@@ -91,18 +79,13 @@ class Contenders:
     def waiting_kib(self):
         time.sleep(REST_S)
         waiting = self.daemons[1 - self.begun()[-1][0]]
-        pages = [Path(f"/proc/{pid}/statm").read_text().split()[1] for pid in self.pids(waiting)]
-        return sum(map(int, pages)) * os.sysconf("SC_PAGE_SIZE") // 1024
+        return lab.memory_kib(self.pids(waiting))
 
     def pids(self, daemon):
         return [daemon.pid]
 
     def kill(self, daemon):
-        pids = self.pids(daemon)
-        for number in (signal.SIGSTOP, signal.SIGKILL):
-            # Children first: the kernel resumes a stopped process group when it is orphaned.
-            for pid in reversed(pids):
-                os.kill(pid, number)
+        lab.kill_together(self.pids(daemon))
 
     def stop(self):
         for daemon in self.daemons:
@@ -116,17 +99,12 @@ class Keepalived(Contenders):
     name = "keepalived"
 
     def __init__(self, place):
-        if not shutil.which("keepalived"):
-            lab.fail("--others needs keepalived")
-        self.machines, self.starts = lab.network(2), 0
+        self.machines = lab.network(2)
         super().__init__(place)
 
     def start(self, index):
-        self.starts += 1
-        own = self.place / f"keepalived-{self.starts}"
-        own.write_text(KEEPALIVED.format(place=self.place, index=index))
-        line = ["keepalived", "--dont-fork", "--vrrp", "--no-syslog", f"--use-file={own}"]
-        line += [f"--pid={own}.pid", f"--vrrp_pid={own}.vrrp"]
+        scripts = [f'notify_master "{self.place}/start {index}" root', f'notify_stop "{self.place}/stop {index}" root']
+        line = keepalived.line(self.place, "10.99.1.100/24", f"priority {KEEPALIVED_PRIORITY}", *scripts)
         return lab.Process([*self.machines[index].prefix, *line], subprocess.DEVNULL)
 
     def pids(self, daemon):
