@@ -49,8 +49,8 @@ def printed(done):
     return done.stdout
 
 
-class Node:
-    """A place where quorate's commands run."""
+class Installation:
+    """A host or container with quorate installed. A `Node` is a daemon that the lab starts itself."""
 
     def ask(self, line):
         return printed(self.try_asking(line))
@@ -70,7 +70,7 @@ def settled(nodes):
     return until("three voters and a master", found, patience=180, pause=0.2)[0]
 
 
-class Host(Node):
+class Host(Installation):
     """`variables` and `shared` folders are those of contrib/lab/init."""
 
     def __init__(self, name, machine, init, variables, shared=()):
