@@ -192,7 +192,7 @@ pub(super) fn read_sections(
     };
     // The other sections only say how these are carried out.
     let is_monitoring = ["checks", "contacts", "heartbeat"].into_iter().any(is_set);
-    // Even `web:` without a value opens the web interface.
+    // Only the full build can tell what its value means.
     let has_web = table.entries().iter().any(|(key, _)| key == "web");
     Ok(Box::new(UnreadSections { is_monitoring, has_web }))
 }
