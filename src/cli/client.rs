@@ -186,7 +186,7 @@ impl Client {
         let answers = Credentials::of_peer(&self.stream).map_err(broken)?;
         let us = rustix::process::geteuid().as_raw();
         let facts = trust::facts_of(&self.path, answers.user, us).map_err(broken)?;
-        match trust::doubt(&facts) {
+        match trust::why_untrusted(&facts) {
             Some(doubt) => Err(ClientError::Untrusted(self.path, doubt)),
             None => Ok(self),
         }

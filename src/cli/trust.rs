@@ -64,7 +64,7 @@ fn component(path: &Path) -> io::Result<PathComponent> {
 }
 
 /// Why the server is not trusted; `None` if it is.
-pub fn doubt(facts: &SocketFacts) -> Option<String> {
+pub fn why_untrusted(facts: &SocketFacts) -> Option<String> {
     match untrusted_directory(facts) {
         Some(doubt) => Some(doubt),
         None if [0, facts.us].contains(&facts.answers) => None,

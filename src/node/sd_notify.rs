@@ -76,7 +76,7 @@ impl Supervisor {
             log::warn!("cannot notify the service manager that the daemon is ready: {error}");
         }
         let (line, driver, watchdog) = (line.copy()?, Arc::clone(driver), self.watchdog);
-        spawn("notify", move || attend(&line, &driver, watchdog)).map(drop)
+        spawn("notify", move || serve(&line, &driver, watchdog)).map(drop)
     }
 
     /// Reports that the daemon is not ready yet, because of `words`, and may not be for `timeout`.
@@ -146,7 +146,7 @@ fn address(name: &OsStr) -> io::Result<SocketAddr> {
 }
 
 /// Reports the node's state, and signs of life while it is alive; never returns.
-fn attend(line: &Line, driver: &Driver, watchdog: Option<Duration>) {
+fn serve(line: &Line, driver: &Driver, watchdog: Option<Duration>) {
     let (_, mut news) = driver.follow_events();
     let pause = watchdog.map_or(LOOK_EVERY, |limit| limit / BEATS);
     let (mut told, mut turns) = (String::new(), 0);

@@ -175,10 +175,10 @@ fn start(
     let driver = Arc::new(Driver::new(node, undo, queue).map_err(|error| {
         Failure::of_system(Exit::InputOutput, "cannot create the election timer", &error)
     })?);
-    driver.keep_hold_offs(store.disk_metadata());
-    keep_acting_log(settings, &driver)?;
-    keep_history(settings, store.directory(), &driver)?;
-    keep_documents(store.directory(), &driver)?;
+    driver.persist_hold_offs(store.disk_metadata());
+    start_acting_log(settings, &driver)?;
+    start_history(settings, store.directory(), &driver)?;
+    start_document_store(store.directory(), &driver)?;
     let options = NetworkOptions {
         dead_after: durable.committed.config.timing.dead_after(),
         identity: durable.identity,
@@ -249,7 +249,7 @@ fn start(
     store.look_at_room(&report);
     let asking =
         fitness.start(settings, &environment, limits, &parts.driver, report).and_then(|()| {
-            listeners.attend(settings, &parts.driver, &parts.control, paths.state_dir.path.clone())
+            listeners.start(settings, &parts.driver, &parts.control, paths.state_dir.path.clone())
         });
     let turning = move || spawn("rotation", move || rotation.run());
     let started = asking.and_then(|()| start_threads(&parts, store, records));
@@ -300,7 +300,7 @@ fn start_threads(parts: &Parts, store: StateFile, records: Receiver<Durable>) ->
             (Arc::clone(&parts.driver), Arc::clone(store.disk_metadata()));
         spawn("used-terms", move || used_terms::propose_term(&driver, &disk_metadata, used))?;
     }
-    keep_processes(store.directory(), parts.fitness.survivors(), &parts.driver)?;
+    start_process_record(store.directory(), parts.fitness.survivors(), &parts.driver)?;
     let (driver, writing) = (Arc::clone(&parts.driver), Arc::clone(store.writing()));
     spawn("write-timeout", move || {
         let never = crossbeam_channel::never();
@@ -629,7 +629,7 @@ fn announce_stop(parts: &Parts) {
 }
 
 /// Starts the acting log and its thread, if node.yaml has one.
-fn keep_acting_log(settings: &NodeSettings, driver: &Driver) -> Result<(), Failure> {
+fn start_acting_log(settings: &NodeSettings, driver: &Driver) -> Result<(), Failure> {
     let Some(path) = &settings.acting_log else { return Ok(()) };
     let (log, writer) = acting_log::open(path, &settings.id)?;
     driver.log_acting(log);
@@ -637,7 +637,7 @@ fn keep_acting_log(settings: &NodeSettings, driver: &Driver) -> Result<(), Failu
 }
 
 /// Starts the event history and its thread.
-fn keep_history(
+fn start_history(
     settings: &NodeSettings,
     directory: &StateDir,
     driver: &Driver,
@@ -645,12 +645,12 @@ fn keep_history(
     let failed =
         |error: io::Error| Failure::of_system(Exit::InputOutput, "cannot open the history", &error);
     let (history, writer) = history::of(&settings.id, directory.share().map_err(failed)?);
-    driver.keep_history(history);
+    driver.start_history(history);
     spawn("history", move || writer.run()).map(drop).map_err(failed)
 }
 
 /// Starts the document files and their thread.
-fn keep_documents(directory: &StateDir, driver: &Arc<Driver>) -> Result<(), Failure> {
+fn start_document_store(directory: &StateDir, driver: &Arc<Driver>) -> Result<(), Failure> {
     let failed = |error: io::Error| {
         let what = "cannot start the document archive";
         Failure::of_system(Exit::InputOutput, what, &error)
@@ -666,7 +666,7 @@ fn keep_documents(directory: &StateDir, driver: &Arc<Driver>) -> Result<(), Fail
 }
 
 /// Starts the list of processes under mastership and its thread.
-fn keep_processes(
+fn start_process_record(
     directory: &StateDir,
     survivors: &Arc<Survivors>,
     driver: &Driver,

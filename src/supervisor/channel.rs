@@ -21,12 +21,12 @@ const PACKET_BYTES_MAX: usize = 64 << 10;
 /// One end, which sends `Out` and receives `In`.
 #[derive(Debug)]
 pub(crate) struct Channel<Out, In> {
-    socket: End,
+    socket: ChannelEnd,
     messages: PhantomData<fn(Out) -> In>,
 }
 
 #[derive(Debug)]
-enum End {
+enum ChannelEnd {
     Parent(OwnedFd),
     Child(io::Stdin),
 }
@@ -47,12 +47,12 @@ impl<Out: Serialize, In: DeserializeOwned> Channel<Out, In> {
     pub(crate) fn to_child() -> io::Result<(Self, OwnedFd)> {
         let flags = SocketFlags::CLOEXEC;
         let (ours, theirs) = socketpair(AddressFamily::UNIX, SocketType::SEQPACKET, flags, None)?;
-        Ok((Self { socket: End::Parent(ours), messages: PhantomData }, theirs))
+        Ok((Self { socket: ChannelEnd::Parent(ours), messages: PhantomData }, theirs))
     }
 
     /// The child's end.
     pub(crate) fn to_parent() -> Self {
-        Self { socket: End::Child(io::stdin()), messages: PhantomData }
+        Self { socket: ChannelEnd::Child(io::stdin()), messages: PhantomData }
     }
 
     /// Sends `message`; false if the other side does not accept it now, or is gone.
@@ -127,8 +127,8 @@ impl<Out: Serialize, In: DeserializeOwned> Channel<Out, In> {
 impl<Out, In> AsFd for Channel<Out, In> {
     fn as_fd(&self) -> BorrowedFd<'_> {
         match &self.socket {
-            End::Parent(socket) => socket.as_fd(),
-            End::Child(stdin) => stdin.as_fd(),
+            ChannelEnd::Parent(socket) => socket.as_fd(),
+            ChannelEnd::Child(stdin) => stdin.as_fd(),
         }
     }
 }

@@ -56,7 +56,7 @@ pub enum Output {
 
 /// How a run ended.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum End {
+pub enum ExitStatus {
     /// By itself, with this exit code.
     Code(i32),
     /// By this signal, which we did not send.
@@ -71,7 +71,7 @@ pub enum End {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Ran {
     /// How it ended.
-    pub end: End,
+    pub end: ExitStatus,
     pub took: Duration,
     /// The beginning of its standard output, if that was collected.
     pub stdout: Vec<u8>,
@@ -111,7 +111,10 @@ pub fn run(task: &OneShot<'_>) -> (Ran, Option<UnreapedGroup>) {
     let mut child = match start(task) {
         Ok(child) => child,
         Err(error) => {
-            return (finish(End::NotStarted(format!("cannot start it: {error}")), nothing), None);
+            return (
+                finish(ExitStatus::NotStarted(format!("cannot start it: {error}")), nothing),
+                None,
+            );
         }
     };
     let mut outputs = Outputs::of(&mut child);
@@ -151,49 +154,52 @@ fn start(task: &OneShot<'_>) -> io::Result<Child> {
 }
 
 /// Waits until the program has ended, without reaping it, or its timeout has expired.
-fn watch(child: &Child, outputs: &mut Outputs, timeout: Duration) -> End {
+fn watch(child: &Child, outputs: &mut Outputs, timeout: Duration) -> ExitStatus {
     let end = crate::now().after(timeout);
     loop {
         outputs.read();
         match has_ended(child) {
             Ok(Some(end)) => return end,
             Ok(None) => {}
-            Err(error) => return End::NotStarted(format!("cannot wait for it: {error}")),
+            Err(error) => return ExitStatus::NotStarted(format!("cannot wait for it: {error}")),
         }
         let now = crate::now();
         if now.may_have_reached(end) {
-            return End::TimedOut;
+            return ExitStatus::TimedOut;
         }
         let left = Duration::from_nanos(end.boot_ns.saturating_sub(now.boot_ns));
         outputs.wait(left.min(LOOK_EVERY));
     }
 }
 
-fn has_ended(child: &Child) -> Result<Option<End>, Errno> {
+fn has_ended(child: &Child) -> Result<Option<ExitStatus>, Errno> {
     let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
     let status = waitid(WaitId::Pid(Pid::from_child(child)), options)?;
     Ok(status.map(|status| end_of(&status)))
 }
 
-fn end_of(status: &WaitIdStatus) -> End {
-    let code = status.exit_status().map(End::Code);
-    code.or(status.terminating_signal().map(End::Signal)).unwrap_or(End::Signal(0))
+fn end_of(status: &WaitIdStatus) -> ExitStatus {
+    let code = status.exit_status().map(ExitStatus::Code);
+    code.or(status.terminating_signal().map(ExitStatus::Signal)).unwrap_or(ExitStatus::Signal(0))
 }
 
 /// The result, if the step before the program failed: that has exit codes of its own, and a
 /// message.
-fn explained(end: End, stderr: &[u8]) -> End {
+fn explained(end: ExitStatus, stderr: &[u8]) -> ExitStatus {
     let ours = [exec::NOT_FOUND, exec::CANNOT_START, exec::FAILED].map(i32::from);
     match end {
-        End::Code(code) if ours.contains(&code) => {
+        ExitStatus::Code(code) if ours.contains(&code) => {
             match last_line(stderr)
                 .and_then(|line| line.strip_prefix("quorate: ").map(str::to_owned))
             {
-                Some(words) => End::NotStarted(words),
-                None => End::Code(code),
+                Some(words) => ExitStatus::NotStarted(words),
+                None => ExitStatus::Code(code),
             }
         }
-        end @ (End::Code(_) | End::Signal(_) | End::TimedOut | End::NotStarted(_)) => end,
+        end @ (ExitStatus::Code(_)
+        | ExitStatus::Signal(_)
+        | ExitStatus::TimedOut
+        | ExitStatus::NotStarted(_)) => end,
     }
 }
 

@@ -88,8 +88,8 @@ fn events(
     let mut newest = kept.last().map(Newest::of);
     loop {
         match follow(client, &mut newest, format, console)? {
-            End::Done => return Ok(Exit::Done),
-            End::Lost(error) => console.note(&format!("waiting for the daemon: {error}")),
+            FollowEnd::Done => return Ok(Exit::Done),
+            FollowEnd::Lost(error) => console.note(&format!("waiting for the daemon: {error}")),
         }
         client = loop {
             if has_left(console, LOOK_EVERY)? {
@@ -112,7 +112,7 @@ fn events(
 }
 
 /// Why following ended.
-enum End {
+enum FollowEnd {
     /// Nothing reads the output any more, or there are no more events.
     Done,
     /// The daemon is gone, or does not answer.
@@ -125,7 +125,7 @@ fn follow(
     newest: &mut Option<Newest>,
     format: Format,
     console: &mut Console<'_>,
-) -> Result<End, Failure> {
+) -> Result<FollowEnd, Failure> {
     // The stored events are sent again, possibly with new ones.
     let asked =
         client.set_read_timeout(None).and_then(|()| client.send(&Request::Events { follow: true }));
@@ -134,7 +134,7 @@ fn follow(
     }
     loop {
         match client.await_answer(console.outlet) {
-            Ok(Awaited::ReaderLeft) => return Ok(End::Done),
+            Ok(Awaited::ReaderLeft) => return Ok(FollowEnd::Done),
             Ok(Awaited::Answer) => {}
             Err(error) => return lost(error),
         }
@@ -144,14 +144,14 @@ fn follow(
                 *newest = Some(Newest::of(&event));
             }
             Ok(Some(_)) => {}
-            Ok(None) => return Ok(End::Done),
+            Ok(None) => return Ok(FollowEnd::Done),
             Err(error) => return lost(error),
         }
     }
 }
 
-fn lost(error: ClientError) -> Result<End, Failure> {
-    if is_away(&error) { Ok(End::Lost(error)) } else { Err(error.into()) }
+fn lost(error: ClientError) -> Result<FollowEnd, Failure> {
+    if is_away(&error) { Ok(FollowEnd::Lost(error)) } else { Err(error.into()) }
 }
 
 /// Whether the daemon may be back soon.

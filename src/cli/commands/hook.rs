@@ -14,7 +14,7 @@ use quorate_config::settings::suggest::nearest;
 use quorate_config::wire::control::StatusReport;
 use quorate_node::hooks::context::{HookContext, HookRole};
 use quorate_supervisor::child_limits::ChildLimits;
-use quorate_supervisor::oneshot::{self, End, OneShot, Output};
+use quorate_supervisor::oneshot::{self, ExitStatus, OneShot, Output};
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::installation::with_paths;
 use quorate_system::{sandbox, trusted_path};
@@ -282,14 +282,14 @@ fn run(
     let (ran, _) = oneshot::run(&task);
     let took = ran.took.as_millis();
     let (exit, how) = match ran.end {
-        End::Code(0) => (Exit::Done, "succeeded, with exit code 0".to_owned()),
-        End::Code(code) => (Exit::No, format!("failed, with exit code {code}")),
-        End::Signal(number) => (Exit::No, format!("failed, killed by signal {number}")),
-        End::TimedOut => {
+        ExitStatus::Code(0) => (Exit::Done, "succeeded, with exit code 0".to_owned()),
+        ExitStatus::Code(code) => (Exit::No, format!("failed, with exit code {code}")),
+        ExitStatus::Signal(number) => (Exit::No, format!("failed, killed by signal {number}")),
+        ExitStatus::TimedOut => {
             let timeout = duration::show(hooks.timeout);
             (Exit::TimedOut, format!("was killed after its timeout of {timeout}"))
         }
-        End::NotStarted(why) => (Exit::No, format!("did not start: {why}")),
+        ExitStatus::NotStarted(why) => (Exit::No, format!("did not start: {why}")),
     };
     console.print(&format!("it {how}, after {took} ms\n"))?;
     if exit == Exit::No && sandbox::is_active() {

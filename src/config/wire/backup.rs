@@ -11,7 +11,7 @@ use quorate_protocol::encoding::nanoseconds;
 use quorate_protocol::types::{ClusterId, NodeId, Term};
 use serde::{Deserialize, Serialize};
 
-use crate::wire::codec::CharterOf;
+use crate::wire::codec::ConfigParser;
 use crate::wire::record::{self, RecordError, Stored};
 use crate::wire::state_metadata::{Former, StateMetadata};
 
@@ -103,7 +103,7 @@ impl Backup {
     }
 
     /// Decodes the output of [`Backup::encode`].
-    pub fn decode(bytes: &[u8], parse_config: CharterOf<'_>) -> Result<Self, RecordError> {
+    pub fn decode(bytes: &[u8], parse_config: ConfigParser<'_>) -> Result<Self, RecordError> {
         let content: Content = record::unseal(MAGIC, VERSION, bytes)?;
         let accepted = content.accepted.document(None, parse_config)?;
         let committed = content.committed.document(None, parse_config)?;

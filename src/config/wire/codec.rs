@@ -37,7 +37,7 @@ const QUOTE_MAX: usize = 200;
 const KIND_MAX: usize = 32;
 
 /// Parses a document's body into the configuration that the protocol uses.
-pub type CharterOf<'a> = &'a dyn Fn(&str) -> Result<ClusterConfig, String>;
+pub type ConfigParser<'a> = &'a dyn Fn(&str) -> Result<ClusterConfig, String>;
 
 /// Why bytes could not be decoded as a message.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -110,7 +110,7 @@ pub fn encode(message: &Message) -> Vec<u8> {
 }
 
 /// Decodes the output of [`encode`].
-pub fn decode(bytes: &[u8], parse_config: CharterOf<'_>) -> Result<Message, WireError> {
+pub fn decode(bytes: &[u8], parse_config: ConfigParser<'_>) -> Result<Message, WireError> {
     // JSON escapes line feeds in strings, so the first raw one ends the line.
     let (line, body) = match bytes.iter().position(|byte| *byte == b'\n') {
         Some(end) => (&bytes[..end], Some(&bytes[end + 1..])),
@@ -169,7 +169,7 @@ impl Header {
     pub(crate) fn with_body(
         self,
         body: &[u8],
-        parse_config: CharterOf<'_>,
+        parse_config: ConfigParser<'_>,
     ) -> Result<Document, WireError> {
         if body.len() > BODY_MAX {
             return Err(WireError::BodyTooLarge(body.len()));
@@ -245,7 +245,7 @@ impl Line {
     fn message(
         self,
         body: Option<&[u8]>,
-        parse_config: CharterOf<'_>,
+        parse_config: ConfigParser<'_>,
     ) -> Result<Message, WireError> {
         let document =
             |header: Header| header.with_body(body.ok_or(WireError::NoBody)?, parse_config);

@@ -9,7 +9,7 @@ use quorate_protocol::types::{ClusterId, NodeId, StorageId};
 use serde::{Deserialize, Serialize};
 
 use crate::wire::attachment::replicated_text;
-use crate::wire::codec::{CharterOf, Header, WireError, quoted};
+use crate::wire::codec::{ConfigParser, Header, WireError, quoted};
 use crate::wire::proof::Proof;
 use crate::wire::token::InviteId;
 
@@ -109,7 +109,7 @@ impl JoinAnswer {
     }
 
     /// Decodes the output of [`JoinAnswer::encode`].
-    pub fn decode(bytes: &[u8], parse_config: CharterOf<'_>) -> Result<Self, WireError> {
+    pub fn decode(bytes: &[u8], parse_config: ConfigParser<'_>) -> Result<Self, WireError> {
         let (line, body) = match bytes.iter().position(|byte| *byte == b'\n') {
             Some(end) => (&bytes[..end], Some(&bytes[end + 1..])),
             None => (bytes, None),

@@ -19,7 +19,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::wire::attachment::replicated_text;
-use crate::wire::codec::{CharterOf, Header, hash_of, quoted};
+use crate::wire::codec::{ConfigParser, Header, hash_of, quoted};
 use crate::wire::state_metadata::StateMetadata;
 
 /// The only format that this release writes and reads.
@@ -103,14 +103,14 @@ fn sealed(magic: &str, version: u32, mut content: Vec<u8>) -> Vec<u8> {
 }
 
 /// Decodes the output of [`encode`].
-pub fn decode(bytes: &[u8], parse_config: CharterOf<'_>) -> Result<Durable, RecordError> {
+pub fn decode(bytes: &[u8], parse_config: ConfigParser<'_>) -> Result<Durable, RecordError> {
     decode_marked(bytes, parse_config).map(|(durable, _)| durable)
 }
 
 /// Decodes the output of [`encode_marked`].
 pub fn decode_marked(
     bytes: &[u8],
-    parse_config: CharterOf<'_>,
+    parse_config: ConfigParser<'_>,
 ) -> Result<(Durable, StateMetadata), RecordError> {
     let mut content: Content = unseal(MAGIC, VERSION, bytes)?;
     let marks = std::mem::take(&mut content.marks);
@@ -200,7 +200,7 @@ impl Stored {
     pub(crate) fn document(
         self,
         other: Option<&str>,
-        parse_config: CharterOf<'_>,
+        parse_config: ConfigParser<'_>,
     ) -> Result<Document, RecordError> {
         let body = self.body.as_deref().or(other);
         let body = body.ok_or_else(|| RecordError::Malformed("a document has no body".into()))?;
@@ -228,7 +228,7 @@ impl Content {
         }
     }
 
-    fn durable(self, parse_config: CharterOf<'_>) -> Result<Durable, RecordError> {
+    fn durable(self, parse_config: ConfigParser<'_>) -> Result<Durable, RecordError> {
         let accepted = self.accepted.document(None, parse_config)?;
         let committed = self.committed.document(Some(&replicated_text(&accepted)), parse_config)?;
         if accepted.position < committed.position || accepted.position.term > self.term {

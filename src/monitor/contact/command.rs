@@ -2,7 +2,7 @@
 
 use quorate_alerting::message::{Notice, SendFailure, SendFailureKind};
 use quorate_probe::client::program;
-use quorate_supervisor::oneshot::End;
+use quorate_supervisor::oneshot::ExitStatus;
 
 use super::attempt::Attempt;
 use super::webhook::fixed_format;
@@ -37,11 +37,17 @@ pub(super) fn run(
     let ran = program::run(probes, words, &environment, input.as_bytes(), timeout)
         .map_err(|why| attempt.failure(SendFailureKind::Temporary, &why))?;
     let (kind, what) = match ran.end {
-        End::Code(0) => return Ok(()),
-        End::Code(code) => (SendFailureKind::Temporary, format!("exited with {code}")),
-        End::NotStarted(why) => (SendFailureKind::Temporary, format!("was not started: {why}")),
-        End::Signal(number) => (SendFailureKind::Unanswered, format!("died of signal {number}")),
-        End::TimedOut => (SendFailureKind::Unanswered, "was killed at its timeout".to_owned()),
+        ExitStatus::Code(0) => return Ok(()),
+        ExitStatus::Code(code) => (SendFailureKind::Temporary, format!("exited with {code}")),
+        ExitStatus::NotStarted(why) => {
+            (SendFailureKind::Temporary, format!("was not started: {why}"))
+        }
+        ExitStatus::Signal(number) => {
+            (SendFailureKind::Unanswered, format!("died of signal {number}"))
+        }
+        ExitStatus::TimedOut => {
+            (SendFailureKind::Unanswered, "was killed at its timeout".to_owned())
+        }
     };
     let errors = String::from_utf8_lossy(&ran.stderr);
     let last = errors.trim_end().lines().last().map(|line| format!(": {line}"));

@@ -256,7 +256,7 @@ impl Driver {
     }
 
     /// Sets the event history.
-    pub fn keep_history(&self, history: History) {
+    pub fn start_history(&self, history: History) {
         self.lock().event_ring.keep_in(history);
     }
 
@@ -719,7 +719,7 @@ impl Driver {
     }
 
     /// Sets where hold-offs are stored. Called once, before the first `deliver`.
-    pub fn keep_hold_offs(&self, disk_metadata: &Arc<DiskMetadata>) {
+    pub fn persist_hold_offs(&self, disk_metadata: &Arc<DiskMetadata>) {
         assert!(
             self.disk_metadata.set(Arc::clone(disk_metadata)).is_ok(),
             "a driver has one store for hold-offs"

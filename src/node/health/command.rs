@@ -8,7 +8,7 @@ use quorate_config::settings::duration;
 use quorate_config::settings::node::NodeSettings;
 use quorate_config::wire::environment;
 use quorate_protocol::types::Moment;
-use quorate_supervisor::oneshot::End;
+use quorate_supervisor::oneshot::ExitStatus;
 use quorate_system::{clock, sandbox, trusted_path};
 
 use crate::probes::command::{CommandRunner, EarlierRunHangs, ProbeCommand, stderr_suffix};
@@ -64,13 +64,15 @@ impl PeriodicCommand {
         })?;
         let stderr = stderr_suffix(&ran);
         match ran.end {
-            End::Code(0) => Ok(ran.stdout),
-            End::Code(code) => Err(format!("exit code {code}{stderr}{}", sandbox::hint(&stderr))),
-            End::Signal(number) => Err(format!("killed by signal {number}{stderr}")),
-            End::TimedOut => {
+            ExitStatus::Code(0) => Ok(ran.stdout),
+            ExitStatus::Code(code) => {
+                Err(format!("exit code {code}{stderr}{}", sandbox::hint(&stderr)))
+            }
+            ExitStatus::Signal(number) => Err(format!("killed by signal {number}{stderr}")),
+            ExitStatus::TimedOut => {
                 Err(format!("timed out after {} and was killed{stderr}", duration::show(*timeout)))
             }
-            End::NotStarted(why) => Err(why),
+            ExitStatus::NotStarted(why) => Err(why),
         }
     }
 }

@@ -176,7 +176,7 @@ impl HttpRouter {
             return later("the election loop is stalled");
         }
         let edition = probe_snapshot.acting.map_or(0, |(term, _)| term.0);
-        let text = self.caches[page as usize].read(edition, &|| self.made(page));
+        let text = self.caches[page as usize].read(edition, &|| self.render(page));
         let Some(text) = text else { return later("the request timed out") };
         match page {
             DataPage::Metrics => {
@@ -189,7 +189,7 @@ impl HttpRouter {
     }
 
     /// Builds a page. Takes the lock to copy data.
-    fn made(&self, page: DataPage) -> String {
+    fn render(&self, page: DataPage) -> String {
         match page {
             DataPage::Status => json_pages::status(self.control.status()),
             DataPage::Cluster => {
@@ -323,7 +323,7 @@ impl HttpListeners {
 
     /// Serves them, and those of the extensions, on threads of their own.
     /// The node's history is in `state_dir`.
-    pub(super) fn attend(
+    pub(super) fn start(
         self,
         settings: &NodeSettings,
         driver: &Arc<Driver>,

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use quorate_config::wire::callback::Ticket;
 use quorate_config::wire::cluster_query::{self, ClusterAnswer, ClusterQuery};
-use quorate_config::wire::codec::{self, CharterOf, WireError};
+use quorate_config::wire::codec::{self, ConfigParser, WireError};
 use quorate_config::wire::delta::DeltaBase;
 use quorate_config::wire::findings::SelfReport;
 use quorate_config::wire::frame::{self, Class, Frame, FrameError, Frames};
@@ -340,7 +340,7 @@ impl Session {
         &mut self,
         request: &JoinRequest,
         deadline: Deadline,
-        parse_config: CharterOf<'_>,
+        parse_config: ConfigParser<'_>,
     ) -> Result<JoinAnswer, SessionError> {
         self.send(Class::Join, &request.encode(), deadline)?;
         let frame = self.receive_only(Class::Welcome, deadline)?;

@@ -6,7 +6,9 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use quorate_supervisor::child_limits::ChildLimits;
-use quorate_supervisor::oneshot::{self, End, OneShot, Output, Ran, UnreapedGroup, last_line};
+use quorate_supervisor::oneshot::{
+    self, ExitStatus, OneShot, Output, Ran, UnreapedGroup, last_line,
+};
 use quorate_system::account::Account;
 use quorate_system::clock::pause;
 use quorate_system::poll::Deadline;
@@ -62,7 +64,7 @@ impl CommandRunner {
             Ok(()) => self.run(command, deadline.left()),
             Err(EarlierRunHangs) => {
                 let stderr = b"an earlier run hangs in the kernel".into();
-                Ran { end: End::TimedOut, took, stdout: Vec::new(), stderr }
+                Ran { end: ExitStatus::TimedOut, took, stdout: Vec::new(), stderr }
             }
         }
     }

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use quorate_config::wire::environment::PATH;
-use quorate_supervisor::oneshot::End;
+use quorate_supervisor::oneshot::ExitStatus;
 use quorate_system::init::Init;
 use quorate_system::poll::Deadline;
 
@@ -104,10 +104,10 @@ fn run(
     let ran = commands.run_until(command, deadline);
     *output = [ran.stdout, ran.stderr].concat();
     Err(ClientError::local(match ran.end {
-        End::Code(_) => return Ok(String::from_utf8_lossy(output).trim().to_owned()),
-        End::TimedOut => format!("{name} timed out"),
-        End::Signal(number) => format!("{name} was killed by signal {number}"),
-        End::NotStarted(why) => why,
+        ExitStatus::Code(_) => return Ok(String::from_utf8_lossy(output).trim().to_owned()),
+        ExitStatus::TimedOut => format!("{name} timed out"),
+        ExitStatus::Signal(number) => format!("{name} was killed by signal {number}"),
+        ExitStatus::NotStarted(why) => why,
     }))
 }
 

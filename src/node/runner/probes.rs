@@ -13,7 +13,7 @@ use quorate_protocol::runner::effects::ProbeState;
 use quorate_protocol::text::{REASON_BYTES_MAX, one_line};
 use quorate_protocol::types::Moment;
 use quorate_supervisor::child_limits;
-use quorate_supervisor::oneshot::End;
+use quorate_supervisor::oneshot::ExitStatus;
 use quorate_system::clock;
 use quorate_system::init::Init;
 use quorate_system::poll::{Deadline, Waker};
@@ -242,11 +242,13 @@ impl ProbeExecutor {
             ran.map_err(|EarlierRunHangs| "an earlier run was killed, and hangs in the kernel")?;
         let stderr = stderr_suffix(&ran);
         match ran.end {
-            End::Code(code) if code <= code_max => Ok(ran.stdout),
-            End::Code(code) => Err(format!("exit code {code}{stderr}")),
-            End::Signal(number) => Err(format!("killed by signal {number}{stderr}")),
-            End::TimedOut => Err(format!("timed out after {}{stderr}", duration::show(timeout))),
-            End::NotStarted(why) => Err(why),
+            ExitStatus::Code(code) if code <= code_max => Ok(ran.stdout),
+            ExitStatus::Code(code) => Err(format!("exit code {code}{stderr}")),
+            ExitStatus::Signal(number) => Err(format!("killed by signal {number}{stderr}")),
+            ExitStatus::TimedOut => {
+                Err(format!("timed out after {}{stderr}", duration::show(timeout)))
+            }
+            ExitStatus::NotStarted(why) => Err(why),
         }
     }
 }

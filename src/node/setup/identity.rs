@@ -117,12 +117,12 @@ pub fn unspent_storage(directory: &StateDir) -> Result<Option<StorageId>, Failur
 /// A new storage id, which is on disk before it is used anywhere.
 pub fn new_storage(directory: &StateDir) -> Result<StorageId, Failure> {
     let storage = StorageId(random()?);
-    keep_storage(directory, storage)?;
+    store_storage_id(directory, storage)?;
     Ok(storage)
 }
 
 /// Reserves the storage id of a state that is being replaced for the next one.
-pub fn keep_storage(directory: &StateDir, storage: StorageId) -> Result<(), Failure> {
+pub fn store_storage_id(directory: &StateDir, storage: StorageId) -> Result<(), Failure> {
     directory.replace(STORAGE_FILE, format!("{storage}\n").as_bytes())
 }
 

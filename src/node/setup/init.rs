@@ -213,7 +213,7 @@ fn found(
     let of_this_disk = of_this_disk.filter(|state| state.identity.storage == storage);
     let sequence = of_this_disk.map(|state| state.sequence + 1).max().unwrap_or(1);
     if unused.is_some() {
-        identity::keep_storage(&directory, first.identity.storage)?;
+        identity::store_storage_id(&directory, first.identity.storage)?;
         let kept = set_aside(&directory)?;
         notes.push(format!("this node has not voted yet: what it had is kept as {kept}"));
     }

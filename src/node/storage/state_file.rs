@@ -25,7 +25,7 @@ use crate::storage::disk_metadata::DiskMetadata;
 use crate::storage::spare_file::SpareFile;
 use crate::storage::state_dir::{StateDir, UNFINISHED_FILE};
 use crate::storage::volume::News;
-use crate::storage::write_error::{Step, Verdict, WriteError};
+use crate::storage::write_error::{DiskVerdict, Step, WriteError};
 use crate::storage::write_timeout::WriteInProgress;
 
 /// The state file's name in the state directory.
@@ -217,8 +217,8 @@ impl StateFile {
         self.writing.end(clock::now().boot_ns);
         match written.as_ref().map_err(|error| (error.verdict, &error.failure)) {
             Ok(()) => {}
-            Err((Verdict::Refused, _)) => self.owed = Some(self.last.clone()),
-            Err((Verdict::Failed, failure)) => self.failed = Some(failure.clone()),
+            Err((DiskVerdict::Refused, _)) => self.owed = Some(self.last.clone()),
+            Err((DiskVerdict::Failed, failure)) => self.failed = Some(failure.clone()),
         }
         written
     }
@@ -237,8 +237,8 @@ impl StateFile {
                 let suspended = self.disk_metadata.suspended();
                 self.failed = suspended.map(|why| Failure::new(Exit::Config, why));
             }
-            Err(WriteError { verdict: Verdict::Refused, .. }) => self.owed = Some(record),
-            Err(WriteError { verdict: Verdict::Failed, failure, .. }) => {
+            Err(WriteError { verdict: DiskVerdict::Refused, .. }) => self.owed = Some(record),
+            Err(WriteError { verdict: DiskVerdict::Failed, failure, .. }) => {
                 self.failed = Some(failure.clone());
             }
         }
@@ -325,10 +325,10 @@ impl StateFile {
             match written {
                 Ok(()) if is_record || was_refused => node.deliver(Input::Persisted { sequence }),
                 Ok(()) => {}
-                Err(WriteError { verdict: Verdict::Refused, .. }) => {
+                Err(WriteError { verdict: DiskVerdict::Refused, .. }) => {
                     node.deliver(Input::PersistRefused);
                 }
-                Err(WriteError { verdict: Verdict::Failed, failure, .. }) => {
+                Err(WriteError { verdict: DiskVerdict::Failed, failure, .. }) => {
                     node.deliver(Input::PersistFailed { error: failure.message });
                 }
             }
@@ -338,8 +338,10 @@ impl StateFile {
     /// Reports when the disk begins or ceases to refuse records.
     fn report_refusal(&self, written: &Result<(), WriteError>, report: &impl Fn(DaemonEvent)) {
         let refusal = match written {
-            Err(WriteError { verdict: Verdict::Refused, failure, .. }) => Some(&*failure.message),
-            Ok(()) | Err(WriteError { verdict: Verdict::Failed, .. }) => None,
+            Err(WriteError { verdict: DiskVerdict::Refused, failure, .. }) => {
+                Some(&*failure.message)
+            }
+            Ok(()) | Err(WriteError { verdict: DiskVerdict::Failed, .. }) => None,
         };
         if !self.writing.volume().note_refusal(refusal) {
             return;

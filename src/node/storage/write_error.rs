@@ -51,7 +51,7 @@ impl Step {
 
 /// What a failed step says about the disk.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Verdict {
+pub enum DiskVerdict {
     /// It currently accepts no data; what is on it is intact.
     Refused,
     /// It may have lost data.
@@ -59,21 +59,21 @@ pub enum Verdict {
 }
 
 /// Implements the table above.
-pub fn verdict(step: Step, errno: Errno) -> Verdict {
+pub fn verdict(step: Step, errno: Errno) -> DiskVerdict {
     let has_no_room = matches!(errno, Errno::NOSPC | Errno::DQUOT);
     let was_not_tried = matches!(errno, Errno::ROFS | Errno::MFILE | Errno::NFILE | Errno::NOMEM);
     let is_refused = match step {
         Step::Create | Step::Write | Step::Rename => has_no_room || was_not_tried,
         Step::SyncFile | Step::SyncDirectory => has_no_room,
     };
-    if is_refused { Verdict::Refused } else { Verdict::Failed }
+    if is_refused { DiskVerdict::Refused } else { DiskVerdict::Failed }
 }
 
 /// A failed write of a record.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct WriteError {
     /// What the failure says about the disk.
-    pub verdict: Verdict,
+    pub verdict: DiskVerdict,
     /// Whether the disk may have the new record nevertheless.
     pub may_have_replaced: bool,
     pub failure: Failure,
@@ -84,7 +84,7 @@ impl WriteError {
     pub fn of_step(step: Step, what: &str, error: &io::Error) -> Self {
         let errno = error.raw_os_error().map(Errno::from_raw_os_error);
         Self {
-            verdict: errno.map_or(Verdict::Failed, |errno| verdict(step, errno)),
+            verdict: errno.map_or(DiskVerdict::Failed, |errno| verdict(step, errno)),
             may_have_replaced: step.may_have_replaced(),
             failure: Failure::of_system(Exit::InputOutput, what, error),
         }
@@ -92,7 +92,7 @@ impl WriteError {
 
     /// The disk, or its content, can no longer be relied on.
     pub fn lasting(failure: Failure) -> Self {
-        Self { verdict: Verdict::Failed, may_have_replaced: false, failure }
+        Self { verdict: DiskVerdict::Failed, may_have_replaced: false, failure }
     }
 }
 

@@ -6,7 +6,7 @@ use quorate_alerting::observation::MEASUREMENTS_MAX;
 use quorate_config::settings::masks;
 use quorate_config::settings::probe_kinds::CommandProbe;
 use quorate_protocol::text::one_line;
-use quorate_supervisor::oneshot::{End, KEPT_BYTES_MAX};
+use quorate_supervisor::oneshot::{ExitStatus, KEPT_BYTES_MAX};
 
 use super::ProbeFinding;
 use super::evidence::Evidence;
@@ -20,7 +20,7 @@ pub(super) fn probe(
     let ran = program::run(client.context, &plugin.argv, &[], &[], client.deadline.left());
     let ran = ran.map_err(ClientError::local)?;
     masks::in_words(&plugin.argv).iter().for_each(|secret| evidence.hide(secret));
-    if let End::Code(code) = ran.end {
+    if let ExitStatus::Code(code) = ran.end {
         evidence.measure("probe_command_exit_code", code.into());
     }
     for (label, value) in performance_data(&String::from_utf8_lossy(&ran.stdout)) {
@@ -38,23 +38,25 @@ pub(super) fn probe(
         |code| if summary.is_empty() { format!("exit code {code}") } else { summary.into() };
     let after = |what: String| if summary.is_empty() { what } else { format!("{what}: {summary}") };
     match ran.end {
-        End::Code(code @ (0 | 1)) if code == 0 || plugin.tolerates_warning != Some(false) => {
+        ExitStatus::Code(code @ (0 | 1))
+            if code == 0 || plugin.tolerates_warning != Some(false) =>
+        {
             if code == 1 && plugin.tolerates_warning.is_none() {
                 evidence.warn(or_code(code));
             }
             evidence.judge_answer().map(|()| or_code(code))
         }
-        End::Code(3) if plugin.is_unknown_down => Err(ClientError::remote(or_code(3))),
+        ExitStatus::Code(3) if plugin.is_unknown_down => Err(ClientError::remote(or_code(3))),
         // UNKNOWN, and a shell's or the dynamic linker's codes for what it cannot start.
-        End::Code(code @ (3 | 126 | 127)) => {
+        ExitStatus::Code(code @ (3 | 126 | 127)) => {
             Err(ClientError::local(after(format!("the command has no result (exit code {code})"))))
         }
-        End::Code(code) => Err(ClientError::remote(or_code(code))),
-        End::TimedOut => Err(ClientError::remote(after("the command timed out".into()))),
-        End::Signal(number) => {
+        ExitStatus::Code(code) => Err(ClientError::remote(or_code(code))),
+        ExitStatus::TimedOut => Err(ClientError::remote(after("the command timed out".into()))),
+        ExitStatus::Signal(number) => {
             Err(ClientError::local(after(format!("the command was killed by signal {number}"))))
         }
-        End::NotStarted(why) => Err(ClientError::local(evidence.quote(why.as_bytes()))),
+        ExitStatus::NotStarted(why) => Err(ClientError::local(evidence.quote(why.as_bytes()))),
     }
 }
 

@@ -21,7 +21,7 @@ fn facts(answers: u32, way: &[(&str, u32, u32)]) -> SocketFacts {
 }
 
 fn is_believed(answers: u32, way: &[(&str, u32, u32)]) -> bool {
-    trust::doubt(&facts(answers, way)).is_none()
+    trust::why_untrusted(&facts(answers, way)).is_none()
 }
 
 const ROOT: (&str, u32, u32) = ("/", 0, 0o755);
@@ -62,7 +62,7 @@ fn a_directory_that_a_stranger_made_in_tmp_is_doubted_whoever_answers_there() {
     assert!(!is_believed(US, &[("/tmp/quorate-1000", US, 0o777), TMP, ROOT]));
     let mut linked = facts(US, &[("/tmp/quorate-1000", US, 0o777), TMP, ROOT]);
     linked.named[0].is_directory = false;
-    assert!(trust::doubt(&linked).unwrap().contains("not a directory"));
+    assert!(trust::why_untrusted(&linked).unwrap().contains("not a directory"));
 }
 
 #[test]
@@ -70,7 +70,7 @@ fn a_link_that_a_stranger_set_does_not_lead_past_the_check() {
     let way = [("/home/stranger", STRANGER, 0o755), ("/home", 0, 0o755), ROOT];
     let named = [("/tmp/quorate-1000", STRANGER, 0o777), TMP, ROOT];
     let real = facts(STRANGER, &way).real;
-    assert!(trust::doubt(&SocketFacts { real, ..facts(STRANGER, &named) }).is_some());
+    assert!(trust::why_untrusted(&SocketFacts { real, ..facts(STRANGER, &named) }).is_some());
 }
 
 #[test]

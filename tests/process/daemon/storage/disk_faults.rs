@@ -6,7 +6,7 @@ use std::fs::{self, File};
 
 use quorate_config::settings::cluster;
 use quorate_config::wire::record;
-use quorate_node::storage::write_error::{Step, Verdict, verdict};
+use quorate_node::storage::write_error::{DiskVerdict, Step, verdict};
 use quorate_protocol::durable::Durable;
 use rustix::io::Errno;
 
@@ -96,7 +96,7 @@ fn a_refusing_disk_is_asked_again_and_one_that_may_have_lost_something_is_not() 
             if step == Step::Create {
                 fs::remove_file(node.state().join("unfinished")).unwrap();
             }
-            let is_refused = verdict(step, Errno::from_raw_os_error(errno)) == Verdict::Refused;
+            let is_refused = verdict(step, Errno::from_raw_os_error(errno)) == DiskVerdict::Refused;
             let what = format!("{step:?} fails with {errno}, refused: {is_refused}");
             let said = File::create(node.home.join("edit")).unwrap();
             let edit = node.start_words(&["node", "set", "alpha", &next()], said);

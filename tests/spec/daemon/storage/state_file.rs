@@ -11,7 +11,7 @@ use quorate_node::setup::identity;
 use quorate_node::storage::state_dir::StateDir;
 use quorate_node::storage::state_file::{STATE_FILE_MAX, StateFile, StateWriter};
 use quorate_node::storage::volume::{News, Space, Volume};
-use quorate_node::storage::write_error::{Step, Verdict, verdict};
+use quorate_node::storage::write_error::{DiskVerdict, Step, verdict};
 use quorate_protocol::effects::Input;
 use quorate_system::failure::{Exit, Failure};
 use rustix::io::Errno;
@@ -384,7 +384,7 @@ fn each_failed_step_says_whether_the_disk_may_be_asked_again() {
     use Step::{Create, Rename, SyncDirectory, SyncFile, Write};
     let refused = |errno: Errno| {
         let steps = [Create, Write, SyncFile, Rename, SyncDirectory];
-        steps.map(|step| verdict(step, errno) == Verdict::Refused)
+        steps.map(|step| verdict(step, errno) == DiskVerdict::Refused)
     };
     for errno in [Errno::NOSPC, Errno::DQUOT] {
         assert_eq!(refused(errno), [true; 5], "{errno}");
