@@ -6,9 +6,6 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// The end of the year 9999.
-const LAST_PRINTABLE_MS: u64 = 253_402_300_799_000;
-
 macro_rules! milliseconds {
     ($(#[$doc:meta])* $name:ident) => {
         $(#[$doc])*
@@ -46,9 +43,12 @@ milliseconds! {
 }
 
 impl WallTime {
+    /// The end of the year 9999. RFC 3339 has no later times.
+    pub const LAST_PRINTABLE: Self = Self(253_402_300_799_000);
+
     /// In UTC and whole seconds, such as `2025-01-31T12:00:00Z`.
     pub(super) fn rfc3339(self) -> impl Display {
-        let since_1970 = Duration::from_millis(self.0.min(LAST_PRINTABLE_MS));
+        let since_1970 = Duration::from_millis(self.min(Self::LAST_PRINTABLE).0);
         humantime::format_rfc3339_seconds(std::time::UNIX_EPOCH + since_1970)
     }
 }

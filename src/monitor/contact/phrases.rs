@@ -13,8 +13,6 @@ use crate::settings::providers::{MessageColor, Urgency};
 use crate::settings::template_variable::VERBS;
 
 pub(super) const VALUE_BYTES_MAX: usize = 400;
-/// The last time that RFC 3339 can express.
-const TIME_MAX: WallTime = WallTime(253_402_300_799_000);
 
 pub(super) fn verb(notice: &Notice) -> &'static str {
     verb_as(notice, notice.incident.is_warning)
@@ -206,7 +204,7 @@ pub(super) fn duration(notice: &Notice, now: WallTime) -> String {
 
 /// RFC 3339, in UTC.
 pub(super) fn time(time: WallTime) -> String {
-    clock::wall_text_of_seconds(time.min(TIME_MAX).0)
+    clock::wall_text_of_seconds(time.min(WallTime::LAST_PRINTABLE).0)
 }
 
 /// `span` in its two largest units.

@@ -27,8 +27,6 @@ const DAY: Duration = Duration::from_secs(24 * 3600);
 const RECENT_INCIDENTS_MAX: usize = 10;
 /// Most names in the status.
 const DOWN_NAMES_MAX: usize = 5;
-/// The end of the year 9999: RFC 3339 has no later times, whatever a peer reports.
-const TIME_MS_MAX: u64 = 253_402_300_799_000;
 
 pub fn checks(view: &MonitorView, history: &UptimeHistory) -> ChecksReport {
     let planned = planned_work(view);
@@ -229,7 +227,7 @@ pub fn probe(node: &str, result: &ProbeResult) -> ProbeReport {
 
 /// A time as all reports have it.
 pub fn time(time: WallTime) -> String {
-    clock::wall_text_of_seconds(time.0.min(TIME_MS_MAX))
+    clock::wall_text_of_seconds(time.min(WallTime::LAST_PRINTABLE).0)
 }
 
 /// The report of `node` about a check, or why it has none that counts (M3).

@@ -1,6 +1,7 @@
 //! The fields of an X.509 certificate of any version (RFC 5280, section 4.1), whether it is valid
 //! or not.
 
+use quorate_protocol::time::WallTime;
 use quorate_protocol::types::Hash;
 use quorate_system::clock;
 use ring::digest::{SHA256, digest};
@@ -160,7 +161,5 @@ pub fn expiry(der: &[u8]) -> Option<u64> {
 
 /// A time of a certificate, for people.
 pub fn date(seconds: u64) -> String {
-    /// The end of the year 9999.
-    const LAST: u64 = 253_402_300_799;
-    clock::wall_text_of_seconds(seconds.min(LAST) * 1000)
+    clock::wall_text_of_seconds(seconds.saturating_mul(1000).min(WallTime::LAST_PRINTABLE.0))
 }
