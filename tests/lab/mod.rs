@@ -5,6 +5,7 @@ pub(crate) mod contrib;
 pub(crate) mod daemon;
 pub(crate) mod monitor;
 pub(crate) mod protocol;
+pub(crate) mod small_build;
 pub(crate) mod supervisor;
 pub(crate) mod support;
 pub(crate) mod upgrade;

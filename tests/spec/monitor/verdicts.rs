@@ -1,14 +1,15 @@
 //! When a target is down (M1-M7).
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::{NOTHING, check, settled, shows};
 use crate::command::MonitorCommand;
-use crate::config::CheckMode;
+use crate::config::{CheckMode, CheckPolicy};
 use crate::mutant::MonitorRule;
 use crate::record::{CheckState, Record};
 use crate::sim::monitor::world::{World, check_name, config};
-use crate::verdict::MISSING_FOR;
+use crate::verdict::{CheckVerdict, MISSING_FOR, Tally};
 
 /// M1
 #[test]
@@ -302,4 +303,21 @@ fn removing_the_last_check_ends_its_incident_and_then_the_record() {
     assert_eq!(world.told(0), ["t0000 down", "t0000 up"]);
     assert!(world.arrivals[1].message.notices[0].incident.is_withdrawn);
     assert_eq!(*world.committed, Record::default());
+}
+
+/// M26
+#[test]
+fn small_nodes_leave_a_check_unless_it_has_no_other_node() {
+    let mut config = config(3, 2, 1);
+    let all = Arc::clone(&check(&mut config, 0).nodes);
+    check(&mut config, 1).nodes = all[1..].into();
+    let failure = |check: &CheckPolicy| {
+        let assigned = check.nodes.len();
+        Tally { assigned, able: 1, down: 1, fresh_down: 1, ..Tally::default() }.verdict_if_up(check)
+    };
+    assert_eq!(failure(check(&mut config, 0)), CheckVerdict::Partly);
+    config.exclude(&all[1..]);
+    assert_eq!(*check(&mut config, 0).nodes, all[..1]);
+    assert_eq!(failure(check(&mut config, 0)), CheckVerdict::Down);
+    assert_eq!(*check(&mut config, 1).nodes, all[1..]);
 }

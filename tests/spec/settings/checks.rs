@@ -388,3 +388,18 @@ fn a_condition_or_schedule_that_cannot_work_is_refused_with_its_place_and_a_hint
         assert!(problem.to_string().contains(words), "{problem}");
     }
 }
+
+/// R195
+#[test]
+fn an_edit_cannot_take_mastership_from_a_small_voter_by_adding_what_it_lacks() {
+    let small = [NodeId::new("alpha").unwrap()];
+    let witness = SHOP.replacen("role: voter", "role: witness", 1);
+    for lines in ["checks: [{name: db, tcp: \"db:1\"}]\n", "web: {}\n"] {
+        let (with, as_witness) = (format!("{SHOP}{lines}"), format!("{witness}{lines}"));
+        let refusal = voter_support::check_builds(&small, SHOP, &with).unwrap_err();
+        assert!(refusal.contains("node set alpha role=witness"), "{refusal}");
+        voter_support::check_builds(&[], SHOP, &with).unwrap();
+        voter_support::check_builds(&small, SHOP, &as_witness).unwrap();
+        voter_support::check_builds(&small, &with, &with).unwrap();
+    }
+}

@@ -1,0 +1,188 @@
+//! The small build, alone and beside full nodes.
+
+use std::path::PathBuf;
+use std::process::Command;
+use std::sync::LazyLock;
+use std::{env, fs};
+
+use quorate_cli::commands::{self, FULL_ONLY};
+use quorate_config::wire::codes::Code;
+use quorate_config::wire::services::ServiceState;
+use serde_json::Value;
+
+use crate::support::cluster::{Cluster, report};
+use crate::support::cluster_builder::ClusterBuilder;
+use crate::support::command::{Outcome, run};
+use crate::support::polling::eventually;
+use crate::support::shop::{Shop, edit, has_recorded_delivery};
+
+const FULL_BUILD: &str = "full build";
+const CHECK: &str = "checks:\n  - {name: db, tcp: \"127.0.0.1:9\"}\n";
+
+/// The small build: that of `QUORATE_SMALL_BINARY`, or one that is built now.
+#[expect(clippy::disallowed_methods, reason = "cargo needs the whole environment")]
+static SMALL: LazyLock<PathBuf> = LazyLock::new(|| {
+    env::var_os("QUORATE_SMALL_BINARY").map(PathBuf::from).unwrap_or_else(|| {
+        let root = env!("CARGO_MANIFEST_DIR");
+        let arguments = "build --package quorate --no-default-features --target-dir target/small";
+        let built =
+            Command::new(env!("CARGO")).args(arguments.split(' ')).current_dir(root).output();
+        let built = built.expect("cargo can be started");
+        assert!(built.status.success(), "{}", String::from_utf8_lossy(&built.stderr));
+        PathBuf::from(root).join("target/small/debug/quorate")
+    })
+});
+
+fn small<'a>(words: impl IntoIterator<Item = &'a str>) -> Outcome {
+    run(&[], [SMALL.to_str().unwrap()].into_iter().chain(words))
+}
+
+/// Three running nodes, of which those named are small.
+fn with_small(names: &[&str]) -> Cluster {
+    let program = SMALL.clone();
+    let mut cluster = ClusterBuilder::of(3).found_after(|nodes| {
+        for node in nodes.iter_mut().filter(|node| names.contains(&node.name.as_str())) {
+            node.program.clone_from(&program);
+        }
+    });
+    cluster.start();
+    cluster.settles();
+    cluster
+}
+
+fn apply(cluster: &mut Cluster, name: &str, lines: &str) -> Outcome {
+    let node = cluster.node(name);
+    let file = node.home.join("next.yaml");
+    fs::write(&file, node.ask(&["show"]).printed() + lines).unwrap();
+    node.ask(&["apply", file.to_str().unwrap(), "--wait", "60s"])
+}
+
+#[test]
+fn every_command_is_in_the_small_build_or_is_refused_by_naming_the_full_build() {
+    let mut refused = Vec::new();
+    for name in commands::all().map(|spec| spec.name).filter(|name| *name != "demo-node") {
+        let outcome = small(["--help"].into_iter().chain(name.split(' ')));
+        if outcome.code != 0 {
+            outcome.refused(2, &[FULL_BUILD]);
+            small(["help"].into_iter().chain(name.split(' '))).refused(2, &[FULL_BUILD]);
+            refused.push(name);
+        }
+    }
+    for word in FULL_ONLY {
+        let is_meant = |name: &&str| *name == word || name.starts_with(&format!("{word} "));
+        assert!(refused.iter().any(is_meant), "`{word}` is not among {refused:?}");
+    }
+}
+
+#[test]
+fn a_service_file_with_a_probe_of_the_full_build_is_refused_by_naming_that() {
+    let place = tempfile::tempdir().unwrap();
+    let file = place.path().join("web.yaml");
+    let checked = |probe: &str| {
+        fs::write(&file, format!("address: 192.0.2.10\ncheck: {probe}\n")).unwrap();
+        small(["config", "check", file.to_str().unwrap()])
+    };
+    checked("{tcp: \"127.0.0.1:80\"}").printed();
+    checked("{http: \"http://127.0.0.1/\"}").refused(78, &[FULL_BUILD]);
+    checked("{tcp: \"127.0.0.1:80\", expect: ok}").refused(78, &[FULL_BUILD]);
+}
+
+#[test]
+fn a_service_fails_over_between_a_small_and_a_full_node() {
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = listener.local_addr().unwrap().port();
+    let text =
+        format!("run: {{command: [sleep, \"600\"]}}\ncheck: {{tcp: \"localhost:{port}\"}}\n");
+    let mut cluster = ClusterBuilder::of(3).found_after(|nodes| {
+        nodes[0].program = SMALL.clone();
+        for node in nodes {
+            fs::create_dir(node.home.join("services")).unwrap();
+            fs::write(node.home.join("services/app.yaml"), &text).unwrap();
+        }
+    });
+    cluster.start();
+    for name in ["alpha", "bravo"] {
+        cluster.make_master(name);
+        cluster.until("the service runs on that node, and all files count as equal", |view| {
+            let status = report(view, name)?;
+            let is_running = status.services.first()?.state == ServiceState::Running;
+            (is_running && !status.findings.iter().any(|it| it.service.is_some())).then_some(())
+        });
+    }
+}
+
+/// R195
+#[test]
+fn monitoring_cannot_begin_while_a_small_node_can_be_master() {
+    let mut cluster = with_small(&["alpha"]);
+    cluster.make_master("alpha");
+    for lines in [CHECK, "web: {}\n"] {
+        apply(&mut cluster, "bravo", lines)
+            .refused(65, &[FULL_BUILD, "node set alpha role=witness"]);
+        apply(&mut cluster, "alpha", lines).refused(65, &[FULL_BUILD]);
+    }
+    cluster.node("bravo").ask(&["node", "set", "alpha", "role=witness"]).printed();
+    apply(&mut cluster, "bravo", CHECK).printed();
+    // The small node still makes edits that leave the checks as they are.
+    cluster.node("alpha").ask(&["node", "set", "bravo", "priority=150"]).printed();
+    assert!(cluster.node("bravo").ask(&["show"]).printed().contains(CHECK));
+}
+
+/// R195
+#[test]
+fn a_small_voter_never_leads_a_cluster_with_checks_and_carries_its_incidents() {
+    let mut cluster = with_small(&[]);
+    cluster.make_master("bravo");
+    let shop = Shop::watched_by(cluster.node("bravo"));
+    cluster.stop("alpha");
+    let masterships = |cluster: &mut Cluster| {
+        let log = fs::read_to_string(cluster.node("alpha").acting_log()).unwrap_or_default();
+        log.lines().filter(|line| line.split_whitespace().nth(1) == Some("begin")).count()
+    };
+    let before = masterships(&mut cluster);
+    cluster.node("alpha").program = SMALL.clone();
+    cluster.node("alpha").start();
+    cluster.settles();
+    cluster.until("alpha says why it cannot lead", |view| {
+        report(view, "bravo")?.findings.iter().find(|it| it.is(Code::NewerWords)).map(drop)
+    });
+    shop.set_down(true);
+    shop.is_told(&["down"]);
+    has_recorded_delivery(cluster.node("alpha"));
+    // The policy prefers alpha.
+    cluster.crash("bravo");
+    cluster.until("charlie is master", |view| {
+        (report(view, "charlie")?.role == "master").then_some(())
+    });
+    shop.set_down(false);
+    shop.is_told(&["down", "up"]);
+    assert_eq!(masterships(&mut cluster), before);
+}
+
+/// M26
+#[test]
+fn one_full_node_beside_two_small_witnesses_reports_an_outage_and_its_end() {
+    let mut cluster = with_small(&["bravo", "charlie"]);
+    cluster.make_master("alpha");
+    for name in ["bravo", "charlie"] {
+        cluster.node("alpha").ask(&["node", "set", name, "role=witness"]).printed();
+    }
+    let shop = Shop::watched_by(cluster.node("alpha"));
+    let probed: Value = cluster
+        .node("alpha")
+        .ask(&["check", "läden", "--now", "--json"])
+        .printed()
+        .parse()
+        .unwrap();
+    assert_eq!(probed["probes"].as_array().unwrap().len(), 1, "{probed}");
+    shop.set_down(true);
+    shop.is_told(&["down"]);
+    shop.set_down(false);
+    shop.is_told(&["down", "up"]);
+    edit(cluster.node("alpha"), |text| text.replace("every: 1s", "every: 1s, on: each"));
+    eventually("only alpha has a state for it", || {
+        let checks: Value = cluster.node("alpha").ask(&["checks", "--json"]).stdout.parse().ok()?;
+        let [only] = &checks["checks"].as_array()?[..] else { return None };
+        (only["state"] == "up").then_some(())
+    });
+}
