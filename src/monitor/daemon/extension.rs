@@ -18,8 +18,8 @@ use quorate_protocol::membership::ClusterConfig;
 use serde::Deserialize;
 
 use crate::daemon::control::MonitorRequest;
+use crate::daemon::http::MonitoringRoutes;
 use crate::daemon::{Monitor, obstacles, report, samples};
-use crate::http::MonitoringRoutes;
 use crate::settings;
 
 /// Starts monitoring.

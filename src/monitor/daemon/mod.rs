@@ -18,6 +18,7 @@ mod errands;
 mod self_watch;
 mod requests;
 pub mod control;
+pub mod http;
 pub mod samples;
 mod events;
 mod recorder;

@@ -96,7 +96,7 @@ impl Cleanup {
         let is_restarted = |old: &AppliedStep| role == Role::Master && steps.contains(&old.step);
         (self.is_idle() && self.steps().all(is_restarted)).then(|| {
             let failure = self.failed().next().map(|(_, why)| why.to_owned());
-            let pending = std::mem::take(self).pending;
+            let pending = core::mem::take(self).pending;
             Inheritance { steps: pending.into_iter().map(|it| it.applied).collect(), failure }
         })
     }
@@ -203,7 +203,7 @@ impl PendingStop {
                 round.effects.warnings.push(format!("service {service}: {message}"));
             }
             (Attempt::Due | Attempt::Paused, Some(step)) => {
-                let old = std::mem::replace(&mut self.applied.step, step);
+                let old = core::mem::replace(&mut self.applied.step, step);
                 let message = format!("{old} could not be stopped; using the `stop` of its file");
                 round.effects.warnings.push(format!("service {service}: {message}"));
                 (self.attempt, self.correction) = (Attempt::Due, None);

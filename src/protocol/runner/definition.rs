@@ -1,7 +1,7 @@
 //! A service and its steps, as far as decisions depend on them.
 
-use std::fmt;
-use std::time::Duration;
+use core::fmt;
+use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 

@@ -1,7 +1,7 @@
 //! What goes into the runner's state machine, and what comes out of it.
 
-use std::collections::BTreeMap;
-use std::time::Duration;
+use alloc::collections::BTreeMap;
+use core::time::Duration;
 
 use crate::runner::definition::Definition;
 use crate::runner::lease::Limits;

@@ -1,7 +1,7 @@
 //! What a daemon knows about the services of its node. It sees nothing of them itself, so whatever
 //! no runner has reported to this daemon is unknown (R134).
 
-use std::collections::{BTreeMap, BTreeSet};
+use alloc::collections::{BTreeMap, BTreeSet};
 
 use crate::fitness::{ServiceFitness, Unfitness};
 use crate::runner::messages::{LocalService, RunnerPhase, RunnerReport, RunnerUndo};

@@ -1,6 +1,6 @@
 //! The lease of the runner, as the daemon's messages report it.
 
-use std::time::Duration;
+use core::time::Duration;
 
 use crate::types::Moment;
 

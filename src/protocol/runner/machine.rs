@@ -9,8 +9,8 @@
 //! The caller passes each event to [`Machine::handle`]. It then calls [`Machine::advance`] and
 //! executes the effects, until there are none and the observations stay the same.
 
-use std::collections::BTreeMap;
-use std::time::Duration;
+use alloc::collections::BTreeMap;
+use core::time::Duration;
 
 use crate::runner::cleanup::master_term;
 use crate::runner::definition::{Definition, Role};
@@ -161,7 +161,7 @@ impl Machine {
             self.order_files(observed, now);
             self.update_daemon(observed, now, wall_ms);
         }
-        std::mem::take(&mut self.effects)
+        core::mem::take(&mut self.effects)
     }
 
     /// When `advance` has to be called again at the latest.
@@ -343,7 +343,7 @@ impl Machine {
             // What the new record lacks must not be started while that is being written.
             files.recorded.steps.retain(|it| record.steps.contains(it));
             files.running = Some(FileOrder::Store(record));
-        } else if std::mem::take(&mut files.must_load) {
+        } else if core::mem::take(&mut files.must_load) {
             (files.running, files.loading) = (Some(FileOrder::Load), self.situation.reloads);
         }
         self.effects.file.clone_from(&files.running);
@@ -368,7 +368,7 @@ impl Machine {
         let grace = self.services.values().filter_map(ServiceRun::stop_time).max();
         let grace = grace.map(|stop| stop + GRACE_EXTRA);
         let Some(session) = &mut self.session else { return };
-        if is_ready && !std::mem::replace(&mut session.is_holding, true) {
+        if is_ready && !core::mem::replace(&mut session.is_holding, true) {
             self.effects.daemon.push(DaemonOrder::Hold);
         }
         if session.is_holding && session.grace.replace(grace) != Some(grace) {

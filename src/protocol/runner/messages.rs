@@ -1,7 +1,7 @@
 //! What the daemon and the service runner tell each other, apart from the lease. Releases differ
 //! during an upgrade, so every field has a default.
 
-use std::collections::{BTreeMap, BTreeSet};
+use alloc::collections::{BTreeMap, BTreeSet};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -112,22 +112,22 @@ pub struct LocalService {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mistake: Option<String>,
     /// Whether the obstacle is that it was started here and did not work (R177).
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub has_failed_run: bool,
     /// Whether the obstacle is a `stop` that has failed.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub has_failed_stop: bool,
     /// Whether the `stop` of a step of `run` has failed, or has not finished in time.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub awaits_stop: bool,
     /// Whether it has `backup` steps that should run, and are not all started.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub awaits_backup: bool,
     /// Whether it has a step that only its own `stop` can undo.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub has_stop_step: bool,
     /// Whether it has addresses or routes without a lifetime.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub is_permanent: bool,
 }
 

@@ -58,7 +58,7 @@ impl RunnerRule {
 #[cfg(test)]
 thread_local! {
     /// The rule that is disabled on this thread.
-    pub static DISABLED: std::cell::Cell<Option<RunnerRule>> = const { std::cell::Cell::new(None) };
+    pub static DISABLED: core::cell::Cell<Option<RunnerRule>> = const { core::cell::Cell::new(None) };
 }
 
 /// Whether `rule` holds.

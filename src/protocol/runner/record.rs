@@ -1,8 +1,8 @@
 //! The steps in the runner's record: all that is needed to stop them without their service file.
 //! Later releases have to read this form.
 
-use std::sync::Arc;
-use std::time::Duration;
+use alloc::sync::Arc;
+use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 

@@ -1,6 +1,6 @@
 //! What one round of the state machine gives to each service, and where its orders are collected.
 
-use std::sync::Arc;
+use alloc::sync::Arc;
 
 use crate::runner::definition::{Definition, Role};
 use crate::runner::effects::{Effects, Observations, RunId, StepOrder};

@@ -1,6 +1,6 @@
 //! A list of steps: started in order, and stopped in reverse.
 
-use std::sync::Arc;
+use alloc::sync::Arc;
 
 use crate::runner::cleanup::{Cleanup, Inheritance};
 use crate::runner::definition::{Role, Step};
@@ -121,10 +121,11 @@ impl Sequence {
         self.limits = Some(limits);
         let mut is_next = self.is_stopping();
         for run in self.runs.iter_mut().rev().filter(|run| !run.progress.has_ended) {
-            if std::mem::replace(&mut run.limits, limits) != limits {
+            if core::mem::replace(&mut run.limits, limits) != limits {
                 round.effects.steps.push((run.id, StepOrder::SetLimits(limits)));
             }
-            if std::mem::take(&mut is_next) && !std::mem::replace(&mut run.is_told_to_stop, true) {
+            if core::mem::take(&mut is_next) && !core::mem::replace(&mut run.is_told_to_stop, true)
+            {
                 round.effects.steps.push((run.id, StepOrder::Stop));
             }
         }

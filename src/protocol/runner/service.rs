@@ -1,8 +1,8 @@
 //! One service on this node: brings its addresses and steps to what the role of the node asks for,
 //! restarts it after a failure, and decides when the node is ineligible to run it.
 
-use std::sync::Arc;
-use std::time::Duration;
+use alloc::sync::Arc;
+use core::time::Duration;
 
 use crate::backoff::{Backoff, restart_pause};
 use crate::runner::cleanup::{Cleanup, master_term};
@@ -73,11 +73,11 @@ impl ServiceRun {
         if self.definition.as_deref() == new.as_ref() {
             return;
         }
-        let old = std::mem::replace(&mut self.definition, new.map(Arc::new));
+        let old = core::mem::replace(&mut self.definition, new.map(Arc::new));
         (self.of_master, self.of_backup, self.ineligible) = Default::default();
         let Some(new) = self.definition.clone() else { return };
         old.iter().for_each(|old| self.cleanup.note_change(old, &new));
-        let has_lost_record = std::mem::take(&mut self.has_lost_record);
+        let has_lost_record = core::mem::take(&mut self.has_lost_record);
         if round.lease.is_some() && !has_lost_record {
             return;
         }
@@ -124,7 +124,7 @@ impl ServiceRun {
         self.is_stopped = round.situation.stopped.contains(&self.name);
         let duty = round.duty.filter(|_| self.definition.is_some() && !self.is_stopped);
         let wanted = duty.map(|duty| (duty.role, duty.term));
-        if std::mem::replace(&mut self.wanted, wanted) != wanted {
+        if core::mem::replace(&mut self.wanted, wanted) != wanted {
             for failures in [&mut self.of_master, &mut self.of_backup] {
                 (failures.reason, failures.restart_at) = (None, None);
             }
@@ -432,7 +432,7 @@ impl ServiceRun {
             }
             Some(Role::Backup) | None => ServiceState::Idle,
         };
-        if std::mem::replace(&mut self.state, state) != state || self.since_ms == 0 {
+        if core::mem::replace(&mut self.state, state) != state || self.since_ms == 0 {
             self.since_ms = wall_ms;
         }
         let ineligible =

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use quorate_config::wire::http::{HttpRequest, HttpResponse, percent_decoded};
 use quorate_monitor::daemon::Monitor;
-use quorate_monitor::http::unavailable;
+use quorate_monitor::daemon::http::unavailable;
 use quorate_node::extension::HttpRoutes;
 use quorate_node::http::cache::ResponseCache;
 use quorate_supervisor::child_limits;

@@ -5,7 +5,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use quorate_alerting::beats::due_after;
 use quorate_alerting::command::MonitorCommand;
 use quorate_alerting::config::{CheckMode, CheckPolicy};
-use quorate_monitor::http::beat_command;
+use quorate_monitor::daemon::http::beat_command;
 use quorate_monitor::settings::cron;
 use quorate_protocol::time::{WallTime, as_ms};
 use quorate_system::time_zone;

@@ -10,8 +10,8 @@ use quorate_config::settings::http::IpNetwork;
 use quorate_config::wire::http::{HttpRequest, HttpResponse};
 use quorate_config::wire::prometheus::{self, PrometheusText};
 
+use crate::daemon::http::{metrics, unavailable};
 use crate::daemon::{Monitor, check};
-use crate::http::{metrics, unavailable};
 use crate::settings::modules;
 
 /// Most probes at a time: fewer than the threads of one client, which also scrapes `/metrics`.

@@ -6,7 +6,7 @@ use quorate_config::wire::http::{BEAT_PREFIX, HttpRequest, HttpResponse, Method,
 use quorate_probe::client::coding;
 
 use crate::daemon::CommandError;
-use crate::http::{MonitoringRoutes, beat_report, unavailable};
+use crate::daemon::http::{MonitoringRoutes, beat_report, unavailable};
 use crate::settings::{Check, Monitoring};
 
 /// How much of a compressed body is searched for a failure.

@@ -21,8 +21,8 @@ use quorate_node::http::cache::ResponseCache;
 use quorate_node::http::later;
 use quorate_supervisor::child_limits;
 
+use crate::daemon::http::blackbox::Blackbox;
 use crate::daemon::{Monitor, MonitorView, report};
-use crate::http::blackbox::Blackbox;
 
 /// How long one report serves all requests.
 const REPORT_GOOD_FOR: Duration = Duration::from_millis(250);

@@ -6,10 +6,10 @@ use quorate_config::wire::http::{HttpRequest, HttpResponse};
 use quorate_config::wire::json;
 use quorate_node::http::cache::ResponseCache;
 
+use crate::daemon::http::{NO_SUCH_CHECK, cached};
 use crate::daemon::{MonitorView, report};
 use crate::formats::{CheckSeriesReport, UptimeSeriesReport};
 use crate::history::{SampleStep, Uptime, UptimeHistory};
-use crate::http::{NO_SUCH_CHECK, cached};
 
 /// Each step, with the length of the series of all checks, and of that of a single one.
 const STEPS: [(&str, SampleStep, u64, u64); 3] = [
