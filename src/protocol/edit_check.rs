@@ -6,7 +6,7 @@ use core::time::Duration;
 use crate::activity::Activity;
 use crate::durable::Document;
 use crate::edit::Rejection;
-use crate::membership::ClusterConfig;
+use crate::membership::{ChangeRefusal, ClusterConfig};
 use crate::membership_change;
 use crate::mutant::Rule;
 use crate::node_state::NodeState;
@@ -65,6 +65,10 @@ pub(crate) fn judge(
     let same = |config: &ClusterConfig| (config.name.clone(), config.cluster, config.generation);
     if same(before) != same(after) || after.term < before.term {
         return Err(Rejection::OtherCluster);
+    }
+    // The node of an earlier release does not know that this master could send no alerts (R195).
+    if after.is_monitoring && !before.is_monitoring && !after.is_understood {
+        return Err(Rejection::Members(ChangeRefusal::MasterMustLead));
     }
     if !is_early {
         membership_change::check(voter, master_context.replication, editor, &after.members, now)

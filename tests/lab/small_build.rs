@@ -5,6 +5,7 @@ use std::process::Command;
 use std::sync::LazyLock;
 use std::{env, fs};
 
+use crate::lab::support::previous_release;
 use quorate_cli::commands::{self, FULL_ONLY};
 use quorate_config::wire::codes::Code;
 use quorate_config::wire::services::ServiceState;
@@ -185,4 +186,17 @@ fn one_full_node_beside_two_small_witnesses_reports_an_outage_and_its_end() {
         let [only] = &checks["checks"].as_array()?[..] else { return None };
         (only["state"] == "up").then_some(())
     });
+}
+
+/// R195
+#[test]
+fn a_small_master_rejects_checks_from_a_release_that_knows_no_small_build() {
+    let Some(older) = previous_release::program() else { return };
+    let mut cluster = ClusterBuilder::of(3).found_after(|nodes| {
+        (nodes[0].program, nodes[1].program) = (SMALL.clone(), older);
+    });
+    cluster.start();
+    cluster.make_master("alpha");
+    apply(&mut cluster, "bravo", CHECK).refused(1, &["transfer"]);
+    assert!(!cluster.node("alpha").ask(&["show"]).printed().contains("checks"));
 }

@@ -252,3 +252,18 @@ fn who_does_not_understand_the_document_keeps_and_acknowledges_it_and_does_not_l
     cluster.run_for(Duration::from_secs(20));
     assert_eq!(cluster.acting(), None);
 }
+
+/// R195
+#[test]
+fn a_master_rejects_the_first_checks_if_it_cannot_read_them() {
+    let mut cluster = TestCluster::led_by_a(3);
+    cluster.run_for(Duration::from_secs(1));
+    let revision = cluster.status(A).revision;
+    let mut document = configs::document(3, Settings::plain(Timing::LAN, Failback::Never), 99);
+    let config = Arc::make_mut(&mut document.config);
+    (config.is_monitoring, config.is_understood) = (true, false);
+    let refusal = Rejection::Members(crate::membership::ChangeRefusal::MasterMustLead);
+    let answer = cluster.ask(B, ClientRequest::Propose { revision, document });
+    assert_eq!(answer, ClientReply::Edited(EditOutcome::Rejected(refusal)));
+    assert_eq!(cluster.status(A).revision, revision);
+}
