@@ -203,6 +203,14 @@ pub fn page(spec: &CommandSpec) -> String {
     if !spec.about.is_empty() {
         text.push_str(&format!("\n{}\n", spec.about));
     }
+    if !extension::is_full()
+        && [spec.examples, spec.about].iter().any(|it| it.contains("check.http"))
+    {
+        text.push_str(
+            "\nThis small build probes by command, tcp, process and unit. Other kinds, such\n\
+             as http, need the full build of quorate.\n",
+        );
+    }
     if !spec.flags.is_empty() {
         text.push_str(&format!("\nFlags\n{}", flag_lines(spec.flags)));
     }

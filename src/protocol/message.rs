@@ -511,8 +511,8 @@ impl fmt::Display for HandoverRefusal {
             }
             Self::Unhealthy => "the target is not healthy",
             Self::HeldOff => {
-                "the target is held off: it stepped down recently (quorate online ends that), or \
-                 is being stopped"
+                "the target is held off: it stepped down recently (quorate online ends that), is \
+                 being stopped, or has a release or build that lacks a feature of cluster.yaml"
             }
             Self::Standby => {
                 "the target is on standby: end that with quorate online, or name another node"

@@ -196,7 +196,9 @@ impl WebInterface {
                 Ok((WebAnswer::Web(own), _)) => {
                     *report = NodeWebReport { node: report.node.clone(), ..own };
                 }
-                Ok(_) => report.reason = Some("its release has no web interface".to_owned()),
+                Ok(_) => {
+                    report.reason = Some("its release or build has no web interface".to_owned())
+                }
                 Err(why) => report.reason = Some(why),
             }
         }

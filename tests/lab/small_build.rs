@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use crate::support::cluster::{Cluster, report};
 use crate::support::cluster_builder::ClusterBuilder;
-use crate::support::command::{Outcome, run};
+use crate::support::command::{Outcome, QUORATE, run};
 use crate::support::polling::eventually;
 use crate::support::shop::{Shop, edit, has_recorded_delivery};
 
@@ -80,12 +80,12 @@ fn a_service_file_with_a_probe_of_the_full_build_is_refused_by_naming_that() {
     let place = tempfile::tempdir().unwrap();
     let file = place.path().join("web.yaml");
     let checked = |probe: &str| {
-        fs::write(&file, format!("address: 192.0.2.10\ncheck: {probe}\n")).unwrap();
-        small(["config", "check", file.to_str().unwrap()])
+        fs::write(&file, format!("run: {{command: [/bin/true]}}\ncheck: {probe}\n")).unwrap();
+        small(["service", "test", file.to_str().unwrap()])
     };
     checked("{tcp: \"127.0.0.1:80\"}").printed();
-    checked("{http: \"http://127.0.0.1/\"}").refused(78, &[FULL_BUILD]);
-    checked("{tcp: \"127.0.0.1:80\", expect: ok}").refused(78, &[FULL_BUILD]);
+    checked("{http: \"http://127.0.0.1/\"}").refused(65, &[FULL_BUILD]);
+    checked("{tcp: \"127.0.0.1:80\", expect: ok}").refused(65, &[FULL_BUILD]);
 }
 
 #[test]
@@ -93,7 +93,7 @@ fn a_service_fails_over_between_a_small_and_a_full_node() {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port();
     let text =
-        format!("run: {{command: [sleep, \"600\"]}}\ncheck: {{tcp: \"localhost:{port}\"}}\n");
+        format!("run: {{command: [/bin/sleep, \"600\"]}}\ncheck: {{tcp: \"localhost:{port}\"}}\n");
     let mut cluster = ClusterBuilder::of(3).found_after(|nodes| {
         nodes[0].program = SMALL.clone();
         for node in nodes {
@@ -119,14 +119,23 @@ fn monitoring_cannot_begin_while_a_small_node_can_be_master() {
     cluster.make_master("alpha");
     for lines in [CHECK, "web: {}\n"] {
         apply(&mut cluster, "bravo", lines)
-            .refused(65, &[FULL_BUILD, "node set alpha role=witness"]);
+            .refused(1, &[FULL_BUILD, "node set alpha role=witness"]);
         apply(&mut cluster, "alpha", lines).refused(65, &[FULL_BUILD]);
     }
+    cluster.make_master("bravo");
     cluster.node("bravo").ask(&["node", "set", "alpha", "role=witness"]).printed();
     apply(&mut cluster, "bravo", CHECK).printed();
+    eventually("alpha has the check", || {
+        cluster.node("alpha").ask(&["show"]).printed().contains("checks").then_some(())
+    });
     // The small node still makes edits that leave the checks as they are.
     cluster.node("alpha").ask(&["node", "set", "bravo", "priority=150"]).printed();
-    assert!(cluster.node("bravo").ask(&["show"]).printed().contains(CHECK));
+    edit(cluster.node("alpha"), |masked| masked.replace("priority: 150", "priority: 160"));
+    let shown = eventually("bravo has both edits", || {
+        Some(cluster.node("bravo").ask(&["show"]).printed())
+            .filter(|it| it.contains("priority: 160"))
+    });
+    assert!(shown.contains(CHECK), "{shown}");
 }
 
 /// R195
@@ -199,4 +208,29 @@ fn a_small_master_rejects_checks_from_a_release_that_knows_no_small_build() {
     cluster.make_master("alpha");
     apply(&mut cluster, "bravo", CHECK).refused(1, &["transfer"]);
     assert!(!cluster.node("alpha").ask(&["show"]).printed().contains("checks"));
+}
+
+#[test]
+fn a_small_witness_sends_no_masked_document_and_recovers_no_cluster_that_it_cannot_lead() {
+    let mut cluster = with_small(&["charlie"]);
+    cluster.make_master("alpha");
+    cluster.node("alpha").ask(&["node", "set", "charlie", "role=witness"]).printed();
+    apply(&mut cluster, "alpha", CHECK).printed();
+    let key = cluster.place().join("anna.key");
+    let add = ["operator", "add", "anna", "--permission", "read", "--out", key.to_str().unwrap()];
+    cluster.node("alpha").ask(&add).printed();
+    let contacts = |host: &str| {
+        run(
+            &[],
+            [QUORATE, "--operator-key", key.to_str().unwrap(), "--host", host, "contact", "list"],
+        )
+    };
+    contacts("alpha").printed();
+    eventually("charlie names the full build", || {
+        let outcome = contacts("charlie");
+        (outcome.code != 0 && outcome.stderr.contains(FULL_BUILD)).then_some(())
+    });
+    ["alpha", "bravo", "charlie"].into_iter().for_each(|name| cluster.crash(name));
+    let recovery = cluster.node("charlie").ask(&["recover", "--generation", "--cluster", "shop"]);
+    recovery.refused(1, &[FULL_BUILD]);
 }

@@ -14,6 +14,7 @@ use quorate_protocol::membership::Membership;
 
 use super::error::ConfigError;
 use super::keys::{File, Key, Secrecy, TEXT};
+use super::masks;
 use super::reader::{Table, located};
 use super::service_probe::ServiceTest;
 use super::spans::Step;
@@ -166,7 +167,11 @@ impl Sections for UnreadSections {
     }
 
     fn note(&self) -> Option<String> {
-        None
+        self.needs_full_build().then(|| {
+            "monitoring and the web interface: not checked. They need the full build of quorate, \
+             so this small build does not become master with this file"
+                .to_owned()
+        })
     }
 
     fn warning(&self) -> Option<String> {
@@ -197,16 +202,27 @@ pub(super) fn read_sections(
     Ok(Box::new(UnreadSections { is_monitoring, has_web }))
 }
 
+/// Whether this is the small build, and the committed cluster.yaml `body` has a section that it
+/// does not read.
+pub fn has_unread_sections(body: &str) -> bool {
+    let has = |tree: YamlNode| {
+        UNREAD_KEYS.iter().any(|it| tree.at(&[Step::Key(it.name.into())]).is_some())
+    };
+    !is_full() && yaml::read(body, "").is_ok_and(has)
+}
+
 /// In the small build, refuses a `text` whose unread sections are not those of the document
 /// `before`: nothing else would check them, since other nodes tolerate errors in what they receive.
 pub(super) fn refuse_unread_changes(
     before: &str,
     (text, file): (&str, &str),
 ) -> Result<(), ConfigError> {
-    if is_full() {
+    // Without a document before, nothing is committed: the file is only checked, or all nodes of a
+    // new cluster get it.
+    if is_full() || before.is_empty() {
         return Ok(());
     }
-    let (old, new) = (yaml::read(before, file)?, yaml::read(text, file)?);
+    let (old, new) = (yaml::read(before, file)?, yaml::read(&masks::restored(text, before), file)?);
     for key in UNREAD_KEYS {
         let path = [Step::Key(key.name.into())];
         if old.at(&path) != new.at(&path) {

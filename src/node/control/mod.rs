@@ -299,6 +299,7 @@ impl Control {
                     let answer = self.edit(self.byline(stream, remote), revision, &body);
                     send(stream, &answer)?;
                 }
+                Ok(Request::Show {}) => send(stream, &self.committed_document_for(remote))?,
                 Ok(request) => send(stream, &self.shown_to(remote, self.answer(request)))?,
                 Err(ControlFrameError::Closed) => return Ok(()),
                 Err(error) => return reject(stream, error),

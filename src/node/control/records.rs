@@ -4,8 +4,9 @@ use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
 use crossbeam_channel::RecvTimeoutError;
+use quorate_config::settings::extension::has_unread_sections;
 use quorate_config::settings::masks;
-use quorate_config::wire::control::{EventReport, HistoryEnd, Response};
+use quorate_config::wire::control::{EventReport, HistoryEnd, Request, Response};
 use quorate_config::wire::control_frame::ControlFrameError;
 use quorate_config::wire::document_archive::{self, Archive};
 use quorate_config::wire::history::EventLog;
@@ -38,6 +39,22 @@ impl Control {
             document.body = masks::masked(&document.body);
         }
         reply
+    }
+
+    /// The small build masks all texts of the sections that it does not read. A client would take
+    /// them for other checks and contacts, or for errors.
+    pub(super) fn committed_document_for(&self, remote: Option<&RemoteCaller>) -> Response {
+        let committed = self.driver.committed();
+        if remote.is_some_and(|it| !it.gets_secrets(&committed))
+            && has_unread_sections(&committed.body)
+        {
+            let node = self.driver.name();
+            return refusal(&format!(
+                "{node} runs the small build, which cannot tell the secrets of this cluster.yaml \
+                 from the rest: name a node with the full build with --host"
+            ));
+        }
+        self.shown_to(remote, self.answer(Request::Show {}))
     }
 
     /// The document of that revision, if this node has it.

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use quorate_config::settings::cluster;
 use quorate_config::settings::cluster::parse_config;
+use quorate_config::settings::extension::{self, NEEDS_FULL_BUILD};
 use quorate_config::settings::paths::Paths;
 use quorate_config::wire::attachment;
 use quorate_config::wire::backup::Backup;
@@ -82,6 +83,7 @@ pub fn recover(
     let best = best(&survivors)?;
     show(&survivors, best)?;
     check_name(&best.has, name)?;
+    check_build(&best.has)?;
     check_ended(&directory)?;
     check_clock(&survivors)?;
     let keys = identity::keys_in_need(&directory, &plan.settings.id)?;
@@ -104,6 +106,18 @@ pub fn begin_generation(places: &Paths, paths: &[PathBuf]) -> Result<CommandOutp
     check_clock(&survivors)?;
     let keys = identity::keys_in_need(&directory, &plan.settings.id)?;
     begin(directory, &plan, &survivors, best, keys.pin())
+}
+
+/// This node will be the only voter, so it has to be able to lead (R195).
+fn check_build(best: &Backup) -> Result<(), Failure> {
+    if extension::is_full() || best.accepted.config.is_understood {
+        return Ok(());
+    }
+    let message = format!(
+        "the recovered cluster would have no master: its cluster.yaml {NEEDS_FULL_BUILD}. Install \
+         the full build on this node, and run the command again"
+    );
+    Err(Failure::new(Exit::No, message))
 }
 
 /// All available states and backups.
