@@ -1,5 +1,5 @@
 //! `quorate import`: converts the configuration of another monitor into lines for cluster.yaml,
-//! and that of [`keepalived`] into service files.
+//! and that of keepalived into service files.
 //!
 //! ```text
 //! sources ─► foreign ─► a tool's converter ─► draft ─► conversion ─► lines for cluster.yaml

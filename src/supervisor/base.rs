@@ -45,7 +45,7 @@ impl SupervisorBase {
             cgroup: None,
             score: None,
             alarm: BootTimer::new()?,
-            resume: ResumeTimer::new(),
+            resume: ResumeTimer::for_this_process(),
             flags,
         })
     }

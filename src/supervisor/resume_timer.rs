@@ -16,7 +16,7 @@ pub struct ResumeTimer(Option<Timer>);
 impl ResumeTimer {
     /// Creates a timer that is not set. Where that fails, only the daemon or the client resumes the
     /// supervisor; they print the [`warning`].
-    pub fn new() -> Self {
+    pub fn for_this_process() -> Self {
         Self(
             create()
                 .inspect_err(|error| {

@@ -1,5 +1,6 @@
 //! The small build, alone and beside full nodes.
 
+use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::LazyLock;
@@ -217,8 +218,9 @@ fn a_small_witness_sends_no_masked_document_and_recovers_no_cluster_that_it_cann
     cluster.node("alpha").ask(&["node", "set", "charlie", "role=witness"]).printed();
     apply(&mut cluster, "alpha", CHECK).printed();
     let key = cluster.place().join("anna.key");
-    let add = ["operator", "add", "anna", "--permission", "read", "--out", key.to_str().unwrap()];
-    cluster.node("alpha").ask(&add).printed();
+    let issued = cluster.node("alpha").ask(&["operator", "add", "anna"]).printed();
+    fs::write(&key, issued).unwrap();
+    fs::set_permissions(&key, fs::Permissions::from_mode(0o600)).unwrap();
     let contacts = |host: &str| {
         run(
             &[],

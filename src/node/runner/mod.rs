@@ -231,7 +231,7 @@ impl Runner {
             has_situation: false,
             signals,
             alarm: BootTimer::new()?,
-            resume: ResumeTimer::new(),
+            resume: ResumeTimer::for_this_process(),
             gateways: Vec::new(),
             position: None,
         })
