@@ -78,11 +78,12 @@ fn every_command_is_in_the_small_build_or_is_refused_by_naming_the_full_build() 
 
 #[test]
 fn a_service_file_with_a_probe_of_the_full_build_is_refused_by_naming_that() {
-    let place = tempfile::tempdir().unwrap();
-    let file = place.path().join("web.yaml");
+    let mut cluster = ClusterBuilder::of(1).found_after(|nodes| nodes[0].program = SMALL.clone());
+    let file = cluster.place().join("web.yaml");
+    let node = &*cluster.node("alpha");
     let checked = |probe: &str| {
         fs::write(&file, format!("run: {{command: [/bin/true]}}\ncheck: {probe}\n")).unwrap();
-        small(["service", "test", file.to_str().unwrap()])
+        node.ask(&["service", "test", file.to_str().unwrap()])
     };
     checked("{tcp: \"127.0.0.1:80\"}").printed();
     checked("{http: \"http://127.0.0.1/\"}").refused(65, &[FULL_BUILD]);

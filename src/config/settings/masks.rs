@@ -115,8 +115,11 @@ pub fn restored(text: &str, known: &str) -> String {
     // An unchanged value keeps its quotes, so that an unchanged text is the same document.
     let faithful = rewritten(text, &own, &|scalar| {
         let (value, place) = (write(scalar)?, scalar.secrets.first().map(|(_, mask)| mask));
-        let is_same =
-            |it: &&Scalar| it.value == value && it.secrets.first().map(|(_, mask)| mask) == place;
+        // The small build masks names too, which changes the places below them.
+        let masks = [place.map(String::as_str), find_mask(&scalar.value)];
+        let is_same = |it: &&Scalar| {
+            it.value == value && masks.contains(&it.secrets.first().map(|(_, mask)| mask.as_str()))
+        };
         let original = originals.iter().find(is_same);
         Some(original.map_or_else(|| quoted(&value), |it| known[it.span.clone()].to_owned()))
     });
