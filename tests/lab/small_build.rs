@@ -8,6 +8,7 @@ use std::{env, fs};
 
 use crate::lab::support::previous_release;
 use quorate_cli::commands::{self, FULL_ONLY};
+use quorate_config::settings::cluster::{self, CORE_KEYS};
 use quorate_config::wire::codes::Code;
 use quorate_config::wire::services::ServiceState;
 use serde_json::Value;
@@ -74,6 +75,15 @@ fn every_command_is_in_the_small_build_or_is_refused_by_naming_the_full_build() 
         let is_meant = |name: &&str| *name == word || name.starts_with(&format!("{word} "));
         assert!(refused.iter().any(is_meant), "`{word}` is not among {refused:?}");
     }
+}
+
+/// A section that it does not declare would be shown without masks.
+#[test]
+fn the_small_build_declares_every_section_of_cluster_yaml() {
+    let page = small(["man", "5"]).printed();
+    let unread = page.matches("Only the full build of quorate reads it.").count();
+    let own: usize = CORE_KEYS.iter().map(|keys| keys.len()).sum();
+    assert_eq!(own + unread, cluster::file().top.keys().len());
 }
 
 #[test]
