@@ -197,7 +197,9 @@ impl DiskMetadata {
     /// is then written at once.
     pub fn note_stop(&self, boot: Option<String>) -> bool {
         let mut kept = self.lock();
-        let matters = boot.is_some() && !kept.marks.stays_out_for.is_empty();
+        // A suspension of a moment ago may not be on the disk yet.
+        let has_marks = !kept.marks.stays_out_for.is_empty() || kept.marks.suspended.is_some();
+        let matters = boot.is_some() && has_marks;
         if matters {
             (kept.marks.stopped_in_boot, kept.has_changed) = (boot, true);
             // One slot is enough: the store thread writes the latest state.
