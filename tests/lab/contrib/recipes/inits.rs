@@ -161,11 +161,21 @@ impl Machine {
         eventually("runit looks after it", || self.run(&format!("sv status {name}")).code == 0);
     }
 
-    /// How many processes of that program there are.
+    /// How many processes of that program there are. The shell forks for each `sleep`, and its child
+    /// has the same command line until it executes that, so children do not count.
     pub(crate) fn count(&self, name: &str) -> usize {
         let found = self.run(&format!("pgrep -f ^/usr/local/bin/{name}"));
         assert!(found.code < 2, "{}", found.stderr);
-        found.stdout.lines().count()
+        let all: Vec<_> = found.stdout.lines().collect();
+        let is_first = |process: &&&str| {
+            let status = fs::read_to_string(self.file("proc").join(process).join("status"));
+            // A process that has ended meanwhile has no status.
+            status.is_ok_and(|text| {
+                let parent = text.lines().find_map(|line| line.strip_prefix("PPid:"));
+                !all.contains(&parent.expect("every status has it").trim())
+            })
+        };
+        all.iter().filter(is_first).count()
     }
 
     /// Kills all processes whose line is like that, and waits until they are buried.
