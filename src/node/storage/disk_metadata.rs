@@ -31,6 +31,8 @@ struct Kept {
     has_changed: bool,
     /// Whether the state file records the stop of this process.
     is_stop_written: bool,
+    /// The suspension that the state file records.
+    written_suspension: Option<String>,
 }
 
 impl Default for DiskMetadata {
@@ -60,8 +62,17 @@ impl DiskMetadata {
 
     /// That copy is on the disk.
     pub(crate) fn confirm_written(&self, marks: &StateMetadata) {
-        self.lock().is_stop_written = marks.stopped_in_boot.is_some();
+        let mut kept = self.lock();
+        kept.written_suspension.clone_from(&marks.suspended);
+        // Nothing is written after a suspension, and no start follows it.
+        kept.is_stop_written = marks.stopped_in_boot.is_some() || marks.suspended.is_some();
         self.written.notify_all();
+    }
+
+    /// The suspension in the last copy that was written. One that began during that write needs
+    /// another write.
+    pub(crate) fn written_suspension(&self) -> Option<String> {
+        self.lock().written_suspension.clone()
     }
 
     /// Whether something changed since the last write.

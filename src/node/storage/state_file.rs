@@ -234,7 +234,7 @@ impl StateFile {
         match &written {
             Ok(()) => {
                 (self.last, self.owed) = (record, None);
-                let suspended = self.disk_metadata.suspended();
+                let suspended = self.disk_metadata.written_suspension();
                 self.failed = suspended.map(|why| Failure::new(Exit::Config, why));
             }
             Err(WriteError { verdict: DiskVerdict::Refused, .. }) => self.owed = Some(record),
