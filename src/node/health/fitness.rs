@@ -48,8 +48,8 @@ pub struct FitnessReport {
 }
 
 impl NodeHealth {
-    /// Starts as `settings` on_event. `on_change` is called for every change, one at a time and in order.
-    /// With a health command, there is an objection until the command succeeds.
+    /// Starts as `settings` say. `on_change` is called for every change, one at a time and in
+    /// order. With a health command, there is an objection until the command succeeds.
     pub fn new(
         settings: &NodeSettings,
         on_change: impl Fn(Fitness) + Send + Sync + 'static,
