@@ -229,6 +229,7 @@ pub enum Release {
     Any,
     V0_8,
     V0_9,
+    V0_10,
 }
 
 /// The type of a single value.

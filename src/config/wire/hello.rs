@@ -35,8 +35,10 @@ impl FeatureLevel {
     pub const SERVICES: Self = Self(2);
     /// The level of 0.9: warnings, further keys of checks and contacts, and the web interface.
     pub const WARNINGS: Self = Self(3);
+    /// The level of 0.10: the uplink, public pages of groups, and Argon2id hashes of passwords.
+    pub const UPLINK: Self = Self(4);
     /// The level of this release.
-    pub const CURRENT: Self = Self::WARNINGS;
+    pub const CURRENT: Self = Self::UPLINK;
 
     fn is_base(&self) -> bool {
         *self == Self::default()

@@ -64,5 +64,6 @@ fn level_of(release: Release) -> FeatureLevel {
         Release::Any => FeatureLevel::default(),
         Release::V0_8 => FeatureLevel::SERVICES,
         Release::V0_9 => FeatureLevel::WARNINGS,
+        Release::V0_10 => FeatureLevel::UPLINK,
     }
 }
