@@ -192,7 +192,7 @@ impl EntryDraft {
     }
 
     pub(super) fn note_new_beat_url(&mut self) -> &mut Self {
-        self.note("its job has to call `quorate beat`, or the URL of the beat, from now on")
+        self.note("its job has to call `quorate beat`, or /beat/NAME/TOKEN on a node, from now on")
     }
 
     /// The notes on lost conditions.

@@ -30,12 +30,7 @@ pub fn command(
     let in_query = Fields::of_form(query);
     let is_result = !matches!(suffix, "start" | "log");
     let in_body = if is_result { Fields::of_body(body) } else { Fields::default() };
-    let in_path = match (suffix, suffix.parse::<u8>()) {
-        ("" | "up" | "start" | "log", _) | (_, Ok(0)) => None,
-        ("fail" | "down", _) => Some(String::new()),
-        (_, Ok(code)) => Some(format!("exit code {code}")),
-        _ => return Err("the name may be followed only by /fail, /start, /log or an exit code"),
-    };
+    let in_path = failure_of_suffix(suffix)?;
     let failure =
         in_path.or_else(|| in_query.failure()).or_else(|| in_body.has_failed().then(String::new));
     let messages = [&in_query, &in_body].map(|it| it.values("error").chain(it.values("msg")));
@@ -52,6 +47,20 @@ pub fn command(
         ("log", None) => MonitorCommand::JobLog { check, line: line.unwrap_or_default() },
         (_, failure) => MonitorCommand::Beat { check, failure },
     })
+}
+
+/// Whether a path may end with this text.
+pub(super) fn is_suffix(text: &str) -> bool {
+    failure_of_suffix(text).is_ok()
+}
+
+fn failure_of_suffix(suffix: &str) -> Result<Option<String>, &'static str> {
+    match (suffix, suffix.parse::<u8>()) {
+        ("" | "up" | "start" | "log", _) | (_, Ok(0)) => Ok(None),
+        ("fail" | "down", _) => Ok(Some(String::new())),
+        (_, Ok(code)) => Ok(Some(format!("exit code {code}"))),
+        _ => Err("the URL of a beat may be followed only by /fail, /start, /log or an exit code"),
+    }
 }
 
 /// The last line of `output` that says something, unlike a closing brace or a row of dashes.

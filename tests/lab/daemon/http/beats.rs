@@ -6,10 +6,11 @@ use crate::support::command::run;
 
 const CHECKS: &str = "checks:
   - {name: nightly backup, beat: 1h}
-  - {name: db/dump, beat: 1h, token: 'c2Vj+cmV0c2VjcmV0'}
-  - {name: probed, tcp: '127.0.0.1:1', paused: true}";
+  - {name: db/dump, beat: 1h, token: 'c2Vj+cmV0/c2VjcmV0'}
+  - {name: probed, tcp: '127.0.0.1:1', paused: true}
+  - {name: db, beat: 1h, token: '123'}";
 const OPEN: &str = "/beat/nightly%20backup";
-const TOKEN: &str = "c2Vj+cmV0c2VjcmV0";
+const TOKEN: &str = "c2Vj+cmV0/c2VjcmV0";
 
 #[test]
 fn a_beat_needs_its_token_or_a_local_program_and_may_report_a_failure() {
@@ -40,13 +41,28 @@ fn a_beat_needs_its_token_or_a_local_program_and_may_report_a_failure() {
         (format!("echo 'success=false&error=packed' | {gzip} {open}"), 0, Some("packed")),
         (format!("echo done | {gzip} {open}"), 0, None),
         (format!("{curl} -F status=down -F msg=broken {open}/0"), 0, Some("broken")),
+        (format!("{curl} {dump}/{TOKEN}"), 1, None),
+        (format!("{curl} -d late '{dump}/{TOKEN}/fail?create=1'"), 1, Some("late")),
+        (format!("{curl} -d '' '{dump}/{TOKEN}/start?rid=7'"), 1, Some("late")),
+        (format!("{curl} -d copying {dump}/{TOKEN}/log"), 1, Some("late")),
+        (format!("{curl} --oauth2-bearer {TOKEN} {dump}/{TOKEN}/"), 1, None),
+        (format!("{curl} {dump}/{TOKEN}//7"), 1, Some("exit code 7")),
+        (format!("{curl} '{dump}?token={TOKEN}?create=1'"), 1, None),
+        (format!("{curl} '{dump}?token={TOKEN}/9?rid=7'"), 1, Some("exit code 9")),
+        (format!("{curl} http://{bravo}/beat/db%2Fdump/c2Vj%2BcmV0%2Fc2VjcmV0/0"), 1, None),
+        (format!("{curl} '{dump}?token={TOKEN}?status=down&msg=gone'"), 1, Some("gone")),
+        (format!("{curl} http://{bravo}/beat/db/123"), 3, None),
+        (format!("{curl} http://{bravo}/beat/db/123?token=123"), 3, Some("exit code 123")),
     ] {
-        assert_eq!(run(&[], ["sh", "-c", &line]).printed().trim(), "OK", "{line}");
+        assert_eq!(run(&[], ["sh", "-c", &line]).printed(), "OK", "{line}");
         let state = failure.map_or("up", |_| "down");
         let report = shows(&bravo, "/checks", &format!("/checks/{index}/state"), state);
         let reason = report["checks"][index]["reason"].to_string();
         assert!(failure.is_none_or(|words| reason.contains(words)), "{line}: {reason}");
     }
+    assert_eq!(asked(&bravo, "HEAD", &format!("/beat/db/dump/{TOKEN}")).status, 200);
+    shows(&bravo, "/checks", "/checks/1/state", "up");
+    assert!(cluster.nodes.iter().all(|node| !node.log().contains("c2Vj")));
 }
 
 /// M23, M24
@@ -92,6 +108,11 @@ fn refusals_record_nothing(address: &str) {
         (OPEN, "Host: rebound.example", 403),
         ("/beat/db/dump", "Accept: */*", 403),
         ("/beat/db/dump?token=", "Authorization: Bearer c2Vj", 403),
+        ("/beat/db/dump/c2Vj+cmV0/fail", "Accept: */*", 403),
+        ("/beat/db/dump/c2Vj+cmV0/c2VjcmV00", "Accept: */*", 403),
+        ("/beat/db/dump/123", "Accept: */*", 403),
+        ("/beat/db/dump?token=/fail", "Accept: */*", 403),
+        ("/beat/db/dump/c2Vj+cmV0/c2VjcmV0/256", "Accept: */*", 400),
         ("/beat/missing", "Via: 1.1 proxy", 403),
         ("/beat/missing", "Accept: */*", 404),
         ("/beat/probed", "Accept: */*", 404),
