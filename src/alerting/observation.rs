@@ -45,6 +45,8 @@ pub struct ProbeResult {
     pub latency_us: u64,
     /// The request and the response of a failure, in several lines.
     pub detail: String,
+    /// When the accepted chain of certificates expires, if the target has TLS.
+    pub certificate_expiry: Option<WallTime>,
     /// Figures for Prometheus. Each node exports its own, so they are not sent to others.
     pub measurements: Vec<Measurement>,
 }
@@ -60,6 +62,8 @@ struct EncodedResult<'a> {
     detail: Cow<'a, str>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_warning: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    certificate_expiry: Option<WallTime>,
 }
 
 impl Serialize for ProbeResult {
@@ -71,6 +75,7 @@ impl Serialize for ProbeResult {
             latency_us: self.latency_us,
             detail: Cow::Borrowed(&self.detail),
             is_warning,
+            certificate_expiry: self.certificate_expiry,
         }
         .serialize(serializer)
     }
@@ -82,6 +87,7 @@ impl From<EncodedResult<'_>> for ProbeResult {
         Self {
             latency_us: it.latency_us,
             detail: it.detail.into(),
+            certificate_expiry: it.certificate_expiry,
             ..Self::new(outcome, it.reason)
         }
     }
@@ -100,8 +106,15 @@ pub struct Measurement {
 impl ProbeResult {
     /// A result without figures.
     pub fn new(outcome: ProbeOutcome, reason: impl Into<String>) -> Self {
-        let (detail, measurements) = Default::default();
-        Self { outcome, reason: reason.into(), latency_us: 0, detail, measurements }
+        let (detail, certificate_expiry, measurements) = Default::default();
+        Self {
+            outcome,
+            reason: reason.into(),
+            latency_us: 0,
+            detail,
+            certificate_expiry,
+            measurements,
+        }
     }
 
     /// The same within the limits of this module, and without control characters (N7).

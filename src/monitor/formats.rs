@@ -75,6 +75,8 @@ pub struct CheckReport {
     pub description: Option<String>,
     /// The URL of its runbook; null if it has none.
     pub runbook: Option<String>,
+    /// The earliest `certificate_expires` in the current results of its nodes; null if none has one.
+    pub certificate_expires: Option<String>,
 }
 
 /// `quorate checks NAME --json`: one check in full.
@@ -128,6 +130,9 @@ pub struct ProbeReport {
     pub latency_us: Option<u64>,
     /// The request and the response of a failure, in several lines; else empty.
     pub detail: String,
+    /// When the accepted chain of certificates expires, or the first of several after redirects.
+    /// Null without TLS, for a refused chain, and from a node before 0.10.
+    pub certificate_expires: Option<String>,
 }
 
 /// A single probe from all nodes of a check, `quorate check --now --json`: one object per line.

@@ -222,6 +222,7 @@ pub fn probe(node: &str, result: &ProbeResult) -> ProbeReport {
         reason: result.reason.clone(),
         latency_us: (result.outcome != ProbeOutcome::Error).then_some(result.latency_us),
         detail: result.detail.clone(),
+        certificate_expires: result.certificate_expiry.map(time),
     }
 }
 
@@ -316,6 +317,8 @@ fn add_results(view: &MonitorView, name: &str, row: &mut CheckReport) {
             row.unknown_at.push(node.to_string());
             continue;
         };
+        let expires = report.observation.result.certificate_expiry.map(time);
+        row.certificate_expires = row.certificate_expires.take().into_iter().chain(expires).min();
         let ProbeResult { outcome, reason, latency_us, .. } = &*report.observation.result;
         match outcome {
             ProbeOutcome::Up | ProbeOutcome::Warning => {

@@ -24,6 +24,8 @@ pub(super) struct Evidence<'a> {
     pub(super) measurements: Vec<Measurement>,
     /// The latency, if that is not the time of the whole probe.
     pub(super) round_trip: Option<Duration>,
+    /// The earliest end of an accepted chain, over all redirects.
+    pub(super) certificate_expiry: Option<WallTime>,
     /// Lines without secrets: `>` was sent, `<` was received, `*` is a remark.
     pub(super) transcript: Vec<String>,
     /// The end of the transcript, as it was received.
@@ -44,6 +46,7 @@ impl<'a> Evidence<'a> {
             probe,
             measurements,
             round_trip: None,
+            certificate_expiry: None,
             is_refuted: false,
             unread: None,
             transcript,
@@ -125,6 +128,8 @@ impl<'a> Evidence<'a> {
         }
         if let Some(end) = &trace.chain_end {
             self.measure("probe_ssl_last_chain_expiry_timestamp_seconds", end.expiry as f64);
+            let expiry = WallTime(end.expiry.saturating_mul(1000));
+            self.certificate_expiry = Some(self.certificate_expiry.unwrap_or(expiry).min(expiry));
         }
         match (trace.version, &trace.fingerprint) {
             (Some(it), _) => *self.value("probe_tls_version_info", Some(("version", it))) = 1.0,

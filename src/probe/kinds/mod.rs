@@ -61,8 +61,8 @@ pub fn run(probe: &Probe, timeout: Duration, context: &ProbeContext) -> ProbeRes
     };
     let detail = if outcome == ProbeOutcome::Up { String::new() } else { evidence.detail() };
     let latency_us = u64::try_from(latency.as_micros()).unwrap_or(u64::MAX);
-    ProbeResult { outcome, reason, latency_us, detail, measurements: evidence.measurements }
-        .bounded()
+    let Evidence { certificate_expiry, measurements, .. } = evidence;
+    ProbeResult { outcome, reason, latency_us, detail, certificate_expiry, measurements }.bounded()
 }
 
 fn too_slow(latency: Duration, limit: Duration) -> String {

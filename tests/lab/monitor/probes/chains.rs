@@ -4,13 +4,14 @@
 use std::fs::{self, File};
 use std::net::TcpStream;
 
+use quorate_monitor::formats::ChecksReport;
 use quorate_probe::kinds::ProbeContext;
 use quorate_protocol::time::WallTime;
 use tempfile::TempDir;
 
 use super::{Probed, node, probe_on};
 use crate::lab::support::host::is_installed;
-use crate::support::cluster::loopback_addresses;
+use crate::support::cluster::{Cluster, loopback_addresses};
 use crate::support::command::{Running, must};
 use crate::support::polling::eventually;
 
@@ -178,4 +179,23 @@ fn what_the_tls_library_lacks_is_named_with_the_way_out() {
     let cbc = lab.serve("own", "-tls1_2 -cipher ECDHE-ECDSA-AES128-SHA");
     cbc.probe("insecure: true").down("what quorate lacks");
     lab.serve("own", "-alpn h2").probe("insecure: true").down("does not speak HTTP/2");
+}
+
+#[test]
+fn a_node_reports_the_expiry_that_another_has_seen_over_https() {
+    let Some(lab) = Lab::new() else { return };
+    let server = lab.serve("own", "");
+    let expiry = server.probe("insecure: true").up("200").0.certificate_expiry.unwrap();
+    assert_eq!(expiry.since(server.context.now()).as_secs() / 3600 / 24, 49);
+    let mut cluster = Cluster::timed(2, "{heartbeat: 500ms, dead_after: 4s, stop: 500ms}");
+    cluster.start();
+    cluster.settles();
+    let (alpha, url) = (&cluster.nodes[0], server.keys.replace(": ", "="));
+    alpha.ask(&["check", "add", "shop", &url, "insecure=true", "on=bravo", "every=1s"]).printed();
+    let shown = eventually("alpha has bravo's result", || {
+        let report: ChecksReport =
+            serde_json::from_str(&alpha.ask(&["checks", "--json"]).stdout).ok()?;
+        report.checks.first()?.certificate_expires.clone()
+    });
+    assert_eq!(shown, quorate_system::clock::wall_text_of_seconds(expiry.0));
 }
