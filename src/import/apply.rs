@@ -19,7 +19,7 @@ use quorate_config::settings::names::{abridged, count};
 use quorate_config::settings::paths::{Paths, ResolvedPath};
 use quorate_config::settings::yaml_edit::{self, YamlEdit, YamlValue, changes};
 use quorate_config::settings::{duration, service};
-use quorate_monitor::commands::probe::probe_all;
+use quorate_monitor::commands::probe::{probe_all, proposal_of_nodes};
 use quorate_monitor::settings::FullSections;
 use quorate_monitor::settings::Monitoring;
 use quorate_monitor::settings::fragment;
@@ -240,12 +240,14 @@ impl ApplyFlags {
         let timeout_max = if is_many { TIMEOUT_OF_MANY } else { Duration::MAX };
         let bodies = fragment::for_probes((body, settings), &probed, timeout_max);
         let (mut failing, mut not_up, mut done) = (Vec::new(), 0, 0);
+        let mut proposals = Vec::new();
         let checks = probed.into_iter().zip(bodies.into_iter().map(Some)).collect();
         probe_all(socket, checks, &|_| false, &mut |report| {
             done += 1;
             if done % PROGRESS_EVERY == 0 && done < total {
                 console.note(&format!("{done} of {total} are probed"));
             }
+            proposals.extend(proposal_of_nodes(settings, &report));
             let bad: Vec<_> = report.probes.iter().filter(|it| it.outcome != "up").collect();
             not_up += usize::from(!bad.is_empty());
             for (index, first) in bad.iter().enumerate() {
@@ -269,6 +271,13 @@ impl ApplyFlags {
             ));
         } else if total > 0 {
             console.note("all are up");
+        }
+        if !proposals.is_empty() {
+            console.note(
+                "only some nodes reach these targets. If the others are not meant to, run this \
+                 after the import:",
+            );
+            proposals.iter().for_each(|command| console.note(&format!("  {command}")));
         }
         let remarks =
             [(paused, "paused, and not probed"), (beats, "down unless a job reports in time")];

@@ -325,13 +325,17 @@ fn new_name(edits: &[YamlEdit]) -> Option<&str> {
 /// Shows what each node makes of a check that was just saved, unless it is paused or takes beats.
 fn probe(socket: &ResolvedPath, name: &str, console: &mut Console<'_>) -> Result<(), Failure> {
     let settings = settings::parse(&committed(socket)?.body).map_err(invalid)?;
-    let is_probed = settings.is_some_and(|all| {
+    let probed = settings.filter(|all| {
         all.check(name).is_some_and(|it| it.probe.is_some())
             && all.config.checks.get(name).is_some_and(|it| !it.is_paused)
     });
-    if is_probed {
+    if let Some(settings) = probed {
         let results: ProbesReport = report(socket, MonitorRequest::Probe(name.to_owned(), None))?;
         results.print(Format::Text, console)?;
+        if let Some(command) = super::probe::proposal_of_nodes(&settings, &results) {
+            console.note("only some nodes reach the target. If the others are not meant to, run:");
+            console.note(&format!("  {command}"));
+        }
     }
     Ok(())
 }

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use quorate_alerting::config::CheckMode;
 use quorate_cli::args::Args;
 use quorate_cli::client::{ClientError, committed};
 use quorate_cli::command::CommandGroup::Monitor;
@@ -22,10 +23,11 @@ use quorate_system::failure::{Exit, Failure};
 use quorate_system::thread::spawn;
 
 use super::report;
+use crate::contact::phrases::shell_operand;
 use crate::daemon::control::MonitorRequest;
 use crate::formats::ProbesReport;
 use crate::settings::fragment;
-use crate::settings::{self, review};
+use crate::settings::{self, Monitoring, review};
 
 /// A daemon serves 32 local clients at once, and 8 with one operator's key.
 const RUNNING_MAX: usize = 20;
@@ -132,4 +134,17 @@ pub fn probe_all(
         }
     }
     Ok(())
+}
+
+/// The command that takes a check off the nodes that see it down, if others see it up. A node that
+/// could not probe stays: it may only be switched off.
+pub fn proposal_of_nodes(settings: &Monitoring, results: &ProbesReport) -> Option<String> {
+    let ProbesReport { check, probes, .. } = results;
+    // Where an inverted check is down, the node does reach the target.
+    let is_about_reach = settings.config.checks.get(&**check)?.mode == CheckMode::Majority
+        && !settings.check(check)?.probe.as_ref()?.is_inverted;
+    let is_reached = probes.iter().any(|it| matches!(&*it.outcome, "up" | "warning"));
+    let kept = Vec::from_iter(probes.iter().filter(|it| it.outcome != "down").map(|it| &*it.node));
+    (is_about_reach && is_reached && kept.len() < probes.len())
+        .then(|| format!("quorate check set {} on={}", shell_operand(check), kept.join(",")))
 }

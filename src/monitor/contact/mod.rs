@@ -10,7 +10,7 @@
 //! | `webhook`, `alerts`, `command` | programs, which get each notice; a webhook may combine them |
 
 mod wording;
-mod phrases;
+pub(crate) mod phrases;
 mod values;
 mod attempt;
 mod chat;

@@ -186,10 +186,15 @@ pub(super) fn name_to_acknowledge(notice: &Notice) -> Option<&str> {
 
 /// `quorate ack` for `name`, as a shell takes it.
 pub(super) fn ack_command(name: &str) -> String {
+    format!("quorate ack {}", shell_operand(name))
+}
+
+/// `name` as the first operand of a command in a shell.
+pub(crate) fn shell_operand(name: &str) -> String {
     let separator = if name.starts_with('-') { "-- " } else { "" };
     match name.chars().all(|c| c.is_alphanumeric() || "._-/:".contains(c)) {
-        true => format!("quorate ack {separator}{name}"),
-        false => format!("quorate ack {separator}'{}'", name.replace('\'', "'\\''")),
+        true => format!("{separator}{name}"),
+        false => format!("{separator}'{}'", name.replace('\'', "'\\''")),
     }
 }
 

@@ -81,6 +81,32 @@ fn a_follower_takes_an_operator_from_no_checks_through_an_outage_to_the_loss_of_
     without_a_master(cluster.node(&name));
 }
 
+#[test]
+fn a_target_that_only_one_node_finds_gets_a_command_that_sets_on() {
+    let cluster = started(2);
+    let node = &cluster.nodes[0];
+    // This path exists only for alpha's daemon.
+    let link = node.home.join("own.pid");
+    let own = format!("/proc/self/task/{}/stat", node.pid().as_raw_nonzero());
+    std::os::unix::fs::symlink(own, &link).unwrap();
+    let proposed = |line: &str| {
+        let outcome = ask(node, line);
+        assert_eq!(outcome.code, 0, "{outcome:?}");
+        let mut lines = outcome.stderr.lines().map(str::trim);
+        lines.find(|it| it.starts_with("quorate check set")).map(str::to_owned)
+    };
+    let command = Some(r"quorate check set 'Al'\''s app' on=alpha".to_owned());
+    let path = file(node, &format!("checks: [{{name: Al's app, process: {{pidfile: {link:?}}}}}]"));
+    assert_eq!(proposed(&format!("import {path} --apply --dry-run")), command);
+    let add = format!("check add Al's~app process.pidfile={}", link.display());
+    for more in [" on=each", " invert=true", ".missing", " --json"] {
+        assert_eq!(proposed(&format!("{add}{more}")), None, "{more}");
+    }
+    assert_eq!(proposed(&add), command);
+    assert_eq!(proposed("check set Al's~app on=alpha"), None);
+    ask(node, "check Al's~app --now").printed();
+}
+
 fn without_checks(node: &Node) {
     assert_has(&ask(node, "checks").printed(), &["quorate check add"]);
     assert_has(&ask(node, "incidents").printed(), &["0 open incidents"]);
