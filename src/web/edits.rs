@@ -1,12 +1,13 @@
 //! Edits of cluster.yaml from a browser. Each is made on the newest document, by an operator whom
 //! that very document admits, and is repeated if another edit comes first.
 
+use std::cell::Cell;
 use std::time::Duration;
 
 use quorate_config::settings::operators::Permission;
 use quorate_config::settings::pending_members::{INVITE_TTL, Invite, parse_pending_members};
 use quorate_config::settings::yaml_edit::changes::{self, ChangeError};
-use quorate_config::settings::yaml_edit::{self, YamlEdit, YamlEditError};
+use quorate_config::settings::yaml_edit::{self, EditedText, YamlEdit, YamlEditError};
 use quorate_config::settings::{masks, names};
 use quorate_config::wire::codes::Code;
 use quorate_config::wire::control::{EditReport, Request, Response};
@@ -43,17 +44,31 @@ pub(super) fn document(document: &Document) -> ApiResult {
 impl WebRouter {
     /// `POST /api/edit`.
     pub(super) fn edit(&self, call: &ApiCall<'_>) -> ApiResult {
-        let report = self
-            .propose(call, Permission::Operate, &|visitor, now| self.changed(call, visitor, now))?;
-        Ok(HttpResponse::json(200, json::of(&report)))
+        let effects = Cell::new(Vec::new());
+        let report = self.propose(call, Permission::Operate, &|visitor, now| {
+            let edited = self.changed(call, visitor, now)?;
+            effects.set(edited.effects);
+            Ok(edited.text)
+        })?;
+        let mut report = json!(report);
+        report["effects"] = effects.take().into();
+        Ok(HttpResponse::json(200, report.to_string()))
     }
 
-    /// `POST /api/probe`.
+    /// `POST /api/probe`: tries changes without saving them.
     pub(super) fn probe(&self, call: &ApiCall<'_>, visitor: &Visitor, now: &Document) -> ApiResult {
         require(visitor, Permission::Admin)?;
-        let body = self.changed(call, visitor, now)?;
-        let Some(check) = call.body.check.clone() else { return Ok(HttpResponse::json(200, "{}")) };
-        let request = MonitorRequest::Probe(check, Some(body));
+        let EditedText { text, effects } = self.changed(call, visitor, now)?;
+        let request = match (call.body.check.clone(), call.body.contact.clone()) {
+            (Some(check), None) => MonitorRequest::Probe(check, Some(text)),
+            (None, Some(contact)) => MonitorRequest::SendUnsaved(contact, text),
+            (None, None) => {
+                return Ok(HttpResponse::json(200, json!({"effects": effects}).to_string()));
+            }
+            (Some(_), Some(_)) => {
+                return Err(ApiError::new(400, "name either a check or a contact"));
+            }
+        };
         self.forward(call, visitor, &Request::from(request))
     }
 
@@ -99,7 +114,7 @@ impl WebRouter {
         call: &ApiCall<'_>,
         visitor: &Visitor,
         now: &Document,
-    ) -> Result<String, ApiError> {
+    ) -> Result<EditedText, ApiError> {
         let base = self.body_of(call.body.base, now)?;
         let wanted = &call.body.changes;
         // From here on, an answer may depend on the values of the secrets that were changed.
@@ -108,9 +123,9 @@ impl WebRouter {
         {
             require(visitor, Permission::Admin)?;
         }
-        let body = changes::apply(wanted, &base, &now.body)?;
-        let doubt = review::new_doubt(&now.body, &body, clock::wall_ms());
-        doubt.map_or(Ok(body), |doubt| Err(ApiError::new(422, &doubt)))
+        let edited = changes::apply(wanted, &base, &now.body)?;
+        let doubt = review::new_doubt(&now.body, &edited.text, clock::wall_ms());
+        doubt.map_or(Ok(edited), |doubt| Err(ApiError::new(422, &doubt)))
     }
 
     fn body_of(&self, revision: u64, now: &Document) -> Result<String, ApiError> {

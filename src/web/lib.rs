@@ -85,6 +85,7 @@ struct ApiBody {
     revision: u64,
     changes: Vec<PathChange>,
     check: Option<String>,
+    contact: Option<String>,
     role: Option<String>,
 }
 
@@ -210,7 +211,7 @@ fn control_request(body: &[u8]) -> Result<Request, ApiError> {
     let request = serde_json::from_slice(body).map_err(invalid)?;
     let has_document = if let Request::Monitor { request } = &request {
         let request = MonitorRequest::deserialize(request).map_err(invalid)?;
-        matches!(request, MonitorRequest::Probe(_, Some(_)))
+        matches!(request, MonitorRequest::Probe(_, Some(_)) | MonitorRequest::SendUnsaved(..))
     } else {
         matches!(request, Request::Edit { .. })
     };

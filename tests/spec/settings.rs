@@ -9,6 +9,7 @@ mod keys;
 mod node;
 mod paths;
 mod yaml_edit;
+mod references;
 mod probes;
 pub(crate) mod saved;
 mod service;

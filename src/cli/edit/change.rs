@@ -143,8 +143,8 @@ pub fn edit(
     let mut before = committed(socket)?;
     let (mut located, mut unconfirmed) = (None, None::<EditReport>);
     loop {
-        let text = match yaml_edit::write(&before.body, &edits) {
-            Ok(text) => text,
+        let (text, effects) = match yaml_edit::write_with_effects(&before.body, &edits) {
+            Ok(edited) => (edited.text, edited.effects),
             Err(YamlEditError::Wrong(problem)) if !flags.dry_run => {
                 // The address may be that of another node, which has moved, too: the master writes
                 // the new addresses of all in one edit.
@@ -165,7 +165,7 @@ pub fn edit(
                 continue;
             }
             Err(error) => match (error, change) {
-                (YamlEditError::Absent(_), Change::Remove(_)) => before.body.clone(),
+                (YamlEditError::Absent(_), Change::Remove(_)) => (before.body.clone(), Vec::new()),
                 (YamlEditError::Wrong(problem), _) => return Err(invalid_change(change, problem)),
                 (error, _) => return Err(unwritten(error)),
             },
@@ -184,6 +184,7 @@ pub fn edit(
         }
         warn(&before.body, &text, console).map_err(|it| invalid_change(change, it))?;
         let next = Next::weighed(socket, &before, &text, flags, console)?;
+        effects.iter().for_each(|effect| console.note(&format!("note: {effect}")));
         if flags.dry_run {
             return next.show(console);
         }
@@ -358,16 +359,11 @@ fn warn(before: &str, text: &str, console: &mut Console<'_>) -> Result<(), Confi
 
 /// An entry from the command line has no line in cluster.yaml to point to.
 fn invalid_change(change: &Change, problem: ConfigError) -> Failure {
-    let Change::Entries(edits) = change else { return invalid(problem) };
+    let Change::Entries(_) = change else { return invalid(problem) };
     let ConfigError { message, hint, needs_mapping, .. } = problem;
-    let why = if let Some(YamlEdit::RemoveEntry(_, name)) = edits.first() {
-        format!("{name} is still in use; without it: {message}\n  change that first: quorate edit")
-    } else {
-        let nested = "write nested keys with a dot, as in email.to=ADDRESS";
-        let nested = needs_mapping.then_some(nested);
-        let lines = [Some(message.as_str()), hint.as_deref(), nested];
-        lines.into_iter().flatten().collect::<Vec<_>>().join("\n  ")
-    };
+    let nested = needs_mapping.then_some("write nested keys with a dot, as in email.to=ADDRESS");
+    let lines = [Some(message.as_str()), hint.as_deref(), nested];
+    let why = lines.into_iter().flatten().collect::<Vec<_>>().join("\n  ");
     Failure::new(Exit::BadData, format!("nothing was changed: {why}"))
 }
 

@@ -12,6 +12,8 @@
 mod apply;
 pub mod entries;
 pub mod changes;
+mod references;
+mod places;
 mod rewrite;
 mod value;
 
@@ -97,20 +99,36 @@ impl fmt::Display for YamlEditError {
 
 impl std::error::Error for YamlEditError {}
 
-/// Applies all `edits` to `body`, in order.
+/// The result of edits.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct EditedText {
+    pub text: String,
+    /// What else was changed because it referred to something that was removed, in sentences.
+    pub effects: Vec<String>,
+}
+
+/// Applies all `edits` to `body`, in order. What they remove takes its references along.
 ///
 /// # Errors
 /// See [`YamlEditError`]; nothing was changed.
 pub fn write(body: &str, edits: &[YamlEdit]) -> Result<String, YamlEditError> {
+    write_with_effects(body, edits).map(|edited| edited.text)
+}
+
+/// [`write()`], for a caller that shows the effects.
+pub fn write_with_effects(body: &str, edits: &[YamlEdit]) -> Result<EditedText, YamlEditError> {
     let mut text = body.to_owned();
     for edit in edits {
         text = apply_edit(&text, edit)?;
     }
-    if cluster::parse(body, FILE).is_ok() {
-        return cluster::with_usual_entries(&text, FILE).map_err(YamlEditError::Wrong);
-    }
-    cluster::parse_agreed(&text, FILE).map_err(YamlEditError::Wrong)?;
-    Ok(text)
+    let before = yaml::read(body, FILE).map_err(YamlEditError::Wrong)?;
+    let EditedText { text, effects } = references::follow_removals(&before, text)?;
+    let valid = match cluster::parse(body, FILE) {
+        Ok(_) => cluster::with_usual_entries(&text, FILE),
+        Err(_) => cluster::parse_agreed(&text, FILE).map(|_| text.clone()),
+    };
+    let wrong = |problem| YamlEditError::Wrong(places::name_if_unchanged(&before, &text, problem));
+    Ok(EditedText { text: valid.map_err(wrong)?, effects })
 }
 
 /// Writes the `unusual` values of `text` in their usual spelling, and keeps the rest of it; none if
@@ -171,7 +189,7 @@ pub fn apply_edit(text: &str, edit: &YamlEdit) -> Result<String, YamlEditError> 
     // same path would lead nowhere.
     let goes_on =
         matches!(edit, YamlEdit::PutEntry(..) | YamlEdit::At(_, Some(YamlValue::Table(_))));
-    if goes_on { apply_edit(&after, edit) } else { entries::follow_rename(after, edit) }
+    if goes_on { apply_edit(&after, edit) } else { references::follow_rename(&tree, after, edit) }
 }
 
 /// An edit, resolved against a tree that has a place for it.
@@ -309,13 +327,18 @@ impl TextChange {
         }
     }
 
-    /// Applies the change to a tree, for comparison.
-    fn apply_to(&self, tree: &mut YamlNode) {
+    /// The list or mapping that it changes.
+    fn path(&self) -> &[Step] {
         let (Self::Set(path, ..)
         | Self::Unset(path, _)
         | Self::Append(path, _)
         | Self::Remove(path, _)) = self;
-        match (self, tree.at_mut(path)) {
+        path
+    }
+
+    /// Applies the change to a tree, for comparison.
+    fn apply_to(&self, tree: &mut YamlNode) {
+        match (self, tree.at_mut(self.path())) {
             (Self::Set(_, key, value), Some(YamlNode::Table(entries))) => {
                 entries.retain(|(name, _)| name != key);
                 entries.push((key.clone(), value.tree()));

@@ -119,7 +119,8 @@ pub(crate) const CHECK_RESUME: CommandSpec = CommandSpec {
 pub(crate) const CHECK_REMOVE: CommandSpec = CommandSpec {
     operand: Operand::One("CHECK"),
     flags: &[DRY_RUN, WAIT, JSON],
-    about: "Its open incident ends. A check that others need cannot be removed.",
+    about: "Its open incident ends. It is also taken out of `needs`, `uplink` and\n\
+            maintenance windows. A window that covers nothing else is removed.",
     exits: EXITS,
     examples: "quorate check remove shop",
     ..spec("check remove", Monitor, "remove a check", parse)
@@ -161,8 +162,8 @@ pub(crate) const CONTACT_SET: CommandSpec = CommandSpec {
 pub(crate) const CONTACT_REMOVE: CommandSpec = CommandSpec {
     operand: Operand::One("CONTACT"),
     flags: &[DRY_RUN, WAIT, JSON],
-    about: "Removes it from the default contacts too. A contact that a check or another\n\
-            contact names cannot be removed.",
+    about: "Also takes it out of every `notify` and `otherwise`. The last contact that a\n\
+            check or `watch` names cannot be removed.",
     exits: EXITS,
     examples: "quorate contact remove phone",
     ..spec("contact remove", Monitor, "remove a recipient of alerts", parse)
@@ -217,7 +218,7 @@ impl EntryCommand {
         let list = if noun == CONTACTS.noun { &CONTACTS } else { &CHECKS };
         let is_default = match (args.has("default"), args.has("no-default")) {
             (true, true) => return Err(args.error("use either --default or --no-default")),
-            (false, false) => (verb == "remove" && noun == CONTACTS.noun).then_some(false),
+            (false, false) => None,
             (is_default, _) => Some(is_default),
         };
         let (name, mut words) = (args.name(list.placeholder)?, Vec::new());

@@ -8,6 +8,7 @@
 //! | `attempt` | secrets, the lease, HTTP requests and their answers (N2, N3, N15) |
 //! | `chat`, `mail`, `smtp` | providers for people, which get one combined text |
 //! | `webhook`, `alerts`, `command` | programs, which get each notice; a webhook may combine them |
+//! | `rehearsal` | the notices of a simulated incident |
 
 mod wording;
 pub(crate) mod phrases;
@@ -19,6 +20,7 @@ mod smtp;
 mod webhook;
 mod alerts;
 mod command;
+pub mod rehearsal;
 
 use std::time::Duration;
 

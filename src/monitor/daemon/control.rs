@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use quorate_alerting::command::{CommandRefusal, MonitorCommand};
+use quorate_alerting::observation::ProbeOutcome;
 use quorate_alerting::record::NoticeKind;
 use quorate_config::settings::operators::Permission;
 use quorate_config::wire::codec::quoted;
@@ -40,6 +41,8 @@ pub enum MonitorRequest {
     Send(String, Option<(String, NoticeKind)>),
     /// Send this contact the rehearsal of a warning of this check. There is no report.
     SendWarning(String, String),
+    /// Send a test message to this contact of this cluster.yaml. There is no report.
+    SendUnsaved(String, String),
     /// Change the incident record. The daemon fills in who asks. There is no report.
     Record(MonitorCommand),
 }
@@ -61,7 +64,7 @@ impl MonitorRequest {
                 Permission::Operate
             }
             // With a document of its own, a client chooses targets, commands and secrets.
-            Self::Probe(_, Some(_)) => Permission::Admin,
+            Self::Probe(_, Some(_)) | Self::SendUnsaved(..) => Permission::Admin,
         }
     }
 
@@ -69,6 +72,9 @@ impl MonitorRequest {
     fn summary(&self) -> String {
         if let Self::Probe(check, _) = self {
             return format!("a probe of {}", quoted(check));
+        }
+        if let Self::SendUnsaved(contact, _) = self {
+            return format!("a test of the unsaved contact {}", quoted(contact));
         }
         quoted(&format!("{{ask:monitor,request:{}}}", json::of(self).replace('"', "")))
     }
@@ -93,6 +99,7 @@ impl Monitor {
         let (view, history) = (self.view(), self.history());
         let view = view.as_ref();
         let master = || control.plain_status().master.map(|master| master.id);
+        let author = byline.as_ref().map_or("an unknown user", Byline::author);
         Ok(match request {
             MonitorRequest::Checks => json::of(&match view {
                 Some(view) => report::checks(view, history),
@@ -114,19 +121,26 @@ impl Monitor {
                 }
             }),
             MonitorRequest::Probe(check, body) => {
-                let author = byline.as_ref().map_or("an unknown user", Byline::author);
                 let results = self.probe_now(body.as_deref(), &check, author);
                 let results = results.map_err(CommandError::Refused)?;
                 let probes = results.iter().map(|(node, it)| report::probe(node, it)).collect();
                 json::of(&ProbesReport { schema: SCHEMA, check, probes })
             }
             MonitorRequest::Send(contact, rehearsal) => {
-                let rehearsal = rehearsal.as_ref().map(|(check, kind)| (check.as_str(), *kind));
+                let rehearsal = rehearsal.as_ref().map(|(check, kind)| {
+                    let is_end = *kind == NoticeKind::Up;
+                    (check.as_str(), if is_end { ProbeOutcome::Up } else { ProbeOutcome::Down })
+                });
                 self.try_contact(&contact, rehearsal).map_err(CommandError::Refused)?;
                 String::new()
             }
             MonitorRequest::SendWarning(contact, check) => {
-                self.rehearse_warning(&contact, &check).map_err(CommandError::Refused)?;
+                let rehearsal = Some((check.as_str(), ProbeOutcome::Warning));
+                self.try_contact(&contact, rehearsal).map_err(CommandError::Refused)?;
+                String::new()
+            }
+            MonitorRequest::SendUnsaved(contact, body) => {
+                self.try_unsaved_contact(&body, &contact, author).map_err(CommandError::Refused)?;
                 String::new()
             }
             MonitorRequest::Record(MonitorCommand::AdoptOutage(_)) => {

@@ -28,6 +28,7 @@ pub mod check;
 pub mod report;
 pub mod obstacles;
 mod contact_watch;
+mod test_messages;
 
 pub use extension::EXTENSION;
 pub use requests::CommandError;

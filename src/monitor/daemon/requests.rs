@@ -8,12 +8,9 @@ use crate::daemon::self_watch::small_nodes;
 use crossbeam_channel::{RecvTimeoutError, bounded};
 use quorate_alerting::command::{CommandRefusal, MonitorCommand};
 use quorate_alerting::config::MonitorConfig;
-use quorate_alerting::message::{ContactMessage, Notice};
 use quorate_alerting::observation::{ProbeOutcome, ProbeResult};
-use quorate_alerting::record::{CheckState, Incident, NoticeKind, Subject};
 use quorate_alerting::reports::ObservationBatch;
 use quorate_config::settings::masks;
-use quorate_config::wire::codec::quoted;
 use quorate_config::wire::hello::FeatureLevel;
 use quorate_config::wire::monitoring::ObstacleReport;
 use quorate_node::peer_requests::{ANSWER_LIMIT, NO_MASTER};
@@ -24,7 +21,6 @@ use quorate_system::poll::Deadline;
 use quorate_system::thread::lock;
 use quorate_system::thread::spawn;
 
-use crate::contact::{self, SendContext, SendPurpose};
 use crate::daemon::event_loop::LoopInput;
 use crate::daemon::link::{LinkAnswer, LinkRequest};
 use crate::daemon::service::Monitor;
@@ -38,7 +34,6 @@ const COMMAND_RETRY_PAUSE: Duration = Duration::from_millis(200);
 const COMMIT_NEWS_LIMIT: Duration = Duration::from_secs(1);
 /// How long a master that is told to stop waits for messages that are under way.
 const DRAIN_LIMIT: Duration = Duration::from_secs(2);
-const REHEARSALS_KEPT: usize = 128;
 
 /// Why a command was not recorded.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -133,74 +128,6 @@ impl Monitor {
             }
         });
         Ok(policy.nodes.iter().cloned().zip(results).collect())
-    }
-
-    /// Sends a test message from this node, or a notice about a simulated incident of a check.
-    pub fn try_contact(
-        &self,
-        name: &str,
-        rehearsal: Option<(&str, NoticeKind)>,
-    ) -> Result<(), String> {
-        self.simulate(name, rehearsal, CheckState::Down)
-    }
-
-    /// Sends the beginning of a simulated warning of `check` from this node.
-    pub fn rehearse_warning(&self, name: &str, check: &str) -> Result<(), String> {
-        self.simulate(name, Some((check, NoticeKind::Down)), CheckState::Warning)
-    }
-
-    /// A beginning is about `state`; an end is about what has begun.
-    fn simulate(
-        &self,
-        name: &str,
-        rehearsal: Option<(&str, NoticeKind)>,
-        state: CheckState,
-    ) -> Result<(), String> {
-        let committed = self.committed();
-        let found = committed.monitoring().and_then(|it| Some((it, it.contact(name)?)));
-        let (settings, contact) =
-            found.ok_or_else(|| format!("cluster.yaml has no contact `{}`", quoted(&name)))?;
-        let ((check, kind), purpose, reason) = match rehearsal {
-            Some(what) => (what, SendPurpose::Rehearsal, "a rehearsal; nothing is down"),
-            None => (("test", NoticeKind::Down), SendPurpose::Test, "a test; nothing is down"),
-        };
-        let (now, subject) = (self.now().wall, Subject::Check(check.into(), None));
-        let mut rehearsals = lock(&self.rehearsals);
-        let begun = rehearsals.iter().find(|(to, it)| *to == contact.name && it.subject == subject);
-        let begun = begun.filter(|(_, it)| kind == NoticeKind::Up && it.ended.is_none());
-        let since = begun.map_or(now, |(_, incident)| incident.since);
-        let is_warning = begun.map_or(state, |(_, it)| it.state()) == CheckState::Warning;
-        let mut incident = Incident {
-            seen_by: vec![self.node.clone()],
-            ended: (kind == NoticeKind::Up).then_some(now),
-            ..Incident::new(since.0, subject, reason.into(), since)
-        };
-        if let Some(policy) = settings.config.checks.get(check).filter(|_| rehearsal.is_some()) {
-            incident.classify(policy, is_warning);
-        }
-        rehearsals.truncate(REHEARSALS_KEPT - 1);
-        rehearsals.insert(0, (contact.name.clone(), incident.clone()));
-        drop(rehearsals);
-        let notices = vec![Notice { kind, reminders: 0, incident }];
-        let message = ContactMessage::new(contact.name.clone(), notices);
-        let (node, probes) = (&*self.node, &*self.probe_context());
-        let context =
-            SendContext { settings, node, probes, may_send: &|| true, reach_within: None, purpose };
-        let outcome = contact::send(contact, &message, &context);
-        let failure = outcome.failure().map(|it| it.reason.as_str());
-        self.note_test(&contact.name, failure);
-        failure.map_or(Ok(()), Err)?;
-        let mut states = committed.record.contacts.iter().filter(|it| it.name == contact.name);
-        if states.any(|it| {
-            it.failures.is_some()
-                || !it.addresses.is_empty()
-                || !it.unable.is_empty()
-                || it.given_up > 0
-        }) && let Err(error) = self.command(MonitorCommand::ContactWorks(contact.name.clone()))
-        {
-            log::warn!("{name} works, but still counts as failing: {error}");
-        }
-        Ok(())
     }
 
     /// The secret files that this node needs and cannot read.
@@ -414,7 +341,7 @@ impl Monitor {
 
 /// A probe on request leaves no revision, and its client may have chosen target and files (N16).
 fn log_secret_files(body: &str, check: &Check, author: &str) {
-    let files = review::secret_files_of_check(body, &check.name);
+    let files = review::secret_files_of_entry(body, "checks", &check.name);
     if !files.is_empty() {
         let (name, target) = (&check.name, check.target());
         log::warn!("{author} requests a probe of {name} at {target}, which reads {files:?}");

@@ -29,6 +29,7 @@ use crate::daemon::event_loop::{self, LoopInput};
 use crate::daemon::obstacles::SecretFiles;
 use crate::daemon::relay::RelayedState;
 use crate::daemon::self_watch::WatchState;
+use crate::daemon::test_messages::Rehearsals;
 use crate::daemon::windows::Windows;
 use crate::history::UptimeHistory;
 use crate::settings::Monitoring;
@@ -54,8 +55,7 @@ pub struct Monitor {
     pub(super) relayed: Mutex<Option<RelayedState>>,
     clock: Mutex<ClusterClock>,
     reports: Mutex<Arc<ReportTable>>,
-    /// The latest simulated incidents with their contacts, so that an end has the key of its start.
-    pub(super) rehearsals: Mutex<Vec<(Name, Incident)>>,
+    pub(super) rehearsals: Mutex<Rehearsals>,
     pub(super) contact_evidence: Mutex<ContactEvidence>,
     /// The secret files that this node needs under one revision.
     pub(super) secret_files: Mutex<Option<(u64, SecretFiles)>>,

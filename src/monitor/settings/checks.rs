@@ -285,10 +285,9 @@ fn nodes(on: &Field<'_>, scope: &Scope<'_>) -> Result<Arc<[Name]>, ConfigError> 
             let meant = suggest::did_you_mean(name, &scope.members);
             let name = name.escape_debug();
             let message = format!("a check runs on `{name}`, which is not in `nodes`{meant}");
-            return Err(item.problem(message).hint(
-                "`on` takes `each` or names of nodes; before you remove a node, take it out of \
-                 `on` with `quorate edit`",
-            ));
+            return Err(item
+                .problem(message)
+                .hint("`on` takes `each` or names of nodes; take a removed node out of `on`"));
         }
         named.push(name);
     }

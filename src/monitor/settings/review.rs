@@ -169,10 +169,10 @@ pub fn secret_files(body: &str, settings: &Monitoring, node: &str) -> Vec<(Strin
     found
 }
 
-/// Each `{file: PATH}` of the check `name` in `body`.
-pub fn secret_files_of_check(body: &str, name: &str) -> Vec<PathBuf> {
+/// Each `{file: PATH}` of the entry `name` in that `list` of `body`.
+pub fn secret_files_of_entry(body: &str, list: &str, name: &str) -> Vec<PathBuf> {
     let (Ok(tree), mut found) = (yaml::read(body, ""), Vec::new()) else { return Vec::new() };
-    for (_, entry) in entries::named(&tree, "checks").iter().filter(|(own, _)| *own == name) {
+    for (_, entry) in entries::named(&tree, list).iter().filter(|(own, _)| *own == name) {
         add_files(entry, name, &mut found);
     }
     found.into_iter().map(|(_, path)| path).collect()

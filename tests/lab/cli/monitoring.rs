@@ -153,7 +153,7 @@ fn adding(node: &Node, site: &StubSite) {
         .refused(65, &["nothing was changed", "hok", "hook"]);
     ask(node, "contact add x email=a@a.test --dry-run").refused(65, &["`email` has no `server`"]);
     ask(node, "check add nightly~backup beat=1h notify=hook").printed();
-    ask(node, "contact remove hook").refused(65, &["hook", "in use"]);
+    ask(node, "contact remove hook").refused(65, &["hook", "nightly backup"]);
     awaited(node, "shop", "up_at", &json!(["alpha", "bravo", "charlie"]));
     awaited(node, "shop", "uptime_24h_ppm", &json!(1_000_000));
     assert_has(&ask(node, "checks").printed(), &["1 unknown, 1 up;", "3/3 up", "no beat yet"]);

@@ -4,4 +4,5 @@ pub(crate) mod alerting;
 pub(crate) mod contacts;
 pub(crate) mod jobs;
 pub(crate) mod probes;
+pub(crate) mod rehearsals;
 pub(crate) mod self_watch;

@@ -94,11 +94,11 @@ fn a_check_of_a_later_release_is_left_out_and_the_document_is_not_understood() {
 }
 
 #[test]
-fn only_a_recovery_removes_a_node_that_a_check_runs_on() {
+fn only_a_recovery_removes_the_last_node_that_a_check_runs_on() {
     let checks = "checks: [{name: a, ping: a, on: [alpha, bravo]}, {name: b, ping: b, on: bravo}]";
     let removal = [YamlEdit::RemoveNode(NodeId::new("bravo").unwrap())];
     let refused = yaml_edit::write(&format!("{SHOP}{checks}"), &removal).unwrap_err().to_string();
-    assert!(refused.contains("take it out of `on`"), "{refused}");
+    assert!(refused.contains("check `b`"), "{refused}");
     let body = yaml_edit::write(&format!("{SHOP}forced: yes\n{checks}"), &removal).unwrap();
     let checks = settings::parse(&body).unwrap().unwrap().config.checks;
     assert!(checks["a"].nodes.len() == 1 && checks["b"].is_paused);

@@ -7,7 +7,10 @@
 
 use serde::{Deserialize, Deserializer};
 
-use super::{FILE, YamlEdit, YamlEditError, YamlValue, apply_edit, entries, path_of, resolve};
+use super::{
+    EditedText, FILE, YamlEdit, YamlEditError, YamlValue, apply_edit, entries, path_of, places,
+    references, resolve,
+};
 use crate::settings::error::ConfigError;
 use crate::settings::spans::{Spans, Step};
 use crate::settings::yaml::{self, YamlNode};
@@ -56,8 +59,15 @@ pub struct ChangeError {
 }
 
 /// `now` with `changes`, which were made by somebody who saw `base` with masks.
-pub fn apply(changes: &[PathChange], base: &str, now: &str) -> Result<String, ChangeError> {
-    let text = merged(changes, base, now)?;
+pub fn apply(changes: &[PathChange], base: &str, now: &str) -> Result<EditedText, ChangeError> {
+    let (before, masked) = (yaml::read(now, FILE)?, yaml::read(&masks::masked(now), FILE)?);
+    let followed = references::follow_removals(&masked, merged(changes, base, now)?);
+    let EditedText { text, effects } = followed.map_err(|error| match error {
+        YamlEditError::Wrong(problem) => problem.into(),
+        YamlEditError::Absent(_) | YamlEditError::ByHand(_) => {
+            ChangeError { is_conflict: true, ..ChangeError::new(&[], error.to_string()) }
+        }
+    })?;
     let restored = masks::restored(&text, now);
     // The usual spelling may move a part of a value to a key that is shown.
     let shown = |text: &str| {
@@ -67,10 +77,11 @@ pub fn apply(changes: &[PathChange], base: &str, now: &str) -> Result<String, Ch
         let message = "this would put a stored secret where it is shown: enter the value itself";
         return Err(ChangeError::new(&[], message.to_owned()));
     }
-    cluster::usual_spelling(&restored, FILE).map_err(|problem| ChangeError {
+    let text = cluster::usual_spelling(&restored, FILE).map_err(|problem| ChangeError {
         path: path_at(&restored, &problem).unwrap_or_default(),
-        ..problem.into()
-    })
+        ..places::name_if_unchanged(&before, &restored, problem).into()
+    })?;
+    Ok(EditedText { text, effects })
 }
 
 /// The first half of [`apply`]: its result still has masks, and is not validated.
@@ -149,42 +160,16 @@ pub fn json(tree: &YamlNode) -> String {
     }
 }
 
-/// The path of the value at which `problem` is located. A mapping without brackets begins where its
-/// first key does; that location is taken for the mapping.
+/// The path of the value at which `problem` is located.
 fn path_at(text: &str, problem: &ConfigError) -> Option<Vec<PathStep>> {
-    let lines = text.split_inclusive('\n').take(problem.line? - 1).map(str::len).sum::<usize>();
-    let offset = lines + text[lines..].char_indices().nth(problem.column? - 1)?.0;
-    let tree = yaml::read(text, FILE).ok()?;
-    let spans = Spans::scan(text, &tree)?;
-    let (mut steps, mut path) = (Vec::new(), Vec::new());
-    while spans.value(&steps)?.start < offset {
-        let children: Vec<(Step, PathStep)> = match tree.at(&steps)? {
-            YamlNode::Table(entries) => {
-                let child = |key: &String| (Step::Key(key.clone()), PathStep::Name(key.clone()));
-                entries.iter().map(|entry| child(&entry.0)).collect()
-            }
-            YamlNode::List(items) => {
-                let name = |index: usize| match entries::name_of(&items[index]) {
-                    name if !name.is_empty() && steps.len() == 1 => PathStep::Name(name.to_owned()),
-                    _ => PathStep::Index(index as u64),
-                };
-                (0..items.len()).map(|index| (Step::Item(index), name(index))).collect()
-            }
-            YamlNode::Nothing
-            | YamlNode::Switch(_)
-            | YamlNode::Whole(_)
-            | YamlNode::Number
-            | YamlNode::Text(_) => break,
-        };
-        let reaches = |(step, _): &(Step, PathStep)| {
-            let value = spans.value(&[&steps[..], std::slice::from_ref(step)].concat());
-            value.is_some_and(|range| range.end >= offset)
-        };
-        let (step, name) = children.into_iter().find(reaches)?;
-        steps.push(step);
-        path.push(name);
-    }
-    Some(path)
+    let (tree, path) = places::locate(text, problem)?;
+    let name = tree.at(places::entry_of(&path)).map_or("", entries::name_of);
+    let steps = path.into_iter().enumerate().map(|(depth, step)| match step {
+        Step::Key(key) | Step::Name(key) => PathStep::Name(key),
+        Step::Item(_) if depth == 1 && !name.is_empty() => PathStep::Name(name.to_owned()),
+        Step::Item(index) => PathStep::Index(index as u64),
+    });
+    Some(steps.collect())
 }
 
 fn words(path: &[PathStep]) -> Vec<String> {

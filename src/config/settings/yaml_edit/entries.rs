@@ -1,12 +1,9 @@
-//! Named entries of the lists `checks`, `contacts` and `notify`: adding, replacing, renaming and
-//! removing one, and completing a file that has nothing else.
+//! Named entries of the lists `checks`, `contacts` and `notify`: adding, replacing and removing one,
+//! and completing a file that has nothing else.
 
-use super::{
-    FILE, TextChange, YamlEdit, YamlEditError, YamlValue, apply_edit, ordered, path_of, respell,
-};
+use super::{FILE, TextChange, YamlEdit, YamlEditError, YamlValue, apply_edit, ordered, path_of};
 use crate::settings::kind::FileKind;
 use crate::settings::masks::restored;
-use crate::settings::reader::Respelling;
 use crate::settings::spans::Step;
 use crate::settings::yaml::{self, YamlNode};
 use crate::settings::{ConfigError, cluster};
@@ -63,60 +60,6 @@ pub(super) fn remove(tree: &YamlNode, list: &str, name: &str) -> Option<TextChan
         1 => TextChange::Unset(Vec::new(), list.into()),
         _ => TextChange::Remove(path_of(&[list]), index),
     })
-}
-
-/// `text` with the new name in every reference, if `edit` has renamed a check or a contact.
-pub(super) fn follow_rename(text: String, edit: &YamlEdit) -> Result<String, YamlEditError> {
-    let YamlEdit::At(steps, Some(YamlValue::Word(new) | YamlValue::Text(new))) = edit else {
-        return Ok(text);
-    };
-    let [list, old, key] = steps.as_slice() else { return Ok(text) };
-    let places: &[&[&str]] = match (list.as_str(), key.as_str()) {
-        ("checks", "name") => &[&["checks", "needs"], &["silences", "checks"]],
-        ("contacts", "name") => {
-            &[&["notify"], &["checks", "notify"], &["watch", "notify"], &["contacts", "otherwise"]]
-        }
-        _ => return Ok(text),
-    };
-    let tree = yaml::read(&text, FILE).map_err(YamlEditError::Wrong)?;
-    let mut references = Vec::new();
-    for keys in places {
-        // The `notify` of a check adds to the default with `+`, and takes from it with `-`.
-        let signs: &[&str] = if keys.contains(&"notify") { &["", "+", "-"] } else { &[""] };
-        visit_texts(&tree, keys, &mut Vec::new(), &mut |path, name| {
-            if let Some(sign) = name.strip_suffix(old.as_str()).filter(|it| signs.contains(it)) {
-                let value = YamlValue::Word(format!("{sign}{new}"));
-                references.push(Respelling { path: path.to_vec(), value });
-            }
-        });
-    }
-    if references.is_empty() {
-        return Ok(text);
-    }
-    respell(&text, &references).ok_or(YamlEditError::ByHand("its layout is unusual"))
-}
-
-/// Calls `visit` with each text that `keys` lead to, through all items of the lists on the way.
-fn visit_texts(
-    node: &YamlNode,
-    keys: &[&str],
-    path: &mut Vec<Step>,
-    visit: &mut dyn FnMut(&[Step], &str),
-) {
-    if let YamlNode::List(items) = node {
-        for (index, item) in items.iter().enumerate() {
-            path.push(Step::Item(index));
-            visit_texts(item, keys, path, visit);
-            path.pop();
-        }
-    } else if let Some((key, rest)) = keys.split_first() {
-        let Some(inner) = node.at(&path_of(&[key])) else { return };
-        path.push(Step::Key((*key).to_owned()));
-        visit_texts(inner, rest, path, visit);
-        path.pop();
-    } else if let YamlNode::Text(text) = node {
-        visit(path, text);
-    }
 }
 
 /// A valid cluster.yaml with the checks of `text`, and their names. `text` is a whole cluster.yaml,

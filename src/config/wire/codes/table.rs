@@ -857,6 +857,9 @@ codes! {
         ContactBroken = "contact-broken":
             "The latest attempt to deliver a message to a contact failed.",
             "Fix the cause, then run quorate notify test CONTACT on the master.";
+        AlertNeedsTarget = "alert-needs-target":
+            "Every contact of a check or a node depends on it, so its outage could not be reported.",
+            "Add a contact that is reached in another way, to `notify` or as `otherwise`.";
         NoticesLost = "notices-lost":
             "Notices for a contact were dropped: it rejected them, or failed for too long.",
             "See quorate incidents. With `otherwise`, another contact gets such notices.";

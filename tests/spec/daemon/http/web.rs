@@ -170,7 +170,7 @@ fn alerts_link_to_the_declared_url_or_else_to_their_sender() {
 
 fn changed(changes: Value, base: &str, now: &str) -> Result<String, changes::ChangeError> {
     let changes: Vec<PathChange> = serde_json::from_value(changes).unwrap();
-    changes::apply(&changes, base, now)
+    changes::apply(&changes, base, now).map(|edited| edited.text)
 }
 
 fn path(words: &str) -> Vec<PathStep> {

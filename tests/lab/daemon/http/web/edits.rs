@@ -85,6 +85,52 @@ fn each_permission_allows_the_same_as_with_a_key_and_nobody_gets_a_secret() {
 }
 
 #[test]
+fn a_contact_is_tested_before_it_is_saved_within_the_limits_of_the_node() {
+    let (cluster, mut admin) = signed_in(1);
+    let (site, mut runner) = (StubSite::start(), colleague(&cluster, "otto", "operate"));
+    let (url, token) =
+        (format!("ntfy.url=http://{}/a", site.address), format!("ntfy.token={SECRET}"));
+    cluster.nodes[0].ask(&["contact", "add", "phone", &url, &token]).printed();
+    let document = admin.get("/api/document").ok();
+    let test = |keys: &Value| {
+        let changes = json!([{"path": ["contacts", "phone"], "set": keys}]);
+        json!({"base": document["revision"], "changes": changes, "contact": "phone"})
+    };
+    let mut edited = document["tree"]["contacts"][0].clone();
+    edited["text"] = json!("not saved");
+    runner.post("/api/probe", &test(&edited)).refused(403, "admin");
+    admin.post("/api/probe", &test(&edited)).ok();
+    assert_eq!(site.received(&[SECRET, "not saved"]), 1);
+
+    let outside = cluster.place().join("token");
+    std::fs::write(&outside, "private").unwrap();
+    edited["ntfy"]["token"] = json!({"file": outside});
+    admin.post("/api/probe", &test(&edited)).refused(409, "`secrets`");
+    let command = json!({"name": "phone", "command": ["/bin/true"]});
+    admin.post("/api/probe", &test(&command)).refused(409, "`checks.commands`");
+    let direct =
+        json!({"ask": "monitor", "request": {"send-unsaved": ["phone", document["text"]]}});
+    admin.post("/api/request", &direct).refused(400, "/api/probe");
+    assert_eq!((site.received(&[]), admin.get("/api/document").ok()), (1, document));
+    assert!(!cluster.nodes[0].ask(&["doctor", "--json"]).stdout.contains("contact-broken"));
+}
+
+#[test]
+fn the_effects_of_a_removal_can_be_seen_before_it_is_made() {
+    let (cluster, mut admin) = signed_in(1);
+    cluster.nodes[0].ask(&["check", "add", "dump", "beat=1h"]).printed();
+    cluster.nodes[0].ask(&["check", "add", "copy", "beat=1h", "needs=dump"]).printed();
+    let base = admin.get("/api/document").ok()["revision"].clone();
+    let removal = json!({"base": base, "changes": [{"path": ["checks", "dump"]}]});
+    let effects = admin.post("/api/probe", &removal).ok()["effects"].clone();
+    let shown = cluster.nodes[0].ask(&["check", "remove", "dump", "--dry-run"]).stderr;
+    assert!(shown.contains(effects[0].as_str().unwrap()), "{shown}");
+    assert_eq!(admin.post("/api/edit", &removal).ok()["effects"], effects);
+    let checks = &admin.get("/api/document").ok()["tree"]["checks"];
+    assert_eq!(*checks, json!([{"name": "copy", "beat": "1h"}]));
+}
+
+#[test]
 fn an_operator_pauses_and_plans_maintenance_beside_secrets_but_confirms_no_guess() {
     let (cluster, mut admin) = signed_in(1);
     let (site, mut runner) = (StubSite::start(), colleague(&cluster, "otto", "operate"));
