@@ -30,19 +30,20 @@ pub const ENDED_KEPT: usize = 50;
 /// silence of everything covers it.
 pub const WHOLE_CLUSTER: &str = "";
 
-/// Everything that a master takes over from its predecessor.
+/// Everything that a master takes over from its predecessor. Large fields that seldom change come
+/// first: on disk, everything behind the first change moves, and is written again.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Record {
-    /// The highest number of an incident or a note.
-    pub last_number: u64,
-    /// The state of each subject that has been judged.
-    pub states: BTreeMap<Subject, SubjectState>,
     /// The checks and contacts that the names in this record refer to (M16).
     #[serde(skip_serializing_if = "ByEntry::is_empty")]
     pub identities: ByEntry<EntryIdentity>,
+    /// The state of each subject that has been judged.
+    pub states: BTreeMap<Subject, SubjectState>,
     /// Open and recent incidents, in the order of their numbers.
     pub incidents: Vec<Incident>,
+    /// The highest number of an incident or a note.
+    pub last_number: u64,
     /// The state of delivery to each contact.
     pub contacts: Vec<ContactState>,
     /// The silences of `quorate silence`.

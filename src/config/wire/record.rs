@@ -30,6 +30,8 @@ const MAGIC: &str = "quorate-state";
 const FIRST_LINE_MAX: usize = 100;
 /// Most padding beyond the record's own length, in bytes.
 const FILLING_MAX: usize = 4 << 10;
+/// A file in two halves grows in steps of this many bytes, since each step moves its second half.
+const GROWTH_STEP: usize = 4 << 10;
 
 /// Why bytes are not a valid state. The file that they came from is unchanged.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -75,9 +77,12 @@ pub fn encode_marked(durable: &Durable, marks: &StateMetadata) -> Vec<u8> {
     seal(MAGIC, VERSION, &content)
 }
 
-/// The same, padded to `length` bytes if it is a little shorter. The padding is spaces, which JSON
-/// ignores.
+/// The same for overwriting a file of `length` bytes: padded to that length if it is a little
+/// shorter. The padding is spaces, which JSON ignores.
 pub fn encode_filling(durable: &Durable, marks: &StateMetadata, length: usize) -> Vec<u8> {
+    if let Some(bytes) = encode_in_halves(durable, marks, length) {
+        return bytes;
+    }
     let bytes = encode_marked(durable, marks);
     let missing = length.saturating_sub(bytes.len());
     if missing == 0 || missing > bytes.len() + FILLING_MAX {
@@ -87,6 +92,42 @@ pub fn encode_filling(durable: &Durable, marks: &StateMetadata, length: usize) -
     let mut content = bytes[start..].trim_ascii_end().to_vec();
     content.resize(content.len() + missing, b' ');
     sealed(MAGIC, VERSION, content)
+}
+
+/// The layout while only the attachment changes. Both copies of the text keep their offsets from
+/// one record to the next, so that most blocks of the file stay as they are.
+///
+/// ```text
+/// [ header, accepted text, attachment, spaces | committed text, attachment, metadata, spaces ]
+/// ```
+///
+/// A record that needs only one copy gets both if the file has the length for them: erasing the
+/// second one, and writing it again for the next attachment, would change half of the file twice.
+fn encode_in_halves(durable: &Durable, marks: &StateMetadata, length: usize) -> Option<Vec<u8>> {
+    let Durable { accepted, committed, .. } = durable;
+    if accepted.attachment.is_none() || accepted.body_hash() != committed.body_hash() {
+        return None;
+    }
+    let content =
+        Content { committed: Stored::of(committed), marks: marks.clone(), ..Content::of(durable) };
+    let json = serde_json::to_string(&content).expect("a record always serializes");
+    // Quotes within a string are escaped, so only keys match.
+    let (middle, _) = json.match_indices(r#","body":"#).nth(1).expect("both documents have a body");
+    let (first, second) = json.as_bytes().split_at(middle);
+    let frame = sealed(MAGIC, VERSION, Vec::new()).len();
+    let needed = frame + 2 * first.len().max(second.len());
+    let length = if (needed..=needed + needed / 2 + FILLING_MAX).contains(&length) {
+        length
+    } else if accepted.hash == committed.hash {
+        return None;
+    } else {
+        needed.next_multiple_of(GROWTH_STEP)
+    };
+    let mut padded = first.to_vec();
+    padded.resize((length - frame) / 2, b' ');
+    padded.extend_from_slice(second);
+    padded.resize(length - frame, b' ');
+    Some(sealed(MAGIC, VERSION, padded))
 }
 
 /// Adds a header line with a checksum to one line of JSON.
@@ -174,7 +215,7 @@ struct Content {
     marks: StateMetadata,
 }
 
-/// A document in a state file. The committed one has no body if it is the same as the accepted
+/// A document in a state file. The committed one needs no body if it is the same as the accepted
 /// one's.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Stored {

@@ -2,6 +2,7 @@
 //! space. [`quorate_protocol`] decides what a node may say after a failure.
 
 pub mod spare_file;
+pub mod changed_blocks;
 pub mod volume;
 pub mod write_error;
 pub mod config_files;

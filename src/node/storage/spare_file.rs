@@ -10,6 +10,8 @@
 //! `unfinished` might be what the next start finds as `state`, and a new file is created instead.
 //! Releases without this reservation remove `unfinished` as a leftover and continue.
 //!
+//! Step 1 skips the blocks that the file has already. The result is the same file, byte for byte.
+//!
 //! Nothing is reserved on file systems that write to new blocks even where old ones are reserved
 //! (btrfs, ZFS, bcachefs), or that cannot exchange two names. There, every record is a new file.
 
@@ -20,12 +22,12 @@ use rustix::fs::{AtFlags, FallocateFlags, FileType, Mode, OFlags, RenameFlags};
 use rustix::fs::{fallocate, fstat, openat, renameat, renameat_with, unlinkat};
 use rustix::io::Errno;
 
+use crate::storage::changed_blocks::{self, BLOCK};
 use crate::storage::state_dir::{StateDir, UNFINISHED_FILE};
 use crate::storage::write_error::{Step, WriteError};
 
 /// Space beyond two records of the current size: during an edit, a record contains two documents.
-const EXTRA_ROOM: usize = 4 << 10;
-const BLOCK: usize = 4 << 10;
+const EXTRA_ROOM: usize = 8 << 10;
 
 /// Whether the file `unfinished` may be overwritten.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -40,7 +42,13 @@ enum Standing {
 }
 
 #[derive(Debug, Default)]
-pub struct SpareFile(Standing);
+pub struct SpareFile {
+    standing: Standing,
+    /// The records that this process has written since its last failure. From two on, it has
+    /// flushed both files itself. Before that, a failed fsync may have left blocks in the cache
+    /// that the disk lacks, so none is skipped.
+    records_in_a_row: u8,
+}
 
 impl SpareFile {
     /// Replaces the content of the file `name` with the result of `encode`. Afterwards that is on
@@ -58,23 +66,29 @@ impl SpareFile {
                 WriteError::of_step(step, &format!("{what} {}", path.display()), &error)
             }
         };
+        let records_in_a_row = std::mem::take(&mut self.records_in_a_row);
         self.prepare(directory)?;
         let (mut file, length) =
             self.open(directory).map_err(at(Step::Create, "cannot create a new"))?;
         let content = encode(length);
         reserve(&file, content.len());
-        file.write_all(&content).map_err(at(Step::Write, "cannot write a new"))?;
+        let written = match records_in_a_row {
+            0 | 1 => file.write_all(&content),
+            _ => changed_blocks::write(&file, &content),
+        };
+        written.map_err(at(Step::Write, "cannot write a new"))?;
         if content.len() < length {
             let kept = u64::try_from(content.len()).unwrap_or(u64::MAX);
             file.set_len(kept).map_err(at(Step::Write, "cannot shorten a new"))?;
         }
         // If anything fails from here on, the next record gets a new file.
-        self.0 = Standing::Unreliable;
+        self.standing = Standing::Unreliable;
         file.sync_data().map_err(at(Step::SyncFile, "cannot fsync a new"))?;
         exchange(directory, name)
             .map_err(|errno| at(Step::Rename, "cannot rename the new")(errno.into()))?;
         directory.sync_names()?;
-        self.0 = Standing::Free;
+        self.standing = Standing::Free;
+        self.records_in_a_row = records_in_a_row.saturating_add(1);
         Ok(())
     }
 
@@ -91,26 +105,26 @@ impl SpareFile {
         // The length stays, so that no metadata has to be written.
         let block = vec![b'\n'; length.clamp(1, BLOCK)];
         file.write_all(&block).map_err(at(Step::Write, "cannot write"))?;
-        let before = std::mem::replace(&mut self.0, Standing::Unreliable);
+        let before = std::mem::replace(&mut self.standing, Standing::Unreliable);
         file.sync_data().map_err(at(Step::SyncFile, "cannot fsync"))?;
-        self.0 = before;
+        self.standing = before;
         Ok(())
     }
 
     /// Checks that the directory is still in its place, and that its names are on disk.
     fn prepare(&mut self, directory: &StateDir) -> Result<(), WriteError> {
         directory.check_still_there().map_err(WriteError::lasting)?;
-        if self.0 == Standing::Unsure {
+        if self.standing == Standing::Unsure {
             directory.sync_names()?;
-            self.0 = Standing::Free;
+            self.standing = Standing::Free;
         }
         Ok(())
     }
 
     /// The file to write to, and its length.
     fn open(&self, directory: &StateDir) -> std::io::Result<(File, usize)> {
-        let flags = OFlags::WRONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
-        if self.0 == Standing::Free {
+        let flags = OFlags::RDWR | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
+        if self.standing == Standing::Free {
             match openat(directory, UNFINISHED_FILE, flags, Mode::empty()) {
                 Ok(file) => {
                     if let Some(length) = usable_length(&file)? {

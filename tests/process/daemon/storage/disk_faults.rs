@@ -5,6 +5,7 @@
 use std::fs::{self, File};
 
 use quorate_config::settings::cluster;
+use quorate_config::wire::attachment::with_named;
 use quorate_config::wire::record;
 use quorate_node::storage::write_error::{DiskVerdict, Step, verdict};
 use quorate_protocol::durable::Durable;
@@ -240,4 +241,26 @@ fn a_crash_at_any_step_of_a_write_leaves_the_old_or_the_new_record() {
         assert_eq!(before.term.0, u64::from(crashes - kept), "each new record has a new vote");
         assert!(nth == 1 || kept < crashes, "no crash in write {nth} left a new record");
     });
+}
+
+/// R1, R3
+#[test]
+fn a_crash_between_the_changed_blocks_of_a_large_record_leaves_a_whole_record() {
+    let Some(frail) = Frail::founded(1) else { return };
+    let Durable { identity, accepted, .. } = frail.on_disk("alpha");
+    let large = with_named(&accepted, "large", &"x".repeat(30_000)).unwrap();
+    let mut before = Durable::founding(identity, large);
+    fs::write(frail.cluster.nodes[0].state().join("state"), record::encode(&before)).unwrap();
+    let spare = frail.cluster.nodes[0].state().join("unfinished");
+    // The first two records of a process are written whole.
+    for nth in 3..=5 {
+        let lines = format!("under {}\ntrace\ndisk write {nth} crash-after", spare.display());
+        frail.faults[0].give(&lines);
+        assert_eq!(frail.cluster.nodes[0].fail_to_start().code, 137, "{nth}");
+        let after = frail.on_disk("alpha");
+        assert!(after.may_follow(&before), "{nth}");
+        before = after;
+    }
+    let diary = frail.faults[0].diary();
+    assert!(diary.contains("did write\ndid write\n"), "no record was written in parts: {diary}");
 }

@@ -1,5 +1,6 @@
 //! The state directory, and disks that fail.
 
+pub(crate) mod changed_blocks;
 pub(crate) mod histogram;
 pub(crate) mod power_cuts;
 pub(crate) mod state_file;

@@ -8,10 +8,12 @@
 use std::fs;
 
 use quorate_config::wire::record;
+use quorate_node::storage::changed_blocks::{BLOCK, ranges};
 use quorate_node::storage::state_dir::StateDir;
 use quorate_node::storage::state_file::StateFile;
 use quorate_system::failure::Exit;
 
+use super::changed_blocks::{commit, large};
 use crate::spec::support::fixtures::{TestDir, alone, chmod, later, parse_config};
 
 /// One step of a write.
@@ -175,6 +177,41 @@ fn no_power_cut_leaves_anything_but_the_old_or_the_new_record() {
         let (sound, refused) = cuts(steps);
         assert!(sound >= 6, "only {sound} images");
         assert_eq!(refused, 0, "of {sound} and these");
+    }
+}
+
+/// R1
+#[test]
+fn whichever_changed_blocks_a_power_cut_leaves_the_old_record_opens_and_writing_goes_on() {
+    let test_dir = TestDir::new();
+    let [state, spare] = ["state", "unfinished"].map(|name| test_dir.state_path().join(name));
+    let mut store = test_dir.store(large());
+    let [first, old] = commit(&large(), 3000);
+    let [new, last] = commit(&old, 2900);
+    store.write(first).unwrap();
+    store.write(old.clone()).unwrap();
+    let [old_state, old_spare] = [&state, &spare].map(|path| fs::read(path).unwrap());
+    store.write(new.clone()).unwrap();
+    drop(store);
+    let written = fs::read(&state).unwrap();
+    let blocks: Vec<usize> =
+        ranges(&old_spare, &written).into_iter().flat_map(|it| it.step_by(BLOCK)).collect();
+    assert!((3..=5).contains(&blocks.len()), "{blocks:?}");
+    for chosen in 0..1_u32 << blocks.len() {
+        let mut torn = old_spare.clone();
+        for (_, start) in blocks.iter().enumerate().filter(|(at, _)| chosen & (1 << at) != 0) {
+            torn[*start..][..BLOCK].copy_from_slice(&written[*start..][..BLOCK]);
+        }
+        let is_whole = chosen == 0 || chosen + 1 == 1 << blocks.len();
+        assert_eq!(record::decode(&torn, &parse_config).is_ok(), is_whole, "{chosen:b}");
+        fs::write(&state, &old_state).unwrap();
+        fs::write(&spare, torn).unwrap();
+        let mut store = StateFile::load(test_dir.directory(), parse_config).unwrap();
+        assert_eq!(*store.last(), old);
+        for record in [&new, &last, &later(&last)] {
+            store.write(record.clone()).unwrap();
+            assert_eq!(StateFile::read(store.directory(), parse_config).unwrap(), *record);
+        }
     }
 }
 
