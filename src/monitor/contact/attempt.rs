@@ -7,8 +7,10 @@ use std::time::Duration;
 use base64ct::{Base64, Encoding};
 use quorate_alerting::message::{SendFailure, SendFailureKind};
 use quorate_alerting::mutant::{MonitorRule, keeps};
+use quorate_config::settings::host_port::HostPort;
 use quorate_config::settings::masks;
 use quorate_probe::client::http::{self, HttpRequest, HttpResponse};
+use quorate_probe::client::proxy::Proxy;
 use quorate_probe::client::redact::redact;
 use quorate_probe::client::{Client, ClientError};
 use quorate_probe::settings::secret::Secret;
@@ -18,6 +20,7 @@ use quorate_protocol::text::{REASON_BYTES_MAX, one_line};
 use quorate_system::clock;
 use quorate_system::poll::Deadline;
 
+use super::routes::ContactRoute;
 use super::{SendContext, SendPurpose};
 use crate::settings::request::{HttpReceiver, ProviderRequest, RequestHead};
 
@@ -32,6 +35,8 @@ pub(super) struct Attempt<'a> {
     timeout: Duration,
     /// What no failure may quote.
     revealed: RefCell<Vec<String>>,
+    /// The routes that it would take, if it only collects them.
+    routes: Option<RefCell<Vec<ContactRoute>>>,
 }
 
 impl<'a> Attempt<'a> {
@@ -40,7 +45,31 @@ impl<'a> Attempt<'a> {
         transport: &'a Transport,
         timeout: Duration,
     ) -> Self {
-        Self { context, transport, timeout, revealed: RefCell::default() }
+        Self { context, transport, timeout, revealed: RefCell::default(), routes: None }
+    }
+
+    /// Makes it end wherever it would connect or start a program.
+    pub(super) fn only_routes(self) -> Self {
+        Self { routes: Some(RefCell::default()), ..self }
+    }
+
+    pub(super) fn collects_routes(&self) -> bool {
+        self.routes.is_some()
+    }
+
+    /// Adds the route to a server, and reads the files that a connection would need.
+    pub(super) fn add_route(&self, host: &str, port: u16) -> Result<(), SendFailure> {
+        self.transport.ca.iter().try_for_each(|ca| self.reveal(ca).map(drop))?;
+        let proxy = Proxy::of(self.client()?.0, &[]).map_err(|it| self.interrupted(&it))?;
+        if let Some(routes) = &self.routes {
+            let server = HostPort { host: host.to_owned(), port };
+            routes.borrow_mut().push(ContactRoute { server, proxy: proxy.map(|it| it.address()) });
+        }
+        Ok(())
+    }
+
+    pub(super) fn into_routes(self) -> Vec<ContactRoute> {
+        self.routes.unwrap_or_default().into_inner()
     }
 
     /// Keeps the secrets of the contact's entry out of failures, too (N16).
@@ -149,6 +178,9 @@ impl<'a> Attempt<'a> {
             if body.is_empty() { head } else { head.with("Content-Type", "application/json") };
         let RequestHead { url, headers, retry_min_ms } = &head;
         let request = HttpRequest { method, url, headers, body: body.as_bytes() };
+        if self.collects_routes() {
+            return self.add_route(&url.host, url.port).map(|()| String::new());
+        }
         let (client, end) = self.client()?;
         if self.is_probe() {
             let reached = http::reach(client, &request);

@@ -19,6 +19,9 @@ pub(super) fn run(
     notice: &Notice,
     words: &[String],
 ) -> Result<(), SendFailure> {
+    if attempt.collects_routes() {
+        return Ok(());
+    }
     let values = |variable, limit| wording.value(&[notice], variable, limit);
     let fill = |word: &String| TextTemplate::embedded_in(word).fill(&values, Syntax::Argument);
     let words =
@@ -28,11 +31,13 @@ pub(super) fn run(
     });
     let environment: Vec<_> = environment.collect();
     let input = fixed_format(wording, notice) + "\n";
-    attempt.check_lease()?;
     let (probes, timeout) = (attempt.context.probes, wording.contact.timeout);
+    // This blocks on a mount that hangs. Until the lease is checked, another voter can take over.
+    program::is_permitted(probes, words)
+        .map_err(|why| attempt.failure(SendFailureKind::Temporary, &why))?;
+    attempt.check_lease()?;
     if attempt.is_probe() {
-        let permitted = program::is_permitted(probes, words);
-        return permitted.map_err(|why| attempt.failure(SendFailureKind::Temporary, &why));
+        return Ok(());
     }
     let ran = program::run(probes, words, &environment, input.as_bytes(), timeout)
         .map_err(|why| attempt.failure(SendFailureKind::Temporary, &why))?;

@@ -9,6 +9,7 @@
 //! | `chat`, `mail`, `smtp` | providers for people, which get one combined text |
 //! | `webhook`, `alerts`, `command` | programs, which get each notice; a webhook may combine them |
 //! | `rehearsal` | the notices of a simulated incident |
+//! | `routes`, `dependence` | the servers that a contact needs, and the outages that it would miss |
 
 mod wording;
 pub(crate) mod phrases;
@@ -21,6 +22,8 @@ mod webhook;
 mod alerts;
 mod command;
 pub mod rehearsal;
+pub mod routes;
+pub mod dependence;
 
 use std::time::Duration;
 
@@ -88,8 +91,11 @@ pub fn send(contact: &Contact, message: &ContactMessage, context: &SendContext<'
         return SendOutcome::of_all(Ok(Vec::new()));
     }
     let attempt = Attempt::new(context, &contact.transport, contact.timeout);
-    let attempt = &attempt.hiding(&contact.secrets);
-    let wording = &Wording::new(contact, message, context);
+    send_in(&attempt.hiding(&contact.secrets), contact, message)
+}
+
+fn send_in(attempt: &Attempt<'_>, contact: &Contact, message: &ContactMessage) -> SendOutcome {
+    let wording = &Wording::new(contact, message, attempt.context);
     let together = |sent: Result<(), SendFailure>| SendOutcome::of_all(sent.map(|()| Vec::new()));
     let each = |send: &dyn Fn(&Notice) -> Result<(), SendFailure>| {
         let deadline = Deadline::after(BATCH_TIME);
@@ -113,9 +119,12 @@ pub fn send(contact: &Contact, message: &ContactMessage, context: &SendContext<'
 
 /// Makes one request of the heartbeat (N6).
 pub fn heartbeat(heartbeat: &Heartbeat, context: &SendContext<'_>) -> Result<(), String> {
-    let attempt = Attempt::new(context, &heartbeat.transport, TIMEOUT_DEFAULT);
+    request_heartbeat(&Attempt::new(context, &heartbeat.transport, TIMEOUT_DEFAULT), heartbeat)
+}
+
+fn request_heartbeat(attempt: &Attempt<'_>, heartbeat: &Heartbeat) -> Result<(), String> {
     let sent = if heartbeat.is_ntfy {
-        chat::postpone_alarm(&attempt, heartbeat)
+        chat::postpone_alarm(attempt, heartbeat)
     } else {
         let (body, confirmation) = (String::new(), Confirmation::Text(String::new()));
         let get = |head| attempt.send(ProviderRequest { method: "GET", head, body, confirmation });

@@ -55,6 +55,10 @@ pub(super) fn send(
     recipients: &[String],
     mail: &str,
 ) -> Result<Vec<RefusedAddress>, SendFailure> {
+    if attempt.collects_routes() {
+        email.login.iter().try_for_each(|login| attempt.reveal(&login.password).map(drop))?;
+        return attempt.add_route(&email.host, email.port).map(|()| Vec::new());
+    }
     let (client, end) = attempt.client()?;
     let stream = Stream::connect(client, &email.host, email.port);
     let stream = stream.map_err(|error| attempt.interrupted(&error))?;

@@ -5,8 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use log::Level;
-use quorate_alerting::message::{ContactMessage, Notice};
-use quorate_alerting::record::{Incident, NoticeKind, Subject};
+use quorate_alerting::record::NoticeKind;
 use quorate_config::wire::codes::Code;
 use quorate_config::wire::findings::Finding;
 use quorate_node::events::logger::repeated;
@@ -16,7 +15,7 @@ use quorate_system::clock;
 use quorate_system::poll::Deadline;
 use quorate_system::thread::{lock, spawn};
 
-use crate::contact::{self, SendContext, SendPurpose};
+use crate::contact::{self, SendPurpose, routes};
 use crate::daemon::service::Monitor;
 
 /// The interval at which the master connects to the server of a default contact.
@@ -73,19 +72,14 @@ impl Monitor {
     fn probe_contacts(&self) -> Option<String> {
         let committed = self.committed();
         let settings = committed.monitoring()?;
-        let (node, probes, purpose) = (&*self.node, &*self.probe_context(), SendPurpose::Probe);
-        let context =
-            SendContext { settings, node, probes, may_send: &|| true, reach_within: None, purpose };
+        let context = self.send_context(settings, SendPurpose::Probe);
         let is_active =
             |name: &&Name| settings.config.contacts.get(*name).is_some_and(|it| !it.is_paused);
         let mut first = None;
         for name in settings.config.watch.notify.iter().filter(is_active) {
-            // A provider derives its address from a message, although none is sent.
-            let incident =
-                Incident::new(0, Subject::Contact(name.clone()), "".into(), self.now().wall);
-            let notices = vec![Notice { kind: NoticeKind::Down, reminders: 0, incident }];
-            let message = ContactMessage::new(name.clone(), notices);
-            let outcome = contact::send(settings.contact(name)?, &message, &context);
+            let contact = settings.contact(name)?;
+            let message = routes::placeholder(contact, NoticeKind::Down, &context);
+            let outcome = contact::send(contact, &message, &context);
             let failure = format!("{name}: {}", outcome.failure()?.reason);
             first.get_or_insert(failure);
         }

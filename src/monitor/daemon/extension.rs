@@ -49,9 +49,10 @@ impl Extension for Monitor {
     /// `status` has the secret files that the other nodes lack.
     fn doctor_obstacles(&self, status: &StatusReport) -> Vec<ObstacleReport> {
         let Some(view) = self.view() else { return Vec::new() };
-        let (document, context) = (self.driver.committed(), self.probe_context());
+        let (document, context) = (self.driver.committed(), &self.delivery_context);
         let mut found =
-            obstacles::of_machine((&document.body, &view.settings), &view.node, &context);
+            obstacles::of_machine((&document.body, &view.settings), &view.node, context);
+        found.extend(self.delivery_risks(&view.settings, &status.services));
         let of_peers = status.findings.iter().filter(|it| !it.is_on(&status.node));
         let secrets = of_peers.filter(|it| it.is(Code::SecretMissing));
         found.extend(

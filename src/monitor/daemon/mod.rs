@@ -28,6 +28,8 @@ pub mod check;
 pub mod report;
 pub mod obstacles;
 mod contact_watch;
+mod preparation;
+mod delivery_risks;
 mod test_messages;
 
 pub use extension::EXTENSION;

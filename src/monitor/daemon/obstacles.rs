@@ -70,6 +70,9 @@ pub(super) fn of_secrets(
                 Risk,
                 format!("{owner} cannot work on {node}: {why}"),
             );
+        } else if let Some(why) = context.fallbacks.as_ref().and_then(|it| it.files.outage(path)) {
+            let message = format!("{node} cannot read {} of {owner}: {why}", path.display());
+            add(&mut found, Code::SecretMissing, Risk, message);
         }
     }
     found
@@ -216,7 +219,7 @@ fn add_probe_errors(view: &MonitorView, found: &mut Vec<ObstacleReport>) {
     }
 }
 
-fn add(found: &mut Vec<ObstacleReport>, code: Code, effect: Effect, message: String) {
+pub(super) fn add(found: &mut Vec<ObstacleReport>, code: Code, effect: Effect, message: String) {
     if found.iter().filter(|obstacle| obstacle.code == code.name()).count() < PER_CODE_MAX {
         found.push(ObstacleReport::new(code, effect, message));
     }

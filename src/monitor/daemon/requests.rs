@@ -142,7 +142,7 @@ impl Monitor {
         let known = lock(&self.secret_files).take().filter(|it| it.0 == document.revision);
         let list = || review::secret_files(&document.body, settings, &self.node);
         let files = known.map_or_else(list, |it| it.1);
-        let found = obstacles::of_secrets(&files, &self.node, &self.probe_context());
+        let found = obstacles::of_secrets(&files, &self.node, &self.delivery_context);
         *lock(&self.secret_files) = Some((document.revision, files));
         found
     }

@@ -27,7 +27,7 @@ use quorate_system::clock::pause;
 use quorate_system::poll::Deadline;
 use quorate_system::thread::{lock, spawn};
 
-use crate::contact::{self, SendContext, SendPurpose};
+use crate::contact::{self, SendPurpose};
 use crate::daemon::link::{LinkAnswer, LinkRequest};
 use crate::daemon::service::Monitor;
 use crate::daemon::{CommandError, events};
@@ -91,6 +91,7 @@ impl ClusterSampler {
         let sample = sample(&monitor.driver, monitor.now().wall);
         monitor.set_small_nodes(&sample.small);
         monitor.watch.roster().observe(sample, local);
+        monitor.prepare_deliveries();
         monitor.watch_contacts();
         let has_work = monitor.decide_quorum(|watch, inputs| {
             watch.advance(inputs);
@@ -178,9 +179,7 @@ impl Monitor {
         let Some((settings, contact)) = found else {
             return Some(temporary("it was removed".into()));
         };
-        let (node, probes, purpose) = (&*self.node, &*self.probe_context(), SendPurpose::Alert);
-        let context =
-            SendContext { settings, node, probes, may_send: &|| true, purpose, reach_within: None };
+        let context = self.send_context(settings, SendPurpose::Alert);
         let outcome = contact::send(contact, message, &context);
         outcome.failure().filter(|_| outcome.delivered(1) == 0).cloned()
     }

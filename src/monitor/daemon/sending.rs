@@ -212,7 +212,10 @@ fn supervise(
             Err(RecvTimeoutError::Timeout) => {}
         }
         if prepared_by.has_passed() && !is_decided.swap(true, SeqCst) {
-            return not_sent(format!("{} is blocked reading a secret file", monitor.node));
+            return not_sent(format!(
+                "{} is blocked reading a secret file or a program",
+                monitor.node
+            ));
         }
         permit.renew(monitor);
     }
@@ -228,13 +231,11 @@ struct Sending<'a> {
 
 impl Sending<'_> {
     fn with_context<T>(&self, act: impl FnOnce(&SendContext<'_>) -> T) -> T {
+        let Self { monitor, settings, may_send, reach_within } = *self;
         act(&SendContext {
-            settings: self.settings,
-            node: &self.monitor.node,
-            probes: &self.monitor.probe_context(),
-            may_send: self.may_send,
-            reach_within: self.reach_within,
-            purpose: SendPurpose::Alert,
+            may_send,
+            reach_within,
+            ..monitor.send_context(settings, SendPurpose::Alert)
         })
     }
 
@@ -250,6 +251,16 @@ impl Sending<'_> {
 }
 
 impl Monitor {
+    /// The context for sending without a lease.
+    pub(super) fn send_context<'a>(
+        &'a self,
+        settings: &'a Monitoring,
+        purpose: SendPurpose,
+    ) -> SendContext<'a> {
+        let (node, probes) = (&*self.node, &self.delivery_context);
+        SendContext { settings, node, probes, may_send: &|| true, reach_within: None, purpose }
+    }
+
     /// The master's answer to a voter that asks whether it may write.
     pub(super) fn permit(
         &self,

@@ -14,6 +14,7 @@ use quorate_config::wire::attachment::has_incident_record;
 use quorate_node::core::driver::{Driver, Notice};
 use quorate_node::extension::ExtensionContext;
 use quorate_node::peer_requests::PeerRequests;
+use quorate_probe::client::DeliveryFallbacks;
 use quorate_probe::kinds::ProbeContext;
 use quorate_protocol::durable::Document;
 use quorate_protocol::text::Name;
@@ -27,6 +28,7 @@ use crate::daemon::committed::{CommittedState, ShownState};
 use crate::daemon::contact_watch::ContactEvidence;
 use crate::daemon::event_loop::{self, LoopInput};
 use crate::daemon::obstacles::SecretFiles;
+use crate::daemon::preparation::DeliveryPreparation;
 use crate::daemon::relay::RelayedState;
 use crate::daemon::self_watch::WatchState;
 use crate::daemon::test_messages::Rehearsals;
@@ -45,6 +47,10 @@ pub struct Monitor {
     pub(super) peers: Arc<PeerRequests>,
     pub(super) node: Name,
     probe_context: Arc<ProbeContext>,
+    /// The same for contacts, with `fallbacks`.
+    pub(super) delivery_context: ProbeContext,
+    pub(super) fallbacks: Arc<DeliveryFallbacks>,
+    pub(super) preparation: Mutex<DeliveryPreparation>,
     history: UptimeHistory,
     pub(super) watch: WatchState,
     /// The driver takes this lock under its own, so it is held only to copy.
@@ -115,10 +121,16 @@ impl Monitor {
     /// Follows the documents that the node commits, and monitors whenever they ask for it.
     pub(super) fn start(context: &ExtensionContext<'_>) -> Arc<Self> {
         let ExtensionContext { driver, peers, settings, limits, state_dir, .. } = *context;
+        let (probes, fallbacks) =
+            (ProbeContext::new(settings, limits), Arc::<DeliveryFallbacks>::default());
         let monitor = Arc::new(Self {
             driver: Arc::clone(driver),
             node: driver.name().as_str().into(),
-            probe_context: Arc::new(ProbeContext::new(settings, limits)),
+            delivery_context: ProbeContext::new(settings, limits)
+                .for_delivery(&probes, Arc::clone(&fallbacks)),
+            probe_context: Arc::new(probes),
+            preparation: Mutex::new(DeliveryPreparation::load(state_dir, &fallbacks)),
+            fallbacks,
             peers: Arc::clone(peers),
             history: UptimeHistory::new(state_dir),
             watch: WatchState::load(driver.name().as_str().into(), state_dir),

@@ -11,7 +11,7 @@ use quorate_protocol::text::Name;
 use quorate_system::thread::lock;
 
 use crate::contact::rehearsal::Rehearsal;
-use crate::contact::{self, SendContext, SendPurpose};
+use crate::contact::{self, SendPurpose};
 use crate::daemon::service::Monitor;
 use crate::settings::{self, Contact, Monitoring, review};
 
@@ -106,9 +106,7 @@ impl Monitor {
         purpose: SendPurpose,
     ) -> Result<(), String> {
         let message = ContactMessage::new(contact.name.clone(), notices);
-        let (node, probes) = (&*self.node, &*self.probe_context());
-        let context =
-            SendContext { settings, node, probes, may_send: &|| true, reach_within: None, purpose };
+        let context = self.send_context(settings, purpose);
         let outcome = contact::send(contact, &message, &context);
         outcome.failure().map_or(Ok(()), |failure| Err(failure.reason.clone()))
     }

@@ -1,5 +1,6 @@
 //! The keys of `checks`: names, schedules, nodes, dependencies and contacts.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,7 +14,6 @@ use quorate_config::settings::reader::{Field, Table};
 use quorate_config::settings::suggest;
 use quorate_probe::settings::probes::{self, Probe};
 use quorate_probe::settings::secret::Secret;
-use quorate_probe::settings::transport;
 use quorate_probe::settings::url::Url;
 use quorate_protocol::membership::Membership;
 use quorate_protocol::text::{Name, one_line};
@@ -155,6 +155,7 @@ struct Scope<'a> {
 pub(super) fn read(
     top: &Table<'_>,
     members: &Membership,
+    resolvers: &[SocketAddr],
     config: &mut MonitorConfig,
 ) -> Result<Vec<Arc<Check>>, ConfigError> {
     let contacts = config.clone();
@@ -165,14 +166,13 @@ pub(super) fn read(
         notify: top.tolerate(notify(top, config, &[]))?,
         is_recovered: top.find("forced").is_some(),
     };
-    let resolvers = top.tolerate(transport::default_resolvers(top))?;
     let (mut checks, mut dependents) = (Vec::new(), Vec::new());
     for item in top.list(&KEY)? {
         let Some((table, mut check, policy)) = item.if_understood(|| entry(&item, &scope))? else {
             continue;
         };
         if let Some(probe) = check.probe.as_mut().filter(|_| table.find("resolvers").is_none()) {
-            probe.transport.resolvers.clone_from(&resolvers);
+            probe.transport.resolvers = resolvers.to_vec();
         }
         if config.checks.insert(check.name.clone(), policy).is_some() {
             let problem = item.problem(format!("two checks are named `{}`", check.name));

@@ -23,6 +23,7 @@ pub mod template_variable;
 mod template_condition;
 
 use std::any::Any;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use quorate_alerting::config::{MonitorConfig, NAME_BYTES_MAX};
@@ -159,6 +160,8 @@ pub struct Monitoring {
     pub checks: Vec<Arc<Check>>,
     /// The contacts, in the order of the document.
     pub contacts: Vec<Arc<Contact>>,
+    /// The top-level `resolvers`.
+    pub resolvers: Vec<SocketAddr>,
     /// The maintenance windows.
     pub silences: Vec<Window>,
     /// See [`Self::web_url`].
@@ -178,6 +181,11 @@ impl Monitoring {
     pub fn web_url(&self, node: &str) -> Option<String> {
         let own = self.web_urls.iter().find(|(name, _)| name == node);
         own.or(self.web_urls.first()).map(|(_, url)| url.clone())
+    }
+
+    /// The contacts that are not paused.
+    pub fn active_contacts(&self) -> impl Iterator<Item = &Contact> {
+        self.contacts.iter().map(|it| &**it).filter(|it| !self.config.contacts[&it.name].is_paused)
     }
 
     pub fn contact(&self, name: &str) -> Option<&Arc<Contact>> {
@@ -212,7 +220,8 @@ fn read(
         config.contacts.insert(contact.name.clone(), policy);
         contacts.push(Arc::new(contact));
     }
-    let checks = table.tolerate(checks::read(table, members, &mut config))?;
+    let resolvers = table.tolerate(transport::default_resolvers(table))?;
+    let checks = table.tolerate(checks::read(table, members, &resolvers, &mut config))?;
     config.watch = table.tolerate(watch::read(table, members, &config))?;
     let silences = table.tolerate(silences::read(table, &config))?;
     let heartbeat = table.tolerate(contacts::heartbeat(table))?;
@@ -226,6 +235,7 @@ fn read(
         config,
         checks,
         contacts,
+        resolvers,
         silences,
         web_urls,
         heartbeat,

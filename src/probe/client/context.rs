@@ -16,6 +16,8 @@ use quorate_system::clock;
 use quorate_system::poll::Deadline;
 
 use super::ClientError;
+use super::known_addresses::KnownAddresses;
+use super::known_files::KnownFiles;
 use super::rdap::RdapCache;
 use super::trust::{KnownSignatures, Roots};
 use crate::settings::secret::Secret;
@@ -32,22 +34,33 @@ const BUNDLES: [&str; 4] = [
     "/etc/ssl/ca-bundle.pem",
 ];
 
-/// Shared by all probes and contacts of a node. It reads nothing until that is needed.
+type KeptRoots = Mutex<Option<(Deadline, Arc<Roots>)>>;
+
+/// What alerts use in place of a name server or a file system that is down (N20).
+#[derive(Debug, Default)]
+pub struct DeliveryFallbacks {
+    pub addresses: KnownAddresses,
+    pub files: KnownFiles,
+}
+
+/// Shared by all probes of a node, or by all its contacts. It reads nothing until that is needed.
 #[derive(Debug)]
 pub struct ProbeContext {
     /// The directories whose files the document may name.
     pub secret_directories: Vec<PathBuf>,
     /// The files in which root certificates are looked for.
     pub bundles: Vec<PathBuf>,
+    /// None for probes, which have to see such failures.
+    pub fallbacks: Option<Arc<DeliveryFallbacks>>,
     pub(super) policy: CommandPolicy,
     pub(crate) commands: CommandRunner,
     pub(super) rdap: RdapCache,
-    roots: Mutex<Option<(Deadline, Arc<Roots>)>>,
+    roots: Arc<KeptRoots>,
     pub(super) signatures: Arc<KnownSignatures>,
     /// The number of [`LargeBodyPermit`]s, and the signal that one was returned.
     large_bodies: (Mutex<usize>, Condvar),
     /// Cluster time minus this machine's time of day, in milliseconds.
-    clock_correction_ms: AtomicI64,
+    clock_correction_ms: Arc<AtomicI64>,
 }
 
 impl ProbeContext {
@@ -57,13 +70,25 @@ impl ProbeContext {
         Self {
             secret_directories: settings.secret_directories(),
             bundles: named.map_or_else(|| BUNDLES.map(PathBuf::from).into(), |it| vec![it.into()]),
+            fallbacks: None,
             policy: settings.checks.clone(),
             commands: CommandRunner::new(limits),
             rdap: RdapCache::default(),
-            roots: Mutex::default(),
+            roots: Arc::default(),
             signatures: Arc::default(),
             large_bodies: Default::default(),
-            clock_correction_ms: AtomicI64::new(0),
+            clock_correction_ms: Arc::default(),
+        }
+    }
+
+    /// Makes this the context of contacts. It shares the time and the root certificates with that
+    /// of the `probes`, but nothing that a probe holds while it waits for its target.
+    pub fn for_delivery(self, probes: &Self, fallbacks: Arc<DeliveryFallbacks>) -> Self {
+        Self {
+            fallbacks: Some(fallbacks),
+            roots: Arc::clone(&probes.roots),
+            clock_correction_ms: Arc::clone(&probes.clock_correction_ms),
+            ..self
         }
     }
 
@@ -96,8 +121,14 @@ impl ProbeContext {
         };
         let shown = path.display();
         let unreadable = |error| format!("cannot read {shown}: {error}; each node needs this file");
-        match within(path, &self.secret_directories) {
-            Some(real) => real.and_then(|real| read_text(&real)).map_err(unreadable),
+        let (own, allowed) = (path.clone(), self.secret_directories.clone());
+        let read = move || within(&own, &allowed).map(|real| read_text(&real?)).transpose();
+        let text = match &self.fallbacks {
+            Some(fallbacks) => fallbacks.files.read(path, read),
+            None => read(),
+        };
+        match text.map_err(unreadable)? {
+            Some(text) => Ok(text),
             None => Err(format!(
                 "{shown} is not in a directory for secrets; move it, or add its directory to \
                  `secrets` in node.yaml"
@@ -154,7 +185,9 @@ pub(super) fn within(path: &Path, allowed: &[PathBuf]) -> Option<io::Result<Path
     }
     match fs::canonicalize(path) {
         Ok(real) => {
-            let mut allowed = allowed.iter().filter_map(|it| fs::canonicalize(it).ok());
+            // Its own directory comes first, since another one may be on a mount that hangs.
+            let own = allowed.iter().filter(|it| path.starts_with(it));
+            let mut allowed = own.chain(allowed).filter_map(|it| fs::canonicalize(it).ok());
             allowed.any(|it| real.starts_with(it)).then_some(Ok(real))
         }
         Err(error) => allowed.iter().any(|it| path.starts_with(it)).then_some(Err(error)),

@@ -1,10 +1,12 @@
 //! Clients for the targets of checks and for contacts. Every wait ends at one deadline, and
-//! nothing runs on another thread.
+//! only `known_files` uses another thread.
 
 pub(crate) mod context;
 pub mod dns_message;
 pub mod resolver;
 pub mod dns_query;
+pub mod known_addresses;
+pub mod known_files;
 pub mod stream;
 mod tls;
 pub mod trust;
@@ -23,7 +25,7 @@ use quorate_system::poll::Deadline;
 
 use crate::settings::transport::Transport;
 
-pub use context::{LargeBodyPermit, ProbeContext};
+pub use context::{DeliveryFallbacks, LargeBodyPermit, ProbeContext};
 pub use quorate_node::probes::{ClientError, FailedAttempt};
 
 /// What all steps of one probe or one message have in common.

@@ -2,6 +2,7 @@
 
 use base64ct::{Base64, Encoding};
 use quorate_config::settings::address::Address;
+use quorate_config::settings::host_port::HostPort;
 use quorate_config::wire::http::percent_decoded;
 
 use super::stream::Stream;
@@ -32,6 +33,10 @@ impl Proxy {
         };
         let given = http::find(headers, AUTHORIZATION).map(str::to_owned);
         Ok(Some(Self { authorization: given.or(url.login.as_ref().map(basic)), url }))
+    }
+
+    pub fn address(&self) -> HostPort {
+        HostPort { host: self.url.host.clone(), port: self.url.port }
     }
 
     /// The password in its URL.

@@ -26,7 +26,7 @@ pub fn resolve(client: Client<'_>, host: &str, port: u16) -> Result<Vec<SocketAd
     let found = match host.parse() {
         Ok(ip) if is_wanted(client, ip) => vec![ip],
         Ok(_) => return Err(ClientError::local(format!("`family` excludes {host}; remove it"))),
-        Err(_) => Resolver::of(client)?.addresses(client, host).map_err(|error| ClientError {
+        Err(_) => look_up(client, host).map_err(|error| ClientError {
             message: format!("cannot resolve {host}: {error}"),
             attempt: None,
             ..error
@@ -35,6 +35,13 @@ pub fn resolve(client: Client<'_>, host: &str, port: u16) -> Result<Vec<SocketAd
     let mut found = by_turns(found.into_iter().map(|ip| SocketAddr::new(ip, port)).collect());
     found.truncate(ADDRESSES_MAX);
     Ok(found)
+}
+
+fn look_up(client: Client<'_>, host: &str) -> Result<Vec<IpAddr>, ClientError> {
+    match &client.context.fallbacks {
+        Some(fallbacks) => fallbacks.addresses.resolve(client, host),
+        None => Resolver::of(client)?.addresses(client, host),
+    }
 }
 
 fn is_wanted(client: Client<'_>, ip: IpAddr) -> bool {

@@ -24,10 +24,11 @@ const RESOLVERS: Type<Vec<SocketAddr>> =
     text("a list of at most 8 IP addresses, with or without a port", resolvers)
         .spelled(Spelling::Address)
         .list();
-pub const DEFAULT_RESOLVERS: Key = RESOLVERS
-    .since(Release::V0_9)
-    .without("/etc/hosts and /etc/resolv.conf")
-    .key("resolvers", "The name servers of all checks that do not name their own.");
+pub const DEFAULT_RESOLVERS: Key =
+    RESOLVERS.since(Release::V0_9).without("/etc/hosts and /etc/resolv.conf").key(
+        "resolvers",
+        "The name servers of checks without their own, and the fallback of contacts.",
+    );
 
 /// The keys for name resolution, for a proxy, and for TLS.
 pub(super) const NETWORK: &[Key] = &select(Transport::KEYS, ["family", "resolvers"]);

@@ -2,6 +2,7 @@
 
 pub(crate) mod alerting;
 pub(crate) mod contacts;
+pub(crate) mod independence;
 pub(crate) mod jobs;
 pub(crate) mod probes;
 pub(crate) mod rehearsals;

@@ -1,6 +1,7 @@
 //! Messages to contacts, against mocks that follow the providers' documentation.
 
 mod chat;
+mod dependence;
 mod failures;
 mod glance;
 mod import;

@@ -858,8 +858,11 @@ codes! {
             "The latest attempt to deliver a message to a contact failed.",
             "Fix the cause, then run quorate notify test CONTACT on the master.";
         AlertNeedsTarget = "alert-needs-target":
-            "Every contact of a check or a node depends on it, so its outage could not be reported.",
+            "Every contact of a check, node or service needs the host that would be down.",
             "Add a contact that is reached in another way, to `notify` or as `otherwise`.";
+        ContactUnresolved = "contact-unresolved":
+            "This node cannot resolve the name of a contact's server, and uses its last address.",
+            "Repair the name server or the name within a week, or add servers to `resolvers`.";
         NoticesLost = "notices-lost":
             "Notices for a contact were dropped: it rejected them, or failed for too long.",
             "See quorate incidents. With `otherwise`, another contact gets such notices.";
