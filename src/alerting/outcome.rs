@@ -306,6 +306,9 @@ fn mark_sent(recipient: &mut Recipient, kind: NoticeKind, now: WallTime) {
     if kind == NoticeKind::Acknowledged {
         recipient.knows_acknowledgement = true;
     } else {
+        if recipient.told == Some(NoticeKind::Down) && !recipient.is_given_up {
+            recipient.alerted.get_or_insert(recipient.at);
+        }
         (recipient.told, recipient.at, recipient.settled) = (Some(kind), now, None);
         recipient.reminders += u32::from(kind == NoticeKind::StillDown);
     }

@@ -467,6 +467,9 @@ pub struct Recipient {
     pub told: Option<NoticeKind>,
     /// When that was, or since when the first notice is due.
     pub at: WallTime,
+    /// When the first notice was delivered, once a later one has taken its place in `told`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub alerted: Option<WallTime>,
     /// How many reminders it got.
     pub reminders: u32,
     /// Since when it has to be told that the subject has stopped flapping and is down (M5).
@@ -490,7 +493,7 @@ impl Recipient {
     /// Its times, all of which are past.
     fn times_mut(&mut self) -> impl Iterator<Item = &mut WallTime> {
         let retry = self.retry.iter_mut().flat_map(|it| [&mut it.since, &mut it.last]);
-        retry.chain([&mut self.at]).chain(&mut self.settled)
+        retry.chain([&mut self.at]).chain(&mut self.settled).chain(&mut self.alerted)
     }
 }
 

@@ -214,6 +214,8 @@ pub struct NoticeReport {
     pub delivery: String,
     /// When it was delivered or given up, or since when it is due.
     pub time: String,
+    /// When the first alert was delivered, if this is a later notice; null if that is not known.
+    pub alerted: Option<String>,
 }
 
 /// A time without messages.

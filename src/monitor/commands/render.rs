@@ -245,9 +245,11 @@ fn incidents(incidents: &[IncidentReport], master: Option<&str>, style: Style) -
         parts.extend(incident.planned.then(|| "planned work".to_owned()));
         parts.extend(incident.flapping.then(|| "flapping".to_owned()));
         parts.extend(incident.acknowledged_by.as_ref().map(|by| format!("acknowledged by {by}")));
-        for NoticeReport { contact, state, delivery, .. } in &incident.notices {
-            let state = if incident.warning { &state.replace("down", "warning") } else { state };
-            parts.push(format!("{contact}: \"{state}\" {}", delivery.replace('-', " ")));
+        for NoticeReport { contact, state, delivery, alerted, .. } in &incident.notices {
+            let first = if alerted.is_some() { "\"down\" delivered, " } else { "" };
+            let sent = format!("{first}\"{state}\" {}", delivery.replace('-', " "));
+            let sent = if incident.warning { sent.replace("down", "warning") } else { sent };
+            parts.push(format!("{contact}: {sent}"));
         }
         let cells =
             [&incident.subject, state, &incident.since, lasted, &incident.seen_by.join(", ")];

@@ -115,6 +115,7 @@ pub fn incident(view: &MonitorView, incident: &Incident) -> IncidentReport {
             Some(_) => "delivered",
         }),
         time: time(recipient.at),
+        alerted: recipient.alerted.map(time),
     };
     IncidentReport {
         number: incident.number,
