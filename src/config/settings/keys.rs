@@ -6,6 +6,7 @@
 //! keys! {
 //!     struct Gotify {
 //!         /// The application's token.                      its description
+//!         #[label = "Application token"]                    its label, if a form has it
 //!         token: Secret = SECRET.required(HINT),            its name, type and default
 //!         /// The priority of a message about an outage.
 //!         priority: u64 = whole(0, 10).or("8"),
@@ -30,6 +31,9 @@ use super::{cluster, command, duration, node_keys, service};
 macro_rules! keys {
     ($(#[$meta:meta])* $visibility:vis struct $name:ident {$(
         $(#[doc = $means:literal])+
+        $(#[label = $label:literal])?
+        $(#[help = $help:literal])?
+        $(#[target = $target:literal])?
         $access:vis $field:ident $(as $key:literal)?: $value:ty = $type:expr,
     )*}) => {
         $(#[$meta])*
@@ -40,7 +44,8 @@ macro_rules! keys {
 
         impl $name {
             $visibility const KEYS: &[$crate::settings::keys::Key] = &[$(
-                $type.key([$($key,)? stringify!($field)][0], concat!($($means),+)),
+                $type.key([$($key,)? stringify!($field)][0], concat!($($means),+))
+                    $(.label($label))? $(.help($help))? $(.target($target))?,
             )*];
 
             $visibility fn read(
@@ -188,6 +193,7 @@ pub struct Key {
     pub name: &'static str,
     /// Its description, in sentences.
     pub means: &'static str,
+    pub form: FormText,
     pub value: ValueType,
     pub shape: Shape,
     /// The values of a choice; for other types, keywords that are accepted too, such as `off`.
@@ -202,6 +208,17 @@ pub struct Key {
     pub(super) format: &'static str,
     /// Which other spellings of its values are accepted.
     pub(super) spelling: Option<Spelling>,
+}
+
+/// How the forms of the web interface present a key.
+#[derive(Clone, Copy, Debug)]
+pub struct FormText {
+    /// The label of its field; for the key of a kind, the name of that kind.
+    pub label: Option<&'static str>,
+    /// Replaces the description, the values and the default, where those speak of keys or of YAML.
+    pub help: Option<&'static str>,
+    /// For the key of a kind: the label of its field.
+    pub target: Option<&'static str>,
 }
 
 /// A kind of text that users of other tools spell differently.
@@ -302,6 +319,21 @@ pub enum Secrecy {
 }
 
 impl Key {
+    pub const fn label(mut self, label: &'static str) -> Self {
+        self.form.label = Some(label);
+        self
+    }
+
+    pub const fn help(mut self, help: &'static str) -> Self {
+        self.form.help = Some(help);
+        self
+    }
+
+    pub const fn target(mut self, target: &'static str) -> Self {
+        self.form.target = Some(target);
+        self
+    }
+
     /// A description of its values.
     pub fn takes(&self) -> String {
         if !self.format.is_empty() {
@@ -502,6 +534,7 @@ impl<T> Type<T> {
         let key = Key {
             name: "",
             means: "",
+            form: FormText { label: None, help: None, target: None },
             value,
             shape: Shape::One,
             words: &[],

@@ -9,28 +9,43 @@ use super::keys::{
 };
 use super::reader::{Field, Table};
 
-pub const TCP_KEY: Key =
-    TEXT.format("an address").spelled(Spelling::Address).key("tcp", "Opens a connection.");
+pub const TCP_KEY: Key = TEXT
+    .format("an address")
+    .spelled(Spelling::Address)
+    .key("tcp", "Opens a connection.")
+    .label("TCP")
+    .help("Opens a connection, for example to `db.example.net:5432`.")
+    .target("Host and port");
 pub const COMMAND_KEY: Key = COMMAND
     .secrecy(Secrecy::Arguments)
-    .key("command", "Runs a Nagios plugin, if `checks` of node.yaml allows it.");
+    .key("command", "Runs a Nagios plugin, if `checks` of node.yaml allows it.")
+    .label("Nagios plugin")
+    .help("An absolute path that node.yaml allows, and then the arguments.")
+    .target("Program and arguments");
 pub const PROCESS_KEY: Key = TEXT
     .format("a name, or a mapping")
     .or_mapping(&PROCESS)
     .since(Release::V0_8)
-    .key("process", "Checks that a process runs on the probing node.");
+    .key("process", "Checks that a process runs on the probing node.")
+    .label("Process");
 pub const UNIT_KEY: Key = TEXT
     .format("a name")
     .since(Release::V0_8)
-    .key("unit", "Checks that a service of systemd, OpenRC or runit runs on the probing node.");
+    .key("unit", "Checks that a service of systemd, OpenRC or runit runs on the probing node.")
+    .label("System service")
+    .target("Service name");
 pub const COMMAND_OPTIONS: &[Key] = CommandKeys::KEYS;
 
 keys! {
     struct CommandKeys {
         /// What WARNING (1) of a `command` means.
+        #[label = "Treat WARNING as"]
+        #[help = "What exit code 1 means. Default: a warning."]
         warning: Option<bool> =
             choice!["up" => true, "down" => false].without("a warning; for a service, `down`"),
         /// What UNKNOWN (3) of a `command` means.
+        #[label = "Treat UNKNOWN as"]
+        #[help = "What exit code 3 means. Default: no verdict."]
         unknown: bool = choice!["unknown" => false, "down" => true].or("unknown"),
     }
 }
@@ -56,8 +71,10 @@ keys! {
     #[derive(Clone, PartialEq, Eq, Debug)]
     pub struct ProcessProbe {
         /// The name that `ps -e` shows. Only its first 15 bytes are compared.
+        #[label = "Process name"]
         pub name: Option<String> = text("a name without a directory", process_name),
         /// A file that begins with the process id.
+        #[label = "PID file"]
         pub pidfile: Option<PathBuf> = text("an absolute path with pid in its file name", pidfile),
     }
 }

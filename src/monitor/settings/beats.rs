@@ -15,24 +15,38 @@ use quorate_probe::settings::secret::{SECRET, Secret};
 use super::cron;
 
 const PERIOD: Type<Duration> = duration(seconds(1), LONGEST);
-pub(super) const KEY: Key =
-    PERIOD.format("1s to 366d, or a cron schedule").spelled(Spelling::Beat).key(
+pub(super) const KEY: Key = PERIOD
+    .format("1s to 366d, or a cron schedule")
+    .spelled(Spelling::Beat)
+    .key(
         "beat",
         "The period within which a job must report, or its schedule and time zone, such as \
      `\"0 2 * * 1-5 Europe/Berlin\"`.",
-    );
+    )
+    .label("Beat")
+    .help(
+        "How often the job must report, or its cron schedule, such as `0 2 * * 1-5 \
+         Europe/Berlin`.",
+    )
+    .target("Period");
 pub(super) const KIND: Kind = Kind { key: KEY, options: &[BeatKeys::KEYS] };
 
 keys! {
     struct BeatKeys {
         /// How late a `beat` may be.
+        #[label = "Grace time"]
+        #[help = "How late the job may report. Default: a tenth of the period, at most 5 \
+                  minutes; with a schedule, at most an hour."]
         grace: Option<Duration> = duration(Duration::ZERO, LONGEST).without(
             "a tenth of the period, between 1s and 5m; with a schedule, half of its shortest \
              interval, at most 1h",
         ),
         /// The longest time from the reported start of a job to its result.
+        #[label = "Longest run time"]
         max_run: Option<Duration> = PERIOD.since(Release::V0_9).without("the grace if that is set, or 1h"),
         /// The token that a `beat` over HTTP must present.
+        #[label = "Token"]
+        #[help = "The secret part of the address to which the job reports."]
         token: Option<Secret> = SECRET,
     }
 }

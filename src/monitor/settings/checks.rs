@@ -46,18 +46,30 @@ const KINDS: [Kind; probes::KINDS.len() + 1] = {
 keys! {
     struct CheckKeys {
         /// Its unique name; spaces and any script are allowed.
+        #[label = "Name"]
+        #[help = "Pages and alerts show this name."]
         name: Name = ENTRY_NAME.required("give the check a name: `name: shop`"),
         /// The heading under which pages show it. A silence may name it.
+        #[label = "Group"]
+        #[help = "Pages list the check under this heading."]
         group: Option<Name> = NAME,
         /// The public page shows its name and state.
+        #[label = "Show on the public page"]
+        #[help = "Visitors see the name and the state, but not the target."]
         public: bool = SWITCH.or("false"),
         /// It is not probed, and has no incidents.
+        #[label = "Paused"]
         paused: bool = SWITCH.or("false"),
         /// How urgent its outages are. Its warnings are at most `warning`.
+        #[label = "Severity"]
+        #[help = "How urgent an outage is. Default: critical."]
         severity: Severity = SEVERITY.since(Release::V0_9).or("critical"),
         /// What it is, or what to do if it fails. It is part of its messages, and not public.
+        #[label = "Description"]
         description: Option<String> = text("text of at most 400 bytes", description).since(Release::V0_9),
         /// A link to instructions. It is part of its messages, and not public.
+        #[label = "Link to instructions"]
+        #[help = "Alerts contain this link. It is not public."]
         runbook: Option<String> = text("a URL", runbook).spelled(Spelling::Url).since(Release::V0_9),
     }
 }
@@ -71,34 +83,47 @@ pub(super) const NOTIFY: Type<String> =
 const CONTACTS: Key = NOTIFY.key(
     "notify",
     "The contacts that are notified. `[+phone, -ops]` changes the default; `[]` disables alerts.",
-);
+).label("Contacts to alert").help("While all default contacts are ticked, the check follows later changes of the \
+         defaults.");
 const NEEDS: Key = NAMES
     .format("a list of checks")
     .without("`[]`")
-    .key("needs", "While one of them is down, this one does not alert.");
+    .key("needs", "While one of them is down, this one does not alert.")
+    .label("Depends on")
+    .help("While one of these checks is down, this check sends no alert.");
 const ON: Key = TEXT
     .list()
     .words(&["each"])
     .format("`each`, or a list of nodes")
     .without("all voters and witnesses")
-    .key("on", "The nodes that probe. `each` is short for `each: true`.");
+    .key("on", "The nodes that probe. `each` is short for `each: true`.")
+    .label("Probe from these nodes")
+    .help("If no node is ticked, all voters and witnesses probe.");
 
 keys! {
     struct Schedule {
         /// The interval between the probes of one node; for a `domain`, 10m unless it is set.
+        #[label = "Interval"]
+        #[help = "How often each node probes. The default for a domain is 10 minutes."]
         every: Duration = duration(seconds(1), hours(24)).or("30s"),
         /// The time limit of a whole probe.
+        #[label = "Timeout"]
         timeout: Duration = duration(millis(10), seconds(120)).or("10s"),
         /// Consecutive failures after which a node reports it down.
+        #[label = "Failures until down"]
         fails: u32 = count(1, 100).or("2"),
         /// Consecutive successes after which a node reports it up.
+        #[label = "Successes until up"]
         rises: u32 = count(1, 100).or("1"),
         /// The pause before a probe that confirms a change.
+        #[label = "Retry interval"]
         confirm: Option<Duration> =
             duration(millis(10), hours(1)).without("`2s`, at most the interval"),
         /// Each node probes for itself, and has its own incidents.
+        #[label = "Judge each node separately"]
         each: bool = SWITCH.or("false"),
         /// Alerts even if it is down for only a minority of the nodes.
+        #[label = "Alert if only some nodes fail"]
         alert_partly: bool = SWITCH.or("false"),
     }
 }
@@ -139,6 +164,12 @@ impl Check {
     pub fn target(&self) -> String {
         self.probe.as_ref().map(|probe| probe.target.to_string()).unwrap_or_default()
     }
+}
+
+/// The keys of [`CHECK`] that a check of this kind cannot have, although they belong to no kind.
+pub fn keys_excluded_by(kind: &str) -> Vec<&'static str> {
+    let groups = if kind == beats::KEY.name { &GROUPS[2..] } else { &[] };
+    groups.iter().copied().flatten().map(|key| key.name).collect()
 }
 
 /// What the entries refer to.

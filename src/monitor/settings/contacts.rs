@@ -52,29 +52,43 @@ pub const CONTACT: Mapping = Mapping::new(
 const KINDS: [Kind; PROVIDERS.len()] = column_of!(PROVIDERS, kind);
 const CONTACT_NAME: Key = ENTRY_NAME
     .required("give the contact a name: `name: ops`")
-    .key("name", "Its name in `notify`.");
+    .key("name", "Its name in `notify`.")
+    .label("Name")
+    .help("You choose the contact by this name in the form of a check.");
 
 keys! {
     struct PolicyKeys {
         /// It is notified once an incident has lasted this long.
+        #[label = "Alert only after"]
         after: Duration = duration(Duration::ZERO, hours(720)).or("0s"),
         /// The interval of reminders.
+        #[label = "Remind every"]
         repeat: Option<Duration> = duration(seconds(1), hours(720)).without("no reminders"),
         /// How long notices are collected for one message. A `webhook` without this key gets each
         /// notice at once, and so do `pagerduty`, `alertmanager` and `command`.
+        #[label = "Collect alerts for"]
+        #[help = "Alerts within this time are sent as one message. By default a webhook gets \
+                  each alert at once, as PagerDuty, Alertmanager and programs do."]
         combine: Duration = duration(Duration::ZERO, hours(1)).or("10s"),
         /// Whether it is notified of the end of an incident.
+        #[label = "Report recoveries"]
         recovery: bool = SWITCH.or("true"),
         /// Whether it is notified when somebody acknowledges an incident.
+        #[label = "Report acknowledgements"]
+        #[help = "Default: yes, except for webhooks, programs and Alertmanager."]
         acknowledgements: Option<bool> = SWITCH
             .since(Release::V0_9)
             .without("`true`, except for `webhook`, `command` and `alertmanager`"),
         /// The fallback for messages that cannot be delivered.
+        #[label = "Fallback contact"]
         otherwise: Option<Name> = NAME.format("the name of a contact"),
         /// Whether it is notified when another contact fails.
+        #[label = "Report failing contacts"]
         failing_contacts: Option<bool> =
             SWITCH.without("default contacts are; others only if no default contact works"),
         /// With `true`, it gets no messages.
+        #[label = "Paused"]
+        #[help = "The contact gets no messages."]
         paused: bool = SWITCH.or("false"),
     }
 }
@@ -82,12 +96,18 @@ keys! {
 keys! {
     struct MessageKeys {
         /// The subject or title of a notice.
+        #[label = "Subject template"]
         subject: Option<TextTemplate> = TEMPLATE.without("the built-in one"),
         /// The text of a notice.
+        #[label = "Message template"]
         text: Option<TextTemplate> = TEMPLATE.without("the built-in one"),
         /// The zone of the times in its messages.
+        #[label = "Time zone"]
+        #[help = "The zone of the times in messages, such as `Europe/Berlin`. Default: that of \
+                  the cluster."]
         time_zone: Option<String> = TIME_ZONE.without("the top-level `time_zone`"),
         /// The time limit of one request, mail or run.
+        #[label = "Timeout"]
         timeout: Option<Duration> = duration(millis(100), seconds(120)).without("`10s`, for mail 1m"),
     }
 }

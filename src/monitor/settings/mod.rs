@@ -1,6 +1,6 @@
 //! The keys of cluster.yaml for monitoring: checks, contacts, silences and the public page.
 
-mod checks;
+pub mod checks;
 pub(crate) mod definition;
 pub mod modules;
 mod beats;

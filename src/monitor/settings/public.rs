@@ -25,12 +25,16 @@ keys! {
     #[derive(Clone, PartialEq, Debug, Default)]
     pub struct PublicPage {
         /// The title of the page.
+        #[label = "Title"]
         title: Option<Name> = NAME.without("a default title"),
         /// A paragraph below the title. It keeps its line breaks, and has no markup.
+        #[label = "Text"]
         pub text: String = text("text of at most 2000 bytes", paragraph).since(Release::V0_9).or_empty(),
         /// Your own site, to which the page links.
+        #[label = "Link"]
         pub link: Option<PublicLink> = text("a URL", link).spelled(Spelling::Url).since(Release::V0_9),
         /// An image beside the title.
+        #[label = "Logo"]
         pub logo: Option<String> = text("a data URL of an image of at most 48 KiB", logo).since(Release::V0_9),
     }
 }

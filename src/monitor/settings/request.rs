@@ -24,6 +24,7 @@ pub(super) const BEARER: &[Key] = Bearer::KEYS;
 keys! {
     struct Bearer {
         /// The token for bearer authentication.
+        #[label = "Bearer token"]
         token: Option<Secret> = SECRET,
     }
 }

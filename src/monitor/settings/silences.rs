@@ -10,44 +10,64 @@ use quorate_config::settings::suggest;
 use quorate_protocol::text::Name;
 use quorate_protocol::time::{WallTime, as_ms};
 
-use super::checks;
-use super::window_spelling;
 use super::window_time::Recurrence;
+use super::{NAME, checks, window_spelling};
 
 /// Most maintenance windows.
 pub const SILENCES_MAX: usize = 200;
 
 pub(super) const KEY: Key = entries(&SILENCE, SILENCES_MAX).key("silences", "Maintenance windows.");
 /// An entry of `silences`.
-pub const SILENCE: Mapping = Mapping::new("silences", &[Schedule::KEYS, &[CHECKS, GROUP]]).about(
-    "Each has `monthly`, `weekly` or `daily`, or `from` and `until`. The default zone is UTC.",
-);
+pub const SILENCE: Mapping =
+    Mapping::new("silences", &[&[TITLE], Schedule::KEYS, &[CHECKS, GROUP]]).about(
+        "Each has `monthly`, `weekly` or `daily`, or `from` and `until`. The default zone is UTC.",
+    );
+const TITLE: Key = NAME
+    .since(Release::V0_10)
+    .key("title", "What the work is. Operators see the title; the public page does not show it.")
+    .label("Title");
 const CHECKS: Key = TEXT
     .format("a list of checks")
     .list()
     .without("without `group`, all checks and nodes")
-    .key("checks", "The checks that do not alert during the window.");
+    .key("checks", "The checks that do not alert during the window.")
+    .label("Checks")
+    .help("If no check and no group is ticked, the window covers all checks and nodes.");
 const GROUP: Key = TEXT
     .format("a group, or a list")
     .list()
     .since(Release::V0_9)
-    .key("group", "The same for all checks with this `group`.");
+    .key("group", "The same for all checks with this `group`.")
+    .label("Groups")
+    .help("The window also covers checks that join these groups later.");
 
 keys! {
     struct Schedule {
         /// A window that begins on these days of each month.
+        #[label = "Every month"]
+        #[help = "For example `1,15`, `last` or `second Tue`."]
+        #[target = "Days of the month"]
         monthly: Option<WindowTime> =
             text("days, times and zone: `\"1,last Sun 02:00-04:00 UTC\"`", read_monthly).spelled(Spelling::Own(window_spelling::window))
                 .since(Release::V0_9),
         /// A window that begins on these days. A longer one names the day of its end:
         /// `"Fri 18:00-Mon 08:00"`.
+        #[label = "Every week"]
+        #[help = "The window begins on these days."]
+        #[target = "Weekdays"]
         weekly: Option<WindowTime> =
             text("days, times and zone: `\"Sat,Sun 02:00-04:00 Europe/Berlin\"`", read_weekly).spelled(Spelling::Own(window_spelling::window)),
         /// A window on every day.
+        #[label = "Every day"]
         daily: Option<WindowTime> = text("times and zone: `\"23:30-00:15 UTC\"`", read_daily).spelled(Spelling::Own(window_spelling::window)),
         /// The start of a single window.
+        #[label = "Once"]
+        #[help = "In your time zone."]
+        #[target = "From"]
         from: Option<WallTime> = text("a time", wall).spelled(Spelling::Instant),
         /// Its end.
+        #[label = "Until"]
+        #[help = "In your time zone."]
         until: Option<WallTime> = text("a time", wall).spelled(Spelling::Instant),
     }
 }
@@ -80,6 +100,7 @@ pub(super) fn read(top: &Table<'_>, config: &MonitorConfig) -> Result<Vec<Window
 
 fn window(item: &Field<'_>, config: &MonitorConfig) -> Result<Window, ConfigError> {
     let table = item.table(&SILENCE)?;
+    table.field(&TITLE).map(|title| NAME.parse(&title)).transpose()?;
     table.require_together("from", "until")?;
     let Schedule { monthly, weekly, daily, from, until } = Schedule::read(&table)?;
     let mut recurring = [monthly, weekly, daily].into_iter().flatten();

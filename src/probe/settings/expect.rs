@@ -19,7 +19,9 @@ pub(super) const KEY: Key = TEXT
     .or_mapping(&MAPPING)
     .secrecy(Secrecy::Shown)
     .without("the defaults of its keys")
-    .key("expect", "Conditions on the response. Text stands for `body`.");
+    .key("expect", "Conditions on the response. Text stands for `body`.")
+    .label("Expected response")
+    .help("All conditions that you fill in must hold.");
 const MAPPING: Mapping =
     Mapping::new("expect", &[Expectation::KEYS]).about("All conditions must hold.").or_only("body");
 
@@ -27,31 +29,42 @@ keys! {
     #[derive(Clone, PartialEq, Debug, Default)]
     pub struct Expectation {
         /// The HTTP statuses that count as up.
+        #[label = "Accepted status codes"]
         pub status: Vec<(u16, u16)> = Type::new(ValueType::Scalar, status)
             .format("`200`, `2xx`, `200-399`, or a list")
             .list()
             .without("2xx")
             .or_empty(),
         /// Text that the response or output must contain.
+        #[label = "Must contain"]
         pub body: Vec<String> = TEXTS.value(ValueType::Verbatim).or_empty(),
         /// Text that it must not contain.
+        #[label = "Must not contain"]
         pub absent: Vec<String> = TEXTS.value(ValueType::Verbatim).or_empty(),
         /// Regular expressions that it must match.
+        #[label = "Must match the pattern"]
         pub matches: Vec<Pattern> = PATTERNS.or_empty(),
         /// Regular expressions that it must not match.
+        #[label = "Must not match the pattern"]
         pub not_matches: Vec<Pattern> = PATTERNS.or_empty(),
         /// JSON pointers into the body, each with a value, a list of values, or the conditions that
         /// checks.md lists.
+        #[label = "Values in the JSON response"]
+        #[help = "A JSON pointer and its value, such as `/db/status: ok` or `/load: {below: \
+                  0.8}`."]
         pub json: Vec<(String, ValueTest)> = Type::new(ValueType::Scalar, json)
             .format("a mapping, such as `{/db/status: ok, /load: {below: 0.8}}`")
             .shape(Shape::Pairs)
             .or_empty(),
         /// Headers of the response, and text that each must contain.
+        #[label = "Response headers"]
         pub headers: Vec<(String, String)> =
             text("a mapping", literals).shape(Shape::Pairs).or_empty(),
         /// The start of the URL or path that the target must redirect to.
+        #[label = "Must redirect to"]
         pub redirect: Option<String> = TEXT,
         /// The check warns if the target takes longer.
+        #[label = "Warn if slower than"]
         pub latency: Option<Duration> = DURATION,
     }
 }

@@ -34,6 +34,11 @@ struct ProbeKind {
     read: fn(&Field<'_>, &Table<'_>, &mut Expectation) -> Result<ProbeTarget, ConfigError>,
 }
 
+/// The keys of `expect` that the kind of this name supports.
+pub fn conditions_of(kind: &str) -> &'static [&'static str] {
+    PROBES.iter().find(|it| it.kind.key.name == kind).map_or(&[], |it| it.conditions)
+}
+
 const EXPECT: &[Key] = &[expect::KEY];
 const INVERT: &[Key] = Inversion::KEYS;
 const SEND_KEY: &[Key] = &select(TcpKeys::KEYS, ["send"]);
@@ -49,7 +54,9 @@ const PROBES: &[ProbeKind] = &[
             key: TEXT
                 .format("a URL")
                 .spelled(Spelling::Url)
-                .key("http", "Sends a request; by default, any 2xx status is up."),
+                .key("http", "Sends a request; by default, any 2xx status is up.")
+                .label("HTTP")
+                .target("URL"),
             options: &[
                 EXPECT,
                 INVERT,
@@ -96,7 +103,10 @@ const PROBES: &[ProbeKind] = &[
     },
     ProbeKind {
         kind: Kind {
-            key: HOST.key("ping", "Sends up to three ICMP echo requests; one reply is enough."),
+            key: HOST
+                .key("ping", "Sends up to three ICMP echo requests; one reply is enough.")
+                .label("Ping")
+                .target("Host"),
             options: &[EXPECT, INVERT, NETWORK],
         },
         conditions: &["latency"],
@@ -107,7 +117,8 @@ const PROBES: &[ProbeKind] = &[
             key: TEXT
                 .format("a name, or a mapping")
                 .or_mapping(&DNS)
-                .key("dns", "Queries a name server."),
+                .key("dns", "Queries a name server.")
+                .label("DNS"),
             options: &[EXPECT, INVERT, NETWORK],
         },
         conditions: ON_TEXT,
@@ -130,7 +141,10 @@ const PROBES: &[ProbeKind] = &[
                 .key(
                     "tls",
                     "Verifies a certificate. Together with `tcp`, the value `true` enables TLS.",
-                ),
+                )
+                .label("TLS certificate")
+                .help("Verifies the certificate of a server. The default port is 443.")
+                .target("Host and port"),
             options: &[
                 EXPECT,
                 INVERT,
@@ -162,7 +176,10 @@ const PROBES: &[ProbeKind] = &[
                 .format("an address")
                 .spelled(Spelling::Address)
                 .since(Release::V0_9)
-                .key("udp", "Sends `send` in up to three datagrams, and waits for a reply."),
+                .key("udp", "Sends `send` in up to three datagrams, and waits for a reply.")
+                .label("UDP")
+                .help("Sends up to three datagrams, and waits for a reply.")
+                .target("Host and port"),
             options: &[EXPECT, INVERT, SEND_KEY, UdpKeys::KEYS, NETWORK],
         },
         conditions: ON_TEXT,
@@ -177,7 +194,9 @@ const PROBES: &[ProbeKind] = &[
                 .format("a registered domain")
                 .spelled(Spelling::Host)
                 .since(Release::V0_9)
-                .key("domain", "Asks its registry by RDAP when it expires."),
+                .key("domain", "Asks its registry by RDAP when it expires.")
+                .label("Domain expiry")
+                .target("Domain"),
             options: &[DomainKeys::KEYS, NETWORK, PROXY, TRUST, Expiry::KEYS],
         },
         conditions: &[],
@@ -191,16 +210,21 @@ pub const KINDS: [Kind; PROBES.len()] = column_of!(PROBES, kind);
 keys! {
     struct HttpKeys {
         /// The method of the request.
+        #[label = "Request method"]
         method: Option<String> =
             text("a method, such as `HEAD`", method).without("`GET`; with a body, POST"),
         /// Headers of the request.
+        #[label = "Request headers"]
         headers: Vec<(String, Secret)> = HEADERS.or_empty(),
         /// The body of the request.
+        #[label = "Request body"]
         body: Option<Secret> = PAYLOAD,
         /// How many redirects are followed.
+        #[label = "Redirects to follow"]
         redirects: Option<u64> =
             whole(0, REDIRECTS_MAX).without("`20`; none if a redirect is expected"),
         /// The token for bearer authentication.
+        #[label = "Bearer token"]
         bearer: Option<Secret> = SECRET,
     }
 }
@@ -211,10 +235,16 @@ const PAYLOAD: Type<Secret> =
 keys! {
     struct TcpKeys {
         /// What a `tcp` or `udp` check sends.
+        #[label = "Text to send"]
+        #[help = "The check sends this text before it reads the response."]
         send: Option<Secret> = PAYLOAD,
         /// The protocol in which a `tcp` or `tls` check requests TLS.
+        #[label = "STARTTLS protocol"]
+        #[help = "The protocol in which the check requests TLS."]
         starttls: Option<(StartTls, u16)> = STARTTLS,
         /// Enables TLS.
+        #[label = "Use TLS"]
+        #[help = "Encrypts the connection, and verifies the certificate."]
         tls: bool = SWITCH.or("false"),
     }
 }
@@ -231,6 +261,10 @@ const STARTTLS: Type<(StartTls, u16)> = choice![
 keys! {
     struct Expiry {
         /// The check warns if the certificate or the domain expires within this time.
+        #[label = "Warn before expiry"]
+        #[help = "The check warns if the certificate or the domain expires within this time. \
+                  Default: 14 days for a certificate check, 30 days for a domain, otherwise no \
+                  warning."]
         expires_in: Option<Duration> =
             duration(Duration::ZERO, LONGEST).without("14d for the kind tls, 30d for domain, otherwise none"),
     }
@@ -239,6 +273,7 @@ keys! {
 keys! {
     struct Inversion {
         /// The check is up while its target is known to fail, and down while it works.
+        #[label = "Expect the target to fail"]
         invert: bool = SWITCH.since(Release::V0_9).or("false"),
     }
 }
@@ -246,6 +281,8 @@ keys! {
 keys! {
     struct DomainKeys {
         /// The base URL of the RDAP server for a `domain`.
+        #[label = "RDAP server"]
+        #[help = "The base URL of the registry's server. Default: the one that IANA lists."]
         rdap: Option<Url> = text("a URL", Url::read).spelled(Spelling::Url).without("the one that IANA lists"),
     }
 }
@@ -258,11 +295,13 @@ const DNS: Mapping = Mapping::new("dns", &[DnsKeys::KEYS]).or_only("name");
 keys! {
     struct DnsKeys {
         /// What is looked up.
+        #[label = "Name to look up"]
         name: String = HOST
             .parsed_by(dns_name)
             .format("a name, or an IP address").spelled(Spelling::Host)
             .required("add the name to look up: `name: shop.example.net`"),
         /// The type of the records.
+        #[label = "Record type"]
         record as "type": Option<(&'static str, u16)> =
             Type::choice(&RECORD_NAMES, |field, key| {
                 let index = field.index_in(key.words)?;
@@ -272,10 +311,13 @@ keys! {
             })
             .without("`A`; for an address, PTR"),
         /// Records that must be among the answers, or `NXDOMAIN` if the name must not exist.
+        #[label = "Expected records"]
         expect: Vec<String> = TEXTS.without("any answer").or_empty(),
         /// Text that must be part of an answer.
+        #[label = "An answer must contain"]
         contains: Vec<String> = TEXTS.or_empty(),
         /// The server that is queried.
+        #[label = "Name server to query"]
         server: Option<HostPort> = text("an address or a host", |it| HostPort::read(it, Some(53))).spelled(Spelling::Address)
             .without("the usual name servers"),
     }

@@ -74,8 +74,11 @@ pub struct Login {
 keys! {
     struct LoginKeys {
         /// The user name for authentication.
+        #[label = "User name"]
         user: Option<String> = TEXT,
         /// The password of `user`.
+        #[label = "Password"]
+        #[help = "The password for authentication."]
         password: Option<Secret> = SECRET,
     }
 }

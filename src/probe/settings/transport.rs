@@ -42,28 +42,40 @@ keys! {
     #[derive(Clone, PartialEq, Debug, Default)]
     pub struct Transport {
         /// The only address family that is used.
+        #[label = "IP version"]
         pub family: Option<IpFamily> =
             choice!["ipv4" => IpFamily::V4, "ipv6" => IpFamily::V6].without("both are tried"),
         /// The name servers, in the order in which they are queried.
+        #[label = "Name servers"]
+        #[help = "Up to 8 IP addresses, in the order in which they are queried. Default: those \
+                  of the cluster, or else those of the machine."]
         pub resolvers: Vec<SocketAddr> =
             RESOLVERS.without("for a check the top-level `resolvers`, else the machine's").or_empty(),
         /// An HTTP proxy to connect through, with `USER:PASSWORD@` if it needs a login.
+        #[label = "HTTP proxy"]
         pub proxy: Option<Secret> = text("a URL, or {file: PATH}", proxy).spelled(Spelling::Url).secrecy(Secrecy::Public),
         /// The certificates that are trusted.
+        #[label = "Trusted certificates"]
         pub ca: Option<Secret> =
             PEM.secrecy(Secrecy::Public).without("the machine's root certificates"),
         /// Accepts only this certificate, whatever its issuer and name.
+        #[label = "Certificate fingerprint"]
         pub pins as "pin": Vec<Hash> =
             text("a SHA-256 hash, or a list", pins)
                 .shape(Shape::OneOrMore)
                 .or_empty(),
         /// Accepts any certificate.
+        #[label = "Ignore certificate errors"]
         pub is_insecure as "insecure": bool = SWITCH.or("false"),
         /// The name that the certificate must have.
+        #[label = "Name in the certificate"]
         pub sni: Option<String> = HOST.without("the host of the target"),
         /// The client certificate and its chain.
+        #[label = "Client certificate"]
         pub client_cert: Option<Secret> = PEM.secrecy(Secrecy::Public),
         /// The key of `client_cert`.
+        #[label = "Key of the client certificate"]
+        #[help = "PEM text, or {file: PATH}."]
         pub client_key: Option<Secret> = PEM,
     }
 }

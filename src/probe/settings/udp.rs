@@ -11,6 +11,8 @@ use super::secret::Secret;
 keys! {
     pub(super) struct UdpKeys {
         /// `send` and the texts of `expect` are bytes in hexadecimal, such as `1b 00`.
+        #[label = "Hexadecimal data"]
+        #[help = "The text to send and the expected texts are bytes, such as `1b 00`."]
         hex: bool = SWITCH.or("false"),
     }
 }

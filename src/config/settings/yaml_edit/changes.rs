@@ -16,8 +16,10 @@ use crate::settings::spans::{Spans, Step};
 use crate::settings::yaml::{self, YamlNode};
 use crate::settings::{cluster, masks};
 
-/// Most changes at once: each costs a pass over the document.
-const CHANGES_MAX: usize = 100;
+/// Most changes at once: one for each check that a cluster can have.
+const CHANGES_MAX: usize = 1000;
+/// Each change costs a pass over the document. This allows 100 passes over the largest one.
+const PASSED_BYTES_MAX: usize = 100 << 20;
 /// The keys that say who belongs to the cluster, who has access, and what is suspended.
 const ACCESS_KEYS: [&str; 9] = [
     "generation",
@@ -91,7 +93,12 @@ pub fn merged(changes: &[PathChange], base: &str, now: &str) -> Result<String, C
     }
     let (seen, present) = (yaml::read(base, FILE)?, yaml::read(now, FILE)?);
     let mut text = masks::masked(now);
-    for change in changes {
+    let mut passed_bytes = 0;
+    for (done, change) in changes.iter().enumerate() {
+        passed_bytes += text.len();
+        if passed_bytes > PASSED_BYTES_MAX {
+            return Err(ChangeError::new(&[], format!("make at most {done} changes at once")));
+        }
         // An index means the same entry only while that is unchanged.
         let index = change.path.iter().position(|step| matches!(step, PathStep::Index(_)));
         let compared = words(&change.path[..index.map_or(change.path.len(), |at| at + 1)]);
@@ -138,9 +145,33 @@ pub fn with_access_of(old: &str, now: &str) -> Result<String, YamlEditError> {
     Ok(text)
 }
 
-/// A document as JSON, with its keys in their order; null if it cannot be parsed.
+/// A document as JSON, with its keys in their order; null if it cannot be parsed. A fraction or a
+/// negative number becomes text, as a form sends it.
 pub fn as_json(text: &str) -> String {
-    json(&yaml::read(text, FILE).unwrap_or(YamlNode::Nothing))
+    let tree = yaml::read(text, FILE).unwrap_or(YamlNode::Nothing);
+    let mut shown = tree.clone();
+    if let Some(spans) = Spans::scan(text, &tree) {
+        spell_numbers(&mut shown, &[], &spans);
+    }
+    json(&shown)
+}
+
+fn spell_numbers(node: &mut YamlNode, path: &[Step], spans: &Spans<'_>) {
+    let below = |step, child: &mut _| spell_numbers(child, &[path, &[step]].concat(), spans);
+    match node {
+        YamlNode::Number => {
+            if let Some(digits) = spans.value(path) {
+                *node = YamlNode::Text(spans.text[digits].to_owned());
+            }
+        }
+        YamlNode::List(items) => {
+            items.iter_mut().enumerate().for_each(|(index, item)| below(Step::Item(index), item));
+        }
+        YamlNode::Table(entries) => {
+            entries.iter_mut().for_each(|(key, value)| below(Step::Key(key.clone()), value));
+        }
+        YamlNode::Nothing | YamlNode::Switch(_) | YamlNode::Whole(_) | YamlNode::Text(_) => {}
+    }
 }
 
 pub fn json(tree: &YamlNode) -> String {

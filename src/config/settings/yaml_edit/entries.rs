@@ -24,10 +24,18 @@ pub(super) fn name_of(entry: &YamlNode) -> &str {
     if let YamlNode::Text(name) = name { name } else { "" }
 }
 
-/// The index of the entry with the name of `wanted`, or of an equal one if it has no name.
+/// The index of the entry with the name of `wanted`, or of an equal one if it has no name. A
+/// maintenance window is the same whatever its `title`.
 pub(super) fn position(tree: &YamlNode, list: &str, wanted: &YamlNode) -> Option<usize> {
+    let untitled = |entry: &YamlNode| {
+        let mut entry = ordered(entry.clone());
+        if let YamlNode::Table(keys) = &mut entry {
+            keys.retain(|(key, _)| key != "title");
+        }
+        entry
+    };
     named(tree, list).iter().position(|(name, entry)| match name_of(wanted) {
-        "" => ordered((*entry).clone()) == ordered(wanted.clone()),
+        "" => untitled(entry) == untitled(wanted),
         wanted => *name == wanted,
     })
 }
@@ -46,9 +54,10 @@ pub(super) fn put(
         let both = YamlValue::List(vec![YamlValue::Word(one.clone()), entry.clone()]);
         return Ok(Some(TextChange::Set(Vec::new(), list.into(), both)));
     };
-    let (YamlNode::Table(_), YamlValue::Table(_)) = (named(tree, list)[index].1, entry) else {
+    let (name, present) = named(tree, list)[index];
+    if name.is_empty() || !matches!((present, entry), (YamlNode::Table(_), YamlValue::Table(_))) {
         return Ok(None);
-    };
+    }
     TextChange::towards(tree, &[Step::Key(list.into()), Step::Item(index)], entry)
 }
 

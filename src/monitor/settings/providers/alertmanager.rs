@@ -16,7 +16,8 @@ pub(super) const PROVIDER: Provider = Provider::new(
         .spelled(Spelling::Url)
         .or_mapping(&MAPPING)
         .parsed_by(read),
-);
+)
+.label("Alertmanager");
 const MAPPING: Mapping =
     Mapping::new("contacts.alertmanager", &[Alertmanager::KEYS, BEARER, Login::KEYS])
         .or_only("url");
@@ -30,12 +31,14 @@ keys! {
     #[derive(Clone, PartialEq, Eq, Debug)]
     pub struct Alertmanager {
         /// Each member of its cluster.
+        #[label = "URLs"]
         pub members as "url": Vec<HttpReceiver> = SERVER
             .format("a URL, or a list of them").spelled(Spelling::Url)
             .shape(Shape::OneOrMore)
             .parsed_by(members)
             .required(SEE_MANUAL),
         /// Further labels of each alert.
+        #[label = "Extra labels"]
         pub labels: Vec<(String, String)> =
             text("a mapping of texts", labels).shape(Shape::Pairs).or_empty(),
     }

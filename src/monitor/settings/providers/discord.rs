@@ -14,7 +14,9 @@ pub(super) const PROVIDER: Provider = Provider::new(
     SECRET_URL
         .secrecy(Secrecy::UrlPath)
         .parsed_by(|field| SECRET_URL.parse(field).map(Discord).map(ContactChannel::chat)),
-);
+)
+.label("Discord")
+.target("Webhook URL");
 
 const TEXT_BYTES_MAX: usize = 2000;
 /// Without it, Discord would request every URL in the text for a preview. It also hides a colored

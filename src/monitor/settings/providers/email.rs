@@ -8,22 +8,28 @@ use quorate_probe::settings::secret::Login;
 use super::{ContactChannel, Provider};
 
 pub(super) const PROVIDER: Provider =
-    Provider::new("email", "Sends mail over SMTP.", mapping(&MAPPING, read));
+    Provider::new("email", "Sends mail over SMTP.", mapping(&MAPPING, read)).label("Email");
 const MAPPING: Mapping = Mapping::new("contacts.email", &[EmailKeys::KEYS, Login::KEYS]);
 const TLS: Type<MailTls> = choice!["starttls" => MailTls::StartTls, "implicit" => MailTls::Implicit, "off" => MailTls::Off];
 
 keys! {
     struct EmailKeys {
         /// The recipients.
+        #[label = "Recipients"]
+        #[help = "Their mail addresses."]
         to: Vec<String> = text("a mail address, or a list of them", recipients).spelled(Spelling::Mailbox)
             .list()
             .required("add `to: ops@example.net`"),
         /// The mail server.
+        #[label = "SMTP server"]
+        #[help = "Its host and port, such as `smtp.example.net:587`."]
         server: Server = text("an address", server).spelled(Spelling::Address).required("add `server: \"smtp.example.net:587\"`"),
         /// The sender.
+        #[label = "Sender"]
         from: Option<String> = text("a mail address", address).spelled(Spelling::Mailbox)
             .without("the user if that is an address, else quorate at the first recipient's domain"),
         /// How the connection is encrypted.
+        #[label = "Encryption"]
         tls: Option<MailTls> = TLS
             .parsed_by(|field| if field.is_off() { Ok(MailTls::Off) } else { TLS.parse(field) })
             .without("implicit on port 465, else starttls, which is optional on loopback"),

@@ -12,17 +12,21 @@ pub(super) const PROVIDER: Provider = Provider::new(
     "gotify",
     "Pushes through Gotify.",
     mapping(&MAPPING, |field| Gotify::read(&field.table(&MAPPING)?).map(ContactChannel::chat)),
-);
+)
+.label("Gotify");
 const MAPPING: Mapping = Mapping::new("contacts.gotify", &[Gotify::KEYS]);
 
 keys! {
     #[derive(PartialEq, Debug)]
     struct Gotify {
         /// The address of the server, without the path of its API.
+        #[label = "Server URL"]
         server: HttpReceiver = SERVER.required(SEE_MANUAL),
         /// The application's token.
+        #[label = "Application token"]
         token: Secret = SECRET.required(SEE_MANUAL),
         /// The priority of a message about an outage.
+        #[label = "Priority"]
         priority: u64 = whole(0, 10).or("8"),
     }
 }

@@ -19,17 +19,21 @@ pub(super) const PROVIDER: Provider = Provider::new(
     "matrix",
     "Posts to an unencrypted Matrix room.",
     mapping(&MAPPING, |field| Matrix::read(&field.table(&MAPPING)?).map(ContactChannel::chat)),
-);
+)
+.label("Matrix");
 const MAPPING: Mapping = Mapping::new("contacts.matrix", &[Matrix::KEYS]);
 
 keys! {
     #[derive(PartialEq, Debug)]
     struct Matrix {
         /// The address of the server, without the path of its API.
+        #[label = "Homeserver URL"]
         server: HttpReceiver = SERVER.required(SEE_MANUAL),
         /// The internal id of the room, which starts with `!`.
+        #[label = "Room ID"]
         room: String = text("text", room).required(SEE_MANUAL),
         /// An access token, the same on all nodes.
+        #[label = "Access token"]
         token: Secret = SECRET.required(SEE_MANUAL),
     }
 }

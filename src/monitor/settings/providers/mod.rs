@@ -52,7 +52,9 @@ pub(super) const PROVIDERS: &[Provider] = &[
             field.one_or_more().iter().for_each(TextTemplate::declare_embedded);
             COMMAND.parse(field).map(ContactChannel::Command)
         }),
-    ),
+    )
+    .label("Program")
+    .target("Program and arguments"),
 ];
 
 /// The hint for a missing key.
@@ -70,6 +72,21 @@ pub(super) struct Provider {
 impl Provider {
     const fn new(name: &'static str, means: &'static str, value: Type<ContactChannel>) -> Self {
         Self { kind: Kind { key: value.key(name, means), options: &[] }, value }
+    }
+
+    const fn label(mut self, label: &'static str) -> Self {
+        self.kind.key = self.kind.key.label(label);
+        self
+    }
+
+    const fn help(mut self, help: &'static str) -> Self {
+        self.kind.key = self.kind.key.help(help);
+        self
+    }
+
+    const fn target(mut self, target: &'static str) -> Self {
+        self.kind.key = self.kind.key.target(target);
+        self
     }
 }
 

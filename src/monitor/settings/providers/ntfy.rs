@@ -24,7 +24,8 @@ pub(super) const PROVIDER: Provider = Provider::new(
         .spelled(Spelling::Url)
         .or_mapping(&MAPPING)
         .parsed_by(read),
-);
+)
+.label("ntfy");
 const MAPPING: Mapping =
     Mapping::new("contacts.ntfy", &[Ntfy::KEYS, BEARER, Login::KEYS]).or_only("url");
 pub(in crate::settings) const TOPIC: Type<HttpReceiver> = SECRET_URL.parsed_by(topic);
@@ -33,8 +34,11 @@ keys! {
     #[derive(PartialEq, Debug)]
     struct Ntfy {
         /// The server and the topic.
+        #[label = "URL"]
+        #[help = "The server and the topic, such as `https://ntfy.sh/my-alerts`."]
         url: HttpReceiver = TOPIC.required(SEE_MANUAL),
         /// The priority of a message about an outage.
+        #[label = "Priority"]
         priority: u64 = whole(1, 5).or("4"),
     }
 }

@@ -12,7 +12,8 @@ pub(super) const PROVIDER: Provider = Provider::new(
     mapping(&MAPPING, |field| {
         PagerDuty::read(&field.table(&MAPPING)?).map(ContactChannel::PagerDuty)
     }),
-);
+)
+.label("PagerDuty");
 const MAPPING: Mapping = Mapping::new("contacts.pagerduty", &[PagerDuty::KEYS]);
 /// The highest first.
 pub const SEVERITIES: [&str; 4] = ["critical", "error", "warning", "info"];
@@ -21,10 +22,13 @@ keys! {
     #[derive(Clone, PartialEq, Eq, Debug)]
     pub struct PagerDuty {
         /// The integration key for the Events API v2.
+        #[label = "Integration key"]
         pub key: Secret = SECRET.required(SEE_MANUAL),
         /// The highest severity of an alert. An incident with a lower one keeps that.
+        #[label = "Highest severity"]
         pub severity: &'static str = one_of(&SEVERITIES).or("critical"),
         /// The address of the server, without the path of its API.
+        #[label = "Server URL"]
         pub server: HttpReceiver = SERVER.or("https://events.pagerduty.com"),
     }
 }

@@ -12,7 +12,8 @@ pub(super) const PROVIDER: Provider = Provider::new(
     "pushover",
     "Pushes through Pushover.",
     mapping(&MAPPING, |field| Pushover::read(&field.table(&MAPPING)?).map(ContactChannel::chat)),
-);
+)
+.label("Pushover");
 const MAPPING: Mapping = Mapping::new("contacts.pushover", &[Pushover::KEYS]);
 
 const TEXT_BYTES_MAX: usize = 1024;
@@ -24,12 +25,16 @@ keys! {
     #[derive(PartialEq, Debug)]
     struct Pushover {
         /// The application's token.
+        #[label = "Application token"]
         token: Secret = SECRET.required(SEE_MANUAL),
         /// The key of the user or group.
+        #[label = "User key"]
         user: Secret = SECRET.required(SEE_MANUAL),
         /// The priority of a message about an outage.
+        #[label = "Priority"]
         priority: u64 = whole(0, 2).or("1"),
         /// The address of the server, without the path of its API.
+        #[label = "Server URL"]
         server: HttpReceiver = SERVER.or("https://api.pushover.net"),
     }
 }

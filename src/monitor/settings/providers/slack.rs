@@ -15,7 +15,9 @@ pub(super) const PROVIDER: Provider = Provider::new(
     SECRET_URL
         .secrecy(Secrecy::UrlPath)
         .parsed_by(|field| SECRET_URL.parse(field).map(Slack).map(ContactChannel::chat)),
-);
+)
+.label("Slack")
+.target("Webhook URL");
 
 #[derive(PartialEq, Debug)]
 struct Slack(HttpReceiver);

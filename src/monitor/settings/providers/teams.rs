@@ -16,7 +16,9 @@ pub(super) const PROVIDER: Provider = Provider::new(
         .secrecy(Secrecy::UrlPath)
         .since(Release::V0_9)
         .parsed_by(|field| SECRET_URL.parse(field).map(Teams).map(ContactChannel::chat)),
-);
+)
+.label("Microsoft Teams")
+.target("Workflow URL");
 
 /// Each line is a block of the card. Further lines join the last, so that the card stays small.
 const BLOCKS_MAX: usize = 50;

@@ -16,7 +16,8 @@ pub(super) const PROVIDER: Provider = Provider::new(
     "telegram",
     "Posts to a chat as a Telegram bot.",
     mapping(&MAPPING, |field| Telegram::read(&field.table(&MAPPING)?).map(ContactChannel::chat)),
-);
+)
+.label("Telegram");
 const MAPPING: Mapping = Mapping::new("contacts.telegram", &[Telegram::KEYS]);
 /// The digits as they are written: the id of a group is a negative number.
 const CHAT: Type<String> = Type::new(ValueType::Verbatim, |field| field.hex().map(str::to_owned));
@@ -25,12 +26,16 @@ keys! {
     #[derive(PartialEq, Debug)]
     struct Telegram {
         /// The bot's token.
+        #[label = "Bot token"]
         token: Secret = SECRET.required(SEE_MANUAL),
         /// The id of the chat, or the name of a channel.
+        #[label = "Chat ID"]
         chat: String = CHAT.required(SEE_MANUAL),
         /// The topic, in a forum.
+        #[label = "Topic ID"]
         topic: Option<u64> = whole(1, u64::MAX),
         /// The address of the server, without the path of its API.
+        #[label = "Server URL"]
         server: HttpReceiver = SERVER.or("https://api.telegram.org"),
     }
 }

@@ -21,7 +21,9 @@ pub(super) const PROVIDER: Provider = Provider::new(
         .spelled(Spelling::Url)
         .or_mapping(&MAPPING)
         .parsed_by(read),
-);
+)
+.label("Webhook")
+.help("Sends an HTTP request for each alert.");
 const MAPPING: Mapping =
     Mapping::new("contacts.webhook", &[WebhookKeys::KEYS, BEARER, Login::KEYS]).or_only("url");
 const RECOVERY: Mapping = Mapping::new("contacts.webhook.recovery", &[RecoveryKeys::KEYS])
@@ -44,18 +46,25 @@ const BODY: Type<TextTemplate> = TEMPLATE.secrecy(Secrecy::IfSensitive);
 keys! {
     struct WebhookKeys {
         /// The receiver. Its path and query are a template.
+        #[label = "URL"]
         url: HttpReceiver = URL.required(SEE_MANUAL),
         /// GET sends no body.
+        #[label = "Request method"]
         method: &'static str = one_of(&["POST", "PUT", "PATCH", "GET"]).or("POST"),
         /// Further headers, whose values are templates.
+        #[label = "Request headers"]
         headers: Vec<(String, Secret)> = HEADER_TEMPLATES.or_empty(),
         /// The body of the request. Values are escaped for its Content-Type.
+        #[label = "Request body"]
         body: Option<TextTemplate> = BODY.without("the fixed format"),
         /// Text that the response must contain.
+        #[label = "The response must contain"]
         expect: Option<String> = TEXT.without("any response with status 2xx"),
         /// The key for a Standard Webhooks signature: `whsec_` and Base64.
+        #[label = "Signing key"]
         secret: Option<Secret> = SECRET,
         /// The request for the end of an incident.
+        #[label = "Request for a recovery"]
         recovery: Option<RecoveryKeys> =
             mapping(&RECOVERY, |field| RecoveryKeys::read(&field.table(&RECOVERY)?))
                 .since(Release::V0_9)
@@ -66,15 +75,20 @@ keys! {
 keys! {
     struct RecoveryKeys {
         /// The receiver. Its path and query are a template.
+        #[label = "URL"]
         url: Option<HttpReceiver> = URL.without("that of the webhook"),
         /// GET and DELETE do not take over the webhook's body.
+        #[label = "Request method"]
         method: Option<&'static str> =
             one_of(&["POST", "PUT", "PATCH", "GET", "DELETE"]).without("that of the webhook"),
         /// Headers that are added to those of the webhook, or replace them.
+        #[label = "Request headers"]
         headers: Vec<(String, Secret)> = HEADER_TEMPLATES.or_empty(),
         /// The body of the request.
+        #[label = "Request body"]
         body: Option<TextTemplate> = BODY.without("that of the webhook"),
         /// Text that the response must contain; `""` accepts any.
+        #[label = "The response must contain"]
         expect: Option<String> = TEXT.without("that of the webhook"),
     }
 }

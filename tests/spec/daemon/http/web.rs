@@ -6,9 +6,11 @@ use std::time::Duration;
 
 use quorate_config::settings::cluster::ClusterDocument;
 use quorate_config::settings::credentials::{Credentials, describe};
+use quorate_config::settings::keys::{Key, Mapping, files};
 use quorate_config::settings::operators::Operator;
 use quorate_config::settings::password::PasswordHash;
 use quorate_config::settings::yaml_edit::changes::{self, PathChange, PathStep};
+use quorate_config::settings::yaml_edit::{self, YamlEdit, YamlValue};
 use quorate_config::settings::{masks, node};
 use quorate_config::wire::web::SignOuts;
 use quorate_monitor::settings::FullSections;
@@ -199,6 +201,58 @@ fn an_error_has_the_path_of_its_field_in_either_layout() {
             assert_eq!((error.is_conflict, error.path), (false, path(wanted)), "{}", error.message);
         }
     }
+}
+
+/// The keys of `mapping` and of the mappings within it. A rename writes `was`, which has no field.
+fn fields_of(mapping: &'static Mapping) -> Vec<(&'static Mapping, &'static Key)> {
+    let options = mapping.kinds.iter().flat_map(|kind| kind.options).copied().flatten();
+    let own = mapping.keys().into_iter().chain(options).filter(|key| key.name != "was");
+    own.flat_map(|key| key.mapping.into_iter().flat_map(fields_of).chain([(mapping, key)]))
+        .collect()
+}
+
+#[test]
+fn every_field_of_a_form_has_a_label_and_a_help_that_names_no_key() {
+    let [_, cluster, _] = files();
+    let forms = ["checks", "contacts", "silences", "public"].map(|it| cluster.top.get(it).unwrap());
+    let mut faults = Vec::new();
+    for (mapping, key) in forms.iter().flat_map(|form| fields_of(form.mapping.unwrap())) {
+        let place = format!("{}.{}", mapping.place, key.name);
+        let is_kind = mapping.kinds.iter().any(|kind| kind.key.means == key.means);
+        let manual = format!("{} {}", key.means, key.without().unwrap_or_default());
+        let mut quoted = key.form.help.unwrap_or(&manual).split('`').skip(1).step_by(2);
+        let lacks = [
+            ("label", key.form.label.is_none()),
+            ("target", is_kind && key.mapping.is_none() && key.form.target.is_none()),
+            ("help", quoted.any(|word| mapping.has(word) || cluster.top.has(word))),
+        ];
+        faults.extend(lacks.iter().filter(|it| it.1).map(|it| format!("{place} needs a {}", it.0)));
+    }
+    assert!(faults.is_empty(), "see `FormText`: {faults:#?}");
+}
+
+#[test]
+fn a_form_gets_fractions_and_negative_numbers_as_they_are_written() {
+    let tree = changes::as_json("json: {/load: {below: 0.80}, /code: [-1, null]}");
+    assert_eq!(tree, r#"{"json":{"/load":{"below":"0.80"},"/code":["-1",null]}}"#);
+}
+
+#[test]
+fn a_command_finds_a_window_whatever_its_title() {
+    let text = text(&new_keys(), "silences: [{title: Patches, daily: \"01:00-02:00\"}]\n");
+    let window = YamlValue::parse("{daily: \"01:00-02:00\"}").unwrap();
+    let edited = |edit| yaml_edit::write(&text, &[edit]).unwrap();
+    assert_eq!(edited(YamlEdit::PutEntry("silences", window.clone())), text);
+    assert!(!edited(YamlEdit::RemoveEqual("silences", window)).contains("silences"));
+}
+
+#[test]
+fn one_edit_pauses_more_checks_than_the_page_lists_at_first() {
+    let names: Vec<_> = (0..101).map(|number| format!("c{number}")).collect();
+    let checks: Vec<_> = names.iter().map(|name| format!("{{name: {name}, beat: 1h}}")).collect();
+    let text = text(&new_keys(), &format!("checks: [{}]\n", checks.join(", ")));
+    let pauses = names.iter().map(|name| json!({"path": ["checks", name, "paused"], "set": true}));
+    assert_eq!(changed(pauses.collect(), &text, &text).unwrap().matches("paused").count(), 101);
 }
 
 #[test]
