@@ -1,6 +1,10 @@
 //! The declarations of the keys of cluster.yaml as JSON, from which the page generates its forms.
 
-use quorate_config::settings::keys::{Key, KeyDefault, Mapping, Secrecy, Shape, ValueType, files};
+use quorate_config::settings::keys::{
+    Key, KeyDefault, Kind, Mapping, Secrecy, Shape, ValueType, files,
+};
+use quorate_monitor::settings::checks;
+use quorate_probe::settings::probes;
 use serde_json::{Map, Value, json};
 
 /// Every mapping, by its place.
@@ -17,12 +21,20 @@ pub(super) fn of_cluster() -> String {
 }
 
 fn mapping(mapping: &Mapping) -> Value {
-    let kinds = mapping.kinds.iter();
     json!({
         "about": mapping.about,
         "shorthand": mapping.shorthand,
         "keys": keys(mapping.groups),
-        "kinds": kinds.map(|it| json!({"key": key(&it.key), "options": keys(it.options)})).collect::<Value>(),
+        "kinds": mapping.kinds.iter().map(kind).collect::<Value>(),
+    })
+}
+
+fn kind(kind: &Kind) -> Value {
+    json!({
+        "key": key(&kind.key),
+        "options": keys(kind.options),
+        "excluded": checks::keys_excluded_by(kind.key.name),
+        "conditions": probes::conditions_of(kind.key.name),
     })
 }
 
@@ -51,6 +63,9 @@ fn key(key: &Key) -> Value {
     };
     json!({
         "name": key.name,
+        "label": key.form.label,
+        "help": key.form.help,
+        "target": key.form.target,
         "means": key.means,
         "takes": key.takes(),
         "type": value,

@@ -33,10 +33,10 @@ const DECIDED_WITHIN: Duration = Duration::from_secs(10);
 const KNOWN_WITHIN: Duration = Duration::from_secs(2);
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
-/// `GET /api/document`.
-pub(super) fn document(document: &Document) -> ApiResult {
-    let text = masks::masked(&document.body);
-    let (revision, tree) = (document.revision, changes::as_json(&text));
+/// `GET /api/document`, and `POST /api/revision` for an earlier one.
+pub(super) fn document(revision: u64, body: &str) -> ApiResult {
+    let text = masks::masked(body);
+    let tree = changes::as_json(&text);
     let text = json::of(&text);
     Ok(HttpResponse::json(200, format!(r#"{{"revision":{revision},"text":{text},"tree":{tree}}}"#)))
 }
@@ -128,7 +128,7 @@ impl WebRouter {
         doubt.map_or(Ok(edited), |doubt| Err(ApiError::new(422, &doubt)))
     }
 
-    fn body_of(&self, revision: u64, now: &Document) -> Result<String, ApiError> {
+    pub(super) fn body_of(&self, revision: u64, now: &Document) -> Result<String, ApiError> {
         if revision == now.revision {
             return Ok(now.body.to_string());
         }

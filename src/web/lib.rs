@@ -168,7 +168,10 @@ impl WebRouter {
         let visitor = self.visitor(call, &document)?;
         match (is_post, path) {
             (false, "session") => self.renew(visitor, &document),
-            (false, "document") => edits::document(&document),
+            (false, "document") => edits::document(document.revision, &document.body),
+            (true, "revision") => {
+                edits::document(call.body.revision, &self.body_of(call.body.revision, &document)?)
+            }
             (false, "keys") => Ok(HttpResponse::json(200, declarations::of_cluster())),
             (false, _) if REPORTS.contains(&path) || path.starts_with("checks/") => {
                 let mut inner = request.clone();

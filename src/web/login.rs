@@ -271,6 +271,7 @@ impl WebRouter {
             "node": driver.name().as_str(),
             "cluster": &*config.name,
             "proxy": session.is_none(),
+            "self_signed": self.plan.listener.certificate.is_none() && self.plan.listener.proxy.is_empty(),
         });
         let mut answer = HttpResponse::json(200, report.to_string());
         let keys =

@@ -23,6 +23,7 @@ static OF_STATUS_PAGE: &[(&str, &str)] = assets![
     "page.css" "page.js" "store.js" "headline.js" "checks.js" "check.js" "incidents.js"
     "cluster.js" "links.js" "account.js" "forms.css" "session.js" "sign_in.js" "dialog.js"
     "inputs.js" "fields.js" "editor.js" "controls.js" "settings.js"
+    "choices.js" "beat.js" "windows.js" "selection.js" "revisions.js" "handover.js"
 ];
 
 static STATUS_PAGE: LazyLock<PageAssets> = LazyLock::new(|| PageAssets::new(OF_STATUS_PAGE));

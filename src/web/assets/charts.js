@@ -38,16 +38,24 @@ export const legend = () => h('small.legend',
   Object.entries({ fine: 'no downtime', short: 'brief downtime', long: 'long or current downtime', none: 'no data' })
     .map(([kind, words]) => h(`span.${kind}`, words)));
 
+/** The least round number of microseconds that is at least `peak`, and whose half is round too. */
+function scaleTop(peak) {
+  const least = Math.max(peak, 200), power = 10 ** Math.floor(Math.log10(least));
+  return power * [1, 2, 4, 6, 8, 10].find(factor => power * factor >= least);
+}
+
+const scaleLabel = us => us < 1e6 ? `${us / 1000}\xa0ms` : `${us / 1e6}\xa0s`;
+
 /** The latency of the last `length` samples, under a heading; nothing if none was measured. */
 export function latencyChart(series, scale, length) {
   const values = series.latency_us.slice(-length), down = series.down_ms.slice(-length);
   const measured = values.filter(us => us !== null), peak = Math.max(...measured);
   if (!measured.length) return null;
-  const paths = { area: '', long: '', curve: '' }, width = Math.max(1, length / 400);
+  const paths = { grid: `M0 50H${length}`, area: '', long: '', curve: '' }, width = Math.max(1, length / 400), top = scaleTop(peak);
   values.forEach((us, index) => {
     if (down[index]) paths.long += `M${index + 1} 0h-${width}V100H${index + 1}z`;
     if (us === null) return;
-    const y = (100 - 98 * us / peak).toFixed(1), starts = !values[index - 1], ends = !values[index + 1];
+    const y = (100 - 100 * us / top).toFixed(1), starts = !values[index - 1], ends = !values[index + 1];
     const step = `L${index}.5 ${y}${ends ? 'h.5' : ''}`;
     paths.curve += (starts ? `M${index} ${y}` : '') + step;
     paths.area += (starts ? `M${index} 100V${y}` : '') + step + (ends ? 'V100z' : '');
@@ -55,7 +63,10 @@ export function latencyChart(series, scale, length) {
   const figures = `mean ${latency(total(measured) / measured.length)}, peak ${latency(peak)}`;
   const timeOf = sampleTimes(length, scale);
   const describe = index => `${timeOf(index)}\n${joined(values[index] && latency(values[index]), downtime(down[index]))}`;
-  return [h('div.ends', h('h3', 'Response time'), h('small', figures)), plot('chart', `Response time: ${figures}`, length, describe, paths)];
+  return [
+    h('div.ends', h('h3', 'Response time'), h('small', figures)),
+    h('div.scaled', plot('chart', `Response time: ${figures}`, length, describe, paths), h('small.scale', [top, top / 2, 0].map(us => h('span', scaleLabel(us))))),
+  ];
 }
 
 function moveTooltip({ target, clientX }) {

@@ -1,10 +1,11 @@
 // The page of one check, at /checks/NAME. Alerts link to it.
 
+import { savedBeatPanel, sentBy } from './beat.js';
 import { axis, latencyChart } from './charts.js';
 import { periodSwitcher, remark, shownPeriod, statePill, targetOf, uptimeBars } from './checks.js';
 import { checkControls } from './controls.js';
 import { h } from './dom.js';
-import { joined, latency, moment, percent, rough, span } from './format.js';
+import { DAY, count, joined, latency, moment, percent, rough, span } from './format.js';
 import { incidentEntry } from './incidents.js';
 import { facts, listPanel, panel, probeList } from './parts.js';
 import { store, subject } from './store.js';
@@ -18,6 +19,12 @@ function verdict(check) {
     remark(check));
 }
 
+function expiry(time) {
+  const leftMs = Date.parse(time) - Date.now();
+  const left = leftMs <= 0 ? h('span.alarm', 'expired') : `in ${leftMs < DAY ? rough(leftMs) : count(Math.floor(leftMs / DAY), 'day')}`;
+  return [left, ' ', h('small', moment(time))];
+}
+
 function history(check) {
   const own = report => report?.checks.find(one => subject(one) === subject(check));
   const period = shownPeriod(), latencies = own(store.series), series = own(store.uptime);
@@ -27,6 +34,7 @@ function history(check) {
       'Uptime, 24 hours': share(check.uptime_24h_ppm) || 'no data',
       'Uptime, 30 days': share(check.uptime_30d_ppm) || 'no data',
       'Response time now': check.latency_us !== null && latency(check.latency_us),
+      'Certificate expires': check.certificate_expires && expiry(check.certificate_expires),
     }, 'figures'),
     h('div.ends', h('h3', 'Downtime'), h('small', share(series?.uptime_ppm) && `${percent(series.uptime_ppm)} uptime in ${period.name}`)),
     uptimeBars(check, series),
@@ -52,6 +60,7 @@ export function checkView(name) {
       h('div.controls', checkControls(name, detail.states)),
       first?.description && h('p.lines', first.description),
       /^https?:\/\//i.test(first?.runbook) && h('p', h('a', { href: first.runbook }, 'Runbook'))),
+    savedBeatPanel(name),
     isFailing && lastFailure(detail),
     detail.states.map(history),
     !isFailing && lastFailure(detail),
@@ -61,9 +70,9 @@ export function checkView(name) {
         Group: first?.group,
         Severity: first?.severity,
         [first?.kind === 'beat' ? 'Expects a beat' : 'Probed']: `every ${span(detail.every_ms)}`,
-        'Sent by': first?.kind === 'beat' && [h('code', `quorate beat '${name.replaceAll("'", "'\\''")}'`), ' on a node, or a request for ', h('code', `/beat/${encodeURIComponent(name)}`), ' with its token'],
+        'Sent by': first?.kind === 'beat' && sentBy(name),
         'Last beat': detail.last_beat && moment(detail.last_beat),
-        Needs: detail.needs.join(', '),
+        'Depends on': detail.needs.join(', '),
         'Alerts go to': detail.notify.join(', ') || h('span.warning', 'no contact'),
       }))),
     listPanel('Latest incidents', detail.incidents.slice(0, INCIDENTS_MAX).map(incident => incidentEntry(incident))),

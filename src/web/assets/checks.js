@@ -5,6 +5,7 @@ import { addCheck } from './controls.js';
 import { byId, grouped, h } from './dom.js';
 import { joined, latency, moment, percent, span } from './format.js';
 import { button, pill, switcher } from './parts.js';
+import { selectionBar, selectionBox } from './selection.js';
 import { firstSteps } from './settings.js';
 import { PERIODS, checkPath, choosePeriod, navigate, redraw, store, subject } from './store.js';
 
@@ -12,7 +13,7 @@ import { PERIODS, checkPath, choosePeriod, navigate, redraw, store, subject } fr
 const STATES = ['down', 'unreachable', 'partly', 'warning', 'unknown', 'up', 'paused'];
 const ROWS_AT_FIRST = 100;
 
-let filter = '', rowsMax = ROWS_AT_FIRST;
+let filter = '', chosenState = null, rowsMax = ROWS_AT_FIRST;
 
 /** The period of the series that have arrived, which may not be the chosen one yet. */
 export const shownPeriod = () => Object.values(PERIODS).find(period => period.stepMs === store.uptime?.step_ms) ?? PERIODS[store.step];
@@ -45,10 +46,10 @@ export function remark(check) {
 
 function row(check, series) {
   const path = checkPath(check.name), ppm = series?.uptime_ppm ?? null;
-  const open = event => event.target.closest('a, svg') || getSelection().toString() || navigate(path);
+  const open = event => event.target.closest('a, svg, label') || getSelection().toString() || navigate(path);
   return h('tr', { key: subject(check), onclick: open },
     h('th.name', { scope: 'row' },
-      h('div', h('a', { href: path }, subject(check)), h('small', targetOf(check))),
+      h('div', selectionBox(`Select ${subject(check)}`, [check]), h('a', { href: path }, subject(check)), h('small', targetOf(check))),
       remark(check)),
     h('td.state', statePill(check)),
     h('td.number.wide', check.since ? span(Math.max(check.since_ms, 1000), 1) : '–'),
@@ -57,12 +58,12 @@ function row(check, series) {
     h('td.number.wide', check.latency_us === null ? '–' : latency(check.latency_us)));
 }
 
-function table(groups) {
+function table(groups, found) {
   const series = new Map(store.uptime?.checks.map(one => [subject(one), one]));
   const hasHeadings = [...groups.keys()].some(Boolean);
   return h('table.checks',
     h('thead', h('tr',
-      h('th.name', 'Check'), h('th.state', 'State'), h('th.number.wide', 'For'),
+      h('th.name', h('div', selectionBox('Select all', found), 'Check')), h('th.state', 'State'), h('th.number.wide', 'For'),
       h('th.history', h('span.ends', h('span', shownPeriod().name, h('span.wide', ' ago')), h('span.wide', 'now'))),
       h('th.number.wide', 'Uptime'), h('th.number.wide', 'Response'))),
     [...groups].map(([name, checks]) => h('tbody', { key: name },
@@ -71,6 +72,7 @@ function table(groups) {
 }
 
 function matches(check) {
+  if (chosenState && toneOf(check) !== chosenState) return false;
   const text = joined(subject(check), check.group, check.kind, check.target).toLowerCase();
   return filter.toLowerCase().split(' ').every(word => STATES.includes(word) ? check.state === word : word === toneOf(check) || text.includes(word));
 }
@@ -78,6 +80,16 @@ function matches(check) {
 function setFilter(event) {
   filter = event.target.value;
   redraw();
+}
+
+/** The number of checks in a state, as a button that shows only those. It stays while it is pressed. */
+function stateCount(state, { length } = []) {
+  const isChosen = state === chosenState;
+  const toggle = () => {
+    chosenState = isChosen ? null : state;
+    redraw();
+  };
+  return (length > 0 || isChosen) && button(`${length} ${state}`, toggle, { key: state, class: 'pill', 'data-state': state, 'aria-pressed': `${isChosen}` });
 }
 
 function showAll() {
@@ -95,21 +107,23 @@ export function checksView() {
   return [
     firstSteps(),
     h('div.toolbar',
-      h('div.counts', [...STATES, 'maintenance'].map(state => byState.has(state) && pill(state, `${byState.get(state).length} ${state}`))),
-      h('input', {
-        id: 'filter', type: 'search', value: filter, oninput: setFilter, placeholder: 'Search',
-        'aria-label': 'Search by name, group, target or state', 'aria-keyshortcuts': '/',
-      }),
-      periodSwitcher(),
-      addCheck()),
-    found.length > 0 && h('section.flush', table(grouped(found.slice(0, rowsMax), heading))),
+      h('div.counts', { role: 'group', 'aria-label': 'Filter by state' }, [...STATES, 'maintenance'].map(state => stateCount(state, byState.get(state)))),
+      h('div.tools',
+        h('input', {
+          id: 'filter', type: 'search', value: filter, oninput: setFilter, placeholder: 'Search',
+          'aria-label': 'Search by name, group, target or state', 'aria-keyshortcuts': '/',
+        }),
+        periodSwitcher(),
+        addCheck())),
+    selectionBar(found),
+    found.length > 0 && h('section.flush', table(grouped(found.slice(0, rowsMax), heading), found)),
     found.length > rowsMax && button(`Show all ${found.length} checks`, showAll),
-    h('div.ends.wrap', h('small', { role: 'status' }, filter && `${found.length} of ${all.length} checks match.`), legend()),
+    h('div.ends.wrap', h('small', { role: 'status' }, (filter || chosenState) && `${found.length} of ${all.length} checks match.`), legend()),
   ];
 }
 
 addEventListener('keydown', event => {
-  if (event.key !== '/' || event.target.closest('input, textarea, dialog') || !byId('filter')) return;
+  if (event.key !== '/' || event.target.closest('input:not([type=checkbox]), textarea, dialog') || !byId('filter')) return;
   event.preventDefault();
   byId('filter').focus();
 });

@@ -2,19 +2,21 @@
 
 import { action, confirmed, openDialog } from './dialog.js';
 import { h } from './dom.js';
-import { editCheck, planMaintenance, probeResult, removeEntry } from './editor.js';
+import { askToRemoveChecks, cloneCheck, editCheck, pauseChecks, probeResult, resumeChecks } from './editor.js';
 import { DAY, HOUR, MINUTE, moment, span } from './format.js';
+import { acrossHandover, stopWarning } from './handover.js';
 import { labelled, select, utcTime } from './inputs.js';
 import { ask, edit, may, monitor, post } from './session.js';
 import { store } from './store.js';
+import { planMaintenance } from './windows.js';
 
 const SILENCES_MS = [30 * MINUTE, HOUR, 4 * HOUR, 12 * HOUR, DAY, 7 * DAY];
 
 /** Changes the record of incidents. The node fills in who asks. */
 const record = (command, outcome) => monitor({ record: command }).then(() => outcome);
 
-/** Edits cluster.yaml in one place. */
-const change = (one, outcome) => edit(() => [one]).then(() => outcome);
+/** An edit of cluster.yaml that may move the address of the page. */
+const override = (change, goal, isDone) => acrossHandover(edit(() => [change]).then(() => `${goal}.`), goal, isDone);
 
 /** The distinct values of a field of the checks. */
 const allOf = field => [...new Set(store.checks?.checks.map(check => check[field]).filter(Boolean))];
@@ -48,6 +50,9 @@ export const acknowledge = (name, about) => may('operate')
 export const endSilence = ({ check }) => may('operate') && action(check ? 'End' : 'End all',
   () => record({ silence: { check, for_ms: 0, by: '' } }, check ? 'The silence has ended.' : 'All silences have ended.'), { about: check ?? 'silences' });
 
+export const endGroupSilence = group => may('operate')
+  && action('End', () => record({ 'silence-group': { group, for_ms: 0, by: '' } }, 'The silence has ended.'), { about: `the group ${group}` });
+
 export const removeNote = ({ number }) => may('operate')
   && confirmed('Remove', `note ${number}`, 'It also disappears from the public page.', () => record({ 'remove-note': number }, 'The note is removed.'));
 
@@ -60,37 +65,41 @@ export const incidentControls = check => [
 ];
 
 export function checkControls(name, states) {
-  const isPaused = states.every(check => check.state === 'paused'), path = ['checks', name, 'paused'];
+  const isPaused = states.every(check => check.state === 'paused');
   const probe = async () => openDialog(`Probe of ${name}`, probeResult((await monitor({ probe: [name, null] })).probes));
   return [
     states.some(check => check.incident !== null && !check.acknowledged) && acknowledge(name),
     may('operate') && states[0]?.kind !== 'beat' && action('Probe now', probe),
     incidentControls(name),
-    may('operate') && (isPaused ? action('Resume', () => change({ path }, `Resumed ${name}.`))
-      : action('Pause', () => change({ path, set: true }, `Paused ${name}.`))),
+    may('operate') && (isPaused ? action('Resume', () => resumeChecks([name])) : action('Pause', () => pauseChecks([name]))),
     may('admin') && [
       action('Edit', () => editCheck(name)),
-      confirmed('Remove', name, 'It is no longer probed, and its open incident ends.', () => removeEntry('checks', name)),
+      action('Clone', () => cloneCheck(name)),
+      action('Remove', () => askToRemoveChecks([name]), { about: name }),
     ],
   ];
 }
 
 export function nodeControls({ id, role, heard, isMaster }) {
   if (!may('operate') || role !== 'voter') return null;
-  const path = ['nodes', id, 'standby'], { overrides, node } = store.status;
-  const standby = () => change({ path, set: { by: `operator:${store.session.operator}@${node}`, since: utcTime(Date.now()) } }, `${id} is on standby.`);
+  const path = ['nodes', id, 'standby'], by = `operator:${store.session.operator}@${store.status.node}`;
+  const isOnStandby = status => status.overrides.some(one => one.node === id);
+  const standby = () => override({ path, set: { by, since: utcTime(Date.now()) } }, `${id} is on standby`, isOnStandby);
+  const transfer = () => acrossHandover(ask('transfer', { to: id }).then(report => report.message), `${id} is master`, status => status.master?.id === id);
   return [
-    heard && !isMaster && confirmed('Make master', id, 'The master stops its services and programs, and this node starts them.',
-      async () => (await ask('transfer', { to: id })).message),
-    overrides.some(override => override.node === id) ? action('End standby', () => change({ path }, `${id} is online.`), { about: id })
+    heard && !isMaster && confirmed('Make master', id, 'The master stops its services and programs, and this node starts them.', transfer),
+    isOnStandby(store.status) ? action('End standby', () => override({ path }, `${id} is online`, status => !isOnStandby(status)), { about: id })
       : confirmed('Standby', id, `It is then master only if no other node can be.${isMaster ? ' It hands over now.' : ''}`, standby),
   ];
 }
 
-export function serviceControls({ name, state }) {
+export function serviceControls(service) {
   if (!may('operate')) return null;
-  if (state === 'stopped') return action('Start', () => change({ path: ['stopped_services', name] }, `${name} is starting.`), { about: name });
-  return confirmed('Stop', name, 'It then runs on no node until it is started again.', () => change({ path: ['stopped_services'], add: name }, `${name} is stopping.`));
+  const { name } = service, isStopped = status => status.services.some(one => one.name === name && one.state === 'stopped');
+  const start = () => override({ path: ['stopped_services', name] }, `${name} is starting`, status => !isStopped(status));
+  const stop = () => override({ path: ['stopped_services'], add: name }, `${name} is stopping`, isStopped);
+  return isStopped(store.status) ? action('Start', start, { about: name })
+    : confirmed('Stop', name, ['It then runs on no node until it is started again.', stopWarning(service)], stop);
 }
 
 function invite() {

@@ -13,11 +13,14 @@ let toastTimer;
 /** Text in which backticks enclose keys, values and commands. */
 export const withCode = text => text.split('`').map((part, index) => index % 2 ? h('code', part) : part);
 
+/** A clause of the node as a sentence. A file name keeps its case. */
+export const asSentence = part => (/^[\w-]+\./.test(part) ? part : sentence(part)).replace(/\.?$/, '.');
+
 export function explain(error) {
   if (!(error instanceof Refusal)) {
     return `The node did not answer (${error.message}). Check whether the change was made before you try again.`;
   }
-  return [error.message, error.body.hint].filter(Boolean).map(part => (/^[\w-]+\./.test(part) ? part : sentence(part)).replace(/\.?$/, '.')).join(' ');
+  return [error.message, error.body.hint].filter(Boolean).map(asSentence).join(' ');
 }
 
 /** Reports an outcome. A failure stays until it is dismissed. */
@@ -96,4 +99,4 @@ export function openDialog(title, content, buttons = {}, place) {
 
 /** A button that asks before it runs `work`. */
 export const confirmed = (label, about, consequence, work) =>
-  action(label, () => openDialog(`${label}: ${about}`, h('p', consequence), { [label]: work }), { about });
+  action(label, () => openDialog(`${label}: ${about}`, [consequence].flat().map(part => typeof part === 'string' ? h('p', part) : part), { [label]: work }), { about });

@@ -66,6 +66,8 @@ function update(node, model) {
     if (value === null) node.removeAttribute(name);
     else node.setAttribute(name, value);
   }
+  // After a click, the attribute no longer sets the state.
+  if (node.type === 'checkbox') node.checked = model.checked;
   for (const name in node.handlers) node[name] = null;
   Object.assign(node, model.handlers, { handlers: model.handlers });
   updateChildren(node, [...model.childNodes]);

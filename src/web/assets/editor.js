@@ -1,19 +1,20 @@
-// Adds, edits and removes what cluster.yaml has: checks, contacts, maintenance windows, the public page.
+// Adds, edits and removes what cluster.yaml has: checks, contacts, the public page.
 
-import { explain, openDialog } from './dialog.js';
+import { rememberBeat, tokenOf } from './beat.js';
+import { contactsOf, groupsOf, listOf, namesOf, oneOf, someOf, textsOf } from './choices.js';
+import { asSentence, explain, openDialog, withCode } from './dialog.js';
 import { h, show } from './dom.js';
 import { mappingField } from './fields.js';
-import { HOUR } from './format.js';
-import { labelled, utcTime } from './inputs.js';
-import { probeList } from './parts.js';
+import { abridged, count } from './format.js';
+import { isMapping, isSame, labelled } from './inputs.js';
+import { pill, probeList } from './parts.js';
 import { Refusal, request } from './requests.js';
 import { currentDocument, edit, post } from './session.js';
-import { checkPath, navigate } from './store.js';
+import { checkPath, navigate, route } from './store.js';
 
 const NOUNS = { checks: 'check', contacts: 'contact' };
-
-export const listOf = value => [value ?? []].flat();
-const namesOf = entries => listOf(entries).map(entry => `${entry.name}`);
+/** Most names in the question before a removal. */
+const NAMES_MAX = 30;
 
 /** The value at a path of the API, in which an entry of a list is its name or its index. */
 export const valueAt = (tree, path) => path.reduce((value, step) =>
@@ -22,18 +23,25 @@ export const valueAt = (tree, path) => path.reduce((value, step) =>
 /** The changes that rename an entry. The node replaces the references to it. */
 const renaming = (section, old, name) => [{ path: [section, old, 'was'], set: old }, { path: [section, old, 'name'], set: name }];
 
+/** A value without the punctuation of JSON. */
+const inWords = value => isMapping(value) ? Object.entries(value).map(([name, inner]) => `${name}: ${inWords(inner)}`).join('; ')
+  : Array.isArray(value) ? value.map(inWords).join(', ') || 'none' : `${value}`;
+
+/** `outcome`, and what else the node has changed for that edit. */
+const withEffects = (outcome, { effects = [] }) => [outcome, ...effects.map(asSentence)].join(' ');
+
 /** A generated form for the value at `path`, on the newest cluster.yaml. */
-class Draft {
+export class Draft {
   static async open(path) {
     const [declarations, { revision, tree }] = await Promise.all([request('/api/keys'), currentDocument()]);
-    const checks = namesOf(tree.checks), contacts = namesOf(tree.contacts);
-    const groups = [...new Set(listOf(tree.checks).map(check => check.group).filter(Boolean))];
-    const suggestions = { checks, needs: checks, notify: contacts, otherwise: contacts, group: groups, on: tree.nodes.map(node => node.id) };
-    return Object.assign(new Draft(), { path, revision, tree, context: { declarations, suggestions } });
+    return Object.assign(new Draft(), { path, revision, tree, declarations });
   }
 
+  /** A field that depends on others may set `onInput`. */
   build(mapping, pairs, context) {
-    this.field = mappingField(mapping, pairs, { ...this.context, ...context });
+    this.field = mappingField(mapping, pairs, { declarations: this.declarations, stored: path => valueAt(this.tree, path), ...context });
+    for (const type of ['input', 'change']) this.field.node.addEventListener(type, () => this.onInput?.());
+    this.onInput?.();
     return this.field.node;
   }
 
@@ -55,21 +63,25 @@ class Draft {
     if (error.status !== 409) return this.fail(error.body.path, explain(error));
     const newest = await currentDocument().catch(() => null);
     if (!newest || valueAt(newest.tree, this.path) === undefined) return false;
-    const text = (tree, path) => JSON.stringify(valueAt(tree, path));
-    const conflicts = this.sent.map(change => change.path).filter(path => text(this.tree, path) !== text(newest.tree, path));
+    const conflicts = this.sent.map(change => change.path).filter(path => !isSame(valueAt(this.tree, path), valueAt(newest.tree, path)));
     const shown = conflicts.filter(path => {
-      const theirs = text(newest.tree, path);
-      return this.fail(path, `Another operator has just ${theirs ? `changed this to ${theirs}` : 'removed this'}. Save again to replace that.`);
+      const theirs = valueAt(newest.tree, path);
+      return this.fail(path, `Another operator has just ${theirs === undefined ? 'removed this' : `changed this to “${inWords(theirs)}”`}. Save again to replace that.`);
     });
     Object.assign(this, { revision: newest.revision, tree: newest.tree });
     return shown.length > 0;
   };
 }
 
+function entryOf(tree, section, name) {
+  const pairs = valueAt(tree, [section, name]);
+  if (!pairs) throw new Refusal(404, { reason: `the ${NOUNS[section]} no longer exists` });
+  return pairs;
+}
+
 /** The form for the check or contact `old`; without a name, for a new one. */
 async function openEntry(section, old) {
-  const draft = await Draft.open([section, old]), pairs = old ? valueAt(draft.tree, draft.path) : {};
-  if (!pairs) throw new Refusal(404, { reason: `the ${NOUNS[section]} no longer exists` });
+  const draft = await Draft.open([section, old]), pairs = old ? entryOf(draft.tree, section, old) : {};
   draft.name = () => `${draft.field.read().name}`;
   draft.changes = () => {
     if (!old) return [{ path: [section], add: draft.field.read() }];
@@ -83,33 +95,62 @@ async function openEntry(section, old) {
   return [draft, pairs, old ? `Edit ${old}` : `Add a ${NOUNS[section]}`];
 }
 
-export async function editCheck(old) {
-  const [draft, pairs, title] = await openEntry('checks', old), result = h('div', { role: 'status' });
+export const editCheck = async old => openCheckForm(...await openEntry('checks', old));
+
+/** The form for a new check with the keys of `original`. The node puts its secrets in place of their masks. */
+export async function cloneCheck(original) {
+  const [draft] = await openEntry('checks'), taken = namesOf(draft.tree.checks);
+  let name = `${original} (copy)`;
+  for (let number = 2; taken.includes(name); number++) name = `${original} (copy ${number})`;
+  // The node takes no null. An expected null means the same as this text.
+  const text = JSON.stringify({ ...entryOf(draft.tree, 'checks', original), name, was: undefined, token: undefined },
+    (key, value) => value ?? (value === null && /^(\/|\d|is$|not$)/.test(key) ? 'null' : undefined));
+  const note = /REDACTED-|\{"file":/.test(text)
+    && h('p.warning', `The copy uses the secrets of ${original}, and sends them to the target that you enter. Replace or clear those that it must not get.`);
+  openCheckForm(draft, JSON.parse(text), `Clone ${original}`, note);
+}
+
+function openCheckForm(draft, written, title, note) {
+  const { tree, path: [, old] } = draft, result = h('div', { role: 'status' });
+  // `on: each` is short for `each: true`, which has a box of its own.
+  const isShort = written.on === 'each', pairs = isShort ? { ...written, on: undefined, each: true } : written;
+  const changes = () => {
+    const own = draft.changes(), isSpelledOut = isShort && own.some(({ path }) => ['on', 'each'].includes(path[2]));
+    return isSpelledOut ? [{ path: [...draft.path, 'on'] }, { path: [...draft.path, 'each'], set: true }, ...own] : own;
+  };
+  const makers = {
+    notify: contactsOf(tree),
+    needs: someOf(namesOf(tree.checks).filter(name => name !== old)),
+    on: someOf(tree.nodes.map(node => `${node.id}`)),
+    token: tokenOf(draft, old && 'beat' in pairs),
+  };
   const Save = async () => {
     draft.refuseDuplicate();
-    await draft.send('/edit', draft.changes());
+    const report = await draft.send('/edit', changes());
     if (draft.name() !== old) navigate(checkPath(draft.name()));
-    return `Saved ${draft.name()}.`;
+    rememberBeat(draft.field.read(), tree);
+    return withEffects(`Saved ${draft.name()}.`, report);
   };
   const probe = async () => {
     show(result);
     draft.refuseDuplicate();
-    const { probes } = await draft.send('/probe', draft.changes(), { check: draft.name() });
+    const { probes } = await draft.send('/probe', changes(), { check: draft.name() });
     show(result, probeResult(probes));
     result.scrollIntoView({ block: 'center' });
   };
-  openDialog(title, [draft.build(draft.context.declarations.checks, pairs), result], { Save, 'Probe now': probe }, draft.place);
+  const fields = draft.build(draft.declarations.checks, pairs, { makers, suggestions: { group: groupsOf(tree) } });
+  openDialog(title, [note, fields, result], { Save, 'Probe now': probe }, draft.place);
 }
 
 export function probeResult(probes) {
-  if (!probes.length) return h('p', 'The keys are valid. A beat is not probed: its job reports to the cluster.');
+  if (!probes.length) return h('p', 'The settings are valid. A beat is not probed: its job reports to the cluster.');
   const detail = probes.find(probe => probe.detail)?.detail;
   return [probeList(probes), detail && h('pre', detail)];
 }
 
 export async function editContact(old) {
   const [draft, pairs, title] = await openEntry('contacts', old);
-  const wasDefault = listOf(draft.tree.notify).map(String).includes(old);
+  const wasDefault = textsOf(draft.tree.notify).includes(old), result = h('div', { role: 'status' });
   const isDefault = labelled('Default contact', h('input', { type: 'checkbox', checked: wasDefault || !old && !listOf(draft.tree.notify).length }),
     'It gets the alerts about nodes, and about all checks that name no contacts of their own.');
   const Save = async () => {
@@ -118,39 +159,54 @@ export async function editContact(old) {
     await draft.send('/edit', [...draft.changes(), ...isDefault.input.checked === wasDefault ? [] : [change]]);
     return `Saved ${name}.`;
   };
-  openDialog(title, draft.build(draft.context.declarations.contacts, pairs, { extra: isDefault.node }), { Save }, draft.place);
-}
-
-export async function removeEntry(section, name) {
-  const isDefault = tree => section === 'contacts' && listOf(tree.notify).map(String).includes(name);
-  await edit(tree => [...isDefault(tree) ? [{ path: ['notify', name] }] : [], { path: [section, name] }]);
-  if (section === 'checks') navigate('/');
-  return `Removed ${name}.`;
-}
-
-/** The form for a new maintenance window, of `check` if there is one. Its schedules become kinds. */
-export async function planMaintenance(check) {
-  const draft = await Draft.open(['silences']), { keys } = draft.context.declarations.silences;
-  const key = name => keys.find(own => own.name === name), zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
-  const labels = { from: 'Once', daily: 'Every day', weekly: 'Every week', monthly: 'Every month' };
-  const kinds = Object.entries(labels).map(([name, label]) => ({ key: { ...key(name), label }, options: name === 'from' ? [key('until')] : [] }));
-  const start = Math.ceil(Date.now() / HOUR) * HOUR;
-  const hours = `02:00-04:00 ${zone}`;
-  const examples = { from: utcTime(start), until: utcTime(start + HOUR), daily: hours, weekly: `Sun ${hours}`, monthly: `1 ${hours}` };
-  const mapping = { keys: keys.filter(own => !(own.name in examples)), kinds };
-  draft.path.push(listOf(draft.tree.silences).length);
-  const Save = async () => {
-    await draft.send('/edit', [{ path: ['silences'], add: draft.field.read() }]);
-    return 'The maintenance is planned.';
+  const test = async () => {
+    show(result);
+    draft.refuseDuplicate();
+    await draft.send('/probe', draft.changes(), { contact: draft.name() });
+    show(result, h('p', pill('up', 'delivered'), ' The test message was accepted. Nothing is saved yet.'));
+    result.scrollIntoView({ block: 'center' });
   };
-  openDialog('Plan maintenance', draft.build(mapping, check ? { checks: [check] } : {}, { examples }), { Save }, draft.place);
+  // The result says nothing about other values.
+  draft.onInput = () => show(result);
+  const makers = { otherwise: oneOf(namesOf(draft.tree.contacts).filter(name => name !== old)) };
+  const fields = draft.build(draft.declarations.contacts, pairs, { makers, extra: isDefault.node });
+  openDialog(title, [fields, result], { Save, 'Send a test': test }, draft.place);
+}
+
+const named = (section, names) => names.length === 1 ? names[0] : count(names.length, NOUNS[section]);
+
+const setPaused = (names, set) => edit(() => names.map(name => ({ path: ['checks', name, 'paused'], set })));
+export const pauseChecks = names => setPaused(names, true).then(() => `Paused ${named('checks', names)}.`);
+export const resumeChecks = names => setPaused(names).then(() => `Resumed ${named('checks', names)}.`);
+
+/** Asks before it removes entries, and lists the references that the node takes along. */
+export async function askToRemove(section, names, consequence) {
+  const changes = names.map(name => ({ path: [section, name] })), what = named(section, names);
+  const { effects = [] } = await post('/probe', { base: (await currentDocument()).revision, changes });
+  const Remove = async () => {
+    const report = await edit(() => changes);
+    if (route().view === 'check') navigate('/');
+    return withEffects(`Removed ${what}.`, { effects: report.effects?.filter(effect => !effects.includes(effect)) });
+  };
+  openDialog(`Remove: ${what}`, [h('p', consequence), h('ul.effects', effects.map(effect => h('li', withCode(asSentence(effect)))))], { Remove });
+}
+
+export const askToRemoveChecks = names => askToRemove('checks', names, names.length === 1 ? 'It is no longer probed, and its open incident ends.'
+  : `These checks are no longer probed, and their open incidents end: ${abridged(names, NAMES_MAX)}.`);
+
+/** The form for the check that stands for the nodes' own connection. */
+export async function editUplink() {
+  const draft = await Draft.open([]), keys = draft.declarations[''].keys.filter(key => key.name === 'uplink');
+  const makers = { uplink: oneOf(namesOf(listOf(draft.tree.checks).filter(check => !('beat' in check)))) };
+  const Save = () => draft.send('/edit', draft.field.changes([])).then(() => 'Saved the uplink.');
+  openDialog('Choose the uplink', draft.build({ keys, kinds: [] }, draft.tree, { makers, isCommon: () => true }), { Save }, draft.place);
 }
 
 export async function editPublicPage() {
   const draft = await Draft.open(['public']), pairs = draft.tree.public;
   const Save = async () => {
-    await draft.send('/edit', pairs ? draft.field.changes(['public']) : [{ path: ['public'], set: draft.field.read() }]);
+    await draft.send('/edit', draft.field.changes(['public']));
     return 'Saved the public page.';
   };
-  openDialog('Edit the public page', draft.build(draft.context.declarations.public, pairs ?? {}, { isCommon: () => true }), { Save }, draft.place);
+  openDialog('Edit the public page', draft.build(draft.declarations.public, pairs ?? {}, { isCommon: () => true }), { Save }, draft.place);
 }

@@ -18,6 +18,9 @@ export const moment = time =>
 
 export const count = (number, noun) => `${number} ${noun}${number === 1 ? '' : 's'}`;
 
+/** The first `most` of `names`, and the number of the others. */
+export const abridged = (names, most = 3) => names.slice(0, most).join(', ') + (names.length > most ? ` and ${names.length - most} more` : '');
+
 /** A duration in its two largest units, or in `most` of them. */
 export function span(ms, most = 2) {
   if (ms < 1000) return `${Math.max(0, Math.round(ms))}\xa0ms`;

@@ -1,16 +1,22 @@
 // The Incidents view: open and ended incidents, silences and notes.
 
-import { acknowledge, endSilence, incidentControls, removeNote } from './controls.js';
-import { h } from './dom.js';
+import { acknowledge, endGroupSilence, endSilence, incidentControls, removeNote } from './controls.js';
+import { grouped, h } from './dom.js';
 import { joined, moment, rough } from './format.js';
 import { adviceLine, listPanel, noteStep, noteText, notesOf, pill, timeline } from './parts.js';
-import { windowsPanel } from './settings.js';
 import { checkPath, findings, store } from './store.js';
+import { windowsPanel } from './windows.js';
 
 export const openIncidents = () => store.incidents?.incidents.filter(incident => !incident.ended) ?? [];
 
-const noticeStep = ({ time, state, contact, delivery }) =>
-  [time, delivery === 'delivered' ? 'paused' : 'partly', `Alert “${state}” to ${contact}: ${delivery}`];
+/** The first and the latest message to one contact. */
+function noticeSteps({ time, state, contact, delivery, alerted }, { warning }) {
+  const first = warning ? 'Warning' : 'Alert', latest = { 'still-down': 'Reminder', up: 'All-clear' }[state] ?? first;
+  return [
+    [alerted, 'paused', `${first} to ${contact}: delivered`],
+    [time, delivery === 'delivered' ? 'paused' : 'partly', `${latest} to ${contact}: ${delivery.replace('-', ' ')}`],
+  ];
+}
 
 /** The subject of an incident about no check is a kind and a name, such as `node alpha` or `finding ID`. */
 function topic({ check, subject }) {
@@ -32,7 +38,7 @@ export function incidentEntry(incident, controls) {
     timeline([
       [incident.since, tone, joined(isFinding ? 'Began' : reason, seen_by.length && `seen by ${seen_by.join(', ')}`, incident.flapping && 'flapping')],
       [ended, 'up', incident.withdrawn ? 'Removed or paused' : 'Recovered'],
-      ...incident.notices.map(noticeStep),
+      ...incident.notices.flatMap(notice => noticeSteps(notice, incident)),
       [incident.acknowledged_at, 'maintenance', `Acknowledged by ${incident.acknowledged_by}`],
       ...notesOf(incident, store.incidents?.notes ?? []).map(noteStep),
     ]),
@@ -46,15 +52,24 @@ function openEntry(incident) {
   return incidentEntry(incident, own && !incident.acknowledged_by && acknowledge(own, kind === 'finding' ? incident.reason : incident.subject));
 }
 
-const silenceEntry = silence => h('li.ends',
-  h('p', h('b', silence.check ?? 'All checks'), ` until ${moment(silence.until)}, by ${silence.by}`),
-  endSilence(silence));
+/** The cluster silences a group check by check. Equal silences of all its checks are listed as one. */
+function silenceEntries(silences) {
+  const entry = (what, { until, by }, control) => h('li.ends', h('p', h('b', what), ` until ${moment(until)}, by ${by}`), control);
+  const single = new Map(silences.map(silence => [silence.check, silence])), ofGroups = [];
+  for (const [group, checks] of grouped(store.checks?.checks ?? [], check => check.group)) {
+    const own = [...new Set(checks.map(check => single.get(check.name)))];
+    if (!group || own.length < 2 || !own.every(one => one && one.until === own[0].until && one.by === own[0].by)) continue;
+    own.forEach(silence => single.delete(silence.check));
+    ofGroups.push(entry(`The group ${group} (${own.length} checks)`, own[0], endGroupSilence(group)));
+  }
+  return [...ofGroups, ...[...single.values()].map(silence => entry(silence.check ?? 'All checks', silence, endSilence(silence)))];
+}
 
 export function incidentsView() {
   const { incidents = [], silences = [], notes = [] } = store.incidents ?? {}, open = openIncidents();
   return [
     listPanel('Open', open.length ? open.map(openEntry) : [h('li.soft', 'No open incidents.')], incidentControls()),
-    listPanel('Silences', silences.map(silenceEntry)),
+    listPanel('Silences', silenceEntries(silences)),
     windowsPanel(),
     listPanel('Notes', notes.map(note => h('li.ends', { key: note.number }, noteText(note), removeNote(note)))),
     listPanel('Ended', incidents.filter(incident => incident.ended).map(incident => incidentEntry(incident))),

@@ -9,11 +9,13 @@ const LOGO_BYTES_MAX = 48 << 10, LOGO_HEIGHT = 96;
 
 let lastId = 0;
 
-/** `input` with its label and help, as `node`. `fail` shows an error there. */
+/** `input`, or a group of inputs, with its label and help, as `node`. `fail` shows an error there. */
 export function labelled(label, input, help, extra) {
   const id = input.id = `field-${++lastId}`, problem = h('p.problem', { id: `${id}-problem` });
   input.setAttribute('aria-describedby', `${id}-problem ${id}-help`);
-  const parts = [h('label', { for: id }, label), input], isBox = input.type === 'checkbox';
+  const isGroup = input.matches('[role=group]'), isBox = input.type === 'checkbox';
+  if (isGroup) input.setAttribute('aria-labelledby', `${id}-label`);
+  const parts = [isGroup ? h('b', { id: `${id}-label` }, label) : h('label', { for: id }, label), input];
   const node = h(isBox ? 'div.field.box' : 'div.field', isBox ? parts.reverse() : parts, extra, problem,
     h('small', { id: `${id}-help` }, help && withCode(help)));
   input.addEventListener('input', () => input.removeAttribute('aria-invalid'));
@@ -33,7 +35,8 @@ export const select = (options, chosen) =>
   h('select', options.map(([value, label]) => Object.assign(h('option', { selected: value === chosen }, label), { value })));
 
 const lines = text => text.split('\n').map(line => line.trim()).filter(Boolean);
-const isMapping = value => value?.constructor === Object;
+export const isSame = (one, other) => JSON.stringify(one) === JSON.stringify(other);
+export const isMapping = value => value?.constructor === Object;
 export const isFile = value => isMapping(value) && Object.keys(value).join() === 'file';
 const isSimple = value => typeof value !== 'object' || value === null || isFile(value);
 
@@ -85,17 +88,9 @@ const VERBATIM = { autocomplete: 'off', autocapitalize: 'off', spellcheck: 'fals
 const area = text => h('textarea', { ...VERBATIM, rows: Math.min(6, Math.max(2, text.split('\n').length)) }, text);
 const line = (text, type) => h('input', { ...VERBATIM, value: text, type, autocomplete: type === 'password' ? 'new-password' : 'off' });
 
-function listInput(key, value, suggestions) {
+function listInput(key, value) {
   const input = area(Array.isArray(value) && !value.length ? '[]' : [value ?? []].flat().map(scalarText).join('\n'));
-  const extra = suggestions?.length > 0 && select([['', 'Choose …'], ...suggestions.map(name => [name, name])]);
-  if (extra) {
-    extra.setAttribute('aria-label', `Add to ${key.name}`);
-    extra.onchange = () => {
-      input.value = [...new Set([...lines(input.value).filter(item => item !== '[]'), extra.value])].join('\n');
-      extra.value = '';
-    };
-  }
-  return { input, extra, note: 'One on each line.', parse: text => parseList(key, text) };
+  return { input, note: 'One on each line.', parse: text => parseList(key, text) };
 }
 
 /** The image in `file` as a data URL, scaled down if it is too large for cluster.yaml. */
@@ -124,6 +119,12 @@ function imageInput(value = '') {
   return { input, extra, text: () => url };
 }
 
+/** A plain number stands for seconds. */
+function parseDuration(typed) {
+  const text = typed.trim();
+  return /^\d+$/.test(text) ? `${text}s` : /^\d*\.\d+$/.test(text) ? `${Math.round(text * 1000)}ms` : text;
+}
+
 function textInput(key, value, suggestions) {
   const text = scalarText(value);
   if (key.name === 'send') {
@@ -136,6 +137,7 @@ function textInput(key, value, suggestions) {
   const extra = suggestions?.length > 0 && h('datalist', { id: `list-${++lastId}` }, suggestions.map(name => h('option', { value: name })));
   if (extra) input.setAttribute('list', extra.id);
   if (/^`[^`]*`$/.test(key.default)) input.placeholder = key.default.replace(/[`"]/g, '');
+  if (key.type === 'duration') return { input, note: 'Enter seconds, or add a unit: `ms`, `m`, `h`, `d`.', parse: parseDuration };
   const parse = typed => key.type === 'whole' && /^\s*\d+\s*$/.test(typed) ? Number(typed) : parseScalar(key.secret ? typed : typed.trim());
   return { input, extra, parse };
 }
@@ -143,7 +145,7 @@ function textInput(key, value, suggestions) {
 function switchInput(key, value) {
   const isOn = value === undefined ? undefined : /^(true|yes|on)$/i.test(value), usual = { '`true`': true, '`false`': false }[key.default];
   if (usual === undefined) {
-    return { input: select([['', 'default'], ['true', 'yes'], ['false', 'no']], `${isOn}`), parse: text => text === 'true' };
+    return { input: select([['', 'Default'], ['true', 'Yes'], ['false', 'No']], `${isOn}`), parse: text => text === 'true' };
   }
   const input = h('input', { type: 'checkbox', checked: isOn ?? usual });
   return { input, text: () => input.checked === usual ? '' : 'other', parse: () => !usual };
@@ -152,39 +154,53 @@ function switchInput(key, value) {
 /** The `input` that suits a key. `parse` turns its `text`, unless that is empty, into a value. */
 function inputFor(key, value, suggestions) {
   const isList = key.shape === 'list' || key.shape === 'one-or-more' || key.type === 'command';
-  if (isList && [value].flat().every(isSimple)) return listInput(key, value, suggestions);
+  if (isList && [value].flat().every(isSimple)) return listInput(key, value);
   if (key.shape === 'pairs') return pairsInput(key, value);
   if (!isSimple(value) || key.shape === 'entries') return { input: area(JSON.stringify(value, null, 2) ?? ''), note: 'As JSON.', parse: parseJson };
   if (key.type === 'switch') return switchInput(key, value);
   if (key.type === 'choice') {
     const words = new Set([...key.words, scalarText(value)].filter(Boolean));
-    return { input: select([['', 'default'], ...[...words].map(word => [word, word])], scalarText(value)) };
+    return { input: select([['', 'Default'], ...[...words].map(word => [word, word])], scalarText(value)) };
   }
   if (key.takes === 'a time') return { input: line(localTime(value), 'datetime-local'), parse: utcTime };
   return key.name === 'logo' ? imageInput(value) : textInput(key, value, suggestions);
 }
 
-export const labelOf = name => sentence(name.replaceAll('_', ' ').replace(/\b(http|tcp|tls|dns|url|ca|sni|json|udp|ssh|rdap)\b/g, word => word.toUpperCase()));
+/** At a shared address, the declarations may be those of an older release, which has no labels. */
+export const labelOf = key => key.label ?? sentence(key.name.replaceAll('_', ' '));
+
+/** The help that follows from what the manual says about a key. */
+function description(key, input) {
+  const isTyped = ['text', 'url', 'password', 'textarea'].includes(input.type);
+  const isObvious = key.type === 'duration' || /^(text$|text of at most|text, or a list|a (secret|name|host)$|a URL($|, as|, or a list)|a mapping)/.test(key.takes);
+  return [
+    key.means,
+    isTyped && !isObvious && `Takes ${key.takes}.`,
+    input.type !== 'checkbox' && !input.placeholder && key.default && !['none', '`[]`'].includes(key.default) && `Default: ${key.default}.`,
+  ];
+}
+
+/** A field whose value is replaced as a whole. It keeps `value` as it is written until `entered()` changes. */
+export function wholeField({ node, input, fail }, value, entered) {
+  const initial = entered(), isKept = () => isSame(entered(), initial);
+  return {
+    node,
+    input,
+    read: () => isKept() ? value : entered(),
+    changes: path => isKept() ? [] : [{ path, set: entered() }],
+    fail: (path, message) => fail(message),
+  };
+}
 
 /** A field for one value. `read` returns it, or undefined if the field is empty. */
 export function valueField(key, value, label, suggestions) {
   const { input, extra, note, parse = typed => typed, text = () => input.value } = inputFor(key, value, suggestions);
-  const initial = text(), isTyped = ['text', 'url', 'password', 'textarea'].includes(input.type);
-  const help = [
-    key.means,
-    isTyped && key.takes !== 'text' && !/^(text of at most|a list of \w+$|a secret$|a URL$|a mapping)/.test(key.takes) && `Takes ${key.takes}.`,
-    note,
-    input.type !== 'checkbox' && !input.placeholder && key.default && !['none', '`[]`'].includes(key.default) && `Default: ${key.default}.`,
-    initial.includes('REDACTED-') && '`REDACTED-…` stands for the stored secret.',
-  ];
+  const help = [key.help ?? description(key, input), note, text().includes('REDACTED-') && '`REDACTED-…` stands for the stored secret.'];
   input.required = key.required;
-  const { node, fail } = labelled(label, input, help.filter(Boolean).join(' '), extra);
-  const read = () => text() === initial ? value : text().trim() ? parse(text()) : undefined;
-  const changes = path => {
-    const set = read();
-    if (text() === initial) return [];
-    if (key.shape !== 'pairs' || !value || !set) return [{ path, set }];
-    return Object.keys({ ...set, ...value }).filter(name => set[name] !== value[name]).map(name => ({ path: [...path, name], set: set[name] }));
+  const field = wholeField(labelled(label, input, help.flat().filter(Boolean).join(' '), extra), value, () => text().trim() ? parse(text()) : undefined);
+  const changesOfPairs = path => {
+    const pairs = field.read() ?? {}, changed = Object.keys({ ...pairs, ...value }).filter(name => !isSame(pairs[name], value?.[name]));
+    return changed.map(name => ({ path: [...path, name], set: pairs[name] }));
   };
-  return { node, read, changes, fail: (path, message) => fail(message) };
+  return key.shape === 'pairs' ? { ...field, changes: changesOfPairs } : field;
 }

@@ -11,12 +11,24 @@ export const PERIODS = {
   day: { name: '90 days', stepMs: DAY, chartStep: 'hour', chartLength: 2160 },
 };
 
+/** Uses the storage of the browser. Where that is blocked or full, the page remembers nothing. */
+function withStorage(use) {
+  try {
+    return use(localStorage);
+  } catch {
+    return null;
+  }
+}
+
+/** The step that the user has chosen, now or on an earlier visit. */
+let chosenStep = Object.keys(PERIODS).find(step => step === withStorage(storage => storage.getItem('period')));
+
 /**
  * Each report has the name of its path, and is missing until it has arrived. `detail` and `series`
  * are those of the open check. `failure` is the error of the latest round of requests, or OUTDATED.
  * `session` is null while a login is needed.
  */
-export const store = { step: 'day', answeredAt: 0 };
+export const store = { step: chosenStep ?? 'day', answeredAt: 0 };
 
 /** The `failure` of reports that the page has not renewed in time. */
 export const OUTDATED = new Error('outdated');
@@ -66,7 +78,8 @@ export function navigate(url) {
 }
 
 export function choosePeriod(step) {
-  store.step = step;
+  store.step = chosenStep = step;
+  withStorage(storage => storage.setItem('period', step));
   refresh();
 }
 
@@ -87,7 +100,7 @@ async function loadUptime() {
   const isYoung = () => store.uptime?.checks.every(series => series.down_ms.slice(0, -2).every(ms => ms === null));
   await load('uptime', `/uptime?step=${store.step}`, isFirst ? 0 : 10e3);
   // A young history starts with a period in which there is something to see.
-  while (isFirst && store.step !== 'minute' && isYoung()) {
+  while (isFirst && !chosenStep && store.step !== 'minute' && isYoung()) {
     store.step = store.step === 'day' ? 'hour' : 'minute';
     await load('uptime', `/uptime?step=${store.step}`);
   }

@@ -35,9 +35,9 @@ await play({
     }
     await boris.enter({ Period: '2h', Group: 'Batch' });
     await boris.finish('Save', 'Saved backup.');
-    await anna.enter({ Period: '3h', Grace: '7m' });
+    await anna.enter({ Period: '3h', 'Grace time': '7m' });
     await anna.press('Save');
-    await anna.seesErrorAt('Period', 'Another operator has just changed this to "2h"');
+    await anna.seesErrorAt('Period', 'Another operator has just changed this to “2h”');
     await anna.finish('Save', 'Saved backup.');
     const text = await file();
     for (const part of ['beat: 3h', 'grace: 7m', 'group: Batch', '# the nightly one']) assert.ok(text.includes(part), text);
@@ -46,7 +46,7 @@ await play({
   async 'another kind replaces the keys of the old one, and an earlier revision brings them back'() {
     const { revision } = JSON.parse(await quorate(charlie, 'show', '--json'));
     await anna.begin('Edit');
-    await anna.enter({ Kind: ['TCP'], Target: charlie.http });
+    await anna.enter({ Kind: ['TCP'], 'Host and port': charlie.http });
     await anna.finish('Save', 'Saved backup.');
     await sees(page, `tcp · ${charlie.http}`);
     assert.doesNotMatch(await file(), /beat: 3h|grace/);
@@ -80,6 +80,42 @@ await play({
     assert.match(await anna.field('Token').inputValue(), /^qj1_/);
     await anna.press('Close');
     await eventually(async () => assert.match(await file(), /invites:/));
+  },
+
+  async 'if the answer is lost with the address of the page, the status tells the outcome'() {
+    const posts = /\/api\/(request|edit)$/;
+    await page.route(posts, async route => {
+      const response = await route.fetch(), { outcome } = await response.json();
+      await (response.ok() && !['refused', 'rejected', 'failed'].includes(outcome) ? route.abort() : route.fulfill({ response }));
+    });
+    for (const [label, id, outcome] of [['Make master', 'bravo', 'master'], ['Make master', 'alpha', 'master'], ['Standby', 'bravo', 'on standby']]) {
+      await confirm(anna, label, id);
+      await sees(page.locator('#toast [data-state=up]'), `${id} is ${outcome}.`);
+    }
+    await anna.finish('End standby: bravo', 'bravo is online.');
+    await page.route(posts, route => route.abort());
+    await anna.begin('Make master: bravo');
+    await anna.press('Make master');
+    await sees(dialog.getByRole('alert'), 'The master is alpha');
+    await anna.press('Cancel');
+  },
+
+  async 'stopping the service at whose address the page is warns, and names other ways in'() {
+    await page.route('**/api/status', async route => {
+      const json = await (await route.fetch()).json();
+      json.services[0].addresses = [`${new URL(page.url()).hostname}/8`];
+      await route.fulfill({ json });
+    });
+    await sees(page, /\/8/);
+    await anna.begin('Stop: web');
+    await sees(dialog, 'quorate service start web');
+    await audit(page);
+    await page.route('**/api/status', route => route.abort());
+    await anna.press('Stop');
+    await sees(dialog, 'This address no longer answers');
+    assert.equal(await dialog.getByRole('link', { name: 'bravo' }).getAttribute('href'), `${urls.bravo}#/cluster`);
+    await anna.press('Cancel');
+    await page.unrouteAll({ behavior: 'ignoreErrors' });
   },
 
   async 'a form that is open during a failover is saved, and the login holds on another node'() {

@@ -45,12 +45,12 @@ await play({
     await anna.begin('Add a check');
     await anna.press('Probe now');
     await anna.seesErrorAt('Name', 'This is required.');
-    await anna.enter({ Name: CHECK, URL: site.url, Group: MARKUP, Public: true, Every: '1s' });
-    for (const title of ['Options of HTTP', 'More options']) await anna.activate(dialog.getByText(title, { exact: true }));
-    await anna.enter({ Status: '2000', Headers: `X-Note: ${MARKUP}`, Bearer: SECRET, Fails: '1' });
+    await anna.enter({ Name: CHECK, URL: site.url, Group: MARKUP, 'Show on the public page': true, Interval: '1' });
+    for (const title of ['HTTP options', 'More options']) await anna.activate(dialog.getByText(title, { exact: true }));
+    await anna.enter({ 'Accepted status codes': '2000', 'Response headers': `X-Note: ${MARKUP}`, 'Bearer token': SECRET, 'Failures until down': '1' });
     await anna.press('Probe now');
-    await anna.seesErrorAt('Status', '2000');
-    await anna.enter({ Status: '200', Headers: '' });
+    await anna.seesErrorAt('Accepted status codes', '2000');
+    await anna.enter({ 'Accepted status codes': '200', 'Response headers': '' });
     site.failure = `body ${MARKUP}`;
     await anna.press('Probe now');
     await sees(dialog, `body ${MARKUP}`);
@@ -83,7 +83,7 @@ await play({
     await anna.begin('Plan maintenance');
     await anna.enter({ From: '2099-07-01T22:00', Until: '2099-07-01T21:00' });
     await anna.press('Save');
-    await anna.seesErrorAt('Until', 'not after');
+    await anna.seesErrorAt('Until', '“Until” is not after “From”');
     await anna.enter({ Until: '2099-07-01T23:30' });
     await audit(page);
     await anna.finish('Save', 'The maintenance is planned.');
@@ -116,8 +116,8 @@ await play({
   async 'an edit renames the check in its window too, and keeps the secret that the browser never got'() {
     const linked = page.url();
     await anna.begin('Edit');
-    assert.match(await anna.field('Bearer').inputValue(), /^REDACTED-/);
-    await anna.enter({ Name: 'Store', Every: '2s' });
+    assert.match(await anna.field('Bearer token').inputValue(), /^REDACTED-/);
+    await anna.enter({ Name: 'Store', Interval: '2s' });
     await anna.finish('Save', 'Saved Store.');
     await sees(page, /every 2\ss/, 'Latest incidents');
     assert.equal(page.url(), `${urls.alpha}checks/Store`);

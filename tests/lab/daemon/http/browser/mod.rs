@@ -62,6 +62,13 @@ fn a_newcomer_gets_an_alert_and_does_the_daily_jobs_on_a_phone() {
 }
 
 #[test]
+fn the_forms_need_no_yaml_and_a_selection_is_one_revision() {
+    if require(&["curl"]).is_some() {
+        play_signed_in("forms.mjs", &started(1, |_| String::new()), "phone");
+    }
+}
+
+#[test]
 fn the_pages_show_the_findings_and_are_green_only_on_current_reports() {
     play_signed_in("findings.mjs", &started(1, |_| String::new()), "");
 }

@@ -64,6 +64,7 @@ export class Operator {
   /** Presses a button, and waits for the report of its outcome. */
   async finish(name, outcome) {
     await this.press(name);
+    await this.dialog.waitFor({ state: 'detached' });
     await sees(this.page.locator('#toast'), outcome);
   }
 
