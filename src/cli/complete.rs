@@ -212,6 +212,7 @@ impl Offers<'_> {
             ("CHECK", NameKind::Check, "a check"),
             ("GROUP", NameKind::Group, "a group"),
             ("CONTACT", NameKind::Contact, "a contact"),
+            ("PAGE", NameKind::Page, "a public page"),
         ];
         for (_, kind, about) in kinds.into_iter().filter(|it| placeholder.contains(it.0)) {
             document.sections.names(kind).iter().for_each(|name| self.add(name, about));
@@ -225,13 +226,14 @@ impl Offers<'_> {
             self.add(second, spec.summary);
         }
         match before.operand() {
-            operand if operand.contains("CHECK") || operand.contains("CONTACT") => {
+            operand if ["CHECK", "CONTACT", "PAGE"].iter().any(|it| operand.contains(it)) => {
                 self.monitored(operand, before, paths);
             }
             "KEY=VALUE" => {
                 let section = match command {
                     "check add" | "check set" => "checks",
                     "contact add" | "contact set" => "contacts",
+                    "page add" | "page set" => "pages",
                     _ => return,
                 };
                 let entry = cluster::file().top.get(section).and_then(|key| key.mapping);

@@ -8,6 +8,7 @@ use quorate_config::settings::names::count;
 use quorate_config::settings::yaml_edit::YamlValue;
 use quorate_config::settings::{ConfigError, cluster};
 use quorate_monitor::settings::DOCUMENT_BYTES_MAX;
+use quorate_monitor::settings::pages::PAGES_MAX;
 use quorate_monitor::settings::silences::SILENCES_MAX;
 use quorate_protocol::text::one_line;
 
@@ -39,6 +40,7 @@ pub(super) struct Conversion {
     contact_names: Vec<[String; 2]>,
     /// Each window with its checks.
     silences: Vec<(EntryDraft, Vec<String>)>,
+    pages: Vec<EntryDraft>,
     /// The default contacts.
     pub(super) notify: Vec<String>,
     /// The lines of other top-level keys.
@@ -136,6 +138,17 @@ impl Conversion {
         }
     }
 
+    /// Adds the public page of some groups.
+    pub(super) fn page(&mut self, title: &str, entry: EntryDraft) {
+        match within(validated("page", entry), self.pages.len(), PAGES_MAX) {
+            Ok(entry) => {
+                entry.notes.iter().for_each(|note| self.notes.add("status page", title, note));
+                self.pages.push(entry);
+            }
+            Err(why) => self.leave_out("status page", title, &why),
+        }
+    }
+
     pub(super) fn check_names(&self) -> Vec<String> {
         self.checks.iter().map(|it| it.name.clone()).collect()
     }
@@ -224,6 +237,7 @@ impl Conversion {
             silences.push(entry);
         }
         text += &self.settings;
+        text += &section("pages", &mut self.pages.iter());
         text += &section("silences", &mut silences.iter());
         parse(&text)
             .map_err(|it| format!("it does not fit into a cluster.yaml: {}", it.message))?;

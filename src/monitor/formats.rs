@@ -342,7 +342,7 @@ pub struct PublicStatusReport {
 }
 
 /// A check on the public page.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, JsonSchema)]
 pub struct PublicCheckReport {
     /// Its name.
     pub name: String,

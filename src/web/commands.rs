@@ -84,6 +84,14 @@ fn enable(args: &mut Args) -> Parsed {
         let web = followed(&paths.socket, revision)?;
         console.print(&listing(&web))?;
         warn_of_links(&paths.socket, &web, console)?;
+        if url.is_some() {
+            console.note("quorate doctor on each node checks that it listens where the URL leads");
+        } else if web.url.is_none() && web.nodes.iter().filter(|it| it.url.is_some()).count() > 1 {
+            console.note(
+                "note: a browser signs in at each of these addresses separately, and an alert links \
+                 to the node that sends it; for one login, give a shared address with --url",
+            );
+        }
         if has_link {
             print_link(&web, &first, &token, console)?;
         }

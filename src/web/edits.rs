@@ -24,6 +24,7 @@ use quorate_system::clock::{self, Stopwatch, pause};
 use quorate_system::poll::Deadline;
 use serde_json::json;
 
+use super::grants::first_grant;
 use super::login::Visitor;
 use super::{ApiCall, ApiError, ApiResult, WebRouter};
 
@@ -145,6 +146,7 @@ impl WebRouter {
         least: Permission,
         change: &dyn Fn(&Visitor, &Document) -> Result<String, ApiError>,
     ) -> Result<EditReport, ApiError> {
+        let mut is_confirmed = false;
         self.commit(&mut |now| {
             let visitor = self.visitor(call, now)?;
             require(&visitor, least)?;
@@ -154,6 +156,13 @@ impl WebRouter {
             }
             // As with a key, only an administrator sends secrets.
             let is_admin = visitor.operator.permission == Permission::Admin;
+            if is_admin
+                && !is_confirmed
+                && let Some(what) = first_grant(&now.body, &body).map_err(ChangeError::from)?
+            {
+                self.reauthenticate(call, &visitor, &what)?;
+                is_confirmed = true;
+            }
             let body = if is_admin { body } else { masks::masked(&body) };
             let request = Request::Edit { revision: now.revision, body };
             let answer = self.operators.ask(&visitor.operator, call.client, &request)?.pop();

@@ -26,10 +26,12 @@ use quorate_node::peer_requests::{ANSWER_LIMIT, PeerRequests};
 use quorate_protocol::types::Position;
 use quorate_system::poll::Deadline;
 use quorate_system::thread::{lock, spawn};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::listener;
+use super::password::upgrade::FormerHashes;
 use super::public::PublicSite;
+use super::{listener, url_check};
 
 /// Starts the web interface. Monitoring has to be started before it.
 pub(crate) const EXTENSION: ExtensionSpec =
@@ -54,7 +56,7 @@ pub(super) struct WebInterface {
     pub(super) monitor: Arc<Monitor>,
     pub(super) settings: NodeSettings,
     pub(super) state_dir: PathBuf,
-    peers: Arc<PeerRequests>,
+    pub(super) peers: Arc<PeerRequests>,
     /// The state of the listener, for other nodes.
     reporter: Mutex<Option<WebReporter>>,
 }
@@ -62,19 +64,24 @@ pub(super) struct WebInterface {
 /// A request of another node.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-enum WebRequest {
+pub(super) enum WebRequest {
     /// Send the state of the web listener.
     Web,
     /// For the master: record that this session has ended.
     SignOut(SessionName),
+    /// For the master: answer `Noted` if every member verifies Argon2id hashes.
+    AllReadArgon2,
+    /// For the master: record these hashes, and delete those that have expired.
+    FormerHashes(FormerHashes),
 }
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-enum WebAnswer {
+pub(super) enum WebAnswer {
     Web(NodeWebReport),
-    /// The document at this position has the sign-out.
+    /// The document at this position has the record.
     Recorded(Position),
+    Noted,
     Refused(String),
     Unavailable(String),
 }
@@ -104,8 +111,8 @@ impl Extension for WebInterface {
         Some(Box::new(PublicSite::new(Arc::clone(&self.monitor))))
     }
 
-    fn doctor_obstacles(&self, _: &StatusReport) -> Vec<ObstacleReport> {
-        self.obstacle().into_iter().collect()
+    fn doctor_obstacles(&self, status: &StatusReport) -> Vec<ObstacleReport> {
+        self.obstacle().or_else(|| url_check::obstacle(self, status)).into_iter().collect()
     }
 }
 
@@ -124,6 +131,8 @@ impl WebInterface {
             let answer = match request {
                 WebRequest::Web => theirs.answer_web(),
                 WebRequest::SignOut(session) => theirs.answer_sign_out(&session),
+                WebRequest::AllReadArgon2 => theirs.answer_all_read_argon2(),
+                WebRequest::FormerHashes(added) => theirs.answer_former_hashes(&added),
             };
             Some((answer, Vec::new()))
         });
@@ -205,9 +214,9 @@ impl WebInterface {
         reports
     }
 
-    /// Has the master record that `session` has ended, and waits until this node knows of that.
-    pub(super) fn sign_out(&self, session: &SessionName) -> Result<(), String> {
-        match self.peers.ask_master(&WebRequest::SignOut(session.clone()))? {
+    /// Has the master change a record, and waits until this node knows of that.
+    pub(super) fn record(&self, request: &WebRequest) -> Result<(), String> {
+        match self.peers.ask_master(request)? {
             PeerAnswer::Recorded(position) => {
                 self.peers.await_position(position, ANSWER_LIMIT);
                 let is_known = self.driver.committed().position >= position;
@@ -222,9 +231,18 @@ impl WebInterface {
 
     fn answer_sign_out(&self, session: &SessionName) -> WebAnswer {
         let now_ms = self.monitor.now().wall.0;
-        let outcome = self.driver.update_record(SIGN_OUT_RECORD, |record: Option<SignOuts>| {
+        self.update_record(SIGN_OUT_RECORD, |record: &mut SignOuts| record.add(session, now_ms))
+    }
+
+    /// On the master: commits what `change` makes of the record of that name.
+    pub(super) fn update_record<T: Default + Serialize + DeserializeOwned>(
+        &self,
+        name: &str,
+        change: impl Fn(&mut T),
+    ) -> WebAnswer {
+        let outcome = self.driver.update_record(name, |record: Option<T>| {
             let mut record = record.unwrap_or_default();
-            record.add(session, now_ms);
+            change(&mut record);
             Some(record)
         });
         match outcome {

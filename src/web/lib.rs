@@ -15,10 +15,13 @@
 mod extension;
 mod listener;
 mod certificate;
+mod url_check;
 mod guards;
 pub mod session;
 pub mod throttle;
+pub mod password;
 mod login;
+pub mod grants;
 mod edits;
 mod declarations;
 mod static_files;
@@ -78,6 +81,7 @@ struct ApiCall<'a> {
 struct ApiBody {
     name: String,
     password: String,
+    /// The present password, for a new one or for an edit that grants access.
     current: String,
     token: String,
     remember: bool,
@@ -167,7 +171,7 @@ impl WebRouter {
         let document = self.pages.driver.committed();
         let visitor = self.visitor(call, &document)?;
         match (is_post, path) {
-            (false, "session") => self.renew(visitor, &document),
+            (false, "session") => self.renew(call, visitor, &document),
             (false, "document") => edits::document(document.revision, &document.body),
             (true, "revision") => {
                 edits::document(call.body.revision, &self.body_of(call.body.revision, &document)?)

@@ -8,7 +8,7 @@ use std::time::Duration;
 use log::Level;
 use quorate_config::settings::cluster::hash;
 use quorate_config::settings::operators::Operator;
-use quorate_config::settings::password::PasswordHash;
+use quorate_config::settings::password::{HashScheme, PasswordHash};
 use quorate_config::settings::yaml_edit;
 use quorate_config::wire::attachment;
 use quorate_config::wire::codec::quoted;
@@ -21,15 +21,14 @@ use quorate_system::clock::{self, pause};
 use quorate_system::thread::{lock, spawn};
 use serde_json::json;
 
-use super::extension::WebInterface;
+use super::extension::{WebInterface, WebRequest};
 use super::guards::CSRF_HEADER;
+use super::password::upgrade::{self, RunningUpkeep};
+use super::password::{self, SALT_BYTES, strength};
 use super::session::{CookieKind, WebSession};
 use super::throttle::{Guesser, LoginThrottle};
 use super::{ApiCall, ApiError, ApiResult, WebRouter};
 
-/// OWASP's Authentication Cheat Sheet asks for this length where there is no second factor.
-const PASSWORD_CHARS_MIN: usize = 15;
-const PASSWORD_CHARS_MAX: usize = 256;
 /// The pause between attempts to record a sign-out.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
@@ -39,6 +38,7 @@ pub(super) struct SignIn {
     throttle: LoginThrottle,
     /// Sessions that were signed out here, and that no master has recorded yet.
     unrecorded: Mutex<Vec<SessionName>>,
+    pub(super) upkeep: RunningUpkeep,
 }
 
 /// An authenticated operator.
@@ -120,13 +120,27 @@ impl WebRouter {
         let mut cookies = call.request.headers("cookie").flat_map(|it| it.split(';'));
         let value = cookies.find_map(|it| it.trim().strip_prefix(name.as_str()))?;
         let password_of = |name: &str| self.operators.named(document, name)?.password;
-        WebSession::verified(value, &document.config, &password_of, self.now_ms())
+        let now_ms = self.now_ms();
+        let former_of = |name: &str| {
+            upgrade::former_hash(document, &self.operators.named(document, name)?, now_ms)
+        };
+        WebSession::verified(value, &document.config, &password_of, now_ms)
+            .or_else(|| WebSession::verified(value, &document.config, &former_of, now_ms))
     }
 
-    /// `GET /api/session`.
-    pub(super) fn renew(&self, mut visitor: Visitor, document: &Document) -> ApiResult {
+    /// `GET /api/session`. Both cookies are signed again, with the present hash.
+    pub(super) fn renew(
+        &self,
+        call: &ApiCall<'_>,
+        mut visitor: Visitor,
+        document: &Document,
+    ) -> ApiResult {
         visitor.session.iter_mut().for_each(|session| session.renewed_ms = self.now_ms());
-        self.session_answer(&visitor, None, document)
+        self.prune_former_hashes(document);
+        let device = self.cookie(call, document, CookieKind::Device).filter(|it| {
+            it.kind == CookieKind::Device && it.operator == visitor.operator.name.as_str()
+        });
+        self.session_answer(&visitor, device.as_ref(), document)
     }
 
     /// `POST /api/login`.
@@ -139,7 +153,9 @@ impl WebRouter {
         let stored = operator.as_ref().and_then(|it| it.password.as_ref());
         let is_right = self.verify(client, call.client, stored, &call.body.password)?;
         let wrong = || ApiError::new(401, "wrong name or password");
-        self.begin(call, operator.filter(|_| is_right).ok_or_else(wrong)?, &document)
+        let operator = operator.filter(|_| is_right).ok_or_else(wrong)?;
+        self.upgrade_hash(&operator, &call.body.password);
+        self.begin(call, operator, &document)
     }
 
     /// `POST /api/setup`. The link has 256 random bits, so it needs no throttle, and works for an
@@ -162,23 +178,41 @@ impl WebRouter {
                 ApiError::new(401, reason)
             })
         };
-        owner(&self.pages.driver.committed())?;
-        self.set_password(call, Guesser::Known(random_id()?), &owner)
+        self.set_password(call, &owner)
     }
 
     /// `POST /api/password`.
     pub(super) fn change_password(&self, call: &ApiCall<'_>, visitor: &Visitor) -> ApiResult {
-        let client = Guesser::Known(visitor.own_session()?.id);
-        check_length(&call.body.password)?;
-        if !self.verify(
-            client,
-            call.client,
-            visitor.operator.password.as_ref(),
-            &call.body.current,
-        )? {
-            return Err(ApiError::new(422, "the current password is wrong").at("current"));
+        self.check_current(call, visitor)?;
+        self.set_password(call, &|document| Ok(self.visitor(call, document)?.operator))
+    }
+
+    /// Requires the password again, to do `what`. A proxy that names the operator decides by itself
+    /// when to ask.
+    pub(super) fn reauthenticate(
+        &self,
+        call: &ApiCall<'_>,
+        visitor: &Visitor,
+        what: &str,
+    ) -> Result<(), ApiError> {
+        if visitor.session.is_none() {
+            return Ok(());
         }
-        self.set_password(call, client, &|document| Ok(self.visitor(call, document)?.operator))
+        if call.body.current.is_empty() {
+            let reason = format!("enter your password again to {what}");
+            return Err(ApiError::new(403, &reason).at("current"));
+        }
+        self.check_current(call, visitor)
+    }
+
+    /// Failures are charged to the session, from whatever address it is used.
+    fn check_current(&self, call: &ApiCall<'_>, visitor: &Visitor) -> Result<(), ApiError> {
+        let client = Guesser::Known(visitor.own_session()?.id);
+        let stored = visitor.operator.password.as_ref();
+        if self.verify(client, call.client, stored, &call.body.current)? {
+            return Ok(());
+        }
+        Err(ApiError::new(422, "the current password is wrong").at("current"))
     }
 
     /// `POST /api/logout`. Other nodes learn of it from the master.
@@ -209,8 +243,13 @@ impl WebRouter {
         stored: Option<&PasswordHash>,
         password: &str,
     ) -> Result<bool, ApiError> {
-        let mut verify = || PasswordHash::verify(stored, password);
-        let is_right = self.sign_in.throttle.attempt(client, &mut verify).map_err(throttled)?;
+        let (body, mut verdict) = (self.pages.driver.committed().body, Ok(false));
+        let mut verify = || {
+            verdict = password::verify(stored, password, &body);
+            matches!(verdict, Ok(true))
+        };
+        self.sign_in.throttle.attempt(client, &mut verify).map_err(throttled)?;
+        let is_right = verdict?;
         if !is_right {
             // The name is not logged: it may be a password in the wrong field.
             log::warn!("web: wrong name or password from {address}");
@@ -223,16 +262,16 @@ impl WebRouter {
     fn set_password(
         &self,
         call: &ApiCall<'_>,
-        client: Guesser,
         owner: &dyn Fn(&Document) -> Result<Operator, ApiError>,
     ) -> ApiResult {
-        check_length(&call.body.password)?;
-        let (salt, mut password) = (identity::random()?, None);
-        let mut compute = || {
-            password = Some(PasswordHash::new(&call.body.password, &salt));
-            true
-        };
-        self.sign_in.throttle.attempt(client, &mut compute).map_err(throttled)?;
+        let document = self.pages.driver.committed();
+        let name = owner(&document)?.name;
+        let names = [name.as_str(), &document.config.name];
+        if let Some(why) = strength::weakness(&call.body.password, &names) {
+            return Err(ApiError::new(422, &why).at("password"));
+        }
+        let (scheme, salt): (_, [u8; SALT_BYTES]) = (self.web.common_scheme(), identity::random()?);
+        let password = Some(self.sign_in.hashed(scheme, &call.body.password, &salt)?);
         let mut changed = None;
         self.commit(&mut |document| {
             let (password, old) = (password.clone(), owner(document)?);
@@ -289,19 +328,27 @@ impl WebRouter {
 }
 
 impl SignIn {
+    /// Hashes a password of an authenticated operator, in turn with all other hashes.
+    pub(super) fn hashed(
+        &self,
+        scheme: HashScheme,
+        password: &str,
+        salt: &[u8],
+    ) -> Result<PasswordHash, ApiError> {
+        let mut outcome = None;
+        let mut compute = || {
+            outcome = Some(password::hashed(scheme, password, salt));
+            true
+        };
+        self.throttle.attempt(Guesser::Known(random_id()?), &mut compute).map_err(throttled)?;
+        Ok(outcome.expect("the throttle has run it")?)
+    }
+
     fn record(&self, web: &WebInterface, session: &SessionName) -> Result<(), String> {
-        web.sign_out(session)?;
+        web.record(&WebRequest::SignOut(session.clone()))?;
         lock(&self.unrecorded).retain(|other| other != session);
         Ok(())
     }
-}
-
-fn check_length(password: &str) -> Result<(), ApiError> {
-    if (PASSWORD_CHARS_MIN..=PASSWORD_CHARS_MAX).contains(&password.chars().count()) {
-        return Ok(());
-    }
-    let reason = format!("a password has {PASSWORD_CHARS_MIN} to {PASSWORD_CHARS_MAX} characters");
-    Err(ApiError::new(422, &reason).at("password"))
 }
 
 fn random_id() -> Result<u128, ApiError> {

@@ -7,7 +7,8 @@
 //! signed  = context, cluster, generation, the operator's password hash, the five fields
 //! ```
 //!
-//! The hash is signed but not sent: a session ends when the password is changed or removed.
+//! The hash is signed but not sent: a session ends when the password is changed or removed. For
+//! another hash of the same password, see `password::upgrade`.
 
 use base64ct::{Base64UrlUnpadded, Encoding};
 use quorate_config::settings::cluster::hash;

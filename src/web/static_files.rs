@@ -20,6 +20,7 @@ macro_rules! assets {
 static SHARED: &[(&str, &str)] =
     assets!["base.css" "charts.js" "dom.js" "format.js" "parts.js" "requests.js"];
 static OF_STATUS_PAGE: &[(&str, &str)] = assets![
+    "password_prompt.js" "group_pages.js"
     "page.css" "page.js" "store.js" "headline.js" "checks.js" "check.js" "incidents.js"
     "cluster.js" "links.js" "account.js" "forms.css" "session.js" "sign_in.js" "dialog.js"
     "inputs.js" "fields.js" "editor.js" "controls.js" "settings.js"
@@ -58,7 +59,9 @@ pub(super) fn web_file(path: &str) -> Option<HttpResponse> {
 }
 
 fn status_page(access: &str) -> HttpResponse {
-    STATUS_PAGE.page(include_str!("assets/page.html"), &[("access", access)])
+    // Not left to the styles, which do not load below a sub-path.
+    let hidden = if access == "read-only" { "" } else { "hidden" };
+    STATUS_PAGE.page(include_str!("assets/page.html"), &[("access", access), ("hidden", hidden)])
 }
 
 impl PageAssets {

@@ -130,7 +130,8 @@ pub(crate) fn row<'a>(path: &'a str, reply: &Reply) -> &'a str {
         page @ ("/status" | "/cluster" | "/history" | "/config") if reply.status == 200 => page,
         "/status" | "/cluster" | "/history" | "/config" => "503",
         "/checks" | "/incidents" | "/uptime" if reply.status == 503 => "503",
-        page @ ("/checks" | "/incidents" | "/uptime" | "/public/status.json") => page,
+        page @ ("/checks" | "/incidents" | "/uptime") => page,
+        page if page.starts_with("/public/") => "/public/status.json",
         page if page.starts_with("/checks/") => "/checks/NAME",
         _ => "/master",
     }

@@ -83,6 +83,7 @@ pub enum NameKind {
     Check,
     Group,
     Contact,
+    Page,
 }
 
 static INSTALLED: OnceLock<&'static Extension> = OnceLock::new();
@@ -139,6 +140,7 @@ pub(super) const UNREAD_KEYS: &[Key] = &[
     unread("silences"),
     unread("watch"),
     unread("public"),
+    unread("pages"),
 ];
 
 const fn unread(name: &'static str) -> Key {
@@ -196,7 +198,7 @@ pub(super) fn read_sections(
         table.entries().iter().any(|(key, value)| key == name && !is_empty(value))
     };
     // The other sections only say how these are carried out.
-    let is_monitoring = ["checks", "contacts", "heartbeat"].into_iter().any(is_set);
+    let is_monitoring = ["checks", "contacts", "heartbeat", "pages"].into_iter().any(is_set);
     // Only the full build can tell what its value means.
     let has_web = table.entries().iter().any(|(key, _)| key == "web");
     Ok(Box::new(UnreadSections { is_monitoring, has_web }))

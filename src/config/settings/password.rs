@@ -1,66 +1,126 @@
-//! Password hashes: PBKDF2-HMAC-SHA256 in the PHC string format, `$pbkdf2-sha256$i=N$SALT$HASH`,
-//! with salt and hash in Base64 without padding.
+//! Stored password hashes in the PHC string format, with salt and digest in Base64 without padding.
+//! Only the web interface computes them.
+//!
+//! ```text
+//! $argon2id$v=19$m=KIB,t=PASSES,p=LANES$SALT$DIGEST
+//! $pbkdf2-sha256$i=ITERATIONS$SALT$DIGEST
+//! ```
 
 use std::fmt;
 use std::num::NonZeroU32;
 
 use base64ct::{Base64Unpadded, Encoding};
-use ring::pbkdf2::{self, PBKDF2_HMAC_SHA256};
 
 use super::error::ConfigError;
+use super::keys::Release;
 use super::reader::Field;
 
-/// OWASP's Password Storage Cheat Sheet recommends this count for HMAC-SHA256.
-const ITERATIONS: NonZeroU32 = NonZeroU32::new(600_000).expect("it is not zero");
-/// More would keep all other sign-ins waiting.
+pub const DIGEST_BYTES: usize = 32;
+/// The most memory that a stored hash can make a node use.
+pub const MEMORY_KIB_MAX: u32 = 64 << 10;
+/// More work would keep all other sign-ins waiting.
 const ITERATIONS_MAX: u32 = 10_000_000;
-const PREFIX: &str = "$pbkdf2-sha256$i=";
-const HASH_BYTES: usize = 32;
+const PASSES_MAX: u32 = 10;
+const LANES_MAX: u32 = 8;
+/// What the `argon2` crate requires at least.
+const LANE_KIB_MIN: u32 = 8;
+const ARGON2_SALT_BYTES_MIN: usize = 8;
+
+/// A hash function with its cost.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum HashScheme {
+    Argon2id {
+        memory_kib: u32,
+        passes: u32,
+        lanes: u32,
+    },
+    /// With HMAC-SHA256. Release 0.9 knows no other scheme.
+    Pbkdf2 {
+        iterations: NonZeroU32,
+    },
+}
+
+impl HashScheme {
+    /// Both costs are those of OWASP's Password Storage Cheat Sheet.
+    pub const ARGON2ID: Self = Self::Argon2id { memory_kib: 19_456, passes: 2, lanes: 1 };
+    pub const PBKDF2: Self =
+        Self::Pbkdf2 { iterations: NonZeroU32::new(600_000).expect("it is not zero") };
+
+    /// How a hash of this function begins, at any cost.
+    pub const fn prefix(self) -> &'static str {
+        match self {
+            Self::Argon2id { .. } => "$argon2id$v=19$",
+            Self::Pbkdf2 { .. } => "$pbkdf2-sha256$",
+        }
+    }
+
+    /// None if the function is unknown, or its cost is beyond the limits.
+    fn parse(text: &str) -> Option<Self> {
+        let number = |text: &str, name: &str, most: u32| {
+            text.strip_prefix(name)?.parse().ok().filter(|it: &NonZeroU32| it.get() <= most)
+        };
+        if let Some(cost) = text.strip_prefix(Self::PBKDF2.prefix()) {
+            return Some(Self::Pbkdf2 { iterations: number(cost, "i=", ITERATIONS_MAX)? });
+        }
+        let mut costs = text.strip_prefix(Self::ARGON2ID.prefix())?.splitn(3, ',');
+        let memory_kib = number(costs.next()?, "m=", MEMORY_KIB_MAX)?.get();
+        let passes = number(costs.next()?, "t=", PASSES_MAX)?.get();
+        let lanes = number(costs.next()?, "p=", LANES_MAX)?.get();
+        (memory_kib >= lanes * LANE_KIB_MIN).then_some(Self::Argon2id { memory_kib, passes, lanes })
+    }
+}
 
 /// The `password` of an operator. One in a format of a later release matches no password.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct PasswordHash(String);
 
 impl PasswordHash {
-    /// Hashes `password`, which is slow on purpose.
-    pub fn new(password: &str, salt: &[u8; 16]) -> Self {
-        let mut hash = [0; HASH_BYTES];
-        pbkdf2::derive(PBKDF2_HMAC_SHA256, ITERATIONS, salt, password.as_bytes(), &mut hash);
-        let [salt, hash] = [&salt[..], &hash].map(Base64Unpadded::encode_string);
-        Self(format!("{PREFIX}{ITERATIONS}${salt}${hash}"))
-    }
-
-    /// Whether `stored` is a hash of `password`. Without one it takes as long, so that the time
-    /// does not reveal which operators exist.
-    pub fn verify(stored: Option<&Self>, password: &str) -> bool {
-        let parts = stored.and_then(Self::parts);
-        let is_usable = parts.is_some();
-        let (iterations, salt, hash) = parts.unwrap_or((ITERATIONS, vec![0], vec![0; HASH_BYTES]));
-        let verdict =
-            pbkdf2::verify(PBKDF2_HMAC_SHA256, iterations, &salt, password.as_bytes(), &hash);
-        verdict.is_ok() && is_usable
+    pub fn new(scheme: HashScheme, salt: &[u8], digest: &[u8; DIGEST_BYTES]) -> Self {
+        let cost = match scheme {
+            HashScheme::Argon2id { memory_kib, passes, lanes } => {
+                format!("m={memory_kib},t={passes},p={lanes}")
+            }
+            HashScheme::Pbkdf2 { iterations } => format!("i={iterations}"),
+        };
+        let [salt, digest] = [salt, digest].map(Base64Unpadded::encode_string);
+        Self(format!("{}{cost}${salt}${digest}", scheme.prefix()))
     }
 
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
-    fn parts(&self) -> Option<(NonZeroU32, Vec<u8>, Vec<u8>)> {
-        let (count, rest) = self.0.strip_prefix(PREFIX)?.split_once('$')?;
-        let (salt, hash) = rest.split_once('$')?;
-        let count = count.parse().ok().filter(|it: &NonZeroU32| it.get() <= ITERATIONS_MAX)?;
-        let hash = Base64Unpadded::decode_vec(hash).ok().filter(|it| it.len() == HASH_BYTES)?;
-        Some((count, Base64Unpadded::decode_vec(salt).ok()?, hash))
+    /// Its scheme, salt and digest; none if this release does not compute such a hash.
+    pub fn parts(&self) -> Option<(HashScheme, Vec<u8>, [u8; DIGEST_BYTES])> {
+        let mut parts = self.0.rsplitn(3, '$');
+        let digest = Base64Unpadded::decode_vec(parts.next()?).ok()?.try_into().ok()?;
+        let salt = Base64Unpadded::decode_vec(parts.next()?).ok()?;
+        let scheme = HashScheme::parse(parts.next()?)?;
+        let is_usable =
+            matches!(scheme, HashScheme::Pbkdf2 { .. }) || salt.len() >= ARGON2_SALT_BYTES_MIN;
+        is_usable.then_some((scheme, salt, digest))
     }
 
     /// No error quotes the value: it may be the password itself.
     pub(super) fn read(field: &Field<'_>) -> Result<Self, ConfigError> {
         let hash = Self(field.as_text().unwrap_or_default().to_owned());
+        let is_argon2 = hash.0.starts_with(HashScheme::ARGON2ID.prefix());
+        if is_argon2 {
+            field.requires(Release::V0_10);
+        }
         if hash.parts().is_some() || hash.0.starts_with("REDACTED-") || field.ignores_unknown() {
             return Ok(hash);
         }
+        let message = if is_argon2 {
+            format!(
+                "an Argon2id hash needs at most m={MEMORY_KIB_MAX},t={PASSES_MAX},p={LANES_MAX}, a \
+                 salt of at least {ARGON2_SALT_BYTES_MIN} bytes, and a digest of {DIGEST_BYTES}"
+            )
+        } else {
+            "`password` must be a hash, not the password itself".to_owned()
+        };
         Err(field
-            .problem("`password` must be a hash, not the password itself")
+            .problem(message)
             .hint("`quorate operator password NAME` prints a link at which to set it"))
     }
 }

@@ -3,8 +3,9 @@
 
 use std::borrow::Cow;
 
-/// Longest head of a request, in bytes (H49).
-pub const HEAD_BYTES_MAX: usize = 8 << 10;
+/// Longest head of a request, in bytes (H49). nginx passes on as much, and the cookies of a
+/// sign-on proxy can need it.
+pub const HEAD_BYTES_MAX: usize = 32 << 10;
 /// Most header fields in a request.
 pub const HEADERS_MAX: usize = 64;
 

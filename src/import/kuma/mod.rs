@@ -4,10 +4,12 @@
 mod monitors;
 mod notifications;
 mod maintenance;
+mod pages;
 
 use std::collections::BTreeMap;
 use std::mem;
 
+use self::pages::StatusPages;
 use super::conversion::Conversion;
 use super::draft::EntryDraft;
 use super::foreign::{Foreign, is_among};
@@ -97,6 +99,13 @@ impl<'a> Tables<'a> {
         values
     }
 
+    /// The names of the groups around the monitor at `place`, as the name of one group.
+    fn group_path(&self, place: usize) -> String {
+        let name = |it: &usize| self.monitors.0[*it].text("name").trim();
+        let names: Vec<_> = self.lineage(place).iter().map(name).collect();
+        names[..names.len() - 1].join(" / ")
+    }
+
     /// The places of the groups around the monitor at `place`, from the outermost, and its own.
     fn lineage(&self, place: usize) -> Vec<usize> {
         let parent = |place: &usize| self.monitors.place(self.monitors.0[*place].text("parent"));
@@ -127,7 +136,8 @@ pub(super) fn convert(root: &mut Foreign, conversion: &mut Conversion) {
         conversion.contact(config, [row.text("id"), row.text("name")], drafted);
     }
     let (tables, windows) = (Tables::of(root), Rows::of(root, "maintenance", "id"));
-    let names = add_checks(root, &tables, conversion);
+    let mut pages = StatusPages::of(root, &tables);
+    let names = add_checks(root, &tables, &mut pages, conversion);
     let mut covered = vec![Vec::new(); windows.0.len()];
     let linked = tables.linked(root.items("monitor_maintenance"), "maintenance_id");
     for (place, name) in names {
@@ -144,32 +154,19 @@ pub(super) fn convert(root: &mut Foreign, conversion: &mut Conversion) {
             conversion.silence(row.text("title"), drafted, &checks);
         }
     }
-    let mut pages = root.items("status_page").iter().filter(|page| is_open(page));
-    if let Some(page) = pages.next() {
-        let mut public = EntryDraft::default();
-        public.copy(page, "title=title text=description");
-        conversion.settings(EntryDraft::default().nest("public", &mut public));
-    }
-    for page in pages {
-        conversion.notes.add(
-            "status page",
-            page.text("title"),
-            "its checks are on the one public page",
-        );
-    }
+    pages.add(&tables, conversion);
 }
 
 /// Adds the monitors, and returns the place and the name of each that became a check.
 fn add_checks(
     root: &Foreign,
     tables: &Tables<'_>,
+    pages: &mut StatusPages<'_>,
     conversion: &mut Conversion,
 ) -> Vec<(usize, String)> {
-    let [tags, sections, pages] =
-        ["tag", "group", "status_page"].map(|it| Rows::of(root, it, "id"));
+    let tags = Rows::of(root, "tag", "id");
     let mut notified = tables.linked(root.items("monitor_notification"), "notification_id");
     let tagged = tables.linked(root.items("monitor_tag"), "tag_id");
-    let shown = tables.linked(root.items("monitor_group"), "group_id");
     let mut domains = Rows::of(root, "domain_expiry", "domain");
     let (all, mut names) = (tables.monitors.0, Vec::new());
     for (monitor, ids) in all.iter().zip(&mut notified) {
@@ -181,22 +178,15 @@ fn add_checks(
         let lineage = tables.lineage(place);
         let notify: Vec<_> =
             lineage.iter().flat_map(|it| &notified[*it]).map(|id| ("", *id)).collect();
-        let path: Vec<_> = lineage.iter().map(|it| all[*it].text("name").trim()).collect();
         let is_paused = lineage.iter().any(|it| all[*it].is_off("active"));
-        // Before 1.13 there is one status page, which has no row.
-        let is_public = |section: &&Foreign| {
-            let page = section.text("status_page_id");
-            section.is_on("public") && (page.is_empty() || pages.row(page).is_some_and(is_open))
-        };
-        let section = shown[place].iter().filter_map(|id| sections.row(id)).find(is_public);
         let own_tags =
             tagged[place].iter().filter_map(|id| tags.row(id)).chain(monitor.items("tags"));
         let own_tags: Vec<_> = own_tags.map(|tag| tag.text("name")).collect();
         let drafted = monitors::check(monitor, tables).map(|mut check| {
-            check.group(section.map_or("", |it| it.text("name")));
-            check.group(&path[..path.len() - 1].join(" / ")).tags(&own_tags);
+            pages.set_group(&mut check, place, &tables.group_path(place));
+            check.tags(&own_tags);
             check.description(monitor.text("description"));
-            check.switch("public", section.is_some()).switch("paused", is_paused);
+            check.switch("public", pages.is_on_main_page(place)).switch("paused", is_paused);
             check
         });
         let name = conversion.check(monitor.text("name"), monitor, drafted, &notify);
@@ -224,10 +214,6 @@ fn domain(monitor: &Foreign, domains: &mut Rows<'_>) -> Option<String> {
     }
     domains.1.remove(name);
     Some(name.to_owned())
-}
-
-fn is_open(page: &Foreign) -> bool {
-    !page.is_off("published") && page.text("password").is_empty()
 }
 
 /// Makes `root` a mapping of tables, with the database's names of columns, and their JSON parsed.

@@ -256,11 +256,11 @@ fn effect(socket: &ResolvedPath, command: &MonitorCommand) -> Result<String, Fai
         }
         MonitorCommand::AddNote { check, .. } => {
             let settings = settings::parse(&committed(socket)?.body).map_err(invalid)?;
-            let mut public = settings.iter().flat_map(|it| &it.checks).filter(|it| it.is_public);
-            if public.any(|it| check.as_ref().is_none_or(|name| *name == it.name)) {
+            if settings.is_some_and(|it| it.publishes_note(check.as_ref())) {
                 "the note is on the public page".into()
             } else {
-                "the note is recorded, but not public: that requires a check with `public: true`"
+                "the note is recorded, but not public: that requires a check with `public: true`; \
+                 the page of a group shows only notes with --check"
                     .into()
             }
         }

@@ -1,5 +1,5 @@
-//! Commands that add, change and remove an entry of `checks` or `contacts`, from `KEY=VALUE` words.
-//! The parser of cluster.yaml decides whether the entry is valid.
+//! Commands that add, change and remove an entry of `checks`, `contacts` or `pages`, from
+//! `KEY=VALUE` words. The parser of cluster.yaml decides whether the entry is valid.
 
 use quorate_cli::args::{Args, UsageError};
 use quorate_cli::client::committed;
@@ -23,7 +23,7 @@ use crate::daemon::control::MonitorRequest;
 use crate::formats::ProbesReport;
 use crate::settings::{self, CHECK, CONTACT, Monitoring, review};
 
-/// One of the two lists, and how messages name its entries.
+/// One of the lists, and how messages name its entries.
 struct List {
     key: &'static str,
     noun: &'static str,
@@ -39,7 +39,7 @@ const CHECKS: List = List {
     key: "checks",
     noun: "check",
     placeholder: "CHECK",
-    example: "http",
+    example: "http=URL",
     mapping: &CHECK,
     names: review::check_names,
     kind: |all, name| all.check(name).map(|it| it.kind()),
@@ -48,10 +48,19 @@ const CONTACTS: List = List {
     key: "contacts",
     noun: "contact",
     placeholder: "CONTACT",
-    example: "ntfy",
+    example: "ntfy=URL",
     mapping: &CONTACT,
     names: review::contact_names,
     kind: |all, name| all.contact(name).map(|it| it.kind()),
+};
+const PAGES: List = List {
+    key: "pages",
+    noun: "page",
+    placeholder: "PAGE",
+    example: "group=GROUP",
+    mapping: &settings::pages::PAGE,
+    names: settings::pages::names,
+    kind: |_, _| None,
 };
 
 const NO_PROBE: Flag = switch("no-probe", "do not probe the check afterwards");
@@ -169,7 +178,39 @@ pub(crate) const CONTACT_REMOVE: CommandSpec = CommandSpec {
     ..spec("contact remove", Monitor, "remove a recipient of alerts", parse)
 };
 
+pub(crate) const PAGE_ADD: CommandSpec = CommandSpec {
+    operand: Operand::OneThenMany("PAGE", "KEY=VALUE"),
+    flags: &[DRY_RUN, WAIT, JSON],
+    about: "Publishes all checks of a group at /public/PAGE/, and takes them off the main\n\
+            public page. group=NAME names the group, or several with commas. The other\n\
+            keys are title, text, link and logo. See status-pages.md.",
+    exits: EXITS,
+    examples: "quorate page add acme group=Acme title='Acme status'",
+    ..spec("page add", Monitor, "add a public page for a group, or replace it", parse)
+};
+
+pub(crate) const PAGE_SET: CommandSpec = CommandSpec {
+    operand: Operand::OneThenMany("PAGE", "KEY=VALUE"),
+    flags: &[DRY_RUN, WAIT, JSON],
+    about: "Changes these keys, written as for `quorate page add`, and keeps the others.\n\
+            KEY= removes a key. name=NEW moves the page to another address.",
+    exits: EXITS,
+    examples: "quorate page set acme link=https://acme.example.net/",
+    ..spec("page set", Monitor, "change keys of the public page of a group", parse)
+};
+
+pub(crate) const PAGE_REMOVE: CommandSpec = CommandSpec {
+    operand: Operand::One("PAGE"),
+    flags: &[DRY_RUN, WAIT, JSON],
+    about: "Its checks stay. It is refused if the main public page would then show one of\n\
+            them because of its `public: true`.",
+    exits: EXITS,
+    examples: "quorate page remove acme",
+    ..spec("page remove", Monitor, "remove the public page of a group", parse)
+};
+
 fn parse(args: &mut Args) -> Parsed {
+    let shows_page = matches!(args.command, Some("page add" | "page set")) && !args.has("dry-run");
     let is_probed = matches!(args.command, Some("check add" | "check set"))
         && !["no-probe", "dry-run", "json"].iter().any(|flag| args.has(flag));
     let (command, flags) = (EntryCommand::parse(args)?, ChangeFlags::parse(args)?);
@@ -187,6 +228,12 @@ fn parse(args: &mut Args) -> Parsed {
             command.edits(settings.as_ref()).map_err(|why| Failure::new(Exit::Usage, why))?;
         let final_name = new_name(&edits).unwrap_or(name).to_owned();
         let exit = change::edit(&paths.socket, &Change::Entries(edits), flags, console)?;
+        if shows_page && exit == Exit::Done {
+            let settings = settings::parse(&committed(&paths.socket)?.body).map_err(invalid)?;
+            if let Some(text) = settings.and_then(|it| it.describe_page(&final_name)) {
+                console.note(&text);
+            }
+        }
         // The check is committed, so a probe that fails must not look like a failed edit.
         if is_probed
             && exit == Exit::Done
@@ -215,7 +262,7 @@ pub struct EntryCommand {
 impl EntryCommand {
     pub fn parse(args: &mut Args) -> Result<Self, UsageError> {
         let (noun, verb) = args.command.and_then(|name| name.split_once(' ')).unwrap_or_default();
-        let list = if noun == CONTACTS.noun { &CONTACTS } else { &CHECKS };
+        let list = [&CONTACTS, &PAGES].into_iter().find(|it| it.noun == noun).unwrap_or(&CHECKS);
         let is_default = match (args.has("default"), args.has("no-default")) {
             (true, true) => return Err(args.error("use either --default or --no-default")),
             (false, false) => None,
@@ -231,7 +278,7 @@ impl EntryCommand {
             let List { placeholder, example, .. } = list;
             return Err(args.error(format!(
                 "{placeholder} or KEY=VALUE is missing: write quorate {noun} {verb} NAME \
-                 {example}=URL, for example"
+                 {example}, for example"
             )));
         }
         let command = Self { list, verb, name, words, is_default };
@@ -309,7 +356,8 @@ impl EntryCommand {
             }
         }
         // A rename is recognized by the other keys, unless they change too (M16).
-        if renaming.is_some() && !edits.is_empty() && pairs.iter().all(|(key, _)| key != "was") {
+        let lacks_was = mapping.has("was") && pairs.iter().all(|(key, _)| key != "was");
+        if renaming.is_some() && !edits.is_empty() && lacks_was {
             edits.push(at(&["was"], Some(YamlValue::Word(name.to_owned()))));
         }
         edits.extend(renaming);

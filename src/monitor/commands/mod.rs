@@ -52,12 +52,16 @@ pub const CAPABILITY: Capability = Capability {
         actions::SILENCE,
         actions::BEAT,
         actions::NOTE,
+        entry::PAGE_ADD,
+        entry::PAGE_SET,
+        entry::PAGE_REMOVE,
         REPORT,
     ],
     listed_before: "status",
     groups: &[
         Group { name: "contact", summary: "list and change the recipients of alerts" },
         Group { name: "notify", summary: "send test messages" },
+        Group { name: "page", summary: "change the public pages of groups" },
     ],
     daemon: Some(crate::daemon::EXTENSION),
 };

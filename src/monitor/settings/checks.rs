@@ -53,10 +53,12 @@ keys! {
         #[label = "Group"]
         #[help = "Pages list the check under this heading."]
         group: Option<Name> = NAME,
-        /// The public page shows its name and state.
+        /// The main public page shows its name and state. If its group has a page, that page shows it
+        /// instead, unless `false` is written here.
         #[label = "Show on the public page"]
-        #[help = "Visitors see the name and the state, but not the target."]
-        public: bool = SWITCH.or("false"),
+        #[help = "Visitors see the name and the state, but not the target. If its group has a page, \
+                  only that page shows the check, also without this box."]
+        public: Option<bool> = SWITCH.without("off, except on the page of its group"),
         /// It is not probed, and has no incidents.
         #[label = "Paused"]
         paused: bool = SWITCH.or("false"),
@@ -138,8 +140,8 @@ pub struct Check {
     pub timeout: Duration,
     /// The heading under which pages show it.
     pub group: Option<Name>,
-    /// Whether the public page shows it.
-    pub is_public: bool,
+    /// Its `public`, if that is written: see [`super::Monitoring::checks_on`].
+    pub is_public: Option<bool>,
     /// What a beat over HTTP has to present.
     pub token: Option<Secret>,
     /// What it is, in one line.
@@ -152,7 +154,7 @@ impl Check {
     /// A check with none of the optional keys.
     pub(super) fn new(name: Name, probe: Option<Probe>, timeout: Duration) -> Self {
         let (group, token, description, runbook) = Default::default();
-        Self { name, probe, timeout, group, is_public: false, token, description, runbook }
+        Self { name, probe, timeout, group, is_public: None, token, description, runbook }
     }
 
     /// The key that names its target, such as `http`.

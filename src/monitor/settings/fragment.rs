@@ -113,7 +113,7 @@ fn combined(committed: &str, text: &str) -> Result<Merged, YamlEditError> {
                     names.map(|it| YamlEdit::PutEntry("notify", YamlValue::Word(it.0.into()))),
                 );
             }
-            ("checks" | "contacts" | "silences", YamlNode::List(_), _) => {
+            ("checks" | "contacts" | "silences" | "pages", YamlNode::List(_), _) => {
                 let new =
                     merged.sort(key, &entries::named(&usual, key), &entries::named(&old, key));
                 merged.text = appended(&merged.text, key, &spans, &new)?;

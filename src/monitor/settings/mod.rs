@@ -10,6 +10,7 @@ pub mod window_time;
 mod window_spelling;
 mod watch;
 mod public;
+pub mod pages;
 pub mod web;
 pub mod review;
 mod renames;
@@ -76,6 +77,7 @@ const SECTIONS: &[Key] = &[
     silences::KEY,
     watch::KEY,
     public::KEY,
+    pages::KEY,
 ];
 
 /// A name in any script, which may contain spaces.
@@ -88,7 +90,7 @@ const ENTRY_NAME: Type<Name> = NAME.secrecy(Secrecy::Shown);
 pub struct FullSections {
     /// None while the web interface is off.
     pub web: Option<WebSettings>,
-    /// None without checks, contacts and heartbeat.
+    /// None without checks, contacts, pages and heartbeat.
     pub monitoring: Option<Monitoring>,
 }
 
@@ -133,6 +135,7 @@ impl Sections for FullSections {
             NameKind::Check => review::check_names,
             NameKind::Group => review::group_names,
             NameKind::Contact => review::contact_names,
+            NameKind::Page => pages::names,
         };
         names(self.monitoring.as_ref())
     }
@@ -169,6 +172,7 @@ pub struct Monitoring {
     /// The external service that watches the cluster (N6).
     pub heartbeat: Option<Heartbeat>,
     pub public: PublicPage,
+    pub pages: Vec<pages::GroupPage>,
 }
 
 impl Monitoring {
@@ -193,11 +197,11 @@ impl Monitoring {
     }
 }
 
-/// Parses a committed cluster.yaml; `None` without checks, contacts and heartbeat. A check or
+/// Parses a committed cluster.yaml; `None` without checks, contacts, pages and heartbeat. A check or
 /// silence with something that only a later release knows is left out (R44).
 pub fn parse(body: &str) -> Result<Option<Monitoring>, ConfigError> {
     // Spares most documents the parse. A key in quotes may be written with escapes.
-    if !["checks", "contacts", "heartbeat", "\\"].iter().any(|word| body.contains(word)) {
+    if !["checks", "contacts", "heartbeat", "pages", "\\"].iter().any(|word| body.contains(word)) {
         return Ok(None);
     }
     FullSections::committed(body).map(|sections| sections.monitoring)
@@ -226,7 +230,8 @@ fn read(
     let silences = table.tolerate(silences::read(table, &config))?;
     let heartbeat = table.tolerate(contacts::heartbeat(table))?;
     let public = table.tolerate(public::read(table))?;
-    if checks.is_empty() && contacts.is_empty() && heartbeat.is_none() {
+    let pages = table.tolerate(pages::read(table))?;
+    if checks.is_empty() && contacts.is_empty() && heartbeat.is_none() && pages.is_empty() {
         return Ok(None);
     }
     let (cluster, web_urls) = (cluster.into(), Vec::new());
@@ -240,6 +245,7 @@ fn read(
         web_urls,
         heartbeat,
         public,
+        pages,
     }))
 }
 

@@ -107,10 +107,10 @@ pub fn doubts(settings: Option<&Monitoring>, now_ms: u64) -> Vec<String> {
 /// The first of the [`doubts`] about the document `after` that does not apply to `before`. A command
 /// or a form is refused for it.
 pub fn new_doubt(before: &str, after: &str, now_ms: u64) -> Option<String> {
-    let of = |body| doubts(super::parse(body).ok().flatten().as_ref(), now_ms);
-    let found = of(after);
-    let known = if found.is_empty() { Vec::new() } else { of(before) };
-    found.into_iter().find(|doubt| !known.contains(doubt))
+    let [before, after] = [before, after].map(|body| super::parse(body).ok().flatten());
+    let (known, found) = (doubts(before.as_ref(), now_ms), doubts(after.as_ref(), now_ms));
+    let new = found.into_iter().find(|doubt| !known.contains(doubt));
+    new.or_else(|| super::pages::disclosure(&before?, &after?))
 }
 
 /// The note for `config check`.

@@ -294,10 +294,7 @@ impl Control {
                 Ok(Request::History {}) => self.send_history(stream)?,
                 Ok(Request::Documents {}) => self.send_documents(stream, remote)?,
                 Ok(Request::Edit { revision, body }) => {
-                    // An operator who gets masks in place of secrets sends them back.
-                    let body = masks::restored(&body, &self.driver.committed().body);
-                    let answer = self.edit(self.byline(stream, remote), revision, &body);
-                    send(stream, &answer)?;
+                    send(stream, &self.edit_of_client(stream, remote, revision, &body))?;
                 }
                 Ok(Request::Show {}) => send(stream, &self.committed_document_for(remote))?,
                 Ok(request) => send(stream, &self.shown_to(remote, self.answer(request)))?,
@@ -459,6 +456,24 @@ impl Control {
         match remote {
             Some(caller) => author::of_operator(&caller.name, self.driver.name()),
             None => author::of(Credentials::of_peer(stream).ok()?.user, self.driver.name()),
+        }
+    }
+
+    fn edit_of_client(
+        &self,
+        stream: &UnixStream,
+        remote: Option<&RemoteCaller>,
+        revision: u64,
+        body: &str,
+    ) -> Response {
+        let (committed, byline) = (self.driver.committed(), self.byline(stream, remote));
+        // An operator who gets masks in place of secrets sends them back.
+        let body = masks::restored(body, &committed.body);
+        let Some(caller) = remote else { return self.edit(byline, revision, &body) };
+        let name = byline.as_ref().map_or(caller.name.as_str(), Byline::author);
+        match author::stamp_overrides(&body, &committed.config, name) {
+            Ok(body) => self.edit(byline, revision, &body),
+            Err(error) => refusal(&error.to_string()),
         }
     }
 

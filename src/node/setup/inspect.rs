@@ -214,11 +214,15 @@ fn private(path: &Path) -> Result<(), String> {
 
 /// Whether this binary resolves `host` soon.
 pub fn resolves(host: &str) -> bool {
+    resolved_soon(format!("{host}:1")).is_some()
+}
+
+/// The addresses of `host:port`; none if the resolver fails or is slow.
+pub fn resolved_soon(address: String) -> Option<Vec<std::net::SocketAddr>> {
     let (sender, found) = bounded(1);
-    let address = format!("{host}:1");
     // The receiver may have stopped waiting.
-    let started = spawn("lookup", move || sender.send(resolved(&address).is_ok()).ok());
-    started.is_ok() && found.recv_timeout(RESOLVED_WITHIN).unwrap_or(false)
+    spawn("lookup", move || sender.send(resolved(&address).ok()).ok()).ok()?;
+    found.recv_timeout(RESOLVED_WITHIN).ok()?
 }
 
 fn listened(listen: &str) -> Result<(), String> {

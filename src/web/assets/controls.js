@@ -37,7 +37,7 @@ function silence(name) {
 }
 
 function postNote(check) {
-  const text = labelled('Text', h('textarea', { rows: 3 }), 'The public page shows general notes, and those on public checks.');
+  const text = labelled('Text', h('textarea', { rows: 3 }), 'A note on a check appears on the public pages that show the check. A general note appears only on the main one.');
   const about = labelled('About', select([['', 'No particular check'], ...allOf('name').map(name => [name, name])], check));
   const Post = () => text.input.value.trim() ? record({ 'add-note': { check: about.input.value || null, text: text.input.value } }, 'The note is posted.')
     : text.fail('This is required.') && null;

@@ -143,7 +143,7 @@ function textInput(key, value, suggestions) {
 }
 
 function switchInput(key, value) {
-  const isOn = value === undefined ? undefined : /^(true|yes|on)$/i.test(value), usual = { '`true`': true, '`false`': false }[key.default];
+  const isOn = value === undefined ? undefined : /^(true|yes|on)$/i.test(value), usual = { '`true`': true, '`false`': false, off: false }[key.default?.split(', except')[0]];
   if (usual === undefined) {
     return { input: select([['', 'Default'], ['true', 'Yes'], ['false', 'No']], `${isOn}`), parse: text => text === 'true' };
   }

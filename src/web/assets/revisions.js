@@ -11,7 +11,7 @@ import { store } from './store.js';
 
 const MORE_REVISIONS = 20;
 /** The lists whose entries have names. */
-const NOUNS = { checks: 'check', contacts: 'contact', nodes: 'node', operators: 'operator' };
+const NOUNS = { checks: 'check', contacts: 'contact', nodes: 'node', operators: 'operator', pages: 'page' };
 const SUBJECTS = { silences: 'planned maintenance', notify: 'default contacts', public: 'public page', invites: 'invitations', web: 'web access' };
 
 let revisionsMax = 5;

@@ -1,5 +1,6 @@
 // The login on the web listener, and the requests that change something.
 
+import { needsPassword, withPassword } from './password_prompt.js';
 import { Refusal, request } from './requests.js';
 import { isReadOnly, redraw, store } from './store.js';
 
@@ -18,13 +19,14 @@ export async function post(path, body) {
   try {
     return await send(path, body);
   } catch (error) {
+    if (needsPassword(error)) return withPassword(error, current => send(path, { ...body, current }));
     if (!store.session || error.status !== 401 && error.status !== 403) throw error;
     // The login may have ended, or another tab may have replaced it.
     const before = store.session;
     store.session = await request('/api/session').catch(failure => failure.status === 401 ? null : before);
     redraw();
     if (store.session?.operator !== before.operator || store.session.csrf === before.csrf) throw error;
-    return send(path, body);
+    return post(path, body);
   }
 }
 

@@ -6,6 +6,7 @@ import { action } from './dialog.js';
 import { h } from './dom.js';
 import { askToRemove, editCheck, editContact, editPublicPage, editUplink } from './editor.js';
 import { count, joined } from './format.js';
+import { groupPagesPanel, isOnMainPage } from './group_pages.js';
 import { listPanel, panel, pill } from './parts.js';
 import { request } from './requests.js';
 import { loadRevisions, revisionsPanel } from './revisions.js';
@@ -60,13 +61,14 @@ export async function loadSettings() {
 export function settingsView() {
   if (!store.document || !store.revisions) return h('p.soft', 'Loading …');
   const { tree } = store.document, contacts = listOf(tree.contacts).map(contactEntry);
-  const shown = listOf(tree.checks).filter(check => check.public === true).length;
+  const shown = listOf(tree.checks).filter(check => isOnMainPage(tree, check)).length;
   return [
     listPanel('Contacts', contacts.length ? contacts : [h('li.soft', 'None yet: no alert is sent.')],
       may('admin') && action('Add contact', () => editContact(), { isPrimary: true })),
     store.keys[''].keys.some(key => key.name === 'uplink') && uplinkPanel(tree),
     panel('Public page', shown ? h('p', h('a', { href: '/public/' }, tree.public?.title ?? 'Status'), ` shows ${count(shown, 'check')} to everybody.`)
       : h('p.soft', 'It appears once a check is marked as public.'), may('admin') && action('Edit', editPublicPage, { about: 'public page' })),
+    groupPagesPanel(tree),
     revisionsPanel(),
   ];
 }

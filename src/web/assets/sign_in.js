@@ -8,7 +8,7 @@ import { post } from './session.js';
 import { refresh, store } from './store.js';
 
 const password = (label, autocomplete, help) => labelled(label, h('input', { type: 'password', autocomplete, required: true }), help);
-const newPassword = () => password('New password', 'new-password', 'At least 15 characters. A few words will do.');
+const newPassword = () => password('New password', 'new-password', 'At least 15 characters. A few unrelated words will do.');
 const rememberBox = () => labelled('Stay signed in on this device', h('input', { type: 'checkbox', checked: matchMedia('(pointer: coarse)').matches }));
 const nameField = (value, readonly) =>
   labelled('Name', h('input', { value, readonly, autocomplete: 'username', autocapitalize: 'off', spellcheck: 'false', required: true }));

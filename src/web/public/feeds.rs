@@ -22,7 +22,10 @@ struct Entry {
 
 pub(super) fn atom(status: &PublicStatus) -> HttpResponse {
     let (entries, title) = (entries(status), escaped(&status.title));
-    let id: String = status.title.bytes().map(|byte| format!("{byte:02x}")).collect();
+    let id: String = match status.name.as_str() {
+        "" => status.title.bytes().map(|byte| format!("{byte:02x}")).collect(),
+        name => format!("page:{name}"),
+    };
     let mut xml = format!(
         "<?xml version=\"1.0\" encoding=\"utf-8\"?>\n<feed xmlns=\"http://www.w3.org/2005/Atom\">\n\
          <id>urn:quorate:feed:{id}</id><title>{title}</title><subtitle>{}</subtitle>\

@@ -1,11 +1,13 @@
-//! Everything below `/public`. All visitors are served from one snapshot, by the event loop; when
-//! the snapshot is due, one request gets a thread and renews it.
+//! Everything below `/public`: the main page, and below `/public/NAME` the page of each group. All
+//! visitors are served from one snapshot, by the event loop; when the snapshot is due, one request
+//! gets a thread and renews it.
 
 mod status;
 mod files;
 mod feeds;
 mod badges;
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -18,7 +20,7 @@ use quorate_node::http::cache::ResponseCache;
 use quorate_supervisor::child_limits;
 use quorate_system::poll::Deadline;
 
-use crate::public::status::PublicStatus;
+use crate::public::status::{PublicFacts, PublicStatus};
 use crate::static_files;
 
 /// The age at which a snapshot is renewed.
@@ -36,9 +38,6 @@ fn path_within<'a>(request: &'a HttpRequest<'_>) -> Option<&'a str> {
     let is_disguised = decoded.contains("./") && decoded.contains("/public")
         || decoded.trim_start_matches('/').starts_with("public");
     match path.strip_prefix("/public") {
-        Some(rest) if request.query == "base" && rest.bytes().all(|byte| byte == b'/') => {
-            Some(files::PUBLIC_BASE)
-        }
         Some(rest) if rest.is_empty() || rest.starts_with('/') => {
             Some(rest.trim_start_matches('/'))
         }
@@ -58,14 +57,16 @@ pub(super) struct PublicSite {
 
 #[derive(Debug)]
 struct Latest {
-    /// None if no check is public.
-    snapshot: Option<Arc<Snapshot>>,
+    snapshot: Arc<Snapshot>,
     renew_at: Deadline,
     served_until: Deadline,
 }
 
+/// The pages by their names. That of the main page is empty, and it is missing if it has no check.
+type Snapshot = BTreeMap<String, RenderedPage>;
+
 #[derive(Debug)]
-struct Snapshot {
+struct RenderedPage {
     status: PublicStatus,
     files: [(&'static str, HttpResponse); 4],
 }
@@ -77,11 +78,11 @@ impl HttpRoutes for PublicSite {
     }
 
     fn exposed_at_once(&self, request: &HttpRequest<'_>) -> Option<HttpResponse> {
-        self.answer_at_once(path_within(request)?)
+        self.answer_at_once(path_within(request)?, request.query)
     }
 
     fn exposed(&self, request: &HttpRequest<'_>, _: Option<IpAddr>, _: &[u8]) -> HttpResponse {
-        self.answer(path_within(request).expect("the request is exposed"))
+        self.answer(path_within(request).expect("the request is exposed"), request.query)
     }
 
     fn page(&self, request: &HttpRequest<'_>, _: IpAddr) -> Option<HttpResponse> {
@@ -92,41 +93,49 @@ impl HttpRoutes for PublicSite {
 impl PublicSite {
     pub(super) fn new(monitor: Arc<Monitor>) -> Self {
         let now = Deadline::now();
-        let latest = Mutex::new(Latest { snapshot: None, renew_at: now, served_until: now });
+        let latest =
+            Mutex::new(Latest { snapshot: Arc::default(), renew_at: now, served_until: now });
         Self { monitor, latest, renewal: ResponseCache::new(RENEW_AFTER / 2) }
     }
 
     /// The answer, unless this request has to renew the snapshot or wait for that.
-    fn answer_at_once(&self, path: &str) -> Option<HttpResponse> {
+    fn answer_at_once(&self, path: &str, query: &str) -> Option<HttpResponse> {
         let mut latest = self.latest();
         if latest.renew_at.has_passed() {
             latest.renew_at = Deadline::after(RENEW_AFTER);
             return None;
         }
         drop(latest);
-        self.serve(path)
+        self.serve(path, query)
     }
 
-    fn answer(&self, path: &str) -> HttpResponse {
+    fn answer(&self, path: &str, query: &str) -> HttpResponse {
         child_limits::restore_priority();
         self.renewal.read(0, &|| {
             let (renew_at, served_until) =
                 (Deadline::after(RENEW_AFTER), Deadline::after(SERVED_FOR));
-            let snapshot = Snapshot::of(&self.monitor).map(Arc::new);
+            let snapshot = Arc::new(snapshot(&self.monitor));
             *self.latest() = Latest { snapshot, renew_at, served_until };
             String::new()
         });
-        self.serve(path).unwrap_or_else(|| unavailable("the status is not available at the moment"))
+        self.serve(path, query)
+            .unwrap_or_else(|| unavailable("the status is not available at the moment"))
     }
 
-    fn serve(&self, path: &str) -> Option<HttpResponse> {
+    fn serve(&self, path: &str, query: &str) -> Option<HttpResponse> {
         let latest = Some(self.latest()).filter(|latest| !latest.served_until.has_passed());
-        let Some(snapshot) = latest.map(|latest| latest.snapshot.clone())? else {
-            return Some(HttpResponse::line(404, "no check has `public: true`"));
+        let snapshot = latest.map(|latest| Arc::clone(&latest.snapshot))?;
+        let (name, rest) = path.split_once('/').unwrap_or((path, ""));
+        let of_group = snapshot.get(name).filter(|_| !name.is_empty());
+        let of_group = of_group.map(|page| (page, rest.trim_start_matches('/')));
+        let Some((page, path)) = of_group.or_else(|| Some((snapshot.get("")?, path))) else {
+            let reason = "not found; the main public page needs a check with `public: true`";
+            return Some(HttpResponse::line(404, reason));
         };
-        let file = snapshot.files.iter().find(|file| file.0 == path).map(|file| file.1.clone());
+        let path = if path.is_empty() && query == "base" { files::PUBLIC_BASE } else { path };
+        let file = page.files.iter().find(|file| file.0 == path).map(|file| file.1.clone());
         let file = file.or_else(|| files::public_asset(path));
-        Some(match file.or_else(|| badges::find(&snapshot.status, path)) {
+        Some(match file.or_else(|| badges::find(&page.status, path)) {
             Some(found) => HttpResponse { is_public: true, ..found },
             None => HttpResponse::line(404, "not found"),
         })
@@ -137,17 +146,23 @@ impl PublicSite {
     }
 }
 
-impl Snapshot {
-    fn of(monitor: &Monitor) -> Option<Self> {
-        let view = monitor.view()?;
-        let mut status = PublicStatus::of(&view, monitor.history())?;
+fn snapshot(monitor: &Monitor) -> Snapshot {
+    let Some(view) = monitor.view() else { return Snapshot::new() };
+    let (settings, mut facts) = (&view.settings, None);
+    let main = ("", &settings.public, settings.checks_on_main_page());
+    let others = settings.pages.iter().map(|it| (&*it.name, &it.head, settings.checks_on(it)));
+    let pages = others.chain(Some(main).filter(|(.., checks)| !checks.is_empty()));
+    let rendered = pages.map(|(name, head, checks)| {
+        let facts = facts.get_or_insert_with(|| PublicFacts::new(&view, monitor.history()));
+        let mut status = PublicStatus::of(facts, name, head, &checks);
         let json = status.take_json();
         let files = [
-            ("", files::public_page(&view.settings.public, &status.headline())),
+            ("", files::public_page(head, &status.headline())),
             ("status.json", HttpResponse::json(200, json + "\n")),
             ("feed.atom", feeds::atom(&status)),
             ("feed.json", feeds::json(&status)),
         ];
-        Some(Self { status, files })
-    }
+        (name.to_owned(), RenderedPage { status, files })
+    });
+    rendered.collect()
 }

@@ -1,6 +1,7 @@
-//! All that the public may know. The page, its feeds and its badges are made from this alone, and
-//! it has no field for a target, a node or a reason.
+//! All that the visitors of one page may know. The page, its feeds and its badges are made from this
+//! alone, and it has no field for a target, a node or a reason.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use quorate_alerting::config::CheckPolicy;
@@ -12,7 +13,7 @@ use quorate_monitor::daemon::{MonitorView, report};
 use quorate_monitor::formats::NoteReport;
 use quorate_monitor::formats::{PublicCheckReport, PublicIncidentReport, PublicStatusReport};
 use quorate_monitor::history::{SampleStep, Uptime, UptimeHistory};
-use quorate_monitor::settings::Check;
+use quorate_monitor::settings::{Check, PublicPage};
 use quorate_protocol::text::Name;
 use quorate_protocol::time::WallTime;
 
@@ -46,6 +47,8 @@ impl PublicState {
 
 #[derive(Debug)]
 pub(super) struct PublicStatus {
+    /// Empty for the main page.
+    pub(super) name: String,
     pub(super) title: String,
     pub(super) now: WallTime,
     pub(super) checks: Vec<PublicCheck>,
@@ -54,7 +57,7 @@ pub(super) struct PublicStatus {
     pub(super) notes: Vec<Note>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct PublicCheck {
     pub(super) name: Name,
     pub(super) state: PublicState,
@@ -76,21 +79,46 @@ pub(super) struct PublicIncident {
     pub(super) state: PublicState,
 }
 
-impl PublicStatus {
-    /// None if no check is public.
-    pub(super) fn of(view: &MonitorView, history: &UptimeHistory) -> Option<Self> {
-        let (settings, now) = (&view.settings, view.now.wall);
-        let public = settings.checks.iter().filter(|check| check.is_public);
-        let public = public.filter_map(|it| Some((&**it, settings.config.checks.get(&it.name)?)));
-        let planned = report::planned_work(view);
-        let check =
-            |it: (&Check, _)| PublicCheck::of(it, planned.contains(&it.0.name), view, history);
-        let checks: Vec<_> = public.map(check).collect();
-        checks.first()?;
-        let is_public = |name: &Name| checks.iter().any(|check| check.name == *name);
+/// What all pages are made from. A check that several pages show is assessed once.
+pub(super) struct PublicFacts<'a> {
+    view: &'a MonitorView,
+    history: &'a UptimeHistory,
+    planned: BTreeSet<Name>,
+    /// The beginning of the time that pages show.
+    from: WallTime,
+    incidents: Vec<Incident>,
+    checks: BTreeMap<Name, PublicCheck>,
+}
+
+impl<'a> PublicFacts<'a> {
+    pub(super) fn new(view: &'a MonitorView, history: &'a UptimeHistory) -> Self {
+        let (now, planned) = (view.now.wall, report::planned_work(view));
         let from = now.before(Duration::from_secs(DAYS * DAY.as_secs()));
-        let mut all = view.all_incidents(history);
-        all.retain(|incident| incident.ended.unwrap_or(now) >= from);
+        let mut incidents = view.all_incidents(history);
+        incidents.retain(|incident| incident.ended.unwrap_or(now) >= from);
+        Self { view, history, planned, from, incidents, checks: BTreeMap::new() }
+    }
+
+    fn check(&mut self, check: &Check) -> Option<PublicCheck> {
+        let policy = self.view.settings.config.checks.get(&check.name)?;
+        let is_planned = self.planned.contains(&check.name);
+        let assess = || PublicCheck::of((check, policy), is_planned, self.view, self.history);
+        Some(self.checks.entry(check.name.clone()).or_insert_with(assess).clone())
+    }
+}
+
+impl PublicStatus {
+    /// The status of the page that shows these checks. The `name` of the main page is empty.
+    pub(super) fn of(
+        facts: &mut PublicFacts<'_>,
+        name: &str,
+        head: &PublicPage,
+        checks: &[&Check],
+    ) -> Self {
+        let checks: Vec<_> = checks.iter().filter_map(|check| facts.check(check)).collect();
+        let names: BTreeSet<_> = checks.iter().map(|check| check.name.clone()).collect();
+        let is_public = |name: &Name| names.contains(name);
+        let (view, from, all) = (facts.view, facts.from, &facts.incidents);
         let those = |is_wanted: fn(&&Incident) -> bool| all.iter().rev().filter(is_wanted);
         let ordered = those(|it| it.ended.is_none() && !it.is_warning)
             .chain(those(|it| it.ended.is_none() && it.is_warning))
@@ -114,13 +142,16 @@ impl PublicStatus {
             })
         });
         let notes = view.record.notes.iter().rev().filter(|note| note.at >= from);
-        Some(Self {
-            title: settings.public.title().to_owned(),
-            now,
+        // A general note may name any customer, so only the main page has it.
+        let notes = notes.filter(|it| it.check.as_ref().map_or(name.is_empty(), is_public));
+        Self {
+            name: name.to_owned(),
+            title: head.title().to_owned(),
+            now: view.now.wall,
             incidents: incidents.take(INCIDENTS_MAX).collect(),
-            notes: notes.filter(|it| it.check.as_ref().is_none_or(is_public)).cloned().collect(),
+            notes: notes.cloned().collect(),
             checks,
-        })
+        }
     }
 
     /// The most serious state.
@@ -133,6 +164,7 @@ impl PublicStatus {
         let names: Vec<&str> =
             self.checks.iter().filter(|it| it.state == state).map(|it| &*it.name).collect();
         let (who, verb) = match names[..] {
+            [] => return "No services are listed yet".to_owned(),
             [one] => (one.to_owned(), "is"),
             [one, other] => (format!("{one} and {other}"), "are"),
             _ => (format!("{} services", names.len()), "are"),

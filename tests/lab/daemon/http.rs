@@ -5,6 +5,7 @@ mod beats;
 mod browser;
 mod checks;
 mod exposition;
+mod group_pages;
 mod metrics;
 mod nginx;
 mod prometheus;

@@ -2,4 +2,5 @@
 
 mod hosts;
 mod role_check;
+mod passwords;
 mod web;

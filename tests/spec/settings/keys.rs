@@ -115,6 +115,7 @@ fn beside(mapping: &Mapping, key: &str) -> Vec<(&'static str, String)> {
             vec![("name", "a".to_owned()), (kind, target.to_owned())]
         }
         ("contacts", _) => vec![("name", "a".to_owned()), ("slack", "http://a".to_owned())],
+        ("pages", _) => vec![("name", "a".to_owned()), ("group", "a".to_owned())],
         ("heartbeat", _) => vec![("url", "http://a".to_owned())],
         (place, _) if place.starts_with("contacts.") => {
             let value = |key| match key {
@@ -149,7 +150,7 @@ fn text(file: &File, mapping: &Mapping, entries: &[(&'static str, String)]) -> S
             return entries.iter().map(|(key, value)| format!("{key}: {value}\n")).collect();
         }
         "nodes" => ("nodes", flow(&[flow_map(&bravo()), flow_map(entries)])),
-        place @ ("invites" | "operators" | "silences" | "contacts") => {
+        place @ ("invites" | "operators" | "silences" | "contacts" | "pages") => {
             (place, flow(&[flow_map(entries)]))
         }
         "checks" if mapping.has("name") => ("checks", flow(&[flow_map(entries)])),

@@ -42,8 +42,8 @@ const SEPARATED: [&str; 4] = ["resolvers", "status", "to", "address"];
 /// Gives the sections about monitoring of a cluster.yaml their usual spelling.
 pub fn of_document(tree: &mut YamlNode) {
     let YamlNode::Table(entries) = tree else { return };
-    // The texts of the public page are for people.
-    for (name, node) in entries.iter_mut().filter(|(name, _)| name != "public") {
+    // The texts of the public pages are for people.
+    for (name, node) in entries.iter_mut().filter(|(name, _)| name != "public" && name != "pages") {
         if let Some(key) = extension::monitoring_key(name) {
             value("", key, node);
         }

@@ -882,6 +882,10 @@ codes! {
             "The web interface is enabled, but this node cannot use its port or its certificate.",
             "Correct the files or `web` in node.yaml, or choose another port with quorate web \
              enable --port; quorate web status shows all nodes.";
+        WebUrlUnserved = "web-url-unserved":
+            "The `url` of the web interface leads to an address at which this node does not listen.",
+            "Set `web.listen` in node.yaml to all addresses and restart the daemon, or correct the \
+             URL and its port with quorate web enable --url.";
         TimeZonesDiffer = "time-zones-differ":
             "Nodes that may run jobs have different time zones. After a change of master, a daily \
              job can run twice on one day, or not at all.",

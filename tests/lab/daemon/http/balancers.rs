@@ -17,7 +17,8 @@ use crate::support::skipping::skip;
 use crate::support::stub_server::{StubServer, response};
 use crate::support::time_scale::PATIENCE;
 
-const DOCUMENTS: [&str; 2] = ["contrib/doc/load-balancers.md", "contrib/doc/status-pages.md"];
+const DOCUMENTS: [&str; 3] =
+    ["contrib/doc/load-balancers.md", "contrib/doc/status-pages.md", "contrib/doc/web.md"];
 
 /// A program of the system; none, and a visible line, where it is not installed.
 pub(super) fn found(name: &str) -> Option<PathBuf> {

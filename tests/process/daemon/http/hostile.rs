@@ -99,7 +99,7 @@ fn a_head_that_is_too_long_or_not_strictly_http_is_refused() {
     let (cluster, address) = alone();
     let long = |count: usize| [b"GET / HTTP/1.1\r\nX: ".to_vec(), vec![b'a'; count]].concat();
     refused(&address, &long(1 << 20), 431);
-    refused(&address, &long(8 << 10), 431);
+    refused(&address, &long(32 << 10), 431);
     let many: String = (0..10_000).map(|index| format!("X-{index}: 1\r\n")).collect();
     refused(&address, format!("GET / HTTP/1.1\r\n{many}\r\n").as_bytes(), 431);
     let many = "X: 1\r\n".repeat(65);

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::{Reply, asked, door, founded, get, sent, start_monitoring};
 
 /// What all scripts and styles of a page may cost inside the binary.
-const ASSETS_BYTES_MAX: usize = 150 << 10;
+const ASSETS_BYTES_MAX: usize = 170 << 10;
 
 /// Whatever stands in `text` between `from` and the next `to`.
 fn between<'a>(text: &'a str, from: &'a str, to: char) -> impl Iterator<Item = &'a str> {

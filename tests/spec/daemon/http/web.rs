@@ -18,6 +18,7 @@ use quorate_node::network::tls::Keys;
 use quorate_protocol::membership::ClusterConfig;
 use quorate_protocol::types::NodeId;
 use quorate_system::clock::pause;
+use quorate_web::password::verify;
 use quorate_web::session::{CookieKind, WebSession};
 use quorate_web::throttle::{ATTEMPTS_MAX, Guesser, LoginThrottle};
 use serde_json::{Value, json};
@@ -133,8 +134,8 @@ fn only_one_password_is_hashed_at_a_time() {
 fn a_password_hash_is_standard_masked_and_not_accepted_from_an_earlier_text() {
     let text = text(&new_keys(), "");
     let (_, hash) = parsed(&text);
-    assert!(PasswordHash::verify(hash.as_ref(), "passwd"));
-    assert!(!PasswordHash::verify(hash.as_ref(), "Passwd"));
+    assert!(verify(hash.as_ref(), "passwd", "").unwrap());
+    assert!(!verify(hash.as_ref(), "Passwd", "").unwrap());
     let masked = masks::masked(&text);
     assert!(!masked.contains("pbkdf2") && parsed(&masked).1.is_some());
     let error =

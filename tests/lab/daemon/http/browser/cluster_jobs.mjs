@@ -77,6 +77,8 @@ await play({
     await Promise.all([audit(page), audit(boris.page)]);
     await anna.begin('Invite a node');
     await anna.press('Create a token');
+    await anna.field('Your password').fill(PASSWORD);
+    await page.keyboard.press('Enter');
     assert.match(await anna.field('Token').inputValue(), /^qj1_/);
     await anna.press('Close');
     await eventually(async () => assert.match(await file(), /invites:/));

@@ -92,3 +92,8 @@ fn many_checks_fit_on_a_screen_as_in_the_picture() {
     let picture = concat!(env!("CARGO_MANIFEST_DIR"), "/contrib/doc/status-page.png");
     play_signed_in("picture.mjs", &cluster, if is_updated { picture } else { "" });
 }
+
+#[test]
+fn an_operator_confirms_the_password_and_publishes_a_page_for_a_group() {
+    play_signed_in("access.mjs", &started(1, |_| String::new()), "");
+}

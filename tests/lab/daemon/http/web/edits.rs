@@ -4,7 +4,7 @@ use std::thread::scope;
 
 use serde_json::{Value, json};
 
-use super::{Browser, colleague, signed_in};
+use super::{Browser, PASSWORD, colleague, signed_in};
 use crate::lab::support::stub_site::StubSite;
 use crate::support::cluster::Cluster;
 use crate::support::polling::eventually;
@@ -64,7 +64,7 @@ fn each_permission_allows_the_same_as_with_a_key_and_nobody_gets_a_secret() {
     replies.extend(asks.iter().map(|ask| admin.post("/api/request", ask)));
     for reply in replies {
         assert!(
-            reply.status == 200 && !reply.body.contains(SECRET) && !reply.body.contains("pbkdf2")
+            reply.status == 200 && !reply.body.contains(SECRET) && !reply.body.contains("argon2")
         );
     }
     admin
@@ -131,6 +131,27 @@ fn the_effects_of_a_removal_can_be_seen_before_it_is_made() {
 }
 
 #[test]
+fn a_standby_and_a_maintenance_name_the_operator_who_has_set_them() {
+    let (cluster, mut admin) = signed_in(1);
+    let mut otto = colleague(&cluster, "otto", "operate");
+    let stored = |browser: &mut Browser, (path, pointer): &(Value, &str), value: &Value| {
+        let base = browser.get("/api/document").ok()["revision"].clone();
+        let changes = json!([{"path": path, "set": value}]);
+        browser.post("/api/edit", &json!({"base": base, "changes": changes})).ok();
+        browser.get("/api/document").ok()["tree"].pointer(pointer).unwrap().clone()
+    };
+    let standby = (json!(["nodes", "alpha", "standby"]), "/nodes/0/standby");
+    for place in [standby, (json!(["maintenance"]), "/maintenance")] {
+        let claim = json!({"by": "root@alpha", "since": "2020-01-01T00:00:00Z"});
+        let mut entry = stored(&mut otto, &place, &claim);
+        assert_eq!(entry["by"], "operator:otto@alpha");
+        assert_ne!(entry["since"], claim["since"]);
+        entry["until"] = json!("2099-01-01T00:00:00Z");
+        assert_eq!(stored(&mut admin, &place, &entry), entry);
+    }
+}
+
+#[test]
 fn an_operator_pauses_and_plans_maintenance_beside_secrets_but_confirms_no_guess() {
     let (cluster, mut admin) = signed_in(1);
     let (site, mut runner) = (StubSite::start(), colleague(&cluster, "otto", "operate"));
@@ -184,7 +205,8 @@ fn edits_at_two_nodes_at_once_lose_nothing_and_a_revision_can_be_restored() {
     let late = admin.post("/api/edit", &set(&base, "every", "3h"));
     assert_eq!(late.refused(409, "meanwhile")["path"], json!(["checks", "Shop", "every"]));
 
-    let token = admin.post("/api/invite", &json!({"role": "witness"})).ok()["token"].clone();
+    let invite = json!({"role": "witness", "current": PASSWORD});
+    let token = admin.post("/api/invite", &invite).ok()["token"].clone();
     assert!(token.as_str().is_some_and(|it| it.len() > 40), "{token}");
     admin.post("/api/restore", &json!({"base": base, "revision": 1})).refused(409, "meanwhile");
     for (revision, check) in [(json!(1), Value::Null), (base, json!("1h"))] {

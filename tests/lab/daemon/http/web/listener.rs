@@ -6,7 +6,10 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use super::{Browser, address_of, enable, is_open, started, token_in};
-use crate::support::http::{asked, connect, get};
+use crate::lab::daemon::http::balancers::{found, recipe};
+use crate::lab::daemon::http::nginx::start_nginx;
+use crate::support::cluster::unused_address;
+use crate::support::http::{answers, asked, connect, get};
 use crate::support::node::Node;
 use crate::support::polling::eventually;
 
@@ -122,4 +125,44 @@ fn only_a_declared_proxy_is_served_in_plain_and_only_a_declared_header_names_an_
     plain(1).with("X-Forwarded-For", "198.51.100.9, 203.0.113.7").set_up(token_in(&link)).ok();
     let has_line = || cluster.nodes[1].log().contains("admin signs in from 203.0.113.7");
     eventually("the log names the client", || has_line().then_some(()));
+}
+
+#[test]
+fn the_manuals_nginx_serves_the_login_also_with_large_cookies() {
+    let Some(nginx) = found("nginx") else { return };
+    let cluster = started(3, |_| "web: {proxy: [127.0.0.0/8]}\n".to_owned());
+    let (name, front, place) = ("status.example.net", unused_address(), cluster.place());
+    enable(&cluster);
+    let link = cluster.nodes[0].ask(&["web", "enable", "--url", &format!("https://{name}")]);
+    write_certificate(place, name);
+    let mut rules = recipe("web-nginx").replace("listen 443", &format!("listen {front}"));
+    rules = rules.replace("/etc/nginx/tls", place.to_str().unwrap());
+    for (number, node) in (1..).zip(&cluster.nodes) {
+        rules = rules.replace(&format!("10.0.0.{number}:9943"), &address_of(node));
+    }
+    let _nginx = start_nginx(&nginx, &cluster, &rules);
+    answers(&front);
+    let trust = Some((place.join("web.crt"), name.to_owned()));
+    let mut browser = Browser { address: front, trust, ..Browser::at(&cluster.nodes[0]) };
+    browser = browser.with("Host", name).with("Connection", "close");
+    browser = browser.with("X-Token", &"t".repeat(8000)).with("X-Claims", &"c".repeat(8000));
+    browser.cookies.insert("sign-on".to_owned(), "s".repeat(7000));
+    browser.set_up(token_in(&link.printed())).ok();
+    browser.until(200);
+}
+
+#[test]
+fn doctor_warns_of_a_url_at_which_the_node_does_not_listen() {
+    let cluster = started(1, |_| String::new());
+    let (node, address) = (&cluster.nodes[0], address_of(&cluster.nodes[0]));
+    enable(&cluster);
+    let is_unserved = |address: &str| {
+        node.ask(&["web", "enable", "--url", &format!("https://{address}")]).printed();
+        node.ask(&["doctor", "--json"]).stdout.contains("web-url-unserved")
+    };
+    let (host, port) = address.rsplit_once(':').unwrap();
+    let other_port = format!("{host}:{}", port.parse::<u16>().unwrap() + 1);
+    assert!(is_unserved(&other_port) && !is_unserved(&address));
+    let _proxy = std::net::TcpListener::bind(&other_port).unwrap();
+    assert!(!is_unserved(&other_port));
 }

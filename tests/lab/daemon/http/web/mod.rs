@@ -2,6 +2,7 @@
 
 mod listener;
 mod sessions;
+mod passwords;
 mod edits;
 
 use std::collections::BTreeMap;

@@ -18,6 +18,8 @@ fn a_link_sets_a_password_once_and_only_its_slow_hash_is_stored() {
     browser.set_up(&format!("admin~{}", "0".repeat(64))).refused(401, "link");
     let short = browser.post("/api/setup", &json!({"token": token, "password": "fourteen chars"}));
     assert_eq!(short.refused(422, "15 to 256")["path"], json!(["password"]));
+    let weak = json!({"token": token, "password": "passwordpassword"});
+    assert_eq!(browser.post("/api/setup", &weak).refused(422, "")["path"], json!(["password"]));
 
     let reply = browser.set_up(token);
     assert_eq!(reply.ok()["permission"], "admin");
@@ -29,14 +31,14 @@ fn a_link_sets_a_password_once_and_only_its_slow_hash_is_stored() {
 
     let stored = eventually("the file has the hash", || {
         let text = std::fs::read_to_string(node.state().join("cluster.yaml")).ok()?;
-        text.contains("$pbkdf2-sha256$i=600000$").then_some(text)
+        text.contains("$argon2id$v=19$m=19456,t=2,p=1$").then_some(text)
     });
     let secret = token.split_once('~').unwrap().1;
     for text in [stored, node.log()] {
         assert!(!text.contains(PASSWORD) && !text.contains(secret), "{text}");
     }
     let patches = node.ask(&["history", "--documents", "--patch"]).printed();
-    assert!(patches.contains("operator:admin@alpha") && !patches.contains("pbkdf2"), "{patches}");
+    assert!(patches.contains("operator:admin@alpha") && !patches.contains("argon2"), "{patches}");
 
     // An operator with a password can get a key, and keeps both the password and its permission.
     node.ask(&["operator", "add", "admin"]).printed();
@@ -120,7 +122,7 @@ fn a_session_survives_the_loss_of_its_node_and_a_sign_out_ends_it_on_all_nodes()
         let knows = |name| Some(report(view, name)?.master.as_ref()?.id != "alpha");
         (knows("bravo")? && knows("charlie")?).then_some(())
     });
-    laptop.post("/api/invite", &json!({})).ok();
+    laptop.post("/api/invite", &json!({"current": PASSWORD})).ok();
 
     let copy = laptop.moved_to(&cluster.nodes[2]);
     let revision = laptop.get("/api/document").ok()["revision"].clone();
@@ -146,7 +148,7 @@ fn a_new_password_a_reset_and_a_removal_end_sessions_and_no_revision_undoes_them
     let mut anna = colleague(&cluster, "anna", "read");
     let old_revision = admin.get("/api/document").ok()["revision"].clone();
     let mut stolen = anna.clone();
-    let change = |current: &str| json!({"current": current, "password": "another long password"});
+    let change = |current: &str| json!({"current": current, "password": "another pair of mittens"});
     assert_eq!(
         anna.post("/api/password", &change("wrong")).refused(422, "wrong")["path"][0],
         "current"

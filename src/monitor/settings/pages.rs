@@ -1,0 +1,140 @@
+//! The keys of `pages`: public pages that show only some groups, and which check is on which page.
+//!
+//! A check needs no `public: true` to be on the page of its group. So a removed page, a misspelt
+//! group or a node of an older release cannot move a customer's checks to the main page.
+
+use quorate_config::settings::error::ConfigError;
+use quorate_config::settings::keys::{Key, Mapping, Release, Secrecy, entries, keys, text};
+use quorate_config::settings::names::abridged;
+use quorate_config::settings::reader::{Field, Table};
+use quorate_protocol::text::Name;
+
+use super::{Check, Monitoring, NAME, PublicPage};
+
+pub const PAGES_MAX: usize = 200;
+/// The folders of the main page.
+const RESERVED: [&str; 2] = ["assets", "badge"];
+
+pub(super) const KEY: Key = entries(&PAGE, PAGES_MAX)
+    .since(Release::V0_10)
+    .key("pages", "Further public pages, each of which shows only its own groups of checks.");
+
+pub const PAGE: Mapping =
+    Mapping::new("pages", &[PageKeys::KEYS, PublicPage::KEYS]).about("See status-pages.md.");
+
+keys! {
+    struct PageKeys {
+        /// The page is at `/public/NAME/`, for everybody who knows or guesses that address.
+        #[label = "Name in the address"]
+        name: Name = text("letters, digits, hyphens and underscores", path_segment)
+            .secrecy(Secrecy::Shown)
+            .required("give it a name for its address, such as `acme`"),
+        /// The page shows all checks of these groups, and the main public page shows none of them.
+        #[label = "Groups"]
+        group: Vec<Name> = text("a list of groups", groups)
+            .list()
+            .required("name the `group` of the checks that it shows"),
+    }
+}
+
+/// The public page of one or more groups.
+#[derive(Clone, PartialEq, Debug)]
+pub struct GroupPage {
+    pub name: Name,
+    /// They need not have any checks.
+    pub groups: Vec<Name>,
+    pub head: PublicPage,
+}
+
+impl Monitoring {
+    /// The checks that `page` shows, in the order of its groups.
+    pub fn checks_on(&self, page: &GroupPage) -> Vec<&Check> {
+        let of_groups = page.groups.iter().flat_map(|group| {
+            self.checks.iter().filter(move |check| check.group.as_ref() == Some(group))
+        });
+        of_groups.filter(|check| check.is_public != Some(false)).map(AsRef::as_ref).collect()
+    }
+
+    /// The checks that the main public page shows.
+    pub fn checks_on_main_page(&self) -> Vec<&Check> {
+        let has_page = |group: &Name| self.pages.iter().any(|page| page.groups.contains(group));
+        let public = self.checks.iter().filter(|check| check.is_public == Some(true));
+        public.filter(|it| !it.group.as_ref().is_some_and(has_page)).map(AsRef::as_ref).collect()
+    }
+
+    /// Whether any page shows a note on `check`. Only the main page shows a general note.
+    pub(crate) fn publishes_note(&self, check: Option<&Name>) -> bool {
+        let main = self.checks_on_main_page();
+        let Some(check) = check else { return !main.is_empty() };
+        let others = self.pages.iter().flat_map(|page| self.checks_on(page));
+        others.chain(main).any(|it| it.name == *check)
+    }
+
+    /// Where the page of that name is and what it shows, for people.
+    pub(crate) fn describe_page(&self, name: &str) -> Option<String> {
+        let page = self.pages.iter().find(|page| *page.name == *name)?;
+        let checks: Vec<&str> = self.checks_on(page).iter().map(|it| &*it.name).collect();
+        Some(match checks.len() {
+            0 => format!("/public/{name}/ shows no check yet: give a check one of its groups"),
+            count => format!("/public/{name}/ shows {}", abridged(&checks, count)),
+        })
+    }
+}
+
+/// The names of the pages, in the order of the document.
+pub(crate) fn names(settings: Option<&Monitoring>) -> Vec<&str> {
+    settings.iter().flat_map(|all| &all.pages).map(|page| &*page.name).collect()
+}
+
+/// Why an edit is hardly meant: it takes the page from a group, whose checks with `public: true`
+/// would then be on the main page.
+pub(super) fn disclosure(before: &Monitoring, after: &Monitoring) -> Option<String> {
+    let kept_apart: Vec<_> = before.pages.iter().flat_map(|page| before.checks_on(page)).collect();
+    let was_apart = |check: &&Check| {
+        kept_apart.iter().any(|it| it.name == check.name && it.group == check.group)
+    };
+    let moved = after.checks_on_main_page().into_iter().filter(was_apart);
+    let moved: Vec<&str> = moved.map(|check| &*check.name).collect();
+    (!moved.is_empty()).then(|| {
+        let moved = abridged(&moved, moved.len());
+        format!("the main public page would then show {moved}: first turn `public` off there")
+    })
+}
+
+pub(super) fn read(table: &Table<'_>) -> Result<Vec<GroupPage>, ConfigError> {
+    let mut pages: Vec<GroupPage> = Vec::new();
+    for item in table.list(&KEY)? {
+        let table = item.table(&PAGE)?;
+        let PageKeys { name, group } = PageKeys::read(&table)?;
+        if pages.iter().any(|other| other.name.eq_ignore_ascii_case(&name)) {
+            let message = format!("another page already has the name `{name}`");
+            return Err(table.problem_with("name", message).hint("choose another name"));
+        }
+        let head = table.tolerate(PublicPage::read(&table))?;
+        pages.push(GroupPage { name, groups: group, head });
+    }
+    Ok(pages)
+}
+
+fn path_segment(field: &Field<'_>) -> Result<Name, ConfigError> {
+    let name = NAME.parse(field)?;
+    let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
+    if is_plain && !RESERVED.contains(&&*name) {
+        return Ok(name);
+    }
+    Err(field.invalid(
+        "a valid name of a page",
+        "the name is part of an address: use A-Z a-z 0-9 - _, but not `assets` or `badge`",
+    ))
+}
+
+fn groups(field: &Field<'_>) -> Result<Vec<Name>, ConfigError> {
+    let mut groups = Vec::new();
+    for item in field.one_or_more() {
+        let group = NAME.parse(&item)?;
+        if !groups.contains(&group) {
+            groups.push(group);
+        }
+    }
+    Ok(groups)
+}
