@@ -63,7 +63,10 @@ impl Assessment<'_> {
         let differs = node
             .differs
             .then(|| finding("definition", "its definition differs from the master's", &copy));
-        [mistake, obstacle, differs].into_iter().flatten().for_each(|it| self.add(it));
+        let limit = node.probe_limit.as_ref().map(|why| {
+            finding("probe", why, &format!("change that probe in services/{name}.yaml"))
+        });
+        [mistake, obstacle, differs, limit].into_iter().flatten().for_each(|it| self.add(it));
         let failure = node.failure.as_ref().filter(|it| node.obstacle.as_ref() != Some(it));
         let failure = failure.map(|why| {
             // A service that runs reports no failure but that of its last `stop`.

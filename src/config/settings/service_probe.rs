@@ -85,13 +85,33 @@ pub enum ServiceTest {
 
 /// A probe with a kind or a key that only the full build has. It displays its kind and target.
 pub trait ExtendedProbe: Any + fmt::Debug + fmt::Display + Send + Sync {
-    /// Probes the target once. Returns the reason unless it is up without a warning.
-    fn run(&self, timeout: Duration, resources: &ProbeResources) -> Result<(), String>;
+    /// Probes the target once. A warning is a failure.
+    fn run(&self, timeout: Duration, resources: &ProbeResources) -> Result<(), ServiceProbeError>;
 
     /// Whether `user` is its login.
     fn takes_user(&self) -> bool;
 
     fn equals(&self, other: &dyn ExtendedProbe) -> bool;
+}
+
+/// Why a probe of a service has not passed.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum ServiceProbeError {
+    /// The target fails.
+    Down(String),
+    /// This node cannot run the probe.
+    Local(String),
+    /// The target answers, but a limit of quorate prevents a verdict.
+    Limit(String),
+}
+
+impl fmt::Display for ServiceProbeError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Down(why) => f.write_str(why),
+            Self::Local(why) | Self::Limit(why) => write!(f, "cannot probe: {why}"),
+        }
+    }
 }
 
 /// What the [`ExtendedProbe`]s of one process share, such as its root certificates.

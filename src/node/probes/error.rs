@@ -1,10 +1,40 @@
-//! The failure of a probe, or of an exchange with a server.
+//! The failure of a probe, or of an exchange with a server. Its constructor states the cause, and
+//! the outcome of a probe follows from that alone (M6):
+//!
+//! | constructor | cause | outcome |
+//! |---|---|---|
+//! | `remote` | any client would have failed | down |
+//! | `local` | this node lacks a resource, a permission or a setting | error |
+//! | `limit` | the target has answered with more, or something else, than quorate handles | error |
 
 use std::{fmt, io};
 
+use quorate_config::settings::service_probe::ServiceProbeError;
+use quorate_protocol::text::{REASON_BYTES_MAX, one_line};
 use rustix::io::Errno;
 
 use crate::network::socket::in_words;
+
+/// The errors that a peer, an ICMP message or a missing route can cause. EACCES is among them, since
+/// ICMPv6's "administratively prohibited" becomes that.
+const FROM_NETWORK: [Errno; 16] = [
+    Errno::CONNREFUSED,
+    Errno::CONNRESET,
+    Errno::CONNABORTED,
+    Errno::NOTCONN,
+    Errno::PIPE,
+    Errno::TIMEDOUT,
+    Errno::HOSTUNREACH,
+    Errno::HOSTDOWN,
+    Errno::NETUNREACH,
+    Errno::NETDOWN,
+    Errno::NETRESET,
+    Errno::NONET,
+    Errno::NOPROTOOPT,
+    Errno::OPNOTSUPP,
+    Errno::PROTO,
+    Errno::ACCESS,
+];
 
 /// Why an exchange failed.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -13,6 +43,8 @@ pub struct ClientError {
     pub message: String,
     /// Whether the problem is this node's, and not the server's (M6).
     pub is_local: bool,
+    /// Whether that problem is a limit of quorate, which every node would meet.
+    pub is_limit: bool,
     /// Whether an HTTP request had been written completely.
     pub was_sent: bool,
     /// Whether there is no route to the server's network, so that nothing has arrived there.
@@ -30,6 +62,10 @@ pub enum FailedAttempt {
     Ping,
     /// A name server has not answered, or has reported its own failure.
     Query,
+    /// A server has answered the offer of TLS with an alert that names no cause.
+    TlsRefused,
+    /// A server has closed the connection at the offer of TLS.
+    TlsDropped,
 }
 
 impl ClientError {
@@ -38,6 +74,7 @@ impl ClientError {
         Self {
             message: message.into(),
             is_local: false,
+            is_limit: false,
             was_sent: false,
             lacks_route: false,
             attempt: None,
@@ -49,20 +86,31 @@ impl ClientError {
         Self { is_local: true, ..Self::remote(message) }
     }
 
-    /// The failure of a system call, after the words `what`.
+    /// The target has answered, but a limit of quorate prevents a verdict.
+    pub fn limit(what: impl fmt::Display, remedy: &str) -> Self {
+        Self { is_limit: true, ..Self::local(format!("{what}; {remedy}")) }
+    }
+
+    /// The failure of a system call, after the words `what`. It is this node's problem unless the
+    /// network can cause it.
     pub fn io(what: &str, error: &io::Error) -> Self {
-        let remedy = match Errno::from_io_error(error) {
-            Some(Errno::MFILE | Errno::NFILE) => "raise this node's limit on open files",
-            Some(Errno::NOMEM | Errno::NOBUFS) => "free some memory on this node",
-            Some(Errno::AFNOSUPPORT | Errno::ADDRNOTAVAIL) => {
+        let errno = Errno::from_io_error(error);
+        let lacks_route =
+            matches!(errno, Some(Errno::NETUNREACH | Errno::AFNOSUPPORT | Errno::ADDRNOTAVAIL));
+        let Some(errno) = errno.filter(|it| !FROM_NETWORK.contains(it)) else {
+            return Self { lacks_route, ..Self::remote(format!("{what}: {}", in_words(error))) };
+        };
+        let remedy = match errno {
+            Errno::MFILE | Errno::NFILE => "raise this node's limit on open files",
+            Errno::NOMEM | Errno::NOBUFS => "free some memory on this node",
+            Errno::AFNOSUPPORT | Errno::ADDRNOTAVAIL | Errno::ADDRINUSE | Errno::AGAIN => {
                 "this node lacks that address family or a free port: choose others with `on`"
             }
-            errno => {
-                let failure = Self::remote(format!("{what}: {}", in_words(error)));
-                return Self { lacks_route: errno == Some(Errno::NETUNREACH), ..failure };
-            }
+            Errno::PERM => "allow it in this node's firewall or sandbox",
+            Errno::MSGSIZE => "shorten `send`",
+            _ => "correct that on this node, or choose others with `on`",
         };
-        Self::local(format!("{what}: {error}; {remedy}"))
+        Self { lacks_route, ..Self::local(format!("{what}: {error}; {remedy}")) }
     }
 
     /// Marks it as the failure of `attempt`.
@@ -72,8 +120,9 @@ impl ClientError {
 
     /// The more informative of this and an `earlier` failure, at another address of one server.
     pub fn or_earlier(self, earlier: Option<Self>) -> Self {
-        let says_less = |it: &Self| it.is_local || it.lacks_route && !self.is_local;
-        earlier.filter(|earlier| !says_less(earlier)).unwrap_or(self)
+        // An address without a route says least: many nodes have only one family.
+        let weight = |it: &Self| (!it.lacks_route, !it.is_local);
+        earlier.filter(|earlier| weight(earlier) >= weight(&self)).unwrap_or(self)
     }
 }
 
@@ -84,3 +133,14 @@ impl fmt::Display for ClientError {
 }
 
 impl std::error::Error for ClientError {}
+
+impl From<ClientError> for ServiceProbeError {
+    fn from(error: ClientError) -> Self {
+        let why = one_line(&error.message, REASON_BYTES_MAX);
+        match (error.is_limit, error.is_local) {
+            (true, _) => Self::Limit(why),
+            (false, true) => Self::Local(why),
+            (false, false) => Self::Down(why),
+        }
+    }
+}

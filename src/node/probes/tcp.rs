@@ -24,27 +24,32 @@ impl TcpConnector {
     pub fn probe(&mut self, target: &HostPort, deadline: Deadline) -> ProbeFinding {
         let addresses = match target.host.parse() {
             Ok(ip) => vec![SocketAddr::new(ip, target.port)],
-            Err(_) => self.resolve(target, deadline).map_err(|error| {
-                ClientError::remote(format!("cannot resolve {}: {error}", target.host))
-            })?,
+            Err(_) => self.resolve(target, deadline)?,
         };
         connect(&addresses, deadline).map(|_| "connected".into())
     }
 
-    fn resolve(&mut self, target: &HostPort, deadline: Deadline) -> io::Result<Vec<SocketAddr>> {
+    fn resolve(
+        &mut self,
+        target: &HostPort,
+        deadline: Deadline,
+    ) -> Result<Vec<SocketAddr>, ClientError> {
         let lookup = match self.lookup.take() {
             Some(lookup) => lookup,
             None => {
                 let ((sender, lookup), address) = (bounded(1), target.to_string());
                 // Sending fails only if the probe has been removed meanwhile.
-                spawn("resolve", move || sender.send(resolved(&address)).ok())?;
+                spawn("resolve", move || sender.send(resolved(&address)).ok()).map_err(
+                    |error| ClientError::local(format!("{error}; raise the limit on tasks")),
+                )?;
                 lookup
             }
         };
-        lookup.recv_timeout(deadline.left()).unwrap_or_else(|_| {
+        let found = lookup.recv_timeout(deadline.left()).unwrap_or_else(|_| {
             self.lookup = Some(lookup);
             Err(io::ErrorKind::TimedOut.into())
-        })
+        });
+        found.map_err(|error| ClientError::io(&format!("cannot resolve {}", target.host), &error))
     }
 }
 
@@ -63,7 +68,9 @@ pub fn connect(
                 return Err(error.of(FailedAttempt::Connect));
             }
             RaceEvent::Failed(address, error) => {
-                let error = ClientError::io(&format!("cannot connect to {address}"), &error);
+                let mut error = ClientError::io(&format!("cannot connect to {address}"), &error);
+                // Every node has IPv4, so there EADDRNOTAVAIL means that no port is free.
+                error.lacks_route &= !error.is_local || address.is_ipv6();
                 failure = Some(error.of(FailedAttempt::Connect).or_earlier(failure));
             }
             RaceEvent::Woken | RaceEvent::Exhausted => {

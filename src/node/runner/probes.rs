@@ -7,10 +7,11 @@ use std::time::Duration;
 use crossbeam_channel::{Sender, bounded};
 use quorate_config::settings::duration;
 use quorate_config::settings::service::ServicePosition;
-use quorate_config::settings::service_probe::{ProbeResources, ServiceProbe, ServiceTest};
+use quorate_config::settings::service_probe::{
+    ProbeResources, ServiceProbe, ServiceProbeError, ServiceTest,
+};
 use quorate_config::wire::environment;
 use quorate_protocol::runner::effects::ProbeState;
-use quorate_protocol::text::{REASON_BYTES_MAX, one_line};
 use quorate_protocol::types::Moment;
 use quorate_supervisor::child_limits;
 use quorate_supervisor::oneshot::ExitStatus;
@@ -81,7 +82,13 @@ impl ProbeThread<ProbeState> {
             tally.count(true);
         }
         Self::start(ProbeState::Unknown, ProbeState::Fails, move |verdict| {
-            let outcome = executor.probe(&probe);
+            let outcome = match executor.probe(&probe) {
+                Ok(()) => Ok(ProbeState::Passes),
+                Err(why @ ServiceProbeError::Limit(_)) => {
+                    Ok(ProbeState::Inconclusive(format!("{}: {why}", probe.test)))
+                }
+                Err(why) => Err(format!("{}: {why}", probe.test)),
+            };
             let is_starting =
                 *lock(verdict) == ProbeState::Unknown && grace.is_some_and(|it| !it.has_passed());
             if is_starting && outcome.is_err() {
@@ -89,7 +96,7 @@ impl ProbeThread<ProbeState> {
             }
             tally.count(outcome.is_ok());
             let new = match (tally.health(), outcome) {
-                (Health::Healthy, Ok(())) => ProbeState::Passes,
+                (Health::Healthy, Ok(state)) => state,
                 (Health::Unhealthy, Err(why)) => ProbeState::Fails(why),
                 (Health::Healthy | Health::Unhealthy | Health::Unknown, _) => return probe.every,
             };
@@ -129,8 +136,8 @@ impl ProbeThread<Vec<String>> {
 pub(super) fn verdict(threads: &[ProbeThread<ProbeState>]) -> ProbeState {
     threads.iter().map(ProbeThread::latest).fold(ProbeState::Passes, |all, one| match (all, one) {
         (fails @ ProbeState::Fails(_), _) | (_, fails @ ProbeState::Fails(_)) => fails,
-        (ProbeState::Passes, other) => other,
-        (ProbeState::Unknown, _) => ProbeState::Unknown,
+        (ProbeState::Unknown, _) | (_, ProbeState::Unknown) => ProbeState::Unknown,
+        (ProbeState::Passes, other) | (other @ ProbeState::Inconclusive(_), _) => other,
     })
 }
 
@@ -201,23 +208,21 @@ impl ProbeExecutor {
         Self { host, commands: CommandRunner::default(), connector: TcpConnector::default() }
     }
 
-    pub(super) fn probe(&mut self, probe: &ServiceProbe) -> Result<(), String> {
+    pub(super) fn probe(&mut self, probe: &ServiceProbe) -> Result<(), ServiceProbeError> {
         let deadline = Deadline::after(probe.timeout);
-        let result = |finding: ProbeFinding| {
-            finding.map(drop).map_err(|error| one_line(&error.message, REASON_BYTES_MAX))
-        };
-        let outcome = match &probe.test {
+        let result = |finding: ProbeFinding| finding.map(drop).map_err(ServiceProbeError::from);
+        match &probe.test {
             ServiceTest::Command { command, user, tolerates_warning } => self
                 .run_command(command, user.as_deref(), probe.timeout, (*tolerates_warning).into())
-                .map(drop),
+                .map(drop)
+                .map_err(ServiceProbeError::Down),
             ServiceTest::Tcp(target) => result(self.connector.probe(target, deadline)),
             ServiceTest::Process(wanted) => result(process::probe(wanted, drop)),
             ServiceTest::Unit(name) => {
                 result(unit::probe(name, &self.commands, deadline, &mut Vec::new()))
             }
             ServiceTest::Extended(extended) => extended.run(probe.timeout, &self.host.resources),
-        };
-        outcome.map_err(|why| format!("{}: {why}", probe.test))
+        }
     }
 
     pub(super) fn position(&self, position: &ServicePosition) -> Result<u64, String> {

@@ -119,7 +119,7 @@ impl Trial {
         let health = service.health.iter().map(|probe| {
             match ProbeExecutor::new(&service.name, "health", &self.probes).probe(probe) {
                 Ok(()) => TrialResult::Fine(format!("health {}", probe.test)),
-                Err(why) => TrialResult::Error(format!("health {why}")),
+                Err(why) => TrialResult::Error(format!("health {}: {why}", probe.test)),
             }
         });
         let position = service.position.iter().map(|it| {
@@ -204,6 +204,9 @@ impl Trial {
 }
 
 fn result_of_start(service: LocalService) -> Option<TrialResult> {
+    if let Some(why) = service.probe_limit {
+        return Some(TrialResult::Error(why));
+    }
     let fine = || TrialResult::Fine("all steps start, and all checks pass".into());
     service.failure.map(TrialResult::Error).or((service.state == ServiceState::Running).then(fine))
 }

@@ -150,6 +150,7 @@ impl RecordView<'_> {
             problem: obstacle.as_ref().map(|_| problem),
             obstacle,
             mistake: service.and_then(|it| it.mistake.clone()),
+            probe_limit: service.and_then(|it| it.probe_limit.clone()),
             failure: service.filter(|it| it.state != ServiceState::Failed && !is_down).and_then(
                 |it| it.failure.clone().or(it.awaits_backup.then(|| AWAITS_BACKUP.to_owned())),
             ),

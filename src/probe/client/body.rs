@@ -5,6 +5,7 @@ use std::cell::{Cell, RefCell};
 use std::io::{self, ErrorKind, Read};
 use std::time::Duration;
 
+use quorate_system::clock::Stopwatch;
 use quorate_system::poll::Deadline;
 
 use super::coding::{Coding, Source};
@@ -48,18 +49,23 @@ pub(super) fn read<'a>(
         deadline: Cell::new(client.deadline),
         stop: RefCell::new(None),
     };
-    let mut reading =
-        Reading { client, limits: &limits, bytes: Vec::new(), permit: None, has_waited: false };
+    let mut reading = Reading {
+        client,
+        limits: &limits,
+        bytes: Vec::new(),
+        permit: None,
+        queued: Duration::ZERO,
+    };
     match reading.run(stream, response, need) {
         Ok(()) => {}
         // The server may have needed the time that went into waiting.
-        Err(Stop::Broken(_)) if reading.has_waited && client.deadline.has_passed() => {
+        Err(Stop::Broken(_)) if !reading.queued.is_zero() && client.deadline.has_passed() => {
             response.unread = Some(ClientError::local(BUSY));
         }
-        Err(Stop::Broken(error)) => response.body_error = Some(error),
-        Err(Stop::Unread(why)) => response.unread = Some(ClientError::local(why)),
+        Err(Stop::Broken(error)) if !error.is_limit => response.body_error = Some(error),
+        Err(Stop::Broken(why) | Stop::Unread(why)) => response.unread = Some(why),
     }
-    response.body = reading.bytes;
+    (response.body, response.queued) = (reading.bytes, reading.queued);
     reading.permit
 }
 
@@ -68,7 +74,7 @@ enum Stop {
     /// By the fault of the server or the network.
     Broken(ClientError),
     /// By a limit or a decision of this client.
-    Unread(String),
+    Unread(ClientError),
 }
 
 /// What all stages share.
@@ -97,8 +103,8 @@ struct Reading<'a, 'b> {
     limits: &'b Limits,
     bytes: Vec<u8>,
     permit: Option<LargeBodyPermit<'a>>,
-    /// Whether it had to wait for the permit.
-    has_waited: bool,
+    /// How long it had to wait for the permit.
+    queued: Duration,
 }
 
 impl Reading<'_, '_> {
@@ -125,7 +131,7 @@ impl Reading<'_, '_> {
         }
         self.collect(&mut *source, need, ending)?;
         match codings {
-            Err(why) if !self.bytes.is_empty() => Err(Stop::Unread(why.into())),
+            Err(why) if !self.bytes.is_empty() => Err(Stop::Unread(why)),
             Ok(_) | Err(_) => Ok(()),
         }
     }
@@ -136,7 +142,8 @@ impl Reading<'_, '_> {
         need: BodyNeed<'_>,
         ending: Ending,
     ) -> Result<(), Stop> {
-        let endless = || Stop::Unread("the body does not end".into());
+        let endless =
+            || Stop::Unread(ClientError::limit("the body does not end", "use only `expect.body`"));
         let (mut missing, may_leave) = match need {
             BodyNeed::Texts(texts) => (Vec::from_iter(texts), ending != Ending::Announced),
             BodyNeed::Start | BodyNeed::Whole => (Vec::new(), false),
@@ -179,10 +186,12 @@ impl Reading<'_, '_> {
         if self.permit.is_none() {
             let context = self.client.context;
             let permit = context.large_body_permit(Deadline::now()).or_else(|| {
-                self.has_waited = true;
-                context.large_body_permit(self.limits.deadline.get())
+                let watch = Stopwatch::start();
+                let permit = context.large_body_permit(self.limits.deadline.get());
+                self.queued = watch.elapsed();
+                permit
             });
-            self.permit = Some(permit.ok_or_else(|| Stop::Unread(BUSY.into()))?);
+            self.permit = Some(permit.ok_or_else(|| Stop::Unread(ClientError::local(BUSY)))?);
         }
         Ok(())
     }
@@ -196,20 +205,25 @@ enum Ending {
 }
 
 /// The codings in the order in which the server has applied them.
-fn codings(response: &HttpResponse) -> Result<Vec<Coding>, &'static str> {
+fn codings(response: &HttpResponse) -> Result<Vec<Coding>, ClientError> {
     let mut codings = Vec::new();
     for name in [response.list("content-encoding"), response.list("transfer-encoding")].concat() {
         // Some servers name a charset here, which browsers ignore.
         let is_charset = encoding_rs::Encoding::for_label(name.as_bytes()).is_some();
         if !is_charset && !["identity", "none", "binary", "chunked"].contains(&&*name) {
-            codings.push(Coding::named(&name).ok_or(
-                "the body has a coding other than gzip, deflate and zstd, which quorate cannot \
-                 decode; ask for gzip in `Accept-Encoding`, or remove the conditions on the body",
-            )?);
+            codings.push(Coding::named(&name).ok_or_else(|| {
+                ClientError::limit(
+                    "quorate cannot decode the body, whose coding is not gzip, deflate or zstd",
+                    "ask for gzip in `Accept-Encoding`, or remove the conditions on the body",
+                )
+            })?);
         }
     }
     if codings.len() > CODINGS_MAX {
-        return Err("the body is compressed more often than quorate decodes");
+        return Err(ClientError::limit(
+            "the body is compressed more often than quorate decodes",
+            "have the server compress it once",
+        ));
     }
     Ok(codings)
 }
@@ -235,12 +249,19 @@ impl Read for Limited<'_> {
             return Err(limits.fail(Stop::Broken(late)));
         }
         let most = buffer.len().min(self.left.max(1));
-        let count = self.source.read(&mut buffer[..most])?;
-        self.left = self.left.checked_sub(count).ok_or_else(|| {
-            limits.fail(Stop::Unread(format!(
-                "the body is longer than the {} MiB that quorate reads; probe a smaller page",
-                limits.bytes_max >> 20
+        let count = self.source.read(&mut buffer[..most]).map_err(|error| {
+            if error.kind() != ErrorKind::OutOfMemory {
+                return error;
+            }
+            limits.fail(Stop::Unread(ClientError::limit(
+                "the body needs a larger window of zstd than the 8 MiB that quorate has",
+                "ask for gzip in `Accept-Encoding`",
             )))
+        })?;
+        self.left = self.left.checked_sub(count).ok_or_else(|| {
+            let most = limits.bytes_max >> 20;
+            let what = format!("the body is longer than the {most} MiB that quorate reads");
+            limits.fail(Stop::Unread(ClientError::limit(what, "probe a smaller page")))
         })?;
         Ok(count)
     }

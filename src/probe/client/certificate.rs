@@ -14,7 +14,9 @@ use x509_parser::oid_registry::{
     OID_X509_EXT_BASIC_CONSTRAINTS, OID_X509_EXT_EXTENDED_KEY_USAGE, OID_X509_EXT_KEY_USAGE,
     OID_X509_EXT_SUBJECT_ALT_NAME,
 };
+use x509_parser::public_key::PublicKey;
 use x509_parser::time::ASN1Time;
+use x509_parser::x509::SubjectPublicKeyInfo;
 
 /// Longest common name, in bytes, that is used or shown.
 const NAME_BYTES_MAX: usize = 255;
@@ -145,6 +147,14 @@ impl<'a> Certificate<'a> {
     fn extension(&self, id: &Oid<'_>) -> Option<&X509Extension<'a>> {
         self.0.iter_extensions().find(|extension| extension.oid == *id)
     }
+}
+
+/// Whether a `SubjectPublicKeyInfo` is RSA outside of ring's 2,048 to 8,192 bits. ring reports every
+/// signature of such a key as wrong.
+pub(super) fn is_unsupported_rsa(key: &[u8]) -> bool {
+    let Ok((_, key)) = SubjectPublicKeyInfo::from_der(key) else { return false };
+    let Ok(PublicKey::RSA(key)) = key.parsed() else { return false };
+    !(256..=1024).contains(&key.modulus.iter().skip_while(|byte| **byte == 0).count())
 }
 
 /// The SHA-256 hash of its DER encoding.

@@ -9,6 +9,9 @@ const SCANNED_BYTES_MAX: usize = 16 << 10;
 /// The length of the "resource header" (MIME Sniffing Standard, section 5.2).
 const SNIFFED_BYTES_MAX: usize = 1445;
 
+/// [`BodyText::uncertain_from`] of a body whose charset was guessed.
+pub const BEYOND_GUESS: char = '\u{100}';
+
 /// A body as text.
 pub struct BodyText {
     /// UTF-8 without a byte-order mark.
@@ -66,7 +69,7 @@ fn choose(body: &[u8], content_type: &str) -> (&'static Encoding, Option<char>) 
         None if label.is_some() && (!is_valid || body.contains(&0)) => (UTF_8, Some('\0')),
         _ if is_valid || is_mostly_utf8(body) => (UTF_8, None),
         Some(_) => (UTF_8, Some('\u{80}')),
-        None => (WINDOWS_1252, Some('\u{100}')),
+        None => (WINDOWS_1252, Some(BEYOND_GUESS)),
     }
 }
 

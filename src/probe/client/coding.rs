@@ -10,7 +10,7 @@ use miniz_oxide::{DataFormat, MZError, MZFlush, MZStatus};
 use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
 use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
 
-/// Largest window of zstd in HTTP (RFC 9659, section 3).
+/// Largest window of zstd in HTTP (RFC 9659, section 3). A larger one is [`ErrorKind::OutOfMemory`].
 const ZSTD_WINDOW_BYTES_MAX: u64 = 8 << 20;
 
 pub(super) type Source<'a> = Box<dyn Read + 'a>;
@@ -217,6 +217,9 @@ impl Read for Zstd<'_> {
                     length,
                     ..
                 })) => skip(source, length)?,
+                Err(FrameDecoderError::WindowSizeTooBig { .. }) => {
+                    return Err(ErrorKind::OutOfMemory.into());
+                }
                 Err(_) => return Err(ErrorKind::InvalidData.into()),
             }
         }

@@ -5,15 +5,19 @@ use std::net::IpAddr;
 
 use quorate_system::clock::{MONTHS, parse_http_date};
 
+use super::ClientError;
 use crate::settings::url::Url;
 
-/// Most cookies that are kept, and the largest one (section 6.1).
-const COOKIES_MAX: usize = 50;
+/// Most cookies that are kept, and the largest name and value. Section 6.1 asks for at least 50.
+const COOKIES_MAX: usize = 180;
 const COOKIE_BYTES_MAX: usize = 4096;
 
 /// The cookies, oldest first.
 #[derive(Default)]
-pub struct CookieJar(Vec<Cookie>);
+pub struct CookieJar {
+    cookies: Vec<Cookie>,
+    has_overflowed: bool,
+}
 
 struct Cookie {
     name: String,
@@ -33,21 +37,31 @@ impl CookieJar {
         let is_same = |it: &&mut Cookie| {
             it.name == new.name && it.domain == new.domain && it.path == new.path
         };
-        match self.0.iter_mut().find(is_same) {
+        match self.cookies.iter_mut().find(is_same) {
             Some(old) => *old = new,
-            None => self.0.push(new),
+            None => self.cookies.push(new),
         }
-        self.0.retain(|it| it.expiry > now);
-        if self.0.len() > COOKIES_MAX {
-            self.0.remove(0);
+        self.cookies.retain(|it| it.expiry > now);
+        if self.cookies.len() > COOKIES_MAX {
+            self.cookies.remove(0);
+            self.has_overflowed = true;
         }
+    }
+
+    /// The error in place of a refusal by the server, which may miss a cookie that was dropped.
+    pub fn overflow(&self) -> Option<ClientError> {
+        self.has_overflowed.then(|| {
+            let what =
+                format!("the redirects set more than the {COOKIES_MAX} cookies that quorate keeps");
+            ClientError::limit(what, "probe the final URL")
+        })
     }
 
     /// The `Cookie` header for `url`, if any cookie is for it. It includes those pairs of the
     /// `configured` header that the server has not replaced.
     pub fn header(&self, url: &Url, configured: &str, now: u64) -> Option<String> {
         let mut cookies: Vec<&Cookie> = Vec::new();
-        for cookie in self.0.iter().filter(|it| it.expiry > now && it.is_for(url)) {
+        for cookie in self.cookies.iter().filter(|it| it.expiry > now && it.is_for(url)) {
             let at = cookies.partition_point(|it| it.path.len() >= cookie.path.len());
             cookies.insert(at, cookie);
         }
@@ -63,7 +77,7 @@ impl CookieJar {
     }
 
     pub fn values(&self) -> impl Iterator<Item = &str> {
-        self.0.iter().map(|it| it.value.as_str())
+        self.cookies.iter().map(|it| it.value.as_str())
     }
 }
 
@@ -71,7 +85,7 @@ impl Cookie {
     /// Sections 5.2 and 5.3.
     fn parse(url: &Url, header: &str, now: u64) -> Option<Self> {
         let mut parts = header.split(';');
-        let pair = parts.next().filter(|it| it.len() <= COOKIE_BYTES_MAX)?;
+        let pair = parts.next().filter(|it| it.len() <= COOKIE_BYTES_MAX + "=".len())?;
         let (name, value) = pair.split_once('=').filter(|_| !pair.contains(char::is_control))?;
         let name = Some(name.trim()).filter(|name| !name.is_empty())?;
         let (mut domain, mut path, mut is_secure) = (None, None, false);

@@ -15,8 +15,8 @@ use super::{Client, ClientError, FailedAttempt, nonce};
 
 /// Longest time before a query is sent again, to the next server.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
-/// Largest datagram that is read.
-const DATAGRAM_BYTES_MAX: usize = 4096;
+/// No datagram is longer, so each is read whole.
+const DATAGRAM_BYTES_MAX: usize = 1 << 16;
 /// The response codes of a server that does not know EDNS (RFC 6891, section 7).
 const FORMERR: u8 = 1;
 const NOTIMP: u8 = 4;
@@ -162,7 +162,7 @@ impl Lookup<'_> {
     }
 
     fn receive(&mut self, index: usize) {
-        let (server, mut buffer) = (self.sockets[index].0, [0; DATAGRAM_BYTES_MAX]);
+        let (server, mut buffer) = (self.sockets[index].0, vec![0; DATAGRAM_BYTES_MAX]);
         let message = match self.sockets[index].1.recv(&mut buffer) {
             Ok(count) => &buffer[..count],
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => return,

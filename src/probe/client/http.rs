@@ -9,11 +9,13 @@ use quorate_system::poll::Deadline;
 use super::body::{self, BodyNeed};
 use super::proxy::{self, Proxy};
 use super::stream::{ConnectionTrace, Stream};
-use super::{Client, ClientError, LargeBodyPermit};
+use super::{Client, ClientError, LargeBodyPermit, tls_offer};
 use crate::settings::url::Url;
 
 /// Largest head of a response.
-pub(super) const HEAD_BYTES_MAX: usize = 64 << 10;
+pub(super) const HEAD_BYTES_MAX: usize = 256 << 10;
+/// More interim responses than this are a loop, which must not pass for an overload of this node.
+const INTERIM_MAX: usize = 1000;
 
 #[derive(Clone, Copy)]
 pub struct HttpRequest<'a> {
@@ -41,6 +43,8 @@ pub struct HttpResponse {
     pub processing: Duration,
     /// The time for the body.
     pub transfer: Duration,
+    /// The part of that time in which it waited for the large bodies of other requests.
+    pub queued: Duration,
 }
 
 impl HttpResponse {
@@ -60,7 +64,7 @@ impl HttpResponse {
     }
 
     /// The items of a list, which may be spread over several headers, in lower case.
-    pub(super) fn list(&self, name: &str) -> Vec<String> {
+    pub(crate) fn list(&self, name: &str) -> Vec<String> {
         let items = self.all(name).flat_map(|value| value.split(',')).map(str::trim);
         items.filter(|item| !item.is_empty()).map(str::to_ascii_lowercase).collect()
     }
@@ -95,16 +99,17 @@ fn connect<'a>(
     proxy: Option<Proxy>,
     trace: &mut ConnectionTrace,
 ) -> Result<Stream<'a>, ClientError> {
-    let mut stream = match proxy {
-        Some(proxy) if url.is_https => proxy.tunnel(client, &url.host, url.port)?,
+    let open = |client| match &proxy {
+        Some(proxy) if url.is_https => proxy.tunnel(client, &url.host, url.port),
         // Proxies usually refuse a tunnel to port 80.
-        Some(proxy) => proxy.connect(client)?,
-        None => Stream::direct(client, &url.host, url.port)?,
+        Some(proxy) => proxy.connect(client),
+        None => Stream::direct(client, &url.host, url.port),
     };
+    let mut stream = open(client)?;
     let secured =
         if url.is_https { stream.start_tls_for(&url.host, &["http/1.1"]) } else { Ok(()) };
     *trace = std::mem::take(&mut stream.trace);
-    secured.map(|()| stream)
+    secured.map(|()| stream).map_err(|error| tls_offer::attribute(error, client, &url.host, &open))
 }
 
 /// A request whose response has begun.
@@ -143,7 +148,9 @@ impl<'a> Exchange<'a> {
         if self.is_head {
             let why = "the response to HEAD has no body to judge; remove `method`";
             self.response.unread = Some(ClientError::local(why));
-        } else if !matches!(self.response.status, 101 | 204 | 304) {
+        } else if self.response.body_error.is_none()
+            && !matches!(self.response.status, 101 | 204 | 304)
+        {
             self.permit = body::read(self.client, &mut self.stream, &mut self.response, need);
         }
         self.response.transfer = watch.elapsed();
@@ -189,25 +196,45 @@ pub(super) fn header_line(name: &str, value: &str) -> Result<String, ClientError
 
 /// The first head that is not an interim one, such as 103 Early Hints.
 pub(super) fn final_head(stream: &mut Stream<'_>) -> Result<HttpResponse, ClientError> {
-    loop {
+    for _ in 0..=INTERIM_MAX {
         let response = head(stream)?;
         if !matches!(response.status, 100 | 102..200) {
             return Ok(response);
         }
     }
+    Err(malformed("its interim responses do not end"))
 }
 
 fn head(stream: &mut Stream<'_>) -> Result<HttpResponse, ClientError> {
     expect_version(stream)?;
-    let (mut text, mut lines) = (Vec::new(), 0);
+    let mut text = stream.read_raw_line()?;
+    text.push(b'\n');
+    let status_bytes = text.len();
     while !text.ends_with(b"\n\n") {
-        text.append(&mut stream.read_raw_line()?);
-        text.push(b'\n');
-        lines += 1;
-        if text.len() > HEAD_BYTES_MAX {
-            return Err(malformed("its headers are too long"));
+        match stream.read_raw_line() {
+            Ok(line) if text.len() + line.len() < HEAD_BYTES_MAX => text.extend(line),
+            Err(error) if !error.is_limit => return Err(error),
+            Ok(_) | Err(_) => return status_only(&text[..status_bytes]),
         }
+        text.push(b'\n');
     }
+    parse_head(&text)
+}
+
+/// A response whose headers are too long. Its status stands, unless another response would follow.
+fn status_only(line: &[u8]) -> Result<HttpResponse, ClientError> {
+    let limit = ClientError::limit(
+        format!("the headers are longer than the {} KiB that quorate reads", HEAD_BYTES_MAX >> 10),
+        "probe another page",
+    );
+    match parse_head(&[line, b"\n"].concat())? {
+        HttpResponse { status: ..200 | 300..400, .. } => Err(limit),
+        response => Ok(HttpResponse { body_error: Some(limit), ..response }),
+    }
+}
+
+fn parse_head(text: &[u8]) -> Result<HttpResponse, ClientError> {
+    let lines = text.split(|byte| *byte == b'\n').count();
     let mut headers = vec![httparse::EMPTY_HEADER; lines];
     let mut parsed = httparse::Response::new(&mut headers);
     // What browsers tolerate is not an outage.
@@ -216,7 +243,7 @@ fn head(stream: &mut Stream<'_>) -> Result<HttpResponse, ClientError> {
         .allow_multiple_spaces_in_response_status_delimiters(true)
         .allow_obsolete_multiline_headers_in_responses(true)
         .ignore_invalid_headers_in_responses(true)
-        .parse_response(&mut parsed, &text)
+        .parse_response(&mut parsed, text)
         .map_err(|error| malformed(&error.to_string()))?;
     Ok(HttpResponse {
         status: parsed.code.ok_or_else(|| malformed("it has no status"))?,
@@ -239,9 +266,9 @@ fn expect_version(stream: &mut Stream<'_>) -> Result<(), ClientError> {
             start if start.starts_with(&VERSION[..count]) => {}
             // A SETTINGS or GOAWAY frame (RFC 9113, section 4.1).
             [0, 0, _, 4 | 7, 0, 0, 0, 0, 0, ..] => {
-                return Err(ClientError::remote(
-                    "the server speaks only HTTP/2, which quorate does not; use a `tcp` or `tls` \
-                     check",
+                return Err(ClientError::limit(
+                    "the server speaks only HTTP/2, which quorate does not",
+                    "use a `tcp` or `tls` check",
                 ));
             }
             _ => return Err(ClientError::remote("the server does not speak HTTP/1 on this port")),

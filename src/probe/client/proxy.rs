@@ -62,13 +62,19 @@ impl Proxy {
         }
         let mut stream = self.connect(client)?;
         stream.write_all((head + "\r\n").as_bytes())?;
-        let status = http::final_head(&mut stream)?.status;
-        let remedy = match (status, &self.authorization) {
-            (200..300, _) => return Ok(stream),
-            (407, None) => "; write `proxy` as http://USER:PASSWORD@HOST:PORT",
-            (407, Some(_)) => ": it refuses the login",
-            _ => "",
-        };
-        Err(ClientError::remote(format!("the proxy answers with status {status}{remedy}")))
+        let response = http::final_head(&mut stream)?;
+        match response.status {
+            200..300 => response.body_error.map_or(Ok(stream), Err),
+            407 => Err(refused_login()),
+            status => Err(ClientError::remote(format!("the proxy answers with status {status}"))),
+        }
     }
+}
+
+/// The proxy has not tried the target.
+pub(crate) fn refused_login() -> ClientError {
+    ClientError::local(
+        "the proxy lacks or refuses the login, with status 407; write `proxy` as \
+         http://USER:PASSWORD@HOST:PORT",
+    )
 }

@@ -252,6 +252,7 @@ fn read_registration(response: &HttpResponse) -> Result<RdapAnswer, String> {
 
 /// RFC 3339. Some servers leave out the zone, or the time.
 fn seconds(date: &str) -> Option<u64> {
+    let date = &*date.to_ascii_uppercase();
     let time = ["", "Z", "T00:00:00Z"].iter().find_map(|end| time::parse(&[date, end].concat()))?;
     Some(time.duration_since(std::time::UNIX_EPOCH).ok()?.as_secs())
 }

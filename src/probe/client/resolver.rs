@@ -18,8 +18,6 @@ use crate::settings::transport::IpFamily;
 const SERVERS_MAX: usize = 3;
 /// Largest `ndots` (RES_MAXNDOTS).
 const NDOTS_MAX: usize = 15;
-/// Most addresses of one name that are tried.
-const ADDRESSES_MAX: usize = 6;
 
 /// The addresses of `host`, with alternating families; at least one.
 pub fn resolve(client: Client<'_>, host: &str, port: u16) -> Result<Vec<SocketAddr>, ClientError> {
@@ -32,9 +30,7 @@ pub fn resolve(client: Client<'_>, host: &str, port: u16) -> Result<Vec<SocketAd
             ..error
         })?,
     };
-    let mut found = by_turns(found.into_iter().map(|ip| SocketAddr::new(ip, port)).collect());
-    found.truncate(ADDRESSES_MAX);
-    Ok(found)
+    Ok(by_turns(found.into_iter().map(|ip| SocketAddr::new(ip, port)).collect()))
 }
 
 fn look_up(client: Client<'_>, host: &str) -> Result<Vec<IpAddr>, ClientError> {

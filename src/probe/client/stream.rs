@@ -12,7 +12,7 @@ use rustls::{ClientConnection, ProtocolVersion};
 
 use super::proxy::Proxy;
 use super::trust::ChainEnd;
-use super::{Client, ClientError, resolver, tls};
+use super::{Client, ClientError, FailedAttempt, addresses, tls};
 
 /// Longest line that a server may send. One header may fill the head of an HTTP response.
 const LINE_BYTES_MAX: usize = super::http::HEAD_BYTES_MAX;
@@ -65,7 +65,7 @@ impl<'a> Stream<'a> {
 
     pub(super) fn direct(client: Client<'a>, host: &str, port: u16) -> Result<Self, ClientError> {
         let watch = Stopwatch::start();
-        let addresses = resolver::resolve(client, host, port)?;
+        let addresses = addresses::of(client, host, port)?;
         let resolve = watch.elapsed();
         let mut stream = Self::to_any(client, &addresses)?;
         stream.trace.resolve = resolve;
@@ -74,7 +74,8 @@ impl<'a> Stream<'a> {
 
     pub(super) fn to_any(client: Client<'a>, all: &[SocketAddr]) -> Result<Self, ClientError> {
         let watch = Stopwatch::start();
-        let (address, tcp) = connect(all, client.deadline)?;
+        let (address, tcp) =
+            addresses::in_groups(client, all, |client, group| connect(group, client.deadline))?;
         let (address, connect) = (Some(address), watch.elapsed());
         let trace = ConnectionTrace { address, connect, ..ConnectionTrace::default() };
         let socket = Socket { tcp, client, is_stopped: false };
@@ -122,7 +123,17 @@ impl<'a> Stream<'a> {
             self.trace.chain_end = chain.end.clone().filter(|_| outcome.is_ok());
             self.trace.fingerprint = Some(chain.hash.to_string());
         }
-        outcome.map_err(|error| self.failure("during the TLS handshake", &error))?;
+        outcome.map_err(|error| {
+            let failure = self.failure("during the TLS handshake", &error);
+            let is_closed =
+                [ErrorKind::UnexpectedEof, ErrorKind::ConnectionReset].contains(&error.kind());
+            let attempt = failure.attempt.or(is_closed.then_some(FailedAttempt::TlsDropped));
+            // A server that has sent its certificate has accepted the offer.
+            ClientError {
+                attempt: attempt.filter(|_| verifier.presented.get().is_none()),
+                ..failure
+            }
+        })?;
         let is_latest = connection.protocol_version() == Some(ProtocolVersion::TLSv1_3);
         self.trace.version = Some(if is_latest { "TLS 1.3" } else { "TLS 1.2" });
         self.is_unconfirmed = is_latest && verifier.own.was_requested.load(Ordering::Relaxed);
@@ -190,7 +201,9 @@ impl<'a> Stream<'a> {
             }
             searched = self.buffer.len();
             if searched > LINE_BYTES_MAX {
-                return Err(ClientError::remote("the server sent a line that is too long"));
+                let most = LINE_BYTES_MAX >> 10;
+                let what = format!("a line is longer than the {most} KiB that quorate reads");
+                return Err(ClientError::limit(what, "use a plain `tcp` check"));
             }
             self.need_more()?;
         }
@@ -273,9 +286,12 @@ impl<'a> Stream<'a> {
         } else if self.has_declined_renegotiation {
             let limit = "the server renegotiates TLS, usually for a client certificate, which \
                          quorate cannot do";
-            ClientError::remote(format!("{limit}; {}", tls::WAY_OUT))
+            ClientError::limit(limit, tls::WAY_OUT)
         } else if let Some(error) = error.get_ref().and_then(|inner| inner.downcast_ref()) {
-            ClientError::remote(tls::explain(error))
+            tls::explain(error)
+        } else if error.kind() == ErrorKind::InvalidData {
+            // The buffer of rustls is full (`prepare_read` in its msgs/deframer/buffers.rs).
+            tls::oversized()
         } else if error.kind() == ErrorKind::TimedOut {
             ClientError::remote(format!("timed out {when}"))
         } else if error.kind() == ErrorKind::UnexpectedEof {

@@ -16,7 +16,7 @@ use rustls::{DigitallySignedStruct, Error, OtherError, SignatureScheme, Supporte
 
 use super::certificate::{self, Certificate};
 use super::trust::{self, CachedAlgorithm, ChainEnd, KnownSignatures, Roots, Verification};
-use super::{Client, ClientError};
+use super::{Client, ClientError, FailedAttempt};
 use crate::settings::secret::Secret;
 
 /// How to watch a server with which this client has nothing in common.
@@ -61,7 +61,7 @@ pub(super) fn connection(
     config.alpn_protocols = protocols.iter().map(|it| it.as_bytes().to_vec()).collect();
     let name = client.transport.sni.as_deref().unwrap_or(host).trim_end_matches('.');
     let name = ServerName::try_from(name.to_owned()).map_err(|_| {
-        ClientError::remote(format!("quorate's TLS does not accept the name {name}; set `sni`"))
+        ClientError::local(format!("quorate's TLS does not accept the name {name}; set `sni`"))
     })?;
     Ok((ClientConnection::new(config.into(), name).map_err(unusable)?, verifier))
 }
@@ -166,17 +166,21 @@ impl ServerVerifier {
         if matches!(self.trust, Trust::Any) || is_signed() {
             return Ok(HandshakeSignatureValid::assertion());
         }
-        Err(refusal(
-            "the server's signature is wrong, or made with a key that quorate cannot verify, such \
-             as RSA of less than 2,048 bits; `insecure` accepts it"
-                .into(),
-        ))
+        let is_unusual =
+            Certificate::parse(own).is_none_or(|it| certificate::is_unsupported_rsa(it.key()));
+        Err(refusal(match is_unusual {
+            true => ClientError::limit(
+                "quorate cannot verify the server's key, such as RSA of less than 2,048 bits",
+                "`insecure` accepts it",
+            ),
+            false => ClientError::remote("the server's signature is wrong"),
+        }))
     }
 }
 
 /// Carries `reason` through rustls to [`explain`].
-fn refusal(reason: String) -> Error {
-    CertificateError::Other(OtherError(Arc::new(ClientError::remote(reason)))).into()
+fn refusal(reason: ClientError) -> Error {
+    CertificateError::Other(OtherError(Arc::new(reason))).into()
 }
 
 impl ServerCertVerifier for ServerVerifier {
@@ -200,7 +204,7 @@ impl ServerCertVerifier for ServerVerifier {
                 Verification { roots, own, others, algorithms, now: self.now }.run(name).map(Some)
             }
             Trust::Pins(pins) if !pins.contains(&hash) => {
-                Err("the certificate does not match `pin`".into())
+                Err(ClientError::remote("the certificate does not match `pin`"))
             }
             Trust::Pins(_) | Trust::Any => Ok(expiries.first().copied().map(ChainEnd::own)),
         };
@@ -244,37 +248,47 @@ impl ServerCertVerifier for ServerVerifier {
 
 /// The usual failures in plain words, and the others in those of rustls.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the enums of rustls are open")]
-pub(super) fn explain(error: &Error) -> String {
+pub(super) fn explain(error: &Error) -> ClientError {
     use AlertDescription as Alert;
-    let limit = match error {
-        Error::InvalidCertificate(CertificateError::Other(reason)) => return reason.0.to_string(),
-        Error::InvalidMessage(_) => return "the server does not speak TLS on this port".into(),
+    use rustls::InvalidMessage::{CertificatePayloadTooLarge, HandshakePayloadTooLarge};
+    match error {
+        Error::InvalidCertificate(CertificateError::Other(reason)) => {
+            let own = reason.0.downcast_ref().cloned();
+            own.unwrap_or_else(|| ClientError::remote(reason.0.to_string()))
+        }
+        Error::InvalidMessage(CertificatePayloadTooLarge | HandshakePayloadTooLarge) => oversized(),
+        Error::InvalidMessage(_) => {
+            ClientError::remote("the server does not speak TLS on this port")
+        }
         Error::AlertReceived(Alert::UnrecognisedName) => {
-            return "the server does not know this name; `sni` sets another".into();
+            ClientError::remote("the server does not know this name; `sni` sets another")
         }
         Error::AlertReceived(Alert::CertificateRequired) => {
-            return "the server requires a client certificate; set `client_cert`".into();
+            ClientError::remote("the server requires a client certificate; set `client_cert`")
         }
         Error::AlertReceived(
             alert @ (Alert::BadCertificate | Alert::UnknownCA | Alert::CertificateExpired),
-        ) => {
-            return format!(
-                "the server refuses the client certificate ({alert:?}); check `client_cert`"
-            );
-        }
-        Error::AlertReceived(Alert::NoApplicationProtocol) => {
-            return "the server refuses HTTP/1.1, and quorate does not speak HTTP/2; use a `tls` \
-                    check"
-                .into();
-        }
+        ) => ClientError::remote(format!(
+            "the server refuses the client certificate ({alert:?}); check `client_cert`"
+        )),
+        Error::AlertReceived(Alert::NoApplicationProtocol) => ClientError::limit(
+            "the server refuses HTTP/1.1, and quorate does not speak HTTP/2",
+            "use a `tls` check",
+        ),
         Error::AlertReceived(Alert::HandshakeFailure | Alert::InsufficientSecurity) => {
-            "the server refuses the TLS handshake: it needs a client certificate, or what quorate \
-             lacks (RSA key exchange, DHE, CBC, P-521)"
+            let why = "the server refuses the TLS handshake: it may have no certificate for this \
+                       name, or need a client certificate";
+            ClientError::remote(why).of(FailedAttempt::TlsRefused)
         }
         Error::AlertReceived(Alert::ProtocolVersion) | Error::PeerIncompatible(_) => {
-            "the server needs a version or option of TLS that quorate lacks, which has 1.2 and 1.3"
+            let what = "the server needs a version or option of TLS that quorate lacks, which has \
+                        1.2 and 1.3";
+            ClientError::limit(what, WAY_OUT)
         }
-        _ => return format!("TLS failed: {error}"),
-    };
-    format!("{limit}; {WAY_OUT}")
+        _ => ClientError::remote(format!("TLS failed: {error}")),
+    }
+}
+
+pub(super) fn oversized() -> ClientError {
+    ClientError::limit("the TLS handshake is longer than the 64 KiB that quorate reads", WAY_OUT)
 }

@@ -12,6 +12,7 @@ use rustls::pki_types::{AlgorithmIdentifier, CertificateDer, InvalidSignature, S
 use rustls::pki_types::{SignatureVerificationAlgorithm, TrustAnchor, UnixTime};
 use webpki::{EndEntityCert, Error, KeyUsage, RawPublicKeyEntity, VerifiedPath};
 
+use super::ClientError;
 use super::certificate::{self, Certificate, Validity};
 
 /// Most signatures that are remembered: a few for each check.
@@ -120,21 +121,34 @@ pub(super) struct Verification<'a> {
 
 impl Verification<'_> {
     /// The end of the valid chain that lasts longest, or why there is none for `name`.
-    pub(super) fn run(&self, name: &ServerName<'_>) -> Result<ChainEnd, String> {
+    pub(super) fn run(&self, name: &ServerName<'_>) -> Result<ChainEnd, ClientError> {
+        let end = self.verify(name).map_err(ClientError::remote)?;
+        end.map_err(|what| {
+            ClientError::limit(
+                format!("the certificate chain {what}"),
+                "`pin` trusts the certificate",
+            )
+        })
+    }
+
+    /// The inner error is a limit. A wrong date or name takes precedence over that.
+    fn verify(&self, name: &ServerName<'_>) -> Result<Result<ChainEnd, &'static str>, String> {
         let own = Certificate::parse(self.own).ok_or("the certificate is malformed")?;
         own.validity().check(self.now).map_err(|fault| format!("the certificate {fault}"))?;
         let (parsed, is_root) = (EndEntityCert::try_from(self.own), self.is_root());
         let end = match parsed.as_ref().map_err(Error::clone).and_then(|it| self.chain(it, &own)) {
-            Ok(end) => end?,
-            Err(_) if is_root && own.is_for_servers() => ChainEnd::own(own.validity().until),
+            Ok(end) => Ok(end?),
+            Err(_) if is_root && own.is_for_servers() => Ok(ChainEnd::own(own.validity().until)),
             Err(error @ (Error::UnsupportedCertVersion | Error::CaUsedAsEndEntity)) => {
-                self.home_made(&own).ok_or_else(|| self.explain(&error, &own))??
+                Ok(self.home_made(&own).ok_or_else(|| self.explain(&error, &own))??)
             }
-            Err(error) => return Err(self.explain(&error, &own)),
+            Err(error) => {
+                Err(self.limit(&error, &own).ok_or_else(|| self.explain(&error, &own))?)
+            }
         };
         let text = name.to_str();
         let is_named = if own.has_alternative_names() {
-            parsed.is_ok_and(|it| it.verify_is_valid_for_subject_name(name).is_ok())
+            parsed.map_or(end.is_err(), |it| it.verify_is_valid_for_subject_name(name).is_ok())
         } else if is_root || self.home_made(&own).is_some() {
             own.has_common_name(&text)
         } else {
@@ -225,6 +239,40 @@ impl Verification<'_> {
         best
     }
 
+    /// What keeps webpki from judging the chain, if `error` is no fault of that.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the enum of webpki is open")]
+    fn limit(&self, error: &Error, own: &Certificate<'_>) -> Option<&'static str> {
+        Some(match error {
+            Error::UnsupportedSignatureAlgorithmContext(_)
+            | Error::UnsupportedSignatureAlgorithmForPublicKeyContext(_) => {
+                "has a signature that quorate cannot verify, such as SHA-1, P-521, ECDSA with \
+                 SHA-512 or RSA-PSS with a long salt"
+            }
+            Error::InvalidSignatureForPublicKey if self.has_unsupported_issuer(own) => {
+                "has an RSA key outside of the 2,048 to 8,192 bits that quorate can verify"
+            }
+            Error::UnsupportedCriticalExtension | Error::UnsupportedNameType => {
+                "has a critical extension that quorate does not know"
+            }
+            Error::MaximumPathDepthExceeded
+            | Error::MaximumPathBuildCallsExceeded
+            | Error::MaximumSignatureChecksExceeded
+            | Error::MaximumNameConstraintComparisonsExceeded => {
+                "has more than 6 intermediates, or more paths than quorate tries"
+            }
+            _ => return None,
+        })
+    }
+
+    fn has_unsupported_issuer(&self, own: &Certificate<'_>) -> bool {
+        let others = Vec::from_iter(self.others.iter().filter_map(|der| Certificate::parse(der)));
+        let roots = self.roots.details.iter().map(|it| (&*it.subject, &*it.key));
+        roots.chain(others.iter().map(|it| (it.subject(), it.key()))).any(|(subject, key)| {
+            (own.issuer() == subject || others.iter().any(|it| it.issuer() == subject))
+                && certificate::is_unsupported_rsa(key)
+        })
+    }
+
     #[expect(clippy::wildcard_enum_match_arm, reason = "the enum of webpki is open")]
     fn explain(&self, error: &Error, own: &Certificate<'_>) -> String {
         let others = || self.others.iter().filter_map(|der| Certificate::parse(der));
@@ -252,19 +300,7 @@ impl Verification<'_> {
                 "or its issuer is of X.509 version 1, or it is that of an authority; `pin` \
                  trusts it, or `ca` with its direct issuer"
             }
-            Error::UnsupportedSignatureAlgorithmContext(_)
-            | Error::UnsupportedSignatureAlgorithmForPublicKeyContext(_) => {
-                "chain has a signature that quorate cannot verify, such as SHA-1, P-521, ECDSA \
-                 with SHA-512 or RSA-PSS with a long salt; `pin` trusts the certificate"
-            }
-            Error::InvalidSignatureForPublicKey => {
-                "chain has a wrong signature, or one by an RSA key of less than 2,048 bits, which \
-                 quorate cannot verify; `pin` trusts the certificate"
-            }
-            Error::UnsupportedCriticalExtension => {
-                "chain has a critical extension that quorate does not know; `pin` trusts the \
-                 certificate"
-            }
+            Error::InvalidSignatureForPublicKey => "chain has a wrong signature",
             Error::NameConstraintViolation => "has a name that its issuer may not certify",
             Error::EndEntityUsedAsCa => "has an issuer that is no authority",
             _ => return format!("the certificate is not valid: {error}"),

@@ -29,8 +29,8 @@ pub(super) fn probe(
     }
     evidence.answer = [ran.stdout.trim_ascii_end(), b"\n", &ran.stderr].concat();
     if ran.stdout.len().max(ran.stderr.len()) >= KEPT_BYTES_MAX {
-        let why = "`expect` cannot be judged: only 4 KiB of the output are read; shorten it";
-        evidence.unread = Some(ClientError::local(why));
+        let why = "`expect` cannot be judged: only 4 KiB of the output are read";
+        evidence.unread = Some(ClientError::limit(why, "shorten it"));
     }
     let output = evidence.quote(&evidence.answer);
     let summary = output.split(['|', '\n']).next().unwrap_or_default().trim();

@@ -8,6 +8,7 @@ use super::{ProbeFinding, json};
 use crate::client::{ClientError, FailedAttempt};
 use crate::settings::expect::Expectation;
 use crate::settings::probes::ProbeTarget;
+use crate::settings::value_test::Pattern;
 
 impl Evidence<'_> {
     /// The failure of a target whose answer was read, and is not the expected one.
@@ -22,64 +23,70 @@ impl Evidence<'_> {
         if !expect.reads_body() {
             return Ok(());
         }
-        let most = expect.searched_bytes_max();
-        if self.answer.len() > most {
-            self.answer.truncate(most);
-            self.unread = Some(ClientError::local(format!(
-                "the regular expressions search only {} KiB of the answer; use fewer or shorter \
-                 ones, or `body` and `absent`",
-                most >> 10
-            )));
-        }
-        let text = String::from_utf8_lossy(&self.answer);
-        let extent = if self.unread.is_some() { Extent::Beginning } else { Extent::Whole };
-        let (forbidden, missing) = (forbidden(expect, &text, extent), missing(expect, &text));
+        let (text, most) = (String::from_utf8_lossy(&self.answer), expect.searched_bytes_max());
+        let end = (0..=most.min(text.len())).rfind(|at| text.is_char_boundary(*at)).unwrap_or(0);
+        let unsearched = (end < text.len()).then(|| search_limit(most)).or(self.unread.clone());
+        let mut unmet = Vec::from_iter(unmet_texts(expect, &text, self.unread.as_ref()));
+        unmet.extend(unmet_patterns(expect, &text[..end], unsearched.as_ref()));
         if expect.has_text_conditions() {
-            let is_wrong = forbidden.is_some() || missing.is_some();
-            self.measure("probe_failed_due_to_regex", is_wrong.into());
+            self.measure("probe_failed_due_to_regex", (!unmet.is_empty()).into());
         }
-        match (forbidden, missing, &self.unread) {
-            (Some(reason), ..) | (None, Some(reason), None) => Err(self.refute(reason)),
-            (None, None, Some(_)) if expect.ignores_end() => Ok(()),
-            (None, _, Some(why)) => Err(why.clone()),
-            (None, None, None) => json::judge(self),
+        if let Some(failure) = unmet.iter().find(|it| !it.is_local) {
+            return Err(self.refute(failure.message.clone()));
         }
+        match &self.unread {
+            Some(why) if !expect.json.is_empty() => return Err(why.clone()),
+            Some(_) | None => json::judge(self)?,
+        }
+        unmet.pop().map_or(Ok(()), Err)
     }
 }
 
-/// How much of an answer a text is.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Extent {
-    Whole,
-    Beginning,
+pub(super) fn search_limit(bytes_max: usize) -> ClientError {
+    ClientError::limit(
+        format!("the regular expressions search only {} KiB of the answer", bytes_max >> 10),
+        "use fewer or shorter ones, or `body` and `absent`",
+    )
 }
 
 /// Whether the beginning of an answer has all the text that is expected.
 pub(super) fn has_expected_text(expect: &Expectation, text: &str) -> bool {
-    missing(expect, text).is_none()
+    expect.body.iter().all(|it| text.contains(it)) && expect.matches.iter().all(|it| it.is_in(text))
 }
 
 /// Whether it has text that must be absent.
 pub(super) fn has_forbidden_text(expect: &Expectation, text: &str) -> bool {
-    forbidden(expect, text, Extent::Beginning).is_some()
+    expect.absent.iter().any(|it| text.contains(it))
+        || expect.not_matches.iter().any(|it| it.ignores_end() && it.is_in(text))
 }
 
-fn missing(expect: &Expectation, text: &str) -> Option<String> {
-    if let Some(wanted) = expect.body.iter().find(|it| !text.contains(*it)) {
-        return Some(format!("the answer lacks {wanted:?}"));
-    }
-    let pattern = expect.matches.iter().find(|it| !it.is_in(text))?;
-    Some(format!("the answer does not match {pattern}"))
-}
-
-fn forbidden(expect: &Expectation, text: &str, extent: Extent) -> Option<String> {
+/// Why `body` and `absent` are not met. `cut` is why `text` is only a beginning, if it is.
+fn unmet_texts(expect: &Expectation, text: &str, cut: Option<&ClientError>) -> Option<ClientError> {
     if let Some(found) = expect.absent.iter().find(|it| text.contains(*it)) {
-        return Some(format!("the answer contains {found:?}"));
+        return Some(ClientError::remote(format!("the answer contains {found:?}")));
     }
-    let mut patterns = expect.not_matches.iter();
-    let pattern =
-        patterns.find(|it| (extent == Extent::Whole || it.ignores_end()) && it.is_in(text));
-    Some(format!("the answer matches {}", pattern?))
+    let missing = expect.body.iter().find(|it| !text.contains(*it));
+    match cut {
+        Some(why) => (missing.is_some() || !expect.absent.is_empty()).then(|| why.clone()),
+        None => Some(ClientError::remote(format!("the answer lacks {:?}", missing?))),
+    }
+}
+
+/// The same for `matches` and `not_matches`.
+fn unmet_patterns(
+    expect: &Expectation,
+    text: &str,
+    cut: Option<&ClientError>,
+) -> Option<ClientError> {
+    let is_found = |it: &&Pattern| (cut.is_none() || it.ignores_end()) && it.is_in(text);
+    if let Some(found) = expect.not_matches.iter().find(is_found) {
+        return Some(ClientError::remote(format!("the answer matches {found}")));
+    }
+    let missing = expect.matches.iter().find(|it| !is_found(it));
+    match cut {
+        Some(why) => (missing.is_some() || !expect.not_matches.is_empty()).then(|| why.clone()),
+        None => Some(ClientError::remote(format!("the answer does not match {}", missing?))),
+    }
 }
 
 /// The finding of a check that is up while its target fails. Only a failure that is known to be the

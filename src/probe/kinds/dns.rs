@@ -8,8 +8,8 @@ use quorate_system::clock::Stopwatch;
 use super::ProbeFinding;
 use super::evidence::Evidence;
 use crate::client::dns_message::NXDOMAIN;
-use crate::client::resolver::{self, Resolver};
-use crate::client::{Client, ClientError};
+use crate::client::resolver::Resolver;
+use crate::client::{Client, ClientError, addresses};
 use crate::settings::probes::DnsProbe;
 
 const PHASES: &str = "probe_dns_duration_seconds";
@@ -24,7 +24,7 @@ pub(super) fn probe(
     let watch = Stopwatch::start();
     let resolver = match &query.server {
         Some(server) => {
-            let servers = resolver::resolve(client, &server.host, server.port)?;
+            let servers = addresses::of(client, &server.host, server.port)?;
             Resolver { servers, ..Resolver::default() }
         }
         None => Resolver::of(client)?,

@@ -24,6 +24,8 @@ pub(super) struct Evidence<'a> {
     pub(super) measurements: Vec<Measurement>,
     /// The latency, if that is not the time of the whole probe.
     pub(super) round_trip: Option<Duration>,
+    /// How long the probe has waited for other probes of this node.
+    pub(super) queued: Duration,
     /// The earliest end of an accepted chain, over all redirects.
     pub(super) certificate_expiry: Option<WallTime>,
     /// Lines without secrets: `>` was sent, `<` was received, `*` is a remark.
@@ -46,6 +48,7 @@ impl<'a> Evidence<'a> {
             probe,
             measurements,
             round_trip: None,
+            queued: Duration::ZERO,
             certificate_expiry: None,
             is_refuted: false,
             unread: None,
@@ -146,7 +149,9 @@ impl<'a> Evidence<'a> {
         now: WallTime,
     ) -> Result<(), ClientError> {
         let (Some(least), Some(_)) = (self.probe.expires_in, trace.version) else { return Ok(()) };
-        let unreadable = || ClientError::remote("the certificate has no valid expiry date");
+        let unreadable = || {
+            ClientError::limit("quorate cannot read the certificate's dates", "use a `tcp` check")
+        };
         let ChainEnd { expiry, member } = trace.chain_end.as_ref().ok_or_else(unreadable)?;
         let date = certificate::date(*expiry);
         self.warn(match expiry.checked_sub(now.0 / 1000) {

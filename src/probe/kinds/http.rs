@@ -9,7 +9,7 @@ use super::redirects::Visit;
 use crate::client::body::BodyNeed;
 use crate::client::charset;
 use crate::client::http::{Exchange, HttpRequest, HttpResponse};
-use crate::client::proxy::Proxy;
+use crate::client::proxy::{self, Proxy};
 use crate::client::stream::ConnectionTrace;
 use crate::client::{Client, ClientError};
 use crate::settings::probes::HttpProbe;
@@ -57,14 +57,19 @@ pub(super) fn probe(
             visit.cookies.values().filter(|it| it.len() >= 8).for_each(|it| evidence.hide(it));
             read_answer(&mut exchange, evidence);
             if is_unrequested_part(headers, &exchange.response) {
-                evidence.unread.get_or_insert(ClientError::local(
-                    "the server sent only a part of the body (status 206); have it send all, or \
-                     ask for a part with the header `Range`",
+                evidence.unread.get_or_insert(ClientError::limit(
+                    "the server sent only a part of the body (status 206)",
+                    "have it send all, or ask for a part with the header `Range`",
                 ));
             }
             let response = std::mem::take(&mut exchange.response);
             let is_withheld = visit.has_dropped_credentials && matches!(response.status, 401 | 403);
+            let obstacle = unmet_login(client, first, &response).or(visit.cookies.overflow());
+            let obstacle = obstacle.filter(|_| response.status < 500 && !is_withheld);
             return judge(url, response, evidence).map_err(|mut error| {
+                if let Some(obstacle) = obstacle.filter(|_| evidence.is_refuted) {
+                    return obstacle;
+                }
                 if is_withheld {
                     error.message += "; credentials do not follow a redirect to another origin, \
                                       so probe the final URL";
@@ -80,7 +85,25 @@ pub(super) fn probe(
         let shown = evidence.quote(visit.url.without_query().as_bytes());
         evidence.transcript.push(format!("> {} {shown}", visit.method));
     }
-    Err(ClientError::remote(format!("more than {} redirects", first.redirects)))
+    let endless = ClientError::remote(format!("more than {} redirects", first.redirects));
+    Err(visit.cookies.overflow().unwrap_or(endless))
+}
+
+/// The error if `response` asks for a login that says nothing about the target's state.
+fn unmet_login(
+    client: Client<'_>,
+    probe: &HttpProbe,
+    response: &HttpResponse,
+) -> Option<ClientError> {
+    if response.status == 407 && client.transport.proxy.is_some() {
+        return Some(proxy::refused_login());
+    }
+    (response.status == 401 && probe.basic.is_some()).then_some(())?;
+    let challenges = response.list("www-authenticate");
+    let offers = |scheme: &str| challenges.iter().any(|it| it.split(' ').next() == Some(scheme));
+    let scheme = ["digest", "ntlm", "negotiate"].into_iter().find(|it| offers(it))?;
+    let what = format!("the server needs {scheme} authentication, which quorate lacks");
+    (!offers("basic")).then(|| ClientError::limit(what, "expect status 401, or use a `command`"))
 }
 
 fn headers(
@@ -150,6 +173,7 @@ fn read_answer(exchange: &mut Exchange<'_>, evidence: &mut Evidence<'_>) {
     let is_whole = expect.needs_whole_body();
     exchange.read_body(if is_whole { BodyNeed::Whole } else { BodyNeed::Texts(&expect.body) });
     let response = &mut exchange.response;
+    evidence.queued = response.queued;
     evidence.phase(PHASES, "transfer", response.transfer);
     evidence.measure("probe_http_uncompressed_body_length", response.body.len() as f64);
     (evidence.answer, evidence.unread) =
@@ -161,13 +185,20 @@ fn read_answer(exchange: &mut Exchange<'_>, evidence: &mut Evidence<'_>) {
     evidence.answer = text.utf8;
     let is_uncertain = |character| text.uncertain_from.is_some_and(|from| character >= from);
     let has_pattern = expect.not_matches.iter().any(|it| it.to_string().contains(is_uncertain));
+    // Browsers guess among many charsets where none is declared, and quorate tries only one.
+    let may_miss_text = text.uncertain_from == Some(charset::BEYOND_GUESS) && {
+        let answer = String::from_utf8_lossy(&evidence.answer);
+        expect.body.iter().any(|it| it.contains(is_uncertain) && !answer.contains(it))
+            || expect.matches.iter().any(|it| it.to_string().contains(is_uncertain))
+    };
     if has_pattern
+        || may_miss_text
         || is_uncertain('\0')
         || expect.absent.iter().any(|absent| absent.contains(is_uncertain))
     {
-        evidence.unread.get_or_insert(ClientError::local(
-            "the body is in an unknown charset, or not in the declared one; have the server \
-             declare one that browsers know",
+        evidence.unread.get_or_insert(ClientError::limit(
+            "the body is in an unknown charset, or not in the declared one",
+            "have the server declare one that browsers know",
         ));
     }
     let excludes_text = !expect.absent.is_empty() || !expect.not_matches.is_empty();
@@ -215,6 +246,9 @@ fn judge(url: &Url, response: HttpResponse, evidence: &mut Evidence<'_>) -> Prob
         return Err(evidence.refute(format!("status {status}, expected {}", good.join(", "))));
     }
     if let Some(error) = response.body_error {
+        if error.is_limit {
+            return Err(error);
+        }
         return Err(ClientError { message: format!("incomplete body: {error}"), ..error });
     }
     if let Some(wanted) = &expect.redirect {

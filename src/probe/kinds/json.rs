@@ -1,13 +1,12 @@
 //! The conditions of `expect.json`: JSON pointers (RFC 6901) with `*`, and tests of their values.
 
-use serde_json::{Map, Value};
+use serde_json::Value;
 
+use super::conditions::search_limit;
 use super::evidence::Evidence;
+use super::json_text::JsonText;
 use crate::client::ClientError;
 use crate::settings::value_test::ValueTest;
-
-/// Most values in a body that is parsed as JSON: its tree is many times larger than its text.
-const VALUES_MAX: usize = 20_000;
 
 /// Why a value fails a test.
 struct Mismatch {
@@ -22,43 +21,61 @@ pub(super) fn judge(evidence: &mut Evidence<'_>) -> Result<(), ClientError> {
     if tests.is_empty() {
         return Ok(());
     }
-    let tree = parse(&evidence.answer).map_err(ClientError::remote)?;
+    let body = JsonText::new(&evidence.answer)
+        .map_err(|why| ClientError::remote(format!("the body is not JSON: {why}")))?;
+    let mut verdict = Ok(());
     for (pointer, test) in tests {
-        if let Some(reason) = failure(&tree, pointer, test, evidence) {
-            return Err(evidence.refute(reason));
+        match failure(body, pointer, test, evidence) {
+            Ok(Some(reason)) => return Err(evidence.refute(reason)),
+            Ok(None) => {}
+            Err(limit) => verdict = Err(limit),
         }
     }
-    Ok(())
+    verdict
 }
 
-pub(super) fn parse(body: &[u8]) -> Result<Value, String> {
-    let body = body.strip_prefix(b"\xef\xbb\xbf").unwrap_or(body);
-    if body.iter().filter(|byte| b",[{".contains(byte)).count() > VALUES_MAX {
-        return Err(format!("the body has more than {VALUES_MAX} values; use `expect.body`"));
-    }
-    serde_json::from_slice(body).map_err(|error| format!("the body is not JSON: {error}"))
-}
-
+/// Why `test` fails, if it does. A value beyond a limit is an error unless the others decide.
 fn failure(
-    tree: &Value,
+    body: JsonText<'_>,
     pointer: &str,
     test: &ValueTest,
     evidence: &Evidence<'_>,
-) -> Option<String> {
+) -> Result<Option<String>, ClientError> {
     let steps: Vec<_> = pointer.split('/').skip(1).collect();
-    let (mut passed, mut first) = (0, None);
-    select(Some(tree), (&steps, test), &mut Vec::new(), &mut |path, value| {
+    let has_patterns = !test.matches.is_empty() || !test.not_matches.is_empty();
+    let bytes_max =
+        if has_patterns { evidence.probe.expect.searched_bytes_max() } else { usize::MAX };
+    let needs_text = *test
+        != ValueTest {
+            exists: test.exists,
+            length: test.length.clone(),
+            any: test.any,
+            ..ValueTest::default()
+        };
+    let (mut passed, mut first, mut limit, mut bytes) = (0, None, None, 0);
+    select(Some(body), (&steps, test), &mut Vec::new(), &mut |path, value| {
+        bytes += value.map_or(0, |it| it.as_str().len());
         let outcome = match value {
-            None | Some(Value::Null) if test.exists == Some(false) => Ok(()),
-            None => Err(None),
-            Some(value) => check(test, value).map_err(Some),
+            None if test.exists == Some(false) => Ok(Ok(())),
+            None => Ok(Err(None)),
+            Some(_) if bytes > bytes_max => Err(search_limit(bytes_max)),
+            Some(it) if it.is_container() && !needs_text => {
+                Ok(check_container(test, it).map_err(Some))
+            }
+            Some(it) => it.tree().map(|tree| check(test, &tree).map_err(Some)),
         };
         match outcome {
-            Ok(()) => passed += 1,
-            Err(mismatch) => drop(first.get_or_insert_with(|| (path.join("/"), mismatch))),
+            Ok(Ok(())) => passed += 1,
+            Ok(Err(mismatch)) => drop(first.get_or_insert_with(|| (path.join("/"), mismatch))),
+            Err(error) => limit = Some(error),
         }
     });
-    let (path, mismatch) = first.filter(|_| !test.any || passed == 0)?;
+    let (path, mismatch) = match (first, limit) {
+        _ if test.any && passed > 0 => return Ok(None),
+        (first, Some(limit)) if test.any || first.is_none() => return Err(limit),
+        (Some(first), _) => first,
+        (None, _) => return Ok(None),
+    };
     // `*` puts keys of the answer into the path.
     let path = match (steps.contains(&"*"), pointer) {
         (true, _) => evidence.quote(format!("/{path}").as_bytes()),
@@ -71,36 +88,38 @@ fn failure(
             format!("{path} {verb} {:?}, expected {expected}", evidence.quote(found.as_bytes()))
         },
     );
-    Some(if test.any { format!("no {pointer} is as expected: {reason}") } else { reason })
+    Ok(Some(if test.any { format!("no {pointer} is as expected: {reason}") } else { reason }))
 }
 
 /// Calls `visit` with each place that `steps` lead to, and with its value if there is one. In an
 /// empty list that is a missing value, unless `test` only excludes values.
 fn select(
-    value: Option<&Value>,
+    value: Option<JsonText<'_>>,
     (steps, test): (&[&str], &ValueTest),
     path: &mut Vec<String>,
-    visit: &mut dyn FnMut(&[String], Option<&Value>),
+    visit: &mut dyn FnMut(&[String], Option<JsonText<'_>>),
 ) {
     let Some((&step, rest)) = steps.split_first() else { return visit(path, value) };
-    let mut descend = |name: String, child: Option<&Value>| {
+    let mut descend = |name: String, child: Option<JsonText<'_>>| {
         path.push(name);
         select(child, (rest, test), path, visit);
         path.pop();
     };
-    let is_empty = |it: &Value| {
-        it.as_array().is_some_and(Vec::is_empty) || it.as_object().is_some_and(Map::is_empty)
-    };
-    match (step, value) {
-        ("*", Some(all)) if is_empty(all) && !test.only_excludes() => descend(step.into(), None),
-        ("*", Some(Value::Array(items))) => {
-            items.iter().enumerate().for_each(|(at, item)| descend(at.to_string(), Some(item)));
+    let named = value.and_then(|it| it.child(&step.replace("~1", "/").replace("~0", "~")));
+    match value.filter(|it| step == "*" && named.is_none() && it.is_container()) {
+        Some(all) if test.only_excludes() || all.children().next().is_some() => {
+            all.children().for_each(|(name, child)| descend(name, Some(child)));
         }
-        ("*", Some(Value::Object(entries))) if !entries.contains_key("*") => {
-            entries.iter().for_each(|(key, item)| descend(key.clone(), Some(item)));
-        }
-        _ => descend(step.to_owned(), value.and_then(|it| it.pointer(&format!("/{step}")))),
+        Some(_) | None => descend(step.to_owned(), named),
     }
+}
+
+/// Applies `exists` and `length` to a list or an object of any size.
+fn check_container(test: &ValueTest, value: JsonText<'_>) -> Result<(), Mismatch> {
+    if test.exists == Some(false) {
+        return Err(Mismatch { verb: "is", found: value.as_str().into(), expected: "none".into() });
+    }
+    test.length.as_ref().map_or(Ok(()), |test| check_length(test, value.children().count()))
 }
 
 fn check(test: &ValueTest, value: &Value) -> Result<(), Mismatch> {
@@ -117,7 +136,11 @@ fn check(test: &ValueTest, value: &Value) -> Result<(), Mismatch> {
             return Err(Mismatch { verb: "is", found, expected: "a value with a length".into() });
         }
     };
-    check(length_test, &length.into()).map_err(|it| Mismatch { verb: "has the length", ..it })
+    check_length(length_test, length)
+}
+
+fn check_length(test: &ValueTest, length: usize) -> Result<(), Mismatch> {
+    check(test, &length.into()).map_err(|it| Mismatch { verb: "has the length", ..it })
 }
 
 /// The first condition that `value` does not meet. `text` is a string itself, and otherwise JSON.

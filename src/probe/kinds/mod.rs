@@ -2,8 +2,10 @@
 //! have the names that Prometheus' blackbox exporter gives them.
 
 mod evidence;
+mod own_time;
 mod conditions;
 mod json;
+mod json_text;
 mod http;
 mod redirects;
 mod tcp;
@@ -17,6 +19,7 @@ mod service;
 use std::time::Duration;
 
 use evidence::Evidence;
+use own_time::OwnTime;
 use quorate_alerting::observation::{ProbeOutcome, ProbeResult};
 use quorate_config::settings::duration;
 use quorate_node::probes::{ProbeFinding, process, unit};
@@ -30,6 +33,26 @@ pub use super::client::ProbeContext;
 
 /// Probes the target once, for at most `timeout`.
 pub fn run(probe: &Probe, timeout: Duration, context: &ProbeContext) -> ProbeResult {
+    let (finding, evidence, latency) = examine(probe, timeout, context);
+    let (outcome, reason) = match finding {
+        Ok(reason) if evidence.warnings.is_empty() => (ProbeOutcome::Up, reason),
+        Ok(_) => (ProbeOutcome::Warning, evidence.warnings.join("; ")),
+        Err(error) if error.is_local => (ProbeOutcome::Error, error.message),
+        Err(error) => (ProbeOutcome::Down, error.message),
+    };
+    let detail = if outcome == ProbeOutcome::Up { String::new() } else { evidence.detail() };
+    let latency_us = u64::try_from(latency.as_micros()).unwrap_or(u64::MAX);
+    let Evidence { certificate_expiry, measurements, .. } = evidence;
+    ProbeResult { outcome, reason, latency_us, detail, certificate_expiry, measurements }.bounded()
+}
+
+/// The finding of one probe, its evidence, and its latency.
+fn examine<'a>(
+    probe: &'a Probe,
+    timeout: Duration,
+    context: &ProbeContext,
+) -> (ProbeFinding, Evidence<'a>, Duration) {
+    let own_time = OwnTime::start();
     let (watch, deadline) = (Stopwatch::start(), Deadline::after(timeout));
     let client = Client { context, transport: &probe.transport, deadline, guard: None };
     let mut evidence = Evidence::new(probe);
@@ -48,21 +71,19 @@ pub fn run(probe: &Probe, timeout: Duration, context: &ProbeContext) -> ProbeRes
         ProbeTarget::Udp(to) => udp::probe(client, to, &mut evidence),
         ProbeTarget::Domain(domain) => domain::probe(client, domain, &mut evidence),
     };
+    // An answer that fails a condition stands, however late this node has read it.
+    let is_timeout = deadline.has_passed() && (!evidence.is_refuted || evidence.answer.is_empty());
+    let finding = finding.map_err(|error| match is_timeout && !error.is_local {
+        true => own_time.overload(deadline, timeout).unwrap_or(error),
+        false => error,
+    });
     let finding = if probe.is_inverted { conditions::invert(finding, &evidence) } else { finding };
     let latency = evidence.round_trip.unwrap_or_else(|| watch.elapsed());
-    if let Some(limit) = probe.expect.latency.filter(|limit| latency > *limit) {
+    let is_exceeded = |limit: &Duration| latency > *limit + evidence.queued + own_time.elapsed();
+    if let Some(limit) = probe.expect.latency.filter(is_exceeded) {
         evidence.warn(too_slow(latency, limit));
     }
-    let (outcome, reason) = match finding {
-        Ok(reason) if evidence.warnings.is_empty() => (ProbeOutcome::Up, reason),
-        Ok(_) => (ProbeOutcome::Warning, evidence.warnings.join("; ")),
-        Err(error) if error.is_local => (ProbeOutcome::Error, error.message),
-        Err(error) => (ProbeOutcome::Down, error.message),
-    };
-    let detail = if outcome == ProbeOutcome::Up { String::new() } else { evidence.detail() };
-    let latency_us = u64::try_from(latency.as_micros()).unwrap_or(u64::MAX);
-    let Evidence { certificate_expiry, measurements, .. } = evidence;
-    ProbeResult { outcome, reason, latency_us, detail, certificate_expiry, measurements }.bounded()
+    (finding, evidence, latency)
 }
 
 fn too_slow(latency: Duration, limit: Duration) -> String {

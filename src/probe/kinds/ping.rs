@@ -15,7 +15,7 @@ use rustix::net::{SocketType, ipproto};
 
 use super::ProbeFinding;
 use super::evidence::Evidence;
-use crate::client::{Client, ClientError, FailedAttempt, nonce, resolver};
+use crate::client::{Client, ClientError, FailedAttempt, addresses, nonce};
 
 /// Most requests to each address.
 const REQUESTS_MAX: u8 = 3;
@@ -25,15 +25,30 @@ const PHASES: &str = "probe_icmp_duration_seconds";
 
 pub(super) fn probe(client: Client<'_>, host: &str, evidence: &mut Evidence<'_>) -> ProbeFinding {
     let watch = Stopwatch::start();
-    let addresses = resolver::resolve(client, host, 0)?;
-    let (lookup, payload) = (watch.elapsed(), nonce()?);
+    let addresses = addresses::of(client, host, 0)?;
+    let lookup = watch.elapsed();
     evidence.phase(PHASES, "resolve", lookup);
+    let address = addresses::in_groups(client, &addresses, |client, group| {
+        echo(client, host, group, evidence)
+    })?;
+    evidence.address(address, lookup);
+    Ok(format!("reply from {}", address.ip()))
+}
+
+/// The first of `addresses` that replies.
+fn echo(
+    client: Client<'_>,
+    host: &str,
+    addresses: &[SocketAddr],
+    evidence: &mut Evidence<'_>,
+) -> Result<SocketAddr, ClientError> {
+    let (watch, payload) = (Stopwatch::start(), nonce()?);
     let (mut sockets, mut failure) = (Vec::new(), None);
     let mut fail = |error: ClientError| failure = Some(error.or_earlier(failure.take()));
-    for address in addresses {
+    for &address in addresses {
         open(address).map_or_else(&mut fail, |socket| sockets.push((address, socket)));
     }
-    evidence.phase(PHASES, "setup", watch.elapsed().saturating_sub(lookup));
+    evidence.phase(PHASES, "setup", watch.elapsed());
     let pause = PAUSE_MAX.min(client.deadline.left() / u32::from(REQUESTS_MAX));
     let mut sent = Vec::new();
     for number in 0..REQUESTS_MAX {
@@ -57,8 +72,7 @@ pub(super) fn probe(client: Client<'_>, host: &str, evidence: &mut Evidence<'_>)
                     let Some(watch) = answered.and_then(|it| sent.get(it)) else { continue };
                     let round_trip = *evidence.round_trip.insert(watch.elapsed());
                     evidence.phase(PHASES, "rtt", round_trip);
-                    evidence.address(address, lookup);
-                    return Ok(format!("reply from {}", address.ip()));
+                    return Ok(address);
                 }
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {}
                 Err(error) => fail(cannot_ping(sockets.remove(index).0, &error)),

@@ -7,7 +7,7 @@ use crate::client::cookies::CookieJar;
 use crate::client::http::{self, HttpResponse};
 use crate::client::{ClientError, proxy};
 use crate::settings::transport::Transport;
-use crate::settings::url::Url;
+use crate::settings::url::{URL_BYTES_MAX, Url};
 
 /// The current request.
 pub(super) struct Visit<'a> {
@@ -67,6 +67,10 @@ impl<'a> Visit<'a> {
         mut next: Url,
         now: u64,
     ) -> Result<(), ClientError> {
+        if next.is_too_long() {
+            let what = format!("quorate follows no URL of more than {} KiB", URL_BYTES_MAX >> 10);
+            return Err(ClientError::limit(what, "use `expect.redirect`"));
+        }
         let from = self.cookie_url();
         response.all("set-cookie").for_each(|header| self.cookies.store(&from, header, now));
         // RFC 9110, section 15.4.
@@ -100,8 +104,9 @@ impl<'a> Visit<'a> {
         let is_same_host = next.host == self.url.host;
         let is_downgrade = self.url.is_https && !next.is_https;
         if !self.body.is_empty() && (!is_same_host || is_downgrade) {
-            return Err(ClientError::remote(
+            return Err(ClientError::limit(
                 "a redirect would send the body to another host, or without TLS",
+                "probe the final URL",
             ));
         }
         let has_proxy = self.transport.proxy.is_some();

@@ -3,18 +3,22 @@
 use std::any::Any;
 use std::time::Duration;
 
-use quorate_alerting::observation::ProbeOutcome;
-use quorate_config::settings::service_probe::{ExtendedProbe, ProbeResources};
+use quorate_config::settings::service_probe::{ExtendedProbe, ProbeResources, ServiceProbeError};
 use quorate_supervisor::child_limits::ChildLimits;
 
 use super::ProbeContext;
+use crate::client::ClientError;
 use crate::settings::probes::{Probe, ProbeTarget};
 
 impl ExtendedProbe for Probe {
-    fn run(&self, timeout: Duration, resources: &ProbeResources) -> Result<(), String> {
+    fn run(&self, timeout: Duration, resources: &ProbeResources) -> Result<(), ServiceProbeError> {
         let context = resources.context(|node| ProbeContext::new(node, ChildLimits::default()));
-        let result = super::run(self, timeout, context);
-        if result.outcome == ProbeOutcome::Up { Ok(()) } else { Err(result.reason) }
+        let (finding, evidence, _) = super::examine(self, timeout, context);
+        finding?;
+        match evidence.warnings.as_slice() {
+            [] => Ok(()),
+            warnings => Err(ClientError::remote(warnings.join("; ")).into()),
+        }
     }
 
     fn takes_user(&self) -> bool {

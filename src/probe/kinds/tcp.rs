@@ -8,7 +8,7 @@ use quorate_system::poll::Deadline;
 use super::evidence::Evidence;
 use super::{ProbeFinding, conditions};
 use crate::client::stream::Stream;
-use crate::client::{Client, ClientError, certificate};
+use crate::client::{Client, ClientError, certificate, tls_offer};
 use crate::settings::probes::{StartTls, TcpProbe};
 
 /// How much is read in search of the expected text.
@@ -24,10 +24,18 @@ pub(super) fn probe(
     let send = to.send.as_ref().map(|text| client.context.contents(text)).transpose();
     let send = send.map_err(ClientError::local)?;
     let watch = Stopwatch::start();
-    let mut stream = Stream::connect(client, &to.address.host, to.address.port)?;
-    let secured = secure(&mut stream, to, evidence);
+    let (host, port) = (&to.address.host, to.address.port);
+    let mut stream = Stream::connect(client, host, port)?;
+    let secured = ask_for_tls(&mut stream, to, evidence)
+        .and_then(|()| if to.has_tls { stream.start_tls(host) } else { Ok(()) });
     evidence.connection(&stream.trace);
-    secured?;
+    if let Err(error) = secured {
+        drop(stream);
+        return Err(tls_offer::attribute(error, client, host, &|client| {
+            let mut stream = Stream::connect(client, host, port)?;
+            ask_for_tls(&mut stream, to, evidence).map(|()| stream)
+        }));
+    }
     evidence.judge_expiry(&stream.trace, client.context.now())?;
     if let Some(text) = send {
         evidence.hide_words(&text);
@@ -56,7 +64,7 @@ fn await_answer(
         let more = match stream.read_some() {
             Ok(more) => more,
             Err(error) if is_complete && !error.is_local => Vec::new(),
-            Err(error) if evidence.answer.is_empty() => return Err(error),
+            Err(error) if error.is_local || evidence.answer.is_empty() => return Err(error),
             Err(error) => return Err(evidence.judge_answer().err().unwrap_or(error)),
         };
         evidence.answer.extend_from_slice(&more);
@@ -74,15 +82,8 @@ fn await_answer(
             return evidence.judge_answer().map(|()| "the answer is as expected".into());
         }
         if evidence.answer.len() >= ANSWER_BYTES_MAX {
-            return Err(if has_expected {
-                ClientError::local(
-                    "the answer is longer than the 64 KiB that quorate reads; ask for less",
-                )
-            } else {
-                ClientError::remote(
-                    "the first 64 KiB of the answer do not meet `expect`, and no more is read",
-                )
-            });
+            let what = "the answer is longer than the 64 KiB that quorate reads";
+            return Err(ClientError::limit(what, "ask for less"));
         }
         if !is_complete && has_expected && (expect.requires_text() || text.contains('\n')) {
             (is_complete, evidence.round_trip) = (true, Some(watch.elapsed()));
@@ -91,7 +92,8 @@ fn await_answer(
     }
 }
 
-fn secure(
+/// Holds the dialogue of `starttls`, if the check has one.
+fn ask_for_tls(
     stream: &mut Stream<'_>,
     to: &TcpProbe,
     evidence: &Evidence<'_>,
@@ -131,7 +133,7 @@ fn secure(
             )));
         }
     }
-    if to.has_tls { stream.start_tls(&to.address.host) } else { Ok(()) }
+    Ok(())
 }
 
 /// A reply that begins with `220-` ends at a line that begins with `220 ` (RFC 959, section 4.2).

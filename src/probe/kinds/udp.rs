@@ -12,7 +12,7 @@ use rustix::net::SocketType;
 
 use super::ProbeFinding;
 use super::evidence::Evidence;
-use crate::client::{Client, ClientError, resolver};
+use crate::client::{Client, ClientError, addresses};
 use crate::settings::udp::{self, UdpProbe};
 
 /// Most datagrams to each address.
@@ -34,16 +34,17 @@ pub(super) fn probe(
     })?;
     evidence.hide_words(&text);
     let watch = Stopwatch::start();
-    let addresses = resolver::resolve(client, &to.address.host, to.address.port)?;
+    let addresses = addresses::of(client, &to.address.host, to.address.port)?;
     let lookup = watch.elapsed();
     evidence.transcript.push(format!("> {} bytes", request.len()));
     let watch = Stopwatch::start();
-    let (address, answer) = match exchange(client, &addresses, &request) {
-        Ok(Some(reply)) => reply,
-        Ok(None) => {
-            let reason = format!("no reply from {} to {REQUESTS_MAX} datagrams", to.address);
-            return Err(evidence.refute(reason));
-        }
+    let silent =
+        || ClientError::remote(format!("no reply from {} to {REQUESTS_MAX} datagrams", to.address));
+    let reply = addresses::in_groups(client, &addresses, |client, group| {
+        exchange(client, group, &request)?.ok_or_else(silent)
+    });
+    let (address, answer) = match reply {
+        Ok(reply) => reply,
         Err(error) if error.is_local || error.lacks_route => return Err(error),
         Err(error) => return Err(evidence.refute(error.message)),
     };

@@ -11,7 +11,7 @@ use quorate_config::settings::reader::Field;
 use url::Host;
 
 /// Longest URL, in bytes.
-const URL_BYTES_MAX: usize = 16 << 10;
+pub(crate) const URL_BYTES_MAX: usize = 16 << 10;
 const NO_SCHEME: &str = "it does not begin with http:// or https://";
 
 /// A valid URL, without its fragment.
@@ -33,7 +33,13 @@ impl Url {
         if login(&parsed).is_some() {
             return Err("it contains a user name; use the keys for authentication".into());
         }
-        Self::of(&parsed)
+        let url = Some(Self::of(&parsed)?).filter(|url| !url.is_too_long());
+        url.ok_or_else(|| format!("it is longer than {URL_BYTES_MAX} bytes"))
+    }
+
+    /// Only the result of [`Self::join`] can be.
+    pub(crate) fn is_too_long(&self) -> bool {
+        self.host.len() + self.path.len() > URL_BYTES_MAX
     }
 
     /// Leaves out a login.
@@ -45,9 +51,6 @@ impl Url {
         };
         let port = url.port_or_known_default().filter(|port| *port > 0).ok_or("its port is 0")?;
         let path = url[url::Position::BeforePath..url::Position::AfterQuery].to_owned();
-        if host.len() + path.len() > URL_BYTES_MAX {
-            return Err(format!("it is longer than {URL_BYTES_MAX} bytes"));
-        }
         Ok(Self { is_https: url.scheme() == "https", host, port, path })
     }
 

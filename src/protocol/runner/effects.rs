@@ -117,6 +117,9 @@ pub enum ProbeState {
     #[default]
     Unknown,
     Passes,
+    /// The target answers, but a limit of quorate prevents a verdict. Neither a restart nor another
+    /// node would change that, so it is reported and otherwise counts as passed.
+    Inconclusive(String),
     Fails(String),
 }
 

@@ -161,7 +161,9 @@ impl ServiceRun {
     fn judge(&mut self, sequence: &mut Sequence, round: &mut Round<'_>) {
         let failed_check = match &self.observed.checks {
             Some(ProbeState::Fails(why)) => Some(format!("check {why}")),
-            Some(ProbeState::Passes | ProbeState::Unknown) | None => None,
+            Some(ProbeState::Passes | ProbeState::Inconclusive(_) | ProbeState::Unknown) | None => {
+                None
+            }
         };
         let failed_step = sequence.failures().next().map(|it| it.message.clone());
         let Some(why) = failed_step.or(failed_check) else { return };
@@ -356,7 +358,11 @@ impl ServiceRun {
     }
 
     fn works(&self) -> bool {
-        self.is_started() && self.observed.checks == Some(ProbeState::Passes)
+        self.is_started()
+            && matches!(
+                self.observed.checks,
+                Some(ProbeState::Passes | ProbeState::Inconclusive(_))
+            )
     }
 
     pub(super) fn master_sequence(&self) -> Option<&Sequence> {
@@ -453,6 +459,11 @@ impl ServiceRun {
                 && definition.is_some_and(|it| !it.backup.is_empty()),
             obstacle: hindrance.or(ineligible),
             mistake: self.mistake.clone(),
+            probe_limit: match (&self.observed.health, &self.observed.checks) {
+                (ProbeState::Inconclusive(why), _) => Some(format!("health {why}")),
+                (_, Some(ProbeState::Inconclusive(why))) => Some(format!("check {why}")),
+                _ => None,
+            },
             has_stop_step: definition.is_some_and(|it| it.run.iter().any(has_stop_step)),
             is_permanent: definition.is_some_and(|it| it.is_permanent),
         }
@@ -475,7 +486,7 @@ impl ServiceRun {
         }
         self.observed.network_fault.clone().or_else(|| match &self.observed.health {
             ProbeState::Fails(why) => Some(format!("health {why}")),
-            ProbeState::Passes | ProbeState::Unknown => None,
+            ProbeState::Passes | ProbeState::Inconclusive(_) | ProbeState::Unknown => None,
         })
     }
 }

@@ -9,6 +9,7 @@ mod dns;
 mod docker;
 mod domains;
 mod http;
+mod limits;
 mod local;
 mod nginx;
 mod redirects;

@@ -90,6 +90,7 @@ impl Scene {
             obstacle: None,
             problem: None,
             mistake: None,
+            probe_limit: None,
             failure: None,
         };
         let web = ServiceReport {

@@ -88,7 +88,9 @@ fn a_small_body_that_expands_to_gigabytes_is_read_only_to_the_limit() {
         let cut = probe_on(&context, &check).error("longer than the 8 MiB");
         assert!(cut.measured("probe_http_uncompressed_body_length") <= 8_388_608.0);
     }
-    judged("Content-Encoding: zstd", &through("zstd --long=27", b"a"), "a").down("corrupt");
+    let wide = through("zstd --long=27", b"a");
+    judged("Content-Encoding: zstd", &wide, "a").error("8 MiB");
+    judged("Content-Encoding: zstd", &wide, "{status: 200}").up("200");
 }
 
 #[test]
@@ -249,5 +251,5 @@ fn a_head_may_have_what_browsers_tolerate_and_http_2_is_named_as_a_limit() {
     let at = answering([b"\r\n", &page(&many, b"fine")[..]].concat());
     probe(&format!("http: http://{at}, expect: fine")).up("200");
     let at = answering(*b"\0\0\0\x04\0\0\0\0\0");
-    probe(&format!("http: http://{at}")).down("only HTTP/2, which quorate does not");
+    probe(&format!("http: http://{at}")).error("only HTTP/2, which quorate does not");
 }

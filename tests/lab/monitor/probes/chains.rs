@@ -35,6 +35,12 @@ issue direct root 50 $NAME; issue plain - 50 "basicConstraints=CA:FALSE
 $NAME"; issue no-ca - 100 basicConstraints=CA:FALSE root; issue unmarked - 100 $NAME root
 issue shallow - 100 $CA,pathlen:0 root; issue no-signer - 100 "$CA
 keyUsage=digitalSignature" root
+openssl req -newkey rsa:1024 -nodes -subj /CN=weak -keyout weak.key -out weak.csr
+issue weak - 100 "$CA
+$NAME" weak; issue by-weak weak 50 $NAME; issue odd root 50 "$NAME
+1.2.3.4=critical,ASN1:NULL"; issue huge root 50 "$NAME$(seq -f ,DNS:host%g.shop.test -s '' 4000)"
+last=root; for n in 1 2 3 4 5 6 7; do key i$n; issue i$n $last 100 $CA i$n; last=i$n; done
+issue deep i7 50 $NAME; cat i? >seven
 key root; issue impostor - 100 $CA root
 cat short-root root >both-roots; cat short-inter inter >both-inters
 "#;
@@ -57,14 +63,18 @@ impl Lab {
         Some(Self(home))
     }
 
-    /// `@` stands for the directory.
+    /// `@` stands for the directory, and `:%` for the `:@` in a list of ciphers.
     fn serve(&self, name: &str, options: &str) -> Server {
         let (home, at) = (self.0.path().display().to_string(), loopback_addresses(1).remove(0));
         let line = format!(
             "openssl s_server -www -accept {at} -cert @/{name} -key @/{name}.key {options}"
         );
         let log = File::create(self.0.path().join("log")).unwrap();
-        let _running = Running::start(&[], line.replace('@', &home).split_whitespace(), log);
+        let _running = Running::start(
+            &[],
+            line.replace('@', &home).replace(":%", ":@").split_whitespace(),
+            log,
+        );
         eventually("openssl listens", || TcpStream::connect(&at).ok());
         let context = node(&format!("secrets: [{home}]"));
         Server { _running, context, keys: format!("http: https://{at}"), home }
@@ -172,13 +182,13 @@ fn a_certificate_in_ca_vouches_for_others_only_as_far_as_it_is_an_authority() {
 #[test]
 fn what_the_tls_library_lacks_is_named_with_the_way_out() {
     let Some(lab) = Lab::new() else { return };
-    lab.serve("by-p521", "").trusting("p521").down("quorate cannot verify, such as SHA-1, P-521");
+    lab.serve("by-p521", "").trusting("p521").error("quorate cannot verify, such as SHA-1, P-521");
     let p521 = lab.serve("p521", "");
-    p521.trusting("p521").down("P-521); use a plain `tcp` check, or a `command` with check_http");
+    p521.trusting("p521").error("P-521); use a plain `tcp` check, or a `command` with check_http");
     p521.probe("insecure: true").up("200");
     let cbc = lab.serve("own", "-tls1_2 -cipher ECDHE-ECDSA-AES128-SHA");
-    cbc.probe("insecure: true").down("what quorate lacks");
-    lab.serve("own", "-alpn h2").probe("insecure: true").down("does not speak HTTP/2");
+    cbc.probe("insecure: true").error("what quorate lacks");
+    lab.serve("own", "-alpn h2").probe("insecure: true").error("does not speak HTTP/2");
 }
 
 #[test]
@@ -198,4 +208,32 @@ fn a_node_reports_the_expiry_that_another_has_seen_over_https() {
         report.checks.first()?.certificate_expires.clone()
     });
     assert_eq!(shown, quorate_system::clock::wall_text_of_seconds(expiry.0));
+}
+
+/// M6
+#[test]
+fn tls_that_another_client_could_use_is_an_error_and_tls_that_none_could_is_down() {
+    let Some(lab) = Lab::new() else { return };
+    for (name, options, ca, limit) in [
+        ("own", "-tls1 -cipher ALL:%SECLEVEL=0", "own", "quorate lacks"),
+        ("own", "-groups P-521", "own", "quorate lacks"),
+        ("weak", "-tls1_2 -cipher kRSA:%SECLEVEL=0", "weak", "quorate lacks"),
+        ("weak", "-cipher ALL:%SECLEVEL=0", "weak", "2,048"),
+        ("by-weak", "", "weak", "2,048"),
+        ("odd", "", "root", "critical extension"),
+        ("huge", "", "root", "64 KiB"),
+        ("deep", "-cert_chain @/seven", "root", "6 intermediates"),
+    ] {
+        let mut server = lab.serve(name, options);
+        server.trusting(ca).error(limit);
+        server.keys = server.keys.replace("http: https://", "tls: ");
+        server.trusting(ca).error(limit);
+    }
+    for options in ["-nocert", "-nocert -tls1_2", "-tls1_2 -Verify 1"] {
+        lab.serve("own", options).trusting("own").down("");
+    }
+    let unverifiable = lab.serve("by-p521", "");
+    unverifiable.probe("ca: {file: @/p521}, sni: a.test").down("a.test");
+    unverifiable.skip_days(51);
+    unverifiable.trusting("p521").down("expired");
 }

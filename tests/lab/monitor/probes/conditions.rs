@@ -89,7 +89,6 @@ fn a_body_that_was_not_read_to_its_end_meets_no_condition_and_fails_no_inverted_
         "expect: {not_matches: 'end|y{400}'}",
         "expect: {matches: 'x$|y{400}'}",
         "expect: {not_matches: 'x$|y{400}'}, invert: true",
-        "expect: {json: {/a: {not_matches: 'y{400}'}}}",
     ] {
         judged(&long(257 << 10), keys).error("search only 256 KiB");
     }

@@ -46,7 +46,7 @@ fn redirects_are_followed_or_expected_and_credentials_stay_with_their_origin() {
     get("/kept, body: abc, expect: [POST, '[3]']").up("");
     get("/kept, bearer: t, headers: {X-Key: k}, expect: '[Bearer t] [k]'").up("");
     get("/away, bearer: t, headers: {X-Key: k}, expect: '[] [] []'").up("");
-    get("/away, body: abc").down("another host");
+    get("/away, body: abc").error("another host");
 }
 
 #[test]

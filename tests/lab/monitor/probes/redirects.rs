@@ -103,7 +103,7 @@ fn a_body_follows_only_on_the_same_host() {
     let at = redirecting(307, format!("http://{other}/").as_bytes(), "");
     probe(&format!("http: http://{at}, body: a, expect: [POST, 'Content-Length: 1']")).up("200");
     let at = redirecting(307, b"http://other.localhost/", "");
-    probe(&format!("http: http://{at}, body: a")).down("to another host");
+    probe(&format!("http: http://{at}, body: a")).error("to another host");
 }
 
 #[test]
@@ -117,8 +117,9 @@ fn the_login_of_a_proxy_goes_to_the_proxy_and_nowhere_else() {
         assert!(!echoed.down("lacks").0.detail.contains("YTpiYmJi"));
     }
     let closed = site(|_| b"HTTP/1.1 407 Login\r\n\r\n".to_vec());
-    probe(&format!("tcp: a:1, proxy: http://{closed}")).down("407; write `proxy` as http://USER");
-    probe(&format!("tcp: a:1, proxy: 'http://a:b@{closed}'")).down("refuses the login");
+    probe(&format!("tcp: a:1, proxy: http://{closed}")).error("407; write `proxy` as http://USER");
+    probe(&format!("tcp: a:1, proxy: 'http://a:b@{closed}'")).error("refuses the login");
+    probe(&format!("http: http://a.test, proxy: http://{closed}")).error("407");
     let Some(nginx) = Nginx::start() else { return };
     std::fs::write(
         nginx.home.path().join("proxy"),

@@ -32,12 +32,12 @@ fn a_server_that_is_silent_slow_or_endless_does_not_hold_a_probe() {
     };
     for at in [
         endless("HTTP/1.1 200 OK\nContent-Length: 99999\n\n", "a", 10),
-        endless("", "HTTP/1.1 102 Wait\n\n", 0),
+        endless("", "HTTP/1.1 102 Wait\n\n", 1),
     ] {
         probe(&format!("http: http://{at}, timeout: 200ms")).down("timed out");
     }
     for more in ["a: bcdefghijklmnopqrstuvwxyz\n", "abcdefghijklmnopqrstuvwxyz"] {
-        probe(&format!("http: http://{}", endless("HTTP/1.1 200 OK\n", more, 0))).down("too long");
+        probe(&format!("http: http://{}", endless("HTTP/1.1 200 OK\n", more, 0))).error("256 KiB");
     }
 }
 
