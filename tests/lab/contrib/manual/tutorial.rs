@@ -18,7 +18,9 @@ const NAMES: [&str; 3] = ["alpha", "bravo", "charlie"];
 
 struct Machines {
     machines: Vec<Machine>,
+    /// Stands in for ntfy. `doctor` would warn if it were on the host of the shop.
     site: StubSite,
+    shop: StubSite,
     network: Network,
     /// The newest token that was printed.
     token: String,
@@ -40,7 +42,7 @@ impl Drop for Machines {
 impl Machines {
     /// As the packages leave them.
     fn installed() -> Option<Self> {
-        let network = Network::of(NAMES.len() + 1)?;
+        let network = Network::of(NAMES.len() + 2)?;
         let with = INITS.into_iter().zip(network.prefixes());
         let machines: Vec<_> = with.map_while(|(init, net)| Machine::of(init, &net)).collect();
         if machines.len() < INITS.len() {
@@ -56,7 +58,8 @@ impl Machines {
             machine.define("nginx", WILLING);
         }
         let site = StubSite::on(network.listener(NAMES.len()));
-        Some(Self { machines, site, network, token: String::new() })
+        let shop = StubSite::on(network.listener(NAMES.len() + 1));
+        Some(Self { machines, site, shop, network, token: String::new() })
     }
 
     fn index(name: &str) -> usize {
@@ -73,7 +76,8 @@ impl Machines {
         let site = format!("http://{}", self.site.address);
         let typed = line.replace("10.0.0.", "10.99.0.").replace("qj1_…", &self.token);
         let typed = typed.replace("https://ntfy.sh", &site);
-        let typed = typed.replace("https://shop.example.net", &site);
+        let typed =
+            typed.replace("https://shop.example.net", &format!("http://{}", self.shop.address));
         let script = format!("exec 2>&1\n{typed}");
         let outcome = run(&self.machines[Self::index(name)].prefix, ["sh", "-c", &script]);
         let said = outcome.stdout.replace("10.99.0.", "10.0.0.");
