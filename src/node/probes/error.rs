@@ -16,8 +16,9 @@ use rustix::io::Errno;
 use crate::network::socket::in_words;
 
 /// The errors that a peer, an ICMP message or a missing route can cause. EACCES is among them, since
-/// ICMPv6's "administratively prohibited" becomes that.
-const FROM_NETWORK: [Errno; 16] = [
+/// ICMPv6's "administratively prohibited" becomes that. A packet filter that drops the packet gives
+/// EPERM, and a blackhole route gives EINVAL: the target is then as unreachable as without a route.
+const FROM_NETWORK: [Errno; 18] = [
     Errno::CONNREFUSED,
     Errno::CONNRESET,
     Errno::CONNABORTED,
@@ -34,6 +35,8 @@ const FROM_NETWORK: [Errno; 16] = [
     Errno::OPNOTSUPP,
     Errno::PROTO,
     Errno::ACCESS,
+    Errno::PERM,
+    Errno::INVAL,
 ];
 
 /// Why an exchange failed.
@@ -106,7 +109,6 @@ impl ClientError {
             Errno::AFNOSUPPORT | Errno::ADDRNOTAVAIL | Errno::ADDRINUSE | Errno::AGAIN => {
                 "this node lacks that address family or a free port: choose others with `on`"
             }
-            Errno::PERM => "allow it in this node's firewall or sandbox",
             Errno::MSGSIZE => "shorten `send`",
             _ => "correct that on this node, or choose others with `on`",
         };
