@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use crossbeam_channel::{RecvTimeoutError, bounded};
+use crossbeam_channel::{Receiver, RecvTimeoutError, bounded};
 use log::Level;
 use quorate_alerting::delivery;
 use quorate_alerting::dispatch::{PERMIT_INTERVAL, PERMIT_MAX, PermitRequest};
@@ -182,6 +182,16 @@ fn supervise(
     message: ContactMessage,
     attempt: &SendAttempt,
 ) -> SendOutcome {
+    /// The withdrawn attempts whose threads may still hang on a mount. A contact gets no further
+    /// thread meanwhile, unless it is edited.
+    static BLOCKED: Mutex<Vec<(Arc<Contact>, Receiver<SendOutcome>)>> = Mutex::new(Vec::new());
+    let contact = settings.contact(&message.contact).cloned();
+    let blocked =
+        || not_sent(format!("{} is blocked reading a secret file or a program", monitor.node));
+    lock(&BLOCKED).retain(|(_, finished)| finished.is_empty());
+    if lock(&BLOCKED).iter().any(|(known, _)| Some(known) == contact.as_ref()) {
+        return blocked();
+    }
     let [reach_within, answer_within] =
         [attempt.reach_within_ms, attempt.answer_within_ms].map(|it| it.map(Duration::from_millis));
     // Whichever thread sets this decides whether anything is written.
@@ -212,10 +222,8 @@ fn supervise(
             Err(RecvTimeoutError::Timeout) => {}
         }
         if prepared_by.has_passed() && !is_decided.swap(true, SeqCst) {
-            return not_sent(format!(
-                "{} is blocked reading a secret file or a program",
-                monitor.node
-            ));
+            lock(&BLOCKED).extend(contact.map(|contact| (contact, finished)));
+            return blocked();
         }
         permit.renew(monitor);
     }
