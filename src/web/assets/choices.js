@@ -36,6 +36,14 @@ export const oneOf = names => (key, value) => {
   return wholeField(choice, value, () => choice.input.value || undefined);
 };
 
+/** The field for the `public` of a check where groups have pages. An empty box would not mean that it is hidden. */
+export function visibilityField(key, value) {
+  const options = [['', 'Only if its group has a page'], ['true', 'Yes'], ['false', 'No']];
+  const chosen = `${value ?? ''}` && `${/^(true|yes|on)$/i.test(value)}`;
+  const choice = labelled(labelOf(key), select(options, chosen), `${key.help} If its group has a page, no other page shows it.`);
+  return wholeField(choice, value, () => choice.input.value ? choice.input.value === 'true' : undefined);
+}
+
 /** Makes the field for the `notify` of a check. Its boxes show who is alerted, however the list is written. */
 export const contactsOf = tree => (key, value) => {
   const names = namesOf(tree.contacts), defaults = textsOf(tree.notify), items = textsOf(value);

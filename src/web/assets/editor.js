@@ -1,7 +1,7 @@
 // Adds, edits and removes what cluster.yaml has: checks, contacts, the public page.
 
 import { rememberBeat, tokenOf } from './beat.js';
-import { contactsOf, groupsOf, listOf, namesOf, oneOf, someOf, textsOf } from './choices.js';
+import { contactsOf, groupsOf, listOf, namesOf, oneOf, someOf, textsOf, visibilityField } from './choices.js';
 import { asSentence, explain, openDialog, withCode } from './dialog.js';
 import { h, show } from './dom.js';
 import { mappingField } from './fields.js';
@@ -122,6 +122,7 @@ function openCheckForm(draft, written, title, note) {
     notify: contactsOf(tree),
     needs: someOf(namesOf(tree.checks).filter(name => name !== old)),
     on: someOf(tree.nodes.map(node => `${node.id}`)),
+    public: listOf(tree.pages).length > 0 && visibilityField,
     token: tokenOf(draft, old && 'beat' in pairs),
   };
   const Save = async () => {
@@ -129,7 +130,8 @@ function openCheckForm(draft, written, title, note) {
     const report = await draft.send('/edit', changes());
     if (draft.name() !== old) navigate(checkPath(draft.name()));
     rememberBeat(draft.field.read(), tree);
-    return withEffects(`Saved ${draft.name()}.`, report);
+    const hasNewUrl = old && draft.name() !== old && 'beat' in pairs;
+    return withEffects(`Saved ${draft.name()}.${hasNewUrl ? ' Its URL contains the name: change the name in the job too.' : ''}`, report);
   };
   const probe = async () => {
     show(result);

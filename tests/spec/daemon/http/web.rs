@@ -215,7 +215,8 @@ fn fields_of(mapping: &'static Mapping) -> Vec<(&'static Mapping, &'static Key)>
 #[test]
 fn every_field_of_a_form_has_a_label_and_a_help_that_names_no_key() {
     let [_, cluster, _] = files();
-    let forms = ["checks", "contacts", "silences", "public"].map(|it| cluster.top.get(it).unwrap());
+    let forms = ["checks", "contacts", "silences", "public", "pages"]
+        .map(|it| cluster.top.get(it).unwrap());
     let mut faults = Vec::new();
     for (mapping, key) in forms.iter().flat_map(|form| fields_of(form.mapping.unwrap())) {
         let place = format!("{}.{}", mapping.place, key.name);
