@@ -129,10 +129,10 @@ class Chaos:
         self.strike_nodes()
         for thread in threads:
             thread.join()
-        # Flapping ends after ten intervals, and a notice that has failed waits for a while.
+        # Flapping ends within half an hour, and a notice that has failed waits for a while.
         time.sleep(60)
-        calm = time.time() + 300
-        until("the calm is over", lambda: not self.open() or time.time() > calm, 400, 1)
+        calm = time.time() + 1900
+        until("the calm is over", lambda: not self.open() or time.time() > calm, 2000, 1)
         self.is_over = True
         return [*self.wrong, *self.judge()]
 

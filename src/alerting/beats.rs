@@ -24,7 +24,7 @@ use quorate_protocol::time::{LocalTime, WallTime};
 use crate::config::CheckPolicy;
 use crate::identity::{Renames, rename_keys};
 use crate::mutant::{MonitorRule, keeps};
-use crate::record::{CheckState, Record, Subject, SubjectState};
+use crate::record::{CheckState, Record, SubjectState};
 use crate::reports::SILENT_AFTER;
 use crate::time::{Now, in_words};
 use crate::verdict::CheckVerdict;
@@ -107,8 +107,7 @@ pub(super) fn job<'a>(
     name: &'a Name,
     now: WallTime,
 ) -> (&'a Name, &'a mut SubjectState) {
-    let new = SubjectState { since: now, ..SubjectState::default() };
-    (name, record.states.entry(Subject::Check(name.clone(), None)).or_insert(new))
+    (name, record.state_mut(name, now))
 }
 
 /// The beats that have arrived during this mastership.

@@ -26,6 +26,8 @@ pub struct MonitorConfig {
     /// What identifies each of them when it is renamed (M16).
     pub definitions: ByEntry<Definition>,
     pub watch: WatchPolicy,
+    /// The check that stands for the nodes' own connection (M28).
+    pub uplink: Option<Name>,
 }
 
 impl MonitorConfig {
@@ -157,6 +159,11 @@ pub struct CheckPolicy {
     pub rises: u32,
     /// The checks that it depends on, directly or through others. Never itself.
     pub needs: Vec<Name>,
+    /// Whether there is an uplink, and its target may be behind that (M28).
+    pub may_need_uplink: bool,
+    /// A hash of the target that its nodes share; none if a success does not show that a node
+    /// reaches such a target (M27).
+    pub target: Option<u32>,
     /// Its contacts, defaults included.
     pub notify: Vec<Name>,
     /// Whether a failure at any node is an incident (M4).
@@ -183,6 +190,8 @@ impl CheckPolicy {
             fails: 2,
             rises: 1,
             needs: Vec::new(),
+            may_need_uplink: false,
+            target: Some(0),
             notify: Vec::new(),
             alerts_if_partly: false,
             beat: BeatPolicy::default(),
@@ -190,6 +199,11 @@ impl CheckPolicy {
             severity: Severity::Critical,
             group: None,
         }
+    }
+
+    /// The checks whose outage would explain its failure: those that it needs, and the `uplink`.
+    pub fn dependencies<'a>(&'a self, uplink: Option<&'a Name>) -> impl Iterator<Item = &'a Name> {
+        self.needs.iter().chain(uplink.filter(|_| self.may_need_uplink))
     }
 
     /// How long after the start of its probe an observation counts: two intervals, and the time

@@ -21,7 +21,7 @@ use crate::roster::Roster;
 use crate::services;
 use crate::time::Now;
 use crate::voters::VoterTracker;
-use crate::{delivery, findings, job_incidents, notify, outcome};
+use crate::{delivery, findings, job_incidents, notify, outcome, uplink};
 
 /// A master whose changes have not been committed for this long cannot alert.
 const STUCK_AFTER: Duration = Duration::from_secs(30);
@@ -123,7 +123,12 @@ impl Coordinator {
         self.voter_tracker.judge(record, config, windows, now);
         findings::judge(record, config, &self.voter_tracker.roster, now);
         services::judge(record, config, &self.voter_tracker.roster, now);
+        let had_no_uplink = uplink::is_down(record, config);
         self.tracker.judge(record, (config, reports), (&self.voter_tracker.roster, windows), now);
+        if had_no_uplink && !uplink::is_down(record, config) {
+            outcome::retry_unreachable(record);
+        }
+        uplink::excuse_senders(record, config);
         notify::add_recipients(record, config, windows, now.wall);
         self.dispatcher.follow_voters(&self.voters, (reports, &self.voter_tracker.roster), now);
         self.dispatcher.step(record, (config, windows), now);

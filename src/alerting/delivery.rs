@@ -1,4 +1,4 @@
-//! Delivery to one contact: which notices go into the next message, and when (N2, N4, N10).
+//! Delivery to one contact: which notices go into the next message, and when (N2, N4, N10, N17).
 //! `outcome` records what became of them.
 //!
 //! ```text
@@ -10,6 +10,7 @@
 //!
 //! Notices that have failed and new ones go into different messages, and a message that takes long
 //! has others beside it. So only an earlier notice of its own incident holds up a notice.
+//! While the whole contact is failing, it is first offered all waiting notices in one message.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -20,26 +21,24 @@ use quorate_protocol::time::{WallTime, as_ms};
 use crate::config::{ContactPolicy, MonitorConfig};
 use crate::message::{ContactMessage, Notice, SEPARATE_MAX};
 use crate::mutant::{MonitorRule, keeps};
+use crate::noise::RecentIncidents;
 use crate::notify;
-use crate::outcome::{RETRY_FOR, TOGETHER_FOR};
-use crate::record::{ContactState, Incident, NoticeKind, OpenMessage, Recipient, Record, Retry};
+use crate::outcome::{QUICK_COPIES, RETRY_FOR, TOGETHER_FOR};
+use crate::record::{
+    BacklogPlan, ContactState, Incident, NoticeKind, OpenMessage, Recipient, Record, Retry,
+};
 
-/// Most messages in an hour for a contact that people read (N4).
-pub const HOURLY_MAX: usize = 20;
-/// After this many, warnings wait for a summary or for a message about an outage (M20).
-pub const HOURLY_WARNINGS_MAX: usize = HOURLY_MAX / 2;
-/// The time between the summaries that follow them.
-pub const SUMMARY_INTERVAL: Duration = Duration::from_secs(15 * 60);
 /// `otherwise` gets what has failed for this long (N12). Of the three minutes in which an alert has
 /// to arrive, the rest is for detection (30 s), the first attempt (15 s), the voters that cannot
 /// reach the fallback (24 s), and a failover.
 const OTHERWISE_AFTER: Duration = Duration::from_secs(90);
-const HOUR: Duration = Duration::from_secs(3600);
 /// How long a failure delays new notices at most, unless the provider asks for more (N10).
 const NEW_PAUSE_MAX: Duration = Duration::from_secs(5);
 /// How long an open outage is retried together with other notices at most (N10). Rounds alone are no
 /// limit: with several voters that time out, three of them take minutes.
 const TOGETHER_MAX: Duration = Duration::from_secs(30);
+/// The shortest time in which the nodes probe again after a server has become reachable (N17).
+const PROBING_MIN: Duration = Duration::from_secs(5);
 /// Alertmanager expects a resolved alert again for this long (its `docs/alerts_api.md`).
 const RESOLVED_REFRESHED_FOR: Duration = Duration::from_secs(5 * 60);
 
@@ -61,6 +60,8 @@ pub(super) struct Outbox<'a> {
     pub(super) contact: &'a ContactPolicy,
     /// The checks that are in a maintenance window.
     pub(super) windows: &'a BTreeSet<Name>,
+    /// The number of the open outage of the uplink.
+    pub(super) uplink_outage: Option<u64>,
     pub(super) now: WallTime,
 }
 
@@ -81,6 +82,12 @@ impl Waiting<'_> {
 
     fn is_open_outage(&self) -> bool {
         self.incident.ended.is_none() && self.kinds[0] == NoticeKind::Down
+    }
+
+    fn is_new_reminder(&self) -> bool {
+        self.kinds[0] == NoticeKind::StillDown
+            && self.recipient.settled.is_none()
+            && self.retry.is_none()
     }
 
     fn is_repetition(&self) -> bool {
@@ -104,27 +111,68 @@ impl<'a> Outbox<'a> {
 
     /// The message to begin now, if any.
     pub(super) fn next_message(&self) -> Option<OpenMessage> {
-        let is_recent = |last: &WallTime| self.now.since(*last) < SUMMARY_INTERVAL;
-        let is_soon = self.state.delivered.last().is_some_and(is_recent);
-        if is_soon && is_at_limit(self.state, self.now) {
-            return None;
-        }
-        let waiting = self.waiting();
-        let of_this_hour = self.state.delivered.iter().filter(|it| self.now.since(**it) < HOUR);
-        if is_soon
-            && waiting.iter().all(|it| it.incident.is_warning)
-            && of_this_hour.count() >= HOURLY_WARNINGS_MAX
-            && keeps(MonitorRule::MessagesForOutages)
+        let mut waiting = self.waiting();
+        let uplink = self.uplink_outage.and_then(|number| self.record.incident(number));
+        let Some(uplink) = uplink.filter(|_| self.contact.combine.is_some()) else {
+            return self.choose(&waiting);
+        };
+        // A server behind the uplink is reached at the very moment when that outage ends (M28).
+        waiting.retain(|it| it.incident.number != uplink.number || !self.awaits_probes());
+        let mut message = self.choose(&waiting)?;
+        if message.notices.contains(&(uplink.number, NoticeKind::Down))
+            && message.only.is_none()
+            && self.state.connected < Some(uplink.since)
+            && keeps(MonitorRule::ConnectFirst)
         {
-            return self.of_missed(&waiting);
+            message.plan = BacklogPlan::Connect;
         }
+        Some(message)
+    }
+
+    /// Whether a voter has only just connected, so that the nodes are still probing (N17).
+    fn awaits_probes(&self) -> bool {
+        let wait = self.contact.combine.unwrap_or_default().max(PROBING_MIN);
+        self.state.connected.is_some_and(|time| self.now.since(time) < wait)
+    }
+
+    fn choose(&self, waiting: &[Waiting<'_>]) -> Option<OpenMessage> {
         if !keeps(MonitorRule::NoticesApart) && waiting.first()?.retry.is_some() {
             return self.of_failed(&waiting[..1]);
         }
-        self.of_summary(&waiting)
-            .or_else(|| self.of_new(&waiting))
-            .or_else(|| self.of_failed(&waiting))
-            .or_else(|| self.of_missed(&waiting))
+        let is_combined = self.contact.combine.is_some() && keeps(MonitorRule::WholeBacklog);
+        let plan = if is_combined { self.state.plan() } else { BacklogPlan::Parts };
+        // A further message could not arrive sooner than the connection that is being tried.
+        if plan == BacklogPlan::Connect && self.state.messages.iter().any(|it| it.plan == plan) {
+            return None;
+        }
+        if let Some(new) = self.of_new(waiting) {
+            // A new notice does not wait for another probe.
+            let plan = if plan == BacklogPlan::Connect { BacklogPlan::Whole } else { plan };
+            return Some(self.with_backlog(new, waiting, plan));
+        }
+        let has_to_wait = match plan {
+            // The notices of the open messages are going to join the others.
+            BacklogPlan::Connect => !self.state.messages.is_empty(),
+            BacklogPlan::Whole => self.awaits_probes(),
+            BacklogPlan::WholeThenParts | BacklogPlan::Parts => false,
+        };
+        let failed = self.of_failed(waiting).filter(|_| !has_to_wait);
+        failed.map(|it| self.with_backlog(it, waiting, plan)).or_else(|| self.of_missed(waiting))
+    }
+
+    /// Adds the ends of its incidents to a combined message that has not reached the provider, and
+    /// passes to another voter. It would otherwise report an outage that is over (N17).
+    pub(super) fn add_ends(&self, message: &mut OpenMessage) {
+        let is_unread = message.failure.as_ref().is_some_and(|it| it.is_unread);
+        if !is_unread || message.is_repetition || self.contact.combine.is_none() {
+            return;
+        }
+        let due = message.notices.iter().filter_map(|it| self.due(self.record.incident(it.0)?));
+        let ended = due.filter(|it| it.kinds.contains(&NoticeKind::Up));
+        let ends: Vec<_> = ended.map(|it| (it.incident.number, NoticeKind::Up)).collect();
+        message.notices.extend(ends);
+        message.notices.sort();
+        message.notices.dedup();
     }
 
     /// The incidents that the contact has failed to get for too long (N12).
@@ -155,7 +203,7 @@ impl<'a> Outbox<'a> {
         let is_calming = matches!(kind, NoticeKind::Acknowledged | NoticeKind::Up);
         !(is_calming && self.contact.keeps_alerts)
             && notify::is_silenced(self.record, incident, self.windows, self.now)
-            || kind == NoticeKind::StillDown && notify::is_behind_outage(self.record, incident)
+            || kind == NoticeKind::StillDown && notify::is_dormant(self.record, incident)
     }
 
     fn due(&self, incident: &'a Incident) -> Option<Waiting<'a>> {
@@ -190,10 +238,25 @@ impl<'a> Outbox<'a> {
                 recipient.is_some_and(|it| it.told.is_some() && !it.is_given_up)
             })
         };
-        if self.contact.combine.is_some() {
+        if self.contact.combine.is_some() && !waiting.is_empty() {
             waiting.retain(|it| it.incident.ended.is_none() || !is_superseded(it.incident));
+            let recent = RecentIncidents::of(self.record, &self.state.name, self.now);
+            waiting.retain(|it| recent.next_summary(it.incident) <= Some(self.now));
+            if self.was_reminded() && keeps(MonitorRule::RemindersTogether) {
+                waiting.retain(|it| !it.is_new_reminder());
+            }
         }
         waiting
+    }
+
+    /// Whether the contact has got a reminder within its `repeat`. The next ones then wait, and
+    /// share a message, however many incidents are open (N4).
+    fn was_reminded(&self) -> bool {
+        let mut told = self.record.open_incidents().filter_map(|it| it.recipient(&self.state.name));
+        told.any(|it| {
+            it.told == Some(NoticeKind::StillDown)
+                && Some(self.now.since(it.at)) < self.contact.repeat
+        })
     }
 
     /// Whether the pause after the last failure still lasts, if it is cut to `longest`.
@@ -202,21 +265,30 @@ impl<'a> Outbox<'a> {
         failures.any(|it| as_ms(self.now.since(it.last)) < it.pause_ms.min(as_ms(longest)))
     }
 
-    /// At the hourly limit the next message is 15 minutes away, so the first try takes the failed
-    /// notices along with the new ones (N4).
-    fn of_summary(&self, waiting: &[Waiting<'_>]) -> Option<OpenMessage> {
-        let last = self.state.delivered.last().filter(|_| is_at_limit(self.state, self.now))?;
-        let mut retries = waiting.iter().filter_map(|it| it.retry);
-        let has_failed = retries.any(|retry| retry.last >= last.after(SUMMARY_INTERVAL));
-        let is_due = |retry: &Retry| {
-            retry.pause_ms.is_some_and(|pause| as_ms(self.now.since(retry.last)) >= pause)
+    /// The message that replaces `part` according to `plan` (N17). It leaves out the notices that have
+    /// failed while others arrived, and those whose copies are limited (N11).
+    fn with_backlog(
+        &self,
+        part: OpenMessage,
+        waiting: &[Waiting<'_>],
+        plan: BacklogPlan,
+    ) -> OpenMessage {
+        let numbers: BTreeSet<_> = part.notices.iter().map(|(number, _)| *number).collect();
+        let may_join =
+            |it: &Retry| it.pause_ms.is_some() && !it.is_overtaken && it.copies < QUICK_COPIES;
+        let all = waiting
+            .iter()
+            .filter(|it| numbers.contains(&it.incident.number) || it.retry.is_none_or(may_join));
+        let all: Vec<_> = all.collect();
+        let may_be_over =
+            all.iter().any(|it| it.incident.ended.is_none()) && keeps(MonitorRule::ConnectFirst);
+        let plan = match plan {
+            BacklogPlan::Parts => return part,
+            BacklogPlan::WholeThenParts if all.len() == numbers.len() => return part,
+            BacklogPlan::Connect if !may_be_over => BacklogPlan::Whole,
+            BacklogPlan::Connect | BacklogPlan::Whole | BacklogPlan::WholeThenParts => plan,
         };
-        let due: Vec<_> = waiting.iter().filter(|it| it.retry.is_none_or(is_due)).collect();
-        let is_wanted = due.iter().any(|it| it.retry.is_some())
-            && !has_failed
-            && !self.is_pausing(Duration::MAX)
-            && keeps(MonitorRule::WholeSummary);
-        is_wanted.then(|| self.message_of(due))
+        OpenMessage { plan, ..self.message_of(all) }
     }
 
     /// A message of notices that have not failed yet.
@@ -267,7 +339,8 @@ impl<'a> Outbox<'a> {
         let mut retries = waiting.iter().filter_map(|it| it.retry);
         let is_late = is_open_outage && self.now.since(due[0].0.since) >= TOGETHER_MAX;
         let is_split = is_late || retries.any(|it| it.rounds >= TOGETHER_FOR);
-        if is_split && keeps(MonitorRule::SplitMessages) {
+        // Without a failed round since the contact has recovered, no notice is under suspicion.
+        if is_split && rounds > 0 && keeps(MonitorRule::SplitMessages) {
             let halvings = rounds.saturating_sub(TOGETHER_FOR) + 1;
             due.retain(|it| class(it) == first);
             due.truncate(due.len().checked_shr(halvings).unwrap_or(0).max(1));
@@ -318,11 +391,6 @@ impl<'a> Outbox<'a> {
     }
 }
 
-fn is_at_limit(state: &ContactState, now: WallTime) -> bool {
-    state.delivered.iter().filter(|time| now.since(**time) < HOUR).count() >= HOURLY_MAX
-        && keeps(MonitorRule::HourlyLimit)
-}
-
 /// What is sent for `open`. Every voter derives the same from the committed record (N8).
 pub fn message(
     record: &Record,
@@ -335,11 +403,17 @@ pub fn message(
         notice.reminders = notice.reminders.saturating_sub(open.only.is_some().into());
         Some(notice)
     });
+    let recent = RecentIncidents::of(record, &state.name, now);
+    let mut incidents = open.notices.iter().filter_map(|(number, _)| record.incident(*number));
+    // Deliveries are dated only for a contact that combines notices, and only that has a limit.
+    let is_summary =
+        !state.delivered.is_empty() && incidents.all(|it| recent.next_summary(it).is_some());
     ContactMessage {
         contact: state.name.clone(),
         notices: notices.collect(),
         is_repetition: open.is_repetition && keeps(MonitorRule::MarkRepetition),
-        is_summary: is_at_limit(state, now),
+        is_summary,
+        only_connects: open.plan == BacklogPlan::Connect,
         only: open.only.clone(),
     }
 }

@@ -15,12 +15,12 @@ use crate::config::{ContactPolicy, MonitorConfig};
 use crate::delivery::Outbox;
 use crate::message::{Receipt, SendFailure, SendFailureKind, SendOutcome};
 use crate::mutant::{MonitorRule, keeps};
-use crate::notify;
 use crate::outcome::Recording;
 use crate::record::{AttemptId, ContactState, OpenMessage, Record, SendAttempt};
 use crate::reports::ReportTable;
 use crate::roster::Roster;
 use crate::time::Now;
+use crate::{notify, uplink};
 
 /// The longest permit. It ends well before its attempt counts as lost.
 pub const PERMIT_MAX: Duration = Duration::from_secs(2);
@@ -33,7 +33,7 @@ const LOST_AFTER: Duration = Duration::from_secs(5);
 const CLAIM_WITHIN: Duration = Duration::from_secs(3);
 /// How long all voters but the last may take together to find that they cannot reach a server.
 const REACH_BUDGET: Duration = Duration::from_secs(24);
-const REACH_MAX: Duration = Duration::from_secs(12);
+pub(super) const REACH_MAX: Duration = Duration::from_secs(12);
 /// An attempt that has taken this long no longer keeps the next message waiting (N10).
 const OVERTAKE_AFTER: Duration = Duration::from_secs(5);
 /// A contact gets no further message while it has this many.
@@ -114,11 +114,18 @@ impl Dispatcher {
         (config, windows): (&MonitorConfig, &BTreeSet<Name>),
         now: Now,
     ) {
+        let uplink_outage = uplink::outage(record, config);
         for (index, contact) in config.contacts.values().enumerate() {
             record.contacts[index].unable.retain(|it| now.wall.since(it.at) < UNABLE_FOR);
             self.end_lost(record, (index, contact), now);
-            let outbox =
-                Outbox { record, state: &record.contacts[index], contact, windows, now: now.wall };
+            let outbox = Outbox {
+                record,
+                state: &record.contacts[index],
+                contact,
+                windows,
+                uplink_outage,
+                now: now.wall,
+            };
             let is_working = |it: &&Name| config.contacts.get(*it).is_some_and(|it| !it.is_paused);
             let fallback = contact.otherwise.as_ref().filter(is_working);
             let overdue = fallback.map(|fallback| (fallback, outbox.overdue()));
@@ -198,6 +205,7 @@ impl Dispatcher {
             messages.extend(outbox.next_message());
         }
         for message in messages.iter_mut().filter(|it| it.attempt.is_none()) {
+            outbox.add_ends(message);
             message.attempt = Some(self.assign(outbox.state, message));
         }
         messages

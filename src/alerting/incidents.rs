@@ -3,7 +3,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
 
 use quorate_protocol::text::Name;
 use quorate_protocol::time::{LocalTime, WallTime};
@@ -12,22 +11,16 @@ use crate::beats::{self, Beats};
 use crate::config::{CheckMode, CheckPolicy, MonitorConfig};
 use crate::identity::{Renames, rename_keys};
 use crate::mutant::{MonitorRule, keeps};
-use crate::notify;
 use crate::observation::ProbeOutcome;
 use crate::record::{CheckState, Incident, OPEN_MAX, Record, Subject, SubjectState};
 use crate::reports::{NodeReport, ReportTable};
 use crate::roster::Roster;
 use crate::time::Now;
 use crate::unwatched::{self, UnseenTargets};
+use crate::uplink::{self, UplinkTracker};
 use crate::verdict::{CheckVerdict, Evidence, Tally};
 use crate::warnings::{WarningContext, WarningTracker};
-
-/// More changes than this within [`FLAP_INTERVALS`] are flapping (M5).
-const FLAP_CHANGES: usize = 4;
-/// The intervals in which changes are counted. As many without a change end the flapping.
-const FLAP_INTERVALS: u32 = 10;
-/// The longest such time. A nightly job that fails twice a week does not flap.
-const FLAP_WINDOW_MAX: Duration = Duration::from_secs(3600);
+use crate::{flapping, notify, reach};
 
 /// What a master knows beyond the record in order to judge.
 #[derive(Clone, Debug)]
@@ -37,6 +30,7 @@ pub(super) struct IncidentTracker {
     decided: BTreeMap<Subject, LocalTime>,
     unseen: UnseenTargets,
     warnings: WarningTracker,
+    uplink: UplinkTracker,
     pub(super) beats: Beats,
 }
 
@@ -54,6 +48,7 @@ impl IncidentTracker {
             decided: BTreeMap::new(),
             unseen: UnseenTargets::default(),
             warnings: WarningTracker::default(),
+            uplink: UplinkTracker::default(),
             beats: Beats::new(now),
         }
     }
@@ -80,9 +75,17 @@ impl IncidentTracker {
         let is_outage = record.warnings_are_outages && keeps(MonitorRule::WarningsAfterUpgrade)
             || !keeps(MonitorRule::WarningIsUp);
         let warning_is = if is_outage { ProbeOutcome::Down } else { ProbeOutcome::Up };
-        let took_over = self.took_over;
-        let evidence =
-            Evidence { config, reports, isolated: &[], warning_is, took_over, now: now.local };
+        let outsiders = &reach::follow_reports(record, (config, reports), now);
+        let evidence = Evidence {
+            config,
+            reports,
+            isolated: &[],
+            uplink: config.uplink.as_ref(),
+            outsiders,
+            warning_is,
+            took_over: self.took_over,
+            now: now.local,
+        };
         let isolated = evidence.find_isolated();
         let evidence = Evidence { isolated: &isolated, ..evidence };
         let open = record.incidents.iter().enumerate().filter(|(_, it)| it.ended.is_none());
@@ -93,7 +96,7 @@ impl IncidentTracker {
         let mut room_for_warnings = OPEN_MAX.saturating_sub(open.iter().filter(|it| it.1).count());
         // A check needs more checks than any that it needs, so dependencies are judged first.
         let mut checks: Vec<_> = config.checks.iter().collect();
-        checks.sort_by_key(|(name, check)| (check.needs.len(), *name));
+        checks.sort_by_key(|(name, check)| (check.may_need_uplink, check.needs.len(), *name));
         for (name, check) in checks {
             for subject in Subject::all_of(name, check) {
                 let find = |subject: &Subject, is_warning: bool| {
@@ -113,6 +116,7 @@ impl IncidentTracker {
                             |node: &Name| notify::is_name_silenced(record, node, windows, now.wall);
                         let (known, judged) = ((&*record, &evidence, roster), (&subject, check));
                         let is_explained = is_blocked(record, check, &node)
+                            || uplink::explains((record, config), judged, now.wall)
                             || unwatched::are_nodes_away(known, judged, is_silenced, now);
                         let reason =
                             self.unseen.overdue((record, &evidence), judged, is_explained, now);
@@ -136,7 +140,7 @@ impl IncidentTracker {
                         if incident.ended.is_some() {
                             incident.closing = ballots[place].tally.counts();
                         }
-                    } else if course(state, is_warning).0 && *room > 0 {
+                    } else if state.course(is_warning).0 && *room > 0 {
                         *room -= 1;
                         let is_planned = is_planned(record) && keeps(MonitorRule::PlannedIncident);
                         let what = (subject.clone(), check, is_warning);
@@ -160,15 +164,20 @@ impl IncidentTracker {
         now: Now,
     ) -> [Ballot<'a>; 2] {
         let Subject::Check(name, node) = subject else { return Default::default() };
+        self.uplink.follow_reports((record, evidence), (subject, check), now);
         let [witnesses, warned_by] =
             incidents.map(|it| it.map_or(&[][..], |index| &record.incidents[index].seen_by));
-        let is_blocked = is_blocked(record, check, node) && keeps(MonitorRule::Dependencies);
+        let is_cut_off = uplink::explains((record, evidence.config), (subject, check), now.wall);
+        let is_blocked =
+            is_cut_off || is_blocked(record, check, node) && keeps(MonitorRule::Dependencies);
         let new = |state| SubjectState { state, since: now.wall, ..SubjectState::default() };
         let first = if check.is_paused { CheckState::Paused } else { CheckState::Unknown };
         let state = record.states.entry(subject.clone()).or_insert_with(|| new(first));
         if check.is_paused != (state.state == CheckState::Paused) {
             *state = new(first);
         }
+        let uplink = evidence.uplink.filter(|_| !state.is_beside_uplink);
+        let evidence = &Evidence { uplink, ..*evidence };
         let mut is_unseen = false;
         let (verdict, outage, is_seen_down) = match check.mode {
             _ if check.is_paused => return Default::default(),
@@ -181,16 +190,27 @@ impl IncidentTracker {
                 let decided = self.decided.get(subject).copied().unwrap_or(self.took_over);
                 let (tally, reports) = evidence.tally((name, check), nodes, (decided, witnesses));
                 is_unseen = self.unseen.count((subject, check), &tally, now.local);
+                let ballot = Ballot { tally, reports };
                 let verdict = if state.is_failing {
                     tally.verdict_if_down(check)
+                } else if reach::awaits_first_probe((state, check), &ballot, now.local)
+                    || tally.fresh_down == 1
+                        && reach::awaits_outsider(evidence, (name, check), decided)
+                {
+                    CheckVerdict::Undecided
                 } else {
                     tally.verdict_if_up(check)
                 };
-                (verdict, Ballot { tally, reports }, tally.down > 0)
+                (verdict, ballot, tally.down > 0)
             }
         };
         let (shown, is_failing) = match verdict {
-            _ if is_blocked && is_seen_down && !state.is_failing => {
+            CheckVerdict::Down | CheckVerdict::PartlyDown | CheckVerdict::Undecided
+                if is_cut_off && is_seen_down =>
+            {
+                (CheckState::Unknown, state.is_failing)
+            }
+            _ if is_blocked && !is_cut_off && is_seen_down && !state.is_failing => {
                 (CheckState::Unreachable, false)
             }
             CheckVerdict::Up => (CheckState::Up, false),
@@ -205,7 +225,7 @@ impl IncidentTracker {
         }
         if is_failing != state.is_failing {
             state.is_failing = is_failing;
-            note_change(&mut state.changes, check, now.wall);
+            flapping::note_change(&mut state.changes, check, now.wall);
         }
         let outage_decided = self.decided.get(subject).copied().unwrap_or(self.took_over);
         let context = WarningContext { witnesses: warned_by, outage_decided, is_blocked };
@@ -231,6 +251,10 @@ impl IncidentTracker {
         if shown != state.state {
             (state.state, state.since) = (shown, now.wall);
         }
+        // After the uplink has returned, the check stays unknown until the nodes have probed again.
+        state.is_behind_uplink = shown == CheckState::Unknown
+            && (is_cut_off && (is_seen_down || !check.nodes.is_empty())
+                || state.is_behind_uplink && now.local.since(outage_decided) < check.validity());
         [outage, warning]
     }
 
@@ -277,25 +301,6 @@ fn is_blocked(record: &Record, check: &CheckPolicy, node: &Option<Name>) -> bool
     check.needs.iter().any(|name| is_down(name, &None) || node.is_some() && is_down(name, node))
 }
 
-fn flap_window(check: &CheckPolicy) -> Duration {
-    (check.every * FLAP_INTERVALS).min(FLAP_WINDOW_MAX)
-}
-
-/// Adds `now` to the latest changes of an outage or a warning.
-pub(super) fn note_change(changes: &mut Vec<WallTime>, check: &CheckPolicy, now: WallTime) {
-    changes.retain(|change| now.since(*change) < flap_window(check));
-    changes.drain(..changes.len().saturating_sub(FLAP_CHANGES));
-    changes.push(now);
-}
-
-/// Whether the subject has a warning, or else an outage, and when that last changed.
-fn course(state: &SubjectState, is_warning: bool) -> (bool, &[WallTime]) {
-    match is_warning {
-        true => (state.warning.is_raised, &state.warning.changes),
-        false => (state.is_failing, &state.changes),
-    }
-}
-
 /// Most outages begin and end by way of `partly`, because the nodes probe in turn.
 fn unless_up(state: CheckState) -> Option<CheckState> {
     Some(state).filter(|it| !matches!(it, CheckState::Up | CheckState::Partly))
@@ -308,8 +313,8 @@ fn open_incident<'a>(
     now: WallTime,
 ) -> &'a mut Incident {
     let state = &record.states[&subject];
-    let (_, changes) = course(state, is_warning);
-    let is_flapping = changes.len() > FLAP_CHANGES && keeps(MonitorRule::Flapping);
+    let (_, changes) = state.course(is_warning);
+    let is_flapping = flapping::is_flapping(changes);
     // While warnings count as outages, the reason of a real failure goes first.
     let worst = reports.iter().min_by_key(|report| report.outcome().is_up());
     let reason = match (worst, &state.beat_failure, check.mode) {
@@ -345,15 +350,15 @@ fn continue_incident(
     is_overrun: bool,
     now: WallTime,
 ) {
-    let (goes_on, changes) = course(state, incident.is_warning);
+    let (goes_on, changes) = state.course(incident.is_warning);
     if goes_on && is_overrun && keeps(MonitorRule::Overrun) {
         (incident.is_planned, incident.overran) = (false, Some(now));
     }
     if incident.is_warning && state.is_failing && keeps(MonitorRule::WarningWaitsForOutage) {
         return;
     }
-    let has_settled = changes.last().is_none_or(|it| now.since(*it) >= flap_window(check));
-    if incident.is_flapping && !has_settled {
+    let has_settled = if goes_on { flapping::has_settled_down } else { flapping::has_settled_up };
+    if incident.is_flapping && !has_settled(changes, check, now) {
         return;
     }
     if !goes_on {

@@ -50,14 +50,18 @@ pub mod services;
 pub mod quorum;
 // on the master
 pub mod verdict;
+pub mod reach;
+mod uplink;
 pub mod findings;
 mod incidents;
+mod flapping;
 mod warnings;
 mod unwatched;
 pub mod voters;
 pub mod beats;
 mod job_incidents;
 mod notify;
+pub mod noise;
 pub mod delivery;
 mod outcome;
 pub mod dispatch;

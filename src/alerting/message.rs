@@ -63,16 +63,25 @@ pub struct ContactMessage {
     pub notices: Vec<Notice>,
     /// Whether it may have been delivered before. It then has the same notices as before (N2).
     pub is_repetition: bool,
-    /// Whether the contact has had its messages for this hour, and only gets summaries (N4).
+    /// Whether all of its subjects are beyond their hourly limit (N4).
     pub is_summary: bool,
     /// The one address of a mail contact that gets it. The others have these notices already.
     pub only: Option<String>,
+    /// Whether the sender only connects to the server, and sends nothing (N17).
+    pub only_connects: bool,
 }
 
 impl ContactMessage {
     /// A message that is sent for the first time, to all addresses.
     pub fn new(contact: Name, notices: Vec<Notice>) -> Self {
-        Self { contact, notices, is_repetition: false, is_summary: false, only: None }
+        Self {
+            contact,
+            notices,
+            is_repetition: false,
+            is_summary: false,
+            only: None,
+            only_connects: false,
+        }
     }
 }
 
@@ -104,6 +113,10 @@ pub struct RefusedAddress {
 }
 
 impl SendOutcome {
+    /// The outcome of an attempt that was only to connect, and has done so (N17).
+    pub const CONNECTED: Self =
+        Self { each: Vec::new(), rest: NoticeOutcome::NotTried, refused: Vec::new() };
+
     /// The outcome of one request that carried all notices.
     pub fn of_all(sent: Result<Vec<RefusedAddress>, SendFailure>) -> Self {
         let (rest, refused) = match sent {
@@ -216,11 +229,15 @@ pub struct SendFailure {
     pub reason: String,
     /// The pause that the provider has asked for, in milliseconds.
     pub retry_after_ms: Option<u64>,
+    /// Whether the provider has not looked at the message, so that its content is not the cause.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unread: bool,
 }
 
 impl SendFailure {
+    /// The failure of an attempt that has not reached the provider.
     pub fn temporary(reason: String) -> Self {
-        Self { kind: SendFailureKind::Temporary, reason, retry_after_ms: None }
+        Self { kind: SendFailureKind::Temporary, reason, retry_after_ms: None, is_unread: true }
     }
 }
 

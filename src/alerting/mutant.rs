@@ -28,6 +28,12 @@ pub enum MonitorRule {
     DependenciesFirst,
     /// M5: flapping is one incident.
     Flapping,
+    /// M5: a check that fails every few minutes flaps, however short its interval.
+    SlowFlapping,
+    /// M5: a flapping check is neither repeated nor escalated while it is up.
+    QuietFlapping,
+    /// M5: a dependency that has failed even once was not up all the time.
+    BriefFailure,
     /// M6: a probe that could not run is no failure.
     ErrorIsNoVote,
     /// M7: a new master continues with the committed record.
@@ -100,7 +106,7 @@ pub enum MonitorRule {
     RecoveryToWarning,
     /// M20: open warnings do not count against the limit of open outages.
     RoomForOutages,
-    /// M20: warnings use at most half of the messages of an hour.
+    /// M20: warnings do not count against the hourly limit on outages.
     MessagesForOutages,
     /// M21: a warning is an outage until all voters are upgraded.
     WarningsAfterUpgrade,
@@ -114,6 +120,14 @@ pub enum MonitorRule {
     StartRecorded,
     /// M24: once a result is late, another start does not extend the wait.
     LateStartsGainNothing,
+    /// M27: a node that has never reached a target has no vote on it.
+    NeverReached,
+    /// M27: a new target is not down while a first probe may still reach it.
+    FirstProbes,
+    /// M28: what fails while the uplink is down is unknown.
+    Uplink,
+    /// M28: a target that is reached while the uplink is down is not behind it.
+    BesideUplink,
     /// N1: nothing is sent before a majority has stored its attempt.
     CommitFirst,
     /// N2: what may not have been delivered is sent again.
@@ -130,8 +144,10 @@ pub enum MonitorRule {
     Combine,
     /// N4: beyond the hourly limit there are only summaries.
     HourlyLimit,
-    /// N4: a summary has the notices that have failed before, too.
-    WholeSummary,
+    /// N4: each subject has its own limit.
+    LimitPerSubject,
+    /// N4: people get the reminders of all incidents in one message.
+    RemindersTogether,
     /// N5: a contact with `after` is told only of incidents that last.
     Escalation,
     /// N5: an acknowledged incident is neither repeated nor escalated.
@@ -180,6 +196,10 @@ pub enum MonitorRule {
     ConfirmedAnswer,
     /// N16: secrets are removed from answers, the output of commands and errors.
     Redaction,
+    /// N17: a failing contact is offered all waiting notices in one message.
+    WholeBacklog,
+    /// N17: when a server is reachable again, the nodes probe before the message is sent.
+    ConnectFirst,
     /// N7: text from targets loses its control characters.
     PlainText,
 }

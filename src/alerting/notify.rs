@@ -11,7 +11,7 @@ use quorate_protocol::time::WallTime;
 use crate::config::{ContactPolicy, MonitorConfig};
 use crate::mutant::{MonitorRule, keeps};
 use crate::record::{ENDED_KEPT, Incident, NoticeKind, Recipient, Record, UNDELIVERED_MAX};
-use crate::retention;
+use crate::{retention, uplink};
 
 /// Whether nothing may be sent about `incident`. `windows` are the checks that are in a maintenance
 /// window of cluster.yaml (N5).
@@ -35,12 +35,16 @@ pub(super) fn is_name_silenced(
         && keeps(MonitorRule::Silences)
 }
 
-/// Whether `incident` is a warning whose check is down. It is neither repeated nor escalated
-/// meanwhile, since that would read as if the outage were over (M20).
-pub(super) fn is_behind_outage(record: &Record, incident: &Incident) -> bool {
-    incident.is_warning
-        && record.states.get(&incident.subject).is_some_and(|state| state.is_failing)
-        && keeps(MonitorRule::QuietWarning)
+/// Whether an open `incident` does not describe its check at present, and so is neither repeated nor
+/// escalated: a warning during an outage (M20), a flapping check that is up (M5), or a check that is
+/// unknown behind the uplink (M28).
+pub(super) fn is_dormant(record: &Record, incident: &Incident) -> bool {
+    record.states.get(&incident.subject).is_some_and(|state| {
+        let (goes_on, _) = state.course(incident.is_warning);
+        incident.is_warning && state.is_failing && keeps(MonitorRule::QuietWarning)
+            || incident.is_flapping && !goes_on && keeps(MonitorRule::QuietFlapping)
+            || state.is_behind_uplink
+    })
 }
 
 /// Adds the contacts whose time has come to each open incident. From then on they get its beginning
@@ -55,12 +59,15 @@ pub(super) fn add_recipients(
         let incident = &record.incidents[index];
         if incident.ended.is_some()
             || is_acknowledged(incident)
-            || is_behind_outage(record, incident)
+            || is_dormant(record, incident)
             || is_silenced(record, incident, windows, now)
         {
             continue;
         }
         let failing = config.contacts.keys().find(|name| incident.subject.is_contact(name));
+        if failing.is_some_and(|name| uplink::explains_contact(record, config, name, now)) {
+            continue;
+        }
         let told = failing.map(|name| told_of_contact(record, config, name));
         let incident = &mut record.incidents[index];
         let named = incident.subject.contacts(config);

@@ -134,8 +134,9 @@ pub struct Observation {
     pub result: Arc<ProbeResult>,
     /// When that probe began, by the clock of its node.
     pub probed: LocalTime,
-    /// When the probe began that confirmed this outcome, by the same clock.
+    /// When the probe began that confirmed this outcome, by the same clock. For a success, no
+    /// probe has failed since.
     pub confirmed: LocalTime,
-    /// The same, for people.
+    /// Since when the node has reported this outcome, for people.
     pub since: WallTime,
 }

@@ -11,13 +11,12 @@ use quorate_protocol::text::{Name, REASON_BYTES_MAX, one_line};
 use quorate_protocol::time::{WallTime, as_ms};
 
 use crate::config::ContactPolicy;
-use crate::delivery::HOURLY_MAX;
 use crate::incidents;
 use crate::message::{NoticeOutcome, RefusedAddress, SendFailure, SendFailureKind, SendOutcome};
 use crate::mutant::{MonitorRule, keeps};
 use crate::record::{
-    AddressFailure, FailureStreak, NoticeKind, OpenMessage, Recipient, Record, Retry, Subject,
-    UnableSender,
+    AddressFailure, BacklogPlan, FailureStreak, NoticeKind, OpenMessage, Recipient, Record, Retry,
+    Subject, UnableSender,
 };
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -35,7 +34,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(300);
 /// For how many failed rounds all notices are tried together (N10).
 pub(super) const TOGETHER_FOR: u32 = 3;
 /// How many copies of an unanswered notice are sent without a pause; or one by each voter (N11).
-const QUICK_COPIES: u32 = 3;
+pub(super) const QUICK_COPIES: u32 = 3;
 /// The pauses before the further copies. After the last one the notice is given up.
 const COPY_PAUSES_MINUTES: [u32; 4] = [1, 2, 5, 15];
 /// How often a notice that was given up, or waits for its next copy, is sent early because its
@@ -76,6 +75,9 @@ impl Recording<'_> {
     pub(super) fn receive(&mut self, message: &OpenMessage, sender: &Name, outcome: &SendOutcome) {
         if let Some(address) = &message.only {
             return self.receive_for_address(message, address, outcome);
+        }
+        if message.plan == BacklogPlan::Connect && *outcome == SendOutcome::CONNECTED {
+            return self.note_connection(sender);
         }
         let all = message.notices.iter().enumerate().map(|(index, it)| (*it, outcome.of(index)));
         let delivered = all.clone().filter(|(_, outcome)| **outcome == NoticeOutcome::Delivered);
@@ -124,13 +126,21 @@ impl Recording<'_> {
     fn note_delivery(&mut self, sender: &Name, refused: &[RefusedAddress]) {
         let state = &mut self.record.contacts[self.index];
         if self.contact.combine.is_some() {
-            state.delivered.drain(..state.delivered.len().saturating_sub(HOURLY_MAX - 1));
-            state.delivered.push(self.now);
+            state.delivered = vec![self.now];
         }
         state.unable.retain(|it| it.node != *sender);
         state.addresses.retain(|known| refused.iter().any(|it| it.address == known.address));
         refused.iter().for_each(|it| self.note_refusal(&it.address, &it.failure));
         note_success(self.record, self.index, self.now);
+    }
+
+    /// The server is reachable again. The targets may be so too, so the notices are collected once
+    /// more, while the nodes probe (N17).
+    fn note_connection(&mut self, sender: &Name) {
+        let state = &mut self.record.contacts[self.index];
+        state.unable.retain(|it| it.node != *sender);
+        state.connected = Some(self.now);
+        state.failures.iter_mut().for_each(|it| (it.plan, it.pause_ms) = (BacklogPlan::Whole, 0));
     }
 
     /// One address gets no round: a deferral concerns its mailbox, not the sender.
@@ -170,6 +180,12 @@ impl Recording<'_> {
         failure: &SendFailure,
     ) {
         let (now, is_unanswered) = (self.now, failure.kind == SendFailureKind::Unanswered);
+        let is_refusal = !is_unanswered && !failure.is_unread && failure.retry_after_ms.is_none();
+        if message.plan == BacklogPlan::WholeThenParts && is_refusal {
+            // This was no round, so the part that it has replaced is still due.
+            let failures = self.record.contacts[self.index].failures.iter_mut();
+            return failures.for_each(|it| it.plan = BacklogPlan::Parts);
+        }
         let mut copies = 0;
         for (number, kind) in firsts(&message.notices) {
             let Some(recipient) = self.recipient(number) else { continue };
@@ -183,7 +199,9 @@ impl Recording<'_> {
         }
         message.failed_on.push(sender.clone());
         // The provider's answer is more specific than another voter's failure to reach it.
-        let earlier = message.failure.take().filter(|_| failure.kind == SendFailureKind::Temporary);
+        let earlier = message.failure.take().filter(|earlier| {
+            failure.kind == SendFailureKind::Temporary && (failure.is_unread || !earlier.is_unread)
+        });
         let reason = one_line(&failure.reason, REASON_BYTES_MAX);
         let own = SendFailure { reason: reason.clone(), ..failure.clone() };
         let specific = earlier.filter(|_| failure.retry_after_ms.is_none()).unwrap_or(own);
@@ -256,7 +274,7 @@ impl Recording<'_> {
         let state = &mut self.record.contacts[self.index];
         state.given_up += given_up;
         if concerns_contact {
-            self.note_failure(failure);
+            self.note_failure(failure, next_plan(message.plan, failure));
         } else {
             state.unable.clear();
         }
@@ -264,7 +282,7 @@ impl Recording<'_> {
 
     /// Sets the pause before the next retry, and opens an incident about a contact that keeps
     /// failing (N3).
-    fn note_failure(&mut self, failure: &SendFailure) {
+    fn note_failure(&mut self, failure: &SendFailure, plan: BacklogPlan) {
         let (state, now) = (&mut self.record.contacts[self.index], self.now);
         let is_rejected = failure.kind == SendFailureKind::Rejected;
         let mut failures = longer_streak(state.failures.as_ref(), failure, now);
@@ -275,10 +293,22 @@ impl Recording<'_> {
             || now.since(failures.since) >= FAILING_AFTER
             || failures.asked_ms > as_ms(FAILING_AFTER);
         let (subject, reason) = (Subject::Contact(state.name.clone()), failures.reason.clone());
-        state.failures = Some(failures);
+        state.failures = Some(FailureStreak { plan, ..failures });
         if is_failing && !self.record.open_incidents().any(|it| it.subject == subject) {
             incidents::begin(self.record, subject, reason, now);
         }
+    }
+}
+
+/// The plan after a round that has carried out the `last` one, and ended with `failure` (N17).
+fn next_plan(last: BacklogPlan, failure: &SendFailure) -> BacklogPlan {
+    match (failure.is_unread, failure.retry_after_ms) {
+        (true, None) => BacklogPlan::Connect,
+        (true, Some(_)) => BacklogPlan::Whole,
+        // A further attempt would be a further copy (N11).
+        (false, _) if failure.kind == SendFailureKind::Unanswered => BacklogPlan::Parts,
+        (false, _) if last == BacklogPlan::WholeThenParts => BacklogPlan::Parts,
+        (false, _) => BacklogPlan::WholeThenParts,
     }
 }
 
@@ -343,6 +373,7 @@ fn longer_streak(
         pause_ms: 0,
         asked_ms: 0,
         reason,
+        plan: BacklogPlan::Parts,
     }
 }
 
@@ -389,6 +420,15 @@ pub(super) fn retry_now(record: &mut Record, index: usize) {
     let recipients = record.incidents.iter_mut().flat_map(|it| &mut it.recipients);
     let own = recipients.filter(|it| it.contact == state.name);
     own.filter_map(|it| it.retry.as_mut()).for_each(end_pause);
+}
+
+/// Ends the pauses of the contacts whose servers were unreachable, since the uplink is back (M28).
+pub(super) fn retry_unreachable(record: &mut Record) {
+    for index in 0..record.contacts.len() {
+        if record.contacts[index].plan() == BacklogPlan::Connect {
+            retry_now(record, index);
+        }
+    }
 }
 
 fn end_pause(retry: &mut Retry) {

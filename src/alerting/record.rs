@@ -299,9 +299,26 @@ pub struct SubjectState {
     pub beat_log: Option<Arc<str>>,
     #[serde(skip_serializing_if = "is_default")]
     pub warning: WarningState,
+    /// The nodes that have ever reached its target; none if no master has recorded that (M27).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reach: Option<Reach>,
+    /// Whether it is unknown because of an outage of the uplink (M28).
+    #[serde(skip_serializing_if = "is_default")]
+    pub is_behind_uplink: bool,
+    /// Whether the nodes have reached its target during the present outage of the uplink (M28).
+    #[serde(skip_serializing_if = "is_default")]
+    pub is_beside_uplink: bool,
 }
 
 impl SubjectState {
+    /// Whether the subject has a warning, or else an outage, and when that last changed.
+    pub(super) fn course(&self, is_warning: bool) -> (bool, &[WallTime]) {
+        match is_warning {
+            true => (self.warning.is_raised, &self.warning.changes),
+            false => (self.is_failing, &self.changes),
+        }
+    }
+
     /// The outcome that agrees with the last decisions.
     pub fn verdict(&self) -> ProbeOutcome {
         match (self.is_failing, self.warning.is_raised) {
@@ -310,6 +327,14 @@ impl SubjectState {
             (false, false) => ProbeOutcome::Up,
         }
     }
+}
+
+/// The nodes that have ever reached one target.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Reach {
+    /// See [`CheckPolicy::target`].
+    pub target: u32,
+    pub nodes: Arc<[Name]>,
 }
 
 /// The warning of a subject. An outage leaves it as it is (M20).
@@ -552,8 +577,11 @@ pub struct ContactState {
     pub attempt: Option<AttemptId>,
     /// Whether another attempt may have delivered them.
     pub is_repetition: bool,
-    /// When the latest messages were delivered, oldest first (N4).
+    /// When the last message was delivered. Releases before 0.10 store several times, oldest first.
     pub delivered: Vec<WallTime>,
+    /// When an attempt that was only to connect last succeeded (N17).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub connected: Option<WallTime>,
     /// The rounds in which no voter could deliver, since the last success (N3).
     pub failures: Option<FailureStreak>,
     /// The voters whose last attempt failed, the latest last (N8).
@@ -567,6 +595,11 @@ pub struct ContactState {
 }
 
 impl ContactState {
+    /// The plan for its next message.
+    pub fn plan(&self) -> BacklogPlan {
+        self.failures.as_ref().map(|failures| failures.plan).unwrap_or_default()
+    }
+
     /// Derives the fields that release 0.6 reads from `messages`.
     pub(super) fn summarize(&mut self) {
         let all = self.messages.iter().flat_map(|message| &message.notices).copied();
@@ -584,7 +617,10 @@ impl ContactState {
         let streaks =
             self.addresses.iter_mut().map(|it| &mut it.failures).chain(&mut self.failures);
         let failed = streaks.flat_map(|it| [&mut it.since, &mut it.last]);
-        failed.chain(self.unable.iter_mut().map(|it| &mut it.at)).chain(&mut self.delivered)
+        failed
+            .chain(self.unable.iter_mut().map(|it| &mut it.at))
+            .chain(&mut self.delivered)
+            .chain(&mut self.connected)
     }
 }
 
@@ -604,6 +640,26 @@ pub struct OpenMessage {
     pub failure: Option<SendFailure>,
     /// The attempt whose outcome is not known yet.
     pub attempt: Option<SendAttempt>,
+    /// The plan that it carries out, if its contact is failing.
+    #[serde(skip_serializing_if = "is_default")]
+    pub plan: BacklogPlan,
+}
+
+/// How the notices that wait for a failing contact are sent next, if it combines them (N17).
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum BacklogPlan {
+    /// The server was unreachable. The sender only connects, so that the nodes can probe again
+    /// before the message is written. A sender of an earlier release sends the message instead.
+    Connect,
+    /// In one message, since the last failure had nothing to do with its content.
+    Whole,
+    /// One voter tries them in one message. If that fails, a part follows at once.
+    WholeThenParts,
+    /// In parts, which separates a notice that the provider cannot take from the others (N10).
+    #[default]
+    #[serde(other)]
+    Parts,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -649,6 +705,8 @@ pub struct FailureStreak {
     pub asked_ms: u64,
     /// The reason of the last one.
     pub reason: Arc<str>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub plan: BacklogPlan,
 }
 
 /// A time without messages about a check (N5).
@@ -678,6 +736,17 @@ impl Record {
     /// The verdict on `subject`.
     pub fn state_of(&self, subject: &Subject) -> CheckState {
         self.states.get(subject).map(|known| known.state).unwrap_or_default()
+    }
+
+    /// The state of a check that has one for all nodes. It is added if the check is new.
+    pub(super) fn state_mut(&mut self, check: &Name, now: WallTime) -> &mut SubjectState {
+        let new = || SubjectState { since: now, ..SubjectState::default() };
+        self.states.entry(Subject::Check(check.clone(), None)).or_insert_with(new)
+    }
+
+    /// When a voter last connected to a contact in order to send later (N17).
+    pub fn last_connection(&self) -> Option<WallTime> {
+        self.contacts.iter().filter_map(|contact| contact.connected).max()
     }
 
     /// The incidents that have not ended.

@@ -1,5 +1,6 @@
 //! When one node probes one check, and when a result is confirmed (M1, M2).
 
+use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -109,11 +110,15 @@ impl ProbeSchedule {
             self.next = Some(now.local.after(check.confirm));
             return None;
         }
-        self.unconfirmed = 0;
+        // A dependency that has failed too briefly to be down may still explain a failure (M5).
+        let has_wavered = mem::take(&mut self.unconfirmed) > 1
+            && outcome.is_up()
+            && keeps(MonitorRule::BriefFailure);
         let turn = self.next_turn(check, now);
         self.next = Some(self.next.map_or(turn, |hurried| hurried.min(turn)));
         let same = self.confirmed.as_ref().filter(|_| before == Some(outcome));
         let (confirmed, since) = same.map_or((began.local, began.wall), |o| (o.confirmed, o.since));
+        let confirmed = if has_wavered { began.local } else { confirmed };
         let result =
             Arc::new(if keeps(MonitorRule::PlainText) { result.bounded() } else { result });
         Some(self.confirmed.insert(Observation { result, probed: began.local, confirmed, since }))

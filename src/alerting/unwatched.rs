@@ -32,6 +32,8 @@ struct Unseen {
     not_before: LocalTime,
     /// Whether a node that is heard has not reported yet.
     is_awaited: bool,
+    /// Whether a failure was reported that does not count yet.
+    is_pending: bool,
 }
 
 impl UnseenTargets {
@@ -47,9 +49,10 @@ impl UnseenTargets {
             return false;
         }
         let is_awaited = tally.able > tally.down;
-        let new = Unseen { since: now, not_before: now.after(DELAY_MIN), is_awaited };
+        let is_pending = tally.down > tally.fresh_down;
+        let new = Unseen { since: now, not_before: now.after(DELAY_MIN), is_awaited, is_pending };
         let unseen = self.0.entry(subject.clone()).or_insert(new);
-        unseen.is_awaited = is_awaited;
+        (unseen.is_awaited, unseen.is_pending) = (is_awaited, is_pending);
         (tally.down > 0 || now.since(unseen.since) >= check.validity())
             && keeps(MonitorRule::UnseenIsNotUp)
     }
@@ -77,9 +80,13 @@ impl UnseenTargets {
             unseen.not_before = now.local.after(delay.max(DELAY_MIN));
         }
         let first_probes = if unseen.is_awaited { check.validity() } else { Duration::ZERO };
+        // A failure waits for the verdicts on the dependencies, whose probes may be much slower (M5).
+        let needed = check.dependencies(evidence.uplink).filter(|_| unseen.is_pending);
+        let needed = needed.filter_map(|name| evidence.config.checks.get(name));
+        let probes = needed.map(CheckPolicy::validity).fold(first_probes, Duration::max);
         let is_due = record.watch.is_active
             && now.wall.since(record.states.get(subject)?.since) >= delay
-            && now.local >= unseen.not_before.after(first_probes)
+            && now.local >= unseen.not_before.after(probes)
             && keeps(MonitorRule::UnwatchedCheck);
         let name = subject.check()?;
         is_due.then(|| reason(evidence, (name, check), subject.nodes(check)))
@@ -103,7 +110,8 @@ pub(super) fn are_nodes_away(
     let are_told = config.watch.nodes.is_some()
         && config.watch.covers_cluster()
         && check.notify.iter().all(|contact| config.watch.notify.contains(contact));
-    subject.nodes(check).iter().all(|node| {
+    let has_vote = |node: &&Name| subject.check().is_none_or(|name| evidence.has_vote(name, node));
+    subject.nodes(check).iter().filter(has_vote).all(|node| {
         roster.voter(node).filter(|voter| voter.is_silent()).is_some_and(|voter| {
             let is_planned = voter.is_excused
                 || is_silenced(node)
@@ -118,6 +126,7 @@ fn reason(
     (name, check): (&Name, &CheckPolicy),
     nodes: &[Name],
 ) -> Arc<str> {
+    let nodes: Vec<_> = nodes.iter().filter(|it| evidence.has_vote(name, it)).cloned().collect();
     let with = |outcome| {
         evidence.reports.of(name).iter().find(|it| {
             it.outcome() == outcome && nodes.contains(&it.node) && it.is_valid(check, evidence.now)

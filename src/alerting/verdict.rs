@@ -1,5 +1,6 @@
 //! Whether a target is down: which nodes are able to judge, and their majority (M3-M7).
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_protocol::text::Name;
@@ -119,6 +120,10 @@ pub(super) struct Evidence<'a> {
     pub(super) config: &'a MonitorConfig,
     pub(super) reports: &'a ReportTable,
     pub(super) isolated: &'a [Name],
+    /// The uplink, unless the target is known not to be behind it (M28).
+    pub(super) uplink: Option<&'a Name>,
+    /// By check, the nodes that have never reached its target (M27).
+    pub(super) outsiders: &'a BTreeMap<Name, Vec<Name>>,
     /// What a warning counts as in this vote: up or down (M19, M21).
     pub(super) warning_is: ProbeOutcome,
     /// When this mastership began.
@@ -132,6 +137,11 @@ impl<'a> Evidence<'a> {
         Some(report.outcome()).filter(|it| *it != ProbeOutcome::Warning).unwrap_or(self.warning_is)
     }
 
+    /// Whether `node` counts as assigned to the check `name` (M27).
+    pub(super) fn has_vote(&self, name: &Name, node: &Name) -> bool {
+        self.outsiders.get(name).is_none_or(|nodes| !nodes.contains(node))
+    }
+
     /// Counts the votes of `nodes`, and returns the fresh reports of a failure with them. Only a
     /// probe that began at `decided` or later is fresh: nodes probe in turn, so some always lag
     /// behind a decision, and must not reverse it when the others fall silent (M7). `witnesses` saw
@@ -143,9 +153,10 @@ impl<'a> Evidence<'a> {
         (decided, witnesses): (LocalTime, &[Name]),
     ) -> (Tally, Vec<&'a NodeReport>) {
         let reports = self.reports.of(name);
-        let mut tally = Tally { assigned: nodes.len(), ..Tally::default() };
+        let mut tally = Tally::default();
         let mut failures = Vec::new();
-        for node in nodes {
+        for node in nodes.iter().filter(|node| self.has_vote(name, node)) {
+            tally.assigned += 1;
             let report = reports.iter().find(|report| report.node == *node);
             let missing = |since: LocalTime| {
                 // A success of a witness may be from before the incident.
@@ -225,7 +236,7 @@ impl<'a> Evidence<'a> {
                 }),
             }
         };
-        check.needs.iter().all(is_known) || !keeps(MonitorRule::DependenciesFirst)
+        check.dependencies(self.uplink).all(is_known) || !keeps(MonitorRule::DependenciesFirst)
     }
 
     /// The nodes whose own network is down: all of their checks fail, although most of the other
@@ -239,7 +250,9 @@ impl<'a> Evidence<'a> {
                 report.outcome() != ProbeOutcome::Error
                     && report.is_valid(check, self.now)
                     && self.reports.is_heard(&report.node, self.now)
+                    && self.has_vote(name, &report.node)
             });
+            let assigned = check.nodes.iter().filter(|node| self.has_vote(name, node)).count();
             for vote in votes.clone() {
                 let place = nodes.partition_point(|(node, _)| **node < vote.node);
                 if nodes.get(place).is_none_or(|(node, _)| **node != vote.node) {
@@ -254,7 +267,7 @@ impl<'a> Evidence<'a> {
                     };
                     let later = ups.filter(is_meanwhile).count();
                     let is_strict = keeps(MonitorRule::IsolationNeedsMost);
-                    let all = if is_strict { check.nodes.len() } else { votes.clone().count() };
+                    let all = if is_strict { assigned } else { votes.clone().count() };
                     count + usize::from(later * 2 >= all)
                 });
             }

@@ -16,10 +16,12 @@ use quorate_protocol::text::Name;
 use quorate_protocol::time::LocalTime;
 
 use crate::config::CheckPolicy;
+use crate::flapping::note_change;
 use crate::identity::{Renames, rename_keys};
-use crate::incidents::{Ballot, note_change};
+use crate::incidents::Ballot;
 use crate::mutant::{MonitorRule, keeps};
 use crate::observation::ProbeOutcome;
+use crate::reach;
 use crate::record::{Subject, SubjectState};
 use crate::reports::NodeReport;
 use crate::time::Now;
@@ -76,7 +78,9 @@ impl WarningTracker {
         });
         tally.fresh_down = reports.len();
         reports.retain(|it| it.outcome() == ProbeOutcome::Warning);
-        let is_held = context.is_blocked || evidence.warning_is == ProbeOutcome::Down;
+        let awaits_node = reach::awaits_outsider(evidence, (name, check), context.outage_decided);
+        let is_held =
+            awaits_node || context.is_blocked || evidence.warning_is == ProbeOutcome::Down;
         let is_raised = match was_raised {
             true => {
                 !matches!(tally.verdict_if_down(check), CheckVerdict::Up | CheckVerdict::Partly)

@@ -55,7 +55,8 @@ pub struct CheckReport {
     pub warning_at: Vec<String>,
     /// The nodes that see it down.
     pub down_at: Vec<String>,
-    /// Its other nodes: they have no current result, cannot run the probe, or are isolated.
+    /// Its other nodes: they have no current result, cannot run the probe, are isolated, or have
+    /// never reached the target.
     pub unknown_at: Vec<String>,
     /// The number of its open outage, or else of its open warning; null if there is none.
     pub incident: Option<u64>,

@@ -81,12 +81,15 @@ impl<'a> Attempt<'a> {
     pub(super) fn failure(&self, kind: SendFailureKind, reason: &str) -> SendFailure {
         let excerpt = one_line(reason, EXCERPT_BYTES_MAX);
         let reason = one_line(&redact(&excerpt, &self.revealed.borrow()), REASON_BYTES_MAX);
-        SendFailure { kind, reason, retry_after_ms: None }
+        SendFailure { kind, reason, retry_after_ms: None, is_unread: false }
     }
 
     /// The failure for a connection that broke before the message was complete.
     pub(super) fn interrupted(&self, error: &ClientError) -> SendFailure {
-        let temporary = || self.failure(SendFailureKind::Temporary, &error.message);
+        let temporary = || SendFailure {
+            is_unread: true,
+            ..self.failure(SendFailureKind::Temporary, &error.message)
+        };
         self.check_lease().err().unwrap_or_else(temporary)
     }
 
@@ -220,7 +223,8 @@ impl<'a> Attempt<'a> {
         }
         let least_ms = retry_min_ms.filter(|_| kind != SendFailureKind::Rejected);
         let retry_after_ms = retry_after_ms(&response, &text).max(least_ms);
-        Err(SendFailure { retry_after_ms, ..self.failure(kind, &reason) })
+        let is_unread = response.status == 429;
+        Err(SendFailure { retry_after_ms, is_unread, ..self.failure(kind, &reason) })
     }
 }
 

@@ -1,4 +1,4 @@
-//! Which outages could not be reported, because every contact needs what would be down (N21).
+//! Which outages could not be reported, because every contact needs what would be down (N19).
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

@@ -86,6 +86,11 @@ impl SendPurpose {
 
 /// Sends `message`. Each request takes at most the contact's timeout.
 pub fn send(contact: &Contact, message: &ContactMessage, context: &SendContext<'_>) -> SendOutcome {
+    if message.only_connects && context.purpose != SendPurpose::Probe {
+        let outcome =
+            send(contact, message, &SendContext { purpose: SendPurpose::Probe, ..*context });
+        return if outcome.failure().is_some() { outcome } else { SendOutcome::CONNECTED };
+    }
     let is_addressed = |only: &String| matches!(&contact.channel, ContactChannel::Email(email) if email.to.contains(only));
     if message.notices.is_empty() || !message.only.iter().all(is_addressed) {
         return SendOutcome::of_all(Ok(Vec::new()));

@@ -117,6 +117,9 @@ pub(super) fn sentence(notice: &Notice, now: WallTime, limit: usize) -> String {
             format!("{name} was paused or removed after having a warning for {lasted}")
         }
         (NoticeKind::Up, true) => format!("{name} is free of its warning after {lasted}"),
+        (NoticeKind::Down, true) if incident.is_flapping => {
+            format!("{name} has a warning that comes and goes")
+        }
         (NoticeKind::Down, true) => format!("{name} has a warning"),
         (NoticeKind::StillDown, true) => format!("{name} still has a warning after {lasted}"),
         (NoticeKind::Up, false) if incident.is_withdrawn => {

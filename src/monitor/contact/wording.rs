@@ -6,9 +6,9 @@
 use std::cell::{Cell, OnceCell};
 use std::collections::BTreeMap;
 
-use quorate_alerting::delivery::{HOURLY_MAX, SUMMARY_INTERVAL};
 use quorate_alerting::message::{ContactMessage, Notice};
 use quorate_alerting::mutant::{MonitorRule, keeps};
+use quorate_alerting::noise::{HOURLY_INCIDENTS_MAX, SUMMARY_INTERVAL};
 use quorate_alerting::record::{NoticeKind, Subject};
 use quorate_config::settings::cluster::hash;
 use quorate_protocol::text::{one_line, shortened};
@@ -33,6 +33,8 @@ const SUBJECT_VALUE_BYTES: [usize; 7] = [usize::MAX, 120, 80, 50, 30, 20, 12];
 const REST_BYTES: usize = 60;
 /// How much of a description stands in the line of one notice among several.
 const EXCERPT_BYTES_MAX: usize = 120;
+
+const UPLINK_NOTE: &str = "checks that fail during this outage are unknown, and do not alert";
 
 /// The words for one message, which has at least one notice.
 pub(super) struct Wording<'a> {
@@ -260,8 +262,8 @@ impl<'a> Wording<'a> {
         }
         if self.message.is_summary {
             let interval = rounded(SUMMARY_INTERVAL);
-            remarks += &format!("\nSummary: after {HOURLY_MAX} messages in an hour, one is sent ");
-            remarks += &format!("every {interval}.");
+            remarks += &format!("\nSummary: after {HOURLY_INCIDENTS_MAX} incidents in an hour, ");
+            remarks += &format!("this is reported every {interval}.");
         }
         remarks
     }
@@ -310,10 +312,14 @@ impl<'a> Wording<'a> {
         let acknowledged = incident.acknowledged.as_ref().map(|(_, time)| {
             format!("{}, {}", value(Variable::AcknowledgedBy), self.local_time(*time))
         });
+        let uplink = self.context.settings.config.uplink.clone();
+        let is_uplink = !incident.is_warning
+            && uplink.is_some_and(|name| incident.subject == Subject::Check(name, None));
         let facts = [
             (if is_over { of_end } else { "Reason" }, value(Variable::Reason)),
             (noun, unless(is_in_subject, name(notice))),
             ("Severity", unless(is_over, value(Variable::Severity))),
+            ("Uplink", unless(!is_uplink, UPLINK_NOTE.to_owned())),
             ("Target", value(Variable::Target)),
             ("Seen by", unless(incident.seen_by.is_empty(), value(Variable::SeenBy) + &others)),
             ("Began", value(Variable::LocalSince)),

@@ -112,6 +112,7 @@ impl CommittedState {
             checks: BTreeMap::new(),
             contacts: BTreeMap::new(),
             watch: WatchPolicy::OFF,
+            uplink: None,
             definitions: ByEntry::EMPTY,
         };
         self.monitoring().map_or(&NONE, |settings| &settings.config)

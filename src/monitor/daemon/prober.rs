@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use quorate_alerting::config::{CheckMode, CheckPolicy};
 use quorate_alerting::observation::{ProbeOutcome, ProbeResult};
-use quorate_alerting::record::Subject;
+use quorate_alerting::record::{CheckState, Subject};
 use quorate_alerting::reports::ObservationBatch;
 use quorate_alerting::schedule::ProbeSchedule;
 use quorate_alerting::time::Now;
@@ -49,6 +49,7 @@ struct ProbedCheck {
 pub(super) struct Prober {
     monitor: Arc<Monitor>,
     checks: BTreeMap<Name, ProbedCheck>,
+    uplink: Option<Name>,
     running: usize,
     running_max: usize,
     may_start: LocalTime,
@@ -62,6 +63,7 @@ impl Prober {
         Self {
             monitor: Arc::clone(monitor),
             checks: BTreeMap::new(),
+            uplink: None,
             running: 0,
             running_max: affordable.clamp(1, RUNNING_MAX),
             may_start: LocalTime(0),
@@ -72,6 +74,7 @@ impl Prober {
     /// Follows another revision. Returns the checks whose observations no longer count.
     pub(super) fn configure(&mut self, committed: &CommittedState, now: Now) -> Vec<Name> {
         let (config, revision) = (committed.config(), committed.document.revision);
+        self.uplink.clone_from(&config.uplink);
         let mut before = mem::take(&mut self.checks);
         let mut reports = self.monitor.reports();
         let reports = Arc::make_mut(&mut reports);
@@ -94,15 +97,22 @@ impl Prober {
         changed
     }
 
-    /// Starts the probes that are due, the longest overdue first. Returns when to call it again.
+    /// Starts the probes that are due, the longest overdue first. Targets that are known to be down
+    /// yield to the others, or many that hang would delay the next outage. Returns when to call it again.
     pub(super) fn start_due(&mut self, now: Now) -> Option<LocalTime> {
         if now.local < self.may_start {
             return Some(self.may_start);
         }
         let (mut due, mut next) = (Vec::new(), None);
-        for ProbedCheck { check, schedule, .. } in self.checks.values_mut() {
+        for ProbedCheck { check, schedule, policy } in self.checks.values_mut() {
             match schedule.as_ref().and_then(ProbeSchedule::due).zip(schedule.as_mut()) {
-                Some((time, schedule)) if time <= now.local => due.push((time, schedule, check)),
+                Some((time, schedule)) if time <= now.local => {
+                    let is_down = schedule
+                        .observation()
+                        .is_some_and(|it| it.result.outcome == ProbeOutcome::Down);
+                    let turn = if is_down { time.after(policy.every) } else { time };
+                    due.push((turn, schedule, check));
+                }
                 Some((time, _)) => next = Some(time.min(next.unwrap_or(time))),
                 None => {}
             }
@@ -168,9 +178,11 @@ impl Prober {
     }
 
     /// After a new master or a new verdict only later probes count (M7). So this node soon probes
-    /// again where it disagrees.
+    /// again where it disagrees, and where a waiting message may be out of date (N17).
     pub(super) fn hurry_dissent(&mut self, old: &CommittedState, new: &CommittedState, now: Now) {
         let is_new_master = old.document.position.term != new.document.position.term;
+        let has_reconnected =
+            new.shown.record.last_connection() > old.shown.record.last_connection();
         let (time, mut failing_here) = (now.local.after(DISSENT_DELAY), Vec::new());
         for (name, ProbedCheck { policy, schedule, .. }) in &mut self.checks {
             let node = (policy.mode == CheckMode::EachNode).then(|| self.monitor.node.clone());
@@ -183,12 +195,20 @@ impl Prober {
                     .get(&subject)
                     .map_or(ProbeOutcome::Up, |it| it.verdict())
             };
-            let failing =
-                |committed, name| verdict_in(committed, name, &None) == ProbeOutcome::Down;
+            let failing = |committed: &CommittedState, name: &Name| {
+                let state = committed.shown.record.state_of(&Subject::Check(name.clone(), None));
+                state == CheckState::Unreachable
+                    || verdict_in(committed, name, &None) == ProbeOutcome::Down
+            };
             let verdict = verdict_in(new, name, &node);
             let is_news = is_new_master
                 || verdict != verdict_in(old, name, &node)
-                || policy.needs.iter().any(|it| failing(old, it) && !failing(new, it));
+                || policy
+                    .dependencies(self.uplink.as_ref())
+                    .any(|it| failing(old, it) && !failing(new, it));
+            if let Some(schedule) = schedule.as_mut().filter(|_| has_reconnected) {
+                schedule.hurry_unless(ProbeOutcome::Up, now.local);
+            }
             if let Some(schedule) = schedule.as_mut().filter(|_| is_news) {
                 schedule.hurry_unless(verdict, time);
                 let own = schedule.observation().map(|it| it.result.outcome);
@@ -204,7 +224,9 @@ impl Prober {
 
     /// The failure of a check counts only once its dependencies were probed after it (M5).
     fn hurry_dependencies(&mut self, name: &Name, time: LocalTime) {
-        for needed in self.checks.get(name).map(|it| it.policy.needs.clone()).unwrap_or_default() {
+        let Some(ProbedCheck { policy, .. }) = self.checks.get(name) else { return };
+        let dependencies: Vec<_> = policy.dependencies(self.uplink.as_ref()).cloned().collect();
+        for needed in dependencies {
             if let Some(schedule) = self.checks.get_mut(&needed).and_then(|it| it.schedule.as_mut())
             {
                 schedule.hurry(time);

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use quorate_alerting::config::{CheckMode, CheckPolicy};
 use quorate_alerting::observation::{Observation, ProbeOutcome, ProbeResult};
+use quorate_alerting::reach;
 use quorate_alerting::record::{CheckState, Incident, NoticeKind, Recipient, Subject};
 use quorate_alerting::reports::NodeReport;
 use quorate_config::wire::control::SCHEMA;
@@ -49,6 +50,13 @@ pub fn check(view: &MonitorView, history: &UptimeHistory, name: &str) -> Option<
     let mut notify = texts(&policy.notify);
     notify.retain(|name| config.contacts.get(name.as_str()).is_some_and(|it| !it.is_paused));
     let latest = |node: &Name| match current(view, (name, policy), node) {
+        Ok(report) if is_outsider(view, name, report) => ProbeReport {
+            reason: format!(
+                "{} (no vote: it has never reached the target)",
+                report.observation.result.reason
+            ),
+            ..observed(node, &report.observation)
+        },
         Ok(report) => observed(node, &report.observation),
         Err(why) => ProbeReport {
             node: node.to_string(),
@@ -57,7 +65,8 @@ pub fn check(view: &MonitorView, history: &UptimeHistory, name: &str) -> Option<
             ..ProbeReport::default()
         },
     };
-    let failures = view.reports.of(name).iter().filter_map(|report| {
+    let voting = view.reports.of(name).iter().filter(|report| !is_outsider(view, name, report));
+    let failures = voting.filter_map(|report| {
         let ongoing = (report.outcome() == ProbeOutcome::Down).then_some(&report.observation);
         Some((&report.node, ongoing.or(report.earlier_failure.as_ref())?))
     });
@@ -251,6 +260,12 @@ pub(super) fn current<'a>(
     }
 }
 
+/// Whether `report` does not count, because its node has never reached the target (M27).
+fn is_outsider(view: &MonitorView, name: &str, report: &NodeReport) -> bool {
+    let state = view.record.states.get(&Subject::Check(name.into(), None));
+    state.is_some_and(|state| reach::is_outsider(state, &view.settings.config.checks[name], report))
+}
+
 /// All subjects with their checks, in the order of the document.
 fn subjects(view: &MonitorView) -> impl Iterator<Item = (&Check, Subject)> {
     view.settings.checks.iter().flat_map(|check| {
@@ -297,7 +312,10 @@ fn row(
         ..CheckReport::default()
     };
     add_results(view, &check.name, &mut row);
-    if row.reason.is_none() && state == CheckState::Warning {
+    let is_behind_uplink = view.master.is_some() && recorded.is_some_and(|it| it.is_behind_uplink);
+    if let Some(uplink) = view.settings.config.uplink.as_ref().filter(|_| is_behind_uplink) {
+        row.reason = Some(format!("not judged because of the outage of the uplink ({uplink})"));
+    } else if row.reason.is_none() && state == CheckState::Warning {
         row.reason = text(open.map(|incident| &incident.reason));
     } else if row.down_at.is_empty() && state == CheckState::Down {
         let failure = recorded.and_then(|known| known.beat_failure.as_ref());
@@ -329,6 +347,11 @@ fn add_results(view: &MonitorView, name: &str, row: &mut CheckReport) {
                 }
                 total_us = total_us.saturating_add(*latency_us);
                 row.up_at.push(node.to_string());
+            }
+            ProbeOutcome::Down if is_outsider(view, name, report) => {
+                row.reason
+                    .get_or_insert_with(|| format!("{node} has never reached it, and has no vote"));
+                row.unknown_at.push(node.to_string());
             }
             ProbeOutcome::Down => {
                 row.reason = Some(reason.clone());

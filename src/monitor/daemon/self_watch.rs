@@ -10,7 +10,7 @@ use std::{fs, io};
 use crossbeam_channel::bounded;
 use log::Level;
 use quorate_alerting::command::MonitorCommand;
-use quorate_alerting::message::{ContactMessage, SendFailure, SendFailureKind};
+use quorate_alerting::message::{ContactMessage, SendFailure};
 use quorate_alerting::quorum::{self, QuorumAlert, QuorumInputs, QuorumMemory, QuorumWatch};
 use quorate_alerting::roster::{ClusterSample, Roster, VoterLink, VoterSample};
 use quorate_config::wire::hello::FeatureLevel;
@@ -177,7 +177,7 @@ impl Monitor {
         let committed = self.committed();
         let found = committed.monitoring().and_then(|it| Some((it, it.contact(&message.contact)?)));
         let Some((settings, contact)) = found else {
-            return Some(temporary("it was removed".into()));
+            return Some(SendFailure::temporary("it was removed".into()));
         };
         let context = self.send_context(settings, SendPurpose::Alert);
         let outcome = contact::send(contact, message, &context);
@@ -295,7 +295,7 @@ impl QuorumAlerter {
         let threads: Vec<_> = messages.iter().map(start).collect();
         let failures = threads.into_iter().map(|thread| match thread {
             Ok(thread) => thread.join().expect("a thread that panics ends the process"),
-            Err(error) => Some(temporary(error.to_string())),
+            Err(error) => Some(SendFailure::temporary(error.to_string())),
         });
         messages.into_iter().zip(failures).collect()
     }
@@ -349,8 +349,4 @@ fn write(file: &Path, memory: &QuorumMemory) -> io::Result<()> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         removed => removed.and_then(|()| atomic_file::sync(atomic_file::folder_of(file))),
     }
-}
-
-fn temporary(reason: String) -> SendFailure {
-    SendFailure { kind: SendFailureKind::Temporary, reason, retry_after_ms: None }
 }

@@ -12,7 +12,7 @@ use quorate_config::settings::keys::{
 };
 use quorate_config::settings::reader::{Field, Table};
 use quorate_config::settings::suggest;
-use quorate_probe::settings::probes::{self, Probe};
+use quorate_probe::settings::probes::{self, Probe, ProbeTarget};
 use quorate_probe::settings::secret::Secret;
 use quorate_probe::settings::url::Url;
 use quorate_protocol::membership::Membership;
@@ -56,8 +56,7 @@ keys! {
         /// The main public page shows its name and state. If its group has a page, that page shows it
         /// instead, unless `false` is written here.
         #[label = "Show on the public page"]
-        #[help = "Visitors see the name and the state, but not the target. If its group has a page, \
-                  only that page shows the check, also without this box."]
+        #[help = "Visitors see the name and the state, but not the target."]
         public: Option<bool> = SWITCH.without("off, except on the page of its group"),
         /// It is not probed, and has no incidents.
         #[label = "Paused"]
@@ -162,6 +161,12 @@ impl Check {
         self.probe.as_ref().map_or("beat", |probe| probe.target.kind())
     }
 
+    /// Whether its target is on the node that probes it.
+    pub(super) fn is_local(&self) -> bool {
+        let target = self.probe.as_ref().map(|probe| &probe.target);
+        matches!(target, Some(ProbeTarget::Process(_) | ProbeTarget::Unit(_)))
+    }
+
     /// Its target, without a query or arguments, which may be secret. Empty for a beat.
     pub fn target(&self) -> String {
         self.probe.as_ref().map(|probe| probe.target.to_string()).unwrap_or_default()
@@ -247,6 +252,9 @@ fn entry<'a>(
     policy.is_paused |= paused;
     (policy.severity, policy.group) = (severity, group.clone());
     let plain = Check::new(name, probe, policy.timeout);
+    let is_inverted = plain.probe.as_ref().is_some_and(|probe| probe.is_inverted);
+    policy.target =
+        (!plain.is_local() && !is_inverted).then(|| definition::fingerprint(&plain.target()));
     Ok((table, Check { group, is_public: public, token, description, runbook, ..plain }, policy))
 }
 

@@ -47,9 +47,13 @@ pub(super) fn add(
         entry.entries().iter().filter(|it| !NOT_IDENTIFYING.contains(&&*it.0)),
         &mut text,
     );
-    let [a, b, c, d, ..] = hash(&text).0;
-    all.insert(name.clone(), Definition { fingerprint: u32::from_be_bytes([a, b, c, d]), was });
+    all.insert(name.clone(), Definition { fingerprint: fingerprint(&text), was });
     Ok(())
+}
+
+pub(super) fn fingerprint(text: &str) -> u32 {
+    let [a, b, c, d, ..] = hash(text).0;
+    u32::from_be_bytes([a, b, c, d])
 }
 
 /// A form that does not depend on the layout or on the order of keys. Fingerprints are stored, so

@@ -119,6 +119,9 @@ fn combined(committed: &str, text: &str) -> Result<Merged, YamlEditError> {
                 merged.text = appended(&merged.text, key, &spans, &new)?;
             }
             (_, _, None) => {
+                if let ("uplink", YamlNode::Text(name)) = (key.as_str(), value) {
+                    merged.used.push(format!("check `{name}`"));
+                }
                 let value = YamlValue::of(value).ok_or(UNUSUAL)?.without_needless_quotes();
                 edits.push(YamlEdit::at(&[key], Some(value)));
             }

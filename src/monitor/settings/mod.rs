@@ -8,6 +8,7 @@ pub mod cron;
 pub mod silences;
 pub mod window_time;
 mod window_spelling;
+mod uplink;
 mod watch;
 mod public;
 pub mod pages;
@@ -74,6 +75,7 @@ const SECTIONS: &[Key] = &[
     contacts::DEFAULT_ZONE,
     transport::DEFAULT_RESOLVERS,
     checks::NOTIFY.without("`[]`").key("notify", "The default contacts of all checks and nodes."),
+    uplink::KEY,
     silences::KEY,
     watch::KEY,
     public::KEY,
@@ -226,6 +228,7 @@ fn read(
     }
     let resolvers = table.tolerate(transport::default_resolvers(table))?;
     let checks = table.tolerate(checks::read(table, members, &resolvers, &mut config))?;
+    table.tolerate(uplink::read(table, &checks, &mut config))?;
     config.watch = table.tolerate(watch::read(table, members, &config))?;
     let silences = table.tolerate(silences::read(table, &config))?;
     let heartbeat = table.tolerate(contacts::heartbeat(table))?;

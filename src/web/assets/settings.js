@@ -65,7 +65,7 @@ export function settingsView() {
   return [
     listPanel('Contacts', contacts.length ? contacts : [h('li.soft', 'None yet: no alert is sent.')],
       may('admin') && action('Add contact', () => editContact(), { isPrimary: true })),
-    store.keys[''].keys.some(key => key.name === 'uplink') && uplinkPanel(tree),
+    uplinkPanel(tree),
     panel('Public page', shown ? h('p', h('a', { href: '/public/' }, tree.public?.title ?? 'Status'), ` shows ${count(shown, 'check')} to everybody.`)
       : h('p.soft', 'It appears once a check is marked as public.'), may('admin') && action('Edit', editPublicPage, { about: 'public page' })),
     groupPagesPanel(tree),

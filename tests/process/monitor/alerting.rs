@@ -2,16 +2,22 @@
 //! them: real daemons, a real target, a real receiver.
 
 use std::fs;
+use std::net::{SocketAddr, TcpListener};
 
+use quorate_alerting::record::BacklogPlan;
+use quorate_monitor::daemon::stored_record::decode_record;
 use quorate_protocol::durable::ATTACHMENT_MARK;
+use rustix::net::{self, AddressFamily, SocketFlags, SocketType};
 use rustix::process::Signal;
+use serde_json::Value;
 
 use crate::support::cluster::Cluster;
 use crate::support::node::Node;
 use crate::support::polling::eventually;
+use crate::support::rejoining::stored;
 use crate::support::shop::{Shop, edit, has_recorded_delivery};
 use crate::support::skipping::has_time_zones;
-use crate::support::stub_server::StubServer;
+use crate::support::stub_server::{StubServer, response};
 
 /// Promises: P4
 /// G77
@@ -151,4 +157,66 @@ fn without_checks_there_is_no_thread_for_them_and_no_record() {
         let state = fs::read_to_string(node.state().join("state")).ok()?;
         (!has_thread() && !state.contains(ATTACHMENT_MARK)).then_some(())
     });
+}
+
+/// M28, N17
+#[test]
+fn a_lost_uplink_costs_no_uptime_and_is_one_message_when_it_is_back() {
+    let cluster = Cluster::of(3);
+    cluster.settles();
+    let (node, outside) = (&cluster.nodes[0], Unreachable::new());
+    let check = |name| {
+        format!("  - {{name: {name}, tcp: \"{}\", every: 1s, confirm: 200ms}}\n", outside.address)
+    };
+    edit(node, |text| {
+        format!(
+            "{text}checks:\n{}uplink: internet\nnotify: [team]\nwatch: false\n\
+             contacts: [{{name: team, slack: \"http://{}/hook\"}}]\n",
+            ["internet", "wiki", "mail"].map(check).concat(),
+            outside.address
+        )
+    });
+    eventually("no voter reaches the contact", || {
+        let record = decode_record(stored(node)?.committed.attached()).unwrap();
+        (record.contacts.first()?.plan() == BacklogPlan::Connect).then_some(())
+    });
+    let report =
+        |command| serde_json::from_str::<Value>(&node.ask(&[command, "--json"]).stdout).unwrap();
+    assert_eq!(report("checks")["checks"][1]["state"], "unknown");
+    let chat = StubServer::http_on(outside.listen(), |_| response(200, "", "ok"));
+    has_recorded_delivery(node);
+    let message = chat.only().text("/text");
+    assert!(message.starts_with('🟢') && message.contains("internet"), "{message}");
+    assert_eq!(
+        report("incidents")["incidents"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .filter(|it| it["check"].is_string())
+            .count(),
+        1
+    );
+    assert_eq!(report("report")["checks"][1]["down_ms"], 0);
+}
+
+/// A port that refuses connections, and that no other test can take.
+struct Unreachable {
+    socket: TcpListener,
+    address: SocketAddr,
+}
+
+impl Unreachable {
+    fn new() -> Self {
+        let socket =
+            net::socket_with(AddressFamily::INET, SocketType::STREAM, SocketFlags::CLOEXEC, None)
+                .unwrap();
+        net::bind(&socket, &SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();
+        let socket = TcpListener::from(socket);
+        Self { address: socket.local_addr().unwrap(), socket }
+    }
+
+    fn listen(self) -> TcpListener {
+        net::listen(&self.socket, 128).unwrap();
+        self.socket
+    }
 }

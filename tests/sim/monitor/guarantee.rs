@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_protocol::text::Name;
 
 use super::world::{Provider, RETRY_AFTER, Route, World};
-use crate::delivery::HOURLY_MAX;
 use crate::message::Notice;
 use crate::record::{Incident, NoticeKind};
 
@@ -97,10 +96,9 @@ fn speed(world: &World, incident: &Incident, contact: &Name) -> Option<bool> {
     let (provider, policy) = (world.providers[place], &world.config.contacts[contact]);
     let notice = Notice { kind: NoticeKind::Down, reminders: 0, incident: incident.clone() };
     let is_silenced = incident.subject.check().is_some_and(|name| world.windows.contains(name));
-    let state = world.committed.contacts.iter().find(|state| state.name == *contact)?;
     let is_owed = incident.ended.is_none()
         && !is_silenced
-        && state.delivered.len() < HOURLY_MAX
+        && (policy.combine.is_none() || !world.is_noisy(incident))
         && world.answer(provider, &[notice], 1).is_ok();
     let fails_by_content =
         matches!(provider, Provider::FailsAtRecoveries | Provider::FailsAbout(_));

@@ -8,6 +8,7 @@
 pub(crate) mod edits;
 mod faults;
 mod guarantee;
+mod household;
 mod oracles;
 mod replica;
 mod sending;
@@ -81,6 +82,12 @@ fn failing_new_notices_do_not_starve_the_retry_of_an_outage() {
 #[test]
 fn slow_rounds_do_not_keep_an_outage_beside_a_failing_notice() {
     faults::run_seed(152_488);
+}
+
+/// M27: a seed in which the old failure of a silent node let another node begin an outage alone.
+#[test]
+fn a_silent_node_still_counts_as_assigned() {
+    faults::run_seed(2737);
 }
 
 /// M13, M14, M16
@@ -160,6 +167,29 @@ fn random_faults_alone_show_that_the_rules_of_warnings_are_needed() {
         MonitorRule::Overrun,
     ];
     let sweep = || SEEDS.for_each(|seed| _ = warnings::run_seed(seed));
+    let survivors: Vec<_> = rules.into_iter().filter(|rule| !misses(*rule, sweep)).collect();
+    assert_eq!(survivors, []);
+}
+
+/// M5, M27, M28, N4, N17
+#[test]
+fn every_seed_reports_news_at_once_and_noise_once() {
+    let counted = ["first alerts", "flapping devices", "backlogs", "lost uplinks", "hiccups"];
+    sweep(household::run_seed, counted);
+}
+
+#[test]
+fn random_faults_alone_show_that_the_rules_against_noise_are_needed() {
+    let rules = [
+        MonitorRule::LimitPerSubject,
+        MonitorRule::SlowFlapping,
+        MonitorRule::WholeBacklog,
+        MonitorRule::ConnectFirst,
+        MonitorRule::Uplink,
+        MonitorRule::BesideUplink,
+        MonitorRule::NeverReached,
+    ];
+    let sweep = || SEEDS.for_each(|seed| _ = household::run_seed(seed));
     let survivors: Vec<_> = rules.into_iter().filter(|rule| !misses(*rule, sweep)).collect();
     assert_eq!(survivors, []);
 }

@@ -29,6 +29,8 @@ pub(crate) enum Provider {
     /// It accepts the first request of an attempt, and fails at the others.
     AcceptsOne,
     Fails,
+    /// No connection to its server is established.
+    Unreachable,
     Limits,
     Rejects,
     /// It accepts every request, and answers none.
@@ -102,6 +104,7 @@ impl World {
             Provider::FailsAtRecoveries,
             Provider::FailsAbout(0),
             Provider::Defers,
+            Provider::Unreachable,
         ];
         let provider = all.get(rng.bits() as usize % 14).copied();
         let place = rng.bits() as usize % self.providers.len();
@@ -195,6 +198,11 @@ impl World {
             return (0, SendOutcome::of_all(Err(failure(SendFailureKind::LeaseEnded))));
         };
         let (provider, route) = (self.providers[place], self.machines[node].sender.route);
+        let is_unreachable = provider == Provider::Unreachable && route != Route::Missing;
+        let route = if is_unreachable { Route::Dropped } else { route };
+        if message.only_connects && matches!(route, Route::Works | Route::Swallowed) {
+            return (1, SendOutcome::CONNECTED);
+        }
         let timeout = |limit_ms: Option<u64>| limit_ms.map_or(TIMEOUT, |ms| TIMEOUT.min(ms / 1000));
         let seconds = match (route, provider) {
             (Route::Dropped, _) => timeout(attempt.reach_within_ms),
@@ -209,7 +217,9 @@ impl World {
             requests += 1;
             let answer = match route {
                 Route::Works => self.answer(provider, notices, requests),
-                Route::Missing | Route::Dropped => return Err(failure(SendFailureKind::Temporary)),
+                Route::Missing | Route::Dropped => {
+                    return Err(SendFailure::temporary("no route".into()));
+                }
                 Route::Swallowed => return Err(failure(SendFailureKind::Unanswered)),
             };
             if answer.is_ok() || provider == Provider::Hangs {
@@ -260,7 +270,7 @@ impl World {
         let fails = match provider {
             Provider::Accepts | Provider::Dawdles | Provider::Defers => false,
             Provider::AcceptsOne => count > 1,
-            Provider::Fails => true,
+            Provider::Fails | Provider::Unreachable => true,
             Provider::FailsAtRecoveries => notices.iter().any(|it| it.kind == NoticeKind::Up),
             Provider::FailsAbout(target) => notices.iter().any(|it| is_about(target, it)),
             Provider::Rejects => return Err(failure(SendFailureKind::Rejected)),
@@ -275,5 +285,5 @@ impl World {
 }
 
 fn failure(kind: SendFailureKind) -> SendFailure {
-    SendFailure { kind, reason: "it failed".into(), retry_after_ms: None }
+    SendFailure { kind, reason: "it failed".into(), retry_after_ms: None, is_unread: false }
 }

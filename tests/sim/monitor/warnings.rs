@@ -11,7 +11,6 @@ use quorate_protocol::types::Rng;
 
 use super::faults::{may_lead, repair_nodes};
 use super::world::{self, World, check_name, contact_name, index_of, node_name};
-use crate::delivery::HOURLY_MAX;
 use crate::record::{AttemptId, CheckState, Incident, NoticeKind, Record, Subject};
 use crate::roster::{ClusterSample, Roster};
 
@@ -242,7 +241,10 @@ impl Run {
         };
         assert!(is_right, "{state:?} is the verdict on a target that is {:?}", history.condition);
         let record = &self.world.committed;
-        let is_limited = record.contacts.iter().any(|it| it.delivered.len() >= HOURLY_MAX);
+        let is_limited = record
+            .incidents
+            .iter()
+            .any(|it| it.subject == subject && !it.is_warning && self.world.is_noisy(it));
         let is_free = self.world.second >= history.silenced + DETECTED_WITHIN && !is_limited;
         if history.condition == Condition::Warning && outage.is_none() && is_free {
             let is_old =

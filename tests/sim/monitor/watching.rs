@@ -10,7 +10,7 @@ use super::world::{self, World};
 use crate::command::MonitorCommand;
 use crate::config::{MonitorConfig, WatchPolicy};
 use crate::findings::{FindingSample, FindingsSample};
-use crate::message::{ContactMessage, SendFailure, SendFailureKind};
+use crate::message::{ContactMessage, SendFailure};
 use crate::quorum::{QuorumInputs, QuorumMemory, QuorumWatch};
 use crate::record::{Incident, NoticeKind, Record};
 use crate::roster::{ClusterSample, Roster, VoterLink, VoterSample};
@@ -219,11 +219,8 @@ impl WatchedWorld {
         self.decide(node, QuorumWatch::advance);
         self.share(node);
         for message in self.decide(node, QuorumWatch::begin_attempts) {
-            let failure = self.watchers[node].is_mute.then(|| SendFailure {
-                kind: SendFailureKind::Temporary,
-                reason: "no route".into(),
-                retry_after_ms: None,
-            });
+            let failure =
+                self.watchers[node].is_mute.then(|| SendFailure::temporary("no route".into()));
             if failure.is_none() {
                 self.note(Some(node), &message);
             }

@@ -13,8 +13,9 @@ use crate::command::MonitorCommand;
 use crate::config::{CheckPolicy, ContactPolicy, MonitorConfig};
 use crate::coordinator::Coordinator;
 use crate::identity::Definition;
+use crate::noise::HOURLY_INCIDENTS_MAX;
 use crate::observation::{ProbeOutcome, ProbeResult};
-use crate::record::{CheckState, Record, Subject};
+use crate::record::{CheckState, Incident, Record, Subject};
 use crate::reports::{ObservationBatch, ReportTable};
 use crate::schedule::ProbeSchedule;
 use crate::time::Now;
@@ -67,6 +68,8 @@ impl Machine {
 #[derive(Clone, Default)]
 pub(crate) struct Target {
     pub(crate) is_down: bool,
+    /// The nodes reach it without the uplink.
+    pub(crate) is_in_lan: bool,
     /// The nodes that do not reach it although it is up.
     pub(crate) hidden_from: Vec<usize>,
     /// How many probes fail from now on although it is up, by node.
@@ -155,6 +158,14 @@ pub(crate) fn config(nodes: usize, checks: usize, contacts: usize) -> MonitorCon
 }
 
 impl World {
+    /// Makes the first check the uplink of the others.
+    pub(crate) fn set_uplink(&mut self) {
+        self.edit(|config| {
+            config.uplink = Some(check_name(0));
+            config.checks.values_mut().skip(1).for_each(|check| check.may_need_uplink = true);
+        });
+    }
+
     /// All is well, and the first node is master. A check that `needs` others is behind the first.
     pub(crate) fn new(nodes: usize, config: MonitorConfig) -> Self {
         let machine = |node| Machine { name: node_name(node), ..Machine::default() };
@@ -259,6 +270,14 @@ impl World {
         self.committed.state_of(&Subject::Check(check_name(check), None))
     }
 
+    /// Whether its own subject has had so many incidents that `incident` may wait for a summary.
+    pub(super) fn is_noisy(&self, incident: &Incident) -> bool {
+        let earlier = self.committed.incidents.iter().filter(|it| it.number < incident.number);
+        let alike = earlier
+            .filter(|it| it.subject == incident.subject && it.is_warning == incident.is_warning);
+        alike.count() >= HOURLY_INCIDENTS_MAX
+    }
+
     pub(crate) fn run_for(&mut self, seconds: u64) {
         for _ in 0..seconds {
             self.second += 1;
@@ -307,6 +326,7 @@ impl World {
             };
             let fails = target.is_down
                 || is_gateway_down && !check.needs.is_empty()
+                || is_gateway_down && check.may_need_uplink && !target.is_in_lan
                 || machine.has_no_uplink
                 || target.hidden_from.contains(&node)
                 || target.glitches[node] > 0;

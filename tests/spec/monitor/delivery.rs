@@ -9,6 +9,7 @@ use crate::command::MonitorCommand;
 use crate::delivery;
 use crate::message::{Receipt, SendFailure, SendOutcome};
 use crate::mutant::MonitorRule;
+use crate::record::BacklogPlan;
 use crate::record::{NoticeKind, Record};
 use crate::sim::monitor::watching::{self, WatchedWorld};
 use crate::sim::monitor::world::{Provider, Route, World, check_name, config, contact_name};
@@ -173,18 +174,36 @@ fn an_outage_does_not_wait_for_a_series_of_notices_that_always_fail() {
     assert_eq!(world.told(0), ["t0001 down"]);
 }
 
-/// N4
+/// N17
 #[test]
-fn a_summary_has_both_the_new_notices_and_those_that_have_failed() {
-    shows(&[MonitorRule::WholeSummary], || {
-        let mut world = combining(1, 22);
-        world.providers[0] = Provider::FailsAbout(0);
-        (0..22).for_each(|target| world.down_for(target, 30));
-        assert_eq!(world.told(0).len(), 20);
-        world.providers[0] = Provider::Accepts;
-        world.run_for(15 * 60);
-        assert_eq!(world.told(0)[20..], ["t0000 down", "t0021 down"]);
+fn what_has_waited_for_a_contact_arrives_as_one_message() {
+    shows(&[MonitorRule::WholeBacklog], || {
+        for provider in [Provider::Unreachable, Provider::Fails, Provider::Rejects] {
+            let mut world = combining(3, 12);
+            world.providers[0] = provider;
+            (0..12).for_each(|target| world.down_for(target, 20));
+            world.up_for(0, 60);
+            world.run_until(|world| {
+                let state = &world.committed.contacts[0];
+                state.messages.is_empty() && state.plan() != BacklogPlan::Parts
+            });
+            world.providers[0] = Provider::Accepts;
+            world.run_for(1000);
+            let sizes = world.arrivals.iter().map(|it| it.message.notices.len());
+            assert_eq!(sizes.filter(|size| *size > 0).collect::<Vec<_>>(), [13], "{provider:?}");
+        }
     });
+}
+
+/// N17
+#[test]
+fn a_notice_that_always_fails_does_not_keep_a_backlog_from_a_server_that_has_returned() {
+    let mut world = combining(3, 8);
+    world.providers[0] = Provider::Unreachable;
+    (0..8).for_each(|target| world.down_for(target, 20));
+    world.providers[0] = Provider::FailsAbout(0);
+    world.run_for(400);
+    assert_eq!(world.told(0).len(), 7);
 }
 
 /// N10

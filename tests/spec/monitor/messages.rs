@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use super::{NOTHING, check, contact, settled, shows};
 use crate::command::MonitorCommand;
-use crate::delivery::HOURLY_MAX;
 use crate::mutant::MonitorRule;
 use crate::record::UNDELIVERED_MAX;
 use crate::sim::monitor::world::{
@@ -152,21 +151,6 @@ fn notices_within_ten_seconds_are_one_message() {
         world.down_for(0, 6);
         world.down_for(1, 60);
         assert_eq!((world.arrivals.len(), world.told(0).len()), (1, 2));
-    });
-}
-
-/// N4
-#[test]
-fn after_twenty_messages_in_an_hour_the_rest_is_a_summary() {
-    shows(&[MonitorRule::HourlyLimit], || {
-        let mut config = config(1, 30, 1);
-        contact(&mut config, 0).combine = Some(Duration::from_secs(10));
-        let mut world = settled(1, config);
-        (0..30).for_each(|target| world.down_for(target, 30));
-        world.run_for(700);
-        let messages = world.arrivals.iter().map(|it| &it.message);
-        let sizes: Vec<_> = messages.map(|it| (it.notices.len(), it.is_summary)).collect();
-        assert_eq!(sizes, [&[(1, false); HOURLY_MAX][..], &[(10, true)]].concat());
     });
 }
 

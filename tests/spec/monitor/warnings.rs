@@ -5,7 +5,6 @@ use std::time::Duration;
 use super::{NOTHING, check, contact, settled, shows};
 use crate::command::MonitorCommand;
 use crate::config::{CheckMode, Severity};
-use crate::delivery::{HOURLY_MAX, HOURLY_WARNINGS_MAX};
 use crate::message::Notice;
 use crate::mutant::MonitorRule;
 use crate::observation::{ProbeOutcome, ProbeResult};
@@ -193,20 +192,6 @@ fn as_many_warnings_as_may_be_open_leave_room_for_an_outage() {
         world.run_for(10);
         world.down_for(7, 10);
         assert_eq!(world.committed.open_incidents().count(), OPEN_MAX + 1);
-    });
-}
-
-/// M20
-#[test]
-fn warnings_do_not_use_up_the_messages_of_an_hour() {
-    shows(&[MonitorRule::MessagesForOutages], || {
-        let mut config = config(3, HOURLY_MAX + 1, 1);
-        contact(&mut config, 0).combine = Some(Duration::ZERO);
-        let mut world = settled(3, config);
-        (0..HOURLY_MAX).for_each(|target| world.warns_for(target, 15));
-        world.down_for(HOURLY_MAX, 15);
-        assert_eq!(world.told(0).len(), HOURLY_MAX + 1);
-        assert_eq!(world.arrivals.len(), HOURLY_WARNINGS_MAX + 1);
     });
 }
 

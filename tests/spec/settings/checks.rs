@@ -403,3 +403,18 @@ fn an_edit_cannot_take_mastership_from_a_small_voter_by_adding_what_it_lacks() {
         voter_support::check_builds(&small, &with, &with).unwrap();
     }
 }
+
+/// M28
+#[test]
+fn the_uplink_is_a_shared_check_with_all_but_its_own_needs_and_local_targets_behind_it() {
+    let checks = "checks: [{name: net, ping: a, needs: router}, {name: router, ping: b}, \
+                  {name: sshd, process: sshd}, {name: site, ping: c}, {name: job, beat: 1h}]\n";
+    let config = monitoring(&format!("{checks}uplink: net")).config;
+    let behind = config.checks.iter().filter(|(_, check)| check.may_need_uplink);
+    assert_eq!(behind.map(|(name, _)| &**name).collect::<Vec<_>>(), ["job", "site"]);
+    let with = |name| format!("{SHOP}{checks}uplink: {name}\n");
+    for name in ["job", "nett", "[net, site]"] {
+        assert!(cluster::parse(&with(name), "").is_err(), "{name}");
+    }
+    voter_support::check(Some(FeatureLevel::WARNINGS), SHOP, &with("net")).unwrap_err();
+}

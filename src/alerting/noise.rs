@@ -1,0 +1,57 @@
+//! The limit on messages about one subject, for a contact that people read (N4).
+//!
+//! Only the incidents of a subject count against it, so no other subject can delay its first alert.
+//! A check rarely reaches the limit, because it flaps first. Nodes, services and jobs do not flap.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use quorate_protocol::text::Name;
+use quorate_protocol::time::WallTime;
+
+use crate::mutant::{MonitorRule, keeps};
+use crate::record::{Incident, Record, Subject};
+
+/// Most outages of one subject that a contact is told of one by one in an hour, and most warnings.
+pub const HOURLY_INCIDENTS_MAX: usize = 5;
+/// The time between the summaries that follow them.
+pub const SUMMARY_INTERVAL: Duration = Duration::from_secs(15 * 60);
+const HOUR: Duration = Duration::from_secs(3600);
+
+/// The incidents that are counted together. Warnings do not count against outages (M20).
+type Source<'a> = (Option<&'a Subject>, bool);
+
+/// The incidents that one contact was told of in the last hour: their numbers, and the time of the
+/// last notice of each.
+pub(super) struct RecentIncidents<'a>(BTreeMap<Source<'a>, Vec<(u64, WallTime)>>);
+
+impl<'a> RecentIncidents<'a> {
+    pub(super) fn of(record: &'a Record, contact: &Name, now: WallTime) -> Self {
+        let mut recent: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for incident in &record.incidents {
+            let told =
+                incident.recipient(contact).filter(|it| it.told.is_some() && !it.is_given_up);
+            if let Some(recipient) = told.filter(|it| now.since(it.at) < HOUR) {
+                recent.entry(source(incident)).or_default().push((incident.number, recipient.at));
+            }
+        }
+        Self(recent)
+    }
+
+    /// The time of the summary for which the notices of `incident` wait; none within the limit.
+    pub(super) fn next_summary(&self, incident: &'a Incident) -> Option<WallTime> {
+        let told = self.0.get(&source(incident))?;
+        let earlier = told.partition_point(|(number, _)| *number < incident.number);
+        if earlier < HOURLY_INCIDENTS_MAX || !keeps(MonitorRule::HourlyLimit) {
+            return None;
+        }
+        told.iter().map(|(_, time)| time.after(SUMMARY_INTERVAL)).max()
+    }
+}
+
+fn source(incident: &Incident) -> Source<'_> {
+    (
+        keeps(MonitorRule::LimitPerSubject).then_some(&incident.subject),
+        incident.is_warning && keeps(MonitorRule::MessagesForOutages),
+    )
+}

@@ -1,0 +1,98 @@
+//! Which nodes have ever reached the target of a check. The others have no vote on it (M27).
+//!
+//! A witness outside the LAN sees every target in the LAN down, and so does a node outside the
+//! Docker network that has a name. Their failures say nothing about the target. As long as no node
+//! has reached a target, all nodes vote, and the target is down.
+
+use std::collections::BTreeMap;
+
+use quorate_protocol::text::Name;
+use quorate_protocol::time::LocalTime;
+
+use crate::config::{CheckMode, CheckPolicy, MonitorConfig};
+use crate::incidents::Ballot;
+use crate::mutant::{MonitorRule, keeps};
+use crate::observation::ProbeOutcome;
+use crate::record::{Reach, Record, SubjectState};
+use crate::reports::{NodeReport, ReportTable};
+use crate::time::Now;
+use crate::verdict::Evidence;
+
+/// Records the nodes that have reached each target. Returns the nodes without a vote, by check.
+pub(super) fn follow_reports(
+    record: &mut Record,
+    (config, table): (&MonitorConfig, &ReportTable),
+    now: Now,
+) -> BTreeMap<Name, Vec<Name>> {
+    let mut outsiders = BTreeMap::new();
+    for (name, check) in &config.checks {
+        let Some(target) = target_of(check) else { continue };
+        let (state, reports) = (record.state_mut(name, now.wall), table.of(name));
+        // An earlier release has opened this outage. Any of its nodes may have reached the target.
+        if state.reach.is_none() && state.is_failing {
+            continue;
+        }
+        state.reach.take_if(|reach| reach.target != target);
+        let known =
+            &mut state.reach.get_or_insert_with(|| Reach { target, nodes: [].into() }).nodes;
+        let reached = check.nodes.iter().filter(|node| {
+            known.contains(node)
+                || reports.iter().any(|it| it.node == **node && it.outcome().is_up())
+        });
+        if !reached.clone().eq(known.iter()) {
+            *known = reached.cloned().collect();
+        }
+        // A silent node may have failed only while the target was down for all.
+        let current = reports.iter().filter(|report| table.is_heard(&report.node, now.local));
+        let nodes = current.filter(|report| is_outsider(state, check, report));
+        let nodes: Vec<_> = nodes.map(|report| report.node.clone()).collect();
+        if !nodes.is_empty() {
+            outsiders.insert(name.clone(), nodes);
+        }
+    }
+    outsiders
+}
+
+/// Whether `report` is the failure of a node that has never reached a target that others have.
+pub fn is_outsider(state: &SubjectState, check: &CheckPolicy, report: &NodeReport) -> bool {
+    report.outcome() == ProbeOutcome::Down
+        && reached_by(state, check).is_some_and(|it| !it.is_empty() && !it.contains(&report.node))
+}
+
+/// Whether no node has reached the target yet, but a first probe that is still running may do so.
+/// A name that does not resolve fails sooner than the one node that knows it gets its answer.
+pub(super) fn awaits_first_probe(
+    (state, check): (&SubjectState, &CheckPolicy),
+    Ballot { tally, reports }: &Ballot<'_>,
+    now: LocalTime,
+) -> bool {
+    let longest = (check.timeout + check.confirm) * check.rises;
+    reached_by(state, check).is_some_and(<[Name]>::is_empty)
+        && tally.able > tally.down
+        && reports.iter().all(|report| now.since(report.confirmed()) < longest)
+        && keeps(MonitorRule::FirstProbes)
+}
+
+/// Whether a node without a vote has not probed since the last decision. After the first recovery of
+/// a target that node only lags behind, and the quickest node must not decide alone.
+pub(super) fn awaits_outsider(
+    evidence: &Evidence<'_>,
+    (name, check): (&Name, &CheckPolicy),
+    decided: LocalTime,
+) -> bool {
+    evidence.reports.of(name).iter().any(|report| {
+        !evidence.has_vote(name, &report.node)
+            && report.probed < decided
+            && report.is_valid(check, evidence.now)
+    })
+}
+
+fn reached_by<'a>(state: &'a SubjectState, check: &CheckPolicy) -> Option<&'a [Name]> {
+    state.reach.as_ref().filter(|it| Some(it.target) == target_of(check)).map(|it| &*it.nodes)
+}
+
+/// None if the rule does not apply to `check`.
+fn target_of(check: &CheckPolicy) -> Option<u32> {
+    let is_shared = check.mode == CheckMode::Majority && !check.is_paused;
+    check.target.filter(|_| is_shared && keeps(MonitorRule::NeverReached))
+}

@@ -1,0 +1,40 @@
+//! The key `uplink`: the check that stands for the nodes' own connection (M28).
+
+use std::sync::Arc;
+
+use quorate_alerting::config::{CheckMode, MonitorConfig};
+use quorate_config::settings::error::ConfigError;
+use quorate_config::settings::keys::{Key, Release};
+use quorate_config::settings::reader::Table;
+
+use super::{Check, ENTRY_NAME, checks};
+
+pub(super) const KEY: Key = ENTRY_NAME.format("the name of a check").since(Release::V0_10).key(
+    "uplink",
+    "The check that stands for the nodes' own connection. While it is down, the checks that fail \
+     behind it are unknown, and do not alert.",
+).label("Uplink");
+
+/// Reads the key into `config`, which has the policies of `checks`.
+pub(super) fn read(
+    top: &Table<'_>,
+    checks: &[Arc<Check>],
+    config: &mut MonitorConfig,
+) -> Result<(), ConfigError> {
+    let Some(field) = top.field(&KEY) else { return Ok(()) };
+    field.text()?;
+    let Some(name) = checks::names(&field, config)?.pop() else { return Ok(()) };
+    let uplink = config.checks[&name].clone();
+    if uplink.mode != CheckMode::Majority {
+        let problem = format!("`{name}` cannot be the uplink: it is a beat, or has `on: each`");
+        return Err(field.problem(problem).hint(
+            "name a check that the nodes probe together, such as one with `tcp: \"1.1.1.1:53\"`",
+        ));
+    }
+    for check in checks.iter().filter(|it| it.name != name && !uplink.needs.contains(&it.name)) {
+        let policy = config.checks.get_mut(&check.name).expect("each check has a policy");
+        policy.may_need_uplink = !check.is_local() || !policy.needs.is_empty();
+    }
+    config.uplink = Some(name);
+    Ok(())
+}

@@ -1,0 +1,98 @@
+//! What keeps a subject that fails often from ringing often, and from delaying others (M5, N4).
+
+use std::time::Duration;
+
+use super::{NOTHING, check, contact, settled, shows};
+use crate::mutant::MonitorRule;
+use crate::noise::{HOURLY_INCIDENTS_MAX, SUMMARY_INTERVAL};
+use crate::sim::monitor::world::{World, check_name, config};
+
+/// One node, and a contact that people read.
+fn with_phone(checks: usize) -> World {
+    let mut config = config(1, checks, 1);
+    contact(&mut config, 0).combine = Some(Duration::ZERO);
+    settled(1, config)
+}
+
+/// Ends the incident of the first check by a pause, after which the check does not flap.
+fn pause_briefly(world: &mut World) {
+    for is_paused in [true, false] {
+        world.edit(|config| check(config, 0).is_paused = is_paused);
+        world.run_for(15);
+    }
+}
+
+/// N4
+#[test]
+fn a_noisy_subject_gets_summaries_and_delays_no_other() {
+    shows(&[MonitorRule::HourlyLimit, MonitorRule::LimitPerSubject], || {
+        let mut world = with_phone(2);
+        world.down_for(0, 15);
+        (0..9).for_each(|_| pause_briefly(&mut world));
+        world.down_for(1, 15);
+        assert_eq!(world.told(0)[2 * HOURLY_INCIDENTS_MAX..], ["t0001 down"]);
+        assert!(world.arrivals.drain(..).all(|it| !it.message.is_summary));
+        world.run_for(SUMMARY_INTERVAL.as_secs());
+        let messages = world.arrivals.iter().map(|it| &it.message);
+        let sizes: Vec<_> = messages.map(|it| (it.notices.len(), it.is_summary)).collect();
+        assert_eq!(sizes, [(9, true)]);
+    });
+}
+
+/// M20
+#[test]
+fn the_warnings_of_a_check_do_not_delay_its_outage() {
+    shows(&[MonitorRule::MessagesForOutages], || {
+        let mut world = with_phone(1);
+        world.targets[0].warns = true;
+        (0..9).for_each(|_| pause_briefly(&mut world));
+        world.down_for(0, 15);
+        assert!(!world.arrivals.last().unwrap().message.notices[0].incident.is_warning);
+    });
+}
+
+/// N4
+#[test]
+fn the_reminders_of_many_incidents_share_a_message() {
+    shows(&[MonitorRule::RemindersTogether], || {
+        let mut world = with_phone(10);
+        contact(&mut world.config, 0).repeat = Some(Duration::from_secs(300));
+        (0..10).for_each(|target| world.down_for(target, 20));
+        world.run_for(800);
+        let sizes: Vec<_> = world.arrivals.iter().map(|it| it.message.notices.len()).collect();
+        assert_eq!(sizes[10..], [1, 10, 10]);
+    });
+}
+
+/// M5
+#[test]
+fn a_check_that_fails_every_few_minutes_flaps_and_is_reported_when_it_stays_down() {
+    shows(&[MonitorRule::SlowFlapping], || {
+        for up_minutes in [2, 5, 12] {
+            let mut world = with_phone(1);
+            for _ in 0..8 {
+                world.down_for(0, 60);
+                world.up_for(0, up_minutes * 60);
+            }
+            assert_eq!(world.told(0)[4..], ["t0000 down"]);
+            world.down_for(0, 140);
+            assert_eq!(world.told(0)[5..], ["t0000 still-down"]);
+        }
+    });
+}
+
+/// M5
+#[test]
+fn a_check_that_has_flapped_only_during_planned_work_alerts_nobody() {
+    shows(&[MonitorRule::QuietFlapping], || {
+        let mut world = with_phone(1);
+        world.windows.insert(check_name(0));
+        for _ in 0..3 {
+            world.down_for(0, 60);
+            world.up_for(0, 60);
+        }
+        world.windows.clear();
+        world.run_for(1800);
+        assert_eq!(world.told(0), NOTHING);
+    });
+}

@@ -1,0 +1,91 @@
+//! Nodes that have never reached a target (M27).
+
+use std::sync::Arc;
+
+use super::{NOTHING, check, settled, shows};
+use crate::mutant::MonitorRule;
+use crate::record::CheckState;
+use crate::sim::monitor::world::{World, config};
+
+/// Three nodes and two targets, which the `outsiders` have never reached.
+fn without(outsiders: &[usize]) -> World {
+    let mut world = World::new(3, config(3, 2, 1));
+    world.targets.iter_mut().for_each(|target| target.hidden_from = outsiders.to_vec());
+    world.run_for(20);
+    world
+}
+
+/// M27
+#[test]
+fn a_witness_outside_the_lan_gets_its_vote_only_by_reaching_the_target() {
+    shows(&[MonitorRule::NeverReached], || {
+        let mut world = without(&[2]);
+        assert_eq!((world.state(0), world.committed.isolated.len()), (CheckState::Up, 0));
+        world.targets[0].hidden_from = vec![0, 2];
+        (0..3).for_each(|node| world.restart(node));
+        world.elect(1);
+        world.run_for(30);
+        assert_eq!((world.state(0), world.told(0).len()), (CheckState::Partly, 0));
+        world.targets.fill_with(Default::default);
+        world.run_for(20);
+        world.targets[0].hidden_from = vec![0, 2];
+        world.run_for(20);
+        assert_eq!(world.told(0), ["t0000 down"]);
+    });
+}
+
+/// M27
+#[test]
+fn a_target_that_no_node_has_reached_is_down_until_one_does() {
+    let mut world = without(&[0, 1, 2]);
+    world.targets[0].hidden_from = vec![1, 2];
+    world.run_for(20);
+    world.down_for(0, 20);
+    assert_eq!(world.told(0), ["t0000 down", "t0001 down", "t0000 up", "t0000 down"]);
+}
+
+/// M27
+#[test]
+fn a_new_target_is_not_down_before_the_one_node_that_reaches_it_has_reported() {
+    shows(&[MonitorRule::FirstProbes], || {
+        let mut config = config(3, 1, 1);
+        check(&mut config, 0).rises = 5;
+        let mut world = World::new(3, config);
+        world.targets[0].hidden_from = vec![0, 1];
+        world.run_for(30);
+        assert_eq!((world.state(0), world.told(0).len()), (CheckState::Up, 0));
+    });
+}
+
+/// M27
+#[test]
+fn a_target_is_unknown_without_the_only_node_that_reaches_it() {
+    let mut world = without(&[1, 2]);
+    world.fail_over();
+    world.run_for(30);
+    assert_eq!((world.state(0), world.told(0).len()), (CheckState::Unknown, 0));
+}
+
+/// M27
+#[test]
+fn an_edited_check_may_have_a_target_that_other_nodes_reach() {
+    let mut world = settled(3, config(3, 1, 1));
+    world.edit(|config| check(config, 0).target = Some(1));
+    world.targets[0].hidden_from = vec![1, 2];
+    world.run_for(30);
+    assert_eq!(world.told(0), NOTHING);
+}
+
+/// M27
+#[test]
+fn neither_an_edit_nor_an_upgrade_ends_an_outage_that_one_node_does_not_see() {
+    let mut world = settled(3, config(3, 1, 1));
+    world.targets[0].hidden_from = vec![1, 2];
+    world.run_for(30);
+    world.change_check(0, None);
+    world.run_for(30);
+    Arc::make_mut(&mut world.committed).states.values_mut().for_each(|it| it.reach = None);
+    world.elect(1);
+    world.run_for(30);
+    assert_eq!(world.told(0), ["t0000 down"]);
+}
