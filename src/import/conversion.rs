@@ -43,6 +43,8 @@ pub(super) struct Conversion {
     pages: Vec<EntryDraft>,
     /// The default contacts.
     pub(super) notify: Vec<String>,
+    /// The check that stands for the nodes' own connection.
+    pub(super) uplink: Option<String>,
     /// The lines of other top-level keys.
     settings: String,
     pub(super) notes: Notes,
@@ -229,6 +231,9 @@ impl Conversion {
         }
         for (key, list) in &EntryDraft::default().list("notify", &self.notify).entries {
             text += &format!("{key}: {}\n", list.to_yaml());
+        }
+        if let Some(name) = &self.uplink {
+            text += &format!("uplink: {}\n", YamlValue::Word(name.clone()).to_yaml());
         }
         let mut silences = Vec::new();
         for (window, checks) in &self.silences {

@@ -96,9 +96,29 @@ pub(super) fn convert(root: &mut Foreign, conversion: &mut Conversion) {
         let checks = conversion.check_names();
         conversion.silence("maintenance", variables::resolved(source, window(source)), &checks);
     }
+    if let Some(checker) = root.find("connectivity.checker") {
+        let alerts = || endpoints.iter().flat_map(|(_, alerts)| alerts);
+        let used =
+            providers.iter().filter(|it| alerts().any(|alert| alert.0.text("type") == it.key));
+        let notify: Vec<_> = used.map(|it| ("", it.key.as_str())).collect();
+        let drafted = variables::resolved(checker, Ok(uplink(checker)));
+        conversion.uplink = conversion.check("connectivity", checker, drafted, &notify);
+    }
     for suite in root.items("suites") {
         conversion.leave_out("suite", suite.text("name"), "checks have no steps");
     }
+}
+
+/// gatus opens a TCP connection within 5 s, by default once a minute, and skips all endpoints while
+/// that fails (config/connectivity/connectivity.go, watchdog/external_endpoint.go).
+fn uplink(checker: &Foreign) -> EntryDraft {
+    let mut check = EntryDraft::default();
+    check.text("tcp", checker.text("target")).span("every", checker.text_or("interval", "1m"));
+    check.text("timeout", "5s").note(
+        "it is the `uplink` of all checks; unlike gatus, quorate reports its outage, and goes on \
+         judging the targets that still answer",
+    );
+    check
 }
 
 fn contact(provider: &Foreign, alerts: &[&Alert<'_>]) -> Drafted {

@@ -279,3 +279,16 @@ fn many_entries_share_their_notes_and_windows_and_fit_into_a_cluster() {
     assert_eq!(outcome.stdout.matches("daily:").count(), 1);
     config_check(&document(&outcome.printed()), "f").unwrap();
 }
+
+#[test]
+fn the_connectivity_of_gatus_becomes_the_uplink() {
+    let text = "connectivity: {checker: {target: '192.0.2.1:53', interval: 20s}}\n\
+                alerting: {slack: {webhook-url: 'https://example.net/hook'}}\n\
+                endpoints: [{name: connectivity, url: 'icmp://a', alerts: [{type: slack}]}]";
+    let lines = import(text).printed();
+    let settings = quorate_monitor::settings::parse(&document(&lines)).unwrap().unwrap();
+    let uplink = settings.config.uplink.as_ref().unwrap();
+    assert_eq!(settings.check(uplink).unwrap().target(), "192.0.2.1:53");
+    let policy = &settings.config.checks[uplink];
+    assert_eq!((policy.every.as_secs(), policy.notify.join(" ")), (20, "slack".into()));
+}
