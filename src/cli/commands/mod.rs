@@ -78,13 +78,14 @@ fn daemon_extensions() -> Vec<ExtensionSpec> {
 }
 
 /// The commands and groups that the small build lacks, so that it can refuse them by name.
-pub const FULL_ONLY: [&str; 14] = [
+pub const FULL_ONLY: [&str; 15] = [
     "demo",
     "operator password",
     "web",
     "checks",
     "check",
     "contact",
+    "page",
     "notify",
     "incidents",
     "ack",
