@@ -28,11 +28,21 @@ pub(crate) struct ShopState {
 }
 
 impl Shop {
-    /// Starts to serve, and adds check and contact to the cluster of `node`.
+    /// Starts to serve, and adds check and contact to the cluster of `node`. Waits until every node
+    /// that can probe has reached the shop, since a node has no vote before that.
     pub(crate) fn watched_by(node: &Node) -> Self {
-        Self::told_by(node, |url| {
+        let shop = Self::told_by(node, |url| {
             format!("checks:\n  - {{name: läden, http: \"{url}/\", every: 1s, confirm: 200ms}}\n")
-        })
+        });
+        let probed = node.ask(&["check", "läden", "--now", "--json"]).stdout;
+        let probed: Value = serde_json::from_str(&probed).unwrap();
+        let probes = probed["probes"].as_array().unwrap();
+        let able = probes.iter().filter(|probe| probe["outcome"] == "up").count();
+        eventually("the nodes have their votes", || {
+            let record = decode_record(stored(node)?.committed.attached()).unwrap();
+            (record.states.values().next()?.reach.as_ref()?.nodes.len() >= able).then_some(())
+        });
+        shop
     }
 
     /// Starts to serve, and adds the contact and what `lines` makes of the shop's URL.
