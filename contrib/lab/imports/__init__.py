@@ -1,0 +1,1 @@
+"""Runs another monitor beside quorate with the imported file, and compares verdicts and alerts."""
