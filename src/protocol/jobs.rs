@@ -34,6 +34,7 @@ pub const ATTEMPTS_MAX: u8 = 3;
 const UNUSED_AFTER: Duration = Duration::from_secs(7 * 24 * 3600);
 /// A record that is further ahead of a node's clock shows that a clock is or was wrong.
 const SKEW_MAX: Duration = Duration::from_secs(600);
+const HOUR: Duration = Duration::from_secs(3600);
 
 /// The period in which a job starts at most once.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
@@ -49,6 +50,10 @@ impl Slot {
         Self { from, until: from.after(length) }
     }
 
+    fn contains(self, time: WallTime) -> bool {
+        (self.from..self.until).contains(&time)
+    }
+
     /// Slots of different lengths meet while `--per` is being changed.
     fn overlaps(self, other: Self) -> bool {
         self.from < other.until && other.from < self.until
@@ -62,6 +67,9 @@ pub struct Claim {
     pub slot: Slot,
     /// Whether an interrupted run starts again.
     pub repeats: bool,
+    /// After the clocks were put back, when they first showed the local time of this claim.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_pass: Option<WallTime>,
 }
 
 /// Identifies a claim: the term of its master, and a count within that daemon.
@@ -160,6 +168,17 @@ impl Job {
         self.runs.iter().rfind(is_it).filter(|_| keeps(JobRule::SlotOnce))
     }
 
+    /// Whether the job has a fixed time of day, and has run at it before the clocks were put back.
+    /// BusyBox's crond fires in both passes of the repeated hour (miscutils/crond.c). A job that was
+    /// also due an hour before its first pass has an interval, and continues (R125).
+    fn has_run_at_fixed_time(&self, first_pass: WallTime) -> bool {
+        let mut runs = self.runs.iter().filter(|run| run.outcome != JobOutcome::Missed);
+        let Some(first) = runs.find(|run| run.slot.contains(first_pass)) else { return false };
+        let earlier = WallTime(first_pass.0.saturating_sub(as_ms(HOUR)));
+        let is_earlier = |run: &JobRun| run.slot != first.slot && run.slot.contains(earlier);
+        self.floor <= earlier && !self.runs.iter().any(is_earlier)
+    }
+
     fn is_running(&self) -> bool {
         self.runs.iter().any(|run| run.outcome == JobOutcome::Running)
     }
@@ -224,6 +243,9 @@ impl JobRecord {
             return if has_room { SlotState::Open } else { SlotState::NoRoom };
         };
         let Some(run) = job.attempt_at(claim.slot) else {
+            if claim.first_pass.is_some_and(|time| job.has_run_at_fixed_time(time)) {
+                return SlotState::Closed;
+            }
             return match claim.slot.from < job.floor {
                 true if job.floor.since(now) > SKEW_MAX => SlotState::Behind(job.floor),
                 true => SlotState::Closed,

@@ -24,8 +24,28 @@ fn directory() -> String {
 
 /// The zone that `TZ` names, or else that of the machine.
 pub fn of_process() -> Option<TimeZone> {
-    let own = std::env::var("TZ").ok().and_then(|name| named(name.trim_start_matches(':')));
-    own.or_else(|| TimeZone::from_tz_data(&fs::read("/etc/localtime").ok()?).ok())
+    of_variable("TZ").or_else(of_machine)
+}
+
+fn of_variable(variable: &str) -> Option<TimeZone> {
+    let value = std::env::var(variable).ok()?;
+    named(value.trim_start_matches(':')).or_else(|| TimeZone::from_posix_tz(&value).ok())
+}
+
+fn of_machine() -> Option<TimeZone> {
+    TimeZone::from_tz_data(&fs::read("/etc/localtime").ok()?).ok()
+}
+
+/// When the local time of `unix_s` came first, if the clocks have been put back since. The zones
+/// are those by which a cron may have started this process (crontab(5) of cronie has `CRON_TZ`).
+pub fn first_pass(unix_s: u64) -> Option<u64> {
+    const DAY_S: u64 = 24 * 3600;
+    [of_variable("CRON_TZ"), of_variable("TZ"), of_machine()].iter().flatten().find_map(|zone| {
+        let offset = |unix_s| offset_at(Some(zone), unix_s).0;
+        let before = offset(unix_s.saturating_sub(DAY_S));
+        let first = unix_s.checked_sub(u64::try_from(before - offset(unix_s)).ok()?)?;
+        (first < unix_s && offset(first) == before).then_some(first)
+    })
 }
 
 /// Seconds ahead of UTC at `unix_s`, and the abbreviation for that. Without a zone it is UTC.

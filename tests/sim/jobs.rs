@@ -137,8 +137,10 @@ impl JobWorld {
             for (job, per_s, repeats) in JOBS {
                 let slot = Slot::containing(self.clock(node), Duration::from_secs(per_s));
                 if slot.from == self.clock(node) {
-                    let (claim, give_up) =
-                        (Claim { job: job.into(), slot, repeats }, self.second + WAIT_S);
+                    let (claim, give_up) = (
+                        Claim { job: job.into(), slot, repeats, first_pass: None },
+                        self.second + WAIT_S,
+                    );
                     self.clients.push(Client { node, claim, give_up, id: None, runs_until: None });
                 }
             }

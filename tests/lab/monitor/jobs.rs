@@ -1,4 +1,4 @@
-//! Jobs on machines in different time zones.
+//! Jobs on machines in different time zones, and when the clocks change.
 
 use std::path::Path;
 
@@ -30,4 +30,26 @@ fn doctor_names_differing_time_zones_once_there_is_a_job() {
     eventually("doctor names the zones", || {
         stage.ask(&master, &["doctor", "--json"]).stdout.contains(zones).then_some(())
     });
+}
+
+/// R125
+#[test]
+fn a_job_that_cron_fires_in_both_passes_of_the_autumn_hour_runs_once() {
+    if !Path::new("/usr/bin/faketime").exists() {
+        return tell_skipped("no faketime");
+    }
+    let mut stage = RunCluster::over(ClusterBuilder::of(3).found());
+    stage.cluster.start();
+    let [master, follower, _] = stage.roles();
+    let fire = |node: &str, utc: &str| {
+        let time = format!("2025-10-{utc}:00 UTC");
+        let clock = ["env", "TZ=Europe/Berlin", "faketime", "--exclude-monotonic", &time];
+        let (_, line) = stage.line(node, &["--once", "invoices"], &["echo", "ran"]);
+        run(&clock.map(str::to_owned), line).printed()
+    };
+    // Each of these is 02:30 in Berlin.
+    assert_eq!(fire(&master, "26 00:30"), "ran\n");
+    assert_eq!([&master, &follower].map(|node| fire(node, "26 01:30")), ["", ""]);
+    assert_eq!(fire(&master, "27 01:30"), "ran\n");
+    stage.lists(&follower, &["succeeded", "succeeded"]);
 }

@@ -23,7 +23,7 @@ fn minute(number: u64) -> WallTime {
 
 fn claim(job: &str, number: u64) -> Claim {
     let slot = Slot::containing(minute(number), Duration::from_secs(60));
-    Claim { job: job.into(), slot, repeats: false }
+    Claim { job: job.into(), slot, repeats: false, first_pass: None }
 }
 
 /// Starts the slot at its own time, and ends it with `code`, or interrupts it.
@@ -32,6 +32,34 @@ fn run(record: &mut JobRecord, claim: &Claim, code: Option<u8>) {
     record.claim(claim, id, &"n0".into(), claim.slot.from);
     assert_eq!(record.run(id).map(|run| run.outcome), Some(JobOutcome::Running), "{claim:?}");
     record.settle(&BTreeMap::from([(id, Some(RunEnd { code, took_ms: 1 }))]));
+}
+
+/// R125
+#[test]
+fn in_a_repeated_hour_only_a_job_with_an_interval_runs_again() {
+    // The hour from minute `FIRST` on is repeated, and cron fires in both passes.
+    const FIRST: u64 = 20 * DAY;
+    let every = |step| {
+        Vec::from_iter(
+            (0..FIRST + 60).step_by(step).skip_while(|at| at + 15 * (step as u64) < FIRST),
+        )
+    };
+    for (before, expected) in [
+        (vec![FIRST], SlotState::Closed),
+        (every(24 * 60), SlotState::Closed),
+        (every(120), SlotState::Closed),
+        (vec![FIRST - DAY, FIRST, FIRST + 30], SlotState::Closed),
+        (vec![FIRST - DAY], SlotState::Open),
+        (every(60), SlotState::Open),
+        (every(15), SlotState::Open),
+        (every(10), SlotState::Open),
+        (every(1), SlotState::Open),
+    ] {
+        let mut record = JobRecord::default();
+        before.iter().for_each(|at| run(&mut record, &claim("a", *at), Some(0)));
+        let second = Claim { first_pass: Some(minute(FIRST)), ..claim("a", FIRST + 60) };
+        assert_eq!(record.state_of(&second, second.slot.from), expected, "{before:?}");
+    }
 }
 
 /// R125

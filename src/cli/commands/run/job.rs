@@ -14,8 +14,8 @@ use quorate_protocol::time::{WallTime, as_ms};
 use quorate_protocol::types::Moment;
 use quorate_supervisor::exec;
 use quorate_supervisor::handle::is_by_our_clocks;
-use quorate_system::clock;
 use quorate_system::failure::{Exit, Failure};
+use quorate_system::{clock, time_zone};
 
 use super::events::{self, RunEvent};
 use super::mastership::MasterRun;
@@ -75,8 +75,13 @@ pub(super) struct JobClient<'a> {
 impl<'a> JobClient<'a> {
     /// The slot is the present one.
     pub(super) fn new(run: RunClient<'a>, options: &JobOptions, wait: Duration) -> Self {
-        let slot = Slot::containing(WallTime(clock::read().wall_ns / 1_000_000), options.per);
-        let claim = Claim { job: options.name.clone(), slot, repeats: options.repeats };
+        let now = WallTime(clock::read().wall_ns / 1_000_000);
+        let claim = Claim {
+            job: options.name.clone(),
+            slot: Slot::containing(now, options.per),
+            repeats: options.repeats,
+            first_pass: time_zone::first_pass(now.0 / 1000).map(|unix_s| WallTime(unix_s * 1000)),
+        };
         let began = quorate_supervisor::now();
         Self { run, claim, wait, began, give_up: began.after(wait) }
     }
