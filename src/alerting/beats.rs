@@ -59,8 +59,18 @@ pub struct BeatSchedule {
     pub expression: String,
     /// The name of its time zone.
     pub zone: String,
+    pub scheduler: JobScheduler,
     /// Its times, once the daemon has found that zone on this machine.
     pub calendar: Option<Arc<dyn Calendar>>,
+}
+
+/// The program that starts a job. They differ when the clocks change.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum JobScheduler {
+    /// Debian's cron, or cronie.
+    Cron,
+    BusyBox,
+    Systemd,
 }
 
 /// The times of a schedule.
@@ -71,7 +81,9 @@ pub trait Calendar: fmt::Debug + Send + Sync {
 
 impl PartialEq for BeatSchedule {
     fn eq(&self, other: &Self) -> bool {
-        self.expression == other.expression && self.zone == other.zone
+        self.expression == other.expression
+            && self.zone == other.zone
+            && self.scheduler == other.scheduler
     }
 }
 

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use quorate_alerting::beats::{BeatPolicy, BeatSchedule};
+use quorate_alerting::beats::{BeatPolicy, BeatSchedule, JobScheduler};
 use quorate_alerting::config::{CheckMode, CheckPolicy};
 use quorate_config::settings::duration::LONGEST;
 use quorate_config::settings::error::ConfigError;
 use quorate_config::settings::keys::{
-    Key, Kind, Release, Spelling, Type, duration, hours, keys, seconds,
+    Key, Kind, Release, Spelling, Type, choice, duration, hours, keys, seconds,
 };
 use quorate_config::settings::reader::{Field, Table};
 use quorate_probe::settings::secret::{SECRET, Secret};
@@ -15,6 +15,11 @@ use quorate_probe::settings::secret::{SECRET, Secret};
 use super::cron;
 
 const PERIOD: Type<Duration> = duration(seconds(1), LONGEST);
+const SCHEDULER: Type<JobScheduler> = choice![
+    "cron" => JobScheduler::Cron,
+    "busybox" => JobScheduler::BusyBox,
+    "systemd" => JobScheduler::Systemd,
+];
 pub(super) const KEY: Key = PERIOD
     .format("1s to 366d, or a cron schedule")
     .spelled(Spelling::Beat)
@@ -44,6 +49,9 @@ keys! {
         /// The longest time from the reported start of a job to its result.
         #[label = "Longest run time"]
         max_run: Option<Duration> = PERIOD.since(Release::V0_9).without("the grace if that is set, or 1h"),
+        /// What starts a job with a schedule. Schedulers differ on the days when the clocks change.
+        #[label = "Scheduler"]
+        scheduler: JobScheduler = SCHEDULER.since(Release::V0_10).or("cron"),
         /// The token that a `beat` over HTTP must present.
         #[label = "Token"]
         #[help = "The secret part of the address to which the job reports."]
@@ -56,10 +64,10 @@ pub(super) fn read(
     table: &Table<'_>,
     field: &Field<'_>,
 ) -> Result<(CheckPolicy, Option<Secret>), ConfigError> {
-    let BeatKeys { grace, max_run, token } = BeatKeys::read(table)?;
+    let BeatKeys { grace, max_run, scheduler, token } = BeatKeys::read(table)?;
     let (every, limit, schedule) = match field.as_text().filter(|text| is_schedule(text)) {
         Some(text) => {
-            let (schedule, every) = schedule(field, text)?;
+            let (schedule, every) = schedule(field, text, scheduler)?;
             field.names_zone(&schedule.zone);
             let usual = (every / 2).clamp(seconds(1), hours(1));
             (every, grace.unwrap_or(usual), Some(Box::new(schedule)))
@@ -86,9 +94,13 @@ fn is_schedule(text: &str) -> bool {
 }
 
 /// The schedule, and its shortest interval.
-fn schedule(field: &Field<'_>, text: &str) -> Result<(BeatSchedule, Duration), ConfigError> {
+fn schedule(
+    field: &Field<'_>,
+    text: &str,
+    scheduler: JobScheduler,
+) -> Result<(BeatSchedule, Duration), ConfigError> {
     field.requires(Release::V0_9);
-    cron::read(text).map_err(|why| {
+    cron::read(text, scheduler).map_err(|why| {
         let message =
             format!("`beat` is `{}`, which is not a schedule: {why}", text.escape_debug());
         field.problem(message).hint(

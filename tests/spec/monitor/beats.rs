@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_protocol::time::WallTime;
 
 use super::{NOTHING, check, settled, shows};
-use crate::beats::{BeatSchedule, Calendar};
+use crate::beats::{BeatSchedule, Calendar, JobScheduler};
 use crate::command::MonitorCommand;
 use crate::config::{CheckMode, CheckPolicy};
 use crate::mutant::MonitorRule;
@@ -38,7 +38,12 @@ fn scheduled(every_s: u64) -> World {
             (CheckMode::Beat(Duration::from_secs(GRACE_S)), Duration::from_secs(every_s));
         let (expression, zone) = (format!("@every {every_s}"), "UTC".into());
         let calendar = Some(Arc::new(Every(every_s)) as Arc<dyn Calendar>);
-        job.beat.schedule = Some(Box::new(BeatSchedule { expression, zone, calendar }));
+        job.beat.schedule = Some(Box::new(BeatSchedule {
+            expression,
+            zone,
+            scheduler: JobScheduler::Cron,
+            calendar,
+        }));
         job.beat.run_max = Duration::from_secs(300);
     })
 }

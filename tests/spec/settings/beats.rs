@@ -22,7 +22,11 @@ fn policy(keys: &str) -> CheckPolicy {
 
 /// The next three times after `from`, all in UTC and in 2027.
 fn times(schedule: &str, from: &str) -> String {
-    let policy = policy(&format!("beat: '{schedule}'"));
+    times_of(&format!("beat: '{schedule}'"), from)
+}
+
+fn times_of(keys: &str, from: &str) -> String {
+    let policy = policy(keys);
     let from = humantime::parse_rfc3339_weak(&format!("2027-{from}:00")).unwrap();
     let mut time = WallTime(as_ms(from.duration_since(UNIX_EPOCH).unwrap()));
     let next = [(); 3].map(|()| {
@@ -72,6 +76,30 @@ fn a_fixed_time_comes_once_on_the_days_on_which_the_clocks_change() {
     assert!(refusal.contains("there is no time zone `Europe/Berln`"), "{refusal}");
     let mut config = monitoring(misspelt).config;
     assert_eq!(cron::set_zones(&mut config, time_zone::named), ["Europe/Berln"]);
+}
+
+#[test]
+fn when_the_clocks_change_a_beat_is_due_only_if_its_scheduler_starts_the_job() {
+    if !has_time_zones() {
+        return;
+    }
+    for (scheduler, time, from, next) in [
+        ("cron", "0 0-23/2", "10-30 23:00", "10-31 00:00, 10-31 03:00, 10-31 05:00"),
+        ("cron", "0 0-23/2", "03-28 00:00", "03-28 01:00, 03-28 02:00, 03-28 04:00"),
+        ("cron", "0 */2", "03-28 00:00", "03-28 02:00, 03-28 04:00, 03-28 06:00"),
+        ("cron", "*/20 2", "03-28 00:00", "03-29 00:00, 03-29 00:20, 03-29 00:40"),
+        ("busybox", "30 2", "03-27 00:00", "03-27 01:30, 03-29 00:30, 03-30 00:30"),
+        ("busybox", "30 2", "10-30 00:00", "10-30 00:30, 10-31 00:30, 11-01 01:30"),
+        ("busybox", "30 *", "10-31 00:00", "10-31 00:30, 10-31 01:30, 10-31 02:30"),
+        ("systemd", "30 2", "03-27 00:00", "03-27 01:30, 03-29 00:30, 03-30 00:30"),
+        ("systemd", "30 *", "10-31 00:00", "10-31 00:30, 10-31 02:30, 10-31 03:30"),
+        ("systemd", "30 *", "03-28 00:00", "03-28 00:30, 03-28 01:30, 03-28 02:30"),
+        ("systemd", "0/20 *", "03-28 00:30", "03-28 00:40, 03-28 01:00, 03-28 01:20"),
+        ("systemd", "0/20 *", "10-31 01:10", "10-31 02:00, 10-31 02:20, 10-31 02:40"),
+    ] {
+        let keys = format!("beat: '{time} * * * Europe/Berlin', scheduler: {scheduler}");
+        assert_eq!(times_of(&keys, from), next, "{keys}");
+    }
 }
 
 #[test]

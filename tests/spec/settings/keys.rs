@@ -101,7 +101,7 @@ fn beside(mapping: &Mapping, key: &str) -> Vec<(&'static str, String)> {
             let (kind, target) = match key {
                 "tcp" | "send" | "starttls" => ("tcp", "a:1"),
                 "command" | "warning" | "unknown" => ("command", "[/bin/true]"),
-                "beat" | "grace" | "max_run" | "token" => ("beat", "1h"),
+                "beat" | "grace" | "max_run" | "scheduler" | "token" => ("beat", "1h"),
                 "domain" | "rdap" => ("domain", "a.test"),
                 "udp" | "hex" => {
                     let entries = [("name", "a"), ("udp", "a:1"), ("send", "ab")];
