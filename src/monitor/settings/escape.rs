@@ -47,7 +47,9 @@ impl Syntax {
             let quoted = serde_json::Value::from(text).to_string();
             return escaped.push_str(&quoted[1..quoted.len() - 1]);
         }
-        let word = escaped.rsplit(|c: char| c.is_whitespace() || "<>)".contains(c)).next();
+        // Only Markdown needs the last word. In a form, that would be all of `escaped`.
+        let before = if self == Self::Markdown { escaped.as_str() } else { "" };
+        let word = before.rsplit(|c: char| c.is_whitespace() || "<>)".contains(c)).next();
         let mut is_in_url = SCHEMES.iter().any(|it| word.is_some_and(|word| word.contains(it)));
         for c in text.chars() {
             match (self, c) {

@@ -5,7 +5,7 @@ use quorate_config::settings::suggest;
 macro_rules! variables {
     ($($name:literal => $variant:ident,)*) => {
         /// A variable. Releases before 0.9 know those up to `Text`.
-        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Debug)]
+        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
         pub enum Variable {
             $($variant,)*
         }

@@ -2,6 +2,9 @@
 //! variable always has a value and there are no loops, so a template that was accepted cannot fail
 //! during an incident.
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+
 use quorate_config::settings::error::ConfigError;
 use quorate_config::settings::keys::{Release, Type, ValueType};
 use quorate_config::settings::reader::Field;
@@ -16,6 +19,9 @@ pub(super) const TEMPLATE: Type<TextTemplate> =
 
 /// Longest template, in bytes.
 const BYTES_MAX: usize = 4096;
+/// How often a template may insert the subject or the text. Those can be templates themselves, so
+/// their repetitions multiply.
+const REPETITIONS_MAX: usize = 32;
 /// The smallest argument of the filter `max`.
 const CUT_BYTES_MIN: usize = 10;
 
@@ -60,7 +66,7 @@ impl TextTemplate {
     fn read(field: &Field<'_>) -> Result<Self, ConfigError> {
         let text = field.text()?;
         let template = Self::parse(text).map_err(|why| mistake(field, &why))?;
-        template.declare(field, text);
+        template.declare(field, text)?;
         Ok(template)
     }
 
@@ -104,22 +110,20 @@ impl TextTemplate {
         parser.finish(text)
     }
 
-    /// Notes the release that the template in the argument `field` needs.
-    pub(super) fn declare_embedded(field: &Field<'_>) {
-        if let Some(text) = field.as_text() {
-            Self::embedded_in(text).declare(field, text);
-        }
+    /// Notes the release that the template in the argument `field` needs, and refuses one that
+    /// repeats itself.
+    pub(super) fn declare_embedded(field: &Field<'_>) -> Result<(), ConfigError> {
+        field.as_text().map_or(Ok(()), |text| Self::embedded_in(text).declare(field, text))
     }
 
     /// The same for a URL or a header, where a condition with a mistake is not meant as text.
     pub(super) fn check_embedded(field: &Field<'_>) -> Result<(), ConfigError> {
         let text = field.as_text().filter(|it| it.contains("{{if ") && !field.is_committed());
         text.map(Self::parse).transpose().map_err(|why| mistake(field, &why))?;
-        Self::declare_embedded(field);
-        Ok(())
+        Self::declare_embedded(field)
     }
 
-    fn declare(&self, field: &Field<'_>, text: &str) {
+    fn declare(&self, field: &Field<'_>, text: &str) -> Result<(), ConfigError> {
         let is_new = |part: &TemplatePart| match part {
             TemplatePart::Literal(_) => false,
             TemplatePart::Value(variable, _, limit) => {
@@ -133,6 +137,16 @@ impl TextTemplate {
         if self.0.iter().any(is_new) {
             field.requires(Release::V0_9);
         }
+        let is_message = |part: &&TemplatePart| {
+            matches!(part, TemplatePart::Value(Variable::Subject | Variable::Text, ..))
+        };
+        let count = self.0.iter().filter(is_message).count();
+        if count > REPETITIONS_MAX && !field.is_committed() {
+            let problem = format!("{} inserts the subject or the text {count} times", field.name());
+            let hint = format!("a template may do that at most {REPETITIONS_MAX} times");
+            return Err(field.problem(problem).hint(hint));
+        }
+        Ok(())
     }
 
     /// Whether it is the same text for every notice.
@@ -149,8 +163,8 @@ impl TextTemplate {
 
     /// The text for `values`, which are escaped. The author's own text is not.
     pub fn fill(&self, values: Values<'_>, syntax: Syntax) -> String {
-        let mut text = String::new();
-        for part in self.chosen(values) {
+        let (mut text, values) = (String::new(), remembered(values));
+        for part in self.chosen(&values) {
             if let TemplatePart::Literal(literal) = part {
                 text += literal;
             } else if let TemplatePart::Value(variable, filter, limit) = *part {
@@ -174,7 +188,7 @@ impl TextTemplate {
     /// `@ann:example.net`.
     pub fn mentions(&self, values: Values<'_>) -> Vec<&str> {
         let mut found = Vec::new();
-        for part in self.chosen(values) {
+        for part in self.chosen(&remembered(values)) {
             let TemplatePart::Literal(text) = part else { continue };
             let starts = text.match_indices(['<', '@']);
             found.extend(starts.filter_map(|(at, _)| mention_at(text, at)));
@@ -239,6 +253,15 @@ impl TemplateParser {
             true => Ok(TextTemplate(self.parts)),
             false => Err("`{{if}}` is not closed by `{{end}}`".into()),
         }
+    }
+}
+
+/// Computes each of `values` once, since that may mean filling another template.
+fn remembered(values: Values<'_>) -> impl Fn(Variable, usize) -> String {
+    let known = RefCell::new(BTreeMap::new());
+    move |variable, limit| {
+        let mut known = known.borrow_mut();
+        known.entry((variable, limit)).or_insert_with(|| values(variable, limit)).clone()
     }
 }
 

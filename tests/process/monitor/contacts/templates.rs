@@ -1,8 +1,12 @@
 //! Conditions and filters in templates, and the requests that a webhook makes of them.
 
+use std::cell::Cell;
+
 use quorate_alerting::message::{Notice, NoticeOutcome};
 use quorate_alerting::record::CheckState;
 use quorate_config::settings::cluster;
+use quorate_monitor::settings::escape::Syntax;
+use quorate_monitor::settings::text_template::TextTemplate;
 use serde_json::json;
 
 use super::{Sender, about, assert_has, document, down, many, message, up, warning};
@@ -181,4 +185,34 @@ fn combined_recoveries_that_fail_do_not_take_the_outages_with_them() {
     let all = mock.all();
     assert_eq!(all.iter().map(Request::line).collect::<Vec<_>>(), ["POST /up", "POST /down"]);
     assert_ne!(all[0].header("webhook-id"), all[1].header("webhook-id"));
+}
+
+#[test]
+fn a_template_that_repeats_itself_is_refused_unless_it_is_committed_already() {
+    for keys in [
+        "webhook: 'https://a.example/', text: 'T'",
+        "webhook: {url: 'https://a.example/', body: 'T'}",
+        "webhook: {url: 'https://a.example/', headers: {X-A: 'T'}}",
+        "command: [/bin/echo, 'T']",
+    ] {
+        let with = |count| {
+            let keys = keys.replace('T', &"{{text}}".repeat(count));
+            document(&format!("contacts: [{{name: a, {keys}}}]"))
+        };
+        cluster::parse(&with(32), "f").unwrap();
+        assert_has(&cluster::parse(&with(33), "f").unwrap_err().to_string(), &["f:4:", "33 times"]);
+        let committed = quorate_monitor::settings::parse(&with(33)).unwrap().unwrap();
+        assert_eq!(committed.config.contacts.len(), 1);
+    }
+}
+
+#[test]
+fn a_value_is_computed_once_however_often_a_template_uses_it() {
+    let calls = Cell::new(0);
+    let values = |_, _| {
+        calls.set(calls.get() + 1);
+        "x".to_owned()
+    };
+    let template = TextTemplate::embedded_in(&"{{if text}}{{text}}{{end}}".repeat(100));
+    assert_eq!((template.fill(&values, Syntax::Plain), calls.get()), ("x".repeat(100), 1));
 }
