@@ -26,6 +26,8 @@ const KEY_FILE: &str = "node.key";
 const CERTIFICATE_FILE: &str = "node.crt";
 /// An Ed25519 key or its certificate takes less than 1 KiB.
 const FILE_MAX: u64 = 16 << 10;
+/// The errors of the PEM parser quote the file as a list of numbers.
+const NOT_PEM: &str = "it is not complete PEM of the expected kind";
 
 /// This node's private key, and the certificate with its public key.
 pub struct Keys {
@@ -157,7 +159,7 @@ impl Keys {
 
     /// The reverse of [`Keys::to_pem`].
     pub(crate) fn from_pem(text: &[u8], node: &NodeId) -> Result<Self, String> {
-        let key = PrivatePkcs8KeyDer::from_pem_slice(text).map_err(|e| e.to_string())?;
+        let key = PrivatePkcs8KeyDer::from_pem_slice(text).map_err(|_| NOT_PEM)?;
         let signer = KeyPair::from_pkcs8_der_and_sign_algo(&key, &PKCS_ED25519)
             .map_err(|e| e.to_string())?;
         Ok(Self::of(key, &signer, node))
@@ -179,10 +181,10 @@ impl Keys {
         let key = read_guarded(&key_path, 0o077)?;
         let certificate = read_guarded(&certificate_path, 0o022)?;
         let key = PrivatePkcs8KeyDer::from_pem_slice(&key)
-            .map_err(|e| KeyError::Malformed(key_path.clone(), e.to_string()))?;
+            .map_err(|_| KeyError::Malformed(key_path.clone(), NOT_PEM.to_owned()))?;
         let malformed = |why: String| KeyError::Malformed(certificate_path.clone(), why);
-        let certificate =
-            CertificateDer::from_pem_slice(&certificate).map_err(|e| malformed(e.to_string()))?;
+        let certificate = CertificateDer::from_pem_slice(&certificate)
+            .map_err(|_| malformed(NOT_PEM.to_owned()))?;
         let pin = pin_of(&certificate).map_err(|e| malformed(e.to_string()))?;
         let signing = rustls::crypto::ring::sign::any_eddsa_type(&key)
             .map_err(|e| KeyError::Malformed(key_path, e.to_string()))?;

@@ -70,10 +70,15 @@ impl SpareKeys {
         fs::symlink_metadata(self.path(OLD_FILE)).is_ok()
     }
 
-    /// Makes the certificate match the key, if a rotation was interrupted between the two.
+    /// Makes the certificate anew from the key, if it is damaged or a rotation was interrupted
+    /// between the two.
     pub fn settle(&self) -> Result<(), KeyError> {
-        let is_torn = matches!(Keys::load(&self.directory), Err(KeyError::Mismatch(_)));
-        if is_torn && self.has_old() {
+        let needs_certificate = match Keys::load(&self.directory) {
+            Err(KeyError::Mismatch(_)) => self.has_old(),
+            Err(KeyError::Malformed(path, _)) => path != Keys::file_in(&self.directory),
+            Ok(_) | Err(_) => false,
+        };
+        if needs_certificate {
             Keys::mend(&self.directory, &self.node)?;
         }
         Ok(())

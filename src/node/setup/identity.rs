@@ -69,7 +69,7 @@ pub fn spare_keys(directory: &Path, node: &NodeId) -> SpareKeys {
     SpareKeys::new(&directory.join(KEYS_DIRECTORY), node)
 }
 
-/// Completes the step at which a key rotation was interrupted.
+/// Replaces a damaged certificate, and completes the step at which a key rotation was interrupted.
 pub fn settle_keys(directory: &StateDir, node: &NodeId) -> Result<(), Failure> {
     spare_keys(directory.path(), node).settle().map_err(|error| failure_of(&error))
 }
@@ -96,7 +96,12 @@ fn failure_of(error: &KeyError) -> Failure {
         KeyError::NotAFile(_) | KeyError::Malformed(..) | KeyError::Mismatch(_) => Exit::BadData,
         KeyError::WrongOwner { .. } | KeyError::TooOpen { .. } => Exit::Permission,
     };
-    Failure::new(exit, error.to_string())
+    let remedy = matches!(error, KeyError::Malformed(..)).then(|| {
+        format!(
+            "; restore {KEYS_DIRECTORY}/ from a backup. Without one, remove that file, and {RENEW}"
+        )
+    });
+    Failure::new(exit, format!("{error}{}", remedy.unwrap_or_default()))
 }
 
 /// The storage id that is reserved for the next state, if there is one.

@@ -166,3 +166,18 @@ fn a_node_that_was_killed_right_after_it_took_its_new_key_is_believed_and_ends_t
         peers.iter().find(|peer| peer.id == "bravo" && peer.heard).map(drop)
     });
 }
+
+#[test]
+fn a_damaged_certificate_is_replaced_and_a_damaged_key_is_refused_with_the_remedy() {
+    let mut cluster = Cluster::of(3);
+    cluster.make_master("alpha");
+    let keys = keys_of(&mut cluster, "bravo");
+    let cut = |name| fs::write(keys.join(name), &fs::read(keys.join(name)).unwrap()[..60]).unwrap();
+    cluster.crash("bravo");
+    cut("node.crt");
+    cluster.node("bravo").start();
+    cluster.make_master("bravo");
+    cluster.crash("bravo");
+    cut("node.key");
+    cluster.node("bravo").ask(&["serve"]).refused(65, &["node.key", "backup", "init --renew"]);
+}
