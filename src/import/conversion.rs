@@ -69,9 +69,25 @@ impl Conversion {
         Some(name)
     }
 
-    /// Adds a check, and returns the name that it got. `notify` has a sign or nothing, and the id
-    /// or name of a contact.
+    /// Adds a check that alerts the contacts in `notify`, and returns the name that it got. Without
+    /// any it alerts nobody, whichever default contacts the cluster has.
     pub(super) fn check(
+        &mut self,
+        wanted: &str,
+        source: &Foreign,
+        mut drafted: Drafted,
+        notify: &[(&str, &str)],
+    ) -> Option<String> {
+        if let (Ok(entry), []) = (&mut drafted, notify) {
+            entry.set("notify", YamlValue::List(Vec::new()));
+            entry.note("it alerted nobody, so `notify: []` keeps default contacts from it too");
+        }
+        self.check_with_default_contacts(wanted, source, drafted, notify)
+    }
+
+    /// The same for a check that alerts the default contacts unless `notify` says otherwise. That
+    /// list has a sign or nothing, and the id or name of a contact.
+    pub(super) fn check_with_default_contacts(
         &mut self,
         wanted: &str,
         source: &Foreign,
@@ -96,6 +112,9 @@ impl Conversion {
         }
         if let Ok(entry) = &mut drafted {
             entry.follow_redirects();
+            if names.is_empty() && notify.iter().any(|(sign, _)| sign.is_empty()) {
+                entry.note("none of its contacts was converted, so it alerts the default contacts");
+            }
         }
         let (name, mut entry) = self.accept("check", wanted, source, drafted)?;
         // Its user decides whether the rest of its conditions is enough.

@@ -5,12 +5,14 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::{fmt, mem};
 
-use quorate_config::settings::syntax_hint;
+use quorate_config::settings::{syntax_hint, yaml};
 use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 
 /// Most memory for a text, in which aliases can multiply values: this much, and more for each byte.
 const TREE_BYTES_MAX: usize = 64 << 20;
 const TREE_BYTES_PER_BYTE: usize = 16;
+/// The YAML parser's time grows with nesting times tokens; this limits it.
+const BRACKETS_TIMES_TOKENS_MAX: usize = 1 << 26;
 
 /// A scalar, a list or a mapping.
 #[derive(Default)]
@@ -67,6 +69,7 @@ impl Foreign {
 
     /// A second pass takes numbers as they are written, as Go does: a password may be `1.10`.
     fn documents(text: &str, room: &Cell<usize>) -> Result<Vec<Self>, String> {
+        refuse_nesting(text)?;
         let pass = || serde_yaml::Deserializer::from_str(text);
         let mut documents = Vec::new();
         for (first, second) in pass().zip(pass()) {
@@ -209,6 +212,22 @@ impl Foreign {
     pub(super) fn is_set(&self) -> bool {
         !matches!(&*self.value, "" | "0" | "false") || self.children.iter().any(Self::is_set)
     }
+}
+
+/// The YAML parser has a limit for nesting too, but applies it only after it has read the text.
+fn refuse_nesting(text: &str) -> Result<(), String> {
+    let Some(at) = yaml::excess_bracket(text, BRACKETS_TIMES_TOKENS_MAX) else { return Ok(()) };
+    // Large JSON with a mistake has many long brackets too.
+    if text.trim_start().starts_with(['[', '{'])
+        && let Err(error) = serde_json::from_str::<serde_json::Value>(text)
+    {
+        return Err(error.to_string());
+    }
+    Err(format!(
+        "by line {} it has too many brackets that are nested or not closed; write long lists and \
+         mappings with indentation",
+        text[..=at].lines().count()
+    ))
 }
 
 fn explained(error: &serde_yaml::Error, text: &str) -> String {

@@ -36,7 +36,11 @@ fn checks(root: &Foreign) -> &[Foreign] {
 
 pub(super) fn convert(root: &mut Foreign, conversion: &mut Conversion) {
     for source in checks(root) {
-        conversion.check(source.text_or("name", source.text("slug")), source, check(source), &[]);
+        let (name, drafted) = (source.text_or("name", source.text("slug")), check(source));
+        match source.has("channels") && source.text("channels").is_empty() {
+            true => conversion.check(name, source, drafted, &[]),
+            false => conversion.check_with_default_contacts(name, source, drafted, &[]),
+        };
     }
     root.ignore("*");
 }
@@ -52,7 +56,10 @@ fn check(source: &Foreign) -> Drafted {
         }
         Some(event) => {
             let cron = calendar_as_cron(event, zone);
-            check.text("beat", &cron.ok_or(format!("cron has no schedule like `{event}`"))?)
+            let cron = cron.ok_or(format!("cron has no schedule like `{event}`"))?;
+            // Schedulers differ only where the clocks change.
+            let scheduler = if cron.ends_with("UTC") { "" } else { "systemd" };
+            check.text("beat", &cron).text("scheduler", scheduler)
         }
     };
     for event in lines.map(str::trim).filter(|it| !it.is_empty()) {
@@ -71,13 +78,35 @@ fn check(source: &Foreign) -> Drafted {
     if !source.text("methods").is_empty() {
         check.lose_evidence("the rule that only POST counts");
     }
-    if !source.text("channels").is_empty() {
-        check.lose("its integrations, whose settings the API does not export; add contacts");
+    if !source.has("channels") {
+        check.note(
+            "it alerts the default contacts, because a read-only API key does not show whether it \
+             alerted anybody",
+        );
+    } else if !source.text("channels").is_empty() {
+        check.lose(
+            "its integrations, which the API does not export; it alerts the default contacts",
+        );
     }
     check.tags(&Vec::from_iter(source.text("tags").split_whitespace()));
-    check.description(source.text("desc")).switch("paused", source.text("status") == "paused");
+    check.description(source.text("desc"));
+    pause(source, &mut check);
     source.ignore(IGNORED);
     Ok(check)
+}
+
+/// A new or paused check expects no ping (`Check.get_grace_start`), and its next ping activates it
+/// unless it is paused with `manual_resume` (`Check.ping`).
+fn pause(source: &Foreign, check: &mut EntryDraft) {
+    let why = match source.text("status") {
+        "new" => "it is paused, because it was never pinged and so never alerted",
+        "paused" => "it is paused",
+        _ => return,
+    };
+    check.switch("paused", true);
+    if source.text("status") == "new" || !source.is_on("manual_resume") {
+        check.note(&format!("{why}; a beat does not resume it, only `quorate check resume` does"));
+    }
 }
 
 /// The schedule for `[WEEKDAYS] [[YEAR-]MONTH-DAY] [HOUR:MINUTE[:SECOND]] [ZONE]`, a calendar event

@@ -28,6 +28,7 @@ mod json_tests;
 mod healthchecks;
 mod blackbox;
 mod urls;
+mod table;
 mod keepalived;
 mod apply;
 
@@ -51,6 +52,7 @@ use self::conversion::Conversion;
 use self::foreign::Foreign;
 use self::notes::NOTE_BYTES_MAX;
 use self::sources::Source;
+use self::table::UrlTable;
 use self::variables::Variables;
 
 /// What the importers add to the program.
@@ -80,7 +82,7 @@ pub(crate) const IMPORT: CommandSpec = CommandSpec {
             - healthchecks.io: the list of checks from its API\n\
             - blackbox exporter: blackbox.yml together with prometheus.yml\n\
             - QUptime: cluster.yaml\n\
-            - a list of URLs\n\
+            - a list of URLs, or a spreadsheet that is saved as CSV\n\
             \n\
             For a keepalived.conf it prints service files and election settings. `-` is\n\
             standard input. Standard error names what was not converted. A check that has\n\
@@ -188,9 +190,12 @@ fn convert(
             |why: &str| Failure::new(Exit::BadData, format!("{}: {why}", input::name_of(path)));
         let mut parsed = Foreign::parse(text);
         let own = parsed.as_ref().ok().and_then(tool_of);
-        if own.is_none() && urls::is_recognized(text) {
-            lists.push(text);
-            continue;
+        if own.is_none() {
+            let table = UrlTable::find(text);
+            if table.is_some() || urls::is_recognized(text) {
+                lists.push((text, table));
+                continue;
+            }
         }
         // A variable can be all that keeps a file of gatus from being YAML.
         if own.is_none_or(|tool| tool.0 == "gatus") && text.contains('$') {
@@ -225,7 +230,12 @@ fn convert(
         }
         None => {}
     }
-    lists.iter().for_each(|text| urls::convert(text, conversion));
+    for (text, table) in lists {
+        match table {
+            Some(table) => table.convert(conversion),
+            None => urls::convert(text, conversion),
+        }
+    }
     let unread = root.unread();
     if !unread.is_empty() {
         conversion.lose(&unread.join(", "));

@@ -26,12 +26,20 @@ pub(super) fn convert(root: &mut Foreign, conversion: &mut Conversion) {
             conversion.contact(alert, [alert.text("id"), alert.text("name")], contact(alert));
         conversion.notify.extend(name.filter(|_| is_default));
     }
+    let defaults: Vec<_> = root.items("alerts").iter().filter(|it| it.is_on("default")).collect();
     for source in root.items("checks") {
         let mut notify = Vec::new();
         for (sign, key) in [("+", "alert_ids"), ("-", "suppress_alert_ids")] {
             notify.extend(source.texts(key).into_iter().map(|id| (sign, id)));
         }
-        conversion.check(source.text("name"), source, check(source, root), &notify);
+        let (name, drafted) = (source.text("name"), check(source, root));
+        let is_alerted = |alert: &&Foreign| {
+            ["id", "name"].iter().all(|key| !notify.contains(&("-", alert.text(key))))
+        };
+        match defaults.iter().any(is_alerted) || notify.iter().any(|(sign, _)| *sign == "+") {
+            true => conversion.check_with_default_contacts(name, source, drafted, &notify),
+            false => conversion.check(name, source, drafted, &[]),
+        };
     }
 }
 

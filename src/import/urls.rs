@@ -1,5 +1,7 @@
 //! Converts a list of URLs. Each line has a URL and perhaps a name, or only a host name.
 
+use std::net::Ipv4Addr;
+
 use super::conversion::{Conversion, Drafted};
 use super::draft::EntryDraft;
 use super::foreign::Foreign;
@@ -7,36 +9,82 @@ use super::foreign::Foreign;
 /// What spreadsheets, Markdown, JSON and YAML put around a URL or a name.
 const PUNCTUATION: [char; 16] =
     [' ', '\u{a0}', '\t', '"', '\'', '`', '“', '”', ',', ';', '|', '<', '>', '[', ']', ':'];
+/// Longest text without a space or a quote in which URLs are looked for.
+const WORD_BYTES_MAX: usize = 8192;
 
-/// Whether most lines of `text` are entries. Braces and keys belong to a file with more settings.
+/// Whether most lines of `text` are entries.
 pub(super) fn is_recognized(text: &str) -> bool {
     let lines = || text.lines().map(content).filter(|line| !line.is_empty());
-    let entries = lines().filter(|line| line.contains("://") || is_host(line)).count();
-    let has_settings = |line: &str| {
-        ["{", "url:", "targets"]
-            .iter()
-            .any(|it| line.split("://").next().is_some_and(|start| start.contains(it)))
-    };
-    entries > 0 && 2 * entries >= lines().count() && !lines().any(has_settings)
+    let entries = lines().filter(|line| line.contains("://") || is_host(unquoted(line))).count();
+    entries > 0 && 2 * entries >= lines().count() && !has_settings(text)
+}
+
+/// Braces and keys belong to a file with more settings than a list has.
+pub(super) fn has_settings(text: &str) -> bool {
+    let mut starts = text.lines().filter_map(|line| content(line).split("://").next());
+    starts.any(|start| ["{", "url:", "targets"].iter().any(|it| start.contains(it)))
 }
 
 pub(super) fn convert(text: &str, conversion: &mut Conversion) {
-    for (index, line) in text.lines().map(content).enumerate().filter(|it| !it.1.is_empty()) {
-        let (urls, name) = split(line);
-        if is_host(line) {
-            let drafted = check(&format!("https://{line}")).map(|mut check| {
-                check.note("it has no scheme, so it is requested by HTTPS");
-                check
-            });
-            conversion.check(&name_of(line), &Foreign::default(), drafted, &[]);
-        } else if urls.is_empty() {
-            conversion.leave_out("line", &(index + 1).to_string(), "it has no URL");
-        }
-        for url in &urls {
-            let name = if name.is_empty() || urls.len() > 1 { &name_of(url) } else { &name };
-            conversion.check(name, &Foreign::default(), check(url), &[]);
-        }
+    for (number, line) in (1..).zip(text.lines()) {
+        convert_line(number, line, conversion);
     }
+}
+
+pub(super) fn convert_line(number: u64, line: &str, conversion: &mut Conversion) {
+    if !content(line).is_empty() {
+        convert_entry(number, content(line), ("", &EntryDraft::default()), conversion);
+    }
+}
+
+/// Adds a check with `options` for each URL in `text`, which is in the line `number`. Without a
+/// `name`, the rest of that text is the name.
+pub(super) fn convert_entry(
+    number: u64,
+    text: &str,
+    (name, options): (&str, &EntryDraft),
+    conversion: &mut Conversion,
+) {
+    let guessed = is_host(unquoted(text)).then(|| format!("https://{}", unquoted(text)));
+    let (urls, rest) = match &guessed {
+        Some(url) => (vec![url.as_str()], String::new()),
+        None => split(text),
+    };
+    if urls.is_empty() {
+        let why = if is_too_long(text) { "it is too long" } else { "it has no URL" };
+        conversion.leave_out("line", &number.to_string(), why);
+    }
+    for url in &urls {
+        let drafted = check(url).map(|mut check| {
+            check.entries.extend(options.entries.iter().cloned());
+            check.notes.extend(options.notes.iter().cloned());
+            if guessed.is_some() {
+                check.note("it has no scheme, so it is requested by HTTPS");
+            }
+            if !name.is_empty() && !rest.is_empty() {
+                check.lose("the text beside its URL; write a space in a URL as %20");
+            }
+            check
+        });
+        let given = [name, &rest].into_iter().find(|it| !it.is_empty() && urls.len() == 1);
+        let name = given.map_or_else(|| name_of(url), str::to_owned);
+        conversion.check_with_default_contacts(&name, &Foreign::default(), drafted, &[]);
+    }
+}
+
+/// Whether `cell` is nothing but a host, URLs or a Markdown link.
+pub(super) fn is_target(cell: &str) -> bool {
+    let (urls, rest) = split(cell);
+    let is_link = cell.starts_with('[') && cell.ends_with(')');
+    is_host(cell) || (!urls.is_empty() && (rest.is_empty() || is_link))
+}
+
+/// `text` without spaces and a pair of quotes around it.
+pub(super) fn unquoted(text: &str) -> &str {
+    let inside = |[open, close]: [char; 2]| {
+        text.trim().strip_prefix(open)?.strip_suffix(close).filter(|it| !it.contains(close))
+    };
+    [['"', '"'], ['\'', '\''], ['“', '”']].into_iter().find_map(inside).unwrap_or(text).trim()
 }
 
 /// A URL without its scheme, login and query, which may be secret.
@@ -62,14 +110,23 @@ fn content(line: &str) -> &str {
 fn is_host(line: &str) -> bool {
     let host = line.split(['/', ':']).next().unwrap_or_default();
     let is_label = |it: &str| !it.is_empty() && it.chars().all(|c| c.is_alphanumeric() || c == '-');
-    host.contains('.')
+    // A date or a decimal number is no host.
+    let has_domain = host.rsplit_once('.').is_some_and(|it| it.1.starts_with(char::is_alphabetic));
+    (has_domain || host.parse::<Ipv4Addr>().is_ok())
         && host.split('.').all(is_label)
-        && !line.contains([' ', '\t'])
+        && !line.contains(char::is_whitespace)
         && !line.contains("://")
+}
+
+fn is_too_long(line: &str) -> bool {
+    line.split([' ', '\t', '"']).any(|word| word.len() > WORD_BYTES_MAX)
 }
 
 /// The URLs of `line`, and its other text.
 fn split(line: &str) -> (Vec<&str>, String) {
+    if is_too_long(line) {
+        return (Vec::new(), String::new());
+    }
     let (mut urls, mut name, mut rest) = (Vec::new(), String::new(), line);
     while let Some(at) = rest.find("://") {
         let before = rest[..at].trim_end_matches(|c: char| c.is_ascii_alphanumeric());

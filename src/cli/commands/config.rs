@@ -9,7 +9,7 @@ use quorate_config::settings::extension::refuse_fragment;
 use quorate_config::settings::node::{self, NodeSettings};
 use quorate_config::settings::paths::{Paths, ResolvedPath};
 use quorate_config::settings::suggest::is_same;
-use quorate_config::settings::{FileKind, cluster, kind_of, node_check};
+use quorate_config::settings::{FileKind, cluster, kind_of, node_check, service};
 use quorate_config::wire::control::SCHEMA;
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::{time_zone, trusted_path, watchdog_device};
@@ -26,9 +26,10 @@ use crate::timing::{self, Budget, Preset};
 
 pub(super) const CHECK: CommandSpec = CommandSpec {
     operand: Operand::Optional("FILE"),
-    about: "Checks FILE, which may be a node.yaml or a cluster.yaml. `-` is standard\n\
-            input. Without FILE, it checks this node's node.yaml, and the cluster.yaml in\n\
-            its state directory if there is one. Programs in node.yaml are checked too.",
+    about: "Checks FILE, which may be a node.yaml, a cluster.yaml or a service file. `-` is\n\
+            standard input. Without FILE, it checks this node's node.yaml, and the\n\
+            cluster.yaml in its state directory if there is one. Programs in node.yaml are\n\
+            checked too.",
     exits: &[
         (65, "it is larger than 1 MiB"),
         (66, "it does not exist, or is not a readable regular file"),
@@ -48,9 +49,16 @@ fn parse_check(args: &mut Args) -> Parsed {
     })
 }
 
-/// `quorate config check FILE`: the content decides whether it is a node.yaml or a cluster.yaml.
+/// `quorate config check FILE`: the content decides which kind of file it is.
 fn check_file(file: &Path, console: &mut Console<'_>) -> Outcome {
     let text = read(file)?;
+    if service::is_service_file(&text) {
+        let name = name_of(file);
+        service::parse("service", &text, &name).map_err(unfit)?;
+        let note = "a service file; `quorate service test NAME` tries it on this machine";
+        console.print(&format!("{name}: valid\n  {note}\n"))?;
+        return Ok(Exit::Done);
+    }
     refuse_fragment(&text, &name_of(file)).map_err(unfit)?;
     let kind = kind_of(&text, &name_of(file)).map_err(unfit)?;
     check(file, ["", &text], kind, console)

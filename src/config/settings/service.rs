@@ -282,6 +282,14 @@ pub fn parse(name: &str, text: &str, file: &str) -> Result<Service, ConfigError>
     })
 }
 
+/// Whether `text` is meant as a service file: it has no `id`, as the other files do, and most of its
+/// keys are those of a service.
+pub fn is_service_file(text: &str) -> bool {
+    let Ok(YamlNode::Table(entries)) = yaml::read(text, "") else { return false };
+    let known = entries.iter().filter(|(key, _)| file().top.has(key)).count();
+    known > 0 && 2 * known >= entries.len() && entries.iter().all(|(key, _)| key != "id")
+}
+
 /// `text` in its usual [`spelling`].
 pub fn usual_spelling(text: &str) -> Result<String, ConfigError> {
     source(text, "")?.usual_text().unwrap_or_else(|| Ok(text.to_owned()))

@@ -122,20 +122,26 @@ fn refuse_size(text: &str, file: &str) -> Result<(), ConfigError> {
             format!("the file has {} bytes, but at most {TEXT_BYTES_MAX} are allowed", text.len());
         return Err(ConfigError::new(file, message).hint("check that this is the right file"));
     }
-    let count = |wanted: &[u8]| text.bytes().filter(|byte| wanted.contains(byte)).count();
-    let tokens = count(b"[{,:-?\n");
-    let is_slow = |brackets: usize| tokens.saturating_mul(brackets) > BRACKETS_TIMES_TOKENS_MAX;
-    if tokens > TOKENS_MAX || (is_slow(count(b"[{")) && is_slow(open_brackets(text))) {
+    if tokens(text) > TOKENS_MAX || excess_bracket(text, BRACKETS_TIMES_TOKENS_MAX).is_some() {
         return Err(ConfigError::new(file, "the file has too many lines, commas and brackets")
             .hint("check that this is the right file; write long lists one key per line"));
     }
     Ok(())
 }
 
-/// The opening brackets that may contribute to deep nesting. Each is examined by itself, since only
-/// the parser knows which of them are within quotes or comments.
-fn open_brackets(text: &str) -> usize {
-    text.match_indices(['[', '{']).filter(|(at, _)| !closes_soon(&text.as_bytes()[*at..])).count()
+/// The number of characters that can start a YAML token.
+fn tokens(text: &str) -> usize {
+    text.bytes().filter(|byte| b"[{,:-?\n".contains(byte)).count()
+}
+
+/// The offset of the first bracket at which nesting times tokens may exceed `product_max`. Each
+/// bracket is examined by itself, since only the parser knows which are within quotes or comments.
+pub fn excess_bracket(text: &str, product_max: usize) -> Option<usize> {
+    let allowed = product_max / tokens(text).max(1);
+    let brackets = || text.match_indices(['[', '{']).map(|(at, _)| at);
+    // Most texts have too few brackets to need a closer look.
+    brackets().nth(allowed)?;
+    brackets().filter(|at| !closes_soon(&text.as_bytes()[*at..])).nth(allowed)
 }
 
 /// Whether the list or mapping at the beginning of `text` is certainly short and shallow.

@@ -121,7 +121,7 @@ pub(super) fn convert(root: &mut Foreign, conversion: &mut Conversion) {
             };
             let shown =
                 urls::name_of(if target.is_empty() { label("__address__") } else { target });
-            conversion.check(
+            conversion.check_with_default_contacts(
                 labels.get("name").unwrap_or(&shown),
                 &Foreign::default(),
                 drafted,

@@ -478,6 +478,16 @@ fn config_check_names_the_file_and_what_is_wrong() {
 }
 
 #[test]
+fn config_check_reads_a_service_file_as_one() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    for (text, code) in [("address: 192.0.2.1\nrun: {unit: nginx}\n", 0), ("address: none\n", 78)] {
+        std::fs::write(&file, text).unwrap();
+        let ran = World::new().run(&format!("config check {}", file.path().display()));
+        assert!(ran.code == code && !ran.message.contains("unknown key"), "{}", ran.message);
+    }
+}
+
+#[test]
 fn config_origin_says_who_named_each_place() {
     let ran = World::new().run("config origin");
     assert_eq!(ran.out.lines().count(), 3);

@@ -179,7 +179,9 @@ fn calendar_events_of_systemd_become_cron_schedules() {
         ("12-24 18:00", "00 18 24 12 * UTC"),
     ] {
         let text = format!(r#"[{{"name": "a", "grace": 60, "schedule": "{event}", "tz": "UTC"}}]"#);
-        assert_has(&import(text).printed(), &[&format!("beat: \"{cron}\"")]);
+        let lines = import(text).printed();
+        assert_has(&lines, &[&format!("beat: \"{cron}\"")]);
+        assert_eq!(lines.contains("scheduler: systemd"), event.ends_with("Tokyo"), "{lines}");
     }
 }
 

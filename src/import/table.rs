@@ -1,0 +1,250 @@
+//! Converts a spreadsheet that was saved as CSV, or a Markdown table. The separator, the header and
+//! the column of the URLs are found from the content, and a note says what was found.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::conversion::Conversion;
+use super::draft::EntryDraft;
+use super::foreign::is_among;
+use super::urls;
+
+/// The last of those that fit equally well is taken, since cells contain it least often.
+const SEPARATORS: [(u8, &str); 4] =
+    [(b',', "commas"), (b';', "semicolons"), (b'|', "bars"), (b'\t', "tabs")];
+/// How many rows, and how many filled cells of each, are read to find the layout.
+const SAMPLE_ROWS: usize = 1000;
+const COLUMNS_MAX: usize = 100;
+/// Words in headings, the most telling first.
+const URL_WORDS: &str = "url urls uri endpoint target address website site host hostname domain ip";
+const NAME_WORDS: &str = "friendly display name title label service monitor site website";
+/// A check without the content of such a column could be up while the sheet means down.
+const CONDITION_WORDS: &str = "keyword keywords expect expected contains port";
+
+struct Row {
+    line: u64,
+    cells: Vec<String>,
+}
+
+impl Row {
+    fn cell(&self, column: usize) -> &str {
+        self.cells.get(column).map_or("", String::as_str)
+    }
+
+    fn is_comment(&self) -> bool {
+        self.cell(0).starts_with('#')
+    }
+
+    /// The columns that are not empty.
+    fn filled(&self) -> impl Iterator<Item = usize> {
+        (0..self.cells.len()).filter(|column| !self.cells[*column].is_empty())
+    }
+
+    /// The one of `columns` whose heading fits `words` best: `URL` before `Runbook URL`.
+    fn column_named(&self, words: &str, columns: impl Iterator<Item = usize>) -> Option<usize> {
+        let rank = |column| {
+            let heading = self.cell(column);
+            let place = words.split(' ').position(|word| has_word(heading, word))?;
+            Some((!is_among(heading, words), place, column))
+        };
+        columns.filter_map(rank).min().map(|(.., column)| column)
+    }
+}
+
+/// The layout of a table.
+pub(super) struct UrlTable<'a> {
+    text: &'a str,
+    separator: (u8, &'static str),
+    header: Option<Row>,
+    url_column: usize,
+    name_column: Option<usize>,
+    /// How many rows of the sample have a URL in its column.
+    entries: usize,
+}
+
+impl<'a> UrlTable<'a> {
+    /// None if no separator makes a table of `text`.
+    pub(super) fn find(text: &'a str) -> Option<Self> {
+        let tables = SEPARATORS.into_iter().filter_map(|it| Self::with_separator(text, it));
+        tables.max_by_key(|table| (table.header.is_some(), table.entries))
+    }
+
+    fn with_separator(text: &'a str, separator: (u8, &'static str)) -> Option<Self> {
+        let mut sample: Vec<Row> = rows(text, separator.0).take(SAMPLE_ROWS).collect();
+        let columns = url_columns(&sample);
+        let has_url = |row: &Row| row.cells.iter().any(|cell| urls::is_target(cell));
+        let is_entry = |row: &Row| !row.is_comment() && row.cells.len() > 1 && has_url(row);
+        // Above the header there may be a title, which fills fewer cells.
+        let headers = sample.iter().enumerate().take_while(|(_, row)| !is_entry(row));
+        let headers = headers.filter_map(|(index, row)| {
+            let named = row.filled().filter(|column| columns.contains(column));
+            let named = row.column_named(URL_WORDS, named);
+            let width = row.filled().count();
+            let is_header = named.is_some() || (width > 1 && !row.is_comment());
+            (is_header && row.cells.len() > 1 && !row.cells.iter().any(|it| it.contains("://")))
+                .then_some((named.is_some(), width, Reverse(index), named))
+        });
+        let (header, named) = match headers.max() {
+            Some((.., Reverse(index), named)) => (sample.drain(..=index).next_back(), named),
+            None => (None, None),
+        };
+        let url_column = named.or(columns.first().copied())?;
+        sample.retain(|row| !row.is_comment());
+        let all = sample.len();
+        sample.retain(|row| urls::is_target(row.cell(url_column)));
+        // In `https://a/?ids=1,2` the comma is part of the query.
+        let continues_query = |row: &Row| {
+            row.cell(0).contains('?')
+                && b",;".contains(&separator.0)
+                && !row.cells.iter().any(|cell| cell.contains(' '))
+        };
+        let is_split = |row: &&Row| row.filled().count() > 1 && !continues_query(row);
+        let is_table = match &header {
+            Some(_) => named.is_some() || 2 * sample.len() >= all,
+            None => 2 * sample.iter().filter(is_split).count() > all,
+        };
+        let is_plain = header.as_ref().is_some_and(|it| is_among(it.cell(url_column), URL_WORDS));
+        if !is_table || (!is_plain && urls::has_settings(text)) {
+            return None;
+        }
+        let named = header.as_ref().and_then(|header| {
+            header.column_named(NAME_WORDS, header.filled().filter(|it| *it != url_column))
+        });
+        let name_column = named.or_else(|| first_text_column(&sample, url_column));
+        Some(Self { text, separator, header, url_column, name_column, entries: sample.len() })
+    }
+
+    pub(super) fn convert(&self, conversion: &mut Conversion) {
+        let names = self.name_column.map(|it| format!(", and the names in {}", self.title(it)));
+        conversion.notes.add_general(&format!(
+            "the file is a table with {} between its columns: the URLs are in {}{}",
+            self.separator.1,
+            self.title(self.url_column),
+            names.unwrap_or_default()
+        ));
+        let (mut unread, header_line) = (BTreeSet::new(), self.header.as_ref().map(|it| it.line));
+        for row in rows(self.text, self.separator.0).filter(|row| Some(row.line) != header_line) {
+            let has_url = row.cells.iter().any(|cell| cell.contains("://"));
+            if !has_url && (row.is_comment() || Some(row.line) < header_line) {
+                continue;
+            }
+            match (self.mistake(&row), &row.cells[..]) {
+                (Some(why), _) => conversion.leave_out("line", &row.line.to_string(), why),
+                (None, [only]) => urls::convert_line(row.line, only, conversion),
+                (None, _) => unread.extend(self.convert_row(&row, conversion)),
+            }
+        }
+        if !unread.is_empty() {
+            let titles: Vec<_> = unread.into_iter().map(|column| self.title(column)).collect();
+            conversion.lose(&titles.join(", "));
+        }
+    }
+
+    /// Why `row` is not converted.
+    fn mistake(&self, row: &Row) -> Option<&'static str> {
+        let is_entry = |line: &str| {
+            let separator = char::from(self.separator.0);
+            line.contains(separator)
+                && line.split(separator).nth(self.url_column).is_some_and(urls::is_target)
+        };
+        let width = self.header.as_ref().map_or(usize::MAX, |header| header.cells.len());
+        if row.cells.iter().any(|cell| cell.lines().skip(1).any(is_entry)) {
+            Some("a quote is not closed, so the following lines are lost too; close or remove it")
+        } else if row.is_comment() {
+            Some("it begins with `#`, as a comment does")
+        } else if row.filled().any(|column| column >= width) {
+            Some("it has more cells than the header; put a cell with the separator in quotes")
+        } else {
+            None
+        }
+    }
+
+    /// Adds the checks of `row`, and returns the filled columns that they do not use.
+    fn convert_row(&self, row: &Row, conversion: &mut Conversion) -> Vec<usize> {
+        let (mut options, mut unread) = (EntryDraft::default(), Vec::new());
+        let (mut targets, mut name) = (Vec::new(), String::new());
+        for column in row.filled() {
+            let (cell, heading) = (row.cell(column), self.heading(column));
+            if column == self.url_column || (self.header.is_none() && cell.contains("://")) {
+                targets.push(cell);
+            } else if Some(column) == self.name_column {
+                name = Vec::from_iter(cell.split_whitespace()).join(" ");
+            } else if is_among(heading, "group") {
+                options.group(cell);
+            } else if is_among(heading, "description") {
+                options.description(cell);
+            } else if CONDITION_WORDS.split(' ').any(|word| has_word(heading, word)) {
+                options.lose_evidence(&self.title(column));
+            } else {
+                unread.push(column);
+            }
+        }
+        urls::convert_entry(row.line, &targets.join(" "), (&name, &options), conversion);
+        unread
+    }
+
+    fn heading(&self, column: usize) -> &str {
+        self.header.as_ref().map_or("", |header| header.cell(column))
+    }
+
+    fn title(&self, column: usize) -> String {
+        match self.heading(column) {
+            "" => format!("column {}", column + 1),
+            heading => format!("the column `{heading}`"),
+        }
+    }
+}
+
+/// The rows that have any text.
+fn rows(text: &str, separator: u8) -> impl Iterator<Item = Row> {
+    let mut builder = csv::ReaderBuilder::new();
+    let reader = builder.delimiter(separator).has_headers(false).flexible(true);
+    let rows = reader.from_reader(text.as_bytes()).into_records().map(|record| {
+        let record = record.expect("text in memory is UTF-8, and rows may have any length");
+        let position = record.position().expect("a reader sets the position");
+        // That position is before the empty lines that the reader has skipped.
+        let rest = usize::try_from(position.byte()).ok().and_then(|at| text.get(at..));
+        let skipped = rest.unwrap_or_default().bytes().take_while(|byte| *byte == b'\n').count();
+        let cells = record.iter().map(|cell| urls::unquoted(cell).to_owned()).collect();
+        Row { line: position.line() + skipped as u64, cells }
+    });
+    // Excel takes the separator from a first line such as `sep=;`.
+    rows.filter(|row| row.line > 1 || !row.cell(0).starts_with("sep="))
+        .filter(|row| row.cells.iter().any(|cell| cell.contains(char::is_alphanumeric)))
+}
+
+/// The columns that may have the URLs, the most likely first. A name may look like a host, so a
+/// whole URL counts twice.
+fn url_columns(sample: &[Row]) -> Vec<usize> {
+    let mut counts = BTreeMap::<usize, [usize; 2]>::new();
+    for row in sample {
+        for column in row.filled().take(COLUMNS_MAX).filter(|it| urls::is_target(row.cell(*it))) {
+            let [targets, whole] = counts.entry(column).or_default();
+            *targets += 1;
+            *whole += usize::from(row.cell(column).contains("://"));
+        }
+    }
+    let mut columns = Vec::from_iter(counts);
+    columns.sort_by_key(|(_, [targets, whole])| Reverse(targets + whole));
+    columns.into_iter().take(COLUMNS_MAX).map(|(column, _)| column).collect()
+}
+
+/// The first other column that has words in at least half of the `entries`.
+fn first_text_column(entries: &[Row], url_column: usize) -> Option<usize> {
+    let is_text = |cell: &str| {
+        cell.chars().filter(|c| c.is_alphabetic()).count() >= cell.chars().count().min(2)
+            && !cell.contains("://")
+            && !cell.starts_with('#')
+    };
+    let mut counts = BTreeMap::<usize, usize>::new();
+    for row in entries {
+        for column in row.filled().filter(|it| *it != url_column && is_text(row.cell(*it))) {
+            *counts.entry(column).or_default() += 1;
+        }
+    }
+    counts.into_iter().find(|(_, count)| 2 * count >= entries.len()).map(|(column, _)| column)
+}
+
+fn has_word(heading: &str, word: &str) -> bool {
+    heading.split(|c: char| !c.is_alphanumeric()).any(|it| it.eq_ignore_ascii_case(word))
+}

@@ -1,0 +1,96 @@
+//! `quorate import` on spreadsheets, and whom the imported checks alert.
+
+use quorate_monitor::settings::{self, Monitoring};
+
+use super::{assert_has, document};
+use crate::support::importing::import;
+
+fn parsed(lines: &str) -> Monitoring {
+    settings::parse(&document(lines)).unwrap().unwrap()
+}
+
+#[test]
+fn a_spreadsheet_gives_the_same_checks_with_any_separator_quotes_and_columns() {
+    let with_urls = |text: &str| {
+        text.replace("$1", "https://shop.example.net/up").replace("$2", "https://b.example.net/")
+    };
+    let expected = import(with_urls("Shop front $1\nBlog $2\n")).printed();
+    assert_has(&expected, &["name: \"Shop front\"\n    http: \"https://shop.example.net/up\"\n"]);
+    for table in [
+        "url,name\n$1,Shop front\n$2,Blog",
+        "$1,Shop front\n$2,Blog",
+        "Shop front;$1;ops, web\r\nBlog;$2;ops, web\r\n",
+        "1\tShop front\t$1\t60\n2\tBlog\t$2\t99.9",
+        "\"Name\", \"URL\"\n\"Shop front\", \"$1\"\n\"Blog\", \"$2\"",
+        "sep=;\nOur sites;;\n;;\nSeit;Dienst;Adresse\n1.2.2026;Shop front;$1\n\n3.4.2026;Blog;$2",
+        "#,Runbook URL,Owner name,Friendly Name,URL\n1,https://w.example.net,,Shop front,$1\n2,https://w.example.net,,Blog,$2",
+        "Notes,Name,URL\n\"a, \"\"b\"\"\nsee https://w.example.net\",\"Shop\nfront\",$1\n,Blog,$2",
+        "| Name | URL |\n|---|---|\n| Shop front | <$1> |\n| Blog | $2 |",
+        "Name,Host\nShop front,shop.example.net/up\nBlog,b.example.net/",
+    ] {
+        assert_eq!(import(with_urls(table)).printed(), expected, "{table}");
+    }
+}
+
+#[test]
+fn a_separator_stays_in_a_url_that_is_quoted_or_in_no_table() {
+    for text in ["a,\"https://a.example/?ids=1,2\"", "https://a.example/?ids=1,2"] {
+        assert_has(&import(text).printed(), &["http: \"https://a.example/?ids=1,2\""]);
+    }
+}
+
+#[test]
+fn rows_and_columns_that_are_not_converted_are_named() {
+    let imported = import(
+        "Name,URL,Interval,Keyword,Group\na,https://a.example,60,,web\n\n\
+         b,https://b.example/1,2,60,,web\nc,none,60,,\nd,https://d.example,60,Welcome,\n\
+         \"e,https://e.example,60,,\nf,https://f.example,60,,\n",
+    );
+    assert_has(&imported.stderr, &["`Interval`", "line `4`", "line `5`", "line `7`", "quote"]);
+    let checks = parsed(&imported.stdout).config.checks;
+    let checks = checks.iter().map(|(name, it)| (&**name, it.is_paused, it.group.as_deref()));
+    assert_eq!(Vec::from_iter(checks), [("a", false, Some("web")), ("d", true, None)]);
+}
+
+#[test]
+fn a_default_contact_gets_no_alerts_about_what_alerted_nobody() {
+    let gatus = "endpoints: [{name: a, url: 'tcp://a:1', conditions: ['[CONNECTED] == true']}]";
+    let kuma = r#"{"version": "1.23.0", "notificationList": [],
+        "monitorList": [{"id": 1, "name": "a", "type": "ping", "hostname": "a"}]}"#;
+    for (text, is_alerted) in [
+        (gatus, false),
+        (kuma, false),
+        ("checks: [{id: x, name: a, type: tcp, target: 'a:1'}]", false),
+        (r#"[{"name": "a", "grace": 60, "timeout": 60, "channels": ""}]"#, false),
+        (r#"[{"name": "a", "grace": 60, "timeout": 60, "channels": "x"}]"#, true),
+        (r#"[{"name": "a", "grace": 60, "timeout": 60, "n_pings": 1}]"#, true),
+        ("a tcp://a:1", true),
+    ] {
+        let contact = "contacts: [{name: phone, ntfy: 'https://a.example/t'}]\nnotify: [phone]\n";
+        let config = parsed(&(import(text).printed() + contact)).config;
+        assert_eq!(config.checks["a"].notify.len(), usize::from(is_alerted), "{text}");
+    }
+}
+
+#[test]
+fn a_check_of_healthchecks_that_waits_for_a_ping_is_paused_with_a_note() {
+    for (keys, expected) in [
+        (r#""new""#, [true, true]),
+        (r#""paused""#, [true, true]),
+        (r#""paused", "manual_resume": true"#, [true, false]),
+        (r#""down""#, [false, false]),
+    ] {
+        let imported =
+            import(format!(r#"[{{"slug": "a", "grace": 60, "timeout": 60, "status": {keys}}}]"#));
+        let is_paused = parsed(&imported.stdout).config.checks["a"].is_paused;
+        assert_eq!([is_paused, imported.stderr.contains("check resume")], expected, "{keys}");
+    }
+}
+
+#[test]
+fn deep_nesting_is_refused_before_it_is_parsed() {
+    for unit in ["[", "{a: ", "[\"]\", ", "[ # ]\n"] {
+        let text = format!("endpoints:\n  - {}", unit.repeat(300_000));
+        import(text).refused(65, &["line", "too many brackets"]);
+    }
+}
