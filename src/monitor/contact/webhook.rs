@@ -91,7 +91,8 @@ pub(super) fn send(
         let signature = signature(&attempt.reveal(secret)?, &format!("{id}.{seconds}.{body}"));
         head = head.with("webhook-signature", &signature);
     }
-    let confirmation = Confirmation::Text(request.expect.clone().unwrap_or_default());
+    let confirmation =
+        Confirmation::Text { expect: request.expect.clone(), absent: request.absent.clone() };
     attempt.send(ProviderRequest { method: request.method, head, body, confirmation }).map(drop)
 }
 

@@ -103,8 +103,8 @@ pub struct ProviderRequest {
 /// What the response to a delivered message contains. A 2xx status alone may come from a login
 /// page, a captive portal or another service at a wrong URL (N15).
 pub enum Confirmation {
-    /// This text, which may be empty.
-    Text(String),
+    /// The one text, and not the other.
+    Text { expect: Option<String>, absent: Option<String> },
     /// JSON that passes this test.
     Json(fn(&Value) -> bool),
     /// The same, or an empty response or `ok`, which is all that some compatible servers send.
@@ -120,9 +120,23 @@ impl Confirmation {
         };
         let is_bare = ["", "ok", "{}"].iter().any(|bare| body.eq_ignore_ascii_case(bare));
         match self {
-            Self::Text(text) => body.contains(text),
+            Self::Text { expect, absent } => {
+                expect.as_ref().is_none_or(|text| has_expected(body, text))
+                    && absent.as_ref().is_none_or(|text| text.is_empty() || !body.contains(text))
+            }
             Self::Json(test) => test(&json()),
             Self::JsonOrBare(test) => is_bare || test(&json()),
         }
     }
+}
+
+/// A `text` that begins like JSON does not count in a web page, whose scripts may contain it too.
+/// Any other text does: some SMS gateways confirm with a page.
+fn has_expected(body: &str, text: &str) -> bool {
+    let is_page = || {
+        let body = body.trim_start_matches('\u{feff}').trim_start().to_ascii_lowercase();
+        body.starts_with('<')
+            && ["<!doctype html", "<html", "<script"].iter().any(|tag| body.contains(tag))
+    };
+    body.contains(text) && !(text.starts_with(['[', '{', '"']) && is_page())
 }

@@ -60,6 +60,9 @@ keys! {
         /// Text that the response must contain.
         #[label = "The response must contain"]
         expect: Option<String> = TEXT.without("any response with status 2xx"),
+        /// Text that the response must not contain.
+        #[label = "The response must not contain"]
+        absent: Option<String> = TEXT.since(Release::V0_10),
         /// The key for a Standard Webhooks signature: `whsec_` and Base64.
         #[label = "Signing key"]
         secret: Option<Secret> = SECRET,
@@ -111,6 +114,8 @@ pub struct WebhookRequest {
     pub body: Option<TextTemplate>,
     /// Text that the response must contain.
     pub expect: Option<String>,
+    /// Text that it must not contain.
+    pub absent: Option<String>,
 }
 
 impl WebhookRequest {
@@ -132,9 +137,10 @@ impl WebhookRequest {
 
 fn read(field: &Field<'_>) -> Result<ContactChannel, ConfigError> {
     let table = field.table(&MAPPING)?;
-    let WebhookKeys { url, method, headers, body, expect, secret, recovery } =
+    let WebhookKeys { url, method, headers, body, expect, absent, secret, recovery } =
         WebhookKeys::read(&table)?;
-    let request = WebhookRequest { url: url.authenticated(&table)?, method, headers, body, expect };
+    let request =
+        WebhookRequest { url: url.authenticated(&table)?, method, headers, body, expect, absent };
     let recovery = recovery.map(|keys| request.changed_by(keys));
     if recovery.iter().chain([&request]).any(|it| it.method == "GET" && it.body.is_some()) {
         return Err(field.problem("a GET request has no `body`").hint("use POST"));

@@ -13,6 +13,9 @@ const PAGE: &str = include_str!("../../../../contrib/doc/contacts.md");
 const SECRET: &str = "c4n4ry";
 /// What a target may put into a reason.
 const HOSTILE: &str = "\"a\\\" &To=1 <users/all> [x](http://e) ü";
+/// The page of a proxy, whose script has the text that each recipe expects.
+const LOGIN_PAGE: &str = r#"<!DOCTYPE html><title>Sign in</title><script>start([{"timestamp": 1,
+    "sid": 2, "requestId": 3, "error": null, "next": "spaces/AAA"}])</script>"#;
 
 /// A sender with the recipe under `heading`, in which `mock` replaces each server. Every secret file
 /// contains `secret`, where `URL` is the mock.
@@ -44,7 +47,7 @@ fn play(heading: &str, secret: &str, answer: fn(&Request) -> String) -> [Request
         sender.delivers(&notices);
         mock.only();
     }
-    let portal = StubServer::http(|_| response(200, "", "<html>Sign in</html>"));
+    let portal = StubServer::http(|_| response(200, "", LOGIN_PAGE));
     assert_eq!(self::sender(heading, &portal, secret).failure().kind, SendFailureKind::Rejected);
     [about(1, "shop", HOSTILE), warning(2), up(1)].map(|notice: Notice| {
         sender.delivers(&[notice]);
@@ -79,6 +82,21 @@ fn signal_gets_plain_text_for_its_recipients() {
     });
     assert_has(&outage.text("/message"), &["🔴 [prod] shop is down", HOSTILE]);
     assert_has(&recovery.text("/message"), &["🟢 [prod] shop has recovered"]);
+}
+
+/// `send` and `SendV2` in src/client/client.go there: the status is 201 even if a recipient fails.
+#[test]
+fn a_recipient_that_signal_lists_as_failed_is_no_delivery() {
+    let sent = StubServer::http(|_| response(201, "", r#"[{"timestamp":"1"}]"#));
+    sender("Signal", &sent, SECRET).delivers(&[down(1)]);
+    let failed = StubServer::http(|it| {
+        let recipient = json!({"number": it.text("/recipients/0"), "reason": "IDENTITY_FAILURE"});
+        let answer = json!([{"timestamp": "1", "errors": {"recipients": [recipient]}}]);
+        response(201, "", &answer.to_string())
+    });
+    let failure = sender("Signal", &failed, SECRET).failure();
+    assert_eq!(failure.kind, SendFailureKind::Rejected);
+    assert_has(&failure.reason, &["IDENTITY_FAILURE"]);
 }
 
 /// "Create a Message resource" in Twilio's reference: a form, with a `Body` of 1,600 characters.
@@ -139,6 +157,8 @@ fn home_assistant_gets_a_call_of_its_notify_action() {
         let known = ["message", "title", "target", "data"];
         assert!(it.json().as_object().unwrap().keys().all(|key| known.contains(&&**key)));
         assert_ne!(it.text("/message"), "");
+        // docs/notifications/critical.md of home-assistant/companion.home-assistant.
+        assert_eq!(it.json()["data"], json!({"ttl": 0, "priority": "high"}));
         response(200, "", "[]")
     });
     assert_eq!(outage.text("/title"), "🔴 [prod] shop is down");
@@ -157,4 +177,7 @@ fn apprise_gets_the_type_of_each_message_and_an_unknown_key_is_a_failure() {
     assert_eq!(requests.map(|it| it.text("/type")), ["failure", "warning", "success"]);
     let unconfigured = StubServer::http(|_| "HTTP/1.1 204 No Content\r\n\r\n".to_owned());
     assert_eq!(sender("Apprise", &unconfigured, SECRET).failure().kind, SendFailureKind::Rejected);
+    let failing =
+        StubServer::http(|_| response(424, "", r#"{"error": "not sent", "details": []}"#));
+    assert_eq!(sender("Apprise", &failing, SECRET).failure().kind, SendFailureKind::Rejected);
 }
