@@ -76,6 +76,7 @@ fn built_in(module: &str, target: &str) -> Result<Probe, String> {
         transport: Transport::default(),
         expect,
         expires_in: None,
+        has_default_expiry: false,
         is_inverted: false,
     })
 }

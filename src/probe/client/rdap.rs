@@ -237,7 +237,9 @@ fn read_registration(response: &HttpResponse) -> Result<RdapAnswer, String> {
     }
     let mut expiries = Vec::new();
     for event in items(&tree["events"]) {
-        if matches!(event["eventAction"].as_str(), Some("expiration" | "registrar expiration")) {
+        // The registry of .kg writes `Record expires` (pull request 7860 of louislam/uptime-kuma).
+        let action = event["eventAction"].as_str().unwrap_or_default().to_ascii_lowercase();
+        if matches!(&*action, "expiration" | "registrar expiration" | "record expires") {
             let date = event["eventDate"].as_str().and_then(seconds);
             expiries.push(date.ok_or("the date of the expiry is not valid")?);
         }

@@ -206,7 +206,9 @@ impl ServerCertVerifier for ServerVerifier {
             Trust::Pins(pins) if !pins.contains(&hash) => {
                 Err(ClientError::remote("the certificate does not match `pin`"))
             }
-            Trust::Pins(_) | Trust::Any => Ok(expiries.first().copied().map(ChainEnd::own)),
+            Trust::Pins(_) | Trust::Any => {
+                Ok(certificate::Certificate::parse(own).map(|it| ChainEnd::own(it.validity())))
+            }
         };
         let end = verdict.clone().unwrap_or_default();
         self.presented.get_or_init(|| PresentedChain { hash, expiries, end });

@@ -27,12 +27,18 @@ pub struct ChainEnd {
     pub expiry: u64,
     /// The member that expires then, such as `the root certificate "Example CA"`.
     pub member: String,
+    /// For how long that member is valid in all, in seconds.
+    pub lifetime_s: u64,
 }
 
 impl ChainEnd {
     /// The end of the server's own certificate.
-    pub(super) fn own(expiry: u64) -> Self {
-        Self { expiry, member: "the certificate".into() }
+    pub(super) fn own(Validity { from, until }: Validity) -> Self {
+        Self {
+            expiry: until,
+            member: "the certificate".into(),
+            lifetime_s: until.saturating_sub(from),
+        }
     }
 
     /// Adds an issuer, which has to be valid `now`.
@@ -43,7 +49,7 @@ impl ChainEnd {
         };
         issuer.validity.check(now).map_err(|fault| format!("{} {fault}", member()))?;
         if issuer.validity.until < self.expiry {
-            *self = Self { expiry: issuer.validity.until, member: member() };
+            *self = Self { member: member(), ..Self::own(issuer.validity) };
         }
         Ok(())
     }
@@ -138,7 +144,7 @@ impl Verification<'_> {
         let (parsed, is_root) = (EndEntityCert::try_from(self.own), self.is_root());
         let end = match parsed.as_ref().map_err(Error::clone).and_then(|it| self.chain(it, &own)) {
             Ok(end) => Ok(end?),
-            Err(_) if is_root && own.is_for_servers() => Ok(ChainEnd::own(own.validity().until)),
+            Err(_) if is_root && own.is_for_servers() => Ok(ChainEnd::own(own.validity())),
             Err(error @ (Error::UnsupportedCertVersion | Error::CaUsedAsEndEntity)) => {
                 Ok(self.home_made(&own).ok_or_else(|| self.explain(&error, &own))??)
             }
@@ -209,7 +215,7 @@ impl Verification<'_> {
     }
 
     fn end_of(&self, path: &VerifiedPath<'_>, own: &Certificate<'_>) -> Result<ChainEnd, String> {
-        let (mut end, mut depth) = (ChainEnd::own(own.validity().until), 1);
+        let (mut end, mut depth) = (ChainEnd::own(own.validity()), 1);
         for der in path.intermediate_certificates().map(|it| it.der()) {
             let intermediate =
                 Certificate::parse(&der).ok_or("an intermediate certificate is malformed")?;
@@ -233,7 +239,7 @@ impl Verification<'_> {
             let root = &self.roots.details[index];
             let is_issuer = root.subject == own.issuer() && anchor.name_constraints.is_none();
             if is_issuer && is_signed(&root.key, &fitting, own.signed_part(), own.signature()) {
-                keep_longer(&mut best, self.rooted(ChainEnd::own(own.validity().until), 1, index));
+                keep_longer(&mut best, self.rooted(ChainEnd::own(own.validity()), 1, index));
             }
         }
         best
@@ -281,7 +287,9 @@ impl Verification<'_> {
             | Error::CertNotValidYet { not_before: date, .. } => {
                 let has_date = |it: Validity| [it.from, it.until].contains(&date.as_secs());
                 let found = others().filter(|it| has_date(it.validity())).find_map(|it| {
-                    ChainEnd::own(0).extend("intermediate", Issuer::of(&it), self.now).err()
+                    ChainEnd::own(it.validity())
+                        .extend("intermediate", Issuer::of(&it), self.now)
+                        .err()
                 });
                 return found
                     .unwrap_or_else(|| "an intermediate certificate is out of date".into());

@@ -17,6 +17,9 @@ use crate::settings::probes::Probe;
 const QUOTE_BYTES_MAX: usize = 600;
 /// How much of a long body counts as a secret; it limits the time for redaction.
 const SECRET_BYTES_MAX: usize = 16 << 10;
+/// By default a certificate warns only in the last of so many parts of its lifetime. Let's Encrypt
+/// advises renewal when a third is left, so the renewal is well overdue then.
+const LIFETIME_PARTS: u64 = 6;
 
 /// The transcript and the measurements of one probe.
 pub(super) struct Evidence<'a> {
@@ -142,20 +145,30 @@ impl<'a> Evidence<'a> {
     }
 
     /// Applies `expires_in` to the accepted chain. Other certificates that the server sends do not
-    /// count.
+    /// count. `other_host` is the server, if a redirect has led away from that of the check.
     pub(super) fn judge_expiry(
         &mut self,
         trace: &ConnectionTrace,
+        other_host: Option<&str>,
         now: WallTime,
     ) -> Result<(), ClientError> {
         let (Some(least), Some(_)) = (self.probe.expires_in, trace.version) else { return Ok(()) };
         let unreadable = || {
             ClientError::limit("quorate cannot read the certificate's dates", "use a `tcp` check")
         };
-        let ChainEnd { expiry, member } = trace.chain_end.as_ref().ok_or_else(unreadable)?;
+        let ChainEnd { expiry, member, lifetime_s } =
+            trace.chain_end.as_ref().ok_or_else(unreadable)?;
+        let member = match other_host {
+            Some(host) => format!("{member} of {}", self.quote(host.as_bytes())),
+            None => member.clone(),
+        };
+        let least_s = match self.probe.has_default_expiry {
+            true => least.as_secs().min(lifetime_s / LIFETIME_PARTS),
+            false => least.as_secs(),
+        };
         let date = certificate::date(*expiry);
         self.warn(match expiry.checked_sub(now.0 / 1000) {
-            Some(left_s) if left_s >= least.as_secs() => return Ok(()),
+            Some(left_s) if left_s >= least_s => return Ok(()),
             Some(..172_800) => format!("{member} expires soon, at {date}"),
             Some(left_s) => {
                 format!("{member} expires in {} days, at {date}", left_s / 86_400)

@@ -39,7 +39,8 @@ pub(super) fn probe(
         let now_s = client.context.now().0 / 1000;
         let (method, url, headers) = (visit.method, &visit.url, &visit.headers(now_s));
         let request = HttpRequest { method, url, headers, body: visit.body };
-        let exchange = begin(Client { transport: &visit.transport, ..client }, &request, evidence);
+        let exchange =
+            begin(Client { transport: &visit.transport, ..client }, &request, &first.url, evidence);
         let mut exchange = exchange.map_err(|error| match redirects {
             0 => error,
             // It may name a host that the target chose.
@@ -143,6 +144,7 @@ fn headers(
 fn begin<'a>(
     client: Client<'a>,
     request: &HttpRequest<'_>,
+    first: &Url,
     evidence: &mut Evidence<'_>,
 ) -> Result<Exchange<'a>, ClientError> {
     let mut trace = ConnectionTrace::default();
@@ -163,7 +165,8 @@ fn begin<'a>(
     evidence.measure("probe_http_content_length", length.map_or(-1.0, |length| length as f64));
     evidence.measure("probe_http_version", if response.minor_version == 0 { 1.0 } else { 1.1 });
     evidence.transcript.push(format!("< HTTP/1.{} {}", response.minor_version, response.status));
-    evidence.judge_expiry(&trace, client.context.now())?;
+    let other_host = Some(&*request.url.host).filter(|host| *host != first.host);
+    evidence.judge_expiry(&trace, other_host, client.context.now())?;
     Ok(exchange)
 }
 

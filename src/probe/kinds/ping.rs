@@ -4,10 +4,12 @@
 //! its identifier (icmp(7)). A raw socket needs `CAP_NET_RAW`, and with IPv4 it receives the IP
 //! header (raw(7)). Both are connected, so they receive from the target only.
 
+use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, UdpSocket};
 use std::time::Duration;
 
+use quorate_config::settings::percent;
 use quorate_system::clock::Stopwatch;
 use quorate_system::connect;
 use quorate_system::poll::{Deadline, Interest, wait_for_first};
@@ -21,6 +23,9 @@ use crate::client::{Client, ClientError, FailedAttempt, addresses, nonce};
 const REQUESTS_MAX: u8 = 3;
 /// Longest pause between them.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
+/// The requests of a probe that measures loss, and the longest pause between them.
+const LOSS_REQUESTS: u8 = 20;
+const LOSS_PAUSE_MAX: Duration = Duration::from_millis(200);
 const PHASES: &str = "probe_icmp_duration_seconds";
 
 pub(super) fn probe(client: Client<'_>, host: &str, evidence: &mut Evidence<'_>) -> ProbeFinding {
@@ -35,7 +40,7 @@ pub(super) fn probe(client: Client<'_>, host: &str, evidence: &mut Evidence<'_>)
     Ok(format!("reply from {}", address.ip()))
 }
 
-/// The first of `addresses` that replies.
+/// The first of `addresses` that replies. With `expect.loss`, that address gets all requests.
 fn echo(
     client: Client<'_>,
     host: &str,
@@ -49,16 +54,26 @@ fn echo(
         open(address).map_or_else(&mut fail, |socket| sockets.push((address, socket)));
     }
     evidence.phase(PHASES, "setup", watch.elapsed());
-    let pause = PAUSE_MAX.min(client.deadline.left() / u32::from(REQUESTS_MAX));
-    let mut sent = Vec::new();
-    for number in 0..REQUESTS_MAX {
+    let (loss_max_ppm, left) = (evidence.probe.expect.loss_ppm, client.deadline.left());
+    let (requests, needed, pause) = match loss_max_ppm {
+        // Half of the time remains for the last reply.
+        Some(_) => {
+            (LOSS_REQUESTS, LOSS_REQUESTS, LOSS_PAUSE_MAX.min(left / 2 / u32::from(LOSS_REQUESTS)))
+        }
+        None => (REQUESTS_MAX, 1, PAUSE_MAX.min(left / u32::from(REQUESTS_MAX))),
+    };
+    let (mut sent, mut answered, mut responder) = (Vec::new(), BTreeSet::new(), None);
+    for number in 0..requests {
         sent.push(Stopwatch::start());
         sockets.retain(|(address, socket)| {
             let outcome = socket.send(&request(*address, number, &payload));
             outcome.map_err(|error| fail(cannot_ping(*address, &error))).is_ok()
         });
-        let is_last = number + 1 == REQUESTS_MAX;
-        let until = if is_last { client.deadline } else { Deadline::after(pause) };
+        let until = match evidence.round_trip {
+            _ if number + 1 < requests => Deadline::after(pause),
+            Some(round_trip) => Deadline::after(PAUSE_MAX + round_trip * 2),
+            None => client.deadline,
+        };
         while !sockets.is_empty() {
             let all = sockets.iter().map(|(_, socket)| socket);
             let ready = wait_for_first(all, Interest::Reading, until.min(client.deadline));
@@ -68,18 +83,34 @@ fn echo(
             let (address, mut packet) = (sockets[index].0, [0; 128]);
             match sockets[index].1.recv(&mut packet) {
                 Ok(count) => {
-                    let answered = reply_number(&packet[..count], &payload);
-                    let Some(watch) = answered.and_then(|it| sent.get(it)) else { continue };
-                    let round_trip = *evidence.round_trip.insert(watch.elapsed());
-                    evidence.phase(PHASES, "rtt", round_trip);
-                    return Ok(address);
+                    let reply = reply_number(&packet[..count], &payload);
+                    let Some(reply) = reply.filter(|it| *it < sent.len()) else { continue };
+                    if responder.replace(address).is_none() {
+                        let round_trip = *evidence.round_trip.insert(sent[reply].elapsed());
+                        evidence.phase(PHASES, "rtt", round_trip);
+                        sockets = vec![sockets.swap_remove(index)];
+                    }
+                    answered.insert(reply);
+                    if answered.len() == usize::from(needed) {
+                        return Ok(address);
+                    }
                 }
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {}
                 Err(error) => fail(cannot_ping(sockets.remove(index).0, &error)),
             }
         }
     }
-    let silent = format!("no reply from {host} to {REQUESTS_MAX} echo requests");
+    if let Some((address, limit_ppm)) = responder.zip(loss_max_ppm) {
+        let lost_ppm = (sent.len() - answered.len()) as u64 * 1_000_000 / u64::from(requests);
+        if lost_ppm > limit_ppm {
+            let [lost, limit] = [lost_ppm, limit_ppm].map(percent::show);
+            evidence.warn(format!(
+                "{lost} of {requests} echo requests were lost, expected at most {limit}"
+            ));
+        }
+        return Ok(address);
+    }
+    let silent = format!("no reply from {host} to {requests} echo requests");
     let silent = ClientError::remote(silent).of(FailedAttempt::Ping);
     Err(failure.filter(|_| sockets.is_empty()).unwrap_or(silent))
 }

@@ -36,7 +36,7 @@ pub(super) fn probe(
             ask_for_tls(&mut stream, to, evidence).map(|()| stream)
         }));
     }
-    evidence.judge_expiry(&stream.trace, client.context.now())?;
+    evidence.judge_expiry(&stream.trace, None, client.context.now())?;
     if let Some(text) = send {
         evidence.hide_words(&text);
         evidence.transcript.push(format!("> {} bytes", text.len()));

@@ -6,6 +6,7 @@ use quorate_config::settings::error::ConfigError;
 use quorate_config::settings::keys::{
     DURATION, Key, Mapping, Release, Secrecy, Shape, TEXT, TEXTS, Type, ValueType, keys, text,
 };
+use quorate_config::settings::percent;
 use quorate_config::settings::reader::Field;
 use quorate_config::settings::spelling::targets::statuses;
 
@@ -66,6 +67,10 @@ keys! {
         /// The check warns if the target takes longer.
         #[label = "Warn if slower than"]
         pub latency: Option<Duration> = DURATION,
+        /// A `ping` check sends 20 requests, and warns if a larger share of them is lost.
+        #[label = "Warn if packet loss exceeds"]
+        #[help = "A percentage, such as 20%. Each probe then sends 20 requests."]
+        pub loss_ppm as "loss": Option<u64> = text("a percentage, such as `20%`", loss).since(Release::V0_10),
     }
 }
 
@@ -138,6 +143,11 @@ fn status(field: &Field<'_>) -> Result<Vec<(u16, u16)>, ConfigError> {
         statuses(&item.literal()?).ok_or_else(|| item.invalid("an HTTP status", hint))
     };
     field.one_or_more().iter().map(range).collect()
+}
+
+fn loss(field: &Field<'_>) -> Result<u64, ConfigError> {
+    percent::parse(&field.literal()?)
+        .ok_or_else(|| field.invalid("a percentage", "write one like 20%"))
 }
 
 fn json(field: &Field<'_>) -> Result<Vec<(String, ValueTest)>, ConfigError> {

@@ -109,7 +109,7 @@ const PROBES: &[ProbeKind] = &[
                 .target("Host"),
             options: &[EXPECT, INVERT, NETWORK],
         },
-        conditions: &["latency"],
+        conditions: &["latency", "loss"],
         read: |field, _, _| HOST.parse(field).map(ProbeTarget::Ping),
     },
     ProbeKind {
@@ -263,10 +263,10 @@ keys! {
         /// The check warns if the certificate or the domain expires within this time.
         #[label = "Warn before expiry"]
         #[help = "The check warns if the certificate or the domain expires within this time. \
-                  Default: 14 days for a certificate check, 30 days for a domain, otherwise no \
-                  warning."]
+                  Default: 14 days for a certificate check, or a sixth of the certificate's \
+                  lifetime if that is less; 30 days for a domain; otherwise no warning."]
         expires_in: Option<Duration> =
-            duration(Duration::ZERO, LONGEST).without("14d for the kind tls, 30d for domain, otherwise none"),
+            duration(Duration::ZERO, LONGEST).without("up to 14d for the kind tls, 30d for domain, otherwise none"),
     }
 }
 
@@ -331,6 +331,8 @@ pub struct Probe {
     pub expect: Expectation,
     /// How long its certificate or domain must remain valid.
     pub expires_in: Option<Duration>,
+    /// Whether that time is the default, which is shorter for a short-lived certificate.
+    pub has_default_expiry: bool,
     /// Whether a failure of the target is up.
     pub is_inverted: bool,
 }
@@ -471,13 +473,22 @@ pub fn read(table: &Table<'_>) -> Result<Probe, ConfigError> {
     let mut expect = expect.transpose()?.unwrap_or_default();
     let target = read(&field, table, &mut expect)?;
     let is_inverted = Inversion::read(table)?.invert;
-    if is_inverted && expect.latency.is_some() {
-        let problem = table.problem_with("invert", "`latency` has no effect with `invert`");
+    let warning = expect.latency.map(|_| "latency").or(expect.loss_ppm.map(|_| "loss"));
+    if let Some(key) = warning.filter(|_| is_inverted) {
+        let problem = table.problem_with("invert", format!("`{key}` has no effect with `invert`"));
         return Err(problem.hint("remove one"));
     }
     let days = [("tls", 14), ("domain", 30)].into_iter().find(|(kind, _)| *kind == name);
-    let expires_in = Expiry::read(table)?.expires_in.or(days.map(|(_, days)| hours(days * 24)));
-    Ok(Probe { target, transport: Transport::of(table)?, expect, expires_in, is_inverted })
+    let chosen = Expiry::read(table)?.expires_in;
+    let expires_in = chosen.or(days.map(|(_, days)| hours(days * 24)));
+    Ok(Probe {
+        target,
+        transport: Transport::of(table)?,
+        expect,
+        expires_in,
+        has_default_expiry: chosen.is_none(),
+        is_inverted,
+    })
 }
 
 fn http(

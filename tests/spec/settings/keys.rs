@@ -102,6 +102,7 @@ fn beside(mapping: &Mapping, key: &str) -> Vec<(&'static str, String)> {
                 "tcp" | "send" | "starttls" => ("tcp", "a:1"),
                 "command" | "warning" | "unknown" => ("command", "[/bin/true]"),
                 "beat" | "grace" | "max_run" | "scheduler" | "token" => ("beat", "1h"),
+                "loss" => ("ping", "a"),
                 "domain" | "rdap" => ("domain", "a.test"),
                 "udp" | "hex" => {
                     let entries = [("name", "a"), ("udp", "a:1"), ("send", "ab")];
@@ -158,7 +159,8 @@ fn text(file: &File, mapping: &Mapping, entries: &[(&'static str, String)]) -> S
         "health and check" => ("check", flow_map(entries)),
         place @ ("expect" | "dns" | "process") => {
             let checks = whole.get("check").and_then(|key| key.mapping).unwrap_or(&CHECK);
-            return text(file, checks, &set(beside(checks, place), place, flow_map(entries)));
+            let key = if entries.iter().any(|(key, _)| *key == "loss") { "loss" } else { place };
+            return text(file, checks, &set(beside(checks, key), place, flow_map(entries)));
         }
         "contacts.webhook.recovery" => {
             let webhook = format!("{{url: http://a/b, recovery: {}}}", flow_map(entries));

@@ -5,6 +5,7 @@ use quorate_protocol::time::WallTime;
 use super::nginx::Nginx;
 use super::{node, probe_on};
 use crate::support::command::must;
+use crate::support::probes::answering;
 
 #[test]
 fn a_certificate_needs_a_trusted_issuer_the_right_name_and_time_left() {
@@ -45,7 +46,7 @@ fn a_self_signed_certificate_is_trusted_by_its_hash() {
     let shown = refused.0.detail.split_once("* certificate ").unwrap().1;
     for pin in [shown, printed.trim().split_once('=').unwrap().1] {
         nginx.probe(&format!("tls: @old, pin: '{pin}', expires_in: 9d")).up("");
-        nginx.probe(&format!("tls: @old, pin: '{pin}'")).warning("days, at");
+        nginx.probe(&format!("tls: @old, pin: '{pin}', expires_in: 14d")).warning("days, at");
         nginx.probe(&format!("tls: @tls, pin: '{pin}'")).down("does not match `pin`");
     }
     nginx.probe("http: https://@old/ca, insecure: true").up("200");
@@ -63,4 +64,32 @@ fn a_client_certificate_is_presented_also_through_a_proxy() {
     let proxy = nginx.tunnel("Host: mutual.test:443\nProxy-Authorization: Basic YWRhOmFAYg==");
     let route = format!("proxy: 'http://ada:a%40b@{proxy}', resolvers: [127.0.0.1:1]");
     nginx.probe(&format!("http: https://mutual.test/, @ca, {identity}, {route}")).up("204");
+}
+
+#[test]
+fn by_default_a_certificate_warns_for_a_sixth_of_its_lifetime_and_at_most_14_days() {
+    let Some(nginx) = Nginx::start() else { return };
+    // The first certificate lasts for ten days, and the second for decades.
+    for (server, hours) in [("@old", 40), ("@tls", 14 * 24)] {
+        let keys = nginx.fill(&format!("tls: {server}, insecure: true"));
+        let expiry = nginx.probe(&keys).up("").0.certificate_expiry.unwrap();
+        let with_hours_left = |hours: u64| {
+            let machine = node("");
+            machine.correct_clock(machine.now(), WallTime(expiry.0 - hours * 3_600_000));
+            probe_on(&machine, &keys)
+        };
+        with_hours_left(hours + 1).up("");
+        with_hours_left(hours - 1).warning("expires");
+    }
+}
+
+#[test]
+fn a_warning_after_a_redirect_names_the_host_of_the_certificate() {
+    let Some(nginx) = Nginx::start() else { return };
+    let old = nginx.fill("@old");
+    let port =
+        answering(format!("HTTP/1.1 302 Found\r\nLocation: https://{old}/ca\r\n\r\n")).port();
+    let keys =
+        format!("http: http://localhost:{port}/, family: ipv4, insecure: true, expires_in: 14d");
+    nginx.probe(&keys).warning(old.split_once(':').unwrap().0);
 }

@@ -39,6 +39,11 @@ fn answer(path: &str, now_s: u64) -> (&'static str, String) {
         ("/rdap/dns.json", _) => ("200 OK", json!({"services": services}).to_string()),
         ("/v1", "far.test") | ("/second", "shop.co.test") => ("200 OK", domain(300, "active")),
         ("/v1", "near.test") | ("/own", _) => ("200 OK", domain(9, "active")),
+        ("/v1", "kg.test") => {
+            let event =
+                json!({"eventAction": "Record expires", "eventDate": "2081-02-03t04:05:06z"});
+            ("200 OK", json!({"objectClassName": "domain", "events": [event]}).to_string())
+        }
         ("/v1", "past.test") => ("200 OK", domain(-2, "active")),
         ("/v1", "held.test") => ("200 OK", domain(300, "client hold")),
         ("/v1", "epp.test") => ("200 OK", domain(300, "serverHold")),
@@ -112,6 +117,7 @@ fn a_near_expiry_is_a_warning_a_lost_domain_is_down_and_a_failing_registry_is_an
     ask("shop.co.test").up("");
     ask("moved.test").up("");
     ask("near.test").is(ProbeOutcome::Warning, "near.test expires in 9 days");
+    ask("kg.test").up("2081-02-03T04:05:06Z");
     ask("near.test, expires_in: 7d").up("");
     ask("unpaid.test").is(ProbeOutcome::Warning, "registrar is paid");
     ask(&format!("a.example, rdap: 'http://{REGISTRY}/own'")).is(ProbeOutcome::Warning, "9 days");

@@ -10,7 +10,7 @@ use rustix::thread::{CapabilitySet, capabilities, set_capabilities};
 use tempfile::TempDir;
 
 use super::{node, probe, probe_on};
-use crate::lab::support::host::is_isolated;
+use crate::lab::support::host::{is_installed, is_isolated};
 use crate::support::command::must;
 
 fn give_up(capability: CapabilitySet) {
@@ -39,6 +39,23 @@ fn ping_works_through_a_raw_or_a_ping_socket_or_says_how_to_allow_it() {
     probe("ping: 127.0.0.1").error("net.ipv4.ping_group_range");
     set("ping_group_range", "0 0");
     works();
+}
+
+#[test]
+fn ping_warns_of_more_loss_than_expected() {
+    if !is_installed("/usr/sbin/nft") || !is_isolated() {
+        return;
+    }
+    let ping =
+        |loss: &str| probe(&format!("ping: 127.0.0.2, timeout: 3s, expect: {{loss: {loss}}}"));
+    ping("0%").up("reply from 127.0.0.2");
+    must(&[], "nft add table ip lossy");
+    must(&[], "nft add chain ip lossy in { type filter hook input priority 0 ; }");
+    must(&[], "nft add rule ip lossy in icmp type echo-request icmp sequence 0-11 drop");
+    ping("55%").warning("60%");
+    ping("60%").up("reply from 127.0.0.2");
+    must(&[], "nft add rule ip lossy in icmp type echo-request drop");
+    ping("100%").down("no reply");
 }
 
 #[test]
