@@ -44,7 +44,7 @@ impl MonitoringRoutes {
         };
         let context = self.monitor.probe_context();
         let ending = match check.token.as_ref().map(|it| context.reveal(it)) {
-            None => is_local.then(|| rest.to_owned()),
+            None => is_local.then(|| ending_without_token(request, rest)),
             Some(Ok(token)) => authorized_ending(request, rest, &token),
             Some(Err(why)) if is_local => return unavailable(&why),
             Some(Err(_)) => return unavailable("cannot read the token: run `quorate doctor`"),
@@ -100,6 +100,16 @@ fn authorized_ending(request: &HttpRequest<'_>, rest: &str, token: &str) -> Opti
         Some(end) if beat_report::is_suffix(rest.trim_matches('/')) => Some([rest, end].concat()),
         Some(end) => Some([in_path.unwrap_or(rest), end].concat()),
     }
+}
+
+/// The same for a check without a token, whose URL may still have one. A token may contain slashes,
+/// so its last segment counts only if that is a known suffix.
+fn ending_without_token(request: &HttpRequest<'_>, rest: &str) -> String {
+    let given = request.raw_parameter("token").map(percent_decoded).unwrap_or_default();
+    let (path, query) = given.split_once('?').unwrap_or((&given, ""));
+    let last = path.trim_end_matches('/').rsplit_once('/').map(|(_, last)| last);
+    let suffix = last.filter(|it| beat_report::is_suffix(it)).unwrap_or_default();
+    if given.is_empty() { rest.to_owned() } else { format!("{rest}/{suffix}?{query}") }
 }
 
 /// What follows `token` at the start of `text`. The token may contain slashes.

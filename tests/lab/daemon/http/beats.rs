@@ -53,6 +53,8 @@ fn a_beat_needs_its_token_or_a_local_program_and_may_report_a_failure() {
         (format!("{curl} '{dump}?token={TOKEN}?status=down&msg=gone'"), 1, Some("gone")),
         (format!("{curl} http://{bravo}/beat/db/123"), 3, None),
         (format!("{curl} http://{bravo}/beat/db/123?token=123"), 3, Some("exit code 123")),
+        (format!("{curl} '{open}?token={TOKEN}'"), 0, None),
+        (format!("{curl} -d stale '{open}?token={TOKEN}/fail?rid=7'"), 0, Some("stale")),
     ] {
         assert_eq!(run(&[], ["sh", "-c", &line]).printed(), "OK", "{line}");
         let state = failure.map_or("up", |_| "down");
