@@ -3,7 +3,8 @@
 //! A job that runs every few seconds must not cause a commit each time. So a master knows the last
 //! beat, the record only one of every ten minutes, and a new master assumes the latest time at
 //! which its predecessor could have had another one. From then on the wait is measured on the
-//! monotonic clock, so a time of day that jumps makes no beat late (M14).
+//! monotonic clock, so a time of day that jumps makes no beat late (M14). The master records
+//! its assumption, so that further changes of master do not postpone the alert again (M29).
 //!
 //! With a schedule, a beat makes the next one due at the following time of that schedule. A beat
 //! that moves this time beyond those ten minutes is always recorded, or a new master could not tell
@@ -26,8 +27,10 @@ use crate::identity::{Renames, rename_keys};
 use crate::mutant::{MonitorRule, keeps};
 use crate::record::{CheckState, Record, SubjectState};
 use crate::reports::SILENT_AFTER;
+use crate::roster::Roster;
 use crate::time::{Now, in_words};
 use crate::verdict::CheckVerdict;
+use crate::voters::VACANCY_MIN;
 
 /// A beat that changes nothing is recorded if the recorded one is this much older.
 const RECORD_INTERVAL: Duration = Duration::from_secs(600);
@@ -131,6 +134,10 @@ pub(super) struct Beats {
     waits: BTreeMap<Name, Wait>,
     /// For checks with a start or a log line.
     runs: BTreeMap<Name, RunProgress>,
+    /// Whether this node saw no master shortly before it took over, as after a restart of all nodes.
+    follows_vacancy: bool,
+    /// Whether all voters maintain [`SubjectState::beat_bound`], if that is known.
+    knows_bounds: Option<bool>,
 }
 
 /// A time that may be before this mastership.
@@ -176,7 +183,15 @@ impl RunProgress {
 impl Beats {
     pub(super) fn new(took_over: Now) -> Self {
         let (latest, waits, runs) = Default::default();
-        Self { took_over, latest, waits, runs }
+        Self { took_over, latest, waits, runs, follows_vacancy: false, knows_bounds: None }
+    }
+
+    /// Takes what this node knows of the voters and of the previous master.
+    pub(super) fn observe(&mut self, roster: &Roster) {
+        let (from, until) = roster.vacancy(self.took_over.local);
+        self.follows_vacancy =
+            roster.has_judge() && from.is_none_or(|from| until.since(from) >= VACANCY_MIN);
+        self.knows_bounds = roster.knows_beat_bounds;
     }
 
     /// A beat has arrived, possibly with a failure of the job.
@@ -192,6 +207,7 @@ impl Beats {
         if let Some(run) = self.runs.get_mut(name) {
             run.started = None;
         }
+        state.beat_bound.take_if(|_| keeps(MonitorRule::BeatLiftsBound));
         let now = now.wall;
         let is_covered = state.beat.is_some_and(|last| {
             let covered = due_after(check, last).max(Some(last.after(RECORD_INTERVAL)));
@@ -253,6 +269,8 @@ impl Beats {
         if state.beat_failure.is_some() || lacks_zone {
             return CheckVerdict::Down;
         }
+        // Whether the check is in time only if an earlier master had a beat that is not recorded.
+        let mut is_assumed = false;
         let (wait, due, in_time) = match (state.beat, self.latest.get(name)) {
             (Some(_), Some(&seen)) => {
                 (Wait { from: seen.wall, seen }, due_after(check, seen.wall), CheckVerdict::Up)
@@ -262,7 +280,8 @@ impl Beats {
             }
             (Some(recorded), None) => {
                 let covered = recorded.after(RECORD_INTERVAL);
-                let last = covered.min(self.took_over.wall);
+                let last = self.latest_possible(state, covered);
+                is_assumed = now.wall.since(due_after(check, recorded).unwrap_or(recorded)) > limit;
                 let due = due_after(check, last).min(Some(covered)).max(due_after(check, recorded));
                 (self.wait(name, last, now), due, CheckVerdict::Up)
             }
@@ -278,7 +297,15 @@ impl Beats {
             run.is_late = is_late;
             run.started.is_some()
         });
-        if !is_late || is_running && !state.is_failing && state.state != CheckState::Unreachable {
+        let is_assumed = is_assumed && keeps(MonitorRule::AssumedBeatIsUnknown);
+        let is_unwitnessed = self.follows_vacancy || state.state == CheckState::Unknown;
+        if is_running && !state.is_failing && state.state != CheckState::Unreachable {
+            in_time
+        } else if is_assumed && state.state == CheckState::Unreachable {
+            if is_settling { CheckVerdict::Undecided } else { CheckVerdict::Down }
+        } else if is_assumed && is_unwitnessed && (!is_late || is_settling) {
+            CheckVerdict::Unknown
+        } else if !is_late {
             in_time
         } else if is_settling {
             CheckVerdict::Undecided
@@ -303,6 +330,21 @@ impl Beats {
         rename_keys(&mut self.latest, |name| renames.checks.get(name).cloned());
         rename_keys(&mut self.waits, |name| renames.checks.get(name).cloned());
         rename_keys(&mut self.runs, |name| renames.checks.get(name).cloned());
+    }
+
+    /// The latest time at which an earlier master can have had a beat. It would have recorded one
+    /// after `covered`.
+    fn latest_possible(&self, state: &mut SubjectState, covered: WallTime) -> WallTime {
+        let took_over = self.took_over.wall;
+        match self.knows_bounds {
+            Some(true) if took_over < covered && keeps(MonitorRule::BeatBound) => {
+                state.beat_bound.get_or_insert(took_over);
+            }
+            // A master of an earlier release takes beats without lifting the bound.
+            Some(false) => state.beat_bound = None,
+            Some(true) | None => {}
+        }
+        state.beat_bound.unwrap_or(took_over).min(covered)
     }
 
     /// The wait of the check `name` since `from`.

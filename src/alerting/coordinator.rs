@@ -77,6 +77,7 @@ impl Coordinator {
     /// Takes what this node knows of the voters, for the next steps.
     pub fn observe(&mut self, roster: &Roster) {
         self.voter_tracker.roster.clone_from(roster);
+        self.tracker.beats.observe(roster);
     }
 
     /// Sets the nodes that may be asked to send (N8).

@@ -262,6 +262,7 @@ impl Record {
         if let Some(state) = self.states.get_mut(&Subject::Check(name.clone(), None)) {
             (state.beat, state.beat_failure, state.beat_started, state.beat_log) =
                 Default::default();
+            state.beat_bound = None;
             state.warning.is_raised = false;
             if !state.is_failing && state.state != CheckState::Paused {
                 (state.state, state.since) = (CheckState::Unknown, now);

@@ -174,7 +174,7 @@ impl IncidentTracker {
         let first = if check.is_paused { CheckState::Paused } else { CheckState::Unknown };
         let state = record.states.entry(subject.clone()).or_insert_with(|| new(first));
         if check.is_paused != (state.state == CheckState::Paused) {
-            *state = new(first);
+            *state = SubjectState { reach: state.reach.take(), ..new(first) };
         }
         let uplink = evidence.uplink.filter(|_| !state.is_beside_uplink);
         let evidence = &Evidence { uplink, ..*evidence };

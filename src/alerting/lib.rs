@@ -42,6 +42,7 @@ pub mod message;
 pub mod mutant;
 // on every node
 pub mod schedule;
+pub mod common_cause;
 pub mod reports;
 pub mod clock;
 pub mod currency;

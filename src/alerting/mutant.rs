@@ -116,6 +116,12 @@ pub enum MonitorRule {
     Overrun,
     /// M23: a beat that serves a time of its schedule is recorded, unless the next one is near.
     ScheduledBeatRecorded,
+    /// M29: a master records the latest time at which an earlier master can have had a beat.
+    BeatBound,
+    /// M29: the next beat removes that time from the record.
+    BeatLiftsBound,
+    /// M29: after a time without a master, an assumed beat does not make a check up.
+    AssumedBeatIsUnknown,
     /// M24: the start of a job is recorded.
     StartRecorded,
     /// M24: once a result is late, another start does not extend the wait.

@@ -288,6 +288,9 @@ pub struct SubjectState {
     /// The last recorded beat. Of frequent beats, one in ten minutes is recorded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub beat: Option<WallTime>,
+    /// A time since which no master has had a beat, recorded or not (M29).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub beat_bound: Option<WallTime>,
     /// The failure that this beat reported.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub beat_failure: Option<Arc<str>>,
@@ -867,7 +870,7 @@ impl Record {
     fn past_times(&mut self, mut visit: impl FnMut(&mut WallTime)) {
         for state in self.states.values_mut() {
             visit(&mut state.since);
-            state.beat_started.iter_mut().for_each(&mut visit);
+            state.beat_started.iter_mut().chain(&mut state.beat_bound).for_each(&mut visit);
             state.changes.iter_mut().chain(&mut state.beat).for_each(&mut visit);
             state.warning.changes.iter_mut().for_each(&mut visit);
         }

@@ -28,6 +28,8 @@ pub struct ClusterSample {
     pub is_upgraded: Option<bool>,
     /// The same for warnings.
     pub knows_warnings: Option<bool>,
+    /// The same for the bound on the last beat (M29).
+    pub knows_beat_bounds: Option<bool>,
     /// Whether this node has learned that the cluster goes on without it.
     pub is_removed: bool,
     /// The former masters that may still hold something, and for which no master waits.
@@ -99,6 +101,7 @@ pub struct Roster {
     pub(super) master: Option<Name>,
     pub(super) is_upgraded: Option<bool>,
     pub(super) knows_warnings: Option<bool>,
+    pub(super) knows_beat_bounds: Option<bool>,
     pub(super) is_removed: bool,
     pub(super) holders: Vec<Name>,
     pub(super) small: Vec<Name>,
@@ -136,6 +139,7 @@ impl Roster {
         self.voters = sample.voters.into_iter().map(known).collect();
         (self.master, self.is_upgraded) = (sample.master, sample.is_upgraded);
         (self.knows_warnings, self.is_removed) = (sample.knows_warnings, sample.is_removed);
+        self.knows_beat_bounds = sample.knows_beat_bounds;
         (self.holders, self.small) = (sample.holders, sample.small);
         let ended = self.current.take_if(|it| Some(&it.judge) != sample.judge.as_ref());
         self.previous = ended.filter(Tenure::counts).or(self.previous.take());

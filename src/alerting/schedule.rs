@@ -76,10 +76,11 @@ impl ProbeSchedule {
         }
     }
 
-    /// The same, unless this node has also found `outcome`, or one of the two is no finding.
+    /// The same, unless this node has also found `outcome`, or that is no finding. An error of
+    /// this node may have passed, like an overload, and its vote may be needed.
     pub fn hurry_unless(&mut self, outcome: ProbeOutcome, time: LocalTime) {
         let own = self.confirmed.as_ref().map_or(outcome, |known| known.result.outcome);
-        if own != outcome && ![own, outcome].contains(&ProbeOutcome::Error) {
+        if own != outcome && outcome != ProbeOutcome::Error {
             self.hurry(time);
         }
     }

@@ -17,7 +17,7 @@ use crate::time::{Now, in_words};
 use crate::{incidents, notify};
 
 /// A shorter time without a master is a failover, and is not recorded.
-const VACANCY_MIN: Duration = Duration::from_secs(10);
+pub(super) const VACANCY_MIN: Duration = Duration::from_secs(10);
 const VACANCIES_KEPT: usize = 4;
 
 /// The part of the record that is about the cluster itself. Releases before 0.7 drop it.

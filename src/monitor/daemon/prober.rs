@@ -6,6 +6,7 @@ use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_alerting::common_cause::CommonCause;
 use quorate_alerting::config::{CheckMode, CheckPolicy};
 use quorate_alerting::observation::{ProbeOutcome, ProbeResult};
 use quorate_alerting::record::{CheckState, Subject};
@@ -29,7 +30,7 @@ const RUNNING_MAX: usize = 256;
 /// File descriptors of the limit for each of them: twice what one needs, so that at least half
 /// remain for the election.
 const FILES_PER_PROBE: u64 = 16;
-/// The time between the first probes of new checks.
+/// The time between the first probes of new checks, and between those of a round (M30).
 const FIRST_PROBE_SPACING: Duration = Duration::from_millis(20);
 /// Probes start at most this often, all that are due together.
 const START_INTERVAL: Duration = Duration::from_millis(100);
@@ -50,6 +51,8 @@ pub(super) struct Prober {
     monitor: Arc<Monitor>,
     checks: BTreeMap<Name, ProbedCheck>,
     uplink: Option<Name>,
+    failures: CommonCause,
+    recoveries: CommonCause,
     running: usize,
     running_max: usize,
     may_start: LocalTime,
@@ -64,6 +67,8 @@ impl Prober {
             monitor: Arc::clone(monitor),
             checks: BTreeMap::new(),
             uplink: None,
+            failures: CommonCause::default(),
+            recoveries: CommonCause::default(),
             running: 0,
             running_max: affordable.clamp(1, RUNNING_MAX),
             may_start: LocalTime(0),
@@ -220,6 +225,40 @@ impl Prober {
             }
         }
         failing_here.iter().for_each(|name| self.hurry_dependencies(name, time));
+        self.hurry_for_common_cause(old, new, time);
+    }
+
+    /// Probes the checks with long intervals when several others have failed or recovered (M30).
+    fn hurry_for_common_cause(
+        &mut self,
+        old: &CommittedState,
+        new: &CommittedState,
+        mut time: LocalTime,
+    ) {
+        let (mut have_failed, mut have_recovered) = (false, false);
+        for (subject, state) in &new.shown.record.states {
+            let Some((name, before)) = subject.check().zip(old.shown.record.states.get(subject))
+            else {
+                continue;
+            };
+            match (before.is_failing, state.is_failing) {
+                (false, true) => have_failed |= self.failures.note_change(name, time),
+                (true, false) => have_recovered |= self.recoveries.note_change(name, time),
+                (false, false) | (true, true) => {}
+            }
+        }
+        let covered = self.checks.values_mut().filter(|it| CommonCause::covers(it.policy.every));
+        for schedule in covered.filter_map(|it| it.schedule.as_mut()) {
+            let may_follow = match schedule.observation().map(|it| it.result.outcome) {
+                Some(ProbeOutcome::Up | ProbeOutcome::Warning) => have_failed,
+                Some(ProbeOutcome::Down) => have_recovered,
+                Some(ProbeOutcome::Error) | None => false,
+            };
+            if may_follow {
+                schedule.hurry(time);
+                time = time.after(FIRST_PROBE_SPACING);
+            }
+        }
     }
 
     /// The failure of a check counts only once its dependencies were probed after it (M5).

@@ -144,6 +144,7 @@ fn sample(driver: &Driver, now: WallTime) -> ClusterSample {
         judge: judge.map(name),
         is_upgraded: level.map(|level| level >= FeatureLevel::RECORDS),
         knows_warnings: level.map(|level| level >= FeatureLevel::WARNINGS),
+        knows_beat_bounds: level.map(|level| level >= FeatureLevel::UPLINK),
         is_removed: driver.accepted().config.members.find(&status.node).is_none()
             || driver.network().is_some_and(|network| network.is_removed()),
     }

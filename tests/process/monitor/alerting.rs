@@ -220,3 +220,26 @@ impl Unreachable {
         self.socket
     }
 }
+
+/// M30
+#[test]
+fn checks_with_long_intervals_fail_and_recover_together_with_three_others() {
+    let cluster = Cluster::of(1);
+    cluster.settles();
+    let node = &cluster.nodes[0];
+    let shop = Shop::told_by(node, |url| {
+        let checks = (0..9).map(|index| {
+            let every = if index < 3 { "1s" } else { "15m" };
+            format!("  - {{name: c{index}, http: \"{url}/\", every: {every}, confirm: 200ms}}\n")
+        });
+        format!("checks:\n{}", checks.collect::<Vec<_>>().concat())
+    });
+    for state in ["up", "down", "up"] {
+        shop.set_down(state == "down");
+        eventually(&format!("all checks are {state}"), || {
+            let record = decode_record(stored(node)?.committed.attached()).unwrap();
+            (record.states.values().filter(|it| it.state.word() == state).count() == 9)
+                .then_some(())
+        });
+    }
+}

@@ -95,6 +95,7 @@ impl Run {
         if world.master.is_none() && may_lead(world, node) && right_clocks >= 2 {
             world.elect(node);
         }
+        world.learn_releases(Some(true));
         for index in 0..world.targets.len() {
             let check = world.check(index);
             let is_job = matches!(world.config.checks[&check].mode, CheckMode::Beat(_));

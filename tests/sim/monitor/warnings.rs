@@ -92,12 +92,18 @@ pub(super) fn run_seed(seed: u64) -> [usize; 5] {
 }
 
 impl World {
-    /// The master learns whether all voters know warnings.
-    pub(crate) fn learn_releases(&mut self, knows_warnings: Option<bool>) {
+    /// The master learns whether all voters know warnings and the bounds of beats.
+    pub(crate) fn learn_releases(&mut self, is_current: Option<bool>) {
         let Some(node) = self.master.as_ref().map(|master| master.node) else { return };
         let mut roster = Roster::new(node_name(node));
-        roster
-            .observe(ClusterSample { knows_warnings, ..Default::default() }, self.now(node).local);
+        roster.observe(
+            ClusterSample {
+                knows_warnings: is_current,
+                knows_beat_bounds: is_current,
+                ..Default::default()
+            },
+            self.now(node).local,
+        );
         self.master.as_mut().unwrap().coordinator.observe(&roster);
     }
 }

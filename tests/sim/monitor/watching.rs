@@ -182,6 +182,7 @@ impl WatchedWorld {
             master,
             is_upgraded: knows_all.then(|| self.watchers.iter().all(|it| !it.is_outdated)),
             knows_warnings: knows_all.then(|| self.watchers.iter().all(|it| !it.is_outdated)),
+            knows_beat_bounds: knows_all.then(|| self.watchers.iter().all(|it| !it.is_outdated)),
             is_removed: self.watchers[node].is_removed,
             small: Vec::new(),
             holders: (0..self.watchers.len())

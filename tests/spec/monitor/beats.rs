@@ -1,4 +1,4 @@
-//! Jobs with a schedule, and jobs that report their start (M23, M24).
+//! Jobs with a schedule, and jobs that report their start (M23, M24); beats through restarts (M29).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +12,8 @@ use crate::config::{CheckMode, CheckPolicy};
 use crate::mutant::MonitorRule;
 use crate::record::{CheckState, Subject};
 use crate::sim::monitor::edits::Rename;
-use crate::sim::monitor::world::{World, config, true_time};
+use crate::sim::monitor::watching::{self, WatchedWorld};
+use crate::sim::monitor::world::{World, check_name, config, true_time};
 
 const GRACE_S: u64 = 60;
 
@@ -213,4 +214,98 @@ fn frequent_starts_cause_few_commits_and_a_pause_forgets_a_run() {
     world.edit(|config| check(config, 0).is_paused = false);
     world.run_for(30);
     assert_eq!(world.told(0), NOTHING);
+}
+
+/// Three voters, and a job with a period of 100 s that has just succeeded.
+fn watched_job() -> WatchedWorld {
+    let mut config = watching::config(3, 1);
+    let job = check(&mut config, 0);
+    (job.mode, job.nodes) = (CheckMode::Beat(Duration::from_secs(100)), [].into());
+    let mut world = WatchedWorld::new(config);
+    world.run_for(10);
+    world.beat_and_run_for(10);
+    world
+}
+
+impl WatchedWorld {
+    fn beat_and_run_for(&mut self, seconds: u64) {
+        let check = self.check(0);
+        self.command(MonitorCommand::Beat { check, failure: None });
+        self.run_for(seconds);
+    }
+
+    fn restart_all_and_run_for(&mut self, seconds: u64) {
+        (0..3).for_each(|node| self.crash(node));
+        (0..3).for_each(|node| self.start(node));
+        self.run_for(seconds);
+    }
+}
+
+/// M29
+#[test]
+fn only_the_first_restart_postpones_a_missing_beat_once_all_voters_are_upgraded() {
+    shows(&[MonitorRule::BeatBound], || {
+        for (is_outdated, state) in [(false, CheckState::Down), (true, CheckState::Unknown)] {
+            let mut world = watched_job();
+            world.watchers[2].is_outdated = is_outdated;
+            (0..3).for_each(|_| world.restart_all_and_run_for(40));
+            assert_eq!(world.state(0), state);
+        }
+    });
+}
+
+/// M29
+#[test]
+fn a_job_that_beats_between_restarts_is_never_late() {
+    shows(&[MonitorRule::BeatLiftsBound], || {
+        let mut world = watched_job();
+        for _ in 0..8 {
+            world.restart_all_and_run_for(30);
+            world.beat_and_run_for(30);
+        }
+        assert_eq!((world.state(0), world.told.len()), (CheckState::Up, 0));
+    });
+}
+
+/// M29
+#[test]
+fn a_beat_that_became_overdue_while_no_node_ran_is_unknown_and_then_down() {
+    shows(&[MonitorRule::AssumedBeatIsUnknown], || {
+        let mut world = watched_job();
+        (0..3).for_each(|node| world.crash(node));
+        world.run_for(200);
+        world.restart_all_and_run_for(10);
+        assert_eq!(world.state(0), CheckState::Unknown);
+        world.run_for(110);
+        assert_eq!(world.state(0), CheckState::Down);
+        world.restart_all_and_run_for(10);
+        assert_eq!((world.state(0), world.told.len()), (CheckState::Down, 1));
+    });
+}
+
+/// M29
+#[test]
+fn a_frequent_beat_stays_up_through_a_failover() {
+    let mut world = watched_job();
+    (0..5).for_each(|_| world.beat_and_run_for(40));
+    world.crash(0);
+    world.run_for(20);
+    assert_eq!(world.state(0), CheckState::Up);
+}
+
+/// M29
+#[test]
+fn a_missing_beat_behind_a_failed_dependency_stays_unreachable_through_a_failover() {
+    shows(&[MonitorRule::AssumedBeatIsUnknown], || {
+        let mut config = config(3, 2, 1);
+        let job = check(&mut config, 0);
+        (job.mode, job.nodes) = (CheckMode::Beat(Duration::from_secs(60)), [].into());
+        job.needs = [check_name(1)].into();
+        let mut world = settled(3, config);
+        world.beat();
+        world.down_for(1, 100);
+        world.fail_over();
+        world.run_for(20);
+        assert_eq!(world.state(0), CheckState::Unreachable);
+    });
 }

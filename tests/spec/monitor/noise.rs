@@ -2,10 +2,16 @@
 
 use std::time::Duration;
 
+use quorate_protocol::time::LocalTime;
+
 use super::{NOTHING, check, contact, settled, shows};
+use crate::common_cause::CommonCause;
 use crate::mutant::MonitorRule;
 use crate::noise::{HOURLY_INCIDENTS_MAX, SUMMARY_INTERVAL};
+use crate::observation::{ProbeOutcome, ProbeResult};
+use crate::schedule::ProbeSchedule;
 use crate::sim::monitor::world::{World, check_name, config};
+use crate::time::Now;
 
 /// One node, and a contact that people read.
 fn with_phone(checks: usize) -> World {
@@ -95,4 +101,28 @@ fn a_check_that_has_flapped_only_during_planned_work_alerts_nobody() {
         world.run_for(1800);
         assert_eq!(world.told(0), NOTHING);
     });
+}
+
+/// M30
+#[test]
+fn three_checks_that_change_within_a_minute_cause_one_round_of_probes() {
+    let mut cause = CommonCause::default();
+    let changes =
+        [(0, "a"), (1, "a"), (2, "b"), (70, "c"), (71, "a"), (72, "b"), (73, "d"), (140, "e")];
+    let rounds = changes
+        .into_iter()
+        .filter(|(second, name)| cause.note_change(&(*name).into(), LocalTime(second * 1000)));
+    assert_eq!(rounds.collect::<Vec<_>>(), [(72, "b")]);
+}
+
+#[test]
+fn a_node_whose_last_probe_could_not_run_probes_again_when_another_sees_a_failure() {
+    let (mut config, now) = (config(3, 1, 1), Now::default());
+    let check = check(&mut config, 0);
+    let mut schedule = ProbeSchedule::new("shop", check, &check.nodes[0], now.local).unwrap();
+    schedule.begin(now);
+    schedule.finish(check, ProbeResult::new(ProbeOutcome::Error, "busy"), now);
+    assert!(schedule.due() > Some(now.local));
+    schedule.hurry_unless(ProbeOutcome::Down, now.local);
+    assert_eq!(schedule.due(), Some(now.local));
 }

@@ -89,3 +89,15 @@ fn neither_an_edit_nor_an_upgrade_ends_an_outage_that_one_node_does_not_see() {
     world.run_for(30);
     assert_eq!(world.told(0), ["t0000 down"]);
 }
+
+/// M27
+#[test]
+fn nodes_keep_their_votes_through_a_pause() {
+    let mut world = settled(3, config(3, 1, 1));
+    world.edit(|config| check(config, 0).is_paused = true);
+    world.run_for(10);
+    world.targets[0].hidden_from = vec![1, 2];
+    world.edit(|config| check(config, 0).is_paused = false);
+    world.run_for(30);
+    assert_eq!(world.told(0), ["t0000 down"]);
+}
