@@ -111,7 +111,7 @@ impl Conversion {
             }
         }
         if let Ok(entry) = &mut drafted {
-            entry.follow_redirects();
+            entry.move_partial_login_to_header().follow_redirects();
             if names.is_empty() && notify.iter().any(|(sign, _)| sign.is_empty()) {
                 entry.note("none of its contacts was converted, so it alerts the default contacts");
             }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use base64ct::{Base64, Encoding};
 use quorate_alerting::config::NAME_BYTES_MAX;
 use quorate_config::settings::duration;
 use quorate_config::settings::spelling::targets::split_login;
@@ -106,6 +107,25 @@ impl EntryDraft {
             table.text("Content-Type", content_type);
         }
         self.nest("headers", &mut table)
+    }
+
+    /// Makes a `user` without a `password`, or the reverse, the header of basic authentication
+    /// (RFC 7617). Many APIs take their key in that way, and the two keys are only valid together.
+    pub(super) fn move_partial_login_to_header(&mut self) -> &mut Self {
+        let value = |key| self.entries.iter().find(|it| it.0 == key).map(|it| &it.1);
+        let login = match (value("user"), value("password")) {
+            (Some(YamlValue::Word(user)), None) => format!("{user}:"),
+            (None, Some(YamlValue::Word(password))) => format!(":{password}"),
+            _ => return self,
+        };
+        let mut headers = Self::default();
+        if let Some(YamlValue::Table(others)) = value("headers") {
+            headers.entries.clone_from(others);
+        }
+        headers
+            .text("Authorization", &format!("Basic {}", Base64::encode_string(login.as_bytes())));
+        self.entries.retain(|it| it.0 != "user" && it.0 != "password");
+        self.nest("headers", &mut headers)
     }
 
     /// Refers to secret files in place of the other tool's. `pairs` has words `OURS=THEIRS`.

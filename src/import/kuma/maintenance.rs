@@ -11,9 +11,14 @@ use crate::foreign::Foreign;
 
 const WEEKDAYS: [&str; 8] = ["Sun", "Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"];
 
-/// None if it is paused or has ended. `server_zone` is empty if it is not known.
+/// Whether it lasts until it is ended by hand, like the pause of a check.
+pub(super) fn is_manual(row: &Foreign) -> bool {
+    row.text("strategy") == "manual" && !row.is_off("active")
+}
+
+/// None if it is paused, manual or has ended. `server_zone` is empty if it is not known.
 pub(super) fn window(row: &Foreign, server_zone: &str) -> Result<Option<EntryDraft>, String> {
-    if row.is_off("active") {
+    if row.is_off("active") || is_manual(row) {
         return Ok(None);
     }
     let zone = match row.text("timezone") {
@@ -29,10 +34,7 @@ pub(super) fn window(row: &Foreign, server_zone: &str) -> Result<Option<EntryDra
     let (from, until) =
         (unix_s(row.text("start_date"), zone)?, unix_s(row.text("end_date"), zone)?);
     let now = clock::read().wall_ns / 1_000_000_000;
-    match (strategy, from, until) {
-        ("manual", ..) => {
-            Err("it lasts until it is ended by hand; use `quorate silence`".to_owned())
-        }
+    let mut window = match (strategy, from, until) {
         (_, _, Some(until)) if until < now => Ok(None),
         ("single", Some(from), Some(until)) => {
             let mut window = EntryDraft::default();
@@ -44,7 +46,15 @@ pub(super) fn window(row: &Foreign, server_zone: &str) -> Result<Option<EntryDra
             "it is not a daily, weekly or monthly window of at most a day".to_owned()
         }),
         _ => Err("a recurring window cannot begin or end on a date".to_owned()),
+    }?;
+    // `getTimezone` in server/uptime-kuma-server.js prefers the variable to the setting.
+    if let Some(window) = &mut window
+        && row.has("timezone")
+        && row.text("timezone") != zone
+    {
+        window.note(&format!("it is in {zone}; change that if uptime-kuma runs with another TZ"));
     }
+    Ok(window)
 }
 
 fn recurring(row: &Foreign, zone: &str) -> Option<EntryDraft> {

@@ -2,18 +2,24 @@
 //! a backup of 1.x, which is first brought into the form of the database.
 
 mod monitors;
+mod schedule;
+mod http;
+mod response;
+mod expiry;
+mod recipients;
 mod notifications;
+mod liquid;
 mod maintenance;
 mod pages;
 
 use std::collections::BTreeMap;
 use std::mem;
 
+use self::expiry::WarningDays;
 use self::pages::StatusPages;
+use self::recipients::Recipients;
 use super::conversion::Conversion;
-use super::draft::EntryDraft;
 use super::foreign::{Foreign, is_among};
-use super::urls;
 
 /// The tables that are read. `sqlite3 -json` does not name them, so each has a column by which its
 /// rows are recognized, in this order.
@@ -62,30 +68,21 @@ struct Tables<'a> {
     proxies: Rows<'a>,
     docker_hosts: Rows<'a>,
     settings: Rows<'a>,
-    /// How long before a certificate expires the first notification is sent.
-    certificate_days: String,
+    certificate_days: WarningDays,
 }
 
 impl<'a> Tables<'a> {
     fn of(root: &'a Foreign) -> Self {
         let [monitors, proxies, docker_hosts] =
             ["monitor", "proxy", "docker_host"].map(|table| Rows::of(root, table, "id"));
-        let (settings, certificate_days) = (Rows::of(root, "setting", "key"), String::new());
+        let (settings, certificate_days) =
+            (Rows::of(root, "setting", "key"), WarningDays::default());
         let tables = Self { monitors, proxies, docker_hosts, settings, certificate_days };
-        Self { certificate_days: tables.days("tlsExpiryNotifyDays"), ..tables }
+        Self { certificate_days: WarningDays::of(&tables, "tlsExpiryNotifyDays"), ..tables }
     }
 
     fn setting(&self, key: &str) -> Option<Foreign> {
         Foreign::json(self.settings.row(key)?.text("value"))
-    }
-
-    /// The longest of the periods in a setting, whose default is 7, 14 and 21 days.
-    fn days(&self, key: &str) -> String {
-        let days = self.setting(key).unwrap_or_default().children;
-        format!(
-            "{}d",
-            days.iter().filter_map(|it| it.value.parse::<u64>().ok()).max().unwrap_or(21)
-        )
     }
 
     /// For each monitor, the values of `column` in the rows of `links` that refer to it.
@@ -130,14 +127,20 @@ pub(super) fn convert(root: &mut Foreign, conversion: &mut Conversion) {
             .notes
             .add_general("the file: it has no notifications, so no check has a contact");
     }
+    let (tables, windows) = (Tables::of(root), Rows::of(root, "maintenance", "id"));
+    let recipients = Recipients::of(root, &tables);
     for row in root.items("notification") {
         let config = row.find("config").unwrap_or(row);
-        let drafted = notifications::contact(config);
+        let mut drafted = notifications::contact(config);
+        if let Ok(contact) = &mut drafted {
+            contact.seconds("repeat", Some(recipients.repeat_s(row.text("id"))));
+        }
         conversion.contact(config, [row.text("id"), row.text("name")], drafted);
     }
-    let (tables, windows) = (Tables::of(root), Rows::of(root, "maintenance", "id"));
     let mut pages = StatusPages::of(root, &tables);
-    let names = add_checks(root, &tables, &mut pages, conversion);
+    let names = add_checks(root, &tables, &recipients, &mut pages, conversion);
+    expiry::add_domains(root, &tables, &recipients, conversion);
+    recipients.note_groups(conversion);
     let mut covered = vec![Vec::new(); windows.0.len()];
     let linked = tables.linked(root.items("monitor_maintenance"), "maintenance_id");
     for (place, name) in names {
@@ -151,34 +154,42 @@ pub(super) fn convert(root: &mut Foreign, conversion: &mut Conversion) {
     let zone = tables.setting("serverTimezone").unwrap_or_default().value;
     for (row, checks) in windows.0.iter().zip(covered).filter(|it| !it.1.is_empty()) {
         if let Some(drafted) = maintenance::window(row, &zone).transpose() {
+            for note in drafted.iter().flat_map(|it| &it.notes) {
+                conversion.notes.add("maintenance window", row.text("title"), note);
+            }
             conversion.silence(row.text("title"), drafted, &checks);
         }
     }
     pages.add(&tables, conversion);
+    if is_backup {
+        conversion.lose("maintenance and status pages, which a backup lacks; kuma.db has them");
+    }
+    if tables.monitors.0.iter().any(|it| is_among(it.text("type"), "http keyword json-query")) {
+        conversion.notes.add_general(
+            "the file: the default User-Agent is now quorate/VERSION; change firewall rules that \
+             admit Uptime-Kuma by its name",
+        );
+    }
 }
 
 /// Adds the monitors, and returns the place and the name of each that became a check.
 fn add_checks(
     root: &Foreign,
     tables: &Tables<'_>,
+    recipients: &Recipients<'_>,
     pages: &mut StatusPages<'_>,
     conversion: &mut Conversion,
 ) -> Vec<(usize, String)> {
     let tags = Rows::of(root, "tag", "id");
-    let mut notified = tables.linked(root.items("monitor_notification"), "notification_id");
     let tagged = tables.linked(root.items("monitor_tag"), "tag_id");
-    let mut domains = Rows::of(root, "domain_expiry", "domain");
+    let windows = Rows::of(root, "maintenance", "id");
+    let maintained = tables.linked(root.items("monitor_maintenance"), "maintenance_id");
     let (all, mut names) = (tables.monitors.0, Vec::new());
-    for (monitor, ids) in all.iter().zip(&mut notified) {
-        let chosen = monitor.items("notification_idlist").iter().filter(|it| it.value != "false");
-        ids.extend(chosen.map(|it| if it.key.is_empty() { &*it.value } else { &*it.key }));
-    }
     for (place, monitor) in all.iter().enumerate().filter(|it| it.1.text("type") != "group") {
-        // A group is down while one of its monitors is, so its contacts are theirs too.
-        let lineage = tables.lineage(place);
-        let notify: Vec<_> =
-            lineage.iter().flat_map(|it| &notified[*it]).map(|id| ("", *id)).collect();
-        let is_paused = lineage.iter().any(|it| all[*it].is_off("active"));
+        let ids = tables.lineage(place).into_iter().flat_map(|it| &maintained[it]);
+        let manual = ids.filter_map(|id| windows.row(id)).find(|it| maintenance::is_manual(it));
+        // Pausing a group does not stop its monitors (`pauseMonitor` in server/server.js).
+        let is_paused = monitor.is_off("active") || manual.is_some();
         let own_tags =
             tagged[place].iter().filter_map(|id| tags.row(id)).chain(monitor.items("tags"));
         let own_tags: Vec<_> = own_tags.map(|tag| tag.text("name")).collect();
@@ -187,33 +198,17 @@ fn add_checks(
             check.tags(&own_tags);
             check.description(monitor.text("description"));
             check.switch("public", pages.is_on_main_page(place)).switch("paused", is_paused);
+            recipients.note_reminders(&mut check, place);
+            if let Some(title) = manual.map(|it| it.text("title")) {
+                check.note(&format!("paused for the maintenance `{title}`; resume it afterwards"));
+            }
             check
         });
+        let notify = recipients.of_outage(place);
         let name = conversion.check(monitor.text("name"), monitor, drafted, &notify);
         names.extend(name.map(|name| (place, name)));
-        if !is_paused && let Some(domain) = domain(monitor, &mut domains) {
-            let mut check = EntryDraft::default();
-            check
-                .text("domain", &domain)
-                .text("expires_in", &tables.days("domainExpiryNotifyDays"));
-            conversion.check(&format!("{domain} domain"), &Foreign::default(), Ok(check), &notify);
-        }
     }
     names
-}
-
-/// The registered domain that `monitor` watches, if uptime-kuma has found its date. Each is
-/// returned once.
-fn domain(monitor: &Foreign, domains: &mut Rows<'_>) -> Option<String> {
-    let has_url = is_among(monitor.text("type"), "http keyword json-query real-browser");
-    let target = urls::name_of(monitor.text(if has_url { "url" } else { "hostname" }).trim());
-    let mut name = target.split(['/', ':']).next()?;
-    monitor.is_on("domain_expiry_notification").then_some(())?;
-    while domains.row(name).is_none_or(|row| row.text("expiry").is_empty()) {
-        name = name.split_once('.')?.1;
-    }
-    domains.1.remove(name);
-    Some(name.to_owned())
 }
 
 /// Makes `root` a mapping of tables, with the database's names of columns, and their JSON parsed.

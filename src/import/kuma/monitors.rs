@@ -1,15 +1,13 @@
 //! Converts a monitor of uptime-kuma, as server/model/monitor.js and server/monitor-types run it.
 
-use quorate_config::settings::yaml_edit::YamlValue;
 use quorate_config::wire::http::percent_decoded;
 use quorate_monitor::settings::escape::Syntax;
 use regex_lite::escape;
 
-use super::Tables;
+use super::{Tables, http, schedule};
 use crate::conversion::Drafted;
-use crate::draft::{EntryDraft, address, pointer};
+use crate::draft::{EntryDraft, address};
 use crate::foreign::{Foreign, is_among};
-use crate::json_tests::{Aspect, JsonTests};
 
 /// State, and columns that keep their values although only some types use them.
 const IGNORED: &str = "\
@@ -28,42 +26,40 @@ const SERVERS: [(&str, &str); 4] =
 
 pub(super) fn check(monitor: &Foreign, tables: &Tables<'_>) -> Drafted {
     let mut check = EntryDraft::default();
-    let interval = monitor.number("interval");
-    let (retries, pause) = (monitor.number("maxretries"), monitor.number("retry_interval"));
-    let (retries, pause) = (retries.unwrap_or(0), pause.filter(|it| *it > 0).or(interval));
     if monitor.text("type") == "push" {
-        check.seconds("beat", interval).copy(monitor, "token=push_token").note_new_beat_url();
-        check.seconds("grace", pause.map(|pause| pause.saturating_mul(retries)));
+        check.seconds("beat", monitor.number("interval")).copy(monitor, "token=push_token");
+        schedule::of_push(check.note_new_beat_url(), monitor);
     } else {
         target(&mut check, monitor, tables)?;
-        let is_strict = monitor.text("type") == "json-query"
-            && monitor.is_on("retry_only_on_status_code_failure");
-        let retries = if is_strict { 0 } else { retries };
-        check.seconds("every", interval).number("fails", Some(retries.saturating_add(1)));
-        check.seconds("confirm", pause.filter(|_| retries > 0));
+        schedule::of_probe(&mut check, monitor);
     }
     for key in ["accepted_statuscodes", "conditions"] {
         if !monitor.text(key).is_empty() {
             check.lose_condition(monitor.text(key));
         }
     }
-    // Upside down, a check that is stricter than its monitor would be more lenient.
-    if check.switch("invert", monitor.is_on("upside_down")).has("invert") && !check.notes.is_empty()
-    {
-        check.lose_evidence("the exact conditions that upside-down mode needs");
-    }
-    if monitor.number("resend_interval").is_some_and(|it| it > 0) {
-        check.lose("resending; give its contacts `repeat`");
+    if check.switch("invert", monitor.is_on("upside_down")).has("invert") {
+        check.note(
+            "failing DNS, TLS or redirects, or a missing answer, now makes it unknown, not up",
+        );
     }
     monitor.ignore(IGNORED);
     Ok(check)
+}
+
+/// Notes that a check fails where its monitor does not. Upside down, it would be up there.
+pub(super) fn note_stricter(check: &mut EntryDraft, monitor: &Foreign, note: &str) {
+    check.note(note);
+    if monitor.is_on("upside_down") {
+        check.lose_evidence("the exact conditions that upside-down mode needs");
+    }
 }
 
 fn target(check: &mut EntryDraft, monitor: &Foreign, tables: &Tables<'_>) -> Result<(), String> {
     let (kind, host) = (monitor.text("type"), monitor.text("hostname").trim());
     let (port, security) = (monitor.text("port"), monitor.text("smtp_security"));
     match kind {
-        "http" | "keyword" | "json-query" => http(check, monitor, tables),
+        "http" | "keyword" | "json-query" => http::convert(check, monitor, tables),
         "real-browser" => {
             check.url("http", monitor.text("url").trim());
             check.nest("expect", EntryDraft::default().text("status", "200-399"));
@@ -78,22 +74,34 @@ fn target(check: &mut EntryDraft, monitor: &Foreign, tables: &Tables<'_>) -> Res
             {
                 let protocol = if port == "143" { "imap" } else { "smtp" };
                 check.text("starttls", if security == "starttls" { protocol } else { "" });
-                check
-                    .switch("tls", security == "secure")
-                    .text("expires_in", &tables.certificate_days);
+                check.switch("tls", security == "secure");
+                // tcp.js sets the status before the handshake, and its error does not reset that.
+                note_stricter(check, monitor, "a bad certificate or handshake is now an outage");
+                if security == "starttls" && !is_among(port, "25 143 587") {
+                    note_stricter(check, monitor, "its STARTTLS is now that of SMTP only");
+                }
+                if !monitor.is_on("ignore_tls") {
+                    tables.certificate_days.apply(check);
+                }
             }
         }
         "smtp" => {
             check.text("tcp", &address(host, monitor.text_or("port", "25")));
             match security {
-                "secure" | "nostarttls" => check
+                "starttls" => check.text("starttls", "smtp"),
+                _ => check
                     .switch("tls", security == "secure")
                     .nest("expect", EntryDraft::default().text("matches", "^220")),
-                _ => check.text("starttls", "smtp"),
             };
+            if security != "starttls" {
+                check.note("only the server's greeting is now tested, not EHLO or STARTTLS");
+            }
         }
         "ping" | "tailscale-ping" => {
             check.text("ping", host);
+            if kind == "tailscale-ping" {
+                check.note("it is now an ICMP ping, so the nodes must be in the tailnet");
+            }
             if let Some(size) = monitor.number("packet_size").filter(|size| *size > 56) {
                 check.lose_evidence(&format!("packets of {size} bytes"));
             }
@@ -108,7 +116,7 @@ fn target(check: &mut EntryDraft, monitor: &Foreign, tables: &Tables<'_>) -> Res
             check.copy(monitor, "user=rabbitmq_username password=rabbitmq_password");
             check.nest("expect", EntryDraft::default().number("status", Some(200)));
             if nodes.len() > 1 {
-                check.lose("its nodes after the first");
+                note_stricter(check, monitor, "not converted: its nodes after the first");
             }
         }
         "system-service" => {
@@ -130,139 +138,6 @@ fn target(check: &mut EntryDraft, monitor: &Foreign, tables: &Tables<'_>) -> Res
         }
     }
     Ok(())
-}
-
-fn http(check: &mut EntryDraft, monitor: &Foreign, tables: &Tables<'_>) {
-    let (body, method) = (monitor.text("body"), monitor.text_or("method", "GET"));
-    check.url("http", monitor.text("url").trim());
-    check.text("method", if method == "GET" && body.is_empty() { "" } else { method });
-    let content_type = match monitor.text("http_body_encoding") {
-        _ if body.is_empty() => "",
-        "xml" => "text/xml; charset=utf-8",
-        "form" => "application/x-www-form-urlencoded",
-        _ => "application/json",
-    };
-    match Foreign::parse(monitor.text("headers")) {
-        Ok(headers) => check.text("body", body).headers(&headers.children, content_type),
-        Err(_) => check.text("body", body).lose_evidence("its headers, which are not JSON"),
-    };
-    match monitor.text("auth_method") {
-        // Early releases have no such column, and only basic authentication.
-        "" if monitor.has("auth_method") => &mut *check,
-        "" | "basic" => check.copy(monitor, "user=basic_auth_user password=basic_auth_pass"),
-        "bearer" => check.copy(monitor, "bearer=bearer_token"),
-        "mtls" => check.copy(monitor, "client_cert=tls_cert client_key=tls_key ca=tls_ca"),
-        other => check.lose_evidence(&format!("the authentication with {other}")),
-    };
-    let (mut expect, statuses) = (EntryDraft::default(), monitor.texts("accepted_statuscodes"));
-    if statuses != ["200-299"] {
-        expect.list("status", &statuses);
-    }
-    match monitor.text("type") {
-        "keyword" => keyword(&mut expect, monitor),
-        "json-query" => {
-            let (query, value) = (monitor.text("json_path"), monitor.text("expected_value"));
-            let operator = monitor.text_or("json_path_operator", "==");
-            if query.trim().starts_with("$exists") && value == "false" {
-                expect.note("a value that is null now counts as missing");
-            }
-            match json_query(query, operator, value) {
-                Some(tests) => expect.nest("json", &mut tests.into_draft()),
-                None => expect.lose_condition(&format!("{query} {operator} {value}")),
-            }
-        }
-        _ => &mut expect,
-    };
-    check.nest("expect", &mut expect);
-    check.number("redirects", monitor.number("maxredirects").filter(|most| *most < 10));
-    if monitor.text("url").trim().starts_with("https") {
-        let is_lax = monitor.is_on("ignore_tls");
-        check.switch("insecure", is_lax && !check.has("ca"));
-        let warns = monitor.is_on("expiry_notification") && !is_lax;
-        check.text("expires_in", if warns { &tables.certificate_days } else { "" });
-    }
-    if monitor.is_on("cache_bust") {
-        check.lose_evidence("the random parameter that bypasses caches");
-    }
-    match tables.proxies.row(monitor.text("proxy_id")) {
-        Some(proxy) if proxy.is_off("active") => {}
-        Some(proxy) => {
-            let [user, password] =
-                ["username", "password"].map(|it| Syntax::Url.escape(proxy.text(it)));
-            let login =
-                if proxy.is_on("auth") { format!("{user}:{password}@") } else { String::new() };
-            let server = address(proxy.text("host"), proxy.text("port"));
-            check.text("proxy", &format!("{}://{login}{server}", proxy.text("protocol")));
-        }
-        None if monitor.text("proxy_id").is_empty() => {}
-        None => _ = check.lose_evidence("its proxy, which is not in the file"),
-    }
-    // Its default is 80 % of the interval, which is often more than a probe may take here.
-    check.seconds("timeout", monitor.number("timeout").map(|seconds| seconds.min(120)));
-    check.copy(monitor, "family=ip_family");
-}
-
-/// uptime-kuma parses a JSON answer and searches what `JSON.stringify` makes of it, which has no
-/// spaces between its tokens and no escapes for letters. A check searches the answer itself.
-fn keyword<'a>(expect: &'a mut EntryDraft, monitor: &Foreign) -> &'a mut EntryDraft {
-    const SPACED: [(&str, &str); 6] = [
-        ("\":", r#""\s*:\s*"#),
-        (",", r",\s*"),
-        (r"\{", r"\{\s*"),
-        (r"\}", r"\s*\}"),
-        (r"\[", r"\[\s*"),
-        (r"\]", r"\s*\]"),
-    ];
-    let (word, is_unwanted) = (monitor.text("keyword"), monitor.is_on("invert_keyword"));
-    let is_json = word.contains("\":");
-    let mut forms = vec![word.to_owned()];
-    if is_unwanted && !word.is_ascii() {
-        let [mut lower, mut upper] = [String::new(), String::new()];
-        for unit in word.encode_utf16() {
-            let plain = u8::try_from(unit).ok().filter(u8::is_ascii).map(char::from);
-            lower += &plain.map_or_else(|| format!("\\u{unit:04x}"), String::from);
-            upper += &plain.map_or_else(|| format!("\\u{unit:04X}"), String::from);
-        }
-        forms.extend([lower, upper]);
-        forms.dedup();
-    }
-    for form in forms.iter_mut().filter(|_| is_json) {
-        *form = SPACED.iter().fold(escape(form), |all, (token, spaced)| all.replace(token, spaced));
-    }
-    let key = [["body", "matches"], ["absent", "not_matches"]][usize::from(is_unwanted)]
-        [usize::from(is_json)];
-    match &forms[..] {
-        [only] => expect.text(key, only),
-        all => expect.list(key, all),
-    }
-}
-
-/// A JSONata path, or one in `$count`, `$length` or `$exists`, compared as by `evaluateJsonQuery`
-/// in src/util.ts.
-fn json_query(query: &str, operator: &str, expected: &str) -> Option<JsonTests> {
-    let call = query.trim().strip_suffix(')').and_then(|call| call.split_once('('));
-    let (function, path) = call.unwrap_or(("", query.trim()));
-    let pointer = pointer(path.strip_prefix('$').unwrap_or(path))?;
-    let (value, mut tests) = ((pointer.as_str(), Aspect::Value), JsonTests::default());
-    match (function, operator) {
-        ("", "contains") => tests.add(value, operator, vec![YamlValue::Word(expected.into())]),
-        ("", _) => tests.compare(value, operator, &[expected]),
-        ("$count" | "$length", _) => {
-            tests.compare((&pointer, Aspect::Length), operator, &[expected])
-        }
-        ("$exists", "==") => {
-            tests.add(value, "exists", vec![YamlValue::Switch(expected.parse().ok()?)])
-        }
-        _ => None,
-    }?;
-    // Null, lists and objects fail every comparison there, and anything but a list counts as one.
-    let (key, regex) = match (function, operator) {
-        ("", "!=" | "contains") => ("not_matches", r"^(null|\[.*\]|\{.*\})$"),
-        ("$count", _) => ("matches", r"^\["),
-        _ => return Some(tests),
-    };
-    tests.add(value, key, vec![YamlValue::Word(regex.into())])?;
-    Some(tests)
 }
 
 /// A monitor is up if one record meets its `conditions` (server/monitor-conditions).
@@ -294,7 +169,8 @@ fn dns(check: &mut EntryDraft, monitor: &Foreign, name: &str) {
         };
         match regex {
             Some(regex) if test != operator && are_all_needed => {
-                expect.note("no record may now have what a condition excludes");
+                let note = "no record may now have what a condition excludes";
+                note_stricter(&mut expect, monitor, note);
                 unwanted.push(regex);
             }
             Some(regex)
@@ -362,6 +238,7 @@ fn docker(check: &mut EntryDraft, monitor: &Foreign, tables: &Tables<'_>) {
             .text("http", &format!("http://127.0.0.1:8375/{name}"))
             .lose_evidence("the proxy for Docker that checks.md describes, and `on` with its node"),
     };
+    check.note("a container that is starting or restarting is now down, not pending");
     let mut json = EntryDraft::default();
     json.text("/0/State", "running");
     json.nest("/0/Status", EntryDraft::default().text("not_matches", "unhealthy|starting"));

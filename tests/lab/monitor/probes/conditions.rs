@@ -225,6 +225,9 @@ fn imported_json_queries_of_uptime_kuma_decide_as_they_do_there() {
         ("a.b", "!=", "x", r#"{"a": {"b": "y"}}"#, r#"{"a": {}}"#),
         ("a", "contains", "ok", r#"{"a": "is ok"}"#, r#"{"a": "no"}"#),
         ("a", "==", "", r#"{"a": ""}"#, r#"{"a": "error"}"#),
+        ("$", "==", "OK", "OK", "NOT OK"),
+        ("`a-b`[0]", "==", "x", r#"{"a-b": ["x"]}"#, r#"{"a-b": ["y", "x"]}"#),
+        ("v", "==", "1.1", r#"{"v": "1.1"}"#, r#"{"v": "1.10"}"#),
         ("$count(a)", ">", "1", r#"{"a": [1, 2]}"#, r#"{"a": [1]}"#),
         ("$exists(a)", "==", "false", "{}", r#"{"a": 1}"#),
     ] {
@@ -237,4 +240,12 @@ fn imported_json_queries_of_uptime_kuma_decide_as_they_do_there() {
             assert_eq!(are_up, [!is_upside_down, is_upside_down], "{query} {operator}");
         }
     }
+}
+
+#[test]
+fn an_imported_keyword_of_uptime_kuma_is_found_in_any_spelling_of_json() {
+    let text = "monitorList: [{name: a, type: keyword, url: 'http://@', keyword: grün/rot}]";
+    let are_up = ["grün/rot", r#"["gr\u00FCn\/rot"]"#, "Grün/rot"]
+        .map(|body| imported(text, 200, body) == ProbeOutcome::Up);
+    assert_eq!(are_up, [true, true, false]);
 }

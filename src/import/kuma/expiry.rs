@@ -1,0 +1,77 @@
+//! Converts the warnings about certificates and domains (server/model/domain_expiry.js).
+
+use std::collections::BTreeMap;
+
+use super::recipients::Recipients;
+use super::{Rows, Tables};
+use crate::conversion::Conversion;
+use crate::draft::EntryDraft;
+use crate::foreign::{Foreign, is_among};
+
+/// The column with the domain, and its types (`TYPES_WITH_DOMAIN_EXPIRY_SUPPORT_VIA_FIELD`).
+const TARGETS: [(&str, &str); 3] = [
+    ("url", "http keyword json-query real-browser websocket-upgrade"),
+    ("grpc_url", "grpc-keyword"),
+    ("hostname", "port ping dns smtp snmp gamedig steam mqtt radius tailscale-ping sip-options"),
+];
+
+/// How many days before an expiry each notification is sent.
+#[derive(Default)]
+pub(super) struct WarningDays(Vec<u64>);
+
+impl WarningDays {
+    pub(super) fn of(tables: &Tables<'_>, setting: &str) -> Self {
+        let is_list = tables.settings.row(setting).is_some_and(|it| it.text("value").contains('['));
+        Self(match tables.setting(setting).filter(|_| is_list) {
+            Some(days) => days.children.iter().filter_map(|it| it.value.parse().ok()).collect(),
+            None => vec![7, 14, 21],
+        })
+    }
+
+    pub(super) fn apply(&self, check: &mut EntryDraft) {
+        let Some(first) = self.0.iter().max() else { return };
+        check.text("expires_in", &format!("{first}d")).note(&format!(
+            "an expiry is now one warning, {first} days ahead, which only a contact's `repeat` \
+             repeats"
+        ));
+    }
+}
+
+/// Adds one check for each domain, with the contacts of all monitors that watch it.
+pub(super) fn add_domains(
+    root: &Foreign,
+    tables: &Tables<'_>,
+    recipients: &Recipients<'_>,
+    conversion: &mut Conversion,
+) {
+    let known = Rows::of(root, "domain_expiry", "domain");
+    let mut watched = BTreeMap::<_, Vec<_>>::new();
+    for (place, monitor) in tables.monitors.0.iter().enumerate() {
+        if monitor.is_on("domain_expiry_notification")
+            && !monitor.is_off("active")
+            && let Some(domain) = domain(monitor, &known)
+        {
+            let notify = recipients.own(place).iter().map(|id| ("", *id));
+            watched.entry(domain).or_default().extend(notify);
+        }
+    }
+    let days = WarningDays::of(tables, "domainExpiryNotifyDays");
+    for (domain, notify) in watched.iter().filter(|_| !days.0.is_empty()) {
+        let mut check = EntryDraft::default();
+        days.apply(check.text("domain", domain));
+        conversion.check(&format!("{domain} domain"), &Foreign::default(), Ok(check), notify);
+    }
+}
+
+/// The registered domain of `monitor`, if uptime-kuma has found its date. For a registry that
+/// publishes none, it stores `Invalid Date` and never warns.
+fn domain(monitor: &Foreign, known: &Rows<'_>) -> Option<String> {
+    let (column, _) = TARGETS.iter().find(|it| is_among(monitor.text("type"), it.1))?;
+    let target = monitor.text(column).trim().to_lowercase();
+    let authority = target.splitn(2, "://").last()?.split(['/', '?', '#']).next()?;
+    let mut name = authority.rsplit('@').next()?.split(':').next()?.trim_end_matches('.');
+    while !known.row(name).is_some_and(|row| row.text("expiry").starts_with(char::is_numeric)) {
+        name = name.split_once('.')?.1;
+    }
+    Some(name.to_owned())
+}
