@@ -75,6 +75,8 @@ class Comparison:
 
     def compare_verdicts(self, situation: Situation, patience_s: float) -> None:
         self.mocks.enter(situation)
+        entered = time.time()
+        until("the original probes", lambda: self.original.has_probed_since(entered), 300, pause=1)
         self.record(situation.name, self.differing_verdicts, patience_s)
         self.seen |= set(self.original.verdicts().items())
 

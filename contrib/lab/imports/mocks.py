@@ -198,5 +198,6 @@ class Mocks:
 
 def receiver(host: str, path: str, body: str) -> str:
     """Who gets a request. Some APIs have the recipient in the body, and Matrix has an id in the path."""
-    path = re.sub(r"\?.*|/send/m\.room\.message/.*", "", unquote(path)).rstrip("/")
+    body += "".join(f'"chat_id":{it},' for it in re.findall(r"[?&]chat_id=([^&]+)", path))
+    path = re.sub(r"\?.*|/_matrix/client/\w+|/send/m\.room\.message/.*", "", unquote(path)).rstrip("/")
     return "/".join([host + path, *re.findall(r'"(?:topic|chat_id|routing_key|channel)": ?"?([^",}]+)', body)])

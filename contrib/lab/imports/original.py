@@ -35,7 +35,7 @@ def name_of(index: int) -> str:
 
 class Original(ABC):
     """A monitor with one configuration. The constructor copies the sample to `place`, with names from `name_of`
-    and an interval of one second, and fills `files` and `targets`."""
+    and a short interval, and fills `files` and `targets`."""
 
     # Two regular expressions each: for a difference as it is printed, and for the note that announces it.
     explanations: Sequence[tuple[str, str]] = ()
@@ -53,3 +53,7 @@ class Original(ABC):
     @abstractmethod
     def verdicts(self) -> dict[str, bool]:
         """Whether the latest probe of each target succeeded. A target without a probe is missing."""
+
+    def has_probed_since(self, unix_s: float) -> bool:
+        """Whether all verdicts are from probes that began after that time. For a monitor that can fall behind."""
+        return True
