@@ -3,13 +3,18 @@
 //! Keywords and their defaults are those of keepalived.conf(5) of keepalived 2.3.
 
 use std::net::IpAddr;
+use std::time::Duration;
 
 use quorate_config::settings::route::ServiceRoute;
 use quorate_config::settings::yaml_edit::YamlValue;
+use quorate_config::settings::{self, users};
 
 use super::syntax::Directive;
-use super::{duration, routes, scripts};
+use super::{duration, election, routes, scripts};
 use crate::draft::EntryDraft;
+
+/// keepalived runs scripts as this user if it exists.
+const DEFAULT_USER: &str = "keepalived_script";
 
 /// The lists of a service file, in the order in which they are written.
 #[derive(Default)]
@@ -42,7 +47,7 @@ impl ServiceDraft {
             }
         }
         for block in blocks {
-            draft.add_tracking(block, file);
+            draft.add_tracking(block, weight_effect(block, blocks, file), file);
         }
         Ok(draft)
     }
@@ -190,13 +195,23 @@ impl ServiceDraft {
             let mut step = EntryDraft::default();
             add(&mut self.backup, table(step.list("start", &follow).text("user", user)));
         }
-        let mut note = "the script is now a step: it must exit with 0, may run twice, and what it \
+        let mut note = "the script is now a step: it must exit with 0 within 90 s (`timeout`), or \
+                        within `timing.stop` when the lease is lost. It may run twice, and what it \
                         leaves running is killed when the step stops"
             .to_owned();
         if stop.is_empty() {
             note += ". It has no `stop`, so nothing undoes it when mastership moves";
         }
         self.note(line, &note);
+        self.note_shell(line);
+    }
+
+    fn note_shell(&mut self, line: &Directive) {
+        if scripts::relies_on_shell(line.word(1)) {
+            let note = "a shell runs this command, as under keepalived 1; keepalived 2 passed \
+                        words such as `|` and `&&` to the first program";
+            self.note(line, note);
+        }
     }
 
     /// The user of a script; empty for root. `own` is the user and group that `line` names.
@@ -204,6 +219,9 @@ impl ServiceDraft {
         let global = file.all("global_defs").filter_map(|it| it.last("script_user")).last();
         let named = if own.is_empty() { global.map_or(own, |it| &it.words[1..]) } else { own };
         match named {
+            [] if has_default_user() => {
+                return DEFAULT_USER.to_owned();
+            }
             [] => self.note(line, "runs as root; keepalived uses keepalived_script if it exists"),
             [user, group] if group != user => {
                 self.note(line, &format!("not converted: the group {group}; it runs as {user}"));
@@ -213,9 +231,9 @@ impl ServiceDraft {
         named.first().filter(|user| *user != "root").cloned().unwrap_or_default()
     }
 
-    fn add_tracking(&mut self, block: &Directive, file: &Directive) {
+    fn add_tracking(&mut self, block: &Directive, weight_effect: &str, file: &Directive) {
         for line in block.items("track_interface") {
-            if self.is_plain(line, None) {
+            if self.is_plain(line, None, weight_effect) {
                 add(&mut self.interface, YamlValue::Word(line.keyword().to_owned()));
             }
         }
@@ -229,7 +247,12 @@ impl ServiceDraft {
                     self.note(line, &format!("not converted: there is no `{kind} {name}`"));
                     continue;
                 };
-                if self.is_plain(line, definition.used().last("weight")) {
+                let mut earlier = file.block.iter().take_while(|it| !std::ptr::eq(*it, block));
+                if !earlier.any(|it| is_named(&it)) {
+                    let why = "because it is defined after its use; here its failure counts";
+                    self.note(line, &format!("keepalived ignored {name}, {why}"));
+                }
+                if self.is_plain(line, definition.used().last("weight"), weight_effect) {
                     self.add_probe(definition, file);
                 }
             }
@@ -237,7 +260,12 @@ impl ServiceDraft {
     }
 
     /// Whether failing makes the node worse. Reports the weight, which is dropped.
-    fn is_plain(&mut self, line: &Directive, default: Option<&Directive>) -> bool {
+    fn is_plain(
+        &mut self,
+        line: &Directive,
+        default: Option<&Directive>,
+        weight_effect: &str,
+    ) -> bool {
         let has_own = line.word(1) == "weight";
         let weight =
             if has_own { &line.words[1..] } else { default.map_or(&[][..], |it| &it.words) };
@@ -247,14 +275,20 @@ impl ServiceDraft {
             return false;
         }
         if let Some(weight) = weight.get(1).filter(|weight| *weight != "0") {
-            let effect = "a node on which it fails is master only if no healthy one can be";
-            self.note(line, &format!("the weight {weight} of {name} is dropped: {effect}"));
+            let note = format!(
+                "the weight {weight} of {name} is dropped: every failure moves the address to a \
+                 healthy node. {weight_effect}. While no node is healthy, the address does not \
+                 return to the highest priority"
+            );
+            self.note(line, &note);
+        } else {
+            let effect = "the master keeps the address; keepalived removed it";
+            self.note(line, &format!("if {name} fails on every node, {effect}"));
         }
         true
     }
 
     fn add_probe(&mut self, definition: &Directive, file: &Directive) {
-        let value = |key| definition.last(key).map(|line| line.word(1));
         let mut probe = EntryDraft::default();
         if let Some(process) = definition.last("process") {
             if process.words.len() > 2 {
@@ -267,32 +301,75 @@ impl ServiceDraft {
                 let mut probe = EntryDraft::default();
                 probe.list("command", &scripts::command(script.word(1), &[]));
                 probe.text("user", &self.user(script, user, file));
+                probe.note("the script's background jobs are killed when it exits");
+                self.note_shell(script);
                 probe
             });
             if script.words.len() > 2 {
                 self.note(script, "the words after the first are ignored, as by keepalived");
             }
             std::mem::take(&mut probe.notes).iter().for_each(|note| self.note(script, note));
-            let every = value("interval").unwrap_or("1");
-            let timeout = value("timeout").or(Some(every).filter(|_| !probe.has("timeout")));
-            for (key, seconds) in [("every", Some(every)), ("timeout", timeout)] {
-                if let Some(seconds) = seconds {
-                    probe.text(key, &duration(seconds).unwrap_or_else(|| seconds.to_owned()));
-                }
-            }
-            for (ours, theirs) in [("fails", "fall"), ("rises", "rise")] {
-                let count = value(theirs).unwrap_or("1");
-                let word = || YamlValue::Word(count.to_owned());
-                probe.set(ours, count.parse().map_or_else(|_| word(), YamlValue::Whole));
-            }
         } else {
             return self.note(definition, "not converted: it names no script or process");
         }
+        self.set_timing(&mut probe, definition);
         // A unit that runs on the master only is no condition for the other nodes.
         let target = probe.entries.first().map(|(_, target)| target.to_yaml()).unwrap_or_default();
         let list = if self.units.contains(&target) { &mut self.check } else { &mut self.health };
         add(list, table(&mut probe));
     }
+
+    fn set_timing(&mut self, probe: &mut EntryDraft, definition: &Directive) {
+        let every = self.number(definition, "interval", 1.0, [0.1, 3600.0]);
+        let timeout = self.number(definition, "timeout", every, [0.01, 120.0]);
+        let [every, timeout] = [every, timeout].map(Duration::from_secs_f64);
+        // The program may have a shorter limit of its own, as `curl --max-time` has.
+        let own = probe.entries.iter().find(|(key, _)| key == "timeout");
+        let own = own.and_then(|(_, value)| settings::duration::parse(&value.to_yaml()).ok());
+        for (key, span) in [("every", every), ("timeout", timeout.min(own.unwrap_or(timeout)))] {
+            probe.text(key, &settings::duration::show(span));
+        }
+        for (ours, theirs) in [("fails", "fall"), ("rises", "rise")] {
+            let count = self.number(definition, theirs, 1.0, [1.0, 100.0]);
+            probe.number(ours, format!("{count:.0}").parse().ok());
+        }
+    }
+
+    /// The value of `keyword`, within the range of a probe. Like keepalived, it takes the default
+    /// for zero and for an invalid value.
+    fn number(&mut self, block: &Directive, keyword: &str, default: f64, range: [f64; 2]) -> f64 {
+        let line = block.last(keyword);
+        let wanted = line.map_or(Some(default), |line| line.word(1).parse().ok());
+        let value = wanted.filter(|it| *it > 0.0).unwrap_or(default).clamp(range[0], range[1]);
+        if wanted != Some(value) {
+            let [least, most] = range;
+            let note = format!("`{keyword}` becomes {value}: a probe allows {least} to {most}");
+            self.note(line.unwrap_or(block), &note);
+        }
+        value
+    }
+}
+
+/// What a weight in `block`, which is one of `blocks`, did under keepalived (`vrrp_complete_instance`
+/// in its vrrp.c).
+fn weight_effect(block: &Directive, blocks: &[&Directive], file: &Directive) -> &'static str {
+    let keywords = ["sync_group_tracking_weight", "global_tracking"];
+    let allows_weights = keywords.iter().any(|keyword| blocks[0].last(keyword).is_some());
+    let is_member = !std::ptr::eq(block, blocks[0]);
+    if election::is_owner(block) {
+        "With priority 255, keepalived never moved it for a weight"
+    } else if is_member && !allows_weights {
+        "In a sync group, keepalived never moved it for a weighted script, and ignored the weight \
+         of an interface"
+    } else if election::never_preempts(block, file) {
+        "With `nopreempt` on the other node, keepalived never moved it for a weight"
+    } else {
+        "keepalived moved it only if the weight exceeded the difference of the priorities"
+    }
+}
+
+pub(super) fn has_default_user() -> bool {
+    users::ids_of(&users::read("/etc/passwd"), DEFAULT_USER).is_some()
 }
 
 fn table(entry: &mut EntryDraft) -> YamlValue {

@@ -4,8 +4,11 @@
 
 mod syntax;
 mod instance;
+mod election;
 mod routes;
 mod scripts;
+mod script_review;
+mod shell;
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -20,10 +23,11 @@ use self::syntax::{Directive, Parser, ReadFile};
 /// Keywords of VRRP itself, and of keepalived's own process.
 const NOT_NEEDED: &str = "state virtual_router_id advert_int authentication unicast_src_ip \
     unicast_peer mcast_src_ip version vrrp_version router_id preempt debug enable_script_security \
-    script_user max_auto_priority vrrp_skip_check_adv_addr vrrp_strict strict_mode init_fail";
+    script_user max_auto_priority vrrp_skip_check_adv_addr init_fail";
 
 /// What takes the place of lines that are not converted, by the start of their keyword.
-const REMEDIES: [(&[&str], &str); 7] = [
+const REMEDIES: [(&[&str], &str); 8] = [
+    (&["vrrp_strict", "strict_mode", "no_accept"], "the master accepts packets to its addresses"),
     (
         &["virtual_server", "lvs_"],
         "quorate is no load balancer. Keep keepalived running with these lines, without its VRRP \
@@ -109,13 +113,19 @@ pub(super) fn convert(
         text += &format!("# services/{name}.yaml, beside node.yaml on each node\n{lines}---\n");
         files.push((name, lines));
     }
-    let (priority, failback) = election(&instances, &mut notes);
+    let (priority, failback) = election::convert(&instances, &file, &mut notes);
     text += &format!(
         "# cluster.yaml, by `quorate edit`\nelection: {{policy: priority, failback: {failback}}}\n\
          # For the node that had this file: quorate node set NODE priority={}\n",
         priority.map_or_else(|| "N".to_owned(), |it| it.to_string())
     );
     notes.extend(unused(&file));
+    if files.len() > 1 {
+        notes.push("All services move together, also if only one of them fails.".to_owned());
+    }
+    notes.extend(script_security(&file));
+    notes.push(alerting(&file));
+    notes.extend(script_review::warnings(&file));
     let mut seen = BTreeSet::new();
     notes.retain(|note| seen.insert(note.clone()));
     notes.push(
@@ -170,32 +180,33 @@ fn name(wanted: &str, taken: &mut BTreeSet<String>) -> String {
     name
 }
 
-/// The priority and the failback. All services follow one master, so the first instance decides.
-fn election(instances: &[&Directive], notes: &mut Vec<String>) -> (Option<u32>, String) {
-    let settings = |instance: &Directive| {
-        let priority = instance.last("priority").map_or("100", |line| line.word(1)).to_owned();
-        let delay = instance.last("preempt_delay").and_then(|line| duration(line.word(1)));
-        (priority, instance.last("nopreempt").map(|_| "never".to_owned()).or(delay))
+/// With `enable_script_security`, keepalived 2.2.7 removes the scripts for which it finds no user.
+fn script_security(file: &Directive) -> Option<String> {
+    let lines = file.descendants();
+    let find = |keyword| lines.iter().find(|line| line.keyword() == keyword);
+    let place = &find("enable_script_security")?.place;
+    (find("script_user").is_none() && !instance::has_default_user()).then(|| {
+        format!(
+            "{place}: this machine has no user keepalived_script. If a script names no other user, \
+             keepalived never ran it; here it takes effect"
+        )
+    })
+}
+
+/// Who got mail from keepalived, and who is alerted now.
+fn alerting(file: &Directive) -> String {
+    let lines = file.descendants();
+    let is_on = |line: &&Directive| {
+        ["smtp_alert", "smtp_alert_vrrp"].contains(&line.keyword()) && line.is_on()
     };
-    let (priority, failback) = settings(instances[0]);
-    for other in instances.iter().filter(|it| settings(it) != (priority.clone(), failback.clone()))
-    {
-        notes.push(format!(
-            "{}: not converted: the priority and preemption of {}; all services follow one \
-             master, which is chosen as for {}",
-            other.place,
-            other.word(1),
-            instances[0].word(1)
-        ));
+    let lists = lines.iter().filter(|line| line.keyword() == "notification_email");
+    let recipients: Vec<_> = lists.flat_map(|list| &list.block).map(Directive::keyword).collect();
+    let now = "A service that fails alerts the default contacts of the cluster";
+    if recipients.is_empty() || !lines.iter().any(is_on) {
+        return format!("{now}, although keepalived sent no mail.");
     }
-    if failback.is_none() {
-        notes.push(
-            "A preferred node that returns becomes master after 2 minutes, not at once: see \
-             `failback`."
-                .to_owned(),
-        );
-    }
-    (priority.parse().ok(), failback.unwrap_or_else(|| "2m".to_owned()))
+    let recipients = recipients.join(", ");
+    format!("{now}. keepalived mailed every change of state to {recipients}; that ends.")
 }
 
 fn unused(file: &Directive) -> Vec<String> {

@@ -6,19 +6,29 @@ use crate::draft::{self, EntryDraft};
 
 /// A line with one of these needs a shell, which keepalived before 2.0 always used.
 const SHELL_CHARACTERS: [char; 7] = ['|', '&', ';', '<', '>', '`', '$'];
+/// These work only where /bin/sh is bash. Under dash, a line that ends in `&>FILE` never fails.
+const BASH_SYNTAX: [&str; 4] = ["&>", "[[ ", "/dev/tcp/", "/dev/udp/"];
 
 /// The argument vector that runs `line`, with `arguments` appended.
 pub(super) fn command(line: &str, arguments: &[&str]) -> Vec<String> {
     let mut words = syntax::words(line);
     if line.contains(SHELL_CHARACTERS) {
         let text = if arguments.is_empty() { line.to_owned() } else { format!("{line} \"$@\"") };
-        words = vec!["/bin/sh".to_owned(), "-c".to_owned(), text];
+        let needs_bash = BASH_SYNTAX.iter().any(|syntax| line.contains(syntax));
+        let shell = if needs_bash { "/bin/bash" } else { "/bin/sh" };
+        words = vec![shell.to_owned(), "-c".to_owned(), text];
         words.extend(arguments.first().map(|_| "sh".to_owned()));
     } else if !words.first().is_some_and(|program| program.starts_with('/')) {
         words.insert(0, "/usr/bin/env".to_owned());
     }
     words.extend(arguments.iter().map(|word| (*word).to_owned()));
     words
+}
+
+/// Whether `line` has syntax of the shell that it does not pass to an interpreter itself.
+pub(super) fn relies_on_shell(line: &str) -> bool {
+    let is_syntax = |word: &String| word.contains(SHELL_CHARACTERS) && !word.contains(' ');
+    syntax::words(line).iter().any(is_syntax)
 }
 
 /// The built-in probe that judges as `line` does, if there is one.

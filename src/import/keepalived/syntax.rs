@@ -32,6 +32,11 @@ impl Directive {
         self.words.get(index).map_or("", String::as_str)
     }
 
+    /// For a switch, whose value is optional.
+    pub(super) fn is_on(&self) -> bool {
+        !["off", "false", "no"].contains(&self.word(1))
+    }
+
     /// Marks this line as converted or reported.
     pub(super) fn used(&self) -> &Self {
         self.is_used.set(true);
@@ -64,6 +69,11 @@ impl Directive {
     /// The lines inside all blocks with that keyword, which count as used.
     pub(super) fn items<'a>(&'a self, keyword: &'a str) -> impl Iterator<Item = &'a Self> {
         self.all(keyword).flat_map(|list| &list.block).map(Self::used)
+    }
+
+    /// The lines of the block at any depth. None is marked as used.
+    pub(super) fn descendants(&self) -> Vec<&Self> {
+        self.block.iter().flat_map(|line| [line].into_iter().chain(line.descendants())).collect()
     }
 
     /// The outermost lines of the block that nothing has used.

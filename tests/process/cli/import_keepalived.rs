@@ -4,7 +4,7 @@ use std::fs;
 
 use quorate_config::settings::service;
 
-use crate::support::command::{Outcome, QUORATE, run};
+use crate::support::command::{Outcome, QUORATE, make_executable, run};
 use crate::support::generated::assert_snapshot;
 
 /// Imports the first of `files`, which are written to one directory.
@@ -105,6 +105,8 @@ fn common_checks_become_probes_that_judge_the_same_and_others_stay_commands() {
         ("curl -sLk https://localhost/", "[2xx, 3xx, 4xx, 5xx]}, insecure: true"),
         ("curl -f -H 'A: b' localhost", "{command: [/usr/bin/env, curl,"),
         ("ss -ltn | grep ':80 '", "{command: [/bin/sh, -c, ss -ltn | grep ':80 ']"),
+        ("ss -ltn | grep :80 &>/dev/null", "{command: [/bin/bash, -c,"),
+        ("</dev/tcp/127.0.0.1/80", "{command: [/bin/bash, -c,"),
         ("/opt/pidof 'a #b'", "{command: [/opt/pidof, a #b]"),
     ] {
         let text = format!("vrrp_script a {{\nscript \"{script}\"\n}}\n");
@@ -224,4 +226,174 @@ fn a_repeated_keyword_and_an_address_of_two_instances_are_named() {
         "192.0.2.10",
     ];
     assert_imported(&outcome, &["start: [/bin/one]", "priority=2"], &notes);
+}
+
+/// An instance that tracks a script with the lines `definition`.
+fn tracking(definition: &str, lines: &str) -> String {
+    format!("vrrp_script a {{\n{definition}\n}}\n")
+        + &instance(&format!("track_script {{ a }}\n{lines}"))
+}
+
+/// The warnings about `text`. `DIR` stands for a directory with the executable `scripts`.
+fn warnings(text: &str, scripts: &[(&str, &str)]) -> String {
+    let dir = tempfile::tempdir().unwrap();
+    let folder = dir.path().to_str().unwrap();
+    for (name, text) in scripts {
+        fs::write(dir.path().join(name), text.replace("DIR", folder)).unwrap();
+        make_executable(&dir.path().join(name));
+    }
+    let outcome = import(&text.replace("DIR", folder));
+    assert_imported(&outcome, &[], &[]);
+    let lines: Vec<_> = outcome.stderr.lines().filter(|it| it.contains(": warning: ")).collect();
+    lines.join("\n").replace(folder, "DIR")
+}
+
+fn warnings_about_line(line: &str) -> String {
+    let script = format!("#!/bin/sh\n{line}\n");
+    let scripts = [("check", &*script), ("lib", "\n\npkill keepalived"), ("loop", ". DIR/check")];
+    warnings(&tracking("script DIR/check", ""), &scripts)
+}
+
+#[test]
+fn a_script_that_refers_to_keepalived_in_any_way_gets_a_warning_that_quotes_nothing() {
+    for line in [
+        "mysql -ps3cret || systemctl stop keepalived.service",
+        "/etc/init.d/keepalived stop",
+        "kill $(cat /var/run/keepalived.pid)",
+        "kill `cat /run/vrrp.pid`",
+        "kill -TERM ${PPID}",
+        "ps ax | grep '[k]eepalived'",
+        "UNIT=keepalived",
+        "docker stop lb_keepalived_1",
+        "grep -q MASTER /tmp/keepalived.data",
+        "echo \"down: $(pkill keepalived)\"",
+        "echo 'a # b'; sv down \\\n keepalived",
+        "echo 'service keepalived stop' | sh",
+        "echo x >/etc/keepalived/keepalived.conf",
+    ] {
+        let found = warnings_about_line(line);
+        assert!(found.contains("(DIR/check:2)") && !found.contains("s3cret"), "{line}: {found}");
+    }
+}
+
+#[test]
+fn comments_messages_and_own_files_are_no_reference_to_keepalived() {
+    for line in [
+        "true # systemctl stop keepalived",
+        "echo \"$(date) keepalived: down; stopping\" >>/var/log/keepalived.log 2>&1",
+        "cd /etc/keepalived && test -e /etc/keepalived/disabled",
+        "KEEPALIVED_PORT=80; if [[ $a = 1 && $b = 2 ]]; then n=$(($n + 1)); fi",
+        ". DIR/loop",
+    ] {
+        assert_eq!(warnings_about_line(line), "", "{line}");
+    }
+}
+
+#[test]
+fn the_files_that_a_script_sources_or_calls_are_read_too() {
+    for line in [
+        ". DIR/lib",
+        "source \"$(dirname \"$0\")/lib\"",
+        "HERE=$(cd \"$(dirname \"$0\")\" && pwd); ${HERE}/lib",
+        "false || sudo -u root timeout 5 bash -x DIR/lib",
+        "sh -c 'true && DIR/lib'",
+    ] {
+        let found = warnings_about_line(line);
+        assert!(found.contains("(DIR/lib:3)"), "{line}: {found}");
+    }
+}
+
+#[test]
+fn inline_commands_interpreters_and_the_scripts_of_all_keywords_are_read() {
+    let scripts = [("a.py", "import os, b"), ("b.py", "run(['pkill', 'keepalived'])")];
+    let balancer = "virtual_server a 1 {\nreal_server b 1 {\nnotify_down \"python DIR/b.py\"\n}\n}";
+    for (text, place) in [
+        (tracking("script \"pidof keepalived\"", ""), "(this command)"),
+        (tracking("script \"/usr/bin/env python3 -u DIR/a.py\"", ""), "(DIR/b.py:1)"),
+        (instance("notify_fault \"/bin/sh -c 'pkill keepalived'\""), "(this command)"),
+        (instance("") + balancer, "(DIR/b.py:1)"),
+    ] {
+        let found = warnings(&text, &scripts);
+        assert!(found.contains(place), "{text}: {found}");
+    }
+}
+
+#[test]
+fn a_script_that_cannot_be_read_or_executed_is_named() {
+    let large = "#!/bin/sh\n".repeat(30_000);
+    let scripts = [("binary", "\x7fELF\0"), ("large", &*large), ("bare", "true")];
+    for path in ["DIR/missing", "DIR/binary", "DIR/large", "DIR", "/dev/null", "no-such-program"] {
+        let found = warnings(&instance(&format!("notify {path}")), &scripts);
+        assert!(found.contains(&format!("cannot read {path}:")), "{found}");
+    }
+    assert!(warnings(&instance("notify DIR/bare"), &scripts).contains("#!/bin/sh"));
+    assert!(warnings_about_line(". DIR/missing").contains("cannot read DIR/missing"));
+    assert!(warnings_about_line(". $UNKNOWN/file").contains("DIR/check:2"));
+}
+
+#[test]
+fn a_link_that_keepalived_ran_under_the_name_of_its_target_gets_a_warning() {
+    let dir = tempfile::tempdir().unwrap();
+    let link = dir.path().join("check");
+    std::os::unix::fs::symlink("/bin/true", &link).unwrap();
+    let found = warnings(&tracking(&format!("script {}", link.display()), ""), &[]);
+    assert!(found.contains("check is a link"), "{found}");
+}
+
+#[test]
+fn priority_and_preemption_are_those_that_keepalived_puts_into_effect() {
+    for (lines, setting) in [
+        ("state BACKUP\nnopreempt", "failback: never"),
+        ("state MASTER\npriority 150\nnopreempt", "failback: 2m"),
+        ("state MASTER\npriority 150\npreempt_delay 600", "failback: 2m"),
+        ("priority 255\nnopreempt", "failback: 2m"),
+        ("state MASTER\npriority 150\nnopreempt\nstrict_mode", "failback: never"),
+        ("preempt_delay 600\nstrict_mode", "failback: 2m"),
+        ("nopreempt\npreempt", "failback: 2m"),
+        ("state MASTER", "priority=255"),
+    ] {
+        assert_imported(&import(&instance(lines)), &[setting], &[]);
+    }
+}
+
+#[test]
+fn a_check_that_had_another_effect_under_keepalived_gets_a_note() {
+    let weighted = |lines| tracking("script /bin/true\nweight -20", lines);
+    for (text, note) in [
+        (tracking("script /bin/true", ""), "fails on every node"),
+        (tracking("script \"/bin/true && false\"", ""), "a shell runs"),
+        (weighted(""), "difference of the priorities"),
+        (weighted(""), "While no node is healthy"),
+        (weighted("") + "global_defs {\nenable_script_security\n}", "never ran it"),
+        (weighted("nopreempt"), "`nopreempt`"),
+        (weighted("priority 255"), "priority 255"),
+        (weighted("") + "vrrp_sync_group G {\ngroup { VI_1 }\n}", "sync group"),
+        (instance("track_script { a }") + "vrrp_script a {\nscript /bin/true\n}", "after its use"),
+    ] {
+        assert_imported(&import(&text), &["health:"], &[note]);
+    }
+}
+
+#[test]
+fn a_probe_has_the_shortest_time_limit_that_applied_under_keepalived() {
+    for (definition, timeout) in [
+        ("script \"curl -m 10 localhost\"\ninterval 2", "timeout: 2s"),
+        ("script \"curl -m 1 localhost\"\ntimeout 5", "timeout: 1s"),
+        ("script /bin/true\ninterval 3\ntimeout 0", "timeout: 3s"),
+        ("script /bin/true\ninterval 0.3", "timeout: 300ms"),
+    ] {
+        assert_imported(&import(&tracking(definition, "")), &[timeout], &[]);
+    }
+    let rare = import(&tracking("script /bin/true\ninterval 300", ""));
+    assert_imported(&rare, &["every: 5m, timeout: 2m"], &["`timeout` becomes 120"]);
+}
+
+#[test]
+fn the_recipients_are_named_only_if_keepalived_mailed_them() {
+    let globals = "global_defs {\nnotification_email {\nops@example.org\n}\n}\n";
+    for (line, is_named) in [("smtp_alert", true), ("smtp_alert off", false), ("", false)] {
+        let outcome = import(&(instance(line) + globals));
+        assert_imported(&outcome, &[], &["default contacts"]);
+        assert_eq!(outcome.stderr.contains("ops@example.org"), is_named);
+    }
 }
