@@ -8,15 +8,20 @@ from .process import fail
 
 
 def line(place: Path, address: str, *settings: str) -> list[str]:
-    """The command that starts a backup for `address`, with these further lines in its VRRP instance.
+    """The command that starts a backup for `address`, with these further lines in its VRRP instance."""
+    lines = ["state BACKUP", "nopreempt", "interface wire", "virtual_router_id 7", *settings]
+    return line_for(place, "\n".join(["vrrp_instance bench {", *lines, "virtual_ipaddress {", address, "}", "}", ""]))
+
+
+def line_for(place: Path, configuration: str) -> list[str]:
+    """The command that runs the VRRP instances of a configuration.
 
     Each start has its own files below `place`, so that it never meets the pid file of a killed daemon.
     """
     if not shutil.which("keepalived"):
         fail("keepalived is not installed")
-    lines = ["state BACKUP", "nopreempt", "interface wire", "virtual_router_id 7", *settings]
     file = Path(tempfile.mkdtemp(dir=place), "keepalived")
-    file.write_text("\n".join(["vrrp_instance bench {", *lines, "virtual_ipaddress {", address, "}", "}", ""]))
+    file.write_text(configuration)
     files = [f"--use-file={file}", f"--pid={file}.pid", f"--vrrp_pid={file}.vrrp"]
     return ["keepalived", "--dont-fork", "--vrrp", "--no-syslog", "--log-console", *files]
 
