@@ -14,12 +14,15 @@ use quorate_protocol::text::one_line;
 
 use super::draft::EntryDraft;
 use super::foreign::{Foreign, is_among};
+use super::lists;
 use super::notes::{NOTE_BYTES_MAX, Notes};
 
 /// What checks and contacts may take of cluster.yaml; the rest is for nodes and silences.
 const ENTRIES_BYTES_MAX: usize = DOCUMENT_BYTES_MAX - (32 << 10);
 /// The keys without which a check is not up more often.
 const HARMLESS: &str = "group description every timeout confirm fails token";
+/// The lists of alternatives: a check is not up more often without one of their items.
+const ALTERNATIVES: &str = "resolvers status";
 
 /// An entry whose first key is its kind, or why there is none.
 pub(super) type Drafted = Result<EntryDraft, String>;
@@ -124,15 +127,25 @@ impl Conversion {
         Some(name)
     }
 
-    /// Adds the top-level keys of `settings`.
-    pub(super) fn settings(&mut self, settings: &EntryDraft) {
+    /// Adds the top-level keys of `settings`, and returns whether each has a value now.
+    pub(super) fn settings(&mut self, settings: &EntryDraft) -> bool {
+        let mut has_all = true;
         for (key, value) in &settings.entries {
-            let line = format!("{key}: {}\n", value.to_yaml());
-            match parse(&line) {
-                Ok(()) => self.settings += &line,
-                Err(it) => self.lose(&format!("{key} ({})", it.message)),
+            let line = |value: &YamlValue| format!("{key}: {}\n", value.to_yaml());
+            let objection = |value| parse(&line(&value)).err().map(|it| it.message);
+            let Some(why) = objection(value.clone()) else {
+                self.settings += &line(value);
+                continue;
+            };
+            if let Some(rest) = lists::thinned(key, value, &objection) {
+                self.settings += &line(&rest.value);
+                rest.lost.iter().for_each(|item| self.lose(item));
+            } else {
+                self.lose(&format!("{key} ({why})"));
+                has_all = false;
             }
         }
+        has_all
     }
 
     /// Adds the maintenance window `title` for `checks`. Without any, it would silence the whole
@@ -283,13 +296,30 @@ fn section(key: &str, entries: &mut dyn Iterator<Item = &EntryDraft>) -> String 
     if lines.is_empty() { lines } else { format!("{key}:\n{lines}") }
 }
 
-/// `entry` without the options that the parser refuses. Its name and kind cannot be left out, nor
-/// what a check expects: it would be up when it should not.
+/// `entry` without the list items and options that the parser refuses. Its name and kind cannot be
+/// left out, nor what a check expects: it would be up when it should not.
 fn validated(what: &str, mut entry: EntryDraft) -> Drafted {
     let lines = |entry: &EntryDraft| section(&format!("{what}s"), &mut std::iter::once(entry));
     while let Err(problem) = parse(&lines(&entry)) {
         // Each key has one line, and the first of them is line 2.
         let index = problem.line.unwrap_or(0).saturating_sub(2);
+        let objection = |value| {
+            let mut other = EntryDraft { entries: entry.entries.clone(), notes: Vec::new() };
+            other.entries[index].1 = value;
+            parse(&lines(&other)).err().filter(|it| it.line == problem.line).map(|it| it.message)
+        };
+        let refused = entry.entries.get(index);
+        if let Some(rest) = refused.and_then(|(key, value)| lists::thinned(key, value, &objection))
+        {
+            entry.entries[index].1 = rest.value;
+            for item in &rest.lost {
+                match what == "check" && !is_among(&rest.key, ALTERNATIVES) {
+                    true => entry.lose_evidence(item),
+                    false => entry.lose(item),
+                };
+            }
+            continue;
+        }
         let is_needed = |(key, _): &(String, YamlValue)| key == "expect" || key == "invert";
         if index < 2 || entry.entries.get(index).is_none_or(is_needed) {
             return Err(problem.message);

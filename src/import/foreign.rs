@@ -5,9 +5,18 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::{fmt, mem};
 
+use base64ct::{Base64, Encoding};
 use quorate_config::settings::{syntax_hint, yaml};
-use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
+use serde::de::{
+    DeserializeSeed, Deserializer, EnumAccess, Error, MapAccess, SeqAccess, VariantAccess, Visitor,
+};
 
+/// The tag of Base64 (<https://yaml.org/type/binary.html>), and the key below which such a value is
+/// kept if it is no text.
+pub(super) const BINARY: &str = "!!binary";
+/// The parser drops standard tags, and reports only local ones.
+const LOCAL_BINARY: &str = "!quorate-binary";
+const NO_BREAK: char = '\u{a0}';
 /// Most memory for a text, in which aliases can multiply values: this much, and more for each byte.
 const TREE_BYTES_MAX: usize = 64 << 20;
 const TREE_BYTES_PER_BYTE: usize = 16;
@@ -15,7 +24,7 @@ const TREE_BYTES_PER_BYTE: usize = 16;
 const BRACKETS_TIMES_TOKENS_MAX: usize = 1 << 26;
 
 /// A scalar, a list or a mapping.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Foreign {
     /// Its key; empty for an item of a list.
     pub(super) key: String,
@@ -39,6 +48,22 @@ impl Foreign {
         if let Some(root) = Self::json(text) {
             return Ok(root);
         }
+        let text = text.replace(BINARY, LOCAL_BINARY);
+        let parsed = Self::yaml(&text);
+        if text.contains(NO_BREAK) && parsed.as_ref().map_or(true, Self::has_misread_space) {
+            return Self::yaml(&String::from_iter(text.split_inclusive('\n').map(respaced)));
+        }
+        parsed
+    }
+
+    /// Whether a no-break space, as web pages have them, has made a part of the structure a text.
+    fn has_misread_space(&self) -> bool {
+        self.key.contains(NO_BREAK)
+            || !self.value.contains('\n') && respaced(&self.value) != self.value
+            || self.children.iter().any(Self::has_misread_space)
+    }
+
+    fn yaml(text: &str) -> Result<Self, String> {
         let (room, mut root) = (&room_for(text), Self::default());
         for document in Self::documents(text, room)? {
             if !document.has("apiVersion") {
@@ -144,7 +169,7 @@ impl Foreign {
             it.is_entered.set(true);
             it.children.iter().find(|it| it.key == key)
         })?;
-        found.is_read.set(true);
+        found.is_read.set(found.children.first().is_none_or(|it| it.key != BINARY));
         Some(found)
     }
 
@@ -166,11 +191,11 @@ impl Foreign {
     }
 
     pub(super) fn is_on(&self, path: &str) -> bool {
-        is_among(self.text(path), "true yes on y 1")
+        is_among(self.text(path).trim(), "true yes on y 1")
     }
 
     pub(super) fn is_off(&self, path: &str) -> bool {
-        is_among(self.text(path), "false no off n 0")
+        is_among(self.text(path).trim(), "false no off n 0")
     }
 
     /// The items of a list or mapping. A scalar in its place stays unread.
@@ -237,6 +262,15 @@ fn explained(error: &serde_yaml::Error, text: &str) -> String {
     comment.or(syntax_hint(text, line, &words)).map_or(words.clone(), |it| format!("{words}; {it}"))
 }
 
+/// `line` with plain spaces in its indentation and around its key.
+fn respaced(line: &str) -> String {
+    let content = line.trim_start_matches([' ', '-', NO_BREAK]);
+    let after_key = content.trim_start_matches(|c: char| c.is_alphanumeric() || "_-".contains(c));
+    let value =
+        after_key.strip_prefix(':').map_or(content, |it| it.trim_start_matches([' ', NO_BREAK]));
+    line[..line.len() - value.len()].replace(NO_BREAK, " ") + value
+}
+
 fn room_for(text: &str) -> Cell<usize> {
     Cell::new(TREE_BYTES_MAX + TREE_BYTES_PER_BYTE * text.len())
 }
@@ -295,7 +329,21 @@ impl<'de> Visitor<'de> for Seed<'_> {
     }
 
     fn visit_str<E>(self, text: &str) -> Result<Foreign, E> {
-        Ok(Foreign { value: text.to_owned(), ..Foreign::default() })
+        Ok(Foreign { value: text.replace(LOCAL_BINARY, BINARY), ..Foreign::default() })
+    }
+
+    fn visit_enum<A: EnumAccess<'de>>(self, access: A) -> Result<Foreign, A::Error> {
+        let (tag, content) = access.variant::<String>()?;
+        if tag != LOCAL_BINARY[1..] {
+            return Err(A::Error::custom(format!("replace the tag `!{tag}` by its value")));
+        }
+        let value = String::from_iter(content.newtype_variant::<String>()?.split_whitespace());
+        let bytes = Base64::decode_vec(&value).map_err(A::Error::custom)?;
+        if let Ok(text) = str::from_utf8(&bytes) {
+            return self.visit_str(text);
+        }
+        let encoded = Foreign { value, ..Foreign::named(BINARY) };
+        Ok(Foreign { children: vec![encoded], ..Foreign::default() })
     }
 
     fn visit_unit<E>(self) -> Result<Foreign, E> {

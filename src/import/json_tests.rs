@@ -65,6 +65,13 @@ impl JsonTests {
         Some(())
     }
 
+    /// Lets every value be missing, except those at the `required` pointers.
+    pub(super) fn require_only(&mut self, required: &[String]) {
+        for (pointer, [tests, _]) in &mut self.0 {
+            tests.switch("optional", !required.contains(pointer) && !tests.has("exists"));
+        }
+    }
+
     pub(super) fn into_draft(self) -> EntryDraft {
         let shortest = |mut tests: EntryDraft| match &tests.entries[..] {
             [(only, _)] if only == "is" => tests.entries.remove(0).1,

@@ -8,7 +8,7 @@
 //!
 //! No check is up on less evidence than its original: one that has lost a condition is paused.
 //!
-//! It uses `monitor` and the crates below it. Begin reading at `TOOLS` in this file; `gatus.rs` is a
+//! It uses `monitor` and the crates below it. Begin reading at `TOOLS` in this file; `quptime.rs` is a
 //! typical converter.
 
 mod sources;
@@ -18,12 +18,12 @@ mod foreign;
 mod draft;
 mod templates;
 mod notes;
+mod lists;
 mod conversion;
 mod providers;
 mod quptime;
 mod kuma;
 mod gatus;
-mod conditions;
 mod json_tests;
 mod healthchecks;
 mod blackbox;

@@ -35,6 +35,12 @@ pub(super) fn email([host, port]: [&str; 2], from: &str, to: &str) -> EntryDraft
     }
     let mut email = EntryDraft::default();
     email.list("to", &bare(to)).text("server", &address(host, port));
+    // A name in front of `<` may have a comma.
+    for part in to.rsplit('>').take(1).flat_map(|it| it.split([',', ';'])).map(str::trim) {
+        if !part.is_empty() && !part.contains('@') {
+            email.lose(&format!("the recipient `{part}`, which has no domain"));
+        }
+    }
     email.text("from", bare(from).last().unwrap_or(&""));
     email
 }

@@ -5,6 +5,8 @@ use super::draft::EntryDraft;
 use super::foreign::Foreign;
 use super::providers;
 
+/// Go's net/http gives up at the tenth redirect.
+const REDIRECTS: u64 = 9;
 const VARIABLES: &str = ".Check.Name=check .Check.Type=kind .Check.Target=target .Verb=verb|upper \
                          .VerbLower=verb .To=state .From=previous .NodeID=node .When=time \
                          .Snapshot.Detail=reason .Snapshot.Reports=reports \
@@ -16,31 +18,54 @@ pub(super) fn is_recognized(root: &Foreign) -> bool {
 
 pub(super) fn convert(root: &mut Foreign, conversion: &mut Conversion) {
     root.ignore("version updated_at updated_by pending_enrollments");
-    conversion.settings(EntryDraft::default().list("resolvers", &resolvers(root)));
+    let has_resolvers =
+        conversion.settings(EntryDraft::default().list("resolvers", &resolvers(root)));
     if !root.items("peers").is_empty() {
         conversion.lose("peers; `quorate invite` adds nodes");
     }
     for alert in root.items("alerts") {
         let is_default = alert.is_on("default");
-        let name =
-            conversion.contact(alert, [alert.text("id"), alert.text("name")], contact(alert));
+        let name = conversion.contact(alert, [id_of(alert), alert.text("name")], contact(alert));
         conversion.notify.extend(name.filter(|_| is_default));
     }
-    let defaults: Vec<_> = root.items("alerts").iter().filter(|it| it.is_on("default")).collect();
     for source in root.items("checks") {
-        let mut notify = Vec::new();
-        for (sign, key) in [("+", "alert_ids"), ("-", "suppress_alert_ids")] {
-            notify.extend(source.texts(key).into_iter().map(|id| (sign, id)));
+        let mut drafted = check(source, root);
+        if let Ok(check) = &mut drafted
+            && !has_resolvers
+            && !check.has("resolvers")
+        {
+            check.lose_evidence("the `resolvers` of the cluster");
         }
-        let (name, drafted) = (source.text("name"), check(source, root));
-        let is_alerted = |alert: &&Foreign| {
-            ["id", "name"].iter().all(|key| !notify.contains(&("-", alert.text(key))))
-        };
-        match defaults.iter().any(is_alerted) || notify.iter().any(|(sign, _)| *sign == "+") {
-            true => conversion.check_with_default_contacts(name, source, drafted, &notify),
-            false => conversion.check(name, source, drafted, &[]),
-        };
+        add_check(source, drafted, root.items("alerts"), conversion);
     }
+}
+
+/// A check has its own alerts and the default ones, unless it suppresses them. Ids that name no alert
+/// have no effect (`EffectiveAlertsFor`).
+fn add_check(source: &Foreign, drafted: Drafted, alerts: &[Foreign], conversion: &mut Conversion) {
+    let lists = ["alert_ids", "suppress_alert_ids"].map(|key| source.texts(key));
+    let (mut changes, mut all, mut is_heard) = (Vec::new(), Vec::new(), false);
+    for alert in alerts {
+        let (id, name) = (id_of(alert), alert.text("name"));
+        let [is_own, is_suppressed] =
+            lists.each_ref().map(|it| it.contains(&id) || it.contains(&name));
+        if is_suppressed {
+            changes.extend(alert.is_on("default").then_some(("-", id)));
+        } else if is_own || alert.is_on("default") {
+            changes.extend(is_own.then_some(("+", id)));
+            all.push(("", id));
+            is_heard |= !alert.is_on("disabled");
+        }
+    }
+    let name = source.text("name");
+    match is_heard {
+        true => conversion.check_with_default_contacts(name, source, drafted, &changes),
+        false => conversion.check(name, source, drafted, &all),
+    };
+}
+
+fn id_of(alert: &Foreign) -> &str {
+    alert.text_or("id", alert.text("name"))
 }
 
 /// QUptime ignores spaces around an entry, and empty entries.
@@ -73,29 +98,33 @@ fn contact(alert: &Foreign) -> Drafted {
 
 fn check(source: &Foreign, root: &Foreign) -> Drafted {
     let (mut check, mut inner) = (EntryDraft::default(), EntryDraft::default());
-    let target = source.text("target");
+    let target = source.text("target").trim();
     let or = |key, default| source.number(key).filter(|number| *number > 0).unwrap_or(default);
     let own = resolvers(source);
     match source.text("type") {
         "http" => {
             inner.number("status", Some(or("expect_status", 200))).copy(source, "body=body_match");
-            check.url("http", target).nest("expect", &mut inner)
+            check
+                .url("http", target)
+                .nest("expect", &mut inner)
+                .number("redirects", Some(REDIRECTS))
         }
         "tcp" => check.text("tcp", target),
         "icmp" => check.text("ping", target),
         "tls" => {
-            let address = target.trim_start_matches("https://").split('/').next();
+            let address = target.split_once("://").map_or(target, |it| it.1).split('/').next();
             check.text("tls", address.unwrap_or_default()).copy(source, "sni=tls_server_name");
             // QUptime reads the date without verifying the chain.
             check
                 .text("expires_in", &format!("{}d", or("tls_warn_days", 14)))
                 .switch("insecure", true)
+                .note("a near expiry is now a warning, with its own alert")
         }
         "dns" => {
             inner
                 .text("name", target)
-                .text("type", &source.text("dns_record").to_ascii_uppercase());
-            inner.copy(source, "contains=dns_expect");
+                .text("type", &source.text("dns_record").trim().to_ascii_uppercase());
+            inner.text("contains", source.text("dns_expect").trim());
             // A list of resolvers overrides it.
             if own.is_empty() && resolvers(root).is_empty() {
                 inner.copy(source, "server=dns_resolver");

@@ -120,6 +120,6 @@ fn refer_to_files(value: &mut YamlValue, draft: &mut EntryDraft) {
 }
 
 /// The variable that `text` consists of.
-fn only_name(text: &str) -> Option<&str> {
+pub(super) fn only_name(text: &str) -> Option<&str> {
     text.strip_prefix(OPEN)?.strip_suffix(CLOSE).filter(|name| !name.contains(OPEN))
 }

@@ -3,8 +3,9 @@ relabels the targets, and the exporter is asked with the resulting parameters. N
 
 import json
 import re
-import urllib.request
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from http.client import HTTPConnection
 from pathlib import Path
 from typing import Any
 from urllib.parse import parse_qsl, urlsplit
@@ -19,6 +20,7 @@ class Blackbox(Original):
     explanations = (
         ("^(empty|status).*original up, quorate down", "needs a record"),
         ("redirect.*original up, quorate down", "follows no redirect"),
+        ("^12 redirects: original up", "more than 10 redirects"),
     )
 
     def __init__(self, program: Path, sample: Path, place: Path) -> None:
@@ -33,12 +35,15 @@ class Blackbox(Original):
                     labels = (group.get("labels") or {}) | {"name": name_of(count)}
                     job["static_configs"].append({"targets": [address], "labels": labels})
                     count += 1
-            job |= {"scrape_interval": "1s", "scrape_timeout": "1s"}
+            job |= {"scrape_interval": "1s"}
+            job.pop("scrape_timeout", None)
         if not count:
             fail("prometheus.yml has no static target to probe")
         self.files = [sample / "blackbox.yml", place / "prometheus.yml"]
         self.files[1].write_text(yaml.safe_dump({"scrape_configs": jobs}))
         self.queries = self.relabelled()
+        # Prometheus refuses a timeout that is longer than the interval.
+        self.files[1].write_text(yaml.safe_dump({"scrape_configs": [it | {"scrape_timeout": "3s"} for it in jobs]}))
         modules = yaml.safe_load(self.files[0].read_text())["modules"]
         for name, query in self.queries.items():
             asked = dict(parse_qsl(query))
@@ -51,29 +56,30 @@ class Blackbox(Original):
             prometheus = Process(["prometheus", *line, f"--web.listen-address={CONTROL}:9090"], log)
 
         def listed() -> Any:
-            return json.loads(fetched("9090/api/v1/targets") or "{}").get("data", {}).get("activeTargets")
+            return json.loads(fetched(9090, "/api/v1/targets") or "{}").get("data", {}).get("activeTargets")
 
         targets = until("Prometheus lists its targets", listed, pause=1)
         prometheus.kill()
         return {it["discoveredLabels"]["name"]: urlsplit(it["scrapeUrl"]).query for it in targets}
 
     def start(self) -> None:
-        line = [f"--config.file={self.files[0]}", f"--web.listen-address={CONTROL}:9115", "--timeout-offset=0"]
+        line = [f"--config.file={self.files[0]}", f"--web.listen-address={CONTROL}:9115"]
         with open(self.place / "blackbox.log", "wb") as log:
             Process([self.program, *line], log)
-        until("the exporter listens", lambda: fetched("9115/"), pause=0.2)
+        until("the exporter listens", lambda: fetched(9115, "/"), pause=0.2)
 
     def verdicts(self) -> dict[str, bool]:
         with ThreadPoolExecutor(64) as pool:
-            pages = pool.map(fetched, [f"9115/probe?{query}" for query in self.queries.values()])
+            pages = pool.map(lambda query: fetched(9115, f"/probe?{query}"), self.queries.values())
         return {name: "\nprobe_success 1" in page for name, page in zip(self.queries, pages) if page}
 
 
-def fetched(port_and_path: str) -> str | None:
-    headers = {"X-Prometheus-Scrape-Timeout-Seconds": "1"}
+def fetched(port: int, path: str) -> str | None:
     try:
-        with urllib.request.urlopen(urllib.request.Request(f"http://{CONTROL}:{port_and_path}", None, headers)) as page:
-            return page.read().decode()
+        with closing(HTTPConnection(CONTROL, port)) as server:
+            server.request("GET", path, headers={"X-Prometheus-Scrape-Timeout-Seconds": "3"})
+            response = server.getresponse()
+            return response.read().decode() if response.status == 200 else None
     except OSError:
         return None
 

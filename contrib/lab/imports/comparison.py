@@ -77,16 +77,21 @@ class Comparison:
         self.mocks.enter(situation)
         entered = time.time()
         until("the original probes", lambda: self.original.has_probed_since(entered), 300, pause=1)
+        # Until a lost ping has timed out, both monitors agree on the previous situation.
+        deadline = time.monotonic() + 2 * PATIENCE_S
+        while situation.is_dead and any(self.original.verdicts().values()) and time.monotonic() < deadline:
+            time.sleep(1)
         self.record(situation.name, self.differing_verdicts, patience_s)
         self.seen |= set(self.original.verdicts().items())
 
     def record(self, title: str, differing: Callable[[], Differences], patience_s: float) -> None:
         """Waits for steady agreement, and records what still differs when the patience ends."""
+        lag_s = 2 * self.mocks.situation.delay_s
         start = last_difference = time.monotonic()
         while True:
             found, now = differing(), time.monotonic()
             last_difference = now if found else last_difference
-            if now > min(last_difference + STEADY_S, start + patience_s):
+            if now - lag_s > min(last_difference + STEADY_S, start + patience_s):
                 break
             time.sleep(1)
         for name, text in found.items():

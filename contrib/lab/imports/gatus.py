@@ -14,6 +14,8 @@ from .original import Answer, Original, Target, name_of
 class Gatus(Original):
     explanations = (
         ("original down, quorate warning", "is now a warning"),
+        ("original (up|down), quorate (up|down)|alert", "now join conditions"),
+        ("alert", "gatus ignores this provider"),
         ("alert", "not converted: its contact"),
         ("^(other|empty).*original up, quorate down", "needs JSON|needs a number"),
         ("^(empty|status|dead).*original up, quorate down", "needs a record"),
@@ -26,10 +28,14 @@ class Gatus(Original):
         # The detour through JSON separates what anchors share.
         config = json.loads(json.dumps(yaml.safe_load(text), default=str))
         config = {key: config[key] for key in ("alerting", "endpoints") if key in config} | {"concurrency": 1000}
+        if not config.get("endpoints"):
+            fail(f"{sample} has no endpoints")
         for index, endpoint in enumerate(config["endpoints"]):
             endpoint |= {"name": name_of(index), "interval": "1s"}
             # gatus refuses this condition at a short interval.
-            conditions = [it for it in endpoint["conditions"] if "[DOMAIN_EXPIRATION]" not in it]
+            conditions = [it for it in endpoint.get("conditions", []) if "[DOMAIN_EXPIRATION]" not in it]
+            # A lower limit would measure the load of this machine.
+            conditions = [re.sub(r"(\[RESPONSE_TIME\] <=?) \d+", r"\1 3000", it) for it in conditions]
             endpoint["conditions"] = conditions or ["[CONNECTED] == true"]
             url = f"dns://{endpoint['dns']['query-name']}" if "dns" in endpoint else endpoint["url"]
             self.targets.append(Target(endpoint["name"], url, satisfying(conditions)))
@@ -50,9 +56,12 @@ class Gatus(Original):
 def made_up(variable: re.Match[str]) -> str:
     """A value that suits the name and the place of an environment variable."""
     name, before = (variable[1] or variable[2]).lower().replace("_", "-"), variable.string[: variable.start()]
+    if "proxy" in name:
+        return ""
     if re.search(r"""url: *["']?\Z""", before):
         return f"https://{name}.test"
-    values = {"port$": "587", "-id$": "1234", "interval|timeout": "5s", "enabled": "true", "(mail|from|to)$": "a@b.test"}
+    values = {"(smtp|mail).*port$": "587", "ntfy.*token": "tk_1", "pushover": name[-30:].ljust(30, "x")}
+    values |= {"port$": "8080", "-id$": "1234", "interval|timeout": "5s", "enabled": "true", "(mail|from|to)$": "a@b.test"}
     return next((value for pattern, value in values.items() if re.search(pattern, name)), name)
 
 

@@ -1,6 +1,7 @@
 """Every target and receiver. The network namespace has no way out: all addresses are local, and nftables
 redirects all connections here. A request that is for no target counts as a message."""
 
+import _thread
 import contextlib
 import http.client
 import re
@@ -114,7 +115,8 @@ class Mocks:
 
     def accept(self, server: socket.socket, side: str) -> None:
         while True:
-            in_background(self.serve, server.accept()[0], side)
+            # Unlike Thread.start, this does not wait until a busy machine has scheduled the thread.
+            _thread.start_new_thread(self.serve, (server.accept()[0], side))
 
     def serve(self, client: socket.socket, side: str) -> None:
         # Probes hang up at any point, and reject certificates.
@@ -156,7 +158,8 @@ class Mocks:
         method, hops, path = request[1], int(request[2] or 0), request[3]
         headers = http.client.parse_headers(reader)
         body = reader.read(int(headers.get("Content-Length", 0))).decode(errors="replace")
-        target = self.pages.get((*server, unquote(path)))
+        # A receiver can be a target too.
+        target = None if re.search(r"entry\d{4}", body) else self.pages.get((*server, unquote(path)))
         if not target:
             self.messages[side].append((receiver(headers["Host"], path, body), f"{path} {headers} {body}"))
             answer = ACCEPTED

@@ -26,11 +26,12 @@ OTHERS = [
     Situation("status 202", status=202),
     Situation("status 404", status=404, rcode=NXDOMAIN),
     Situation("one redirect", redirects=1),
-    Situation("12 redirects", redirects=12),
     Situation("other text", body="<h1>Welcome</h1>"),
     Situation("other JSON", body='{"other": 1}'),
     Situation("empty answer", body=""),
     Situation("expired certificate", certificate_days=-1),
     Situation("expiring certificate", certificate_days=1),
-    Situation("slow", delay_s=1.2),
+    Situation("slow", delay_s=3.5),
+    # It comes last, since its many handshakes can leave the mocks with a backlog.
+    Situation("12 redirects", redirects=12),
 ]

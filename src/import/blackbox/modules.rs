@@ -1,8 +1,15 @@
 //! Converts a module of blackbox exporter, as its CONFIGURATION.md describes them.
 
+use std::net::{IpAddr, SocketAddr};
+
 use crate::conversion::Drafted;
 use crate::draft::EntryDraft;
-use crate::foreign::{Foreign, is_among};
+use crate::foreign::{BINARY, Foreign, is_among};
+
+/// How many redirects the exporter follows (prober/http.go).
+const REDIRECTS: u64 = 10;
+/// The SSLRequest of PostgreSQL's protocol, in Base64.
+const SSL_REQUEST: &str = "AAAACATSFi8=";
 
 /// The check that probes `target`. `host` is the parameter `hostname`.
 pub(super) fn check(module: &Foreign, target: &str, host: &str) -> Drafted {
@@ -15,17 +22,36 @@ pub(super) fn check(module: &Foreign, target: &str, host: &str) -> Drafted {
         "dns" => dns(&mut check, options, target),
         other => return Err(format!("there is no check of type `{other}`; try a `command`")),
     }
-    if check.has("http") || check.has("tls") {
+    if check.has("http") {
         tls(&mut check, options);
+    } else if check.has("tls") || check.has("starttls") {
+        tls(check.text("sni", host), options);
     }
-    let family = options.text_or("preferred_ip_protocol", "ip6").replace("ip", "ipv");
-    check.text("family", if options.is_off("ip_protocol_fallback") { &family } else { "" });
+    family(&mut check, options, target);
     // Nearly every option is a condition, or changes what is asked.
     options.ignore("enable_http2 skip_resolve_phase_with_proxy");
     for key in options.unread() {
         check.lose_evidence(&format!("`{key}` of the module `{}`", module.key));
     }
     Ok(check)
+}
+
+/// The exporter probes one address. It falls back to the other family only if the name has no
+/// address of the preferred one (`chooseProtocol` in prober/utils.go).
+fn family(check: &mut EntryDraft, options: &Foreign, target: &str) {
+    let family = options.text_or("preferred_ip_protocol", "ip6").replace("ip", "ipv");
+    let address = target.split_once("://").map_or(target, |it| it.1);
+    let host = address.split('/').next().unwrap_or_default();
+    let is_name = !host.starts_with('[')
+        && host.parse::<IpAddr>().is_err()
+        && host.parse::<SocketAddr>().is_err();
+    if options.is_off("ip_protocol_fallback") {
+        check.text("family", &family);
+    } else if is_name && family == "ipv4" {
+        check.text("family", &family).note("remove `family` if its host has no IPv4 address");
+    } else if is_name {
+        check.note("any address of its host may answer; the exporter tried only IPv6 if the host had it, as `family: ipv6` does");
+    }
 }
 
 fn http(check: &mut EntryDraft, options: &Foreign, target: &str, host: &str) {
@@ -58,7 +84,10 @@ fn http(check: &mut EntryDraft, options: &Foreign, target: &str, host: &str) {
     for rule in options.items("fail_if_header_not_matches") {
         let (name, regex) = (rule.text("header"), rule.text("regexp"));
         let text = regex.trim_start_matches(".*").trim_end_matches(".*");
-        if text.is_empty() || text.contains(|c| "\\.+*?()|[]{}^$".contains(c)) || headers.has(name)
+        if text.is_empty()
+            || text.contains(|c| "\\.+*?()|[]{}^$".contains(c))
+            || headers.has(name)
+            || rule.is_on("allow_missing")
         {
             check.lose_condition(&format!("header {name} matches {regex}"));
         } else {
@@ -69,6 +98,8 @@ fn http(check: &mut EntryDraft, options: &Foreign, target: &str, host: &str) {
     let versions = options.texts("valid_http_versions");
     if !versions.is_empty() && !versions.contains(&"HTTP/1.1") {
         check.lose_condition(&format!("valid_http_versions: {}", versions.join(", ")));
+    } else if !versions.is_empty() {
+        check.lose("valid_http_versions; it asks in HTTP/1.1, and accepts HTTP/1.0 too");
     }
     if options.is_off("follow_redirects") || options.is_on("no_follow_redirects") {
         check.number("redirects", Some(0));
@@ -85,12 +116,29 @@ fn http(check: &mut EntryDraft, options: &Foreign, target: &str, host: &str) {
             check.lose_condition(key);
         }
     }
+    if !check.has("redirects") {
+        check.number("redirects", Some(REDIRECTS));
+        if statuses.iter().any(|it| it.starts_with("30")) {
+            check.note(
+                "more than 10 redirects are down; the exporter judged the status of the last",
+            );
+        }
+    }
 }
 
 /// Of a dialogue, what is sent before the first `expect`, and that `expect`.
 fn tcp(check: &mut EntryDraft, options: &Foreign) {
     let (mut send, mut expect) = (String::new(), EntryDraft::default());
-    for step in options.items("query_response") {
+    let mut steps = options.items("query_response");
+    if let [request, reply, upgrade, rest @ ..] = steps
+        && upgrade.has("starttls")
+        && request.items("send").iter().any(|it| it.key == BINARY && it.value == SSL_REQUEST)
+        && reply.text("expect_bytes") == "S"
+    {
+        check.text("starttls", "postgres");
+        steps = rest;
+    }
+    for step in steps {
         let (line, regex) = (step.text("send"), step.text("expect"));
         step.ignore("labels");
         for key in step.unread() {
@@ -106,7 +154,7 @@ fn tcp(check: &mut EntryDraft, options: &Foreign) {
         }
     }
     check.switch("tls", options.is_on("tls")).text("send", &send).nest("expect", &mut expect);
-    if !check.has("tls") {
+    if !check.has("tls") && !check.has("starttls") {
         options.ignore("tls_config");
     }
 }
@@ -121,7 +169,9 @@ fn dns(check: &mut EntryDraft, options: &Foreign, server: &str) {
     };
     match &options.texts("valid_rcodes")[..] {
         ["NXDOMAIN"] => _ = dns.text("expect", "NXDOMAIN"),
-        codes if codes.is_empty() || codes.contains(&"NOERROR") => {}
+        codes if codes.is_empty() || codes.contains(&"NOERROR") => {
+            dns.note("it needs a record, where the exporter accepted a response without one");
+        }
         codes => _ = dns.lose_condition(&format!("valid_rcodes: {}", codes.join(", "))),
     }
     for (key, usual) in

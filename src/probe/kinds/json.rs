@@ -50,12 +50,14 @@ fn failure(
             exists: test.exists,
             length: test.length.clone(),
             any: test.any,
+            optional: test.optional,
             ..ValueTest::default()
         };
     let (mut passed, mut first, mut limit, mut bytes) = (0, None, None, 0);
     select(Some(body), (&steps, test), &mut Vec::new(), &mut |path, value| {
         bytes += value.map_or(0, |it| it.as_str().len());
         let outcome = match value {
+            _ if test.optional && value.is_none_or(|it| it.as_str() == "null") => Ok(Ok(())),
             None if test.exists == Some(false) => Ok(Ok(())),
             None => Ok(Err(None)),
             Some(_) if bytes > bytes_max => Err(search_limit(bytes_max)),

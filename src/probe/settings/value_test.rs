@@ -47,6 +47,8 @@ keys! {
         pub not_matches: Vec<Pattern> = PATTERNS.or_empty(),
         /// Whether it is present and not null.
         pub exists: Option<bool> = SWITCH,
+        /// A value that is missing or null meets the conditions.
+        pub optional: bool = SWITCH.since(Release::V0_10).or("false"),
         /// The conditions on the number of its items, keys or characters.
         pub length: Option<Box<ValueTest>> =
             Type::new(ValueType::Scalar, |field| ValueTest::of(field).map(Box::new)),
@@ -63,13 +65,17 @@ impl ValueTest {
         }
         let test = Self::read(&field.table(&MAPPING)?)?;
         let (name, any) = (field.name(), test.any);
-        if test == (Self { any, ..Self::default() }) {
+        if test == (Self { any, optional: test.optional, ..Self::default() }) {
             let problem = field.problem(format!("{name} has no condition"));
             return Err(problem.hint("write a value, or a condition such as {exists: true}"));
         }
         if test.exists == Some(false) && test != (Self { exists: Some(false), ..Self::default() }) {
             let message = format!("{name} has further conditions on a value that must not exist");
             return Err(field.problem(message).hint("keep `exists: false`, or the others"));
+        }
+        if test.optional && test.exists.is_some() {
+            let message = format!("{name} has both `optional` and `exists`");
+            return Err(field.problem(message).hint("remove one of them"));
         }
         Ok(test)
     }

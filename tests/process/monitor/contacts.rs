@@ -5,6 +5,7 @@ mod dependence;
 mod failures;
 mod glance;
 mod import;
+mod import_equivalence;
 mod import_kuma;
 mod import_lists;
 mod programs;

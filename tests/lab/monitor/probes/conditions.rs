@@ -39,6 +39,9 @@ fn values_in_json_are_compared_counted_and_looked_for() {
         ("/none", "{exists: false}", "{exists: true}", "expected a value"),
         ("/none", "null", "{length: 0}", "expected a value with a length"),
         ("/missing", "{exists: false}", "{not: a}", "the body has no /missing"),
+        ("/missing", "{is: a, optional: true}", "a", "the body has no /missing"),
+        ("/none", "{below: 1, optional: true}", "{below: 1}", "a number below 1"),
+        ("/status", "{not: a, optional: true}", "{not: UP, optional: true}", "another value"),
         ("/errors", "{exists: true}", "{exists: false}", "expected none"),
         ("/errors", "{length: 0}", "{length: {above: 0}}", r#"has the length "0""#),
         ("/name", "{length: 4}", "{length: 5}", "has the length"),
@@ -167,6 +170,12 @@ fn imported_conditions_of_gatus_decide_as_they_do_there_and_never_accept_an_erro
     for (condition, good, bad) in [
         ("[BODY].a == any(UP, OK)", r#"{"a": "OK"}"#, r#"{"a": "NOT OK"}"#),
         ("[BODY].a != DOWN", r#"{"a": "UP"}"#, r#"{"a": "DOWN"}"#),
+        ("[BODY].a.b != DOWN", "{}", r#"{"a": {"b": "DOWN"}}"#),
+        ("[BODY].a != DOWN && has([BODY].a) == true", r#"{"a": 1}"#, "{}"),
+        ("[BODY].n < 5", r#"{"n": null}"#, r#"{"n": 5}"#),
+        ("[BODY].n > 0", r#"{"n": 1}"#, "{}"),
+        ("len([BODY]) == 0", "", "[1]"),
+        ("[BODY] == pat(OK*)", "\nOK", "NOT OK"),
         ("has([BODY].id) == true", r#"{"id": 0}"#, r#"{"id": null}"#),
         ("has([BODY].errors) == false", "{}", r#"{"errors": []}"#),
         ("len([BODY].items) > 0", r#"{"items": [1]}"#, r#"{"items": []}"#),
@@ -204,7 +213,7 @@ fn an_imported_check_that_sends_needs_the_reply_that_its_original_needs() {
     let gatus = "endpoints: [{name: a, url: 'tcp://@', body: \"a\\r\\n\\r\\n\"}]";
     let redis = "monitorList: [{name: a, type: redis, databaseConnectionString: 'redis://@'}]";
     let blackbox = "modules: {http_2xx: {prober: tcp, tcp: {query_response: [{expect: '^.PONG$'}]}}}\n\
-        scrape_configs: [{metrics_path: /probe, static_configs: [{targets: [a], labels: {__param_target: '@'}}]}]";
+        scrape_configs: [{job_name: blackbox, metrics_path: /probe, static_configs: [{targets: [a], labels: {__param_target: '@'}}]}]";
     for (text, bad) in [(gatus, ""), (redis, "-LOADING\r\n"), (blackbox, "+PONGS\r\n")] {
         let outcomes = ["+PONG\r\n", bad].map(|reply| {
             let address = server(move |mut stream| {

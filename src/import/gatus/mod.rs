@@ -1,64 +1,21 @@
-//! Converts the configuration of gatus 5, as its README describes it.
+//! Converts the configuration of gatus 5, as its source reads it.
+
+mod alerts;
+mod conditions;
 
 use quorate_config::settings::duration;
-use quorate_config::settings::yaml_edit::YamlValue;
 
+use self::alerts::Alert;
 use super::conversion::{Conversion, Drafted};
 use super::draft::{self, DAY_MINUTES, EntryDraft};
 use super::foreign::{Foreign, is_among};
-use super::providers::{self, Renaming};
-use super::{conditions, variables};
+use super::variables;
 
-const PROVIDERS: [Renaming; 10] = [
-    ("slack", "slack", "url=webhook-url", ""),
-    ("mattermost", "slack", "url=webhook-url", ""),
-    ("rocketchat", "slack", "url=webhook-url", ""),
-    ("teams-workflows", "teams", "url=webhook-url", ""),
-    ("discord", "discord", "url=webhook-url", ""),
-    ("telegram", "telegram", "token=token chat=id topic=topic-id server=api-url", ""),
-    (
-        "matrix",
-        "matrix",
-        "server=server-url=https://matrix-client.matrix.org room=internal-room-id \
-         token=access-token",
-        "",
-    ),
-    ("gotify", "gotify", "server=server-url token=token", "priority"),
-    ("pushover", "pushover", "token=application-token user=user-key", "priority"),
-    ("pagerduty", "pagerduty", "key=integration-key", ""),
-];
-
-const PLACEHOLDERS: [(&str, &str); 6] = [
-    ("[ENDPOINT_NAME]", "{{check}}"),
-    ("[ENDPOINT_GROUP]", "{{group}}"),
-    ("[ENDPOINT_URL]", "{{target}}"),
-    ("[RESULT_ERRORS]", "{{reason}}"),
-    ("[RESULT_CONDITIONS]", "{{reason}}"),
-    ("[ALERT_DESCRIPTION]", "{{reason}}"),
-];
-
+/// The highest `confirm`.
+const CONFIRM_S_MAX: u64 = 3600;
 /// The keys of an endpoint in config/endpoint of gatus 5, which ignores all others.
 const KEYS: &str = "enabled name group url method body graphql headers extra-labels interval \
                     conditions alerts maintenance-windows dns ssh client ui token heartbeat";
-
-/// An alert of an endpoint, and the `default-alert` of its provider.
-struct Alert<'a>(&'a Foreign, Option<&'a Foreign>);
-
-impl<'a> Alert<'a> {
-    /// The enabled alerts of `endpoint`.
-    fn all_of(endpoint: &'a Foreign, providers: &'a [Foreign]) -> Vec<Self> {
-        let all = endpoint.items("alerts").iter().map(|alert| {
-            let provider = providers.iter().find(|it| it.key == alert.text("type"));
-            Self(alert, provider.and_then(|provider| provider.find("default-alert")))
-        });
-        all.filter(|alert| !alert.with("enabled").is_off("enabled")).collect()
-    }
-
-    /// The one of the two that decides `key`.
-    fn with(&self, key: &str) -> &'a Foreign {
-        self.1.filter(|_| !self.0.has(key)).unwrap_or(self.0)
-    }
-}
 
 pub(super) fn is_recognized(root: &Foreign) -> bool {
     let is_list = |key| root.items(key).iter().any(|it| it.key.is_empty());
@@ -72,15 +29,14 @@ pub(super) fn convert(root: &mut Foreign, conversion: &mut Conversion) {
     let lists = ["endpoints", "services", "external-endpoints"].map(|key| root.items(key));
     let endpoints: Vec<_> =
         lists.into_iter().flatten().map(|it| (it, Alert::all_of(it, providers))).collect();
+    let mut general = Vec::new();
     for provider in providers {
         let alerts = endpoints.iter().flat_map(|(_, alerts)| alerts);
-        let alerts: Vec<_> = alerts.filter(|it| it.0.text("type") == provider.key).collect();
-        let drafted = variables::resolved(provider, contact(provider, &alerts));
-        conversion.contact(provider, [&provider.key, &provider.key], drafted);
+        general.extend(alerts::add_contacts(provider, alerts, conversion));
     }
     for (endpoint, alerts) in &endpoints {
-        let mut notify: Vec<_> = alerts.iter().map(|alert| ("", alert.0.text("type"))).collect();
-        notify.retain(|(_, kind)| providers.iter().any(|it| it.key == *kind));
+        let ids: Vec<_> = sent(alerts, providers).iter().map(|it| it.contact_id()).collect();
+        let notify: Vec<_> = ids.iter().map(|id| ("", id.as_str())).collect();
         let windows = endpoint.items("maintenance-windows");
         let drafted = variables::resolved(endpoint, check(endpoint, alerts, providers));
         let name = conversion.check(endpoint.text("name"), endpoint, drafted, &notify);
@@ -97,16 +53,18 @@ pub(super) fn convert(root: &mut Foreign, conversion: &mut Conversion) {
         conversion.silence("maintenance", variables::resolved(source, window(source)), &checks);
     }
     if let Some(checker) = root.find("connectivity.checker") {
-        let alerts = || endpoints.iter().flat_map(|(_, alerts)| alerts);
-        let used =
-            providers.iter().filter(|it| alerts().any(|alert| alert.0.text("type") == it.key));
-        let notify: Vec<_> = used.map(|it| ("", it.key.as_str())).collect();
+        let notify: Vec<_> = general.iter().map(|id| ("", id.as_str())).collect();
         let drafted = variables::resolved(checker, Ok(uplink(checker)));
         conversion.uplink = conversion.check("connectivity", checker, drafted, &notify);
     }
     for suite in root.items("suites") {
         conversion.leave_out("suite", suite.text("name"), "checks have no steps");
     }
+}
+
+/// The alerts that reach somebody. If there is no provider at all, they are likely in another file.
+fn sent<'a>(alerts: &'a [Alert<'a>], providers: &[Foreign]) -> Vec<&'a Alert<'a>> {
+    alerts.iter().filter(|it| it.provider.is_some() || providers.is_empty()).collect()
 }
 
 /// gatus opens a TCP connection within 5 s, by default once a minute, and skips all endpoints while
@@ -121,91 +79,35 @@ fn uplink(checker: &Foreign) -> EntryDraft {
     check
 }
 
-fn contact(provider: &Foreign, alerts: &[&Alert<'_>]) -> Drafted {
-    const RESOLVED: &str = "send-on-resolved";
-    const REMINDER: &str = "minimum-reminder-interval";
-    let mut contact = match provider.key.as_str() {
-        "email" => {
-            let (server, from) =
-                (["host", "port"].map(|it| provider.text(it)), provider.text("from"));
-            let mut email = providers::email(server, from, provider.text("to"));
-            if !provider.text("password").is_empty() {
-                email.text("user", from).copy(provider, "user=username password=password");
-            }
-            providers::contact("email", &mut email)
-        }
-        "ntfy" => {
-            let mut ntfy = providers::ntfy(provider, ["url", "topic", "priority"]);
-            providers::contact("ntfy", ntfy.copy(provider, "token=token"))
-        }
-        "custom" => custom(provider)?,
-        other => providers::renamed(&PROVIDERS, other, provider)?,
-    };
-    provider.ignore("default-alert");
-    contact.switch("insecure", provider.is_on("client.insecure"));
-    contact.copy(provider, "timeout=client.timeout proxy=client.proxy-url");
-    let wish = |it: &&Alert<'_>| {
-        (it.with(RESOLVED).is_on(RESOLVED), it.with(REMINDER).text(REMINDER).to_owned())
-    };
-    let wishes: Vec<_> = alerts.iter().map(wish).collect();
-    if !wishes.is_empty() && wishes.iter().all(|(wants_recovery, _)| !wants_recovery) {
-        contact.set("recovery", YamlValue::Switch(false));
-    }
-    for wish in &wishes {
-        contact.span("repeat", &wish.1);
-        if *wish != wishes[0] {
-            contact.note("recoveries and reminders are now the same for all its checks");
-        }
-    }
-    Ok(contact)
-}
-
-fn custom(provider: &Foreign) -> Drafted {
-    let mut url = provider.text("url").to_owned();
-    let mut body = provider.text("body").trim().to_owned();
-    let [up, down] = ["RESOLVED", "TRIGGERED"].map(|state| {
-        let own = provider.find(&format!("placeholders.ALERT_TRIGGERED_OR_RESOLVED.{state}"));
-        own.map_or(state, |it| &it.value)
-    });
-    let state = ["{{if state == up}}", up, "{{else}}", down, "{{end}}"].concat();
-    for (theirs, ours) in
-        PLACEHOLDERS.into_iter().chain([("[ALERT_TRIGGERED_OR_RESOLVED]", &*state)])
-    {
-        url = url.replace(theirs, ours);
-        body = body.replace(theirs, ours);
-    }
-    let mut webhook = EntryDraft::default();
-    webhook.url("url", &url).copy(provider, "method=method=GET").text("body", &body);
-    Ok(providers::contact("webhook", webhook.headers(provider.items("headers"), "")))
-}
-
 fn check(endpoint: &Foreign, alerts: &[Alert<'_>], providers: &[Foreign]) -> Drafted {
     let mut check = EntryDraft::default();
     if endpoint.has("url") {
         target(&mut check, endpoint)?;
-        schedule(&mut check, endpoint, alerts);
+        schedule(&mut check, endpoint, &sent(alerts, providers));
     } else if endpoint.has("token") {
         if !check.span("beat", endpoint.text("heartbeat.interval")).has("beat") {
             check.text("beat", "366d").note("it has no heartbeat, so it gets the longest period");
         }
         check.copy(endpoint, "token=token").note_new_beat_url();
+        if alerts.iter().any(|it| it.fails > 1 || it.rises > 1) {
+            check.note("a beat has no thresholds: one failure alerts, and one success resolves");
+        }
     } else {
         return Err("it has no `url`".to_owned());
     }
     let mut descriptions = Vec::new();
     for alert in alerts {
-        let description = alert.with("description").text("description");
-        if !descriptions.contains(&description) {
-            descriptions.push(description);
+        if !descriptions.contains(&alert.description) {
+            descriptions.push(alert.description);
         }
-        if !providers.iter().any(|it| it.key == alert.0.text("type")) {
+        if alert.provider.is_none() {
             check.note(&format!(
-                "`alerting` has no `{}`, so gatus sends nothing either",
-                alert.0.text("type")
+                "the imported files have no `alerting.{}`; if another file or ConfigMap has it, \
+                 import them together",
+                alert.source.text("type")
             ));
         }
-        alert.0.ignore("send-on-resolved minimum-reminder-interval");
-        for key in alert.0.unread() {
+        for key in alert.source.unread() {
             check.lose(&format!("alerts.{key}"));
         }
     }
@@ -236,11 +138,20 @@ fn target(check: &mut EntryDraft, endpoint: &Foreign) -> Result<(), String> {
         _ if endpoint.has("dns") => {
             let mut dns = EntryDraft::default();
             dns.copy(endpoint, "name=dns.query-name type=dns.query-type server=url");
+            // gatus writes such a record as `host:port`.
+            if endpoint.text("dns.query-type") == "SRV" {
+                for condition in conditions.iter().filter(|it| it.contains(':')) {
+                    dns.lose_condition(condition);
+                }
+            }
             dns.entries.append(&mut found.dns.entries);
             check.nest("dns", &mut dns)
         }
         "http" | "https" => http(check.url("http", url), endpoint, &body),
         "tcp" | "tls" => {
+            if body.is_empty() && conditions.iter().any(|it| it.contains("[BODY]")) {
+                check.note("it judges the server's greeting, where gatus saw an empty `[BODY]`");
+            }
             // gatus waits for a reply to what it has sent.
             if !body.is_empty() && !found.expect.has("body") && !found.expect.has("matches") {
                 found.expect.text("matches", "(?s).");
@@ -267,11 +178,32 @@ fn target(check: &mut EntryDraft, endpoint: &Foreign) -> Result<(), String> {
     check
         .nest("expect", &mut found.expect)
         .seconds("expires_in", found.expires_in.map(|it| it.as_secs()));
-    check.switch("invert", found.is_inverted).switch("insecure", endpoint.is_on("client.insecure"));
-    let resolver = endpoint.text("client.dns-resolver").split_once("://");
-    check.list("resolvers", resolver.map(|(_, server)| server).as_slice());
-    if let Some(version @ ("4" | "6")) = endpoint.text("client.network").strip_prefix("ip") {
-        check.text("family", &format!("ipv{version}"));
+    client(check.switch("invert", found.is_inverted), endpoint, scheme);
+    Ok(())
+}
+
+/// Each protocol uses only some options of `client`, and ignores the others (client/client.go).
+fn client(check: &mut EntryDraft, endpoint: &Foreign, scheme: &str) {
+    match check.has("dns") {
+        // The default of its DNS library.
+        true => check.text("timeout", "2s"),
+        false => check.span("timeout", endpoint.text("client.timeout")),
+    };
+    let has_tls = is_among(scheme, "http https tls starttls");
+    check.switch("insecure", has_tls && endpoint.is_on("client.insecure"));
+    if let Some((protocol, server)) = endpoint.text("client.dns-resolver").split_once("://")
+        && is_among(scheme, "http https starttls")
+    {
+        check.list("resolvers", &[server]);
+        if protocol == "tcp" {
+            check.note("its name server is asked over UDP first");
+        }
+    }
+    if let ("icmp", network @ ("ip4" | "ip6")) = (scheme, endpoint.text("client.network")) {
+        check.text("family", &network.replace("ip", "ipv"));
+    }
+    if !check.has("http") {
+        return endpoint.ignore("client");
     }
     let pairs = "client_cert=client.tls.certificate-file client_key=client.tls.private-key-file";
     check.copy_files(endpoint, pairs);
@@ -281,8 +213,7 @@ fn target(check: &mut EntryDraft, endpoint: &Foreign) -> Result<(), String> {
             check.lose_evidence(&format!("`{key}`"));
         }
     }
-    check.copy(endpoint, "timeout=client.timeout proxy=client.proxy-url");
-    Ok(())
+    check.copy(endpoint, "proxy=client.proxy-url");
 }
 
 /// The check for a condition on `[DOMAIN_EXPIRATION]`, if there is one.
@@ -316,21 +247,23 @@ fn http<'a>(check: &'a mut EntryDraft, endpoint: &Foreign, body: &str) -> &'a mu
     check.number("redirects", endpoint.is_on("client.ignore-redirect").then_some(0))
 }
 
+fn interval(endpoint: &Foreign) -> &str {
+    Some(endpoint.text("interval")).filter(|it| !matches!(*it, "" | "0" | "0s")).unwrap_or("1m")
+}
+
 /// gatus counts results at the usual interval, for each alert by itself.
-fn schedule(check: &mut EntryDraft, endpoint: &Foreign, alerts: &[Alert<'_>]) {
-    let interval = endpoint.text_or("interval", "1m");
-    check.span("every", interval);
-    for (ours, key, default) in
-        [("fails", "failure-threshold", 3), ("rises", "success-threshold", 2)]
-    {
-        let counts = || alerts.iter().map(|alert| alert.with(key).number(key).unwrap_or(default));
-        check.number(ours, counts().min());
-        if counts().min() != counts().max() {
-            check.note("its lowest thresholds now apply to all contacts; `after` delays one");
-        }
+fn schedule(check: &mut EntryDraft, endpoint: &Foreign, alerts: &[&Alert<'_>]) {
+    let rises = alerts.iter().map(|it| it.rises).min();
+    check.span("every", interval(endpoint));
+    check.number("fails", alerts.iter().map(|it| it.fails).min()).number("rises", rises);
+    if alerts.iter().any(|it| Some(it.rises) != rises) {
+        check.note("its lowest `success-threshold` now applies to all contacts");
     }
-    if !alerts.is_empty() {
-        check.seconds("confirm", duration::parse(interval).ok().map(|it| it.as_secs().min(3600)));
+    if let (Ok(interval), [_, ..]) = (duration::parse(interval(endpoint)), alerts) {
+        check.seconds("confirm", Some(interval.as_secs().min(CONFIRM_S_MAX)));
+        if interval.as_secs() > CONFIRM_S_MAX {
+            check.note("a change is confirmed once an hour, so its alerts can come sooner");
+        }
     }
 }
 

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use quorate_config::settings::duration;
 use quorate_config::settings::yaml_edit::YamlValue;
-use regex_lite::escape;
+use regex_lite::{Regex, escape};
 
-use super::draft::{EntryDraft, pointer};
-use super::json_tests::{Aspect, JsonTests};
+use crate::draft::{EntryDraft, pointer};
+use crate::json_tests::{Aspect, JsonTests};
 
 /// Each operator, and the one for exchanged operands.
 const OPERATORS: [(&str, &str); 6] =
@@ -32,10 +32,12 @@ pub(super) struct Conditions {
     pub(super) expires_in: Option<Duration>,
     pub(super) domain_expires_in: Option<Duration>,
     latency: Option<Duration>,
-    /// Whether no connection is expected.
+    /// Whether no connection is expected, or for DNS no record.
     pub(super) is_inverted: bool,
     statuses: Vec<u16>,
     json: JsonTests,
+    /// The pointers of the values that must not be missing.
+    required: Vec<String>,
     records: Vec<String>,
     body: Vec<String>,
     absent: Vec<String>,
@@ -65,14 +67,21 @@ pub(super) fn convert(conditions: &[&str], scheme: &str) -> Conditions {
             && condition.split("&&").all(|part| Comparison::of(part).is_some());
         if is_list { parts.extend(condition.split("&&")) } else { parts.push(condition) }
     }
-    let is_closed =
-        |it: Comparison<'_>| it.placeholder == "[CONNECTED]" && it.truth() == Some(false);
-    all.is_inverted = parts.iter().any(|part| Comparison::of(part).is_some_and(is_closed));
+    if parts.len() > conditions.len() || parts.iter().any(|it| it.contains("|| [")) {
+        all.expect.note("`&&` and `||` now join conditions; gatus took them for part of a value");
+    }
+    let comparisons: Vec<_> = parts.iter().filter_map(|part| Comparison::of(part)).collect();
+    let has_nxdomain = comparisons.iter().any(|it| (it.operator, it.right) == ("==", "NXDOMAIN"));
+    all.is_inverted = !has_nxdomain && comparisons.iter().any(|it| it.expects_failure(scheme));
     for part in parts {
         if all.add(part, scheme).is_none() {
             all.expect.lose_condition(part.trim());
         }
     }
+    if !all.is_inverted && !has_nxdomain && !all.expect.has_lost_conditions() {
+        all.note_stricter_rules(&comparisons, scheme);
+    }
+    all.json.require_only(&all.required);
     // Once the check is resumed, an error page must not count as up for want of what was lost.
     let is_success = |status: &u16| (200..300).contains(status);
     if (all.expect.has_lost_conditions() || conditions.is_empty())
@@ -105,6 +114,9 @@ pub(super) fn convert(conditions: &[&str], scheme: &str) -> Conditions {
     all.expect.list("absent", &all.absent);
     all.expect.list("matches", &all.matches).list("not_matches", &all.not_matches);
     all.expect.nest("json", &mut std::mem::take(&mut all.json).into_draft());
+    if all.expect.has("json") && all.required.is_empty() {
+        all.expect.note("it needs JSON; for gatus, any other body met its conditions on values");
+    }
     all
 }
 
@@ -139,12 +151,63 @@ impl<'a> Comparison<'a> {
         ["!=", "=="].iter().position(|it| *it == self.operator).map(|it| (it == 1) == written)
     }
 
+    /// Whether it holds if its placeholder has this value. For an order, gatus drops fractions and
+    /// takes other text for 0.
+    fn holds_for(&self, value: &str) -> bool {
+        let number = |text: &str| {
+            let milliseconds = || span(text).map_or(0.0, |it| it.as_secs_f64() * 1000.0);
+            text.parse().map_or_else(|_| milliseconds(), f64::trunc)
+        };
+        let is_equal = || match argument("pat", self.right) {
+            Some(glob) => Regex::new(&glob_as_regex(glob)).is_ok_and(|it| it.is_match(value)),
+            None => self.values().contains(&value),
+        };
+        match self.operator {
+            "==" => is_equal(),
+            "!=" => !is_equal(),
+            "<" => number(value) < number(self.right),
+            "<=" => number(value) <= number(self.right),
+            ">" => number(value) > number(self.right),
+            _ => number(value) >= number(self.right),
+        }
+    }
+
+    /// Whether it holds if there is no answer, or no value at its path. gatus judges a failed request
+    /// by the conditions alone (`EvaluateHealth`).
+    fn holds_for_nothing(&self) -> bool {
+        self.holds_for(match (self.function, self.placeholder) {
+            ("has", _) | (_, "[CONNECTED]") => "false",
+            _ if !self.path.is_empty() => "(INVALID)",
+            ("", "[BODY]" | "[DNS_RCODE]" | "[IP]") => "",
+            _ => "0",
+        })
+    }
+
+    fn expects_empty_body(&self) -> bool {
+        (self.placeholder, self.path) == ("[BODY]", "")
+            && match (self.function, self.operator, self.right) {
+                ("has", ..) => self.truth() == Some(false),
+                ("len", "==" | "<=", "0") | ("len", "<", "1") | ("", "==", "") => true,
+                _ => false,
+            }
+    }
+
+    /// Whether it rules out a connection, or for DNS a record.
+    fn expects_failure(&self, scheme: &str) -> bool {
+        match self.placeholder {
+            "[CONNECTED]" => self.truth() == Some(false),
+            "[STATUS]" => scheme.starts_with("http") && (self.operator, self.right) == ("==", "0"),
+            "[DNS_RCODE]" => scheme.is_empty() && !self.holds_for("NOERROR"),
+            _ => scheme.is_empty() && self.expects_empty_body(),
+        }
+    }
+
     /// Keeps the statuses that meet it.
     fn narrow(&self, statuses: &mut Vec<u16>) -> Option<()> {
         (self.placeholder == "[STATUS]" && self.function.is_empty()).then_some(())?;
         let (pattern, mut named) = (argument("pat", self.right), Vec::new());
         if let Some(glob) = pattern {
-            let regex = regex_lite::Regex::new(&glob_as_regex(glob)).ok()?;
+            let regex = Regex::new(&glob_as_regex(glob)).ok()?;
             named.extend(statuses.iter().filter(|status| regex.is_match(&status.to_string())));
         }
         for value in self.values().iter().filter(|_| pattern.is_none()) {
@@ -164,6 +227,25 @@ impl<'a> Comparison<'a> {
 }
 
 impl Conditions {
+    /// Notes where gatus is content without an answer or a record, which no check is.
+    fn note_stricter_rules(&mut self, all: &[Comparison<'_>], scheme: &str) {
+        let mut on_answer = all.iter().filter(|it| it.placeholder != "[DOMAIN_EXPIRATION]");
+        // A failed SSH connection has the status 1, and a lost ping takes the whole timeout.
+        let holds = |it: &Comparison<'_>| match (scheme, it.placeholder) {
+            ("ssh", "[STATUS]") | ("icmp", "[RESPONSE_TIME]") => false,
+            _ => it.holds_for_nothing(),
+        };
+        if !all.is_empty() && on_answer.all(holds) {
+            self.expect.note(
+                "it is down if its target cannot be reached, which met its conditions in gatus",
+            );
+        }
+        let mut on_body = all.iter().filter(|it| it.placeholder == "[BODY]");
+        if scheme.is_empty() && on_body.all(Comparison::holds_for_nothing) {
+            self.expect.note("it needs a record, where gatus accepted a response without one");
+        }
+    }
+
     /// None if no check can express it.
     fn add(&mut self, condition: &str, scheme: &str) -> Option<()> {
         let is_http = scheme.starts_with("http");
@@ -174,6 +256,10 @@ impl Conditions {
         let has_operator = OPERATORS.iter().any(|(operator, _)| it.right.contains(operator));
         (!has_operator && (it.placeholder == "[BODY]" || it.function.is_empty())).then_some(())?;
         match (it.placeholder, it.operator, it.right) {
+            // `invert` or NXDOMAIN covers it.
+            _ if scheme.is_empty() && it.expects_empty_body() => {}
+            // An inverted `dns` check does not tell a silent server from a missing record.
+            _ if scheme.is_empty() && self.is_inverted => return None,
             ("[CONNECTED]", ..) if it.truth()? != self.is_inverted => {}
             ("[DOMAIN_EXPIRATION]", ">" | ">=", _) => {
                 self.domain_expires_in = self.domain_expires_in.max(Some(span(it.right)?));
@@ -181,12 +267,17 @@ impl Conditions {
             ("[STATUS]", "==", "0") if scheme == "ssh" || self.is_inverted => {}
             // Any answer is a connection, so there is none to judge.
             _ if self.is_inverted => return None,
-            ("[DNS_RCODE]", "==", "NOERROR") | ("[DNS_RCODE]", "!=", "NXDOMAIN" | "SERVFAIL") => {}
-            ("[DNS_RCODE]", "==", "NXDOMAIN") => self.records.push(it.right.into()),
+            ("[DNS_RCODE]", "==" | "!=", _) if scheme.is_empty() && it.holds_for("NOERROR") => {}
+            ("[DNS_RCODE]", "==", "NXDOMAIN") if scheme.is_empty() => {
+                self.records.push(it.right.into())
+            }
             ("[RESPONSE_TIME]", "<" | "<=", _) => {
                 self.latency = Some(span(it.right)?.min(self.latency.unwrap_or(Duration::MAX)));
             }
             ("[CERTIFICATE_EXPIRATION]", ">" | ">=", _) => {
+                if scheme == "http" {
+                    self.expect.note("without a redirect to HTTPS it has no certificate, which only gatus took for an expired one");
+                }
                 self.expires_in = self.expires_in.max(Some(span(it.right)?));
             }
             ("[BODY]", "==" | "!=", _) if it.path.is_empty() && it.function != "len" => {
@@ -198,6 +289,7 @@ impl Conditions {
             {
                 self.not_matches.push(r"^\s*(\[\s*\])?\s*$".into());
             }
+            _ if it.expects_empty_body() => self.matches.push(r"^(\[\s*\])?$".into()),
             ("[BODY]", ..) if is_http => self.add_json(&it)?,
             _ => return None,
         }
@@ -222,7 +314,10 @@ impl Conditions {
         let end = |text: &str| text.strip_suffix('.').filter(|_| is_dns).unwrap_or(text).to_owned();
         match (part.filter(|part| !part.contains(['*', '?', '[', '\\'])), glob) {
             (Some(part), _) => texts.push(part.into()),
-            (None, Some(glob)) => patterns.push([flags, &glob_as_regex(&end(glob))].concat()),
+            (None, Some(glob)) => {
+                patterns
+                    .push([flags, &glob_as_regex(&end(glob)).replacen('^', r"^\s*", 1)].concat());
+            }
             (None, None) if is_dns && it.operator == "==" && it.values() == [it.right] => {
                 self.records.push(it.right.into());
             }
@@ -239,11 +334,18 @@ impl Conditions {
         let pointer = pointer(it.path)?;
         let place =
             (pointer.as_str(), if it.function == "len" { Aspect::Length } else { Aspect::Value });
+        if pointer.is_empty() || !it.holds_for_nothing() {
+            self.required.push(pointer.clone());
+        }
         if it.function == "has" {
             return self.json.add(place, "exists", vec![YamlValue::Switch(it.truth()?)]);
         }
         if it.function == "len" && pointer.is_empty() {
             self.expect.note("`len([BODY])` now needs JSON, and counts its items or keys");
+        } else if it.function == "len" {
+            self.expect.note("`len` of an object now counts its keys, not the bytes of its text");
+        } else if it.operator.contains(['<', '>']) {
+            self.expect.note("a value before `<` or `>` needs a number, which is compared exactly; gatus dropped fractions, read durations, and took other text for 0");
         }
         let Some(glob) = argument("pat", it.right) else {
             return self.json.compare(place, it.operator, &it.values());
