@@ -64,7 +64,11 @@ impl Assessment<'_> {
             .differs
             .then(|| finding("definition", "its definition differs from the master's", &copy));
         let limit = node.probe_limit.as_ref().map(|why| {
-            finding("probe", why, &format!("change that probe in services/{name}.yaml"))
+            finding(
+                "probe",
+                why,
+                &format!("remove the cause, or change that probe in services/{name}.yaml"),
+            )
         });
         [mistake, obstacle, differs, limit].into_iter().flatten().for_each(|it| self.add(it));
         let failure = node.failure.as_ref().filter(|it| node.obstacle.as_ref() != Some(it));

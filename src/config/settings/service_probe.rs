@@ -10,7 +10,9 @@ use std::time::Duration;
 use super::error::ConfigError;
 use super::extension::{self, NEEDS_FULL_BUILD};
 use super::host_port::HostPort;
-use super::keys::{Kind, Mapping, TEXT, column_of, count, duration, hours, keys, millis, seconds};
+use super::keys::{
+    Kind, Mapping, TEXT, choice, column_of, count, duration, hours, keys, millis, seconds,
+};
 use super::node::NodeSettings;
 use super::probe_kinds::{self, CommandProbe, ProcessProbe};
 use super::reader::{Field, Table};
@@ -54,6 +56,9 @@ keys! {
         fails: u32 = count(1, 100).or("2"),
         /// How many successes in a row end a failure.
         rises: u32 = count(1, 100).or("2"),
+        /// Whether a failure counts against the service, or is only reported.
+        on_fail: OnProbeFailure =
+            choice!["count" => OnProbeFailure::Count, "alert" => OnProbeFailure::Alert].or("count"),
         /// The user of a `command`, or the login of an `http` probe.
         user: Option<String> = TEXT,
     }
@@ -66,6 +71,15 @@ pub struct ServiceProbe {
     pub timeout: Duration,
     pub fails: u32,
     pub rises: u32,
+    pub on_fail: OnProbeFailure,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum OnProbeFailure {
+    /// The node is unfit, or the service has failed.
+    Count,
+    /// The failure is a finding, and has no other effect.
+    Alert,
 }
 
 /// What a probe tests.
@@ -171,9 +185,10 @@ pub(super) fn read(field: &Field<'_>) -> Result<ServiceProbe, ConfigError> {
             (SMALL_KINDS[index].1(&target, &table)?, table)
         }
     };
-    let ProbeKeys { every, timeout, fails, rises, user } = ProbeKeys::read(&table)?;
+    let ProbeKeys { every, timeout, fails, rises, on_fail, user } = ProbeKeys::read(&table)?;
     if let ServiceTest::Command { user, .. } = &mut test {
-        let allowed = ["user", "every", "timeout", "fails", "rises", "warning", "unknown"];
+        let allowed =
+            ["user", "every", "timeout", "fails", "rises", "on_fail", "warning", "unknown"];
         service::refuse_others(&table, "command", &allowed)?;
         *user = USER.read(&table, "user")?;
     } else if user.is_some() && !matches!(&test, ServiceTest::Extended(it) if it.takes_user()) {
@@ -181,7 +196,7 @@ pub(super) fn read(field: &Field<'_>) -> Result<ServiceProbe, ConfigError> {
             .problem_with("user", "`user` has no effect on this kind of probe")
             .hint("remove it"));
     }
-    Ok(ServiceProbe { test, every, timeout, fails, rises })
+    Ok(ServiceProbe { test, every, timeout, fails, rises, on_fail })
 }
 
 /// The small build's error for a key that it lacks. It has no list of the full build's keys and

@@ -117,7 +117,8 @@ pub struct ServiceNodeReport {
     pub problem: Option<ServiceProblem>,
     /// What is wrong with its file there.
     pub mistake: Option<String>,
-    /// The limit of quorate that keeps its `health` or `check` from a verdict there.
+    /// The limit of quorate that keeps its `health` or `check` from a verdict there, or the failure
+    /// of a probe with `on_fail: alert`.
     pub probe_limit: Option<String>,
     /// Why its `backup` steps do not run there.
     pub failure: Option<String>,

@@ -1,6 +1,7 @@
 //! The `health`, `check` and `position` probes of services. Each has a thread, which wakes the
 //! runner only when its result changes, and ends when its handle is dropped.
 
+use std::mem::discriminant;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -8,7 +9,7 @@ use crossbeam_channel::{Sender, bounded};
 use quorate_config::settings::duration;
 use quorate_config::settings::service::ServicePosition;
 use quorate_config::settings::service_probe::{
-    ProbeResources, ServiceProbe, ServiceProbeError, ServiceTest,
+    OnProbeFailure, ProbeResources, ServiceProbe, ServiceProbeError, ServiceTest,
 };
 use quorate_config::wire::environment;
 use quorate_protocol::runner::effects::ProbeState;
@@ -81,7 +82,12 @@ impl ProbeThread<ProbeState> {
         if grace.is_some() {
             tally.count(true);
         }
-        Self::start(ProbeState::Unknown, ProbeState::Fails, move |verdict| {
+        // No start waits for a probe that only alerts.
+        let (first, failed): (_, fn(String) -> ProbeState) = match probe.on_fail {
+            OnProbeFailure::Count => (ProbeState::Unknown, ProbeState::Fails),
+            OnProbeFailure::Alert => (ProbeState::Passes, ProbeState::Inconclusive),
+        };
+        Self::start(first, failed, move |verdict| {
             let outcome = match executor.probe(&probe) {
                 Ok(()) => Ok(ProbeState::Passes),
                 Err(why @ ServiceProbeError::Limit(_)) => {
@@ -97,12 +103,17 @@ impl ProbeThread<ProbeState> {
             tally.count(outcome.is_ok());
             let new = match (tally.health(), outcome) {
                 (Health::Healthy, Ok(state)) => state,
-                (Health::Unhealthy, Err(why)) => ProbeState::Fails(why),
+                (Health::Unhealthy, Err(why)) => failed(why),
                 (Health::Healthy | Health::Unhealthy | Health::Unknown, _) => return probe.every,
             };
-            // The first reason stays: one that has a time in it would change at every run.
+            // The first reason stays: one that has a time in it would change at every run. A
+            // probe that only alerts may fail for days, so its reason has to be the current one.
             let mut verdict = lock(verdict);
-            if std::mem::discriminant(&*verdict) != std::mem::discriminant(&new) {
+            let is_changed = match probe.on_fail {
+                OnProbeFailure::Count => discriminant(&*verdict) != discriminant(&new),
+                OnProbeFailure::Alert => *verdict != new,
+            };
+            if is_changed {
                 *verdict = new;
                 executor.host.waker.wake();
             }

@@ -12,7 +12,7 @@ use std::time::Duration;
 use quorate_config::settings::node::NodeSettings;
 use quorate_config::settings::paths::Paths;
 use quorate_config::settings::service::{Service, ServiceAddress};
-use quorate_config::settings::service_probe::ProbeResources;
+use quorate_config::settings::service_probe::{OnProbeFailure, ProbeResources};
 use quorate_config::wire::services::{LocalService, ServiceState, Situation};
 use quorate_protocol::runner::effects::{DaemonOrder, FileOrder, Input};
 use quorate_protocol::runner::lease::Limits;
@@ -119,6 +119,9 @@ impl Trial {
         let health = service.health.iter().map(|probe| {
             match ProbeExecutor::new(&service.name, "health", &self.probes).probe(probe) {
                 Ok(()) => TrialResult::Fine(format!("health {}", probe.test)),
+                Err(why) if probe.on_fail == OnProbeFailure::Alert => {
+                    TrialResult::Warning(format!("health {}: {why}", probe.test))
+                }
                 Err(why) => TrialResult::Error(format!("health {}: {why}", probe.test)),
             }
         });

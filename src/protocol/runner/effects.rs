@@ -118,7 +118,8 @@ pub enum ProbeState {
     Unknown,
     Passes,
     /// The target answers, but a limit of quorate prevents a verdict. Neither a restart nor another
-    /// node would change that, so it is reported and otherwise counts as passed.
+    /// node would change that, so it is reported and otherwise counts as passed. So does the
+    /// failure of a probe with `on_fail: alert`.
     Inconclusive(String),
     Fails(String),
 }

@@ -111,7 +111,8 @@ pub struct LocalService {
     /// What is wrong with its file.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mistake: Option<String>,
-    /// The limit of quorate that keeps one of its probes from a verdict.
+    /// The limit of quorate that keeps one of its probes from a verdict, or the failure of a probe
+    /// that only alerts.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub probe_limit: Option<String>,
     /// Whether the obstacle is that it was started here and did not work (R177).

@@ -217,3 +217,26 @@ fn a_service_whose_probes_meet_a_limit_keeps_running_and_is_a_finding() {
     stage.store(2, Relaxed);
     scene.until(master, "a failure counts", |it| it.nodes.iter().all(|node| !node.ready));
 }
+
+#[test]
+fn a_service_probe_that_only_alerts_reports_its_current_failure_and_stops_nothing() {
+    let stage = Arc::new(AtomicUsize::new(0));
+    let pages = [head(503, "A: b"), head(404, "A: b"), page("A: b", b"ok")];
+    let current = Arc::clone(&stage);
+    let at = site(move |_| pages[current.load(Relaxed)].clone());
+    let keys = format!("{{http: 'http://{at}', every: 100ms, timeout: 1m, on_fail: alert}}");
+    let mut scene = ServiceCluster::new();
+    let master =
+        scene.start(&format!("run: {{command: [STEP, a, stay]}}\nhealth: {keys}\ncheck: {keys}\n"));
+    scene.take_steps(master, 1);
+    for status in [" 503", " 404"] {
+        scene.until(master, "all report it, and are ready", |it| {
+            it.nodes.iter().all(|node| {
+                node.ready && node.probe_limit.as_ref().is_some_and(|why| why.contains(status))
+            })
+        });
+        stage.fetch_add(1, Relaxed);
+    }
+    scene.until(master, "none does", |it| it.nodes.iter().all(|node| node.probe_limit.is_none()));
+    assert_eq!(scene.take_steps(master, 0), [""; 0]);
+}
