@@ -6,13 +6,14 @@ use crate::lab::support::network::require;
 use crate::support::command::{QUORATE, run};
 
 #[test]
-fn postgresql_keeps_every_commit_through_a_transfer_and_a_lost_primary() {
-    if require(&["pg_createcluster", "python3", "nft"]).is_none()
+fn postgresql_keeps_every_commit_through_a_crowded_transfer_and_a_lost_primary() {
+    if require(&["pg_createcluster", "pgbouncer", "python3", "nft"]).is_none()
         || Machine::alone("systemd").is_none()
     {
         return;
     }
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/contrib/lab/postgres");
-    let printed = run(&[], [script, QUORATE, "three", "transfer", "lagging_standby"]).printed();
+    let printed =
+        run(&[], [script, QUORATE, "three", "full_connections", "lagging_standby"]).printed();
     assert!(printed.contains("ok: 2 faults, 0 of "), "{printed}");
 }
