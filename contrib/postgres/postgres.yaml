@@ -14,7 +14,7 @@ backup:
     user: postgres
     timeout: 24h  # includes a new copy of the database
 health:
-  - {command: [/usr/local/bin/quorate-postgres, health], user: postgres, every: 10s, timeout: 10s}
+  - {command: [/usr/local/bin/quorate-postgres, health], user: postgres, every: 10s, timeout: 30s}
   - {command: [/usr/local/bin/quorate-postgres, audit], user: postgres, every: 15s, timeout: 1m, fails: 1, rises: 1, on_fail: alert}
 check: {command: [/usr/local/bin/quorate-postgres, check], user: postgres, every: 5s, timeout: 5s}
 position: {command: [/usr/local/bin/quorate-postgres, position], user: postgres, timeout: 5s}
