@@ -110,7 +110,13 @@ impl<'a> UrlTable<'a> {
         let named = header.as_ref().and_then(|header| {
             header.column_named(NAME_WORDS, header.filled().filter(|it| *it != url_column))
         });
-        let name_column = named.or_else(|| first_text_column(&sample, url_column));
+        let is_free = |column: usize| {
+            let heading = header.as_ref().map_or("", |header| header.cell(column));
+            column != url_column
+                && !is_among(heading, "group description")
+                && !is_condition(heading)
+        };
+        let name_column = named.or_else(|| first_text_column(&sample, is_free));
         Some(Self { text, separator, header, url_column, name_column, entries: sample.len() })
     }
 
@@ -173,7 +179,7 @@ impl<'a> UrlTable<'a> {
                 options.group(cell);
             } else if is_among(heading, "description") {
                 options.description(cell);
-            } else if CONDITION_WORDS.split(' ').any(|word| has_word(heading, word)) {
+            } else if is_condition(heading) {
                 options.lose_evidence(&self.title(column));
             } else {
                 unread.push(column);
@@ -229,8 +235,8 @@ fn url_columns(sample: &[Row]) -> Vec<usize> {
     columns.into_iter().take(COLUMNS_MAX).map(|(column, _)| column).collect()
 }
 
-/// The first other column that has words in at least half of the `entries`.
-fn first_text_column(entries: &[Row], url_column: usize) -> Option<usize> {
+/// The first free column that has words in at least half of the `entries`.
+fn first_text_column(entries: &[Row], is_free: impl Fn(usize) -> bool) -> Option<usize> {
     let is_text = |cell: &str| {
         cell.chars().filter(|c| c.is_alphabetic()).count() >= cell.chars().count().min(2)
             && !cell.contains("://")
@@ -238,11 +244,15 @@ fn first_text_column(entries: &[Row], url_column: usize) -> Option<usize> {
     };
     let mut counts = BTreeMap::<usize, usize>::new();
     for row in entries {
-        for column in row.filled().filter(|it| *it != url_column && is_text(row.cell(*it))) {
+        for column in row.filled().filter(|it| is_free(*it) && is_text(row.cell(*it))) {
             *counts.entry(column).or_default() += 1;
         }
     }
     counts.into_iter().find(|(_, count)| 2 * count >= entries.len()).map(|(column, _)| column)
+}
+
+fn is_condition(heading: &str) -> bool {
+    CONDITION_WORDS.split(' ').any(|word| has_word(heading, word))
 }
 
 fn has_word(heading: &str, word: &str) -> bool {

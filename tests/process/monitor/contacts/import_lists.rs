@@ -40,6 +40,12 @@ fn a_separator_stays_in_a_url_that_is_quoted_or_in_no_table() {
 }
 
 #[test]
+fn a_column_with_a_meaning_is_not_taken_for_the_name() {
+    let lines = import("URL,Group,Keyword\nhttps://a.example,web,Welcome").printed();
+    assert_has(&lines, &["name: a.example", "group: web", "paused: true"]);
+}
+
+#[test]
 fn rows_and_columns_that_are_not_converted_are_named() {
     let imported = import(
         "Name,URL,Interval,Keyword,Group\na,https://a.example,60,,web\n\n\
