@@ -163,6 +163,8 @@ fn closes_soon(text: &[u8]) -> bool {
                 Some(_) | None => return false,
             },
             (None, b'#') => return false,
+            // A verbatim tag may contain brackets.
+            (None, b'<') if text[at - 1] == b'!' => return false,
             (None, _) => {}
         }
         at += 1;

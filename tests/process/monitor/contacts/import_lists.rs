@@ -95,7 +95,7 @@ fn a_check_of_healthchecks_that_waits_for_a_ping_is_paused_with_a_note() {
 
 #[test]
 fn deep_nesting_is_refused_before_it_is_parsed() {
-    for unit in ["[", "{a: ", "[\"]\", ", "[ # ]\n"] {
+    for unit in ["[", "{a: ", "[\"]\", ", "[ # ]\n", "[!<]> "] {
         let text = format!("endpoints:\n  - {}", unit.repeat(300_000));
         import(text).refused(65, &["line", "too many brackets"]);
     }
