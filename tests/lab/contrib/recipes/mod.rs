@@ -4,6 +4,7 @@
 //! Networks, inits and clouds belong to the test, not to this machine.
 
 mod vip;
+mod floating_ip;
 mod hetzner;
 mod hook_permissions;
 pub(crate) mod inits;
