@@ -240,7 +240,7 @@ fn warnings(text: &str, scripts: &[(&str, &str)]) -> String {
     let folder = dir.path().to_str().unwrap();
     for (name, text) in scripts {
         fs::write(dir.path().join(name), text.replace("DIR", folder)).unwrap();
-        make_executable(&dir.path().join(name));
+        make_executable(dir.path().join(name));
     }
     let outcome = import(&text.replace("DIR", folder));
     assert_imported(&outcome, &[], &[]);
