@@ -19,7 +19,8 @@ const COLUMNS_MAX: usize = 100;
 const URL_WORDS: &str = "url urls uri endpoint target address website site host hostname domain ip";
 const NAME_WORDS: &str = "friendly display name title label service monitor site website";
 /// A check without the content of such a column could be up while the sheet means down.
-const CONDITION_WORDS: &str = "keyword keywords expect expected contains port";
+const CONDITION_WORDS: &str =
+    "keyword keywords expect expected must contain contains match code port";
 
 struct Row {
     line: u64,

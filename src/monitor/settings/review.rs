@@ -123,7 +123,8 @@ pub(crate) fn note(settings: &Monitoring) -> String {
 /// The warning that does not depend on the time, if there is one.
 pub(crate) fn warning(settings: &Monitoring) -> Option<String> {
     let why = without_contacts(settings)?;
-    Some(format!("{why}; set `notify`, or use quorate contact add --default"))
+    let default = "use quorate contact add --default for the checks that lack this key";
+    Some(format!("{why}; set `notify`, or {default}"))
 }
 
 /// Names the checks whose incidents no contact would get, if there are any.

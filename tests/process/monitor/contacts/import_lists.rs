@@ -41,8 +41,10 @@ fn a_separator_stays_in_a_url_that_is_quoted_or_in_no_table() {
 
 #[test]
 fn a_column_with_a_meaning_is_not_taken_for_the_name() {
-    let lines = import("URL,Group,Keyword\nhttps://a.example,web,Welcome").printed();
-    assert_has(&lines, &["name: a.example", "group: web", "paused: true"]);
+    for heading in ["Keyword", "Must contain", "Status code"] {
+        let lines = import(format!("URL,Group,{heading}\nhttps://a.example,web,OK")).printed();
+        assert_has(&lines, &["name: a.example", "group: web", "paused: true"]);
+    }
 }
 
 #[test]
