@@ -55,7 +55,7 @@ await play({
     assert.equal(await link('charlie').getAttribute('href'), `http://${charlie.http}/`);
     await crash(alpha);
     await sees(page, /Failover from alpha to bravo, which took/, 'alpha stopped responding', 'No reachable node receives anything from alpha.');
-    assert.equal(await page.locator('#master').innerText(), 'bravo');
+    await page.locator('#master').filter({ hasText: /^bravo$/ }).waitFor();
     const detail = page.getByText(/won the election/);
     assert.equal(await detail.isVisible(), false);
     await page.getByText(/Failover from alpha/).click();
