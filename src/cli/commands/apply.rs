@@ -190,6 +190,16 @@ fn apply_text(
                 none,
                 console,
             )?;
+            // An earlier attempt with an unknown outcome may have been committed just now. With
+            // --revision, the caller has to learn that this attempt was not the one.
+            let has_base = matches!(options.text, ApplySource::File { made_from: Some(_), .. });
+            if is_moved(&report) && !has_base {
+                let newer = rebase::newer_than(socket, revision)?;
+                if newer.body == text {
+                    let report = unchanged(socket, &newer, options.timeout)?;
+                    return conclude(report, options.format, console);
+                }
+            }
             refused = Some(report);
         }
         let next = match (&base, &refused) {

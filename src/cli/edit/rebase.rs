@@ -102,7 +102,7 @@ fn show_theirs(base: &DocumentReport, theirs: &DocumentReport, console: &mut Con
 }
 
 /// Waits for a committed document that is newer than `revision`.
-fn newer_than(socket: &ResolvedPath, revision: u64) -> Result<DocumentReport, Failure> {
+pub(crate) fn newer_than(socket: &ResolvedPath, revision: u64) -> Result<DocumentReport, Failure> {
     let asked = Stopwatch::start();
     loop {
         let now = comparable(committed(socket)?);
