@@ -1,4 +1,4 @@
-# Three nodes on one machine. alpha founds the cluster, and leaves a token for the others in a shared volume.
+# Three nodes on one machine. alpha creates the cluster, and leaves a token for the others in a shared volume.
 #
 #   docker compose up -d
 #   docker compose exec bravo quorate status

@@ -1,4 +1,4 @@
-# Three nodes. quorate-0 founds the cluster; the others wait for their token:
+# Three nodes. quorate-0 creates the cluster; the others wait for their token:
 #
 #   kubectl exec quorate-0 -- quorate invite --name quorate-1,quorate-2 |
 #       kubectl create secret generic quorate-join --from-file=token=/dev/stdin

@@ -109,7 +109,7 @@ tests:
           - exp_labels: {severity: critical, job: shop, instance: b}
             exp_annotations:
               summary: "b: the disk failed, or the node has withdrawn"
-              description: It neither votes nor leads. Run quorate status there to see why, and what to do.
+              description: It neither votes nor becomes master. Run quorate status there to see why, and what to do.
       - eval_time: 3m
         alertname: QuorateStorageFull
         exp_alerts:
@@ -229,7 +229,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: shop, instance: b}
             exp_annotations:
-              summary: b is unfit to be master
+              summary: b is not eligible to be master
               description: "`quorate status` there shows why."
       - {eval_time: 3h, alertname: QuorateMaintenance, exp_alerts: []}
       - eval_time: 4h10m
@@ -274,7 +274,7 @@ tests:
           - exp_labels: {severity: info, job: shop, check: tls}
             exp_annotations:
               summary: "shop: tls has a warning"
-              description: It works, but is slow or expires soon. `quorate checks` has the reason.
+              description: It works, but is slow or expires soon. `quorate check list` has the reason.
       - {eval_time: 1m, alertname: QuorateCheckUnknown, exp_alerts: []}
       - eval_time: 16m
         alertname: QuorateCheckUnknown
@@ -282,7 +282,7 @@ tests:
           - exp_labels: {severity: warning, job: shop, check: gateway}
             exp_annotations:
               summary: "shop: no node can judge gateway"
-              description: An outage would go unnoticed. `quorate checks` says why.
+              description: An outage would go unnoticed. `quorate check list` says why.
       - {eval_time: 1m, alertname: QuorateContactFailing, exp_alerts: []}
       - eval_time: 16m
         alertname: QuorateContactFailing
@@ -290,7 +290,7 @@ tests:
           - exp_labels: {severity: critical, job: shop, contact: ops}
             exp_annotations:
               summary: "shop: alerts do not reach ops"
-              description: Correct the contact, then try it with `quorate notify test`.
+              description: Correct the contact, then try it with `quorate contact test`.
       - {eval_time: 1m, alertname: QuorateCannotProbe, exp_alerts: []}
       - eval_time: 16m
         alertname: QuorateCannotProbe
@@ -328,7 +328,7 @@ tests:
           - exp_labels: {severity: critical, job: shop, service: web}
             exp_annotations:
               summary: "shop: the service web runs nowhere"
-              description: "`quorate services` on any node says why."
+              description: "`quorate service list` on any node says why."
       - {eval_time: 10m, alertname: QuorateServiceCannotMove, exp_alerts: []}
       - eval_time: 16m
         alertname: QuorateServiceCannotMove
@@ -336,4 +336,4 @@ tests:
           - exp_labels: {severity: warning, job: shop, instance: a, service: db}
             exp_annotations:
               summary: "shop: no other node could run the service db"
-              description: "`quorate services` says what keeps each node from it."
+              description: "`quorate service list` says what keeps each node from it."

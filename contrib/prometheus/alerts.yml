@@ -89,7 +89,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }}: the disk failed, or the node has withdrawn"
-          description: It neither votes nor leads. Run quorate status there to see why, and what to do.
+          description: It neither votes nor becomes master. Run quorate status there to see why, and what to do.
 
       - alert: QuorateStorageFull
         expr: quorate_storage_writable == 0
@@ -130,7 +130,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} is unfit to be master"
+          summary: "{{ $labels.instance }} is not eligible to be master"
           description: "`quorate status` there shows why."
 
       - alert: QuorateHookFailed
@@ -185,7 +185,7 @@ groups:
         labels: {severity: info}
         annotations:
           summary: "{{ $labels.job }}: {{ $labels.check }} has a warning"
-          description: It works, but is slow or expires soon. `quorate checks` has the reason.
+          description: It works, but is slow or expires soon. `quorate check list` has the reason.
 
       - alert: QuorateCheckUnknown
         expr: >-
@@ -196,7 +196,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }}: no node can judge {{ $labels.check }}"
-          description: An outage would go unnoticed. `quorate checks` says why.
+          description: An outage would go unnoticed. `quorate check list` says why.
 
       - alert: QuorateContactFailing
         expr: max by (job, contact) (quorate_contact_failures) > 0
@@ -204,7 +204,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }}: alerts do not reach {{ $labels.contact }}"
-          description: Correct the contact, then try it with `quorate notify test`.
+          description: Correct the contact, then try it with `quorate contact test`.
 
       - alert: QuorateCannotProbe
         expr: quorate_probe_errors > 0 or quorate_probe_isolated == 1
@@ -226,7 +226,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }}: the service {{ $labels.service }} runs nowhere"
-          description: "`quorate services` on any node says why."
+          description: "`quorate service list` on any node says why."
 
       - alert: QuorateServiceCannotMove
         expr: >-
@@ -236,4 +236,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }}: no other node could run the service {{ $labels.service }}"
-          description: "`quorate services` says what keeps each node from it."
+          description: "`quorate service list` says what keeps each node from it."

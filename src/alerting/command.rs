@@ -84,7 +84,7 @@ pub enum CommandRefusal {
 impl fmt::Display for CommandRefusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (name, why) = match self {
-            Self::NoSuchCheck(name) => (name, "is not a check: `quorate checks` lists them"),
+            Self::NoSuchCheck(name) => (name, "is not a check: `quorate check list` lists them"),
             Self::NoSuchGroup(name) => (name, "is not the `group` of any check"),
             Self::NotABeat(name) => (name, "is probed; only a check with `beat:` takes beats"),
             Self::NoIncident(name) => (name, "has no open incident: see `quorate incidents`"),

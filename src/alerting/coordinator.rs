@@ -205,7 +205,7 @@ impl Coordinator {
     /// targets determine, so the next one has none: an alert without a reason is better than none.
     pub fn proposal_too_large(&mut self) {
         self.proposal_failed();
-        let pointer: Arc<str> = "see `quorate checks`".into();
+        let pointer: Arc<str> = "see `quorate check list`".into();
         self.tracker.beats.forget_logs();
         self.draft.states.values_mut().for_each(|state| state.beat_log = None);
         let beats = self.draft.states.values_mut().filter_map(|state| state.beat_failure.as_mut());

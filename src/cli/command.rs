@@ -180,12 +180,16 @@ pub const WAIT: Flag = option("wait", "TIME", "how long to retry without a maste
 pub const DRY_RUN: Flag = switch("dry-run", "only show what would change");
 
 pub const REJECTED: (u8, &str) = (1, "rejected; see the message and `quorate explain`");
+pub const INVALID_EDIT: (u8, &str) = (65, "cluster.yaml would be invalid; see the message");
 pub const UNREACHABLE: (u8, &str) = (69, "the daemon cannot be reached");
 pub(super) const OUTPUT_FAILED: (u8, &str) = (74, "the output failed");
 pub const UNDECIDED: (u8, &str) = (75, "no decision in time, or unknown outcome; see the message");
 pub const NO_ANSWER: (u8, &str) = (75, "the daemon did not answer: try again");
 pub const DENIED: (u8, &str) = (77, "permission denied, or untrusted control socket");
 
+/// The exit codes whose meaning is the same for all commands that have them.
+pub const SHARED_EXITS: &[(u8, &str)] =
+    &[REJECTED, INVALID_EDIT, UNREACHABLE, OUTPUT_FAILED, UNDECIDED, NO_ANSWER, DENIED];
 pub const QUERYING: &[(u8, &str)] = &[UNREACHABLE, OUTPUT_FAILED, NO_ANSWER, DENIED];
 pub const EDITING: &[(u8, &str)] = &[
     REJECTED,
@@ -197,7 +201,7 @@ pub const EDITING: &[(u8, &str)] = &[
 ];
 pub(super) const CHANGING: &[(u8, &str)] = &[
     REJECTED,
-    (65, "the document would be invalid; see the message"),
+    INVALID_EDIT,
     UNREACHABLE,
     UNDECIDED,
     DENIED,

@@ -19,7 +19,7 @@ use quorate_config::wire::control::{DocumentReport, Request};
 
 use crate::command::{CommandGroup, CommandSpec, Flag, GLOBAL_FLAGS, Operand};
 use crate::commands::{self, Group, wait};
-use crate::{client, help};
+use crate::{alias, client, help};
 
 /// Time limit for the daemon's answer, while the user waits at the prompt.
 const PATIENCE: Duration = Duration::from_secs(1);
@@ -41,6 +41,8 @@ struct Before {
     spec: Option<&'static CommandSpec>,
     /// The flag whose value is being typed.
     flag: Option<&'static Flag>,
+    /// How many words of the command's name are still to come.
+    name_words: usize,
     operands: usize,
     given: Vec<String>,
     socket: Option<PathBuf>,
@@ -69,20 +71,12 @@ impl Before {
         } else if word.len() > 1 && word.starts_with('-') {
             let short = word.chars().nth(1).filter(|_| word.len() == 2);
             self.flag = self.flags().find(|flag| flag.short == short && flag.value.is_some());
-        } else if let (Some(spec), 0) =
-            (self.spec.and_then(|it| it.subcommand(word)), self.operands)
-        {
-            self.spec = Some(spec);
-        } else if self.spec.is_some() {
+        } else if self.name_words > 0 {
+            self.name_words -= 1;
+        } else {
             self.operands += 1;
             let is_rest = |spec: &CommandSpec| matches!(spec.operand, Operand::Rest(_));
             self.is_over |= self.spec.is_some_and(is_rest);
-        } else {
-            let first = self.group.take();
-            let name = first.map_or(word.to_owned(), |group| format!("{} {word}", group.name));
-            self.spec = help::find(&name);
-            self.group = help::find_group(&name);
-            self.is_over = self.spec.is_none() && self.group.is_none();
         }
     }
 
@@ -110,12 +104,17 @@ impl Before {
 
 /// Candidates for the last word, one per line, each with a tab and a description.
 pub(super) fn complete(words: &[OsString], paths: &Paths) -> String {
+    let mut before = Before::default();
+    if let Some(topic) = words.split_last().and_then(|(_, earlier)| alias::resolve_topic(earlier)) {
+        (before.spec, before.group) = (help::find(&topic.name), help::find_group(&topic.name));
+        before.name_words = topic.words;
+        before.is_over = before.spec.is_none() && before.group.is_none();
+    }
     let words: Vec<_> = words.iter().map(|word| word.to_string_lossy()).collect();
     let (last, earlier) = match words.split_last() {
         Some((last, earlier)) => (last.as_ref(), earlier),
         None => ("", &[][..]),
     };
-    let mut before = Before::default();
     for word in earlier {
         before.take(word);
     }
@@ -221,10 +220,6 @@ impl Offers<'_> {
 
     fn operands(&mut self, before: &Before, paths: &Paths) {
         let command = before.spec.map_or("", |spec| spec.name);
-        let subcommands = Group { name: command, summary: "" };
-        for (_, second, spec) in subcommands.commands().filter(|_| before.operands == 0) {
-            self.add(second, spec.summary);
-        }
         match before.operand() {
             operand if ["CHECK", "CONTACT", "PAGE"].iter().any(|it| operand.contains(it)) => {
                 self.monitored(operand, before, paths);
@@ -245,6 +240,12 @@ impl Offers<'_> {
             "NODE" => {
                 for node in nodes(before, paths) {
                     self.add(&node, "a node");
+                }
+            }
+            "SERVICE" | "SERVICE|FILE" => {
+                let status = client::status(&before.socket(paths), PATIENCE);
+                for service in status.iter().flat_map(|status| &status.services) {
+                    self.add(&service.name, "a service");
                 }
             }
             "COMMAND" => self.commands(),

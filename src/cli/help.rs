@@ -1,13 +1,11 @@
 //! Help pages, generated from the table of commands.
 
 use quorate_config::settings::extension::{self, NEEDS_FULL_BUILD};
-use quorate_system::failure::Exit;
-use quorate_system::installation::with_paths;
+use quorate_config::settings::suggest::nearest;
 
-use crate::command::{CommandGroup, CommandSpec, Flag, GLOBAL_FLAGS, Operand, Parsed, action};
+use crate::alias::{self, ALIASES, Alias};
+use crate::command::{CommandGroup, CommandSpec, Flag, GLOBAL_FLAGS, Operand};
 use crate::commands::{self, Group};
-use crate::terminal::style::Style;
-use crate::terminal::width;
 
 impl Group {
     /// Its commands: the first word, the second word, and the command.
@@ -39,6 +37,35 @@ pub(super) fn full_build_refusal(name: &str) -> Option<String> {
     Some(format!("`quorate {own}` {NEEDS_FULL_BUILD}"))
 }
 
+/// What to type in place of `name`, which is no command, but which people expect to be one.
+pub(super) fn advice(name: &str) -> Option<String> {
+    let of_daemon = format!("To {name} the daemon, use the init system: systemctl {name} quorate");
+    let advice = match name {
+        "start" | "stop" | "restart" => {
+            format!("To {name} a service: quorate service {name} NAME\n{of_daemon}")
+        }
+        "reload" => of_daemon,
+        "log" | "logs" => "For recent events: quorate events\n\
+                           For the daemon's log under systemd: journalctl -u quorate"
+            .to_owned(),
+        "failover" | "switchover" => "To move mastership: quorate transfer [NODE]".to_owned(),
+        verb => {
+            let has_verb = |name: &&str| name.split_once(' ').is_some_and(|it| it.1 == verb);
+            let names: Vec<&str> = shown_names().filter(has_verb).collect();
+            (!names.is_empty()).then(|| format!("Name what it applies to: {}", names.join(", ")))?
+        }
+    };
+    Some(format!("unknown command {name}\n{advice}"))
+}
+
+/// The command or group that the unknown `name` was probably meant to be.
+pub(super) fn nearest_name(name: &str) -> Option<&'static str> {
+    nearest(name, shown_names()).or_else(|| {
+        let older = nearest(name, ALIASES.iter().map(|alias| alias.name))?;
+        Some(ALIASES.iter().find(|alias| alias.name == older)?.spec()?.name)
+    })
+}
+
 /// The help page of a command or group.
 pub fn explain(name: &str) -> Option<String> {
     find(name).map(page).or_else(|| find_group(name).map(group_page))
@@ -50,11 +77,6 @@ pub fn find(name: &str) -> Option<&'static CommandSpec> {
 }
 
 impl CommandSpec {
-    /// Its subcommand `word`, as `check` has `check add`.
-    pub fn subcommand(&self, word: &str) -> Option<&'static Self> {
-        find(&format!("{} {word}", self.name))
-    }
-
     /// Its own flag of that name, or the global one.
     pub fn flag(&self, long: &str) -> Option<&'static Flag> {
         self.every_flag().find(|flag| flag.long == long)
@@ -125,47 +147,58 @@ pub const GROUP_TITLES: &[(CommandGroup, &str)] = &[
     (CommandGroup::Program, "This program"),
 ];
 
-/// The commands of the first day, in the order in which they are needed.
-pub const FIRST_DAY: [&str; 10] = [
-    "init",
-    "invite",
-    "join",
-    "service add",
-    "contact add",
-    "check add",
-    "status",
-    "checks",
-    "web enable",
-    "doctor",
+/// The commands that most people need, by task.
+const COMMON: [(&str, &[&str]); 4] = [
+    ("Set up a cluster", &["demo", "init", "invite", "join"]),
+    ("Run services on the master", &["service add", "service pull", "service list"]),
+    (
+        "Monitor and alert",
+        &[
+            "contact add",
+            "contact test",
+            "check add",
+            "check list",
+            "incidents",
+            "silence",
+            "web enable",
+        ],
+    ),
+    (
+        "Operate the cluster",
+        &["status", "doctor", "history", "transfer", "standby", "online", "edit"],
+    ),
 ];
 
-/// The overview: the commands of the first day, then the others. Like ls(1), it fills the lines of
-/// a terminal with their names, and gives a pager or a program one per line.
-pub fn overview(style: Style) -> String {
-    let mut text = format!("quorate: {IN_SHORT}.\n\nUsage: quorate COMMAND [FLAG...]\n");
-    text.push_str("\nThe first day\n");
-    text.extend(FIRST_DAY.into_iter().filter_map(find).map(summary_line));
-    let is_terminal = style.size.is_some();
-    if is_terminal {
-        text.push_str("\nOther commands; `quorate --help | less` describes each\n");
-    }
+/// `quorate --help`: the common commands.
+pub fn overview() -> String {
+    let sections =
+        COMMON.map(|(title, names)| section(title, names.iter().copied().filter_map(find)));
+    let more = "\nAll commands: quorate help --all. Those of one noun: quorate help service\n";
+    framed(&(sections.concat() + more))
+}
+
+/// `quorate help --all`: all commands, and their other names.
+pub fn full_overview() -> String {
+    let mut text = String::new();
     for (group, title) in GROUP_TITLES {
-        let is_listed =
-            |spec: &&CommandSpec| spec.group == *group && !FIRST_DAY.contains(&spec.name);
-        let mut others = commands::all().filter(is_listed).peekable();
-        if others.peek().is_none() {
-            continue;
-        }
-        if !is_terminal {
-            text.push_str(&format!("\n{title}\n"));
-            text.extend(others.map(summary_line));
-            continue;
-        }
-        let names = others.map(|spec| spec.name).collect::<Vec<_>>().join(",\n");
-        let lines = width::filled(names.lines(), " ", 80 - TEXT_COLUMN);
-        let lines = lines.join(&format!("\n{}", " ".repeat(TEXT_COLUMN)));
-        text.push_str(&format!("  {title:<18} {lines}\n"));
+        text.push_str(&section(title, commands::all().filter(|spec| spec.group == *group)));
     }
+    text.push_str("\nOther names\n");
+    for (name, meaning) in alias::described() {
+        text.push_str(&format!("  {name:<18} {meaning}\n"));
+    }
+    framed(&format!("{text}\n{}\n", alias::RULES))
+}
+
+/// Empty if this build has none of the commands.
+fn section(title: &str, specs: impl Iterator<Item = &'static CommandSpec>) -> String {
+    let lines: String = specs.map(summary_line).collect();
+    if lines.is_empty() { lines } else { format!("\n{title}\n{lines}") }
+}
+
+/// An overview with these `sections`.
+fn framed(sections: &str) -> String {
+    let mut text = format!("quorate: {IN_SHORT}.\n\nUsage: quorate COMMAND [FLAG...]\n{sections}");
     if !extension::is_full() {
         text.push_str(
             "\nThis is the small build. Monitoring, the web interface, `import` and `demo`\n\
@@ -180,14 +213,6 @@ pub fn overview(style: Style) -> String {
     text.push_str("First steps: tutorial.md\nThe manual: index.md\n");
     text
 }
-
-/// Ends a parser whose command prints the overview.
-pub(super) fn print_overview() -> Parsed {
-    action(|_, console| console.print(&with_paths(&overview(console.style))).map(|()| Exit::Done))
-}
-
-/// Where the text beside a name or a title begins.
-const TEXT_COLUMN: usize = 21;
 
 fn summary_line(spec: &CommandSpec) -> String {
     format!("  {:<18} {}\n", spec.name, spec.summary)
@@ -211,6 +236,11 @@ pub fn page(spec: &CommandSpec) -> String {
              as http, need the full build of quorate.\n",
         );
     }
+    text + &flags_and_exits(spec)
+}
+
+fn flags_and_exits(spec: &CommandSpec) -> String {
+    let mut text = String::new();
     if !spec.flags.is_empty() {
         text.push_str(&format!("\nFlags\n{}", flag_lines(spec.flags)));
     }
@@ -234,6 +264,15 @@ fn group_page(group: &Group) -> String {
         text.push_str(&summary_line(spec));
     }
     text.push_str(&format!("\nFor details, run quorate {} COMMAND --help.\n", group.name));
+    for spec in ALIASES.iter().filter(|alias| alias.name == group.name).filter_map(Alias::spec) {
+        text.push_str(&format!(
+            "\n`quorate {}` is also the older name of `quorate {}`:\n{}\n{}",
+            group.name,
+            spec.name,
+            spec.usage(),
+            flags_and_exits(spec)
+        ));
+    }
     text
 }
 

@@ -21,6 +21,7 @@ use log::Level;
 pub mod command;
 pub mod commands;
 pub mod args;
+pub mod alias;
 pub mod parse;
 pub mod help;
 mod man;
@@ -30,6 +31,7 @@ mod remote;
 pub mod trust;
 pub mod edit;
 mod handover;
+mod node_name;
 mod init_service;
 pub mod input;
 mod start;
@@ -62,7 +64,7 @@ pub fn run(words: impl IntoIterator<Item = OsString>) -> u8 {
                 .map_err(|it| with_first_steps(it, call.access, &paths))
         }),
         Err(error) if error.is_empty() => {
-            console.note(with_paths(&help::overview(console.style)).trim_end());
+            console.note(with_paths(&help::overview()).trim_end());
             Ok(Exit::Usage.code())
         }
         Err(error) => Err(Failure::new(Exit::Usage, error.to_string())),

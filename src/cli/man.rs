@@ -3,8 +3,8 @@
 use quorate_config::settings::keys::{self, File, Mapping};
 
 use crate::command::{CommandGroup, CommandSpec, Flag, GLOBAL_FLAGS};
-use crate::commands;
 use crate::help::{GROUP_TITLES, IN_SHORT};
+use crate::{alias, commands};
 
 /// The sections that have a page.
 pub(super) const SECTIONS: [&str; 3] = ["1", "5", "8"];
@@ -49,6 +49,12 @@ fn commands(text: &mut String, is_daemon: bool) {
                 text.push_str(&format!(".SH {}\n", title.to_uppercase()));
             }
             command(text, spec);
+        }
+    }
+    if !is_daemon {
+        text.push_str(&format!(".SH OTHER NAMES\n{}\n", escape(alias::RULES)));
+        for (name, meaning) in alias::described() {
+            text.push_str(&format!(".TP\n\\fB{name}\\fR\n{}\n", escape(&meaning)));
         }
     }
     text.push_str(".SH GLOBAL FLAGS\n");
@@ -102,7 +108,9 @@ fn command(text: &mut String, spec: &CommandSpec) {
         escape_lines(spec.examples)
     ));
     if !spec.about.is_empty() {
-        text.push_str(&format!(".PP\n{}\n", escape(spec.about)));
+        let paragraphs =
+            escape(spec.about).replace("\n\n\\- ", "\n\\- ").replace("\n\n", "\n.PP\n");
+        text.push_str(&format!(".PP\n{}\n", paragraphs.replace("\n\\- ", "\n.IP \\- 2\n")));
     }
     flags(text, spec.flags);
     for (code, meaning) in spec.exits {

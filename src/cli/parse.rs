@@ -8,6 +8,7 @@ use quorate_config::settings::paths::Flags;
 use quorate_config::settings::suggest::nearest;
 use quorate_system::installation::with_paths;
 
+use crate::alias;
 use crate::args::{Args, UsageError};
 use crate::command::{
     Access, Action, CommandGroup, CommandSpec, Flag, GLOBAL_FLAGS, Operand, print,
@@ -45,7 +46,7 @@ pub fn parse(words: impl IntoIterator<Item = OsString>) -> Result<Invocation, Us
             Access::Local,
             match topic.and_then(help::explain) {
                 Some(page) => print(with_paths(&page))?,
-                None => help::print_overview()?,
+                None => print(with_paths(&help::overview()))?,
             },
         )
     } else if args.has("version") {
@@ -61,7 +62,7 @@ pub fn parse(words: impl IntoIterator<Item = OsString>) -> Result<Invocation, Us
 #[derive(Default)]
 pub struct CommandLine {
     spec: Option<&'static CommandSpec>,
-    /// The first word of a two-word command, until the second one is known.
+    /// The group that was named without a subcommand.
     group: Option<&'static Group>,
     pub args: Args,
 }
@@ -69,6 +70,9 @@ pub struct CommandLine {
 /// Sorts the words into command, flags and operands, by the table.
 pub fn sort(words: impl IntoIterator<Item = OsString>) -> Result<CommandLine, UsageError> {
     let mut line = CommandLine::default();
+    let words: Vec<OsString> = words.into_iter().collect();
+    let (name, mut name_words) =
+        alias::resolve(&words).map(|it| (it.name, it.words)).unwrap_or_default();
     let mut parser = lexopt::Parser::from_args(words);
     loop {
         if line.leaves_the_rest() {
@@ -86,8 +90,9 @@ pub fn sort(words: impl IntoIterator<Item = OsString>) -> Result<CommandLine, Us
                 let long = long.to_owned();
                 line.take_flag(&long, &mut parser)?;
             }
-            Some(lexopt::Arg::Value(word)) if line.spec.is_none() => {
-                line.take_command(&word.to_string_lossy())?;
+            Some(lexopt::Arg::Value(_)) if name_words > 0 => {
+                name_words -= 1;
+                line.select(&name)?;
             }
             Some(lexopt::Arg::Value(word)) => line.take_operand(word)?,
         }
@@ -147,34 +152,20 @@ impl CommandLine {
         }
     }
 
-    /// Takes a word of the command's name.
-    fn take_command(&mut self, word: &str) -> Result<(), UsageError> {
-        let first = self.group.take();
-        let name = first.map_or(word.to_owned(), |group| format!("{} {word}", group.name));
-        if let Some(spec) = help::find(&name) {
-            self.select(spec);
+    /// Selects the command or group with this regular name.
+    fn select(&mut self, name: &str) -> Result<(), UsageError> {
+        (self.spec, self.group) = (help::find(name), help::find_group(name));
+        self.args.command = self.spec.map(|spec| spec.name);
+        if self.spec.is_some() || self.group.is_some() {
             return Ok(());
         }
-        self.group = help::find_group(&name);
-        if self.group.is_some() {
-            return Ok(());
+        if let Some(answer) = help::full_build_refusal(name).or_else(|| help::advice(name)) {
+            return Err(self.args.error(answer));
         }
-        if let Some(refusal) = help::full_build_refusal(&name) {
-            return Err(self.args.error(refusal));
-        }
-        let meant = nearest(&name, help::shown_names()).map(str::to_owned);
-        Err(self.args.error(format!("unknown command {name}")).suggesting(meant))
+        Err(self.args.error(format!("unknown command {name}")).suggesting(help::nearest_name(name)))
     }
 
     fn take_operand(&mut self, word: OsString) -> Result<(), UsageError> {
-        // `check --now add` probes a check of that name.
-        if let Some(spec) =
-            self.spec.filter(|_| self.args.operands.is_empty() && !self.args.has("now"))
-            && let Some(subcommand) = spec.subcommand(&word.to_string_lossy())
-        {
-            self.select(subcommand);
-            return Ok(());
-        }
         let room = match self.spec.map_or(Operand::None, |spec| spec.operand) {
             Operand::None => 0,
             Operand::One(_) | Operand::Optional(_) => 1,
@@ -186,11 +177,6 @@ impl CommandLine {
         }
         self.args.operands.push(word);
         Ok(())
-    }
-
-    fn select(&mut self, spec: &'static CommandSpec) {
-        self.spec = Some(spec);
-        self.args.command = Some(spec.name);
     }
 }
 

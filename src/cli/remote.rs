@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use quorate_config::settings::names;
 use quorate_config::settings::paths::{Remote, ResolvedPath};
+use quorate_config::settings::suggest::meant;
 use quorate_config::wire::operator::KeyFile;
 use quorate_node::network::operator_client::{self, RemoteError};
 use quorate_system::thread::spawn;
@@ -92,10 +93,11 @@ pub(crate) fn connect(remote: &Remote, limit: Duration) -> Result<UnixStream, Cl
     let host = &remote.host;
     let unreachable = |why| ClientError::Unreachable(format!("cannot connect to {host}: {why}"));
     let file = read_key_file(&remote.key_file)?;
+    let known: Vec<_> = file.nodes.iter().map(|node| node.id.as_str()).collect();
+    let host = meant(host, &known);
     let stream = operator_client::connect(&file, host).map_err(|error| match error {
         RemoteError::Unreachable(why) => {
-            let known: Vec<_> = file.nodes.iter().map(|node| node.id.as_str()).collect();
-            if host.contains(['.', ':']) || known.contains(&host.as_str()) {
+            if host.contains(['.', ':']) || known.contains(&host) {
                 return unreachable(why);
             }
             unreachable(format!(

@@ -128,7 +128,7 @@ impl ApplyFlags {
             merged = again;
         }
         if let Some(contact) = merged.contacts.first() {
-            console.note(&format!("next: test each new contact: quorate notify test '{contact}'"));
+            console.note(&format!("next: test each new contact: quorate contact test '{contact}'"));
         }
         kept(&merged.differences)
     }

@@ -88,14 +88,15 @@ pub(crate) const IMPORT: CommandSpec = CommandSpec {
             standard input. Standard error names what was not converted. A check that has\n\
             lost a condition is paused, with a comment.\n\
             \n\
-            Only --apply changes anything. It shows what the cluster, or for keepalived\n\
-            this node, does not have yet, probes the new checks, asks, and adds it in one\n\
-            revision. What exists and differs stays. FILE may then also have quorate's own\n\
-            checks and contacts, and --host names a node.",
+            Nothing changes unless you give --apply. The command then shows the new\n\
+            entries, probes the new checks, and asks before it adds them to cluster.yaml\n\
+            in one revision. Services from keepalived are added to this node. Existing\n\
+            entries are kept, even if they differ. With --apply, FILE may also contain\n\
+            quorate's own checks and contacts, and you can use --host.",
     exits: &[
         (1, "declined, rejected, or something exists and differs"),
-        (65, "its format is unknown, or nothing in it can be converted"),
-        (66, "it does not exist, or is not a readable file or directory"),
+        (65, "the format of FILE is unknown, or nothing in it can be converted"),
+        (66, "FILE does not exist, or is not a readable file or directory"),
         (69, "sqlite3 or the daemon is missing"),
         (75, "there is no master, or the outcome is unknown"),
         (77, "permission denied"),

@@ -652,7 +652,7 @@ fn start_history(
 /// Starts the document files and their thread.
 fn start_document_store(directory: &StateDir, driver: &Arc<Driver>) -> Result<(), Failure> {
     let failed = |error: io::Error| {
-        let what = "cannot start the document archive";
+        let what = "cannot start the archive of cluster.yaml";
         Failure::of_system(Exit::InputOutput, what, &error)
     };
     let document_queue = Arc::new(DocumentQueue::new().map_err(failed)?);

@@ -87,15 +87,15 @@ impl fmt::Display for Alarm {
             }
             Self::PositionConflict { peer, at } if at.term == Term::default() => write!(
                 f,
-                "{peer} has another document at position {at}: it was founded from another \
-                 cluster.yaml than this node, and neither votes for the other. If no master is \
+                "{peer} has another cluster.yaml at position {at}: it was initialized from \
+                 another file than this node, and neither votes for the other. If no master is \
                  elected, stop the daemon of the node that differs, run quorate init --from there \
                  with the file of the others, and start it again"
             ),
             Self::PositionConflict { peer, at } => write!(
                 f,
-                "{peer} has another document at position {at}; refused: one of the two nodes was \
-                 restored or is damaged; compare quorate show on all nodes"
+                "{peer} has another cluster.yaml at position {at}; refused: one of the two nodes \
+                 was restored or is damaged; compare quorate show on all nodes"
             ),
             Self::VoterIgnored { voter, term } => write!(
                 f,

@@ -89,7 +89,7 @@ impl fmt::Display for Rejection {
             Self::NotMaster { master: None } => {
                 f.write_str("there is no master, or it is stopping for a handover")
             }
-            Self::RevisionMoved { now } => write!(f, "the document is at revision {now} now"),
+            Self::RevisionMoved { now } => write!(f, "cluster.yaml is at revision {now} now"),
             Self::EditPending => f.write_str("another edit is not committed yet"),
             Self::OtherCluster => {
                 f.write_str("cluster, id and generation cannot be edited, and term only rises")
@@ -101,7 +101,7 @@ impl fmt::Display for Rejection {
             ),
             Self::TooFarApart { round_trip: Some(round_trip) } => write!(
                 f,
-                "with round trips of {} ms no node could lead under the new timing",
+                "with round trips of {} ms no node could be master under the new timing",
                 round_trip.as_millis()
             ),
             Self::TooFarApart { round_trip: None } => {

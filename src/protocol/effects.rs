@@ -457,7 +457,7 @@ impl fmt::Display for StopReason {
                 f.write_str("won the election but could not begin to act in time")
             }
             Self::ActivityEnded => f.write_str("what ran as master ended by itself"),
-            Self::Superseded { by } => write!(f, "{by} leads a later term"),
+            Self::Superseded { by } => write!(f, "{by} is master in a later term"),
         }
     }
 }

@@ -330,7 +330,7 @@ impl JobRecord {
     /// Why nothing was changed, for people.
     pub fn forget(&mut self, name: &str) -> Result<(), String> {
         match self.jobs.get(name) {
-            None => Err("no job has that name: see quorate jobs".to_owned()),
+            None => Err("no job has that name: see quorate job list".to_owned()),
             Some(job) if job.is_running() => Err(format!("{name} is running: wait for its end")),
             Some(_) => {
                 self.jobs.remove(name);

@@ -222,11 +222,11 @@ impl fmt::Display for ChangeRefusal {
             }
             Self::NotCaughtUp { node, unheard: Some(Unheard { speaker, listener }) } => write!(
                 f,
-                "{listener} does not hear {speaker}, and {node} gets a vote only once it and every \
-                 voter reach each other"
+                "{listener} receives nothing from {speaker}, and {node} gets a vote only once it \
+                 and every voter reach each other"
             ),
             Self::DocumentMissing { at } => {
-                write!(f, "{at} does not have the document with the new key yet")
+                write!(f, "{at} does not have the cluster.yaml with the new key yet")
             }
             Self::OtherKey { node } => {
                 write!(

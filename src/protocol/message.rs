@@ -302,12 +302,12 @@ impl fmt::Display for VoteRefusal {
             Self::StaleTerm { mine } => write!(f, "stale term: mine is {mine}"),
             Self::TermJump { mine } => write!(f, "term jump: mine is only {mine}"),
             Self::AlreadyVoted { by } => write!(f, "already voted for {by}"),
-            Self::PositionBehind { mine } => write!(f, "document behind mine at {mine}"),
+            Self::PositionBehind { mine } => write!(f, "cluster.yaml behind mine at {mine}"),
             Self::DataBehind { mine } => write!(f, "data behind mine at {mine}"),
             Self::BehindLastMaster { master, at } => {
                 write!(f, "data too far behind the last master {master} at {at}")
             }
-            Self::PositionConflict { at } => write!(f, "another document at {at}"),
+            Self::PositionConflict { at } => write!(f, "another cluster.yaml at {at}"),
             Self::Promised { to, remaining } => {
                 write!(f, "promised to {to} for {} ms", remaining.as_millis())
             }
@@ -319,7 +319,7 @@ impl fmt::Display for VoteRefusal {
                 write!(f, "quiet after start for {} ms", remaining.as_millis())
             }
             Self::StorageFailed => f.write_str("storage failed"),
-            Self::NotAVoter => f.write_str("not a voter of my document"),
+            Self::NotAVoter => f.write_str("not a voter of my cluster.yaml"),
             Self::SecondMaster { first } => write!(f, "{first} is master of that term"),
             Self::Released => f.write_str("the candidate has released that term"),
         }
@@ -505,7 +505,7 @@ impl fmt::Display for HandoverRefusal {
             Self::NotElectable => "the target is not a member, or is a witness or observer",
             Self::AlreadyMaster => "the target is already the master",
             Self::NotFresh => "the target did not answer within the last two heartbeats",
-            Self::Behind => "the target does not have the committed document yet",
+            Self::Behind => "the target does not have the committed cluster.yaml yet",
             Self::NotReady => {
                 "the target may not vote yet (just started, storage failed, or still stopping)"
             }
@@ -537,7 +537,7 @@ impl fmt::Display for HandoverRefusal {
             }
             Self::SeesNoMajority => "the target does not reach a majority of the voters",
             Self::TooFewVoters => "fewer than a majority are ready to vote for the target",
-            Self::EditPending => "an edit of the document is not committed yet",
+            Self::EditPending => "an edit of cluster.yaml is not committed yet",
             Self::Underway => "a handover is already in progress",
         })
     }

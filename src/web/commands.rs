@@ -48,9 +48,9 @@ pub(crate) const ENABLE: CommandSpec = CommandSpec {
         option("port", "PORT", "the port on all nodes (default 9943)"),
     ],
     about: "Every voter then serves the web interface over HTTPS, unless its node.yaml has\n\
-         `web: off`. Prints their addresses. If no administrator has a password yet, or\n\
-         the one named by --operator has none, it also prints a link at which to set\n\
-         one. See web.md.",
+            `web: off`. The command prints the addresses. It also prints a link for\n\
+            setting a password, if no administrator has a password yet, or if the operator\n\
+            named by --operator has no password. See web.md.",
     exits: EDITING,
     examples: "quorate web enable\n\
                quorate web enable --url https://quorate.example.net",

@@ -1,5 +1,6 @@
 //! The command line: parsing, output and exit codes.
 
+mod aliases;
 mod args;
 mod assessment;
 mod timing;

@@ -30,14 +30,28 @@ pub(crate) fn rows() -> &'static [(Vec<String>, String)] {
             let definition = told.split('`').nth(1)?.to_owned();
             let asked = asked.strip_prefix("quorate ").unwrap_or(asked);
             let words = asked.split(' ').filter(|word| !["--json", "…"].contains(word));
-            Some((words.map(str::to_owned).collect(), definition))
+            Some((regular(&words.collect::<Vec<_>>()), definition))
         };
         page.lines().filter_map(row).collect()
     })
 }
 
+/// `words` with the regular name of their command. `NOUN show` has the JSON of `NOUN list`.
+pub(crate) fn regular(words: &[&str]) -> Vec<String> {
+    use quorate_cli::alias::{NOUNS, resolve};
+
+    let arguments: Vec<_> = words.iter().map(std::ffi::OsString::from).collect();
+    let (name, count) = resolve(&arguments).map(|it| (it.name, it.words)).unwrap_or_default();
+    let noun = name.strip_suffix(" show").filter(|noun| NOUNS.contains(noun));
+    let name = noun.map_or(name.clone(), |noun| format!("{noun} list"));
+    let rest = words[count..].iter().copied().filter(|word| *word != "--now");
+    name.split_whitespace().chain(rest).map(str::to_owned).collect()
+}
+
 /// The definition of what comes for `asked`: that of the row with the most words of it.
 pub(crate) fn definition(asked: &[&str]) -> Option<&'static str> {
+    let asked = regular(asked);
+    let asked: Vec<&str> = asked.iter().map(String::as_str).collect();
     let is_flag = |word: &&&str| word.starts_with("--");
     let given: Vec<&str> = asked.iter().filter(|word| !is_flag(word)).copied().collect();
     let stands_for_any = |word: &str| word.chars().all(|letter| letter.is_ascii_uppercase());

@@ -82,8 +82,8 @@ fn understood(words: &[String], may_be_name: bool) -> Result<(), String> {
         // What is left out is the value of this flag.
         words.push("7".into());
     }
-    let name = words.join(" ".as_ref()).to_string_lossy().into_owned();
-    let is_name = help::find(&name).is_some() || help::find_group(&name).is_some();
+    let is_name = quorate_cli::alias::resolve_topic(&words)
+        .is_some_and(|it| it.words == words.len() && help::explain(&it.name).is_some());
     if is_elided || (may_be_name && is_name) {
         // Then nothing that is needed is missed, and nothing that is there may be wrong.
         words.push("--help".into());

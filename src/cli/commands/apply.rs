@@ -40,22 +40,23 @@ pub(super) const APPLY: CommandSpec = CommandSpec {
         WAIT,
         JSON,
     ],
-    about: "Replaces the cluster's document with FILE, a complete cluster.yaml; `-` is\n\
-            standard input. It works on every node. The master decides, and the edit is\n\
-            committed when a majority of the voters has it on disk. One edit can add or\n\
-            remove only one voter: larger changes are split into steps, in which new nodes\n\
-            start as observers. The changes are printed as a diff. If two people edit at\n\
-            the same time, the second edit is rejected, and both changes are shown;\n\
-            --rebase merges them if no line was changed by both, and checks the result.\n\
-            FILE with --revision N is accepted only if the cluster is still at revision N.\n\
-            --revision N without FILE restores revision N as a new revision, if this node\n\
-            has it: see quorate history --documents. Operators, invitations, nodes and keys\n\
-            that were revoked are left out with a warning, unless --readmit is given.\n\
-            Passwords of operators always stay as they are.",
+    about: "Replaces cluster.yaml with FILE, which must be complete, and prints the\n\
+            changes. `-` is standard input. You can run this command on any node. The edit\n\
+            is committed when a majority of the voters has it on disk.\n\n\
+            One edit can add or remove only one voter. Larger changes are split into\n\
+            steps, in which new nodes start as observers.\n\n\
+            If two people edit at the same time, the second edit is rejected, and both\n\
+            changes are shown. --rebase merges the edits if they changed different lines.\n\
+            With --revision N, FILE is accepted only if the cluster is still at revision\n\
+            N.\n\n\
+            Without FILE, --revision N restores revision N as a new revision. `quorate\n\
+            history --documents` lists the revisions that this node has. Operators,\n\
+            invitations, nodes and keys that were revoked are left out with a warning,\n\
+            unless you give --readmit. Passwords of operators always stay as they are.",
     exits: EDITING,
     examples: "quorate apply cluster.yaml --dry-run\n\
                quorate apply --revision 12  # goes back to that revision",
-    ..spec("apply", Control, "replace the cluster's document with a file", parse)
+    ..spec("apply", Control, "replace cluster.yaml with a file", parse)
 };
 
 fn parse(args: &mut Args) -> Parsed {
@@ -233,7 +234,7 @@ fn apply_text(
             }
             (None, Some(report)) => return conclude(report, options.format, console),
             (None, None) => {
-                let words = "nothing was changed: make your change in the committed document";
+                let words = "nothing was changed: make your change in the committed cluster.yaml";
                 return Err(Failure::new(Exit::No, words));
             }
         }

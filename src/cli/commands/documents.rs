@@ -30,7 +30,8 @@ const CHANGE_WIDTH: usize = 100;
 
 pub(super) const SHOW: CommandSpec = CommandSpec {
     flags: &[option("revision", "N", "print this content revision"), JSON],
-    about: "With --json it includes who made the edit, on which node, and when.",
+    about: "Secrets are masked. With --json, the output also includes who made the edit,\n\
+            on which node, and when.",
     exits: &[
         (1, "this node does not have this revision"),
         UNREACHABLE,
@@ -97,7 +98,8 @@ fn find(paths: &Paths, console: &mut Console<'_>) -> Result<Archive, Failure> {
             Ok(archive) if !archive.documents.is_empty() => Ok(archive),
             Ok(_) => Err(failure),
             Err(error) => {
-                failure.message += &format!("; its documents cannot be read either: {error}");
+                failure.message +=
+                    &format!("; its revisions of cluster.yaml cannot be read either: {error}");
                 Err(failure)
             }
         }
@@ -182,7 +184,7 @@ fn table(rows: &[RevisionReport], style: Style) -> String {
             Some(_) => "no change",
             None => "(the previous revision is not stored here)",
         });
-        let change = if row.revision == 1 { "the first document" } else { change };
+        let change = if row.revision == 1 { "the first revision" } else { change };
         let who = row.author.as_deref().unwrap_or("-");
         let (revision, when) = (row.revision.to_string(), when(row));
         let change = style.cut(change, CHANGE_WIDTH);
@@ -226,6 +228,6 @@ fn note_gaps(archive: &Archive, console: &mut Console<'_>) {
         }
     }
     if archive.unreadable > 0 {
-        console.note(&format!("{} damaged documents were skipped", archive.unreadable));
+        console.note(&format!("{} damaged revisions were skipped", archive.unreadable));
     }
 }

@@ -79,15 +79,16 @@ impl EditBuffer {
 
 pub(super) const EDIT: CommandSpec = CommandSpec {
     flags: &[REBASE, WAIT],
-    about: "Opens the committed cluster.yaml in $VISUAL, $EDITOR or vi, and proposes what\n\
-            you save. An error is shown above its line, in the editor again; leave it\n\
-            without a change to give up. A rejected text is kept in a file that is named.\n\
-            If another edit was committed first, both changes are shown; if no line was\n\
-            changed by both, you are asked whether to merge them, and --rebase does so\n\
-            without asking.",
+    about: "Opens cluster.yaml in $VISUAL, $EDITOR or vi, and applies what you save to the\n\
+            whole cluster. If the text has an error, the editor opens again and shows the\n\
+            error above its line. To give up, leave the editor without a change. A\n\
+            rejected text is saved in a file, whose path is printed.\n\n\
+            If somebody else has committed an edit meanwhile, both changes are shown. If\n\
+            the edits changed different lines, you are asked whether to merge them.\n\
+            --rebase merges them without asking.",
     exits: EDITING,
     examples: "quorate edit",
-    ..spec("edit", Control, "edit the cluster's document", edit)
+    ..spec("edit", Control, "edit cluster.yaml", edit)
 };
 
 fn edit(args: &mut Args) -> Parsed {

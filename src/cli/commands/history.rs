@@ -63,9 +63,10 @@ fn parse(args: &mut Args) -> Parsed {
             action(move |paths, console| documents::history(paths, count, detail, format, console))
         }
         [_, false, true] => Err(args.error("--patch needs --documents: it shows their changes")),
-        [true, true, _] => {
-            Err(args.error("--all prints events, --documents prints documents: give one of them"))
-        }
+        [true, true, _] => Err(args.error(
+            "--all prints events, --documents prints revisions of cluster.yaml: \
+                            give one of them",
+        )),
     }
 }
 

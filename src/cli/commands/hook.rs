@@ -45,12 +45,13 @@ pub(super) const TEST: CommandSpec = CommandSpec {
         switch("dry-run", "only show how it would be run"),
         switch("force", "run it although this node has another role"),
     ],
-    about: "NAME is a hook, such as master or fence. Shows the program, its checks,\n\
-            arguments, environment, standard input and timeout as the daemon would use\n\
-            them, then runs it once in the foreground, for real. The values come from the\n\
-            daemon, if it is running; for root the hook then also gets the daemon's user,\n\
-            capabilities and view of the files. `master` is run only on the master, and the\n\
-            others only elsewhere, unless --force is given.",
+    about: "NAME is a hook, such as master or fence. The command shows the program, its\n\
+            checks, arguments, environment, standard input and timeout. Then it really\n\
+            runs the hook once, in the foreground.\n\n\
+            If the daemon is running, the values come from the daemon. If you are root,\n\
+            the hook then also gets the daemon's user, capabilities and view of the files.\n\
+            Without --force, the hook `master` runs only on the master, and other hooks\n\
+            run only on the other nodes.",
     exits: &[
         (1, "the hook failed, or would be refused; see the message"),
         (66, "node.yaml does not exist"),

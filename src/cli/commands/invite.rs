@@ -41,11 +41,13 @@ pub(super) const INVITE: CommandSpec = CommandSpec {
         option("revoke", "INVITE", "revoke this invitation instead"),
         Flag { about: "with --list: print JSON with a documented schema", ..JSON },
     ],
-    about: "Prints a token, a single word, with which one node can join this cluster: pass\n\
-            it to quorate join there, and keep it secret. It works on every node, and any\n\
-            member accepts the token. The cluster stores only a hash of its secret, in\n\
-            cluster.yaml. The node starts as an observer, and gets the role in its\n\
-            invitation when it is up to date; with --manual not before `quorate approve`.",
+    about: "Prints a token with which one node can join this cluster. Keep the token\n\
+            secret, and pass it to `quorate join` on the new machine. You can run this\n\
+            command on any node, and any member accepts the token. cluster.yaml stores\n\
+            only a hash of the token's secret.\n\n\
+            The new node starts as an observer, which has no vote. Once the node is up to\n\
+            date, it gets the role that you invited it for. With --manual, the node also\n\
+            waits for `quorate approve`.",
     exits: EDITING,
     access: Access::Remote,
     examples: "quorate invite\n\

@@ -1,10 +1,10 @@
-//! `quorate jobs` and `quorate jobs forget`: the record of `quorate run --once`.
+//! `quorate job list`, `show` and `forget`: the record of `quorate run --once`.
 
 use std::time::Duration;
 
 use quorate_config::wire::control::{Request, Response};
 use quorate_config::wire::jobs::{JobChange, JobRunReport, JobsReport};
-use quorate_system::failure::{Exit, Failure};
+use quorate_system::failure::Exit;
 
 use crate::args::Args;
 use crate::client::{self, ANSWER_LIMIT, Answer, ClientError};
@@ -13,6 +13,7 @@ use crate::command::{
     Access, CommandSpec, DENIED, JSON, NO_ANSWER, OUTPUT_FAILED, Operand, Parsed, UNREACHABLE,
     action, spec,
 };
+use crate::query::selection::Selection;
 use crate::terminal::console::Format;
 use crate::terminal::style::{Style, Tone};
 use crate::terminal::table::TextTable;
@@ -22,30 +23,34 @@ pub(super) const CHANGE_LIMIT: Duration = Duration::from_secs(30);
 /// How many runs of each job the overview shows.
 const RUNS_SHOWN: usize = 3;
 
-pub(super) const JOBS: CommandSpec = CommandSpec {
-    operand: Operand::Optional("NAME"),
+pub(super) const LIST: CommandSpec = CommandSpec {
+    operand: Operand::Optional("JOB"),
     flags: &[JSON],
     about: "Shows the last three slots of each job of `run --once`, newest first: the\n\
-            result, the node, the start and the duration. With NAME or --json it shows\n\
+            result, the node, the start and the duration. With JOB or --json it shows\n\
             all that are kept, up to ten for each job. Times are in UTC.",
     exits: &[(1, "no job has that name"), UNREACHABLE, OUTPUT_FAILED, NO_ANSWER, DENIED],
     access: Access::Remote,
-    examples: "quorate jobs\n\
-               quorate jobs backup",
-    ..spec("jobs", Run, "list the last runs of jobs", list)
+    examples: "quorate job list\n\
+               quorate job list backup",
+    ..spec("job list", Run, "list the last runs of jobs", list)
+};
+
+pub(super) const SHOW: CommandSpec = CommandSpec {
+    name: "job show",
+    operand: Operand::One("JOB"),
+    summary: "show all recorded runs of a job",
+    about: "With --json, the output is that of `quorate job list JOB`.",
+    examples: "quorate job show backup",
+    ..LIST
 };
 
 fn list(args: &mut Args) -> Parsed {
-    let (name, format) = (args.operand()?, args.format());
+    let (mut selection, format) = (Selection::parse(args)?, args.format());
     action(move |paths, console| {
         let mut report: JobsReport = client::ask(&paths.socket, &Request::Jobs {}, ANSWER_LIMIT)?;
-        if let Some(name) = &name {
-            report.jobs.retain(|job| job.name == *name);
-            if report.jobs.is_empty() {
-                return Err(Failure::new(Exit::No, "no job has that name: see quorate jobs"));
-            }
-        }
-        let shown = if name.is_some() { usize::MAX } else { RUNS_SHOWN };
+        selection.retain(&mut report.jobs, |job| &job.name)?;
+        let shown = if selection.name.is_some() { usize::MAX } else { RUNS_SHOWN };
         match format {
             Format::Json => console.print_json(&report)?,
             Format::Text => console.print(&text(&report, shown, console.style))?,
@@ -55,9 +60,9 @@ fn list(args: &mut Args) -> Parsed {
 }
 
 pub(super) const FORGET: CommandSpec = CommandSpec {
-    operand: Operand::One("NAME"),
-    about: "Removes a job from the list, and ends its incident. Its present slot can then\n\
-            start again.",
+    operand: Operand::One("JOB"),
+    about: "Removes a job from the list, and ends the job's incident. The job can then\n\
+            start again in the current slot.",
     exits: &[
         (1, "no job has that name, or it is running"),
         UNREACHABLE,
@@ -65,12 +70,12 @@ pub(super) const FORGET: CommandSpec = CommandSpec {
         DENIED,
     ],
     access: Access::Remote,
-    examples: "quorate jobs forget backup",
-    ..spec("jobs forget", Run, "remove a job and its runs from the list", forget)
+    examples: "quorate job forget backup",
+    ..spec("job forget", Run, "remove a job and its runs from the list", forget)
 };
 
 fn forget(args: &mut Args) -> Parsed {
-    let request = Request::ChangeJobs { change: JobChange::Forget(args.name("NAME")?.into()) };
+    let request = Request::ChangeJobs { change: JobChange::Forget(args.name("JOB")?.into()) };
     action(move |paths, _| {
         client::ask::<()>(&paths.socket, &request, CHANGE_LIMIT)
             .map_err(ClientError::into_final)?;

@@ -42,12 +42,15 @@ fn show(args: &mut Args) -> Parsed {
 
 pub(super) const ROTATE: CommandSpec = CommandSpec {
     flags: &[option("wait", "TIME", "how long to wait (default 30s)"), JSON],
-    about: "Replaces this node's key while the cluster is running: cluster.yaml lists the\n\
-            new key as next_key, all other voters confirm a connection with it, this node\n\
-            uses it and no other, and cluster.yaml lists it as key; then the old one is\n\
-            refused and its file removed. Mastership stays where it is. The rotation waits\n\
-            for voters that are down: restart or remove them. If the command is\n\
-            interrupted, the daemon continues, and the same command waits again.",
+    about: "Replaces this node's key while the cluster is running. Mastership does not\n\
+            move. The rotation has these steps:\n\n\
+            - cluster.yaml lists the new key as next_key.\n\
+            - All other voters confirm a connection with the new key.\n\
+            - This node switches to the new key, and cluster.yaml lists it as key.\n\
+            - The old key is refused, and its file is removed.\n\n\
+            If a voter is down, the rotation waits until you restart or remove that voter.\n\
+            If you interrupt the command, the daemon continues the rotation. Repeat the\n\
+            command to wait for the result.",
     exits: &[
         (1, "the new key cannot be created; see the message"),
         UNREACHABLE,

@@ -14,10 +14,10 @@ const FOR: Flag = option("for", "TIME", "how long; by default until it is remove
 pub(super) const STANDBY: CommandSpec = CommandSpec {
     operand: Operand::One("NODE"),
     flags: &[FOR, DRY_RUN, WAIT, JSON],
-    about: "A node on standby hands mastership over, and is master only if no other node\n\
-            can be; it keeps its vote. cluster.yaml records who set it, since when and\n\
-            until when, and `quorate status` shows it; with --for the master removes it\n\
-            when it has expired.",
+    about: "A node on standby hands mastership over, and becomes master only if no other\n\
+            node can. The node keeps its vote. `quorate status` shows who set the standby,\n\
+            and for how long. The standby ends with `quorate online`, or after the time\n\
+            that you give with --for.",
     exits: CHANGING,
     examples: "quorate standby alpha --for 1h",
     ..spec("standby", Control, "keep a node from becoming master", |args| {
@@ -50,13 +50,13 @@ pub(super) const MAINTENANCE: CommandSpec = CommandSpec {
         WAIT,
         JSON,
     ],
-    about: "While it is on, mastership moves only on request: no node takes over\n\
-            automatically, not even from a failed master. With --stop, for work on a shared\n\
-            resource, no node acts as master at all: hooks and programs are stopped, and the\n\
-            command succeeds once that is confirmed. Whatever --wait is, it waits for as\n\
-            long as the master is stopping, then at most a minute and twice dead_after.\n\
-            cluster.yaml records who set it, since when and until when; with --for the\n\
-            master removes it when it has expired.",
+    about: "During maintenance, mastership moves only on request. No node takes over\n\
+            automatically, even if the master fails. With --for, maintenance ends after\n\
+            that time. cluster.yaml records who set it, and for how long.\n\n\
+            Use --stop for work on a shared resource. No node then acts as master:\n\
+            services, hooks and programs are stopped, and the command succeeds once the\n\
+            stop is confirmed. Regardless of --wait, the command waits while the master is\n\
+            stopping, and then at most one minute plus twice dead_after.",
     exits: CHANGING,
     examples: "quorate maintenance on --for 2h\n\
                quorate maintenance off",

@@ -3,6 +3,7 @@
 
 use core::time::Duration;
 
+use quorate_config::settings::paths::ResolvedPath;
 use quorate_config::wire::control::{HandoverReport, Request};
 use quorate_system::failure::{Exit, Failure};
 
@@ -14,18 +15,19 @@ use crate::command::{
     spec, switch,
 };
 use crate::handover::{check_outcome, request_handover};
+use crate::node_name::{in_any_case, in_other_case};
 use crate::terminal::console::{Console, Format, Outcome};
 
 pub(super) const TRANSFER: CommandSpec = CommandSpec {
     operand: Operand::Optional("NODE"),
     flags: &[switch("force", "even if NODE has older data, or `backup` fails"), JSON],
-    about: "While the master waits for its `fence` hook, a transfer also confirms that the\n\
-            lost nodes are fenced, as fence-confirm does.\n\
-            Without NODE, the best other node is chosen. Nothing is stopped unless that\n\
-            node can take over at once. If `position` says that the data of NODE is older\n\
-            than the master's, --force is needed: what NODE lacks is lost. It is also needed\n\
-            if `backup` fails on the master and NODE has no `fence` hook: a resource may\n\
-            then be on both machines.",
+    about: "Without NODE, the best other node is chosen. Nothing is stopped unless that\n\
+            node can take over at once. You need --force in two cases:\n\n\
+            - `position` reports older data on NODE. The data that NODE lacks is lost.\n\
+            - `backup` fails on the master, and NODE has no `fence` hook. A resource may\n  \
+            then be active on both machines.\n\n\
+            If the master is waiting for its `fence` hook, a transfer also confirms that\n\
+            the lost nodes are fenced, as `quorate fence-confirm` does.",
     exits: &[
         (1, "refused, or another node took over; see the message"),
         UNREACHABLE,
@@ -39,17 +41,25 @@ pub(super) const TRANSFER: CommandSpec = CommandSpec {
 };
 
 fn transfer(args: &mut Args) -> Parsed {
-    let (wanted, format) = (args.optional_node()?.map(|node| node.to_string()), args.format());
-    let request = match (wanted.clone(), args.has("force")) {
-        (Some(to), true) => Request::ForceTransfer { to },
-        (to, false) => Request::Transfer { to },
-        (None, true) => {
-            return Err(args.error("--force needs a node: quorate transfer NODE --force"));
-        }
-    };
+    let (wanted, is_forced, format) = (args.optional_node()?, args.has("force"), args.format());
+    if is_forced && wanted.is_none() {
+        return Err(args.error("--force needs a node: quorate transfer NODE --force"));
+    }
     action(move |paths, console| {
-        let report = request_handover(&paths.socket, &request, console)?;
-        let end = match (wanted, &report.master) {
+        let mut ask = |wanted: Option<String>| {
+            let request = match wanted.clone() {
+                Some(to) if is_forced => Request::ForceTransfer { to },
+                to => Request::Transfer { to },
+            };
+            request_handover(&paths.socket, &request, console).map(|report| (wanted, report))
+        };
+        let (mut target, mut report) = ask(wanted.as_ref().map(ToString::to_string))?;
+        if let Some(typed) = wanted.filter(|_| report.outcome == "refused")
+            && let Some(member) = in_other_case(&paths.socket, &typed)
+        {
+            (target, report) = ask(Some(member.to_string()))?;
+        }
+        let end = match (target, &report.master) {
             (Some(wanted), Some(master)) if wanted != *master => {
                 let message = format!("{wanted} could not take over; {master} did");
                 Err(Failure::new(Exit::No, message))
@@ -99,33 +109,42 @@ fn print_handover(
 
 pub(super) const FENCE_CONFIRM: CommandSpec = CommandSpec {
     operand: Operand::One("NODE"),
-    about: "Tells the cluster that NODE holds nothing of what it set up as master. This\n\
-            takes the place of a successful `fence` hook, and ends the warning about NODE.\n\
-            If NODE is running, it gives up a `backup` hook or a service's `stop` that\n\
-            fails. Make sure first that NODE is off, or clean up there by hand. Run it on\n\
-            the node that quorate status shows as master, or name that with --host.",
+    about: "First make sure that NODE is off, or clean up on NODE by hand. Then run this\n\
+            command on the master, or name the master with --host.\n\n\
+            The command confirms that nothing that NODE set up as master is still active.\n\
+            It replaces a successful `fence` hook, and ends the warning about NODE. If\n\
+            NODE is running, NODE stops retrying a failed `backup` hook or a service's\n\
+            failed `stop`.",
     exits: &[
-        (1, "refused: nothing is left of NODE, or this is not the master"),
+        (1, "refused: NODE needs no cleanup, or this is not the master"),
         UNREACHABLE,
         (75, "the daemon did not answer: check status"),
         DENIED,
     ],
     examples: "quorate fence-confirm alpha",
-    ..spec("fence-confirm", Control, "confirm that a node holds nothing", fence_confirm)
+    ..spec(
+        "fence-confirm",
+        Control,
+        "confirm that a former master is off or cleaned up",
+        fence_confirm,
+    )
 };
 
 fn fence_confirm(args: &mut Args) -> Parsed {
     let missing = "NODE is missing: quorate status shows which nodes have to be fenced";
     let node = args.optional_node()?.ok_or_else(|| args.error(missing))?;
-    submit(Request::ConfirmFenced { node: node.to_string() })
+    action(move |paths, _| {
+        in_any_case(&paths.socket, &node, |node| {
+            send(&paths.socket, &Request::ConfirmFenced { node: node.to_string() })
+        })
+    })
 }
 
 pub(super) const SET_POSITION: CommandSpec = CommandSpec {
     operand: Operand::One("N"),
-    about: "N is an integer from 0; higher is fresher. For programs that know how fresh\n\
-            the data is: the value is valid until the daemon stops or another one is set.\n\
-            If node.yaml has a `position` command, that is used instead, and this command\n\
-            is refused.",
+    about: "Lets a program report how fresh this node's data is. N is an integer from 0;\n\
+            higher is fresher. The value is valid until the daemon stops or you set\n\
+            another value. If node.yaml has a `position` command, set-position is refused.",
     exits: &[(1, "refused: node.yaml has a `position` command"), UNREACHABLE, NO_ANSWER, DENIED],
     access: Access::Local,
     examples: "quorate set-position 48213",
@@ -146,9 +165,10 @@ fn set_position(args: &mut Args) -> Parsed {
 }
 
 pub(super) const FORGET_PROGRAMS: CommandSpec = CommandSpec {
-    about: "The cluster remembers which programs run on the master with `run\n\
-            --restart`, and reports a master that lacks one. After removing a program on\n\
-            purpose, run this on the master: only those that run there now are expected.",
+    about: "The cluster remembers which programs run on the master with `run --restart`,\n\
+            and reports a master on which such a program is missing. After you remove a\n\
+            program on purpose, run this command on the master. The cluster then expects\n\
+            only the programs that are running there now.",
     exits: &[
         (1, "this node is not the master"),
         UNREACHABLE,
@@ -164,9 +184,10 @@ pub(super) const FORGET_PROGRAMS: CommandSpec = CommandSpec {
 
 /// Sends a request that is accepted without output.
 fn submit(request: Request) -> Parsed {
-    action(move |paths, _| {
-        client::ask::<()>(&paths.socket, &request, ANSWER_LIMIT)
-            .map_err(ClientError::into_final)?;
-        Ok(Exit::Done)
-    })
+    action(move |paths, _| send(&paths.socket, &request))
+}
+
+fn send(socket: &ResolvedPath, request: &Request) -> Outcome {
+    client::ask::<()>(socket, request, ANSWER_LIMIT).map_err(ClientError::into_final)?;
+    Ok(Exit::Done)
 }

@@ -13,6 +13,7 @@ pub mod explain;
 pub mod fence;
 pub mod history;
 pub mod hook;
+mod init_files;
 mod invite;
 mod jobs;
 mod key;
@@ -23,7 +24,6 @@ pub mod operator;
 mod program;
 mod recovery;
 pub mod run;
-mod service;
 pub mod services;
 mod setup;
 pub mod status;
@@ -78,15 +78,13 @@ fn daemon_extensions() -> Vec<ExtensionSpec> {
 }
 
 /// The commands and groups that the small build lacks, so that it can refuse them by name.
-pub const FULL_ONLY: [&str; 15] = [
+pub const FULL_ONLY: [&str; 13] = [
     "demo",
     "operator password",
     "web",
-    "checks",
     "check",
     "contact",
     "page",
-    "notify",
     "incidents",
     "ack",
     "silence",
@@ -106,16 +104,18 @@ static COMMANDS: &[CommandSpec] = &[
     key::ROTATE,
     operator::ADD,
     operator::LIST,
+    operator::SHOW,
     operator::REMOVE,
     operator::UPDATE,
     setup::SERVE,
-    service::SERVICE,
+    init_files::INIT_FILES,
     recovery::BACKUP,
     recovery::RESTORE,
     recovery::CONFIRM_MOVED,
     recovery::RECOVER,
     run::RUN,
     services::LIST,
+    services::SHOW,
     services::ADD,
     services::SET,
     services::REMOVE,
@@ -123,7 +123,8 @@ static COMMANDS: &[CommandSpec] = &[
     services::STOP,
     services::START,
     services::RESTART,
-    jobs::JOBS,
+    jobs::LIST,
+    jobs::SHOW,
     jobs::FORGET,
     status::STATUS,
     status::IS_MASTER,
@@ -137,6 +138,7 @@ static COMMANDS: &[CommandSpec] = &[
     apply::APPLY,
     edit::EDIT,
     node::LIST,
+    node::SHOW,
     node::ADD,
     node::REMOVE,
     node::PROMOTE,
@@ -179,6 +181,8 @@ pub struct Group {
 
 static GROUPS: &[Group] = &[
     Group { name: "config", summary: "check and locate files" },
+    Group { name: "service", summary: "list and change what runs on the master" },
+    Group { name: "job", summary: "list the jobs of run --once" },
     Group { name: "node", summary: "list and change the nodes" },
     Group { name: "key", summary: "show and replace this node's key" },
     Group { name: "operator", summary: "manage the keys and passwords of operators" },

@@ -15,11 +15,11 @@ use crate::args::{Args, UsageError};
 use crate::client::{self, ANSWER_LIMIT, committed};
 use crate::command::CommandGroup::Nodes;
 use crate::command::{
-    CHANGING, CommandSpec, DRY_RUN, Flag, JSON, Operand, Parsed, QUERYING, WAIT, action, spec,
-    switch,
+    CHANGING, CommandSpec, DRY_RUN, Flag, JSON, Operand, Parsed, WAIT, action, spec, switch,
 };
 use crate::edit::change::{Change, NewNode};
 use crate::input::invalid;
+use crate::query::selection::{SELECTING, Selection};
 use crate::terminal::console::Format;
 
 /// `quorate node list --json`.
@@ -70,32 +70,44 @@ struct NodeReport {
 }
 
 pub(super) const LIST: CommandSpec = CommandSpec {
+    operand: Operand::Optional("NODE"),
     flags: &[JSON],
     about: "Prints the nodes of the committed cluster.yaml: the role and the address of\n\
             each, and whether this node is connected to it.",
-    exits: QUERYING,
+    exits: SELECTING,
     examples: "quorate node list",
     ..spec("node list", Nodes, "list the nodes and their roles", list)
 };
 
+pub(super) const SHOW: CommandSpec = CommandSpec {
+    name: "node show",
+    operand: Operand::One("NODE"),
+    summary: "show a node and its settings",
+    about: "With --json, the output is that of `quorate node list NODE`.",
+    examples: "quorate node show alpha",
+    ..LIST
+};
+
 fn list(args: &mut Args) -> Parsed {
-    let format = args.format();
+    let (mut selection, format) = (Selection::parse(args)?, args.format());
     action(move |paths, console| {
         let document = committed(&paths.socket)?;
         let config = cluster::parse_agreed(&document.body, "cluster.yaml").map_err(invalid)?;
         let status = client::status(&paths.socket, ANSWER_LIMIT)?;
         let newcomers = parse_pending_members(&document.body).map_err(invalid)?.newcomers;
-        let report = NodesReport {
+        let mut report = NodesReport {
             schema: SCHEMA,
             revision: document.revision,
             voters: config.members.voters().count(),
             need: config.members.majority(),
             nodes: config.members.all().map(|member| node(member, &status, &newcomers)).collect(),
         };
+        selection.retain(&mut report.nodes, |node| &node.id)?;
         match format {
             Format::Json => console.print_json(&report)?,
             Format::Text => console.print(&table(&report, &config))?,
         }
+        selection.print_settings(&document.body, console)?;
         Ok(Exit::Done)
     })
 }

@@ -23,6 +23,7 @@ use crate::command::{
     option, spec, switch,
 };
 use crate::edit::propose::{CurrentDocument, conclude, edited};
+use crate::query::selection::{SELECTING, Selection};
 use crate::remote::read_key_file;
 use crate::terminal::console::{Console, Format};
 
@@ -131,16 +132,29 @@ fn protect_output(console: &Console<'_>) -> io::Result<()> {
 }
 
 pub(super) const LIST: CommandSpec = CommandSpec {
+    operand: Operand::Optional("OPERATOR"),
     flags: &[JSON],
-    exits: QUERYING,
+    exits: SELECTING,
     examples: "quorate operator list",
     ..spec("operator list", Nodes, "list the operators and their permissions", list)
 };
 
+pub(super) const SHOW: CommandSpec = CommandSpec {
+    name: "operator show",
+    operand: Operand::One("OPERATOR"),
+    summary: "show an operator and its settings",
+    about: "Secrets are masked, as in `quorate show`.\n\
+            With --json, the output is that of `quorate operator list OPERATOR`.",
+    examples: "quorate operator show laptop",
+    ..LIST
+};
+
 fn list(args: &mut Args) -> Parsed {
-    let format = args.format();
+    let (mut selection, format) = (Selection::parse(args)?, args.format());
     action(move |paths, console| {
-        let all = operators(&CurrentDocument::of(&paths.socket)?)?;
+        let current = CurrentDocument::of(&paths.socket)?;
+        let mut all = operators(&current)?;
+        selection.retain(&mut all, |operator| operator.name.as_str())?;
         let width = all.iter().map(|operator| operator.name.as_str().len()).max().unwrap_or(0);
         for operator in &all {
             let (name, key) = (operator.name.to_string(), format!("SHA256:{}", operator.pin));
@@ -164,6 +178,7 @@ fn list(args: &mut Args) -> Parsed {
         if all.is_empty() && format == Format::Text {
             console.note("there are no operators: quorate operator add NAME issues a key");
         }
+        selection.print_settings(&current.report.body, console)?;
         Ok(Exit::Done)
     })
 }
@@ -193,9 +208,9 @@ fn remove(args: &mut Args) -> Parsed {
 }
 
 pub(super) const UPDATE: CommandSpec = CommandSpec {
-    about: "Run it where the key file is. That lists the nodes that it trusts, with their\n\
-            addresses and keys. Run this after nodes were added or removed, or after one\n\
-            has changed its address or its key.",
+    about: "Run this command on the machine that has the key file. The key file lists the\n\
+            trusted nodes, with their addresses and keys. Update it after you add or\n\
+            remove a node, or change a node's address or key.",
     exits: QUERYING,
     examples: "quorate operator update",
     ..spec("operator update", Nodes, "write the current nodes to the key file", update)

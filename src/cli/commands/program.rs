@@ -1,32 +1,36 @@
 //! Commands about the program itself: help, version, manual pages and shell completion.
 
-use quorate_config::settings::suggest::nearest;
 use quorate_system::failure::Exit;
 use quorate_system::installation::with_paths;
 
 use crate::args::Args;
 use crate::command::CommandGroup::{Internal, Program};
-use crate::command::{Access, CommandSpec, OUTPUT_FAILED, Operand, Parsed, action, print, spec};
-use crate::{complete, help, man};
+use crate::command::{
+    Access, CommandSpec, OUTPUT_FAILED, Operand, Parsed, action, print, spec, switch,
+};
+use crate::{alias, complete, help, man};
 
 pub(super) const HELP: CommandSpec = CommandSpec {
     operand: Operand::Many("COMMAND"),
-    examples: "quorate help check add",
+    flags: &[switch("all", "list all commands")],
+    examples: "quorate help service add\n\
+               quorate help --all",
     ..spec("help", Program, "explain a command", explain)
 };
 
 fn explain(args: &mut Args) -> Parsed {
+    let Some(topic) = alias::resolve_topic(&args.operands) else {
+        let overview = if args.has("all") { help::full_overview() } else { help::overview() };
+        return print(with_paths(&overview));
+    };
     let words: Vec<_> = args.operands.iter().map(|word| word.to_string_lossy()).collect();
-    if words.is_empty() {
-        return help::print_overview();
-    }
-    let name = words.join(" ");
+    let name = if topic.words == words.len() { topic.name } else { words.join(" ") };
     if let Some(refusal) = help::full_build_refusal(&name) {
         return Err(args.error(refusal));
     }
     let page = help::shown_names().find(|known| *known == name).and_then(help::explain);
     print(page.as_deref().map(with_paths).ok_or_else(|| {
-        let meant = nearest(&name, help::shown_names()).map(|name| format!("quorate help {name}"));
+        let meant = help::nearest_name(&name).map(|name| format!("quorate help {name}"));
         args.error(format!("unknown command {name}")).suggesting(meant)
     })?)
 }

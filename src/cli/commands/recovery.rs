@@ -37,9 +37,9 @@ fn backup(args: &mut Args) -> Parsed {
 
 pub(super) const RESTORE: CommandSpec = CommandSpec {
     operand: Operand::One("FILE"),
-    about: "Creates the state of a node that has none from a backup, always with a new\n\
-            storage id, which has no vote before it is in cluster.yaml. Prints how to\n\
-            enter it there.",
+    about: "Restores the state from a backup, on a node that has no state. The node always\n\
+            gets a new storage id, and cannot vote until cluster.yaml lists that id. The\n\
+            command prints how to add the id to cluster.yaml.",
     exits: STATES,
     examples: "quorate restore shop.backup",
     ..spec("restore", Recovery, "restore this node's state from a backup, as a new disk", restore)
@@ -57,10 +57,10 @@ fn file(args: &mut Args) -> Result<PathBuf, UsageError> {
 }
 
 pub(super) const CONFIRM_MOVED: CommandSpec = CommandSpec {
-    about: "For a state directory that was moved as a whole, to another machine or disk,\n\
-            and is gone for good from its old place. Do not use it for a backup, a\n\
-            snapshot or a clone: those lack recent votes, which can lead to two masters.\n\
-            Stop the daemon first.",
+    about: "Use this command after you have moved the whole state directory to another\n\
+            machine or disk, and no copy remains in the old place. Stop the daemon first.\n\n\
+            Do not use it for a backup, a snapshot or a clone. A copy lacks recent votes,\n\
+            which can result in two masters.",
     exits: STATES,
     examples: "quorate confirm-moved",
     ..spec(
@@ -82,14 +82,15 @@ pub(super) const RECOVER: CommandSpec = CommandSpec {
         option("cluster", "NAME", "the cluster's name; if missing, you are asked"),
         option("off", "NAMES", "voters that are switched off: bravo,charlie"),
     ],
-    about: "The last resort when the majority is lost for good. FILEs are state files and\n\
-            backups of the other surviving nodes; this node's own state counts too. Shows\n\
-            the contents of each, takes the newest, and makes this node the only voter of\n\
-            a new generation with a new cluster id. It refuses while any voter of the old\n\
-            generation answers. A voter that does not answer may be cut off, and master:\n\
-            on a terminal you are asked about each, unless --off names it. Edits that only\n\
-            the lost nodes had are lost. Stop the daemon first; see\n\
-            disaster.md.",
+    about: "This is the last resort when a majority of the voters is lost for good. Stop\n\
+            the daemon first, and read disaster.md.\n\n\
+            Each FILE is a state file or a backup of another surviving node. The command\n\
+            shows these files and this node's own state, and takes the newest. This node\n\
+            becomes the only voter of a new generation, with a new cluster id. Edits that\n\
+            only the lost nodes had are lost.\n\n\
+            The command refuses while any voter of the old generation answers. A voter\n\
+            that does not answer may only be cut off, and may still be master. On a\n\
+            terminal, you are asked about each such voter, unless --off names it.",
     exits: &[
         (1, "refused: a voter answers, the name is wrong, or the files conflict"),
         (65, "a file is damaged, or neither a state nor a backup"),
@@ -106,7 +107,7 @@ pub(super) const RECOVER: CommandSpec = CommandSpec {
 
 fn recover(args: &mut Args) -> Parsed {
     if !args.has("generation") {
-        let wrong = "recover starts a new generation of the cluster, which cannot be undone: \
+        let wrong = "recover starts a new generation of the cluster, which cannot be reversed: \
                      confirm that with --generation";
         return Err(args.error(wrong));
     }

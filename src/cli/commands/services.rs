@@ -1,5 +1,5 @@
-//! `services`, and the commands for one service: `service add`, `set`, `remove` and `test` on this
-//! node, and `service stop`, `start` and `restart` for the cluster.
+//! The commands for services: `service add`, `set`, `remove` and `test` on this node, and `service
+//! list`, `show`, `stop`, `start` and `restart` for the cluster.
 
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder};
@@ -14,7 +14,7 @@ use quorate_config::settings::paths::{Paths, ResolvedPath, SYSTEM_CONFIG};
 use quorate_config::settings::service::{self, NAME_RULE, STOPPED_KEY, Service, ServiceAddress};
 use quorate_config::settings::suggest::did_you_mean;
 use quorate_config::settings::yaml_edit::{YamlEdit, YamlValue};
-use quorate_config::settings::{ConfigError, assignment, cluster, names};
+use quorate_config::settings::{ConfigError, assignment, cluster, masks, names};
 use quorate_config::wire::control::{Request, SCHEMA, StatusReport};
 use quorate_config::wire::findings::Finding;
 use quorate_config::wire::services::{
@@ -34,12 +34,13 @@ use crate::args::{Args, UsageError};
 use crate::client::{self, ANSWER_LIMIT, ClientError};
 use crate::command::CommandGroup::{Internal, Services};
 use crate::command::{
-    Access, CommandSpec, DENIED, DRY_RUN, Flag, JSON, NO_ANSWER, Operand, Parsed, QUERYING,
-    UNDECIDED, UNREACHABLE, WAIT, action, spec, switch,
+    Access, CommandSpec, DENIED, DRY_RUN, Flag, JSON, NO_ANSWER, Operand, Parsed, UNDECIDED,
+    UNREACHABLE, WAIT, action, spec, switch,
 };
 use crate::edit::change::Change;
 use crate::init_service::{self, InitService};
 use crate::input;
+use crate::query::selection::{SELECTING, Selection};
 use crate::terminal::console::{Console, Format, Outcome};
 use crate::terminal::diff::difference;
 use crate::terminal::style::{Style, Tone};
@@ -65,24 +66,35 @@ const SWITCHING: &[(u8, &str)] =
     &[(1, "rejected, or the service has failed; see the message"), UNREACHABLE, UNDECIDED, DENIED];
 
 pub(super) const LIST: CommandSpec = CommandSpec {
+    operand: Operand::Optional("SERVICE"),
     flags: &[JSON],
-    about: "Works on every node. Shows the state of each service, where it runs and since\n\
-            when, and what would keep it from moving to each other node.",
-    exits: QUERYING,
+    about: "Shows the state of each service, where it runs and since when, and which other\n\
+            nodes are ready to take it over. You can run this command on any node.",
+    exits: SELECTING,
     access: Access::Remote,
-    examples: "quorate services",
-    ..spec("services", Services, "show the services, and what keeps each from moving", list)
+    examples: "quorate service list",
+    ..spec("service list", Services, "list the services, and where they run", list)
+};
+
+pub(super) const SHOW: CommandSpec = CommandSpec {
+    name: "service show",
+    operand: Operand::One("SERVICE"),
+    summary: "show a service and this node's file for it",
+    about: "Secrets are masked. The file is shown only to root on the node, not over --host.\n\
+            With --json, the output is that of `quorate service list SERVICE`.",
+    examples: "quorate service show web",
+    ..LIST
 };
 
 pub(super) const ADD: CommandSpec = CommandSpec {
     operand: Operand::OneThenMany("SERVICE", "KEY=VALUE"),
     flags: &[DRY_RUN, FORCE],
-    about: "Writes services/SERVICE.yaml beside node.yaml, in place of one with that name,\n\
-         and puts it into effect. Run the same line as root on every node that may lead:\n\
-         address=192.0.2.10 health.process=haproxy, or run.unit=nginx check.http=URL.\n\
-         A repeated key adds an item to its list; a value in brackets or braces is\n\
-         YAML. All keys are in\n\
-         services.md.",
+    about: "Writes services/SERVICE.yaml beside node.yaml, and puts it into effect. An\n\
+            existing service of that name is replaced. Run this command as root on the\n\
+            master, and then `service pull` on every other node that may become master.\n\n\
+            Typical keys are address=192.0.2.10, run.unit=nginx, check.http=URL and\n\
+            health.process=haproxy. A repeated key adds an item to its list. A value in\n\
+            brackets or braces is YAML. All keys are in services.md.",
     exits: WRITING,
     examples: "quorate service add web address=192.0.2.10\n\
                quorate service add web address=192.0.2.10 run.unit=nginx",
@@ -101,8 +113,9 @@ pub(super) const SET: CommandSpec = CommandSpec {
 
 pub(super) const REMOVE: CommandSpec = CommandSpec {
     operand: Operand::One("SERVICE"),
-    about: "Deletes its file, and stops what runs of it here. Begin on the master: while\n\
-            that has the service, a node without it is master only as the last resort.",
+    about: "Deletes the service file, and stops the service on this node. Run the command\n\
+            on the master first: while the master has the service, a node without it is\n\
+            not eligible, and becomes master only as the last resort.",
     exits: &[(73, "the file cannot be deleted"), WRITING[3], WRITING[4]],
     examples: "quorate service remove web",
     ..spec("service remove", Services, "remove a service from this node", remove)
@@ -130,9 +143,9 @@ pub(super) const TEST: CommandSpec = CommandSpec {
 pub(super) const STOP: CommandSpec = CommandSpec {
     operand: Operand::One("SERVICE"),
     flags: &[DRY_RUN, WAIT],
-    about: "It runs on no node until `service start`, and makes none unfit. cluster.yaml\n\
-            records that. The command waits up to two minutes until the master has\n\
-            stopped it.",
+    about: "The service runs on no node until `service start`. A stopped service does not\n\
+            make any node ineligible to be master. cluster.yaml records the stop. The\n\
+            command waits up to two minutes until the master has stopped the service.",
     exits: SWITCHING,
     access: Access::Remote,
     examples: "quorate service stop web",
@@ -142,7 +155,7 @@ pub(super) const STOP: CommandSpec = CommandSpec {
 pub(super) const START: CommandSpec = CommandSpec {
     operand: Operand::One("SERVICE"),
     flags: &[DRY_RUN, WAIT],
-    about: "Waits up to two minutes until it is running.",
+    about: "Waits up to two minutes until the service is running.",
     exits: SWITCHING,
     access: Access::Remote,
     examples: "quorate service start web",
@@ -190,9 +203,10 @@ pub struct ServicesReport {
 }
 
 fn list(args: &mut Args) -> Parsed {
-    let format = args.format();
+    let (mut selection, format) = (Selection::parse(args)?, args.format());
     action(move |paths, console| {
-        let status = client::status(&paths.socket, ANSWER_LIMIT)?;
+        let mut status = client::status(&paths.socket, ANSWER_LIMIT)?;
+        selection.retain(&mut status.services, |service| &service.name)?;
         let services = status.services.clone();
         match format {
             Format::Json => console.print_json(&ServicesReport { schema: SCHEMA, services })?,
@@ -201,8 +215,26 @@ fn list(args: &mut Args) -> Parsed {
             }
             Format::Text => console.print(&table(&status, console.style))?,
         }
+        if let Some(name) = selection.detailed() {
+            match masked_file(paths, name) {
+                Ok(text) => console.print(&text)?,
+                Err(why) => console.note(&format!("the service file is not shown: {why}")),
+            }
+        }
         Ok(Exit::Done)
     })
+}
+
+/// This node's file of the service, below a heading.
+fn masked_file(paths: &Paths, name: &str) -> Result<String, String> {
+    if paths.socket.remote.is_some() {
+        return Err("run this command as root on a node".to_owned());
+    }
+    let path = file_of(paths, name);
+    let text = read(&path, name).map_err(|failure| failure.message)?;
+    let text = service::usual_spelling(&text).map_err(|problem| problem.message)?;
+    let lines = masks::masked_service(&text).trim_end().replace('\n', "\n  ");
+    Ok(format!("\nSettings in {}\n  {lines}\n", path.display()))
 }
 
 fn table(status: &StatusReport, style: Style) -> String {
@@ -703,8 +735,10 @@ fn await_state(
             return Err(Failure::new(Exit::No, format!("{name} has failed{reason}")));
         }
         if began.left_of(CHANGE_WITHIN).is_zero() {
-            let message =
-                format!("{name} is still {}{reason}; see quorate services", service.state.word());
+            let message = format!(
+                "{name} is still {}{reason}; see quorate service list",
+                service.state.word()
+            );
             return Err(Failure::new(Exit::TryAgain, message));
         }
         pause(POLL_EVERY);

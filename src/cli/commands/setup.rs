@@ -19,24 +19,25 @@ use crate::start::{daemon_service, start};
 pub(super) const INIT: CommandSpec = CommandSpec {
     flags: &[
         option("cluster", "NAME", "the new cluster; without --start, print its file"),
-        switch("start", "found it, start the service, and wait until it leads"),
+        switch("start", "create the cluster, and start the daemon"),
         option("name", "ID", "this node's name (default: the host name)"),
         option("advertise", "HOST:PORT", "where the other nodes connect (default port 9901)"),
         option("from", "FILE", "initialize the state from this cluster.yaml (- stdin)"),
         switch("renew", "replace a state that is lost, copied or suspect"),
     ],
-    about: "With --cluster and --start it founds a cluster of this one machine, has systemd,\n\
-            OpenRC or runit start the daemon now and at boot, and waits until it is master.\n\
-            The other nodes connect to the address on its default route, or to --advertise.\n\
-            Repeating it is safe. Without --start it creates the node's key, and prints its\n\
-            line of cluster.yaml, with --cluster the whole file; --from then creates the\n\
-            state from that file, for `quorate serve`. With --renew this disk gets a new\n\
-            storage id, and the old state is kept under another name: see\n\
-            disaster.md.",
+    about: "With --cluster and --start, creates a cluster of this one machine. systemd,\n\
+            OpenRC or runit starts the daemon now and at boot, and the command waits until\n\
+            this node is master. The other nodes connect to the address on this machine's\n\
+            default route, or to --advertise. You can safely repeat the command.\n\n\
+            Without --start, the command creates the node's key, and prints the node's\n\
+            entry for cluster.yaml. With --cluster, it prints a whole cluster.yaml. --from\n\
+            creates the node's state from such a file, ready for `quorate serve`.\n\n\
+            With --renew, this disk gets a new storage id, and the old state is kept under\n\
+            another name: see disaster.md.",
     exits: &[
         (65, "cluster.yaml is not valid; see the message"),
         (66, "the file given by --from does not exist"),
-        (69, "--start found no init, or no installed service"),
+        (69, "--start found no init system, or no init file"),
         (73, "existing data would be overwritten, or the port is in use"),
         (74, "the disk failed"),
         (75, "a daemon uses the state directory; or --start did not finish"),
@@ -46,7 +47,7 @@ pub(super) const INIT: CommandSpec = CommandSpec {
     access: Access::Files,
     examples: "quorate init --cluster shop --start\n\
                quorate init --cluster shop --start --advertise 10.0.0.1",
-    ..spec("init", Run, "found a cluster on this machine", initialize)
+    ..spec("init", Run, "create a cluster on this machine", initialize)
 };
 
 fn initialize(args: &mut Args) -> Parsed {
@@ -62,7 +63,7 @@ fn initialize(args: &mut Args) -> Parsed {
     }
     let starts = args.has("start");
     if starts && cluster.is_none() {
-        return Err(args.error("--start founds a cluster: name it with --cluster NAME"));
+        return Err(args.error("--start creates a cluster: name it with --cluster NAME"));
     }
     action(move |paths, console| {
         let options = InitOptions { paths: paths.clone(), name, advertise, cluster, from };
@@ -95,7 +96,7 @@ pub(super) const JOIN: CommandSpec = CommandSpec {
         (1, "refused; see the message, or the log of the node that was asked"),
         (65, "the token is damaged, or a file has the wrong contents"),
         (66, "the file given by --token-file does not exist"),
-        (69, "no member can be reached; or --start found no init or service"),
+        (69, "no member can be reached; or --start found no init system or file"),
         (73, "this node belongs to another cluster, or the port is in use"),
         (74, "the disk failed"),
         (75, "no decision in time, or --start did not finish: try again"),
@@ -119,8 +120,8 @@ fn join(args: &mut Args) -> Parsed {
         (Some(word), None) => TokenFrom::Word(word.to_string_lossy().into_owned()),
         (None, Some(file)) => TokenFrom::File(file),
         (None, None) => {
-            let message = "TOKEN is missing: the word that quorate invite printed on a member, or \
-                           - to read it from standard input";
+            let message = "TOKEN is missing: the token that quorate invite printed on a member, \
+                           or - to read it from standard input";
             return Err(args.error(message));
         }
     };
@@ -145,17 +146,20 @@ fn join(args: &mut Args) -> Parsed {
 }
 
 pub(super) const SERVE: CommandSpec = CommandSpec {
-    about: "Runs in the foreground and logs to standard error. On SIGTERM it hands\n\
-            mastership over and exits; a second SIGTERM makes it exit sooner. The last\n\
-            voter of a majority first lets a master stop that has to clean up. SIGINT is\n\
-            for a restart: it does the same, but does not wait for the master. SIGHUP\n\
-            reloads node.yaml, and SIGUSR1 logs the status. With `acting_log: FILE` in\n\
-            node.yaml it records in FILE when it starts, extends and stops acting as\n\
-            master, for audits. The HTTP server listens on 127.0.0.1:9902, or as `http` in\n\
-            node.yaml says: /master returns 200 on the master and 503 on other nodes, and\n\
-            / lists all paths. Without a state, it founds the cluster $QUORATE_CLUSTER, or\n\
-            joins with the token in $QUORATE_JOIN or in the file $QUORATE_JOIN_FILE, as\n\
-            $QUORATE_NAME at $QUORATE_ADVERTISE.",
+    about: "Runs the daemon in the foreground, and logs to standard error.\n\n\
+            - SIGTERM hands mastership over and exits. A second SIGTERM exits sooner.\n\
+            - SIGINT does the same, and is meant for a restart.\n\
+            - SIGHUP reloads node.yaml.\n\
+            - SIGUSR1 logs the status.\n\n\
+            If the master has to clean up, and would lose its majority without this node,\n\
+            SIGTERM first waits for the master to stop. SIGINT does not wait.\n\n\
+            The HTTP server listens on 127.0.0.1:9902, or on `http` of node.yaml. /master\n\
+            returns 200 on the master and 503 on other nodes, and / lists all paths. With\n\
+            `acting_log: FILE` in node.yaml, the daemon records in FILE when it acts as\n\
+            master, for audits.\n\n\
+            If the node has no state, the daemon creates the cluster $QUORATE_CLUSTER, or\n\
+            joins with the token in $QUORATE_JOIN or in the file $QUORATE_JOIN_FILE. The\n\
+            node's name is then $QUORATE_NAME, and its address is $QUORATE_ADVERTISE.",
     exits: &[
         (65, "the state file is damaged, or not quorate's"),
         (66, "there is no state yet: run `quorate init` or `quorate join`"),

@@ -21,7 +21,7 @@ pub(super) const STATUS: CommandSpec = CommandSpec {
     exits: QUERYING,
     examples: "quorate status\n\
                quorate status --watch",
-    ..spec("status", Query, "show the master, since when and why, and the peers", status)
+    ..spec("status", Query, "show the master and the state of every node", status)
 };
 
 fn status(args: &mut Args) -> Parsed {

@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use quorate_config::settings::names;
 use quorate_config::settings::paths::ResolvedPath;
-use quorate_config::settings::suggest::{is_same, nearest, same_in};
+use quorate_config::settings::suggest::{is_same, meant, nearest, same_in};
 use quorate_config::wire::control::{Request, Response, StatusReport};
 use quorate_protocol::types::NodeId;
 use quorate_system::clock::{Stopwatch, pause};
@@ -28,11 +28,14 @@ pub(super) const WAIT: CommandSpec = CommandSpec {
         Flag { required: true, ..option("for", "GOAL", "such as master; see above") },
         option("timeout", "TIME", "time limit (default 30s)"),
     ],
-    about: "`master`: there is a master; `master=ID`: it is that node; `quorum`: this node\n\
-            has a quorum; `node=ID`: this node is connected to that node; `revision=N`:\n\
-            the committed document has that content revision or a later one; `role=ROLE`:\n\
-            this node is master, winner, stopping, candidate or follower. It also waits\n\
-            for a daemon that is not running yet.",
+    about: "Waits until GOAL is reached, even if the daemon is not running yet. The goals\n\
+            are:\n\n\
+            - `master`: there is a master\n\
+            - `master=ID`: that node is master\n\
+            - `quorum`: this node has a quorum\n\
+            - `node=ID`: this node is connected to that node\n\
+            - `revision=N`: cluster.yaml has that revision or a later revision\n\
+            - `role=ROLE`: this node is master, winner, stopping, candidate or follower",
     exits: &[DENIED, (124, "timed out")],
     access: Access::Node,
     examples: "quorate wait --for master --timeout 1m\n\
@@ -159,16 +162,19 @@ fn await_events(client: &mut Client, mut limit: Duration) -> bool {
 
 fn is_reached(report: &StatusReport, condition: &WaitCondition) -> bool {
     let master = report.master.as_ref().map(|master| master.id.as_str());
+    let known: Vec<&str> =
+        report.peers.iter().map(|peer| &*peer.id).chain([&*report.node]).collect();
     match condition {
         WaitCondition::Master => master.is_some(),
-        WaitCondition::MasterIs(node) => master == Some(node.as_str()),
+        WaitCondition::MasterIs(node) => master == Some(meant(node.as_str(), &known)),
         WaitCondition::Quorum => report.quorum.ok,
         WaitCondition::Role("master") => is_acting(report, 0),
         WaitCondition::Role(role) => report.role == *role,
         WaitCondition::Revision(revision) => report.revision >= *revision,
         WaitCondition::Node(node) => {
             let is_heard = |id: &str| report.peers.iter().any(|peer| peer.id == id && peer.heard);
-            report.node == node.as_str() || is_heard(node.as_str())
+            let node = meant(node.as_str(), &known);
+            report.node == node || is_heard(node)
         }
     }
 }

@@ -29,6 +29,7 @@ use crate::edit::propose::{
 use crate::edit::run_plan::{self, StepCounter};
 use crate::handover::{end_hold_off, hand_over};
 use crate::input::{self, invalid};
+use crate::node_name::in_other_case;
 use crate::terminal::console::{Console, Format, Outcome};
 use crate::terminal::diff::difference;
 
@@ -114,10 +115,38 @@ impl Change {
         }
     }
 
+    /// Spells the node's name as cluster.yaml does. A removal needs the exact name, so that
+    /// repeating it never removes a second node.
+    fn correct_case(&mut self, socket: &ResolvedPath, console: &mut Console<'_>) {
+        match self {
+            Self::Promote(id)
+            | Self::Demote(id)
+            | Self::Set(id, _)
+            | Self::Standby(id, _)
+            | Self::Online(id) => {
+                if let Some(member) = in_other_case(socket, id) {
+                    *id = member;
+                }
+            }
+            Self::Remove(id) => {
+                if let Some(member) = in_other_case(socket, id) {
+                    console
+                        .note(&format!("note: to remove `{member}`, type its name in that case"));
+                }
+            }
+            Self::Add(_)
+            | Self::MaintenanceOn(_)
+            | Self::Suspend(_)
+            | Self::MaintenanceOff
+            | Self::Entries(_) => {}
+        }
+    }
+
     /// Ends the parser of a command that makes this change.
-    pub(crate) fn into_action(self, args: &mut Args) -> Parsed {
+    pub(crate) fn into_action(mut self, args: &mut Args) -> Parsed {
         let flags = ChangeFlags::parse(args)?;
         action(move |paths, console| {
+            self.correct_case(&paths.socket, console);
             let outcome = edit(&paths.socket, &self, flags, console)?;
             let is_suspended = matches!(self, Self::Suspend(_)) && outcome == Exit::Done;
             if is_suspended && !flags.dry_run {

@@ -65,7 +65,8 @@ pub(crate) fn offer(
     };
     if let Err(problem) = cluster::parse(&merged, name) {
         console.note(&format!(
-            "No line was changed by both edits, but the merged document is not valid: {problem}"
+            "No line was changed by both edits, but the merged cluster.yaml is not valid: \
+             {problem}"
         ));
         return Ok(None);
     }
@@ -98,7 +99,7 @@ fn show_theirs(base: &DocumentReport, theirs: &DocumentReport, console: &mut Con
         None => "author unknown".to_owned(),
     };
     console
-        .note(&format!("The document was changed in the meantime ({who}):\n{}", diff.trim_end()));
+        .note(&format!("cluster.yaml was changed in the meantime ({who}):\n{}", diff.trim_end()));
 }
 
 /// Waits for a committed document that is newer than `revision`.

@@ -4,3 +4,4 @@ pub mod masterships;
 pub(crate) mod peers;
 pub mod render;
 pub mod watch;
+pub mod selection;

@@ -151,7 +151,7 @@ fn notes(peer: &PeerReport, report: &StatusReport) -> Vec<String> {
         (position.term, position.version) < (report.committed.term, report.committed.version)
     };
     if peer.position.as_ref().is_some_and(behind) {
-        notes.push("document behind".to_owned());
+        notes.push("config behind".to_owned());
     }
     let master = report.master.as_ref().map(|master| &master.id);
     if let Some(follows) = peer.follows.as_ref().filter(|follows| Some(*follows) != master) {

@@ -146,7 +146,7 @@ fn facts(report: &StatusReport, style: Style) -> Vec<String> {
         lines.push(label("timing", format!("promises of {length}: {}", sanitized(reason))));
     }
     lines.push(label("quorum", quorum(report, style)));
-    lines.push(label("document", document(report, style)));
+    lines.push(label("config", document(report, style)));
     lines
         .extend(report.overrides.iter().map(|entry| label("override", held(report, entry, style))));
     lines.extend(newcomers(report, style).into_iter().map(|text| label("joining", text)));
@@ -213,7 +213,7 @@ fn services(report: &StatusReport, style: Style) -> Option<String> {
     }
     if problems.len() > PROBLEMS_MAX {
         problems.truncate(PROBLEMS_MAX);
-        problems.push("more in quorate services".to_owned());
+        problems.push("more in quorate service list".to_owned());
     }
     let parts: Vec<String> = parts.iter().chain(&problems).map(|it| sanitized(it)).collect();
     let text = (!parts.is_empty()).then(|| folded(&parts, room(style)))?;
@@ -378,7 +378,7 @@ fn fitness(report: &StatusReport, style: Style) -> Vec<(&'static str, String)> {
         report.objections.iter().filter(|what| !ObjectionSource::Health.is_source_of(what));
     let others: Vec<_> = others.cloned().collect();
     if !others.is_empty() {
-        lines.push(("unfit", style.paint(Tone::Warn, &fold(&others))));
+        lines.push(("ineligible", style.paint(Tone::Warn, &fold(&others))));
     }
     lines.extend(report.watchdog.iter().map(|words| ("watchdog", words.clone())));
     if let Some(freshness) = &report.freshness {

@@ -127,7 +127,7 @@ impl Assessment<'_> {
         let own = status.objections.first().map(|why| (&status.node, format!(": {why}")));
         let peers = self.voters().filter(|it| it.healthy == Some(false));
         for (id, why) in own.into_iter().chain(peers.map(|it| (&it.id, String::new()))) {
-            let message = format!("{id} is unfit to be master{why}");
+            let message = format!("{id} is not eligible to be master{why}");
             let advice = format!("quorate status on {id} shows all objections");
             let causes = [Code::RunnerDown, Code::HeldBack, Code::ServiceNotReady];
             let cause = self.find_on(id, &causes);

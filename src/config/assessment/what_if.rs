@@ -215,7 +215,7 @@ impl Model<'_> {
             false if self.is_lag_fatal => {
                 "no successor is within max_lag_on_failover: NO master".to_owned()
             }
-            false => "none of the remaining nodes may lead: NO master".to_owned(),
+            false => "none of the remaining nodes may become master: NO master".to_owned(),
         }
     }
 }

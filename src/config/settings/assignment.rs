@@ -190,7 +190,9 @@ fn value(key: &Key, text: &str) -> Result<YamlValue, &'static str> {
         }
         let is_of_shell = |word| ["|", "||", "&&", ">", ">>", "2>&1", ">/dev/null"].contains(&word);
         if text.split_whitespace().any(is_of_shell) {
-            return Err("is run without a shell: put the line into a script, and name that");
+            return Err(
+                "is run without a shell: put the command into a script, and name the script",
+            );
         }
         return Ok(YamlValue::List(text.split_whitespace().map(item).collect()));
     }

@@ -55,10 +55,10 @@ pub const CORE_KEYS: [&[Key]; 3] = [TopKeys::KEYS, &[NODES], AccessKeys::KEYS];
 
 pub static SMALL_FILE: File = File {
     name: FILE_NAME,
-    about: "The document that all nodes share. `quorate init --cluster NAME` prints the first \
-            version. The cluster then stores it, `quorate show` prints it, and `quorate edit` and \
-            `quorate apply` change it on all nodes at once. The version that a majority has \
-            committed is in force.",
+    about: "The cluster configuration, which all nodes share. `quorate init --cluster NAME` \
+            prints the first version. The cluster then stores it, `quorate show` prints it, and \
+            `quorate edit` and `quorate apply` change it on all nodes at once. The version that a \
+            majority has committed is in force.",
     example: "cluster: shop\n\
               id: \"6f1e8c0d2b3a49587766554433221100\"\n\
               timing: {preset: default, dead_after: 6s}\n\
@@ -90,7 +90,7 @@ keys! {
         /// A note from `quorate recover`; remove it once all operators have read it.
         forced: Option<Option<String>> = TEXT.parsed_by(note),
         /// A term that was used elsewhere, for example by a recovery: later masters get a higher
-        /// one.
+        /// term.
         term: u64 = TERM.format("an integer").parsed_by(known_term).or_empty(),
         /// For information only; it has no effect.
         _version as "version": Option<()> = IGNORED,
@@ -135,8 +135,8 @@ keys! {
     struct ElectionKeys {
         /// Which of the eligible nodes is preferred.
         policy: Policy = POLICY.parsed_by(policy).or("lowest-id"),
-        /// How long a better node must have been up, and how long ago an operator must have moved
-        /// mastership, before the master hands over to it.
+        /// The master hands over to a preferred node once that node has been up for this long.
+        /// After an operator has moved mastership, the master also waits this long.
         failback: Option<Failback> = DURATION
             .words(&[NEVER, "0"])
             .parsed_by(failback)
@@ -175,7 +175,7 @@ keys! {
             choice![of_role; MemberRole::Voter, MemberRole::Witness].without("it keeps its role"),
         /// With `becomes`: the node is promoted only after `quorate approve` of its key.
         approval: bool = pending_members::APPROVAL.or_empty(),
-        /// The highest is preferred, under the policies that use it.
+        /// If the election policy uses priorities, the node with the highest priority is preferred.
         priority: u32 = count(0, u32::MAX).or("100"),
         /// The fingerprint of the node's key.
         key: Pin = FINGERPRINT.required(KEY_HINT),

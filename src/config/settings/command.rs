@@ -13,7 +13,7 @@ const BYTES_MAX: usize = 8192;
 pub(super) fn command(field: &Field<'_>) -> Result<Vec<String>, ConfigError> {
     if let Some(line) = field.as_text() {
         let words: Vec<_> = field.quotable(line).split_whitespace().map(quoted).collect();
-        let list = format!("write it as a list of words: [{}]", words.join(", "));
+        let list = format!("write it as a list of arguments: [{}]", words.join(", "));
         return Err(field.expected("a list").hint(list));
     }
     let items = field.items()?;
@@ -25,7 +25,7 @@ pub(super) fn command(field: &Field<'_>) -> Result<Vec<String>, ConfigError> {
     };
     program.absolute_path()?;
     if items.len() > WORDS_MAX {
-        return Err(field.problem(format!("{} has more than {WORDS_MAX} words", field.name())));
+        return Err(field.problem(format!("{} has more than {WORDS_MAX} arguments", field.name())));
     }
     let words: Vec<String> =
         items.iter().map(|item| item.text().map(str::to_owned)).collect::<Result<_, _>>()?;

@@ -10,8 +10,9 @@ use super::{command, duration, reader};
 pub(super) const TYPE: Type<Hooks> = mapping(&MAPPING, |it| Hooks::read(&it.table(&MAPPING)?));
 
 const MAPPING: Mapping = Mapping::new("hooks", &[Hooks::KEYS]).about(
-    "Each is run without a shell, and must be idempotent; hooks.md describes its arguments, its \
-     environment and the guarantees. `quorate hook test` runs one.",
+    "Most clusters need services, and no hooks. Each hook runs without a shell, and must be safe \
+     to repeat; hooks.md describes its arguments, its environment and the guarantees. `quorate \
+     hook test` runs a hook.",
 );
 
 keys! {
@@ -19,18 +20,18 @@ keys! {
     pub struct Hooks {
         /// Run when this node has become master.
         pub master: Option<Vec<String>> = COMMAND,
-        /// Run when it has stopped being master, and once at start. When the lease expires, its
-        /// time limit is `stop` of cluster.yaml.
+        /// Run when this node has stopped being master, and once at start. When the lease expires,
+        /// its time limit is `stop` of cluster.yaml.
         pub backup: Option<Vec<String>> = COMMAND,
-        /// Run when it is not master and has no quorum.
+        /// Run when this node is not master and has no quorum.
         pub no_quorum: Option<Vec<String>> = COMMAND,
         /// Run for every event, in order, in parallel with the other hooks.
         pub event: Option<Vec<String>> = COMMAND,
         /// Run before this node replaces a lost master: it must make sure that the lost node is
         /// off. This node does not act as master until the hook has succeeded.
         pub fence: Option<Vec<String>> = COMMAND,
-        /// Run every few seconds on the master. If it fails, `master` is run again; if it then
-        /// still fails, `on_fail` applies.
+        /// Run every few seconds on the master. If this hook fails, `master` is run again. If this
+        /// hook still fails after that, `on_fail` applies.
         pub check: Option<Vec<String>> = COMMAND,
         /// Timeout of one run.
         pub timeout: Duration = duration(seconds(1), seconds(600)).or("30s"),
@@ -174,7 +175,7 @@ pub(super) fn warnings(hooks: &Hooks) -> Vec<String> {
     }
     if hooks.master.is_some() && hooks.backup.is_none() {
         warnings.push(
-            "`hooks` has `master` but no `backup`: nothing undoes what `master` did when \
+            "`hooks` has `master` but no `backup`: nothing cleans up after `master` when \
              mastership ends; this is fine if it only sends a notification"
                 .to_owned(),
         );

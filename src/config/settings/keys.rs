@@ -353,7 +353,9 @@ impl Key {
             }
             ValueType::Text | ValueType::Verbatim => vec!["text".into()],
             ValueType::Scalar => vec!["any single value".into()],
-            ValueType::Command => vec!["a list of words, the first an absolute path".into()],
+            ValueType::Command => {
+                vec!["a list: the absolute path of a program, then its arguments".into()]
+            }
             ValueType::Choice | ValueType::Mapping => Vec::new(),
         };
         forms.extend(self.words.iter().map(|word| format!("`{word}`")));

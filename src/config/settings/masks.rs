@@ -96,6 +96,25 @@ pub fn masked_beside(body: &str, other: &str, mark: &str) -> String {
     rewritten(body, &own, &|scalar| Some(quoted(&scalar.with(&mask))))
 }
 
+/// A service file in its usual spelling, as output shows it. Nothing restores these masks.
+pub fn masked_service(text: &str) -> String {
+    let Ok(tree) = yaml::read(text, "") else { return UNREADABLE.to_owned() };
+    let Some(spans) = Spans::scan(text, &tree) else { return UNREADABLE.to_owned() };
+    let (top, mut found) = (super::service::file().top, Vec::new());
+    spans.visit_texts(&mut |path, value, span| {
+        let ranges = match is_in_secret_section(top, path) {
+            true => SecretFinder { top, tree: &tree }.secrets_in(path, value),
+            // Outside of probes, only the arguments of programs can be secret.
+            false => secrets_from(argument_start(&previous_items(&tree, path), value), value),
+        };
+        if !ranges.is_empty() {
+            let secrets = with_masks(ranges, &tree, path);
+            found.push(Scalar { span, value: value.to_owned(), secrets });
+        }
+    });
+    rewritten(text, &found, &|scalar| Some(quoted(&scalar.with(&|_, mask| mask.to_owned()))))
+}
+
 /// `text` with the secrets of `known` in place of their masks. Other masks stay, and
 /// `refuse_masks` reports them.
 pub fn restored(text: &str, known: &str) -> String {
@@ -136,7 +155,7 @@ pub(super) fn refuse_masks(text: &str, file: &str) -> Result<(), ConfigError> {
     let Some(offset) = offset else { return Ok(()) };
     Err(ConfigError::new(
         file,
-        "this value has the mask of a secret that is not in the committed document",
+        "this value has the mask of a secret that is not in the committed cluster.yaml",
     )
     .at(Location::of(text, offset))
     .hint("write the secret itself; cluster.yaml in a member's state directory has no masks"))
@@ -203,16 +222,26 @@ fn scalars(text: &str) -> Option<Vec<Scalar>> {
         if !is_in_secret_section(top, path) {
             return;
         }
-        let mut secrets = Vec::new();
-        for range in (SecretFinder { top, tree: &tree }).secrets_in(path, value) {
-            let digits = hash(&format!("{}{}", place(&tree, path), secrets.len())).to_string();
-            secrets.push((range, [PREFIX, &digits[..DIGITS]].concat()));
-        }
+        let ranges = SecretFinder { top, tree: &tree }.secrets_in(path, value);
+        let secrets = with_masks(ranges, &tree, path);
         if !secrets.is_empty() || find_mask(value).is_some() {
             found.push(Scalar { span, value: value.to_owned(), secrets });
         }
     });
     Some(found)
+}
+
+/// Each secret of the value at `path`, with its mask.
+fn with_masks(
+    secrets: Vec<Range<usize>>,
+    tree: &YamlNode,
+    path: &[Step],
+) -> Vec<(Range<usize>, String)> {
+    let with_mask = |(index, range)| {
+        let digits = hash(&format!("{}{index}", place(tree, path))).to_string();
+        (range, [PREFIX, &digits[..DIGITS]].concat())
+    };
+    secrets.into_iter().enumerate().map(with_mask).collect()
 }
 
 /// `path` as text, with the name of an entry in place of its index.

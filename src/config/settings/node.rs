@@ -26,6 +26,10 @@ const SECRETS_DEFAULT: &str = "/etc/quorate/secrets";
 /// The first lines of the file that [`render`] writes.
 const HEAD: &str = "# Settings of this node only. quorate created this file, and never changes it.
 # Timing and members are in cluster.yaml, which all nodes share.
+#
+# Most clusters need no change here.
+# For an address, a unit or a program on the master, add a service: quorate help service add
+# To receive alerts, add a contact (full build): quorate help contact add
 ";
 /// The widest line of a comment.
 const COLUMNS: usize = 100;
@@ -45,7 +49,7 @@ pub struct NodeSettings {
     pub acting_log: Option<PathBuf>,
     /// Programs that are run when the role changes.
     pub hooks: Option<Hooks>,
-    /// Program that checks whether the node is fit to be master.
+    /// Program that checks whether the node is eligible to be master.
     pub health: Option<HealthProbe>,
     /// Program that reports how fresh the node's data is.
     pub position: Option<PositionProbe>,

@@ -16,16 +16,12 @@ pub(super) static FILE: File = File {
     about: "Settings of a single node. It is at /etc/quorate/node.yaml, unless --config or \
             QUORATE_CONFIG gives another path. `quorate init` and `quorate join` create it, with comments, and \
             never change it afterwards. On SIGHUP the daemon reads it again: `log` and `hooks` \
-            change at once, everything else needs a restart, and an invalid file changes nothing.",
+            change at once, everything else needs a restart, and an invalid file changes nothing. \
+            Addresses, units and programs that follow the master belong in services/NAME.yaml.",
     example: "id: alpha\n\
               listen: \"[::]:9901\"\n\
               advertise: alpha.example.net:9901\n\
-              log: {level: info}\n\
-              hooks:\n  \
-                master: [/etc/quorate/hooks/vip, 192.0.2.10, dev, eth0]\n  \
-                check: [/etc/quorate/hooks/vip, 192.0.2.10, dev, eth0]\n  \
-                backup: [/etc/quorate/hooks/vip, 192.0.2.10, dev, eth0]\n\
-              health: {command: [/usr/local/bin/db-ok], interval: 5s}\n",
+              log: {level: info}\n",
     top: &Mapping::new("", &[&DECLARED]),
 };
 const DECLARED: [Key; KEYS.len()] = column_of!(KEYS, key);
@@ -111,8 +107,9 @@ pub(super) const KEYS: [NodeKey; 17] = [
     NodeKey {
         key: hooks::TYPE.key(
             "hooks",
-            "Programs that are run when this node's role changes: absolute paths, no shell, safe \
-             to repeat. `quorate hook test master --dry-run` tries one.",
+            "Programs that run when this node's role changes. For an address, a unit or a program \
+             on the master, use a service instead. For alerts, use a contact. Use hooks for other \
+             work, such as fencing; see hooks.md.",
         ),
         read: |field, node| hooks::TYPE.parse(field).map(|hooks| node.hooks = Some(hooks)),
         write: |node| node.hooks.as_ref().map(hooks::render),
@@ -132,8 +129,8 @@ pub(super) const KEYS: [NodeKey; 17] = [
     NodeKey {
         key: probe::HEALTH.without("the node counts as healthy").key(
             "health",
-            "A program that checks whether this node is fit to be master: exit code 0 means \
-             healthy.",
+            "A program that checks whether this node is eligible to be master: exit code 0 means \
+             healthy. If you have a service, use the `health` key of the service instead.",
         ),
         read: |field, node| probe::HEALTH.parse(field).map(|health| node.health = Some(health)),
         write: |node| node.health.as_ref().map(probe::render_health),

@@ -63,7 +63,7 @@ keys! {
         pub pin as "key": Pin = FINGERPRINT
             .parsed_by(|field| FINGERPRINT.parse(field).map_err(|error| error.hint(HINT)))
             .required(HINT),
-        /// The hash of the password for the web interface, which sets it.
+        /// The hash of the operator's password. The web interface writes this key.
         pub password: Option<PasswordHash> = text("a hash in PHC form", PasswordHash::read)
             .secrecy(Secrecy::Whole)
             .since(Release::V0_9),

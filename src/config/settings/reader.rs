@@ -195,7 +195,7 @@ impl<'a> Field<'a> {
             _ if self.is_stray_header() => "an entry of `headers`".into(),
             Some(Step::Key(name) | Step::Name(name)) => format!("`{}`", name.escape_debug()),
             Some(Step::Item(index)) => format!("item {}", index + 1),
-            None => "the document".into(),
+            None => "the file".into(),
         }
     }
 

@@ -41,7 +41,7 @@ const ADDRESS_FORM: &str = "ADDRESS[/LENGTH] [dev INTERFACE] [label LABEL]";
 pub const SMALL_FILE: File = File {
     name: "services/NAME.yaml",
     about: "One service of this node, in the directory `services` beside node.yaml. `quorate \
-            service add` writes it. Only root may be able to change it. See services.md.",
+            service add` writes it. The file must be writable by root only. See services.md.",
     example: "address: [192.0.2.10, \"2001:db8::10 dev eth0\"]\n\
               run: {unit: nginx}\n\
               check: {tcp: \"127.0.0.1:80\"}\n\
@@ -49,8 +49,10 @@ pub const SMALL_FILE: File = File {
     top: &Mapping::new("", &[ServiceKeys::KEYS]),
 };
 
-const STEP: Mapping = Mapping::new("run and backup", &[StepKeys::KEYS])
-    .about("A step has `unit`, or `command`, or `start` and `stop`, of which one may be missing.");
+const STEP: Mapping = Mapping::new("run and backup", &[StepKeys::KEYS]).about(
+    "A step is a `unit`, a `command`, or a pair of `start` and `stop`. You may omit either \
+            half of the pair.",
+);
 const POSITION: Mapping = Mapping::new("position", &[PositionKeys::KEYS]).or_only("command");
 
 pub(super) const STOPPED: Type<BTreeSet<String>> = text("a list of names", |field| {
@@ -72,8 +74,8 @@ const PROBES: Type<Vec<ServiceProbe>> =
 
 keys! {
     struct ServiceKeys {
-        /// Addresses that the master has. Without a length they are /32 or /128; without an
-        /// interface they are on the one whose network contains them.
+        /// Addresses that the master has. The default prefix length is /32 or /128. The default
+        /// interface is the interface whose network contains the address.
         address: Vec<ServiceAddress> =
             text("ADDRESS[/LENGTH] [dev INTERFACE] [label LABEL], or a list", addresses)
                 .list()
@@ -92,7 +94,8 @@ keys! {
         /// Whether addresses and IPv6 routes have a lifetime, so that the kernel removes them if
         /// quorate is killed.
         lifetime: bool = SWITCH.or("true"),
-        /// Further interfaces without whose carrier the node is unfit.
+        /// Further interfaces to watch. If any of them has no carrier, the node is not eligible to
+        /// be master.
         interface: Vec<String> =
             text("a name, or a list", |field| several(field, ADDRESSES_MAX, interface))
                 .list()
@@ -101,18 +104,20 @@ keys! {
         run: Vec<Step> = STEPS.or_empty(),
         /// Steps on every node that follows a master.
         backup: Vec<Step> = STEPS.or_empty(),
-        /// Probes on every node: could it run the service? If one fails, the node is unfit.
+        /// Probes that test on every node whether the node could run the service. If a probe fails,
+        /// the node is not eligible to be master.
         health: Vec<ServiceProbe> = PROBES.or_empty(),
-        /// Probes on the master, once all steps are started: does the service work?
+        /// Probes that test on the master whether the service works, once all steps have started.
         check: Vec<ServiceProbe> = PROBES.or_empty(),
-        /// After a start, a failing `check` counts once it has passed, or after this time.
+        /// How long failures of `check` are ignored after the service starts. This period ends
+        /// early when `check` first succeeds.
         grace: Duration = duration(Duration::ZERO, hours(24)).or("30s"),
         /// How fresh this node's data is, in place of `position` in node.yaml.
         position: Option<ServicePosition> = mapping(&POSITION, position),
         /// How long a planned stop of all steps may take.
         stop: Duration = duration(seconds(1), hours(1)).or("90s"),
-        /// What follows if the service fails again after a restart: mastership moves, or it is only
-        /// reported.
+        /// What follows if the service fails again after a restart: mastership moves, or the
+        /// failure is only reported.
         on_fail: OnServiceFailure =
             choice!["move" => OnServiceFailure::Move, "alert" => OnServiceFailure::Alert]
                 .or("move"),
@@ -127,7 +132,8 @@ keys! {
         command: Option<Vec<String>> = COMMAND,
         /// Sets something up. Processes that it leaves behind are killed after `stop`.
         start: Option<Vec<String>> = COMMAND,
-        /// Undoes `start`. It must succeed also if nothing is started, or only a part.
+        /// Cleans up after `start`. The command must also succeed if `start` has not run, or has
+        /// run only in part.
         stop: Option<Vec<String>> = COMMAND,
         /// Tests every 2 s whether what `start` has set up is still there.
         check: Option<Vec<String>> = COMMAND,

@@ -52,7 +52,7 @@ keys! {
         every: Duration = duration(millis(100), hours(1)).or("2s"),
         /// The time limit of one probe.
         timeout: Duration = duration(millis(10), seconds(120)).or("2s"),
-        /// How many failures in a row count.
+        /// How many attempts in a row must fail before the probe has failed.
         fails: u32 = count(1, 100).or("2"),
         /// How many successes in a row end a failure.
         rises: u32 = count(1, 100).or("2"),

@@ -19,6 +19,17 @@ pub fn same_in<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Opti
     known.into_iter().find(|other| is_same(word, other))
 }
 
+/// The one of the `known` names that is `name`, or else differs from it only in case.
+pub fn meant<'a>(name: &'a str, known: &[&'a str]) -> &'a str {
+    let lower = name.to_lowercase();
+    let mut similar =
+        known.iter().filter(|it| it.len() == name.len() && it.to_lowercase() == lower);
+    match (similar.next(), similar.next()) {
+        (Some(only), None) => only,
+        _ => name,
+    }
+}
+
 pub(super) fn plain(word: &str) -> String {
     word.to_lowercase().replace('-', "_")
 }

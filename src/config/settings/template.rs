@@ -12,7 +12,7 @@ use super::names;
 /// must be valid as a node name.
 pub fn template(name: &str, id: ClusterId) -> String {
     format!(
-        "# The document of this cluster. All nodes start with identical copies.
+        "# The configuration of this cluster. All nodes start with identical copies.
 # Check it with: quorate config check
 cluster: \"{name}\"
 id: \"{id}\"

@@ -26,7 +26,7 @@ const MAPPING: Mapping = Mapping::new("timing", &[TimingKeys::KEYS]).about(
 
 keys! {
     struct TimingKeys {
-        /// A consistent set of times; the other keys override single ones.
+        /// A consistent set of times; each of the other keys overrides one of these times.
         preset: Timing = PRESET.parsed_by(base).or("default"),
         /// How often the master renews its lease.
         heartbeat: Option<Duration> = DURATION
@@ -36,8 +36,8 @@ keys! {
         /// its promise to the master. A lost machine is replaced after this long.
         dead_after: Option<Duration> =
             DURATION.format("200ms to 300s").without("`4s`, or the preset's"),
-        /// How long hooks and programs may take to stop when the lease expires, and programs
-        /// without --grace at any time.
+        /// How long hooks and programs may take to stop when the lease expires. For `quorate run`
+        /// without --grace, this limit also applies to a planned stop.
         stop: Option<Duration> = DURATION
             .format("a duration that leaves the master three heartbeats of each lease")
             .without("`500ms`, or the preset's"),
@@ -48,8 +48,9 @@ keys! {
         stagger: Option<Duration> = DURATION
             .format("a duration of at least 20ms, and at most dead_after")
             .without("a tenth of the heartbeat, at least 20ms"),
-        /// Shortens promises as far as the delays measured over this period allow; dead_after is
-        /// the maximum. `timing: auto` stands for `{heartbeat: 100ms, adapt: 1h}`.
+        /// Replaces a failed master sooner than `dead_after`, as far as the delays that were
+        /// measured over this period allow. `timing: auto` stands for `{heartbeat: 100ms, adapt:
+        /// 1h}`.
         adapt: Option<Duration> = DURATION.format("a duration of at least dead_after, such as `1h`"),
     }
 }

@@ -92,7 +92,7 @@ impl fmt::Display for YamlEditError {
                 "cluster.yaml cannot be edited safely here, because {why}: edit it by hand with \
                  quorate edit"
             ),
-            Self::Wrong(problem) => write!(f, "the document would be invalid: {problem}"),
+            Self::Wrong(problem) => write!(f, "cluster.yaml would be invalid: {problem}"),
         }
     }
 }

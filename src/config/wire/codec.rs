@@ -78,15 +78,17 @@ impl fmt::Display for WireError {
                 write!(f, "an unknown message: {why}")
             }
             Self::Trailing => f.write_str("unexpected bytes after the message"),
-            Self::NoBody => f.write_str("a document without a body"),
+            Self::NoBody => f.write_str("a cluster.yaml without a body"),
             Self::BodyTooLarge(size) => {
-                write!(f, "a document of {size} bytes; at most {BODY_MAX} are allowed")
+                write!(f, "a cluster.yaml of {size} bytes; at most {BODY_MAX} are allowed")
             }
-            Self::BodyNotText => f.write_str("a document that is not valid UTF-8"),
-            Self::HashMismatch => f.write_str("a document that does not match its SHA-256"),
-            Self::BadPatch => f.write_str("an invalid patch of a document"),
-            Self::UnknownBase => f.write_str("a patch of a document that this node does not have"),
-            Self::Charter(why) => write!(f, "a document that this release cannot parse: {why}"),
+            Self::BodyNotText => f.write_str("a cluster.yaml that is not valid UTF-8"),
+            Self::HashMismatch => f.write_str("a cluster.yaml that does not match its SHA-256"),
+            Self::BadPatch => f.write_str("an invalid patch of a cluster.yaml"),
+            Self::UnknownBase => {
+                f.write_str("a patch of a cluster.yaml that this node does not have")
+            }
+            Self::Charter(why) => write!(f, "a cluster.yaml that this release cannot parse: {why}"),
             Self::PromiseOutOfRange => f.write_str("a heartbeat with a promise out of range"),
         }
     }

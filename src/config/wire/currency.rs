@@ -35,7 +35,7 @@ impl CurrencyCheck {
         let (code, why) = if status.revision != self.revision {
             (
                 Code::RejectedRevisionMoved,
-                format!("the document is at revision {} now", status.revision),
+                format!("cluster.yaml is at revision {} now", status.revision),
             )
         } else if self.newest.is_some_and(|newest| order(&status.committed) >= newest) {
             return Some(unchanged);

@@ -200,7 +200,7 @@ impl ServiceDraft {
                         leaves running is killed when the step stops"
             .to_owned();
         if stop.is_empty() {
-            note += ". It has no `stop`, so nothing undoes it when mastership moves";
+            note += ". It has no `stop`, so nothing cleans up after it when mastership moves";
         }
         self.note(line, &note);
         self.note_shell(line);
@@ -209,7 +209,7 @@ impl ServiceDraft {
     fn note_shell(&mut self, line: &Directive) {
         if scripts::relies_on_shell(line.word(1)) {
             let note = "a shell runs this command, as under keepalived 1; keepalived 2 passed \
-                        words such as `|` and `&&` to the first program";
+                        arguments such as `|` and `&&` to the first program";
             self.note(line, note);
         }
     }
@@ -306,7 +306,7 @@ impl ServiceDraft {
                 probe
             });
             if script.words.len() > 2 {
-                self.note(script, "the words after the first are ignored, as by keepalived");
+                self.note(script, "the arguments after the program are ignored, as by keepalived");
             }
             std::mem::take(&mut probe.notes).iter().for_each(|note| self.note(script, note));
         } else {

@@ -40,7 +40,10 @@ const REMEDIES: [(&[&str], &str); 8] = [
         &["virtual_rules"],
         "make the rule permanent, and put a `route` of the service into its table",
     ),
-    (&["track_file", "vrrp_track_file"], "use `quorate standby` to keep a node from leading"),
+    (
+        &["track_file", "vrrp_track_file"],
+        "use `quorate standby` to keep a node from becoming master",
+    ),
     (&["vrrp_script", "vrrp_track_process"], "no instance tracks it"),
 ];
 

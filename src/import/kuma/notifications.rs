@@ -125,7 +125,7 @@ fn webhook(config: &Foreign) -> EntryDraft {
     if is_among(config.text("httpMethod"), "get") {
         let url = with_parameter(url, "msg={{subject}}");
         webhook.url("url", &url).text("method", "GET");
-        webhook.note("its receiver now gets only the parameter `msg`, in other words");
+        webhook.note("its receiver now gets only the parameter `msg`, with a different wording");
     } else {
         webhook.url("url", url);
         liquid::set(&mut webhook, "body", if format == "custom" { custom } else { "" });

@@ -57,11 +57,12 @@ pub(crate) const SILENCE: CommandSpec = CommandSpec {
         option("group", "GROUP", "each check of this group, in place of CHECK"),
         JSON,
     ],
-    about: "Probes continue. What is still down at the end is reported then. The time counts\n\
-            as planned work, unless the check is down already. With --for, CHECK may also be\n\
-            a voter. A schedule in place of --for adds a maintenance window to `silences`\n\
-            in cluster.yaml; the same words with --end remove it. Schedules are in UTC and\n\
-            dates in this machine's time zone, unless they name another.",
+    about: "Probes continue during a silence. If a check is still down when the silence\n\
+            ends, the alert is sent then. The time is recorded as planned work, unless the\n\
+            check was down already. With --for, CHECK may also be the name of a voter.\n\n\
+            A schedule in place of --for adds a maintenance window to `silences` in\n\
+            cluster.yaml. To remove the window, repeat the command with --end. Unless you\n\
+            name a time zone, schedules are in UTC, and dates are in this machine's zone.",
     exits: &[REFUSED, (65, "the schedule is invalid"), UNREACHABLE, UNCONFIRMED, DENIED],
     examples: "quorate silence shop --for 2h\n\
                quorate silence shop --end\n\
@@ -98,11 +99,12 @@ pub(crate) const BEAT: CommandSpec = CommandSpec {
         option("fail", "REASON", "report that the job failed"),
         option("exit-code", "N", "the job's exit code; any but 0 is a failure"),
         switch("start", "report that the job begins; see `max_run`"),
-        option("log", "TEXT", "record a line without a result"),
+        option("log", "TEXT", "record a log message without a result"),
         JSON,
     ],
-    about: "For a check with `beat`, which is down if no beat arrives in time, and from a\n\
-            failure until the next good beat. It prints nothing on success, as cron expects.",
+    about: "Reports a run of a job to a check of the kind `beat`. Such a check is down if\n\
+            no report arrives in time. After a reported failure, the check is down until\n\
+            the next success. The command prints nothing on success, as cron expects.",
     exits: RECORDING,
     examples: "quorate beat backup\n\
                quorate beat backup --fail 'the disk is full'",
@@ -195,19 +197,21 @@ fn record(command: MonitorCommand, format: Format) -> Parsed {
     })
 }
 
-/// `command` for the check, contact or group whose name differs from its own only in case.
+/// `command` for the check, contact, voter or group whose name differs from its own only in case.
 fn in_other_case(socket: &ResolvedPath, command: &MonitorCommand) -> Option<MonitorCommand> {
     let mut other = command.clone();
     let (name, names): (_, review::NameList) = match &mut other {
-        MonitorCommand::Acknowledge { name, .. } => {
-            (name, |all| [review::check_names(all), review::contact_names(all)].concat())
-        }
+        MonitorCommand::Acknowledge { name, .. } => (name, |all| {
+            [review::check_names(all), review::contact_names(all), review::voter_names(all)]
+                .concat()
+        }),
         MonitorCommand::Beat { check, .. }
         | MonitorCommand::JobStart(check)
         | MonitorCommand::JobLog { check, .. } => (check, review::check_names),
-        MonitorCommand::Silence { check, .. } | MonitorCommand::AddNote { check, .. } => {
-            (check.as_mut()?, review::check_names)
+        MonitorCommand::Silence { check, .. } => {
+            (check.as_mut()?, |all| [review::check_names(all), review::voter_names(all)].concat())
         }
+        MonitorCommand::AddNote { check, .. } => (check.as_mut()?, review::check_names),
         MonitorCommand::SilenceGroup { group, .. } => (group, review::group_names),
         MonitorCommand::RemoveNote(_)
         | MonitorCommand::ContactWorks(_)
@@ -279,14 +283,14 @@ fn effect(socket: &ResolvedPath, command: &MonitorCommand) -> Result<String, Fai
     })
 }
 
-pub(crate) const NOTIFY_TEST: CommandSpec = CommandSpec {
+pub(crate) const CONTACT_TEST: CommandSpec = CommandSpec {
     operand: Operand::One("CONTACT"),
     flags: &[JSON],
-    about: "Sends from this node, with its secret files. Any voter may be master when an\n\
-            alert is due, so run it on each of them.",
+    about: "Sends the message from this node, with this node's secret files. Any voter may\n\
+            be master when an alert is due, so run the command on each voter.",
     exits: &[(1, "no such contact, or not delivered"), UNREACHABLE, NO_ANSWER, DENIED],
-    examples: "quorate notify test phone",
-    ..spec("notify test", Monitor, "send a contact a test message", test)
+    examples: "quorate contact test phone",
+    ..spec("contact test", Monitor, "send a contact a test message", test)
 };
 
 fn test(args: &mut Args) -> Parsed {

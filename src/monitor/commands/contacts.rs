@@ -1,10 +1,11 @@
-//! `quorate contact list`.
+//! `quorate contact list` and `quorate contact show`.
 
 use quorate_cli::args::Args;
 use quorate_cli::client::committed;
 use quorate_cli::command::CommandGroup::Monitor;
-use quorate_cli::command::{CommandSpec, JSON, Parsed, QUERYING, action, spec};
+use quorate_cli::command::{CommandSpec, JSON, Operand, Parsed, action, spec};
 use quorate_cli::input::invalid;
+use quorate_cli::query::selection::{SELECTING, Selection};
 use quorate_cli::terminal::console::Format;
 use quorate_cli::terminal::style::{Style, Tone};
 use quorate_cli::terminal::table::TextTable;
@@ -17,12 +18,23 @@ use serde::Serialize;
 use crate::settings::{self, Monitoring, review};
 
 pub(crate) const LIST: CommandSpec = CommandSpec {
+    operand: Operand::Optional("CONTACT"),
     flags: &[JSON],
-    about: "Shows no address and no secret: see `quorate show`. Failures to deliver are in\n\
-            `quorate incidents`.",
-    exits: QUERYING,
+    about: "`quorate contact show NAME` shows the settings of a contact. `quorate\n\
+            incidents` shows messages that could not be delivered.",
+    exits: SELECTING,
     examples: "quorate contact list",
     ..spec("contact list", Monitor, "list the recipients of alerts", list)
+};
+
+pub(crate) const SHOW: CommandSpec = CommandSpec {
+    name: "contact show",
+    operand: Operand::One("CONTACT"),
+    summary: "show a contact and its settings",
+    about: "Secrets are masked, as in `quorate show`.\n\
+            With --json, the output is that of `quorate contact list CONTACT`.",
+    examples: "quorate contact show phone",
+    ..LIST
 };
 
 /// One contact, `quorate contact list --json`: one object per line.
@@ -45,12 +57,13 @@ pub struct ContactReport {
 }
 
 fn list(args: &mut Args) -> Parsed {
-    let format = args.format();
+    let (mut selection, format) = (Selection::parse(args)?, args.format());
     action(move |paths, console| {
         let body = committed(&paths.socket)?.body;
         let settings = settings::parse(&body).map_err(invalid)?;
         let defaults = review::default_contacts(&body);
-        let all = settings.map_or_else(Vec::new, |settings| reports(&settings, &defaults));
+        let mut all = settings.map_or_else(Vec::new, |settings| reports(&settings, &defaults));
+        selection.retain(&mut all, |contact| &contact.name)?;
         match format {
             Format::Json => all.iter().try_for_each(|contact| console.print_json(contact))?,
             Format::Text if all.is_empty() => {
@@ -58,6 +71,7 @@ fn list(args: &mut Args) -> Parsed {
             }
             Format::Text => console.print(table(&all, console.style).trim_start_matches('\n'))?,
         }
+        selection.print_settings(&body, console)?;
         Ok(Exit::Done)
     })
 }

@@ -5,8 +5,8 @@ use quorate_cli::args::{Args, UsageError};
 use quorate_cli::client::committed;
 use quorate_cli::command::CommandGroup::Monitor;
 use quorate_cli::command::{
-    CommandSpec, DENIED, DRY_RUN, Flag, JSON, Operand, Parsed, REJECTED, UNDECIDED, UNREACHABLE,
-    WAIT, action, spec, switch,
+    CommandSpec, DENIED, DRY_RUN, Flag, INVALID_EDIT, JSON, Operand, Parsed, REJECTED, UNDECIDED,
+    UNREACHABLE, WAIT, action, spec, switch,
 };
 use quorate_cli::edit::change::{self, Change, ChangeFlags};
 use quorate_cli::input::invalid;
@@ -64,15 +64,9 @@ const PAGES: List = List {
 };
 
 const NO_PROBE: Flag = switch("no-probe", "do not probe the check afterwards");
-const DEFAULT: Flag = switch("default", "alert it about checks without their own `notify`");
+const DEFAULT: Flag = switch("default", "alert it about nodes, and checks without `notify`");
 
-const EXITS: &[(u8, &str)] = &[
-    REJECTED,
-    (65, "the document would be invalid; see the message"),
-    UNREACHABLE,
-    UNDECIDED,
-    DENIED,
-];
+const EXITS: &[(u8, &str)] = &[REJECTED, INVALID_EDIT, UNREACHABLE, UNDECIDED, DENIED];
 
 pub(crate) const CHECK_ADD: CommandSpec = CommandSpec {
     operand: Operand::OneThenMany("CHECK", "KEY=VALUE"),
@@ -110,8 +104,8 @@ pub(crate) const CHECK_SET: CommandSpec = CommandSpec {
 pub(crate) const CHECK_PAUSE: CommandSpec = CommandSpec {
     operand: Operand::One("CHECK"),
     flags: &[DRY_RUN, WAIT, JSON],
-    about: "Its open incident ends, and the time counts as neither up nor down. To go on\n\
-            probing without alerts, use `quorate silence`.",
+    about: "An open incident of the check ends. The paused time is neither uptime nor\n\
+            downtime. To keep probing without alerts, use `quorate silence`.",
     exits: EXITS,
     examples: "quorate check pause shop",
     ..spec("check pause", Monitor, "stop probing a check", parse)
@@ -128,8 +122,9 @@ pub(crate) const CHECK_RESUME: CommandSpec = CommandSpec {
 pub(crate) const CHECK_REMOVE: CommandSpec = CommandSpec {
     operand: Operand::One("CHECK"),
     flags: &[DRY_RUN, WAIT, JSON],
-    about: "Its open incident ends. It is also taken out of `needs`, `uplink` and\n\
-            maintenance windows. A window that covers nothing else is removed.",
+    about: "An open incident of the check ends. The check is also removed from `needs`,\n\
+            `uplink` and maintenance windows. A window that covers nothing else is\n\
+            removed.",
     exits: EXITS,
     examples: "quorate check remove shop",
     ..spec("check remove", Monitor, "remove a check", parse)
@@ -171,8 +166,8 @@ pub(crate) const CONTACT_SET: CommandSpec = CommandSpec {
 pub(crate) const CONTACT_REMOVE: CommandSpec = CommandSpec {
     operand: Operand::One("CONTACT"),
     flags: &[DRY_RUN, WAIT, JSON],
-    about: "Also takes it out of every `notify` and `otherwise`. The last contact that a\n\
-            check or `watch` names cannot be removed.",
+    about: "Also removes the contact from every `notify` and `otherwise`. You cannot\n\
+            remove the only contact of a check or of `watch`.",
     exits: EXITS,
     examples: "quorate contact remove phone",
     ..spec("contact remove", Monitor, "remove a recipient of alerts", parse)
@@ -202,8 +197,8 @@ pub(crate) const PAGE_SET: CommandSpec = CommandSpec {
 pub(crate) const PAGE_REMOVE: CommandSpec = CommandSpec {
     operand: Operand::One("PAGE"),
     flags: &[DRY_RUN, WAIT, JSON],
-    about: "Its checks stay. It is refused if the main public page would then show one of\n\
-            them because of its `public: true`.",
+    about: "The checks of the page are kept. If any of them has `public: true`, and would\n\
+            therefore appear on the main public page, the command refuses.",
     exits: EXITS,
     examples: "quorate page remove acme",
     ..spec("page remove", Monitor, "remove the public page of a group", parse)
@@ -239,7 +234,7 @@ fn parse(args: &mut Args) -> Parsed {
             && exit == Exit::Done
             && let Err(Failure { message, .. }) = probe(&paths.socket, &final_name, console)
         {
-            let again = format!("quorate check {final_name} --now");
+            let again = format!("quorate check test {final_name}");
             console
                 .note(&format!("the check is saved, but was not probed: {message}; try {again}"));
         }

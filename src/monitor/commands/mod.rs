@@ -1,9 +1,10 @@
-//! Commands about checks, contacts and incidents. Here: the reports `checks`, `incidents` and
+//! Commands about checks, contacts and incidents. Here: the reports `check list`, `incidents` and
 //! `report`, and the requests that all of them send.
 
 pub(crate) mod actions;
 pub mod contacts;
 pub mod entry;
+pub mod pages;
 pub mod probe;
 mod render;
 pub mod window;
@@ -19,6 +20,7 @@ use quorate_cli::command::{
     option, spec, switch,
 };
 use quorate_cli::commands::{Capability, Group};
+use quorate_cli::query::selection::Selection;
 use quorate_cli::query::watch::{self, Printable};
 use quorate_cli::terminal::console::{Console, Format, Outcome};
 use quorate_config::settings::paths::ResolvedPath;
@@ -35,23 +37,27 @@ use crate::settings::{self, review};
 /// What monitoring adds to the program.
 pub const CAPABILITY: Capability = Capability {
     commands: &[
-        CHECKS,
-        probe::CHECK,
+        LIST,
+        SHOW,
+        probe::TEST,
         entry::CHECK_ADD,
         entry::CHECK_SET,
         entry::CHECK_PAUSE,
         entry::CHECK_RESUME,
         entry::CHECK_REMOVE,
         contacts::LIST,
+        contacts::SHOW,
         entry::CONTACT_ADD,
         entry::CONTACT_SET,
         entry::CONTACT_REMOVE,
-        actions::NOTIFY_TEST,
+        actions::CONTACT_TEST,
         INCIDENTS,
         actions::ACK,
         actions::SILENCE,
         actions::BEAT,
         actions::NOTE,
+        pages::LIST,
+        pages::SHOW,
         entry::PAGE_ADD,
         entry::PAGE_SET,
         entry::PAGE_REMOVE,
@@ -60,8 +66,8 @@ pub const CAPABILITY: Capability = Capability {
     listed_before: "status",
     groups: &[
         Group { name: "contact", summary: "list and change the recipients of alerts" },
-        Group { name: "notify", summary: "send test messages" },
-        Group { name: "page", summary: "change the public pages of groups" },
+        Group { name: "check", summary: "list, change and test what is monitored" },
+        Group { name: "page", summary: "list and change the public pages of groups" },
     ],
     daemon: Some(crate::daemon::EXTENSION),
 };
@@ -71,7 +77,7 @@ const REPORT_LIMIT: Duration = Duration::from_secs(30);
 /// Time limit for a probe or a message; longer than any `timeout` in cluster.yaml.
 const NETWORK_LIMIT: Duration = Duration::from_secs(330);
 
-pub(crate) const CHECKS: CommandSpec = CommandSpec {
+pub(crate) const LIST: CommandSpec = CommandSpec {
     operand: Operand::Optional("CHECK"),
     flags: &[
         switch("watch", "refresh every second and after each event"),
@@ -83,10 +89,21 @@ pub(crate) const CHECKS: CommandSpec = CommandSpec {
             recent incidents. Without a master, all states are unknown. A rehearsal is\n\
             marked as such, is sent at once from this node, and opens no incident.",
     exits: &[(1, "no such check, or a message was not delivered"), UNREACHABLE, NO_ANSWER, DENIED],
-    examples: "quorate checks\n\
-               quorate checks shop\n\
-               quorate checks shop --rehearse down  # sends an alert as a rehearsal",
-    ..spec("checks", Monitor, "show what is up and what is down", checks)
+    examples: "quorate check list\n\
+               quorate check list --watch",
+    ..spec("check list", Monitor, "show what is up and what is down", checks)
+};
+
+pub(crate) const SHOW: CommandSpec = CommandSpec {
+    name: "check show",
+    operand: Operand::One("CHECK"),
+    summary: "show the results and the settings of a check",
+    about: "Shows each node's result, the last failure, recent incidents and the settings.\n\
+            Secrets are masked, as in `quorate show`.\n\
+            With --json, the output is that of `quorate check list CHECK`.",
+    examples: "quorate check show shop\n\
+               quorate check show shop --rehearse down  # sends a simulated alert",
+    ..LIST
 };
 
 fn checks(args: &mut Args) -> Parsed {
@@ -107,9 +124,11 @@ fn checks(args: &mut Args) -> Parsed {
             actions::rehearse(&paths.socket, &check, state, format, console)
         });
     }
-    let name = args.operand()?;
+    let mut selection = Selection::parse(args)?;
     action(move |paths, console| {
-        let name = name.map(|name| meant(&paths.socket, &name, review::check_names));
+        selection.name =
+            selection.name.map(|name| meant(&paths.socket, &name, review::check_names));
+        let name = selection.name.clone();
         let query = move |socket: &ResolvedPath| match name.clone() {
             Some(name) => printable::<CheckDetailReport>(socket, MonitorRequest::Check(name)),
             None => printable::<ChecksReport>(socket, MonitorRequest::Checks),
@@ -117,7 +136,11 @@ fn checks(args: &mut Args) -> Parsed {
         if is_watch {
             return watch::watch(&paths.socket, Box::new(query), format, console);
         }
-        show(query(&paths.socket), format, console)
+        show(query(&paths.socket), format, console)?;
+        if selection.detailed().is_some() {
+            selection.print_settings(&committed(&paths.socket)?.body, console)?;
+        }
+        Ok(Exit::Done)
     })
 }
 

@@ -1,4 +1,4 @@
-//! `quorate check FILE|CHECK --now`: has all nodes probe once, and prints their results.
+//! `quorate check test`: has all nodes probe once, and prints their results.
 
 use std::path::Path;
 use std::thread::JoinHandle;
@@ -9,7 +9,7 @@ use quorate_cli::args::Args;
 use quorate_cli::client::{ClientError, committed};
 use quorate_cli::command::CommandGroup::Monitor;
 use quorate_cli::command::{
-    CommandSpec, DENIED, Flag, JSON, NO_ANSWER, Operand, Parsed, UNREACHABLE, action, spec, switch,
+    CommandSpec, DENIED, JSON, NO_ANSWER, Operand, Parsed, UNREACHABLE, action, spec, switch,
 };
 use quorate_cli::edit::propose::require_secrets;
 use quorate_cli::input::{self, invalid};
@@ -38,12 +38,12 @@ const CONNECTING_MAX: usize = 4;
 const CONNECTED_WITHIN: Duration = Duration::from_millis(250);
 const LOOK_EVERY: Duration = Duration::from_millis(2);
 
-pub(crate) const CHECK: CommandSpec = CommandSpec {
+pub(crate) const TEST: CommandSpec = CommandSpec {
     operand: Operand::One("FILE|CHECK"),
-    flags: &[Flag { required: true, ..switch("now", "probe once, and print the results") }, JSON],
-    about: "Probes a check of the cluster, or every check in FILE (- stdin), from all of\n\
-            its nodes. FILE is a whole cluster.yaml, or only checks. Nothing is changed\n\
-            and no alert is sent. See also `quorate check add` and `quorate check remove`.",
+    flags: &[switch("now", "required only in the older form `check CHECK --now`"), JSON],
+    about: "Probes a check of the cluster once, from all nodes of that check. With FILE,\n\
+            probes every check in the file, which is a whole cluster.yaml or only checks.\n\
+            `-` is standard input. Nothing is changed, and no alert is sent.",
     exits: &[
         (1, "a node reported a failure or a warning, or could not probe"),
         (65, "FILE is invalid; see the message"),
@@ -52,18 +52,14 @@ pub(crate) const CHECK: CommandSpec = CommandSpec {
         NO_ANSWER,
         DENIED,
     ],
-    examples: "quorate check shop --now\n\
-               quorate check new.yaml --now",
-    ..spec("check", Monitor, "probe from all nodes now, without alerting", parse)
+    examples: "quorate check test shop\n\
+               quorate check test new.yaml",
+    ..spec("check test", Monitor, "probe from all nodes now, without alerting", parse)
 };
 
 fn parse(args: &mut Args) -> Parsed {
-    let (Some(word), true) = (args.operands.pop(), args.has("now")) else {
-        return Err(args.error(
-            "use quorate check FILE|CHECK --now, check add or check remove; \
-             quorate checks shows the states",
-        ));
-    };
+    let missing = "the check's name or a file is missing: see quorate check list";
+    let word = args.operands.pop().ok_or_else(|| args.error(missing))?;
     let format = args.format();
     action(move |paths, console| probe(&paths.socket, Path::new(&word), format, console))
 }

@@ -129,7 +129,7 @@ impl Monitor {
         };
         let failed = evidence.failed_tests.iter().filter(is_current).map(|(name, (_, why))| {
             let message = format!("the last test message from {node} to {name} has failed: {why}");
-            let advice = format!("fix the cause, then run quorate notify test {name} on {node}");
+            let advice = format!("fix the cause, then run quorate contact test {name} on {node}");
             Finding::risk(Code::ContactBroken, message, advice)
         });
         unreachable.chain(failed).collect()

@@ -45,30 +45,31 @@ const KINDS: [Kind; probes::KINDS.len() + 1] = {
 
 keys! {
     struct CheckKeys {
-        /// Its unique name; spaces and any script are allowed.
+        /// The unique name of the check. Spaces and letters of any language are allowed.
         #[label = "Name"]
         #[help = "Pages and alerts show this name."]
         name: Name = ENTRY_NAME.required("give the check a name: `name: shop`"),
-        /// The heading under which pages show it. A silence may name it.
+        /// The heading under which pages show the check. You can silence a whole group.
         #[label = "Group"]
         #[help = "Pages list the check under this heading."]
         group: Option<Name> = NAME,
-        /// The main public page shows its name and state. If its group has a page, that page shows it
-        /// instead, unless `false` is written here.
+        /// Shows the name and state of the check on the main public page. If the check's group has
+        /// its own page, the check appears there instead, unless you write `false`.
         #[label = "Show on the public page"]
         #[help = "Visitors see the name and the state, but not the target."]
         public: Option<bool> = SWITCH.without("off, except on the page of its group"),
-        /// It is not probed, and has no incidents.
+        /// A paused check is not probed, and has no incidents.
         #[label = "Paused"]
         paused: bool = SWITCH.or("false"),
-        /// How urgent its outages are. Its warnings are at most `warning`.
+        /// How urgent an outage of this check is. A warning has at most the severity `warning`.
         #[label = "Severity"]
         #[help = "How urgent an outage is. Default: critical."]
         severity: Severity = SEVERITY.since(Release::V0_9).or("critical"),
-        /// What it is, or what to do if it fails. It is part of its messages, and not public.
+        /// What the check watches, or what to do if it fails. Alerts include it; public pages do
+        /// not.
         #[label = "Description"]
         description: Option<String> = text("text of at most 400 bytes", description).since(Release::V0_9),
-        /// A link to instructions. It is part of its messages, and not public.
+        /// A link to instructions. Alerts include it; public pages do not.
         #[label = "Link to instructions"]
         #[help = "Alerts contain this link. It is not public."]
         runbook: Option<String> = text("a URL", runbook).spelled(Spelling::Url).since(Release::V0_9),
@@ -89,7 +90,11 @@ const CONTACTS: Key = NOTIFY.key(
 const NEEDS: Key = NAMES
     .format("a list of checks")
     .without("`[]`")
-    .key("needs", "While one of them is down, this one does not alert.")
+    .key(
+        "needs",
+        "The checks that this check depends on. While any of them is down, this check \
+                   does not alert.",
+    )
     .label("Depends on")
     .help("While one of these checks is down, this check sends no alert.");
 const ON: Key = TEXT
@@ -110,10 +115,10 @@ keys! {
         /// The time limit of a whole probe.
         #[label = "Timeout"]
         timeout: Duration = duration(millis(10), seconds(120)).or("10s"),
-        /// Consecutive failures after which a node reports it down.
+        /// Consecutive failures after which a node reports the check as down.
         #[label = "Failures until down"]
         fails: u32 = count(1, 100).or("2"),
-        /// Consecutive successes after which a node reports it up.
+        /// Consecutive successes after which a node reports the check as up.
         #[label = "Successes until up"]
         rises: u32 = count(1, 100).or("1"),
         /// The pause before a probe that confirms a change.
@@ -123,7 +128,7 @@ keys! {
         /// Each node probes for itself, and has its own incidents.
         #[label = "Judge each node separately"]
         each: bool = SWITCH.or("false"),
-        /// Alerts even if it is down for only a minority of the nodes.
+        /// Alerts even if only a minority of the nodes see the check as down.
         #[label = "Alert if only some nodes fail"]
         alert_partly: bool = SWITCH.or("false"),
     }

@@ -52,41 +52,41 @@ pub const CONTACT: Mapping = Mapping::new(
 const KINDS: [Kind; PROVIDERS.len()] = column_of!(PROVIDERS, kind);
 const CONTACT_NAME: Key = ENTRY_NAME
     .required("give the contact a name: `name: ops`")
-    .key("name", "Its name in `notify`.")
+    .key("name", "The name of the contact, by which `notify` refers to it.")
     .label("Name")
     .help("You choose the contact by this name in the form of a check.");
 
 keys! {
     struct PolicyKeys {
-        /// It is notified once an incident has lasted this long.
+        /// The contact is notified once an incident has lasted this long.
         #[label = "Alert only after"]
         after: Duration = duration(Duration::ZERO, hours(720)).or("0s"),
         /// The interval of reminders.
         #[label = "Remind every"]
         repeat: Option<Duration> = duration(seconds(1), hours(720)).without("no reminders"),
         /// How long notices are collected for one message. A `webhook` without this key gets each
-        /// notice at once, and so do `pagerduty`, `alertmanager` and `command`.
+        /// notice at once. `pagerduty`, `alertmanager` and `command` also get each notice at once.
         #[label = "Collect alerts for"]
         #[help = "Alerts within this time are sent as one message. By default a webhook gets \
                   each alert at once, as PagerDuty, Alertmanager and programs do."]
         combine: Duration = duration(Duration::ZERO, hours(1)).or("10s"),
-        /// Whether it is notified of the end of an incident.
+        /// Whether the contact is notified of the end of an incident.
         #[label = "Report recoveries"]
         recovery: bool = SWITCH.or("true"),
-        /// Whether it is notified when somebody acknowledges an incident.
+        /// Whether the contact is notified when somebody acknowledges an incident.
         #[label = "Report acknowledgements"]
         #[help = "Default: yes, except for webhooks, programs and Alertmanager."]
         acknowledgements: Option<bool> = SWITCH
             .since(Release::V0_9)
             .without("`true`, except for `webhook`, `command` and `alertmanager`"),
-        /// The fallback for messages that cannot be delivered.
+        /// Another contact, which gets the messages that cannot be delivered to this contact.
         #[label = "Fallback contact"]
         otherwise: Option<Name> = NAME.format("the name of a contact"),
-        /// Whether it is notified when another contact fails.
+        /// Whether the contact is notified when another contact fails.
         #[label = "Report failing contacts"]
         failing_contacts: Option<bool> =
             SWITCH.without("default contacts are; others only if no default contact works"),
-        /// With `true`, it gets no messages.
+        /// With `true`, the contact gets no messages.
         #[label = "Paused"]
         #[help = "The contact gets no messages."]
         paused: bool = SWITCH.or("false"),
@@ -132,7 +132,7 @@ const HEARTBEAT_KEYS: Mapping =
 
 keys! {
     struct HeartbeatKeys {
-        /// It is requested with GET.
+        /// The URL that the master requests with GET.
         url: Option<HttpReceiver> = SECRET_URL.without("required unless ntfy is set"),
         /// A topic of ntfy 2.16 or later, which delivers a message after three missed requests.
         ntfy: Option<HttpReceiver> = TOPIC,

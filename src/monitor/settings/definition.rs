@@ -12,8 +12,11 @@ use quorate_protocol::text::Name;
 
 use super::NAME;
 
-pub(super) const WAS: Key =
-    NAME.key("was", "Its previous name, if a rename changes other keys too.");
+pub(super) const WAS: Key = NAME.key(
+    "was",
+    "The previous name of the check. It keeps the history if one edit changes \
+                     both the name and other keys.",
+);
 
 /// The keys that may change together with the name: they name other entries, which the same edit
 /// may rename, or do not affect what the entry is.

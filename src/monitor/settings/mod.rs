@@ -55,6 +55,19 @@ const RECOVERY_BYTES_MAX: usize = 1024;
 pub static EXTENSION: Extension = Extension {
     cluster_file: &File {
         top: &Mapping::new("", &[CORE_KEYS[0], CORE_KEYS[1], CORE_KEYS[2], &[web::KEY], SECTIONS]),
+        example: "cluster: shop\n\
+                  id: \"6f1e8c0d2b3a49587766554433221100\"\n\
+                  election: {policy: priority, failback: 10m}\n\
+                  nodes:\n  \
+                    - {id: alpha, address: \"10.0.0.1:9901\", priority: 200,\n     \
+                       key: \"SHA256:00112233445566778899aabbccddeeff\
+                                    00112233445566778899aabbccddeeff\",\n     \
+                       storage: \"00112233445566778899aabbccddeeff\"}\n\
+                  contacts:\n  \
+                    - {name: phone, ntfy: \"https://ntfy.sh/YOUR-TOPIC\"}\n\
+                  notify: [phone]\n\
+                  checks:\n  \
+                    - {name: shop, http: \"https://shop.example.net/health\"}\n",
         ..SMALL_FILE
     },
     monitoring_keys: SECTIONS,
@@ -74,7 +87,11 @@ const SECTIONS: &[Key] = &[
     contacts::HEARTBEAT,
     contacts::DEFAULT_ZONE,
     transport::DEFAULT_RESOLVERS,
-    checks::NOTIFY.without("`[]`").key("notify", "The default contacts of all checks and nodes."),
+    checks::NOTIFY.without("`[]`").key(
+        "notify",
+        "The default contacts, which get the alerts about nodes and about every check that names \
+         no contacts. `quorate contact add` with `--default` adds a contact here.",
+    ),
     uplink::KEY,
     silences::KEY,
     watch::KEY,

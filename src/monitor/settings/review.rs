@@ -15,6 +15,8 @@ use quorate_protocol::text::{Name, one_line};
 use super::Monitoring;
 use super::silences::WindowTime;
 
+pub use quorate_config::settings::suggest::meant;
+
 /// One of the functions that list names.
 pub type NameList = fn(Option<&Monitoring>) -> Vec<&str>;
 
@@ -26,6 +28,11 @@ pub fn check_names(settings: Option<&Monitoring>) -> Vec<&str> {
 /// The names of the contacts, in the order of the document.
 pub fn contact_names(settings: Option<&Monitoring>) -> Vec<&str> {
     settings.map_or_else(Vec::new, |all| all.contacts.iter().map(|it| &*it.name).collect())
+}
+
+/// The names of the voters and witnesses.
+pub fn voter_names(settings: Option<&Monitoring>) -> Vec<&str> {
+    settings.iter().flat_map(|all| &all.config.watch.voters).map(|name| &**name).collect()
 }
 
 /// The groups of the checks, each once.
@@ -54,17 +61,6 @@ pub fn unknown_name(noun: &str, name: &str, known: &[&str]) -> String {
         None => format!("it has {}", names::abridged(known, known.len())),
     };
     format!("cluster.yaml has no {noun} `{name}`; {hint}")
-}
-
-/// The one of the `known` names that is `name`, or else differs from it only in case.
-pub fn meant<'a>(name: &'a str, known: &[&'a str]) -> &'a str {
-    let lower = name.to_lowercase();
-    let mut similar =
-        known.iter().filter(|it| it.len() == name.len() && it.to_lowercase() == lower);
-    match (similar.next(), similar.next()) {
-        (Some(only), None) => only,
-        _ => name,
-    }
 }
 
 /// What is valid, but hardly meant, at the time `now_ms`. In a file these are warnings.

@@ -37,7 +37,7 @@ const GROUP: Key = TEXT
     .format("a group, or a list")
     .list()
     .since(Release::V0_9)
-    .key("group", "The same for all checks with this `group`.")
+    .key("group", "The checks of this `group` do not alert during the window.")
     .label("Groups")
     .help("The window also covers checks that join these groups later.");
 
@@ -50,8 +50,8 @@ keys! {
         monthly: Option<WindowTime> =
             text("days, times and zone: `\"1,last Sun 02:00-04:00 UTC\"`", read_monthly).spelled(Spelling::Own(window_spelling::window))
                 .since(Release::V0_9),
-        /// A window that begins on these days. A longer one names the day of its end:
-        /// `"Fri 18:00-Mon 08:00"`.
+        /// A window that begins on these days. For a window of several days, also name the last
+        /// day: `"Fri 18:00-Mon 08:00"`.
         #[label = "Every week"]
         #[help = "The window begins on these days."]
         #[target = "Weekdays"]

@@ -9,11 +9,15 @@ use quorate_config::settings::reader::Table;
 
 use super::{Check, ENTRY_NAME, checks};
 
-pub(super) const KEY: Key = ENTRY_NAME.format("the name of a check").since(Release::V0_10).key(
-    "uplink",
-    "The check that stands for the nodes' own connection. While it is down, the checks that fail \
-     behind it are unknown, and do not alert.",
-).label("Uplink");
+pub(super) const KEY: Key = ENTRY_NAME
+    .format("the name of a check")
+    .since(Release::V0_10)
+    .key(
+        "uplink",
+        "The check that tests the nodes' own network connection. While it is down, the checks that \
+     fail behind it are unknown, and do not alert.",
+    )
+    .label("Uplink");
 
 /// Reads the key into `config`, which has the policies of `checks`.
 pub(super) fn read(

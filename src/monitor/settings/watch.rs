@@ -21,11 +21,12 @@ const NOTIFY: Key =
 
 keys! {
     struct WatchKeys {
-        /// How long a voter may be unreachable.
+        /// How long a voter may be unreachable before an alert is sent.
         nodes: Option<Duration> = duration(seconds(1), hours(24)).or_off().or("30s"),
-        /// How long a voter may be without a master.
+        /// How long a voter may be without a master before an alert is sent.
         quorum: Option<Duration> = duration(seconds(1), hours(24)).or_off().or("2m"),
-        /// The minimum wait for a voter that was stopped, and for the other voters after a boot.
+        /// The time allowed for a reboot. Alerts wait at least this long if a voter was stopped
+        /// cleanly, or if this machine has just booted.
         reboot: Duration = duration(seconds(1), hours(24)).or("10m"),
         /// For how many of its intervals a check may have no verdict.
         checks: Option<u32> = count(1, 100).or_off().or("3"),

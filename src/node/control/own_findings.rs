@@ -162,7 +162,7 @@ impl Control {
                 | ObjectionSource::Services
                 | ObjectionSource::MissingServices => return None,
             };
-            let message = format!("{node} is unfit to be master: {}: {why}", source.word());
+            let message = format!("{node} is not eligible to be master: {}: {why}", source.word());
             Some(Finding::risk(Code::HeldBack, message, advice).about(source.word()).because(cause))
         };
         self.fitness.objections().by_source().into_iter().filter_map(finding).collect()

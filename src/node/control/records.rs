@@ -83,7 +83,10 @@ impl Control {
         let archive = match Archive::read(&self.state_dir) {
             Ok(archive) => archive,
             Err(error) => {
-                return send(stream, &refusal(&format!("cannot read the documents: {error}")));
+                return send(
+                    stream,
+                    &refusal(&format!("cannot read the revisions of cluster.yaml: {error}")),
+                );
             }
         };
         let revision = newest.revision;

@@ -403,8 +403,8 @@ pub fn edit_advised(mut report: EditReport, stopping: impl Fn() -> Option<String
 pub fn lines(report: &StatusReport) -> Vec<String> {
     let master = report.master.as_ref().map_or("none", |master| master.id.as_str());
     let mut lines = vec![format!(
-        "status: {}, term {}, master {master} for {} ms ({}); quorum {} of {} needed; document \
-         ({}, {}) revision {}; {} changes of master in {} ms",
+        "status: {}, term {}, master {master} for {} ms ({}); quorum {} of {} needed; \
+         cluster.yaml ({}, {}) revision {}; {} changes of master in {} ms",
         report.role,
         report.term,
         report.since_ms,

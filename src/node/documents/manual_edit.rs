@@ -328,8 +328,8 @@ impl ManualEdits {
     fn report_set_aside(&self, kept: Option<&'static str>) {
         let Some(name) = kept else { return };
         let message = format!(
-            "a manual edit of {} was not proposed, because the document is already at revision {}: \
-             the text is kept in {}",
+            "a manual edit of {} was not proposed, because cluster.yaml is already at revision \
+             {}: the text is kept in {}",
             self.path.display(),
             self.committed.revision,
             self.path.with_file_name(name).display()

@@ -140,7 +140,7 @@ impl DocumentFiles {
             if outcome.is_err() {
                 self.unkept.0.push(document);
             }
-            note("keep the document in the archive", outcome);
+            note("keep cluster.yaml in the archive", outcome);
         }
         let is_done = self.unkept.0.is_empty();
         self.unkept.1 = (!is_done).then(|| Deadline::after(AFTER_FAILURE));
@@ -165,8 +165,8 @@ fn notices_about(directory: &Path) -> Option<FileWatch> {
 
 fn warn_unwatched(error: &io::Error) {
     log::warn!(
-        "cannot watch {FILE}, so manual edits are noticed only at the next change of the document: \
-         {error}"
+        "cannot watch {FILE}, so manual edits are noticed only at the next change of \
+         cluster.yaml: {error}"
     );
 }
 

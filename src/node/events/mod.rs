@@ -152,7 +152,7 @@ pub fn describe(event: &Event) -> DaemonEvent {
         ),
         Event::DocumentCommitted { position, revision } => new(
             Code::DocumentCommitted,
-            format!("document committed at {position}, revision {revision}"),
+            format!("cluster.yaml committed at {position}, revision {revision}"),
         ),
         Event::HandoverBegun { to, reason } => {
             let message = match to {

@@ -46,7 +46,7 @@ const START_AGAIN: Duration = Duration::from_secs(5);
 /// How long the thread sleeps if nothing happens.
 const LOOK_AGAIN: Duration = Duration::from_secs(60);
 /// The objection to this node until its hooks have undone what ran as master.
-const NOT_UNDONE: &str = "hook backup has not undone hook master yet";
+const NOT_UNDONE: &str = "hook backup has not cleaned up after hook master yet";
 /// The objection to this node when `check` still fails after `master` ran again.
 const LOST: &str = "hook check still fails after hook master ran again";
 
@@ -435,9 +435,8 @@ impl RoleHooks {
                     self.driver.report_event(DaemonEvent::new(Code::HookGaveUp, message));
                 }
                 SchedulerAction::UndoneLate => {
-                    let message = "hook backup did not undo mastership in time: it is retried \
-                                   while this daemon runs, and until it succeeds this node is the \
-                                   last choice for master";
+                    let message = "hook backup did not clean up in time: it is retried while this daemon \
+                         runs, and until it succeeds this node is the last choice for master";
                     self.driver
                         .report_event(DaemonEvent::new(Code::HookUndoneLate, message.to_owned()));
                 }
@@ -480,7 +479,7 @@ impl RoleHooks {
             return Some(HookSpec { cmd: self.applied_hooks.before(spec.cmd, &hooks), ..spec });
         }
         let spec = self.spec(id, HookName::Backup, State::Backup, seq).unwrap_or_else(|why| {
-            log::error!("hook backup cannot undo mastership: {why}");
+            log::error!("hook backup cannot clean up: {why}");
             None
         })?;
         self.checked_backup.clone_from(&hooks.backup);

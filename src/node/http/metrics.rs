@@ -178,7 +178,7 @@ impl Measured<'_> {
         let help = "Programs of quorate run --restart that the master lacks.";
         text.one("quorate_programs_missing", Gauge, help, &missing);
         let version = report.committed.version.to_string();
-        let help = "The latest version of the document that is known to be committed.";
+        let help = "The latest version of cluster.yaml that is known to be committed.";
         text.one("quorate_config_version", Gauge, help, &version);
         let revision = report.revision.to_string();
         let help = "The revision of the committed cluster.yaml, which counts its edits.";

@@ -51,7 +51,7 @@ impl JoinService {
         match verdict {
             // The invitation may be in a document that is just being committed.
             Err(JoinRefusal::Untold(_)) if is_behind() => {
-                Err(JoinRefusal::Later("an edit of the document is not committed yet".to_owned()))
+                Err(JoinRefusal::Later("an edit of cluster.yaml is not committed yet".to_owned()))
             }
             verdict => verdict,
         }

@@ -195,7 +195,7 @@ impl KeyRotation {
         }
         let document = self.driver.committed();
         let Some(me) = document.config.members.find(self.driver.name()) else {
-            return Ok(wait("the document does not list this node", Vec::new()));
+            return Ok(wait("cluster.yaml does not list this node", Vec::new()));
         };
         let Some(next) = next else { return self.take_out_old(me, &document) };
         if me.pins().any(|pin| pin == next.pin()) {

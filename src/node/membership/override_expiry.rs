@@ -146,7 +146,7 @@ impl ExpiredOverrides {
         {
             repeated(
                 Level::Info,
-                "maintenance has expired without a master: standing for election".to_owned(),
+                "maintenance has expired without a master: running for election".to_owned(),
             );
             let to = Some(driver.name().clone());
             self.candidacy = Some(driver.ask(ClientRequest::Transfer { to }).1);

@@ -88,7 +88,9 @@ impl DocumentParser {
         };
         match spawn("parse", body) {
             Ok(thread) => self.last = Some(thread),
-            Err(error) => repeated(Level::Warn, format!("dropped a document from {peer}: {error}")),
+            Err(error) => {
+                repeated(Level::Warn, format!("dropped a cluster.yaml from {peer}: {error}"))
+            }
         }
     }
 }

@@ -394,8 +394,8 @@ impl IdentityChecks {
         if self.lock().founded_apart.insert(peer.clone()) {
             let words = format!(
                 "{peer} has a cluster.yaml that does not list this node: it was removed while it \
-                 was away, or founded from another file. If both sides have a master, stop the one \
-                 that is not wanted at once"
+                 was away, or initialized from another file. If both sides have a master, stop the \
+                 one that is not wanted at once"
             );
             self.report(Code::AlarmFoundedTwice, words);
         }
@@ -410,20 +410,21 @@ pub(crate) fn founded_beside(other: &dyn Display, ours: &Lineage, theirs: &Linea
     );
     if theirs.is_founding() {
         return format!(
-            "this cluster was founded twice, from different files, and continues with the file \
-             that {other} has ({places}). This node will not stand or vote"
+            "this cluster was created twice, from different files, and continues with the file \
+             that {other} has ({places}). This node will not vote or run for election"
         );
     }
     format!(
-        "this cluster continues on {other}, and does not list this node ({places}): it was founded \
-         from another file, or removed while it was away. It will not stand or vote"
+        "this cluster continues on {other}, and does not list this node ({places}): it was \
+         initialized from another file, or removed while it was away. It will not vote or run for \
+         election"
     )
 }
 
 /// Why a node is silent beside a voter that cannot tell to which cluster it belongs.
 pub(crate) fn refusal_by_older(voter: &NodeId) -> String {
     format!(
-        "{voter} is running and does not know this node's key: it was founded from another file, \
-         or its cluster has changed since. {JOIN_INSTEAD}"
+        "{voter} is running and does not know this node's key: it was initialized from another \
+         file, or its cluster has changed since. {JOIN_INSTEAD}"
     )
 }

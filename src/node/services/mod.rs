@@ -240,7 +240,7 @@ impl Services {
         }
         if own.services.get(&name).is_none_or(|it| it.digest.is_none()) {
             return Err(format!(
-                "the master, {node}, does not run that service: see `quorate services`"
+                "the master, {node}, does not run that service: see `quorate service list`"
             ));
         }
         state.orders.push(RunnerOrder::Restart(name));

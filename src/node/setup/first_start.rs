@@ -144,7 +144,7 @@ fn create_state(paths: Paths) -> Result<(), Failure> {
             None if token.is_some() => {
                 return Err(invalid(format!(
                     "{CLUSTER} and {JOIN_FILE} are both set, and there is no token yet: name the \
-                     one node that founds the cluster in {FOUNDER}"
+                     one node that creates the cluster in {FOUNDER}"
                 )));
             }
             Some(_) | None => return found(&options.paths, plan, &cluster),

@@ -80,9 +80,9 @@ pub(super) fn found(
     let ClusterConfig { cluster, generation, .. } = *document.config;
     let identity = Identity { cluster, generation, node: plan.settings.id, storage };
     init::settle(directory, Durable::founding(identity, document))?;
-    logger::write_now(&format!("founded cluster {name} ({cluster})"));
+    logger::write_now(&format!("created cluster {name} ({cluster})"));
     let text =
-        format!("This node founded cluster {name} ({cluster}), and will not found another.\n");
+        format!("This node created cluster {name} ({cluster}), and will not create another.\n");
     // node.yaml may be on a read-only volume.
     if let Err(failure) = config_files::create(&marker, &text) {
         logger::write_now(&format!("{failure}; unset {CLUSTER} before this node loses its state"));
@@ -104,9 +104,9 @@ fn check_unused(directory: &StateDir, marker: &Path) -> Result<(), Failure> {
     Err(Failure::new(
         Exit::Config,
         format!(
-            "this node has no state, but {0} shows that it had one: it does not found a second \
-         cluster. Mount its volume, or let it join again with a token. If the old cluster is \
-         gone for good, remove {0}",
+            "this node has no state, but {0} shows that it had one: it does not create a second \
+             cluster. Mount its volume, or let it join again with a token. If the old cluster is \
+             gone for good, remove {0}",
             trace.display()
         ),
     ))

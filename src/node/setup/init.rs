@@ -171,8 +171,9 @@ pub(crate) fn introduce(
         }
         (None, None) => {
             notes.push("put this line under `nodes:` in cluster.yaml".to_owned());
-            notes
-                .push("to found a cluster instead: quorate init --cluster NAME --start".to_owned());
+            notes.push(
+                "to create a cluster instead: quorate init --cluster NAME --start".to_owned(),
+            );
             notes.push(WAY_BACK.to_owned());
             line
         }
@@ -268,15 +269,15 @@ fn found_already(
     if directory.is_locked() {
         identity::spend_storage(directory)?;
     }
-    notes.push("this node already has this document: nothing to do".to_owned());
+    notes.push("this node already has this cluster.yaml: nothing to do".to_owned());
     Ok(CommandOutput { text: String::new(), notes })
 }
 
 fn belongs_already(state: &Durable) -> Failure {
     let message = format!(
-        "this node belongs to cluster {} ({}) already, with another document; use quorate apply to \
-         change a running cluster. This node's state is left as it is, since a second one would \
-         forget its votes",
+        "this node belongs to cluster {} ({}) already, with another cluster.yaml; use quorate \
+         apply to change a running cluster. This node's state is left as it is, since a second one \
+         would forget its votes",
         state.accepted.config.name, state.identity.cluster
     );
     Failure::new(Exit::CannotCreate, message)
@@ -567,7 +568,7 @@ fn fits(voter: &Member, found: &Found, ours: (&Lineage, bool)) -> Result<(), Fai
         Found::Unclear(why) => Err(Failure::new(
             Exit::TryAgain,
             format!(
-                "nothing was founded: {id} at {address} may be running, but does not answer: \
+                "no cluster was created: {id} at {address} may be running, but does not answer: \
                  {why}. If its daemon hangs, stop or restart it, then try again"
             ),
         )),
@@ -596,8 +597,8 @@ fn fits_same(
     }
     if !theirs.lists_you {
         return refused(&format_args!(
-            "this cluster is already running on {id}, and does not list this node; founding it \
-             from this file would create a second cluster. {JOIN_INSTEAD}"
+            "this cluster is already running on {id}, and does not list this node; initializing \
+             this node from this file would create a second cluster. {JOIN_INSTEAD}"
         ));
     }
     if theirs.as_observer && votes {
@@ -616,11 +617,11 @@ fn fits_same(
 /// Why a node with another founding document than `voter` does not start.
 pub(crate) fn other_file(voter: &dyn Display) -> String {
     format!(
-        "{voter} was founded from another file than this node: copy the identical file to all \
+        "{voter} was initialized from another file than this node: copy the identical file to all \
          nodes, and run `quorate init --from` with it where the other one was used"
     )
 }
 
 fn refused(why: &dyn Display) -> Result<(), Failure> {
-    Err(Failure::new(Exit::CannotCreate, format!("nothing was founded: {why}")))
+    Err(Failure::new(Exit::CannotCreate, format!("no cluster was created: {why}")))
 }

@@ -86,9 +86,9 @@ impl CrashedMaster {
             }
         }
         let message = if objections.has(ObjectionSource::Hooks) || self.is_hook_lock_held() {
-            "hook backup has not undone it"
+            "hook backup has not cleaned up"
         } else if objections.has(ObjectionSource::ServiceRunner) {
-            "the service runner has not undone it"
+            "the service runner has not cleaned up"
         } else if has_dead_client && has_orphaned_supervisor() {
             "the supervisor of a killed `quorate run` is alive"
         } else if !leftovers::are_gone(&self.node) {

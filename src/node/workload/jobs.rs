@@ -134,7 +134,7 @@ impl JobSession {
             (SlotState::Closed, _) => record.displacing(claim).map_or(JobVerdict::Done, |slot| {
                 JobVerdict::Refused(format!(
                     "not started: it has a run with another --per, for the time from {} to {}. \
-                     Give all nodes the same --per; quorate jobs forget {} lets it start sooner",
+                     Give all nodes the same --per; quorate job forget {} lets it start sooner",
                     time(slot.from),
                     time(slot.until),
                     claim.job
@@ -156,12 +156,12 @@ impl JobSession {
             (SlotState::Open | SlotState::Running, _) => JobVerdict::Wait,
             (SlotState::Behind(floor), _) => JobVerdict::Refused(format!(
                 "its record has reached {}, far ahead of this node's clock: correct the clock, or \
-                 run quorate jobs forget {} if another node's clock was wrong",
+                 run quorate job forget {} if another node's clock was wrong",
                 time(floor),
                 claim.job
             )),
             (SlotState::NoRoom, _) => JobVerdict::Refused(format!(
-                "the cluster has {JOBS_MAX} jobs already: remove one with quorate jobs forget"
+                "the cluster has {JOBS_MAX} jobs already: remove one with quorate job forget"
             )),
         }
     }

@@ -197,7 +197,8 @@ fn log_progress(living: &Living, names: &str, refused: Option<io::Error>, is_ove
     match refused {
         Some(error) => log::error!(
             "cannot kill processes that an earlier daemon left running as master: {names} \
-             ({error}): kill them by hand; this node will not vote or lead until they have exited"
+             ({error}): kill them by hand; this node will not vote or become master until they \
+             have exited"
         ),
         // These are named below.
         None if !living.has_any() => {}
@@ -213,7 +214,7 @@ fn log_progress(living: &Living, names: &str, refused: Option<io::Error>, is_ove
     if !living.found.unread.is_empty() {
         log::error!(
             "{} processes are blocked in the kernel and may have run as master, such as {}: this \
-             node will not vote or lead until they continue or exit",
+             node will not vote or become master until they continue or exit",
             living.found.unread.len(),
             describe_unread(&living.found.unread[0])
         );

@@ -20,7 +20,7 @@ pub(super) const KEY: Key = TEXT
     .or_mapping(&MAPPING)
     .secrecy(Secrecy::Shown)
     .without("the defaults of its keys")
-    .key("expect", "Conditions on the response. Text stands for `body`.")
+    .key("expect", "Conditions on the response. Plain text is short for `body`.")
     .label("Expected response")
     .help("All conditions that you fill in must hold.");
 const MAPPING: Mapping =
@@ -39,13 +39,13 @@ keys! {
         /// Text that the response or output must contain.
         #[label = "Must contain"]
         pub body: Vec<String> = TEXTS.value(ValueType::Verbatim).or_empty(),
-        /// Text that it must not contain.
+        /// Text that the response or output must not contain.
         #[label = "Must not contain"]
         pub absent: Vec<String> = TEXTS.value(ValueType::Verbatim).or_empty(),
-        /// Regular expressions that it must match.
+        /// Regular expressions that the response or output must match.
         #[label = "Must match the pattern"]
         pub matches: Vec<Pattern> = PATTERNS.or_empty(),
-        /// Regular expressions that it must not match.
+        /// Regular expressions that the response or output must not match.
         #[label = "Must not match the pattern"]
         pub not_matches: Vec<Pattern> = PATTERNS.or_empty(),
         /// JSON pointers into the body, each with a value, a list of values, or the conditions that

@@ -194,7 +194,7 @@ const PROBES: &[ProbeKind] = &[
                 .format("a registered domain")
                 .spelled(Spelling::Host)
                 .since(Release::V0_9)
-                .key("domain", "Asks its registry by RDAP when it expires.")
+                .key("domain", "Looks up the expiry date of a domain at its registry, by RDAP.")
                 .label("Domain expiry")
                 .target("Domain"),
             options: &[DomainKeys::KEYS, NETWORK, PROXY, TRUST, Expiry::KEYS],

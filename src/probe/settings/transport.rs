@@ -27,7 +27,8 @@ const RESOLVERS: Type<Vec<SocketAddr>> =
 pub const DEFAULT_RESOLVERS: Key =
     RESOLVERS.since(Release::V0_9).without("/etc/hosts and /etc/resolv.conf").key(
         "resolvers",
-        "The name servers of checks without their own, and the fallback of contacts.",
+        "The name servers for checks that have no `resolvers` key. Contacts use these servers as \
+         a fallback.",
     );
 
 /// The keys for name resolution, for a proxy, and for TLS.

@@ -60,7 +60,7 @@ export async function loadRevisions() {
     .then(({ tree }) => tree, error => [404, 409].includes(error.status) ? null : Promise.reject(error));
   for (const { revision } of store.revisions.slice(0, revisionsMax).filter(kept => !summaries.has(kept.revision))) {
     const [before, after] = await Promise.all([revision > 1 && treeOf(revision - 1), treeOf(revision)]);
-    summaries.set(revision, before && after ? summary(before, after) : revision > 1 ? 'This node cannot compare it with the previous revision' : 'Founded the cluster');
+    summaries.set(revision, before && after ? summary(before, after) : revision > 1 ? 'This node cannot compare it with the previous revision' : 'Created the cluster');
   }
 }
 

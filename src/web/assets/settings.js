@@ -48,8 +48,8 @@ function contactEntry(contact) {
 }
 
 const uplinkPanel = ({ uplink }) => panel('Uplink', uplink
-  ? h('p', h('a', { href: checkPath(uplink) }, uplink), ' stands for the nodes’ own connection. While it is down, the checks behind it send no alerts of their own.')
-  : h('p.soft', 'None. Choose a check that stands for the nodes’ own connection, and its outage causes one alert in all.'),
+  ? h('p', h('a', { href: checkPath(uplink) }, uplink), ' tests the nodes’ own connection. While it is down, the checks behind it send no alerts of their own.')
+  : h('p.soft', 'None. Choose a check that tests the nodes’ own connection, and its outage causes one alert in all.'),
 may('admin') && action('Edit', editUplink, { about: 'uplink' }));
 
 /** Loads what only this view needs. */

@@ -58,7 +58,9 @@ fn a_word_is_completed_by_what_stands_before_it() {
     assert_eq!(offered(&["wait", "--for", "q"]), set(&["quorum"]));
     assert_eq!(offered(&["completions", ""]), set(&["bash", "zsh", "fish"]));
     assert_eq!(offered(&["man", ""]), set(&["1", "5", "8"]));
-    assert_eq!(offered(&["service", "r"]), set(&["remove", "restart", "run", "runit"]));
+    assert_eq!(offered(&["service", "r"]), set(&["remove", "restart"]));
+    assert_eq!(offered(&["init-files", "r"]), set(&["run", "runit"]));
+    assert_eq!(offered(&["checks", "--w"]), set(&["--watch"]));
     assert_eq!(offered(&["hook", "test", "f"]), set(&["fence"]));
     assert_eq!(offered(&["check", "add", "shop", "ht"]), set(&["http="]));
     assert!(offered(&["explain", ""]).contains("who"));

@@ -492,3 +492,51 @@ fn a_recurring_silence_is_added_once_and_ended_by_the_same_words() {
     ask(node, "silence job --daily 25:00-26:00").refused(65, &["nothing was changed"]);
     ask(node, "silence job --daily 02:00-03:00 --for 1h").refused(2, &["either --for or"]);
 }
+
+#[test]
+fn show_prints_one_entry_without_its_secrets() {
+    let cluster = started(1);
+    let node = &cluster.nodes[0];
+    for line in [
+        "check add list beat=1h token=hunter2hunter2hunter2 group=Acme",
+        "contact add phone ntfy=http://127.0.0.1:1/hunter2 paused=true",
+        "contact add other ntfy=http://127.0.0.1:1/other paused=true",
+        "page add acme group=Acme",
+        "operator add laptop",
+    ] {
+        ask(node, line).printed();
+    }
+    eventually("the check is known", || (ask(node, "checks list").code == 0).then_some(()));
+    for (noun, name, setting) in [
+        ("check", "List", "token: REDACTED-"),
+        ("contact", "Phone", "/REDACTED-"),
+        ("page", "Acme", "name: acme"),
+        ("operator", "Laptop", "name: laptop"),
+        ("node", "Alpha", "id: alpha"),
+    ] {
+        let text = ask(node, &format!("{noun} show {name}")).printed();
+        assert!(text.contains(setting) && !text.contains("hunter2"), "{text}");
+        assert_eq!(report(node, &format!("{noun} show {name}"))["schema"], 1);
+        assert_eq!(ask(node, &format!("{noun} show nothing")).code, 1);
+    }
+    assert_eq!(report(node, "pages")["checks"], json!(["list"]));
+}
+
+#[test]
+fn the_name_of_a_node_is_accepted_in_another_case_except_for_its_removal() {
+    let cluster = started(3);
+    let node = &cluster.nodes[0];
+    eventually("bravo takes over", || (ask(node, "transfer Bravo").code == 0).then_some(()));
+    for line in [
+        "wait --for master=BRAVO",
+        "node set Charlie priority=7",
+        "standby Charlie",
+        "node rm Charlie",
+    ] {
+        ask(node, line).printed();
+    }
+    eventually("charlie has changed", || {
+        let charlie = report(node, "node charlie")["nodes"][0].take();
+        (charlie["priority"] == 7 && charlie["standby"] == true).then_some(())
+    });
+}

@@ -66,7 +66,7 @@ fn an_operator_queries_and_changes_a_cluster_and_appears_in_its_history() {
     let mut cluster = with_master(3);
     let anna = Desk::of(&cluster, "anna", "admin");
     anna.until("charlie", "transfer bravo", 0);
-    anna.until("bravo", "is-master", 0);
+    anna.until("Bravo", "is-master", 0);
     assert_eq!(anna.ask("alpha", "is-master").code, 1);
     assert_eq!(anna.ask(&cluster.nodes[1].address, "master").printed(), "bravo\n");
     let doctor = anna.ask("alpha", "doctor").stdout;
@@ -120,7 +120,17 @@ fn any_node_answers_for_the_cluster_but_not_for_another_node() {
 fn each_permission_allows_its_own_commands_and_no_more() {
     let cluster = with_master(2);
     let [reader, runner] = ["read", "operate"].map(|it| Desk::of(&cluster, it, it));
-    for line in ["node list", "show", "events", "history", "key show", "wait --for master"] {
+    for line in [
+        "node list",
+        "node show bravo",
+        "operator show read",
+        "pages",
+        "show",
+        "events",
+        "history",
+        "key show",
+        "wait --for master",
+    ] {
         reader.ask("alpha", line).printed();
     }
     let (master, _) = cluster.settles();

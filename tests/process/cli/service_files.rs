@@ -31,7 +31,7 @@ const FILES: [(&str, &str, u32, &str); 14] = [
 ];
 
 fn service(words: &[&str]) -> Outcome {
-    run(&[], [QUORATE, "service"].iter().chain(words))
+    run(&[], [QUORATE, "init-files"].iter().chain(words))
 }
 
 fn shipped(name: &str) -> String {
@@ -60,7 +60,7 @@ fn service_writes_every_file_to_its_place_with_its_mode_and_nothing_else() {
     let place = tempfile::tempdir().unwrap();
     let mut written = Vec::new();
     for kind in ["openrc", "runit", "systemd", "run"] {
-        let line = ["-c", "umask 077; exec \"$@\"", "sh", QUORATE, "service", kind, "--root"];
+        let line = ["-c", "umask 077; exec \"$@\"", "sh", QUORATE, "init-files", kind, "--root"];
         let root = place.path().to_str().unwrap();
         let outcome = run(&[], ["sh"].iter().chain(&line).chain(&[root]));
         assert_eq!(outcome.stderr, "", "only on this machine there is a next step");
@@ -184,7 +184,6 @@ fn an_order_ends_the_pause_that_runit_makes_after_a_failure_that_needs_a_person(
 #[test]
 fn service_refuses_what_it_cannot_do_and_says_why() {
     service(&[]).refused(2, &["openrc", "runit", "systemd"]);
-    service(&["list"]).refused(2, &["`quorate services`"]);
     service(&["upstart"]).refused(2, &["openrc", "runit", "systemd"]);
     service(&["runit", "--binary", "quorate"]).refused(2, &["--binary quorate", "absolute path"]);
     service(&["runit", "--binary", "/a b"]).refused(2, &["--binary /a b"]);

@@ -218,5 +218,5 @@ fn a_slot_that_a_run_of_another_length_covers_says_why_it_does_not_start() {
     assert_eq!(stage.run("alpha", &ONE_SLOT, &["false"]).code, 0);
     stage
         .run("alpha", &["--once", "invoices"], &["true"])
-        .refused(75, &["another --per", "quorate jobs forget invoices"]);
+        .refused(75, &["another --per", "quorate job forget invoices"]);
 }

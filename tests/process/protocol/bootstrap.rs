@@ -133,7 +133,8 @@ fn two_new_nodes_found_no_second_cluster_beside_the_one_that_runs() {
     for name in ["bravo", "charlie"] {
         let node = cluster.node(name);
         let refused = node.ask(&["init", "--from", three.to_str().unwrap()]);
-        refused.refused(73, &["nothing was founded", "on alpha", "quorate invite", "quorate join"]);
+        refused
+            .refused(73, &["no cluster was created", "on alpha", "quorate invite", "quorate join"]);
         assert!(!node.state().join("state").exists());
         let token = cluster.node("alpha").ask(&["invite"]).printed();
         cluster.node(name).ask(&["join", token.trim()]).printed();
@@ -169,7 +170,7 @@ fn a_node_that_the_cluster_lists_as_an_observer_is_not_founded_as_a_voter() {
     add_observers(&mut cluster, &["bravo"]);
     let bravo = cluster.node("bravo");
     let refused = bravo.ask(&["init", "--from", three.to_str().unwrap()]);
-    refused.refused(73, &["nothing was founded", "on alpha", "as an observer", "quorate join"]);
+    refused.refused(73, &["no cluster was created", "on alpha", "as an observer", "quorate join"]);
     assert!(!bravo.state().join("state").exists());
     let token = cluster.node("alpha").ask(&["invite"]).printed();
     cluster.node("bravo").ask(&["join", token.trim()]).printed();
@@ -187,14 +188,18 @@ fn a_node_that_was_founded_alone_stays_silent_beside_a_cluster_that_came_further
     cluster.node("alpha").start();
     eventually("alpha says why it is silent", || {
         let report = told(cluster.node("alpha"))?;
-        report.doubts.iter().any(|doubt| doubt.contains("founded")).then_some(())
+        report
+            .doubts
+            .iter()
+            .any(|doubt| doubt.contains("this cluster") && doubt.contains("file"))
+            .then_some(())
     });
     assert_ne!(cluster.node("alpha").ask(&["is-master"]).code, 0);
     assert_eq!(cluster.node(&master).ask(&["is-master"]).code, 0);
     let events = cluster.node("alpha").ask(&["events"]).printed();
-    assert!(events.contains("founded twice") && !events.contains("elected"), "{events}");
+    assert!(events.contains("created twice") && !events.contains("elected"), "{events}");
     cluster.stop("alpha");
-    cluster.node("alpha").fail_to_start().refused(78, &["founded twice", "init --renew"]);
+    cluster.node("alpha").fail_to_start().refused(78, &["created twice", "init --renew"]);
 }
 
 /// alpha leads alone, and is cut off while the others are founded and started: they learn of it
@@ -218,7 +223,11 @@ fn a_cluster_that_was_founded_beside_an_older_one_ends_when_they_meet() {
     for name in ["bravo", "charlie"] {
         eventually(&format!("{name} says why it is silent"), || {
             let report = told(cluster.node(name))?;
-            report.doubts.iter().any(|doubt| doubt.contains("founded")).then_some(())
+            report
+                .doubts
+                .iter()
+                .any(|doubt| doubt.contains("this cluster") && doubt.contains("file"))
+                .then_some(())
         });
     }
     eventually("alpha leads again", || {

@@ -13,7 +13,6 @@ use quorate_cli::commands::run::{Containment, Ending, RunOptions, WaitLimit};
 use quorate_cli::commands::wait::WaitCondition;
 use quorate_cli::help;
 use quorate_cli::parse::{self, Invocation};
-use quorate_cli::terminal::style::Style;
 use quorate_cli::timing::Preset;
 use quorate_config::settings::hooks::HookName;
 use quorate_config::wire::run_session::RunWhile;
@@ -201,7 +200,7 @@ fn a_socket_path_that_no_system_takes_is_refused() {
 #[test]
 fn help_is_given_wherever_it_is_asked_for() {
     for line in ["--help", "-h", "help"] {
-        assert_eq!(output(line), with_paths(&help::overview(Style::PLAIN)), "{line}");
+        assert_eq!(output(line), with_paths(&help::overview()), "{line}");
     }
     for line in ["status --help", "status -h", "help status", "--help status"] {
         assert_eq!(output(line), help::explain("status").unwrap(), "{line}");
@@ -271,28 +270,19 @@ fn what_makes_no_sense_is_refused() {
 
 #[test]
 fn the_table_describes_every_command_and_the_overview_shows_it() {
-    let overview = help::overview(Style::PLAIN);
+    let overview = output("help --all");
     for topic in commands::all().filter(|topic| topic.group != CommandGroup::Internal) {
         assert!(overview.contains(&format!("\n  {:<18} {}\n", topic.name, topic.summary)));
         assert_eq!(output(&format!("{} --help", topic.name)), with_paths(&help::page(topic)));
     }
 }
 
-const TERMINAL: Style = Style { size: Some((80, 24)), ..Style::PLAIN };
-
 #[test]
-fn a_terminal_gets_the_first_day_on_its_first_screen_and_the_names_of_all_others() {
-    let overview = help::overview(TERMINAL);
-    let (first, others) = overview.split_once("Other commands").unwrap();
-    let listed = first.lines().filter_map(|line| line.strip_prefix("  ")?.split("  ").next());
-    assert_eq!(listed.collect::<Vec<_>>(), help::FIRST_DAY);
-    let lists = others.lines().filter_map(|line| line.get(21..));
-    let names: Vec<&str> = lists.flat_map(|list| list.split(',')).map(str::trim).collect();
-    for topic in commands::all().filter(|topic| topic.group != CommandGroup::Internal) {
-        let count = names.iter().chain(&help::FIRST_DAY).filter(|it| **it == topic.name).count();
-        assert_eq!(count, 1, "{}", topic.name);
-    }
-    assert!(overview.lines().count() <= 52, "{overview}");
+fn the_short_overview_has_about_twenty_commands_and_points_to_the_others() {
+    let overview = output("--help");
+    let listed = commands::all().filter(|it| overview.contains(&format!("\n  {}  ", it.name)));
+    assert!((20..=22).contains(&listed.count()), "{overview}");
+    assert!(overview.contains("quorate help --all"), "{overview}");
 }
 
 #[test]
@@ -313,7 +303,7 @@ fn the_help_of_every_command_begins_with_examples_of_it_that_the_parser_accepts(
 
 #[test]
 fn help_fits_80_columns_and_is_ascii() {
-    let pages = commands::all().map(help::page).chain([Style::PLAIN, TERMINAL].map(help::overview));
+    let pages = commands::all().map(help::page).chain([help::overview(), help::full_overview()]);
     for line in pages.flat_map(|page| page.lines().map(str::to_owned).collect::<Vec<_>>()) {
         assert!(line.len() <= 80 && line.is_ascii(), "{line}");
     }

@@ -88,7 +88,7 @@ fn what_holds_for_a_while_may_say_how_long() {
             "maintenance off --for 1h",
             "maintenance off --stop",
             "online bravo --for 1h",
-            "node",
+            "key",
             "node set bravo",
             "node set bravo prority=7",
             "node set bravo priority",

@@ -108,7 +108,7 @@ fn a_file_of_checks_may_refer_to_committed_ones_and_keeps_its_line_numbers() {
 #[test]
 fn an_incomplete_or_contradictory_command_is_a_usage_error() {
     let lines = [
-        "check shop",
+        "check test",
         "check add http=http://a.test",
         "check add a expect=b expect.body=c",
         "check add a command=/bin/x~'a~b'",
@@ -122,7 +122,7 @@ fn an_incomplete_or_contradictory_command_is_a_usage_error() {
         "report --month 2026-13",
     ];
     assert_snapshot_of_cases("usage/monitoring", lines.map(|line| (line, read(line).unwrap_err())));
-    assert_eq!(read("check --now add"), Ok("check"));
+    assert_eq!(read("check --now add"), Ok("check test"));
 }
 
 #[test]

@@ -1,10 +1,10 @@
 //! contrib/doc/commands.md, generated from the tables of commands and exit codes:
 //! `UPDATE_DOCUMENTS=1 cargo test cli::reference`.
 
-use quorate_cli::command::{CommandSpec, Flag, GLOBAL_FLAGS};
-use quorate_cli::commands;
+use quorate_cli::command::{CommandSpec, Flag, GLOBAL_FLAGS, SHARED_EXITS};
 use quorate_cli::help::GROUP_TITLES;
 use quorate_cli::terminal::width::wrapped;
+use quorate_cli::{alias, commands};
 use quorate_config::wire::codes;
 
 use crate::support::generated::assert_written;
@@ -15,6 +15,8 @@ show the same. Results go to standard output, messages to standard error. `--jso
 that [json.md](json.md) describes. Times are written like 250ms, 5s, 2m or 1h.";
 
 const RUN_EXITS: &str = "\
+Every command can exit with 0 or 2. Each command below lists its other codes, and explains a code \
+only if it has a special meaning there. \
 `quorate run` exits with its program's own code, or with 128 and the number of the signal that \
 ended it.";
 
@@ -46,8 +48,11 @@ fn command(command: &CommandSpec) -> String {
         prose(&sentence(command.summary)),
         command.examples
     );
-    if !command.about.is_empty() {
-        text += &format!("\n{}\n", prose(&command.about.replace('\n', " ")));
+    for paragraph in command.about.split_terminator("\n\n") {
+        let is_list = paragraph.starts_with("- ");
+        let lines =
+            if is_list { paragraph.to_owned() } else { prose(&paragraph.replace('\n', " ")) };
+        text += &format!("\n{lines}\n");
     }
     if !command.flags.is_empty() {
         text += &flags(command.flags);
@@ -55,8 +60,14 @@ fn command(command: &CommandSpec) -> String {
     if !command.exits.is_empty() {
         let mut exits = command.exits.to_vec();
         exits.sort_unstable();
-        let rows = exits.iter().map(|(code, means)| format!("| {code} | {} |\n", cell(means)));
-        text += &format!("\n| exit code | meaning |\n|---|---|\n{}", rows.collect::<String>());
+        let codes = exits.iter().map(|exit @ (code, means)| match SHARED_EXITS.contains(exit) {
+            true => code.to_string(),
+            false => format!("{code} ({})", means.trim_end_matches("; see the message")),
+        });
+        text += &format!(
+            "\n{}\n",
+            prose(&format!("Exit codes: {}.", codes.collect::<Vec<_>>().join(", ")))
+        );
     }
     text
 }
@@ -82,6 +93,8 @@ fn page() -> String {
     }
     page += &format!("\n{}\n", prose(RUN_EXITS));
     page += &format!("\n## Flags of every command\n{}", flags(GLOBAL_FLAGS));
+    page += &format!("\n## Other names\n\n{}\n\n| name | meaning |\n|---|---|\n", alias::RULES);
+    page.extend(alias::described().iter().map(|(name, means)| format!("| `{name}` | {means} |\n")));
     for (group, title) in GROUP_TITLES {
         page += &format!("\n## {title}\n");
         let topics = commands::all().filter(|topic| topic.group == *group);

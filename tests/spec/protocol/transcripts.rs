@@ -70,7 +70,7 @@ fn played(text: &str, seed: u64) -> Result<Vec<Piece>, String> {
                     scene.settle();
                 }
             }
-            let scene = scene.as_mut().ok_or("found a cluster first")?;
+            let scene = scene.as_mut().ok_or("create a cluster first")?;
             scene
                 .play(&step, words)
                 .map_err(|why| format!("{why}; until then:\n{}", tail(scene)))?;
@@ -159,7 +159,7 @@ fn an_unknown_step_a_log_without_steps_and_a_wrong_expectation_are_refused() {
     for (steps, complaint) in [
         ("found 3 voters\ndance", "unknown step `dance`"),
         ("found 3 voters\ncut a - x", "unknown step `cut a - x`"),
-        ("run 1 s", "found a cluster first"),
+        ("run 1 s", "create a cluster first"),
         ("found 3 voters\nexpect a acts", "not so: expect a acts"),
         ("found 3 voters\nisolate a\nrun until a acts", "never came to be: run until a acts"),
     ] {

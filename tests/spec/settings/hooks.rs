@@ -61,7 +61,7 @@ fn every_word_of_the_choices_is_read() {
 fn a_command_is_a_list_of_words_and_begins_with_a_whole_path() {
     let cases = [
         ("{master: /hooks/m}", "2:17: `master` must be a list, but is text"),
-        ("{master: /hooks/m a}", "write it as a list of words: [\"/hooks/m\", \"a\"]"),
+        ("{master: /hooks/m a}", "write it as a list of arguments: [\"/hooks/m\", \"a\"]"),
         ("{master: []}", "2:17: `master` names no program"),
         ("{master: [hooks/m]}", "2:18: item 1 is `hooks/m`, which is not an absolute path"),
         ("{master: [/hooks/m, 5]}", "2:28: item 2 must be text, but is a number"),
@@ -73,7 +73,7 @@ fn a_command_is_a_list_of_words_and_begins_with_a_whole_path() {
         assert!(refusal(text).contains(words), "{}", refusal(text));
     }
     let long = format!("{{master: [/m{}]}}", ", a".repeat(64));
-    assert!(refusal(&long).contains("more than 64 words"));
+    assert!(refusal(&long).contains("more than 64 arguments"));
     let large = format!("{{master: [/m, \"{}\"]}}", "a".repeat(8_192));
     assert!(refusal(&large).contains("longer than 8192 bytes"));
 }

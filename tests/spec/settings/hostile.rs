@@ -134,7 +134,7 @@ fn a_syntax_error_says_where_and_why() {
     assert_refused("a: b: c\n", "1:5", &["not valid YAML: mapping values", "in quotes"]);
     assert_refused("a: [1, 2\nb: 3\n", "2:2", &["not valid YAML", "close the bracket"]);
     assert_refused("a: 'x\n", "2:1", &["unexpected end of stream", "close the quote"]);
-    assert_refused("- a\n", "1:1", &["the document must be a mapping, but is a list"]);
+    assert_refused("- a\n", "1:1", &["the file must be a mapping, but is a list"]);
     assert_refused("é: {ü: @}\n", "1:8", &["cannot start any token"]);
 }
 

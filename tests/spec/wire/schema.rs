@@ -27,7 +27,7 @@ fn every_command_with_json_has_its_row_on_the_page() {
     let shown = commands::all().filter(|topic| topic.group != CommandGroup::Internal);
     let mut commands = 0;
     for topic in shown.filter(|topic| topic.flag("json").is_some()) {
-        let name: Vec<&str> = topic.name.split(' ').collect();
+        let name = crate::support::schema::regular(&topic.name.split(' ').collect::<Vec<_>>());
         let is_own = |words: &[String]| words.iter().zip(&name).all(|(word, own)| word == own);
         let has_row = rows().iter().any(|(words, _)| words.len() >= name.len() && is_own(words));
         assert!(has_row, "{}", topic.name);

@@ -39,6 +39,7 @@ pub(crate) fn schema() -> Value {
         generator.subschema_for::<wire::jobs::JobsReport>(),
         generator.subschema_for::<wire::web::WebReport>(),
         generator.subschema_for::<quorate_monitor::commands::contacts::ContactReport>(),
+        generator.subschema_for::<quorate_monitor::commands::pages::PageReport>(),
         generator.subschema_for::<formats::ChecksReport>(),
         generator.subschema_for::<formats::CheckDetailReport>(),
         generator.subschema_for::<formats::ProbesReport>(),

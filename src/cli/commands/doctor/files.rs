@@ -20,7 +20,7 @@ pub(super) fn not_set_up(facts: &Facts) -> Option<Finding> {
     }
     let config = facts.files.iter().find(|file| file.purpose == Purpose::Config)?;
     let message = format!("no node is set up here: {} does not exist", config.path.display());
-    let advice = "as root, found a cluster with quorate init --cluster NAME --start, or join one \
+    let advice = "as root, create a cluster with quorate init --cluster NAME --start, or join one \
                   with quorate join TOKEN --start";
     Some(Finding::new(Weight::Problem, Code::DaemonDown, message, advice))
 }
@@ -156,7 +156,7 @@ pub(super) fn state_line(facts: &Facts) -> Option<String> {
     let state = start.state.as_ref().ok()?;
     let dead_after = u64::try_from(state.timing.dead_after().as_millis()).unwrap_or(u64::MAX);
     Some(format!(
-        "state of {}, cluster {}: term {}, document revision {}, dead_after {}",
+        "state of {}, cluster {}: term {}, cluster.yaml revision {}, dead_after {}",
         state.node,
         state.cluster,
         state.term,

@@ -201,7 +201,7 @@ fn machine(facts: &Facts, report: &FactsReport) -> Vec<String> {
         ),
         format!("limits: {} open files, {locked} locked memory", limit(report.files_max)),
         format!(
-            "listens on {}; the document has {}",
+            "listens on {}; cluster.yaml has {}",
             report.listens,
             report.address.as_deref().unwrap_or("no entry for this node")
         ),

@@ -22,11 +22,13 @@ const BEYOND_ELECTIONS: u64 = 1 << 16;
 pub(super) const FENCE_CHECK: CommandSpec = CommandSpec {
     operand: Operand::OneOrTwo("FILE", "TERM"),
     flags: &[option("timeout", "TIME", "time limit for the lock (default 30s)")],
-    about: "Stores the highest term seen in FILE; from then on every lower one is stale.\n\
-            TERM is that of the mastership that wants to write, by default $QUORATE_TERM.\n\
-            It needs no daemon and no configuration. Write only if it exits with 0,\n\
-            whatever it prints. FILE.lock beside FILE belongs to it: keep both. See\n\
-            fencing.md for its guarantees and limits.",
+    about: "Protects a resource from a former master. A term is a number that grows with\n\
+            each new master. The command stores the highest term that it has seen in FILE,\n\
+            and rejects every lower term as stale. TERM is the term of the master that\n\
+            wants to write, by default $QUORATE_TERM. Write only if the command exits with\n\
+            0, whatever it prints.\n\n\
+            The command needs no daemon and no configuration. Keep both FILE and\n\
+            FILE.lock. See fencing.md for the guarantees and limits.",
     exits: &[
         (1, "stale: a higher term was seen"),
         (65, "FILE does not contain a term, or is not a regular file"),
@@ -95,7 +97,8 @@ pub fn check(
 fn beyond(highest: Term) -> String {
     format!(
         ". The higher term comes from a forced recovery. If that was a mistake and has been \
-         undone, set `term: {highest}` with `quorate edit`: the next master then has a higher one"
+         corrected, set `term: {highest}` with `quorate edit`: the next master then has a higher \
+         one"
     )
 }
 

@@ -240,12 +240,12 @@ impl<'a> JobClient<'a> {
             }
             Err(ClientError::Refused(why)) if why == SLOT_STARTED => format!(
                 "a master has started the run of {slot}, but this node has not seen it end within \
-                 {wait}; quorate jobs on the master shows the result"
+                 {wait}; quorate job list on the master shows the result"
             ),
             Err(error) => format!(
                 "it is unknown whether the run of {slot} has started: this node has seen no start \
-                 within {wait}, and no master confirms that ({error}); quorate jobs on the master \
-                 shows the result"
+                 within {wait}, and no master confirms that ({error}); quorate job list on the \
+                 master shows the result"
             ),
         };
         self.refuse(&message, Exit::TryAgain.code())

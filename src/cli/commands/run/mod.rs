@@ -66,34 +66,39 @@ pub(super) const RUN: CommandSpec = CommandSpec {
         option("per", "TIME", "with --once: the length of a slot (default 1m)"),
         switch("again", "with --once: start an interrupted run anew"),
     ],
-    about: "Starts CMD as soon as this node is master. When mastership ends for any\n\
-            reason, CMD gets a SIGTERM, and all its descendants are dead before another\n\
-            node can be master, even if this daemon is killed or hangs. The time for that\n\
-            is `stop` in cluster.yaml. CMD must stay in the foreground: when it ends, its\n\
-            remaining descendants are killed. Its environment has QUORATE_TERM (the\n\
-            fencing token), QUORATE_NODE, _CLUSTER, _CLUSTER_ID, _MASTER, _ROLE,\n\
-            _LEASE_MS, _SOCKET and _VERSION, and it inherits your open files, as with\n\
-            env(1). Signals are forwarded to it; a second SIGTERM kills it. Ctrl-Z does\n\
-            not suspend it, and signals that nohup(1) ignores stay ignored. Containers and\n\
-            services that another process starts for it are not stopped.\n\
-            CMD runs in a control group of its own, in which the kernel finds and kills\n\
-            all its processes. If none can be created, there is a warning, and the daemon\n\
-            finds the remaining processes if both processes of this run are killed at\n\
-            once; with --contain=require nothing is run.\n\
-            In a transfer, failback or shutdown the master keeps its lease for --grace.\n\
-            With --restart the pauses grow from 0.1 s to 30 s. After five failures in a\n\
-            row, each within 10 s of the start, mastership is handed over, and this node\n\
-            does not run for election for a minute, later for up to ten. With --while\n\
-            backup CMD runs while this node follows a master and has a quorum, and ends\n\
-            when that changes; no lease waits for it, and it is killed 2 s after SIGTERM,\n\
-            or after --grace (1 m at most).\n\
-            With --once the same cron line on every node starts CMD once for each slot:\n\
-            the minute, or the period of --per, in which the line fired, in UTC. The\n\
-            master runs it. The other nodes wait until it has started, and exit with 0;\n\
-            after --wait (default 10m) they report the slot as missed. A planned end of\n\
-            mastership lets CMD run on for --grace (default 90s). With --again they wait\n\
-            until it has ended, and the next master repeats an interrupted run, twice at\n\
-            most. CMD also gets QUORATE_JOB and QUORATE_SLOT. See quorate jobs.",
+    about: "Starts CMD as soon as this node is master. For a program that should always\n\
+            run on the master, `quorate service add` is simpler.\n\n\
+            When mastership ends, CMD gets a SIGTERM. All its descendants are dead before\n\
+            another node can be master, even if this daemon is killed or hangs. `stop` in\n\
+            cluster.yaml limits the time for stopping. In a transfer, failback or\n\
+            shutdown, the master keeps its lease for --grace.\n\n\
+            CMD must stay in the foreground: when CMD ends, its remaining descendants are\n\
+            killed. Containers and services that another process starts for CMD are not\n\
+            stopped. The environment has QUORATE_TERM (the fencing token), QUORATE_NODE,\n\
+            _CLUSTER, _CLUSTER_ID, _MASTER, _ROLE, _LEASE_MS, _SOCKET and _VERSION. CMD\n\
+            inherits your open files, as with env(1). Signals are forwarded to CMD, and a\n\
+            second SIGTERM kills it. Ctrl-Z does not suspend CMD, and signals that\n\
+            nohup(1) ignores stay ignored.\n\n\
+            CMD runs in its own control group, so that the kernel can kill all its\n\
+            processes. If no control group can be created, you get a warning; the daemon\n\
+            then searches for leftover processes if both processes of this command are\n\
+            killed at once. With --contain=require, CMD never runs without a control\n\
+            group.\n\n\
+            With --restart, the pause before a restart grows from 0.1 s to 30 s. After\n\
+            five failures in a row, each within 10 s of the start, mastership is handed\n\
+            over. This node then does not run for election for one minute, and after\n\
+            further failures for up to ten minutes.\n\n\
+            With --while backup, CMD runs while this node follows a master and has a\n\
+            quorum. No lease waits for CMD to stop. CMD is killed 2 s after SIGTERM, or\n\
+            after --grace (1 m at most).\n\n\
+            With --once, put the same cron entry on every node. The master starts CMD once\n\
+            for each slot. A slot is the minute, or the period of --per, in which cron ran\n\
+            the entry, in UTC. The other nodes wait until CMD has started, and exit with\n\
+            0. After --wait (default 10m) they report the slot as missed. A planned end of\n\
+            mastership lets CMD continue for --grace (default 90s). With --again, the\n\
+            other nodes wait until CMD has ended, and the next master repeats an\n\
+            interrupted run, twice at most. CMD also gets QUORATE_JOB and QUORATE_SLOT.\n\
+            See `quorate job list`.",
     exits: &[
         UNREACHABLE,
         (75, "mastership lost or elsewhere, daemon too busy, or job not completed"),
@@ -407,7 +412,7 @@ impl<'a> RunClient<'a> {
         if role == RunWhile::Master {
             let action = match self.step_down(away) {
                 Ok(()) => format!(
-                    "giving mastership away; this node will not stand for {} s",
+                    "giving mastership away; this node will not run for election for {} s",
                     away.as_secs()
                 ),
                 Err(why) => format!("{why}; trying again in {} s", RESTARTS.max.as_secs()),

@@ -105,8 +105,8 @@ codes! {
              explain, and edit the file again.";
         HandEditInvalid = "hand-edit-invalid" [warning]:
             "cluster.yaml was edited in this node's state directory, and is not valid.",
-            "Fix the line in the message and save again. Until then the committed document stays \
-             in force.";
+            "Fix the line in the message and save again. Until then the committed cluster.yaml \
+             stays in force.";
         HandEditSetAside = "hand-edit-set-aside" [warning]:
             "cluster.yaml was edited in this node's state directory, but another edit was \
              committed first.",
@@ -152,7 +152,7 @@ codes! {
             "Nothing; if the message says that it cannot be removed, remove it with quorate edit.";
         JobFailed = "job-failed" [warning]:
             "A job of quorate run --once exited with another code than 0.",
-            "Read its output, which cron mails on the node that ran it. See quorate jobs.";
+            "Read its output, which cron mails on the node that ran it. See quorate job list.";
         JobInterrupted = "job-interrupted" [warning]:
             "A job was stopped or lost its master before it recorded a result. It may have done \
              part or all of its work.",
@@ -222,7 +222,8 @@ codes! {
             "A member supports no version of the node protocol that this release supports.",
             "Run releases that share a version on all nodes: see upgrade.md.";
         TwoInstancesOver = "two-instances-over":
-            "One of two processes with the same node key has ended; the other one counts again.",
+            "One of two processes with the same node key has ended; the remaining process can \
+             vote again.",
             "Make sure that the remaining one is the right one, and find out why there were two.";
         EventsLost = "events-lost" [warning, no_history]:
             "`lost` events are missing here: the client read too slowly or, in the history, they \
@@ -253,14 +254,14 @@ codes! {
     "event", "Events of monitoring" {
         CheckDown = "check-down" [warning]:
             "An incident was opened: enough nodes report a check as down.",
-            "`quorate checks NAME` shows the result of each node. `quorate ack NAME` stops \
+            "`quorate check show NAME` shows the result of each node. `quorate ack NAME` stops \
              reminders.";
         CheckUp = "check-up":
             "An incident was closed: its check is up again, or was removed or paused.",
             "Nothing; `quorate incidents` lists it.";
         CheckWarning = "check-warning" [warning]:
             "A warning was opened: a target works, but is slow, or will soon stop working.",
-            "`quorate checks NAME` shows the reason. An outage is still reported.";
+            "`quorate check show NAME` shows the reason. An outage is still reported.";
         CheckWarningOver = "check-warning-over":
             "A warning was closed: its cause is gone, or its check was removed or paused.",
             "Nothing; `quorate incidents` lists it.";
@@ -273,7 +274,7 @@ codes! {
         CheckUnwatched = "check-unwatched" [warning]:
             "An incident was opened: no node has been able to evaluate a check for several \
              intervals.",
-            "`quorate check NAME --now` shows why. Its target may be down.";
+            "`quorate check test NAME` shows why. Its target may be down.";
         CheckWatched = "check-watched":
             "An incident was closed: a check is evaluated again, or was removed or paused.",
             "Nothing; `quorate incidents` lists it.";
@@ -289,23 +290,25 @@ codes! {
             "`quorate status` shows which voters are missing. The next master sends the recovery.";
         ProbeUnusable = "probe-unusable" [warning]:
             "This node cannot run a probe, and so has no vote on that check.",
-            "Follow the event's message; `quorate check NAME --now` tries again.";
+            "Follow the event's message; `quorate check test NAME` tries again.";
         NodeIsolated = "node-isolated" [warning]:
-            "A node reaches none of its targets, although the others do. It has no vote on checks.",
+            "A node reaches none of its targets, although the other nodes reach them. Its results \
+             are ignored.",
             "Check the uplink and the name servers of that node. If it is master: quorate \
              step-down.";
         NodeIsolatedOver = "node-isolated-over":
-            "A node that reached none of its targets no longer counts as isolated.",
+            "A node that reached none of its targets is no longer isolated, so its results are \
+             used again.",
             NOTHING;
         DeliveryFailed = "delivery-failed" [warning]:
             "A message did not reach a contact. It will be retried.",
-            "Fix the error in the message, then test it: quorate notify test CONTACT.";
+            "Fix the error in the message, then test it: quorate contact test CONTACT.";
         DeliveryResumed = "delivery-resumed":
             "Messages reach a contact again.",
             NOTHING;
         DeliveryGivenUp = "delivery-given-up" [warning]:
             "Messages for a contact were dropped, or went to its `otherwise`.",
-            "`quorate incidents` shows what it has missed.";
+            "`quorate incidents` shows which alerts the contact has missed.";
         MonitoringFailed = "monitoring-failed" [warning]:
             "This node cannot read the checks or the incident record, or cannot commit that \
              record.",
@@ -315,12 +318,13 @@ codes! {
     "alarm", "Alarms: events that need attention" {
         AlarmRolledBack = "alarm-rolled-back" [alarm]:
             "A node's disk holds older state than others have seen on it: an old snapshot, image \
-             or backup was restored. The node has lost votes that it gave, so it no longer counts.",
+             or backup was restored. The node has lost votes that it gave, so it may no longer \
+             vote.",
             "Run quorate init --renew on that node, and pass the line that it prints to \
              quorate node add; see disaster.md.";
         AlarmTwoInstances = "alarm-two-instances" [alarm]:
             "Two processes use the same node key: a machine or directory was cloned, and both \
-             copies run. Neither counts until one of them is gone.",
+             copies run. The node's vote is ignored until one copy is gone.",
             "Stop the copy and do not start it again with that state; the message has both \
              addresses.";
         AlarmRecoveredElsewhere = "alarm-recovered-elsewhere" [alarm]:
@@ -331,12 +335,12 @@ codes! {
             "Decide at once which of the two clusters is right: both may have a master. See \
              disaster.md.";
         AlarmFoundedTwice = "alarm-founded-twice" [alarm]:
-            "A node of this cluster uses a document that does not list this node: the two were \
-             initialized from different files, or this node was removed while it was away. Of two \
-             that were initialized separately, the one that has made less progress stops taking \
-             part.",
-            "Run quorate init --renew on each node that stopped taking part, quorate invite on one \
-             of the others, and quorate join on the renewed ones.";
+            "A node of this cluster uses a cluster.yaml that does not list this node: the two \
+             were initialized from different files, or this node was removed while it was away. If \
+             the nodes were initialized separately, the node that has made less progress stops \
+             taking part.",
+            "Run quorate init --renew on each node that stopped taking part, quorate invite on a \
+             working node, and quorate join on each renewed node.";
         AlarmStorageFailed = "alarm-storage-failed" [alarm]:
             "The disk lost a write of this node's state, or may have. The node no longer votes or \
              acknowledges anything.",
@@ -355,8 +359,8 @@ codes! {
             "A peer's term is implausibly far ahead, and is ignored.",
             "Check that node's disk: its state is damaged or forged.";
         AlarmPositionConflict = "alarm-position-conflict" [alarm]:
-            "Two nodes have different documents with the same position: they were initialized from \
-             different files, or one is damaged or was restored.",
+            "Two nodes have different versions of cluster.yaml with the same position: they were \
+             initialized from different files, or one is damaged or was restored.",
             "Compare quorate show on all nodes. If there has never been a master, stop the daemon \
              that differs and run quorate init --from with the others' file there; otherwise take \
              it out of service.";
@@ -379,7 +383,8 @@ codes! {
             "The two monotonic clocks of this machine diverge, so neither can be trusted.",
             "Check the kernel's clock source and the hypervisor.";
         AlarmStopOverdue = "alarm-stop-overdue" [alarm]:
-            "What ran as master is not confirmed dead, although its deadline has passed.",
+            "The processes that ran as master are not confirmed dead, although their deadline has \
+             passed.",
             "Find its processes on this node, and kill them.";
         AlarmNotUndone = "alarm-not-undone" [alarm]:
             "A former master has not cleaned up: its `backup` hook or the `stop` of a service \
@@ -429,8 +434,8 @@ codes! {
             "Check that disk and the system log. The node does not run for election again for a \
              minute.";
         EndedUnhealthy = "ended-unhealthy":
-            "The health command in node.yaml or a service failed, and a fitter node was ready to \
-             take over.",
+            "The health command in node.yaml or a service failed, and an eligible node was ready \
+             to take over.",
             "quorate status on this node shows what failed, and its last output.";
         EndedStandby = "ended-standby":
             "cluster.yaml puts this node on standby, and another node was ready to take over.",
@@ -454,7 +459,7 @@ codes! {
             "Check the system log for what killed it; restart the daemon if it does not restart by \
              itself.";
         EndedNeverActivated = "ended-never-activated":
-            "It was elected, but could not confirm its lease or its document in time.",
+            "The node was elected, but could not confirm its lease or its cluster.yaml in time.",
             "Check round trips and disk latency of the voters; raise dead_after if they cannot be \
              improved.";
         EndedByItself = "ended-by-itself":
@@ -500,9 +505,9 @@ codes! {
             "This node has already voted for another candidate in that term.",
             NOTHING;
         RefusedPositionBehind = "refused-position-behind":
-            "The requesting node's document is older than this node's, and may lack committed \
+            "The requesting node's cluster.yaml is older than this node's, and may lack committed \
              edits.",
-            "Nothing: it fetches the newer document and tries again.";
+            "Nothing: it fetches the newer cluster.yaml and tries again.";
         RefusedDataBehind = "refused-data-behind":
             "The candidate's data is older than that voter's by more than `max_lag`, or its age is \
              unknown.",
@@ -514,7 +519,7 @@ codes! {
             "Bring the lost master back, or run quorate transfer NODE --force: changes that NODE \
              lacks are lost.";
         RefusedPositionConflict = "refused-position-conflict":
-            "The two nodes have different documents with the same position.",
+            "The two nodes have different versions of cluster.yaml with the same position.",
             "See alarm-position-conflict.";
         RefusedPromised = "refused-promised":
             "A promise to another master is still in force.",
@@ -523,7 +528,7 @@ codes! {
             "The node that was asked is master itself.",
             NOTHING;
         RefusedStillStopping = "refused-still-stopping":
-            "What ran as master on that node is still being stopped.",
+            "That node is still cleaning up after being master.",
             WAIT;
         RefusedQuietPeriod = "refused-quiet-period":
             "That node started too recently to know which promises it gave before.",
@@ -532,7 +537,7 @@ codes! {
             "That node's disk failed or is full: it cannot record a vote.",
             "Free up space, or repair the disk; quorate status on that node shows which.";
         RefusedNotAVoter = "refused-not-a-voter":
-            "In that node's document the requesting node has no vote, or another storage id.",
+            "In that node's cluster.yaml the requesting node has no vote, or another storage id.",
             "Compare quorate show on both; was the requesting node's state directory recreated?";
         RefusedSecondMaster = "refused-second-master":
             "Another node is master in the same term.",
@@ -559,7 +564,7 @@ codes! {
             "The target did not answer within the last two heartbeats.",
             "Check quorate status: is it up, and does the link work in both directions?";
         HandoverBehind = "handover-behind":
-            "The target does not have the committed document yet.",
+            "The target does not have the committed cluster.yaml yet.",
             WAIT;
         HandoverNotReady = "handover-not-ready":
             "The target cannot vote yet: it has just started, its storage failed, or it is still \
@@ -602,7 +607,7 @@ codes! {
             "Too few voters could vote for the target now.",
             "Check quorate status for voters that are silent or cannot vote.";
         HandoverEditPending = "handover-edit-pending":
-            "An edit of the document is waiting for its majority.",
+            "An edit of cluster.yaml is waiting for its majority.",
             WAIT;
         HandoverUnderway = "handover-underway":
             "Another handover is in progress.",
@@ -615,12 +620,12 @@ codes! {
             "End it with quorate maintenance off.";
     }
 
-    "rejection", "Why an edit of the document is rejected" {
+    "rejection", "Why an edit of cluster.yaml is rejected" {
         RejectedNotMaster = "rejected-not-master":
             "Only the acting master accepts edits.",
             "Ask the node that quorate master names.";
         RejectedRevisionMoved = "rejected-revision-moved":
-            "The document has changed since the edit was begun.",
+            "cluster.yaml has changed since the edit was begun.",
             "Check quorate show, and make the edit again in the current version.";
         RejectedEditPending = "rejected-edit-pending":
             "Another edit is waiting for its majority.",
@@ -659,8 +664,8 @@ codes! {
              voter cannot reach each other.",
             "Wait a little. If quorate status names a closed port, open it.";
         RejectedDocumentMissing = "rejected-document-missing":
-            "A voter does not have the document that lists the new voter, or another voter's next \
-             key.",
+            "A voter does not have the revision of cluster.yaml that lists the new voter, or \
+             another voter's next key.",
             "Check quorate status for that voter; try again when it is connected.";
         RejectedNoMajority = "rejected-no-majority":
             "Too few of the new voters could vote now.",
@@ -731,7 +736,7 @@ codes! {
             "See quorate incidents.";
         ContactUnreachable = "contact-unreachable":
             "The master cannot connect to the server of any default contact.",
-            "Check that server and the route to it; quorate notify test CONTACT tries a message.";
+            "Check that server and the route to it; quorate contact test CONTACT tries a message.";
         NoQuorum = "no-quorum":
             "This node receives messages from too few voters for a quorum.",
             "Restore the nodes and links that other findings name.";
@@ -790,8 +795,8 @@ codes! {
             "Not all members run the same release, or a process here still runs a replaced one.",
             "Finish the upgrade: see upgrade.md.";
         NewerWords = "newer-words":
-            "The document or a peer's message uses something that only a later release supports.",
-            "Upgrade this node: it does not become master with such a document.";
+            "cluster.yaml or a peer's message uses something that only a later release supports.",
+            "Upgrade this node: it does not become master with such a cluster.yaml.";
         IdentityDoubted = "identity-doubted":
             "A disk was rolled back, two processes use the same key, or the cluster was recovered \
              elsewhere.",
@@ -802,7 +807,8 @@ codes! {
             "Make sure that every old node has rejoined or is gone, then remove `forced` from \
              cluster.yaml.";
         HeldBack = "held-back":
-            "Something makes this node unfit to be master, or it has stepped down for a while.",
+            "Something makes this node ineligible to be master, or it has stepped down for a \
+             while.",
             "Nothing, if that was intended; otherwise see the reason.";
         AlarmsLately = "alarms-lately":
             "There were alarms within the last hour.",
@@ -854,10 +860,10 @@ codes! {
             "Set `notify` in cluster.yaml and upgrade all voters, or set `watch: {nodes: off}`.";
         NoVerdict = "no-verdict":
             "No node can evaluate a check, so an outage of its target would go unnoticed.",
-            "quorate check NAME --now shows the result of each node.";
+            "quorate check test NAME shows the result of each node.";
         ContactBroken = "contact-broken":
             "The latest attempt to deliver a message to a contact failed.",
-            "Fix the cause, then run quorate notify test CONTACT on the master.";
+            "Fix the cause, then run quorate contact test CONTACT on the master.";
         AlertNeedsTarget = "alert-needs-target":
             "Every contact of a check, node or service needs the host that would be down.",
             "Add a contact that is reached in another way, to `notify` or as `otherwise`.";
@@ -871,7 +877,8 @@ codes! {
             "A node cannot run the probe of a check, and has no vote on its target.",
             "Fix the cause on that node, or choose other nodes with `on`.";
         ProbesIsolated = "probes-isolated":
-            "All probes of a node fail while those of others succeed, so they do not count.",
+            "All probes of a node fail while the probes of other nodes succeed, so this node's \
+             results are ignored.",
             "Check the routes, firewall and name servers of that node.";
         SecretMissing = "secret-missing":
             "This node cannot read a file that a check or a contact names.",
@@ -907,7 +914,7 @@ codes! {
             "The command line is invalid.",
             "quorate COMMAND --help";
         ExitBadData = "65":
-            "A file is damaged, of the wrong kind, or too large.",
+            "A file is damaged, of the wrong kind or too large, or an edit would make it invalid.",
             "The message names the file and the problem.";
         ExitNoInput = "66":
             "An input file does not exist.",

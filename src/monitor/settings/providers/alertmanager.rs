@@ -30,7 +30,7 @@ const OWN_LABELS: [&str; 6] = ["alertname", "cluster", "check", "contact", "inci
 keys! {
     #[derive(Clone, PartialEq, Eq, Debug)]
     pub struct Alertmanager {
-        /// Each member of its cluster.
+        /// The URL of each member of the Alertmanager cluster.
         #[label = "URLs"]
         pub members as "url": Vec<HttpReceiver> = SERVER
             .format("a URL, or a list of them").spelled(Spelling::Url)

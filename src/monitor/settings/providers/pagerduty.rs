@@ -24,7 +24,8 @@ keys! {
         /// The integration key for the Events API v2.
         #[label = "Integration key"]
         pub key: Secret = SECRET.required(SEE_MANUAL),
-        /// The highest severity of an alert. An incident with a lower one keeps that.
+        /// The highest severity of an alert. An incident with a lower severity keeps its own
+        /// severity.
         #[label = "Highest severity"]
         pub severity: &'static str = one_of(&SEVERITIES).or("critical"),
         /// The address of the server, without the path of its API.

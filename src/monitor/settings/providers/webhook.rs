@@ -26,8 +26,9 @@ pub(super) const PROVIDER: Provider = Provider::new(
 .help("Sends an HTTP request for each alert.");
 const MAPPING: Mapping =
     Mapping::new("contacts.webhook", &[WebhookKeys::KEYS, BEARER, Login::KEYS]).or_only("url");
-const RECOVERY: Mapping = Mapping::new("contacts.webhook.recovery", &[RecoveryKeys::KEYS])
-    .about("What is missing here is taken from the request for an outage, and so is the login.");
+const RECOVERY: Mapping = Mapping::new("contacts.webhook.recovery", &[RecoveryKeys::KEYS]).about(
+    "The login, and every key that you omit here, are taken from the request for an outage.",
+);
 
 const URL: Type<HttpReceiver> = SECRET_URL.parsed_by(|field| {
     TextTemplate::check_embedded(field)?;
@@ -80,7 +81,7 @@ keys! {
         /// The receiver. Its path and query are a template.
         #[label = "URL"]
         url: Option<HttpReceiver> = URL.without("that of the webhook"),
-        /// GET and DELETE do not take over the webhook's body.
+        /// GET and DELETE do not inherit the webhook's body.
         #[label = "Request method"]
         method: Option<&'static str> =
             one_of(&["POST", "PUT", "PATCH", "GET", "DELETE"]).without("that of the webhook"),
@@ -114,7 +115,7 @@ pub struct WebhookRequest {
     pub body: Option<TextTemplate>,
     /// Text that the response must contain.
     pub expect: Option<String>,
-    /// Text that it must not contain.
+    /// Text that the response or output must not contain.
     pub absent: Option<String>,
 }
 

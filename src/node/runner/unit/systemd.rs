@@ -263,7 +263,7 @@ impl Family {
             }
             if member.has_failed_to_stop() {
                 return Ok(Some(format!(
-                    "ExecStop of {name} has failed: undo what the unit has set up, then run \
+                    "ExecStop of {name} has failed: clean up what the unit has set up, then run \
                      `systemctl reset-failed {name}`"
                 )));
             }

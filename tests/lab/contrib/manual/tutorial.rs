@@ -197,7 +197,7 @@ fn the_tutorial_is_as_it_says_under_three_real_inits() {
 fn start_gives_the_state_to_the_user_of_the_service_and_founds_no_second_cluster() {
     let Some(machine) = Machine::alone("openrc") else { return };
     machine.must("ip link set lo up");
-    machine.must("quorate service openrc --root /");
+    machine.must("quorate init-files openrc --root /");
     machine.write("etc/conf.d/quorate", "quorate_user=\"nobody\"\n");
     machine.must("rc-update -u");
     machine.run("quorate init --cluster shop --start").refused(78, &["--advertise ADDRESS:9901"]);
@@ -217,7 +217,7 @@ fn start_gives_the_state_to_the_user_of_the_service_and_founds_no_second_cluster
     machine.order("stop", "quorate");
     assert!(!machine.run("quorate status").stderr.contains("No node"));
     machine.must("rm -r /var/lib/quorate");
-    init("shop").refused(78, &["does not found a second cluster"]);
+    init("shop").refused(78, &["does not create a second cluster"]);
     machine.must("rm -r /run/openrc");
     init("shop").refused(69, &["neither systemd, OpenRC nor runit", "quorate init --from -"]);
 }

@@ -23,7 +23,7 @@ fn a_virtual_address_follows_mastership_under_the_shipped_unit() {
     let mut settings = machine.must("cat /etc/quorate/node.yaml");
     settings.push_str(&format!("hooks:\n  master: {VIP}\n  check: {VIP}\n  backup: {VIP}\n"));
     machine.write("etc/quorate/node.yaml", &settings);
-    machine.must("quorate service systemd --root /");
+    machine.must("quorate init-files systemd --root /");
     let has = |address: &str| !machine.must(&format!("ip -o address show to {address}")).is_empty();
     machine.must("systemctl start quorate");
     let log = || machine.run("journalctl --no-pager -u quorate").stdout;

@@ -25,7 +25,7 @@ fn machine() -> Option<Machine> {
     }
     machine.write("etc/quorate/cluster.yaml", &text);
     machine.must("quorate init --from /etc/quorate/cluster.yaml");
-    machine.must("quorate service systemd --root /");
+    machine.must("quorate init-files systemd --root /");
     Some(machine)
 }
 

@@ -169,7 +169,7 @@ fn a_service_follows_its_master_through_machines_with_three_real_inits() {
 #[test]
 fn a_restart_under_openrc_starts_the_dependents_and_not_what_quorate_has_stopped() {
     let Some(machine) = Machine::alone("openrc") else { return };
-    machine.must("quorate service openrc --root / --binary /opt/master");
+    machine.must("quorate init-files openrc --root / --binary /opt/master");
     let stand_in = "#!/bin/sh\ncase $1 in serv*) ;; *) exit ;; esac\n\
         trap 'env -i /sbin/rc-service shop stop; exit' TERM\n: >/run/$1\n\
         while :; do sleep 0.1; done\n";
@@ -197,7 +197,7 @@ fn a_restart_under_openrc_starts_the_dependents_and_not_what_quorate_has_stopped
 #[test]
 fn openrc_stops_the_runner_before_the_units() {
     let Some(machine) = Machine::alone("openrc") else { return };
-    machine.must("quorate service openrc --root /");
+    machine.must("quorate init-files openrc --root /");
     machine.define_for_openrc("local", "depend() { after *; }");
     machine.define("shop", WILLING);
     machine.must("rc-update add local default");

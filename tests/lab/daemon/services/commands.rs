@@ -31,6 +31,10 @@ fn a_node_that_lacks_a_service_of_the_master_is_unfit_until_it_is_added_or_remov
         (cells[..3] == ["web", "running", &name] && cells[4] == scene.name(ready)).then_some(())
     });
     scene.node(lacking).ask(&["services", "--json"]).printed();
+    for (index, has_file) in [(master, true), (lacking, false)] {
+        let shown = scene.node(index).ask(&["service", "show", "web"]).printed();
+        assert!(shown.contains("web") && shown.contains("stay") == has_file, "{shown}");
+    }
     scene.node(master).ask(&["node", "set", scene.name(ready), "role=witness"]).printed();
     scene.until(master, "a witness is not ready, and no problem", |it| {
         it.nodes.iter().filter(|it| it.obstacle.is_none()).count() == 1 && problems(it).len() == 1

@@ -81,7 +81,7 @@ fn of_two_edits_of_one_revision_the_second_is_refused_and_changes_nothing() {
         cluster.node(node).ask(&line)
     };
     apply(&mut cluster, "charlie", &first).printed();
-    let moved = format!("the document is at revision {} now", seen + 1);
+    let moved = format!("cluster.yaml is at revision {} now", seen + 1);
     apply(&mut cluster, "bravo", &second).refused(1, &["nothing was changed", &moved]);
     all_have(&mut cluster, &text);
 }

@@ -205,7 +205,10 @@ fn a_token_outlives_the_master_that_made_it_and_a_follower_takes_it() {
     delta.start();
     cluster.nodes.push(delta);
     // Every voter has to know a newcomer's key before that one votes.
-    has_line(cluster.node("bravo"), "delta is still an observer: alpha does not have the document");
+    has_line(
+        cluster.node("bravo"),
+        "delta is still an observer: alpha does not have the cluster.yaml",
+    );
     cluster.node("alpha").start();
     until_needed(&mut cluster, "bravo", 3);
 }

@@ -36,7 +36,7 @@ fn three_nodes_with_the_same_variables_become_one_cluster_in_any_order() {
         let node = cluster.node(name);
         with(node, &["QUORATE_CLUSTER=shop", "QUORATE_FOUNDER=alpha", invite, &file]);
         node.start();
-        logs(node, if name == "alpha" { "founded cluster shop" } else { "waiting to join" });
+        logs(node, if name == "alpha" { "created cluster shop" } else { "waiting to join" });
     }
     let alpha = cluster.node("alpha");
     eventually("all vote", || {
@@ -100,7 +100,7 @@ fn wrong_variables_are_named_and_leave_no_file() {
         ("QUORATE_INVITE=bravo", 78, "needs QUORATE_JOIN_FILE"),
         ("QUORATE_FOUNDER=bravo", 78, "names another node"),
         ("QUORATE_JOIN=qj1_abc", 65, "damaged"),
-        (&file, 78, "name the one node that founds"),
+        (&file, 78, "name the one node that creates"),
     ] {
         with(alpha, &["QUORATE_CLUSTER=shop", variable]);
         alpha.fail_to_start().refused(code, &[words]);

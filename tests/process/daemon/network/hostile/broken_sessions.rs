@@ -140,7 +140,7 @@ fn wrong_frames(actor: &Actor) -> Vec<Intruder> {
         raw("H16 frame", "unexpected Document frame", &misplaced),
         raw(
             "H16 no body",
-            "a document without a body",
+            "a cluster.yaml without a body",
             &framed(Class::Document, &{
                 let bytes = encode(&offer);
                 bytes[..bytes.iter().position(|byte| *byte == b'\n').unwrap()].to_vec()

@@ -112,7 +112,7 @@ fn other_bytes_at_a_known_position_are_refused_with_an_alarm() {
         Message::Append(Append { term: scene.term(), document: other.clone() }),
         Message::Offer(Offer { document: other }),
     ]);
-    let claim = format!("charlie has another document at position {}", document.position);
+    let claim = format!("charlie has another cluster.yaml at position {}", document.position);
     wait_for_line(&scene.cluster, follower, &[&claim]);
     assert_eq!(shown(&scene), before);
     scene.canary.sings(&scene.cluster);
@@ -159,7 +159,7 @@ fn a_document_that_no_master_wrote_is_never_committed() {
     wait_for_line(
         &scene.cluster,
         follower,
-        &["charlie", "a document that this release cannot parse"],
+        &["charlie", "a cluster.yaml that this release cannot parse"],
     );
     assert_eq!(shown(&scene), before);
     scene.canary.sings(&scene.cluster);

@@ -1,4 +1,4 @@
-//! `quorate service`: the files with which OpenRC, runit and systemd run the daemon, and a unit for
+//! `quorate init-files`: the files with which OpenRC, runit and systemd run the daemon, and a unit for
 //! a program under mastership, taken from contrib at build time. Prints them, or writes each to its
 //! path.
 //! It starts no service, and does not overwrite an administrator's settings.
@@ -21,12 +21,12 @@ const BINARY: &str = "/usr/local/bin/quorate";
 
 struct ServiceManager {
     name: &'static str,
-    files: &'static [ServiceFile],
+    files: &'static [InitFile],
     /// The command that activates the files.
     next: &'static str,
 }
 
-struct ServiceFile {
+struct InitFile {
     /// Its path below the root.
     path: &'static str,
     mode: u32,
@@ -80,14 +80,14 @@ const SERVICE_MANAGERS: &[ServiceManager] = &[
     ServiceManager {
         name: "systemd",
         files: &[
-            ServiceFile {
+            InitFile {
                 mode: 0o644,
                 ..program(
                     "etc/systemd/system/quorate.service",
                     include_str!("../embedded/systemd/quorate.service"),
                 )
             },
-            ServiceFile {
+            InitFile {
                 mode: 0o644,
                 ..program(
                     "etc/systemd/system/quorate-services.service",
@@ -99,7 +99,7 @@ const SERVICE_MANAGERS: &[ServiceManager] = &[
     },
     ServiceManager {
         name: "run",
-        files: &[ServiceFile {
+        files: &[InitFile {
             mode: 0o644,
             ..settings(
                 "etc/systemd/system/shop.service",
@@ -110,39 +110,38 @@ const SERVICE_MANAGERS: &[ServiceManager] = &[
     },
 ];
 
-const fn program(path: &'static str, text: &'static str) -> ServiceFile {
-    ServiceFile { path, mode: 0o755, text, owner: Owner::Program }
+const fn program(path: &'static str, text: &'static str) -> InitFile {
+    InitFile { path, mode: 0o755, text, owner: Owner::Program }
 }
 
-const fn settings(path: &'static str, text: &'static str) -> ServiceFile {
-    ServiceFile { path, mode: 0o644, text, owner: Owner::Admin }
+const fn settings(path: &'static str, text: &'static str) -> InitFile {
+    InitFile { path, mode: 0o644, text, owner: Owner::Admin }
 }
 
-pub(super) const SERVICE: CommandSpec = CommandSpec {
+pub(super) const INIT_FILES: CommandSpec = CommandSpec {
     operand: Operand::One("openrc|runit|systemd|run"),
     flags: &[
         option("root", "DIR", "write the files below DIR; / is this machine"),
         option("binary", "PATH", "path of quorate (default: where it is installed)"),
     ],
-    about: "Prints the files with which OpenRC, runit or systemd runs the daemon and the\n\
-            service runner, each below a line with its path. With --root it writes them\n\
-            below DIR, and prints each path. Changed settings (/etc/conf.d/quorate,\n\
-            /etc/sv/quorate/conf) are not overwritten. It starts nothing. See\n\
-            service.md.\n\
-            With `run` it does the same for a systemd unit that runs a program of yours\n\
-            on the master only: change a copy of it.",
+    about: "Prints the init files with which systemd, OpenRC or runit runs the daemon and\n\
+            the service runner. With --root, writes the files below DIR, and prints each\n\
+            path. Settings that you have changed (/etc/conf.d/quorate,\n\
+            /etc/sv/quorate/conf) are not overwritten. Nothing is started. See service.md.\n\n\
+            With `run`, prints or writes an example of a systemd unit that runs your own\n\
+            program on the master only. Copy that unit, and adapt the copy.",
     exits: &[(73, "a file cannot be created"), OUTPUT_FAILED, (77, "permission denied below DIR")],
-    examples: "quorate service systemd --root /\n\
-               quorate service openrc  # only prints the files",
-    ..spec("service", Run, "print or write files for a service manager", service)
+    examples: "quorate init-files systemd --root /\n\
+               quorate init-files openrc  # only prints the files",
+    ..spec("init-files", Run, "print or write files for systemd, OpenRC or runit", parse)
 };
 
-fn service(args: &mut Args) -> Parsed {
+fn parse(args: &mut Args) -> Parsed {
     let word = args.operands.pop().unwrap_or_default();
     let manager = SERVICE_MANAGERS.iter().find(|manager| word == manager.name);
     let manager = manager.ok_or_else(|| {
         let known = "openrc, runit or systemd, or run for a program of yours";
-        args.error(format!("name a service manager: {known}. `quorate services` lists services"))
+        args.error(format!("name an init system: {known}"))
     })?;
     let binary = args.text("binary")?;
     if let Some(path) = binary.as_ref().filter(|path| !is_plain(path)) {
@@ -162,7 +161,7 @@ fn service(args: &mut Args) -> Parsed {
             ));
         }
         let binary = binary.as_deref().unwrap_or(BINARY);
-        let text_of = |file: &ServiceFile| file.text.replace(BINARY, binary);
+        let text_of = |file: &InitFile| file.text.replace(BINARY, binary);
         let Some(root) = root else {
             let shown = manager
                 .files
@@ -214,7 +213,7 @@ enum Placed {
 }
 
 /// Writes a temporary file first, so that a service that starts meanwhile finds a complete one.
-fn place(path: &Path, file: &ServiceFile, text: &str) -> io::Result<Placed> {
+fn place(path: &Path, file: &InitFile, text: &str) -> io::Result<Placed> {
     if file.owner == Owner::Admin && fs::exists(path)? && fs::read(path)? != text.as_bytes() {
         return Ok(Placed::Kept);
     }

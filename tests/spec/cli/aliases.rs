@@ -1,0 +1,88 @@
+//! Other names of commands.
+
+use std::ffi::OsString;
+
+use quorate_cli::alias::{ALIASES, NOUNS};
+use quorate_cli::{help, parse};
+use quorate_config::settings::masks;
+
+use super::args::assert_usage_errors;
+use super::commands::World;
+
+#[track_caller]
+fn assert_means(line: &str, command: &str, operands: &[&str]) {
+    let words = || line.split(' ').map(OsString::from);
+    assert_eq!(parse::parse(words()).expect(line).command, command, "{line}");
+    assert_eq!(parse::sort(words()).unwrap().args.operands, operands, "{line}");
+}
+
+#[test]
+fn every_noun_lists_and_shows_with_json_and_over_a_host() {
+    for noun in NOUNS {
+        let (list, show) = (format!("{noun} list"), format!("{noun} show"));
+        for rest in ["", "s", " list", " ls", " status"] {
+            assert_means(&format!("--host alpha {noun}{rest} --json"), &list, &[]);
+        }
+        assert_means(&format!("{noun}s web"), &list, &["web"]);
+        assert_means(&format!("{noun} --host list web"), &show, &["web"]);
+        assert_means(&format!("{noun} --json show list"), &show, &["list"]);
+        if noun != "job" {
+            assert_means(&format!("{noun} rm web"), &format!("{noun} remove"), &["web"]);
+        }
+    }
+}
+
+#[test]
+fn an_older_form_keeps_its_meaning_for_a_name_that_is_a_verb() {
+    for name in ["shop", "list", "show", "test", "set", "add", "rm", "status"] {
+        assert_means(&format!("check {name} --now"), "check test", &[name]);
+        assert_means(&format!("check --now {name}"), "check test", &[name]);
+        assert_means(&format!("check test {name} --now"), "check test", &[name]);
+        assert_means(&format!("checks --rehearse down {name}"), "check list", &[name]);
+        assert_means(&format!("jobs {name}"), "job list", &[name]);
+        assert_means(&format!("jobs forget {name}"), "job forget", &[name]);
+        assert_means(&format!("notify test {name}"), "contact test", &[name]);
+    }
+    for init in ["systemd", "openrc", "runit", "run"] {
+        assert_means(&format!("service {init}"), "init-files", &[init]);
+        assert_means(&format!("service --root list {init}"), "init-files", &[init]);
+        assert_means(&format!("service show {init}"), "service show", &[init]);
+    }
+}
+
+#[test]
+fn an_older_name_is_listed_and_has_the_help_of_its_command() {
+    for alias in ALIASES {
+        assert!(help::full_overview().contains(&format!("\n  {}  ", alias.name)), "{alias:?}");
+        for line in [format!("help {}", alias.name), format!("{} -h", alias.name)] {
+            assert!(World::new().run(&line).out.contains(&alias.spec().unwrap().usage()), "{line}");
+        }
+    }
+}
+
+#[test]
+fn a_command_that_people_expect_is_answered_with_what_to_type() {
+    let lines = [
+        "restart web",
+        "reload",
+        "logs",
+        "failover",
+        "list",
+        "node show",
+        "node remvoe a",
+        "notify",
+    ];
+    assert_usage_errors("usage/expected", &lines);
+}
+
+#[test]
+fn a_service_file_is_shown_without_the_secrets_of_its_steps_and_probes() {
+    let shown = masks::masked_service(
+        "address: 192.0.2.10\n\
+         run: [{command: [/bin/app, --password, hunter1]}]\n\
+         position: {command: [/bin/lag, \"postgres://app:hunter2@db/shop\"]}\n\
+         check: {http: \"http://127.0.0.1/\", bearer: hunter3}\n",
+    );
+    assert_eq!(shown.matches("REDACTED-").count(), 3, "{shown}");
+    assert!(!shown.contains("hunter") && shown.contains("192.0.2.10"), "{shown}");
+}
