@@ -97,6 +97,9 @@ pub enum Access {
     /// The cluster, through any daemon: the local one, that of `--host`, or another one of the
     /// operator's key file.
     Remote,
+    /// What one node knows: the local node, that of `--host`, or without `--host` any node of the
+    /// operator's key file.
+    View,
     /// One node, for which no other can answer: the local one, or that of `--host`.
     Node,
     /// This machine. A user without a node of their own gets the paths of the system's daemon.
@@ -144,7 +147,8 @@ pub const fn spec(
         Services, Try,
     };
     let access = match group {
-        Query | Monitor | Nodes | Control | Program => Access::Remote,
+        Query => Access::View,
+        Monitor | Nodes | Control | Program => Access::Remote,
         Try | Run | Services | Fence | Configure | Internal => Access::Local,
         Recovery => Access::Files,
     };

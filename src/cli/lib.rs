@@ -80,7 +80,7 @@ pub fn run(words: impl IntoIterator<Item = OsString>) -> u8 {
 
 /// Tells the user of a machine without a node why no daemon answers.
 fn with_first_steps(mut failure: Failure, access: Access, paths: &Paths) -> Failure {
-    let is_client = matches!(access, Access::Remote | Access::Node | Access::Local);
+    let is_client = matches!(access, Access::Remote | Access::View | Access::Node | Access::Local);
     // An installation creates the directories, so only files count.
     let has_node =
         paths.has_node(|path| exists(path) && !path.is_dir()) || exists(Path::new(SYSTEM_CONFIG));
@@ -101,7 +101,8 @@ fn paths(mut flags: Flags, access: Access, console: &mut Console<'_>) -> Result<
     let paths = match access {
         Access::Daemon | Access::Files => return Ok(paths),
         Access::Local | Access::Node => return Ok(paths.for_client(exists)),
-        Access::Remote => paths.for_client(exists),
+        Access::View if flags.host.is_some() => return Ok(paths),
+        Access::Remote | Access::View => paths.for_client(exists),
     };
     let key_file = operator_key(&flags, variable, euid);
     let is_remote = flags.host.is_some()

@@ -195,13 +195,15 @@ fn host(spec: Option<&CommandSpec>, args: &mut Args) -> Result<Option<String>, U
         (None, _) if args.has("operator-key") && access == Access::Node => {
             format!("{} is about one node: name it with --host", spec.name)
         }
-        (None, _) if args.has("operator-key") && access != Access::Remote => {
+        (None, _)
+            if args.has("operator-key") && !matches!(access, Access::Remote | Access::View) =>
+        {
             format!("{} works on this machine only: run it without --operator-key", spec.name)
         }
         (None, Some(flag)) if args.has("operator-key") => {
             format!("use either --operator-key or --{flag}")
         }
-        (Some(_), _) if !matches!(access, Access::Remote | Access::Node) => {
+        (Some(_), _) if !matches!(access, Access::Remote | Access::View | Access::Node) => {
             format!("{} works on this machine only: run it on the node, without --host", spec.name)
         }
         (Some(_), Some(flag)) => format!("use either --host or --{flag}"),

@@ -14,7 +14,8 @@ use crate::args::Args;
 use crate::client::{self, ClientError, committed};
 use crate::command::CommandGroup::Query;
 use crate::command::{
-    CommandSpec, DENIED, JSON, NO_ANSWER, OUTPUT_FAILED, Parsed, UNREACHABLE, action, option, spec,
+    Access, CommandSpec, DENIED, JSON, NO_ANSWER, OUTPUT_FAILED, Parsed, UNREACHABLE, action,
+    option, spec,
 };
 use crate::terminal::console::{Console, Format, Outcome};
 use crate::terminal::diff::difference;
@@ -40,6 +41,7 @@ pub(super) const SHOW: CommandSpec = CommandSpec {
         DENIED,
     ],
     examples: "quorate show > cluster.yaml",
+    access: Access::Remote,
     ..spec("show", Query, "print the committed cluster.yaml", show)
 };
 

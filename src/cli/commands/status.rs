@@ -84,6 +84,7 @@ pub(super) const MASTER: CommandSpec = CommandSpec {
     flags: &[switch("address", "print its address instead of its name")],
     exits: &[UNREACHABLE, (75, "this node knows of no master"), DENIED],
     examples: "quorate master --address",
+    access: Access::Remote,
     ..spec("master", Query, "print the master's name", master)
 };
 

@@ -137,6 +137,7 @@ pub(super) const UNREAD_KEYS: &[Key] = &[
     unread("time_zone"),
     unread("resolvers"),
     unread("notify"),
+    unread("warning"),
     unread("uplink"),
     unread("silences"),
     unread("watch"),

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use super::error::ConfigError;
 use super::keys::{
-    COMMAND, Key, Kind, Mapping, Release, Secrecy, Spelling, TEXT, choice, keys, text,
+    COMMAND, Key, Kind, Mapping, Release, Secrecy, Spelling, TEXT, Type, choice, keys, select, text,
 };
 use super::reader::{Field, Table};
 
@@ -35,14 +35,27 @@ pub const UNIT_KEY: Key = TEXT
     .label("System service")
     .target("Service name");
 pub const COMMAND_OPTIONS: &[Key] = CommandKeys::KEYS;
+pub const WARNING: &[Key] = &select(CommandKeys::KEYS, ["warning"]);
+pub const WARNING_IS: Type<WarningIs> =
+    choice!["up" => WarningIs::Up, "down" => WarningIs::Down, "warning" => WarningIs::Warning];
+
+/// What a probe reports if its target works, but with a warning.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum WarningIs {
+    Up,
+    Down,
+    Warning,
+}
 
 keys! {
     struct CommandKeys {
-        /// What WARNING (1) of a `command` means.
-        #[label = "Treat WARNING as"]
-        #[help = "What exit code 1 means. Default: a warning."]
-        warning: Option<bool> =
-            choice!["up" => true, "down" => false].without("a warning; for a service, `down`"),
+        /// What a warning counts as: a slow response, packet loss, a near expiry, or exit code 1 of
+        /// a `command`.
+        #[label = "Treat a warning as"]
+        #[help = "A warning is a slow response, packet loss, a near expiry, or WARNING of a \
+                  plugin. Default: the setting of the cluster."]
+        warning: Option<WarningIs> =
+            WARNING_IS.without("the top-level `warning`; for a service, `down`"),
         /// What UNKNOWN (3) of a `command` means.
         #[label = "Treat UNKNOWN as"]
         #[help = "What exit code 3 means. Default: no verdict."]
@@ -55,8 +68,8 @@ keys! {
 pub struct CommandProbe {
     /// The program and its arguments.
     pub argv: Vec<String>,
-    /// Whether WARNING counts as up or as down, if it is not to be a warning.
-    pub tolerates_warning: Option<bool>,
+    /// What WARNING counts as, if the probe itself says so.
+    pub warning: Option<WarningIs>,
     /// Whether UNKNOWN counts as down.
     pub is_unknown_down: bool,
 }
@@ -93,10 +106,19 @@ pub fn kind_of<'a>(table: &Table<'a>, kinds: &[Kind]) -> Result<(usize, Field<'a
     Ok((index, target))
 }
 
+/// The key `warning` of a probe of any kind.
+pub fn warning(table: &Table<'_>) -> Result<Option<WarningIs>, ConfigError> {
+    let Some(field) = table.field(&WARNING[0]) else { return Ok(None) };
+    let meaning = WARNING_IS.parse(&field)?;
+    if table.field(&COMMAND_KEY).is_none() || meaning == WarningIs::Warning {
+        field.requires(Release::V0_10);
+    }
+    Ok(Some(meaning))
+}
+
 pub fn command(field: &Field<'_>, table: &Table<'_>) -> Result<CommandProbe, ConfigError> {
-    let CommandKeys { warning: tolerates_warning, unknown: is_unknown_down } =
-        CommandKeys::read(table)?;
-    Ok(CommandProbe { argv: COMMAND.parse(field)?, tolerates_warning, is_unknown_down })
+    let CommandKeys { warning, unknown: is_unknown_down } = CommandKeys::read(table)?;
+    Ok(CommandProbe { argv: COMMAND.parse(field)?, warning, is_unknown_down })
 }
 
 pub fn process(field: &Field<'_>) -> Result<ProcessProbe, ConfigError> {

@@ -155,7 +155,7 @@ impl PartialEq for dyn ExtendedProbe {
 
 impl From<CommandProbe> for ServiceTest {
     fn from(probe: CommandProbe) -> Self {
-        let tolerates_warning = probe.tolerates_warning == Some(true);
+        let tolerates_warning = probe.warning == Some(probe_kinds::WarningIs::Up);
         Self::Command { command: probe.argv, user: None, tolerates_warning }
     }
 }

@@ -137,10 +137,11 @@ fn alert_until(
         "incident": incident.key(cluster),
         "purpose": wording.context.purpose.word(),
     });
-    own.iter().for_each(|(name, value)| labels[name] = value.as_str().into());
     if incident.severity != Severity::Critical {
         labels["severity"] = incident.severity.word().into();
     }
+    // The contact's own labels come last, because routes depend on them.
+    own.iter().for_each(|(name, value)| labels[name] = value.as_str().into());
     let mut alert = json!({
         "labels": labels,
         "annotations": {

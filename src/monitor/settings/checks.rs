@@ -10,6 +10,7 @@ use quorate_config::settings::keys::{
     Key, Kind, Mapping, Release, SWITCH, Secrecy, Spelling, TEXT, Type, choice, count, duration,
     entries, hours, keys, millis, seconds, text,
 };
+use quorate_config::settings::probe_kinds::{self, WARNING, WARNING_IS};
 use quorate_config::settings::reader::{Field, Table};
 use quorate_config::settings::suggest;
 use quorate_probe::settings::probes::{self, Probe, ProbeTarget};
@@ -26,6 +27,12 @@ const NEEDS_MAX: usize = 32;
 const TEXT_BYTES_MAX: usize = 400;
 
 pub(super) const KEY: Key = entries(&CHECK, CHECKS_MAX).key("checks", "What the nodes monitor.");
+
+pub(super) const DEFAULT_WARNING: Key = WARNING_IS.since(Release::V0_10).or("warning").key(
+    "warning",
+    "What a warning counts as, for every check without a `warning` of its own. With `down`, a slow \
+     response or a near expiry is an outage, also in the metrics.",
+);
 
 /// An entry of `checks`.
 pub const CHECK: Mapping = Mapping::new("checks", GROUPS).with_kinds(&KINDS).about(
@@ -209,13 +216,18 @@ pub(super) fn read(
         notify: top.tolerate(notify(top, config, &[]))?,
         is_recovered: top.find("forced").is_some(),
     };
+    let warning = top.field(&DEFAULT_WARNING).map(|field| WARNING_IS.parse(&field));
+    let warning = top.tolerate(warning.transpose())?;
     let (mut checks, mut dependents) = (Vec::new(), Vec::new());
     for item in top.list(&KEY)? {
         let Some((table, mut check, policy)) = item.if_understood(|| entry(&item, &scope))? else {
             continue;
         };
-        if let Some(probe) = check.probe.as_mut().filter(|_| table.find("resolvers").is_none()) {
-            probe.transport.resolvers = resolvers.to_vec();
+        if let Some(probe) = &mut check.probe {
+            if table.find("resolvers").is_none() {
+                probe.transport.resolvers = resolvers.to_vec();
+            }
+            probe.warning = probe.warning.or(warning);
         }
         if config.checks.insert(check.name.clone(), policy).is_some() {
             let problem = item.problem(format!("two checks are named `{}`", check.name));
@@ -288,8 +300,10 @@ fn beat(
     table: &Table<'_>,
     period: &Field<'_>,
 ) -> Result<(CheckPolicy, Option<Secret>), ConfigError> {
-    let valid = [&[beats::KEY], GROUPS[0], GROUPS[1], beats::KIND.options[0]].into_iter().flatten();
-    table.refuse_others(valid.map(|key| key.name), beats::KEY.name)?;
+    // A beat never warns, but a script may set `warning` on every check.
+    probe_kinds::warning(table)?;
+    let valid = [&[beats::KEY], GROUPS[0], GROUPS[1], beats::KIND.options[0], WARNING];
+    table.refuse_others(valid.into_iter().flatten().map(|key| key.name), beats::KEY.name)?;
     beats::read(table, period)
 }
 

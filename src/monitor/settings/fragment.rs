@@ -83,7 +83,8 @@ pub fn for_probes(
     timeout_max: Duration,
 ) -> Vec<String> {
     let tree = yaml::read(body, FILE).unwrap_or(YamlNode::Nothing);
-    let is_needed = |key: &str| ["cluster", "id", "forced", "nodes", "resolvers"].contains(&key);
+    let is_needed =
+        |key: &str| ["cluster", "id", "forced", "nodes", "resolvers", "warning"].contains(&key);
     let head: Vec<_> = pairs(&tree).iter().filter(|it| is_needed(&it.0)).cloned().collect();
     let all = entries::named(&tree, "checks");
     let document = |name: &String| {

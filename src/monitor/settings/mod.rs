@@ -92,6 +92,7 @@ const SECTIONS: &[Key] = &[
         "The default contacts, which get the alerts about nodes and about every check that names \
          no contacts. `quorate contact add` with `--default` adds a contact here.",
     ),
+    checks::DEFAULT_WARNING,
     uplink::KEY,
     silences::KEY,
     watch::KEY,

@@ -78,6 +78,7 @@ fn built_in(module: &str, target: &str) -> Result<Probe, String> {
         expires_in: None,
         has_default_expiry: false,
         is_inverted: false,
+        warning: None,
     })
 }
 

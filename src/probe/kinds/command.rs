@@ -4,7 +4,7 @@
 use quorate_alerting::config::NAME_BYTES_MAX;
 use quorate_alerting::observation::MEASUREMENTS_MAX;
 use quorate_config::settings::masks;
-use quorate_config::settings::probe_kinds::CommandProbe;
+use quorate_config::settings::probe_kinds::{CommandProbe, WarningIs};
 use quorate_protocol::text::one_line;
 use quorate_supervisor::oneshot::{ExitStatus, KEPT_BYTES_MAX};
 
@@ -39,9 +39,9 @@ pub(super) fn probe(
     let after = |what: String| if summary.is_empty() { what } else { format!("{what}: {summary}") };
     match ran.end {
         ExitStatus::Code(code @ (0 | 1))
-            if code == 0 || plugin.tolerates_warning != Some(false) =>
+            if code == 0 || evidence.probe.warning != Some(WarningIs::Down) =>
         {
-            if code == 1 && plugin.tolerates_warning.is_none() {
+            if code == 1 && evidence.probe.warning != Some(WarningIs::Up) {
                 evidence.warn(or_code(code));
             }
             evidence.judge_answer().map(|()| or_code(code))

@@ -22,6 +22,7 @@ use evidence::Evidence;
 use own_time::OwnTime;
 use quorate_alerting::observation::{ProbeOutcome, ProbeResult};
 use quorate_config::settings::duration;
+use quorate_config::settings::probe_kinds::WarningIs;
 use quorate_node::probes::{ProbeFinding, process, unit};
 use quorate_system::clock::Stopwatch;
 use quorate_system::poll::Deadline;
@@ -36,6 +37,9 @@ pub fn run(probe: &Probe, timeout: Duration, context: &ProbeContext) -> ProbeRes
     let (finding, evidence, latency) = examine(probe, timeout, context);
     let (outcome, reason) = match finding {
         Ok(reason) if evidence.warnings.is_empty() => (ProbeOutcome::Up, reason),
+        Ok(_) if probe.warning == Some(WarningIs::Down) => {
+            (ProbeOutcome::Down, evidence.warnings.join("; "))
+        }
         Ok(_) => (ProbeOutcome::Warning, evidence.warnings.join("; ")),
         Err(error) if error.is_local => (ProbeOutcome::Error, error.message),
         Err(error) => (ProbeOutcome::Down, error.message),
@@ -82,6 +86,10 @@ fn examine<'a>(
     let is_exceeded = |limit: &Duration| latency > *limit + evidence.queued + own_time.elapsed();
     if let Some(limit) = probe.expect.latency.filter(is_exceeded) {
         evidence.warn(too_slow(latency, limit));
+    }
+    // For a `command`, `warning: up` is about the exit code alone, and `latency` still warns.
+    if probe.warning == Some(WarningIs::Up) && !matches!(probe.target, ProbeTarget::Command(_)) {
+        evidence.warnings.clear();
     }
     (finding, evidence, latency)
 }

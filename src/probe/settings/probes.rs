@@ -13,7 +13,7 @@ use quorate_config::settings::keys::{
     Key, Kind, Mapping, Release, SWITCH, Secrecy, Spelling, TEXT, TEXTS, Type, ValueType, choice,
     column_of, duration, hours, keys, select, text, whole,
 };
-use quorate_config::settings::probe_kinds::{self, CommandProbe, ProcessProbe};
+use quorate_config::settings::probe_kinds::{self, CommandProbe, ProcessProbe, WARNING, WarningIs};
 use quorate_config::settings::reader::{Field, Table};
 use quorate_config::settings::spelling::targets::RECORD_TYPES;
 
@@ -60,6 +60,7 @@ const PROBES: &[ProbeKind] = &[
             options: &[
                 EXPECT,
                 INVERT,
+                WARNING,
                 HttpKeys::KEYS,
                 Login::KEYS,
                 NETWORK,
@@ -89,6 +90,7 @@ const PROBES: &[ProbeKind] = &[
             options: &[
                 EXPECT,
                 INVERT,
+                WARNING,
                 TcpKeys::KEYS,
                 NETWORK,
                 PROXY,
@@ -107,7 +109,7 @@ const PROBES: &[ProbeKind] = &[
                 .key("ping", "Sends up to three ICMP echo requests; one reply is enough.")
                 .label("Ping")
                 .target("Host"),
-            options: &[EXPECT, INVERT, NETWORK],
+            options: &[EXPECT, INVERT, WARNING, NETWORK],
         },
         conditions: &["latency", "loss"],
         read: |field, _, _| HOST.parse(field).map(ProbeTarget::Ping),
@@ -119,7 +121,7 @@ const PROBES: &[ProbeKind] = &[
                 .or_mapping(&DNS)
                 .key("dns", "Queries a name server.")
                 .label("DNS"),
-            options: &[EXPECT, INVERT, NETWORK],
+            options: &[EXPECT, INVERT, WARNING, NETWORK],
         },
         conditions: ON_TEXT,
         read: |field, _, expect| dns(field, expect),
@@ -148,6 +150,7 @@ const PROBES: &[ProbeKind] = &[
             options: &[
                 EXPECT,
                 INVERT,
+                WARNING,
                 STARTTLS_KEY,
                 NETWORK,
                 PROXY,
@@ -161,12 +164,12 @@ const PROBES: &[ProbeKind] = &[
         read: tls,
     },
     ProbeKind {
-        kind: Kind { key: probe_kinds::PROCESS_KEY, options: &[INVERT] },
+        kind: Kind { key: probe_kinds::PROCESS_KEY, options: &[INVERT, WARNING] },
         conditions: &[],
         read: |field, _, _| probe_kinds::process(field).map(ProbeTarget::Process),
     },
     ProbeKind {
-        kind: Kind { key: probe_kinds::UNIT_KEY, options: &[INVERT] },
+        kind: Kind { key: probe_kinds::UNIT_KEY, options: &[INVERT, WARNING] },
         conditions: &[],
         read: |field, _, _| probe_kinds::unit_name(field).map(ProbeTarget::Unit),
     },
@@ -180,7 +183,7 @@ const PROBES: &[ProbeKind] = &[
                 .label("UDP")
                 .help("Sends up to three datagrams, and waits for a reply.")
                 .target("Host and port"),
-            options: &[EXPECT, INVERT, SEND_KEY, UdpKeys::KEYS, NETWORK],
+            options: &[EXPECT, INVERT, WARNING, SEND_KEY, UdpKeys::KEYS, NETWORK],
         },
         conditions: ON_TEXT,
         read: |field, table, expect| {
@@ -197,7 +200,7 @@ const PROBES: &[ProbeKind] = &[
                 .key("domain", "Looks up the expiry date of a domain at its registry, by RDAP.")
                 .label("Domain expiry")
                 .target("Domain"),
-            options: &[DomainKeys::KEYS, NETWORK, PROXY, TRUST, Expiry::KEYS],
+            options: &[DomainKeys::KEYS, WARNING, NETWORK, PROXY, TRUST, Expiry::KEYS],
         },
         conditions: &[],
         read: |field, table, _| domain(field, table),
@@ -335,6 +338,8 @@ pub struct Probe {
     pub has_default_expiry: bool,
     /// Whether a failure of the target is up.
     pub is_inverted: bool,
+    /// What a warning counts as; `None` for the default.
+    pub warning: Option<WarningIs>,
 }
 
 /// The target of a check.
@@ -488,6 +493,7 @@ pub fn read(table: &Table<'_>) -> Result<Probe, ConfigError> {
         expires_in,
         has_default_expiry: chosen.is_none(),
         is_inverted,
+        warning: probe_kinds::warning(table)?,
     })
 }
 

@@ -109,6 +109,12 @@ fn any_node_answers_for_the_cluster_but_not_for_another_node() {
         ["bravo\n", "charlie\n"].contains(&at_desk("master").stdout.as_str()).then_some(())
     });
     anna.ask("alpha", "node list").refused(0, &["cannot connect", "to alpha", "; asking "]);
+    for line in ["status", "status --json", "events", "history", "explain who"] {
+        let outcome = anna.ask("alpha", line);
+        assert_eq!((outcome.code, outcome.stdout.as_str()), (69, ""), "{line}");
+        at_desk(line).printed();
+    }
+    assert_eq!(anna.ask("alpha", "doctor").code, 69);
     assert_eq!(at_desk("has-quorum").code, 69);
 
     cluster.crash("bravo");

@@ -418,3 +418,17 @@ fn the_uplink_is_a_shared_check_with_all_but_its_own_needs_and_local_targets_beh
     }
     voter_support::check(Some(FeatureLevel::WARNINGS), SHOP, &with("net")).unwrap_err();
 }
+
+#[test]
+fn every_kind_of_check_takes_warning_once_all_voters_can_read_it() {
+    let older = Some(FeatureLevel::WARNINGS);
+    let with = |target| format!("{SHOP}checks: [{{name: a, {target}, warning: down}}]");
+    voter_support::check(older, SHOP, &with("command: [/bin/true]")).unwrap();
+    let targets = "http: 'http://a'; tcp: 'a:1'; udp: 'a:1', send: b; tls: a; ping: a; dns: a; \
+                   domain: a.org; process: a; unit: a; beat: 1h";
+    for text in targets.split("; ").map(with).chain([format!("{SHOP}warning: down")]) {
+        cluster::parse(&text, "").unwrap();
+        voter_support::check(older, SHOP, &text).expect_err(&text);
+        voter_support::check(Some(FeatureLevel::CURRENT), SHOP, &text).unwrap();
+    }
+}

@@ -105,7 +105,7 @@ pub fn complete(
 /// What the checks of `part` may refer to, and only `whole` has.
 fn missing(part: &YamlNode, whole: &YamlNode) -> Vec<YamlEdit> {
     let mut edits = Vec::new();
-    for key in ["cluster", "id", "generation", "nodes", "notify", "resolvers"] {
+    for key in ["cluster", "id", "generation", "nodes", "notify", "resolvers", "warning"] {
         let path = path_of(&[key]);
         let value = whole.at(&path).filter(|_| part.at(&path).is_none()).and_then(YamlValue::of);
         edits.extend(value.map(|value| YamlEdit::at(&[key], Some(value))));

@@ -74,6 +74,21 @@ fn the_public_sees_an_outage_without_its_details_and_operators_see_everything() 
     });
 }
 
+#[test]
+fn the_cluster_can_count_warnings_as_outages_and_a_check_can_opt_out() {
+    let (mut cluster, site) = (founded(1), StubSite::start());
+    let slow = format!("http: 'http://{}/', expect: {{latency: 1us}}, every: 1s", site.address);
+    let checks = format!("[{{name: shop, {slow}}}, {{name: blog, {slow}, warning: warning}}]");
+    start_monitoring(&mut cluster, &format!("checks: {checks}\nwarning: down"));
+    let door = &cluster.nodes[0].http;
+    shows(door, "/checks/blog", "/states/0/state", "warning");
+    eventually("the metrics count only shop as down", || {
+        let metrics = get(door, "/metrics").body;
+        let series = ["quorate_check_up{check=\"shop\"} 0", "quorate_check_up{check=\"blog\"} 1"];
+        series.iter().all(|it| metrics.contains(it)).then_some(())
+    });
+}
+
 /// M19, M20
 #[test]
 fn a_warning_is_amber_counts_as_up_and_hides_no_outage_through_a_failover() {

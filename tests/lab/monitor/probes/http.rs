@@ -21,6 +21,8 @@ fn each_expectation_of_a_response_is_judged() {
         health(bad).down(reason);
     }
     health("{latency: 1us}").warning("expected at most");
+    health("{latency: 1us}, warning: down").down("expected at most");
+    health("{latency: 1us}, warning: up").up("status 200");
     let broken = nginx.probe("http: http://@plain/broken").down("status 503");
     assert!(broken.0.detail.ends_with("< HTTP/1.1 503\n< no database"), "{broken:?}");
     let chunked = nginx.probe("http: http://@plain/chunked, expect: in chunks").up("");

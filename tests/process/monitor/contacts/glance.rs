@@ -76,7 +76,9 @@ fn only_an_outage_is_an_alarm_and_an_acknowledgement_makes_no_sound() {
     assert_eq!(of_each("discord: \"URL/hook\"", at("/flags")), ["4", "4", "4100", "4"]);
     assert_eq!(of_each(PAGERDUTY, at("/payload/severity")), ["critical", "warning", "", ""]);
     let labels = of_each(ALERTMANAGER, at("/0/labels/severity"));
-    assert_eq!(labels, ["page", "warning", "page", "page"]);
+    assert_eq!(labels, ["page"; 4]);
+    let labels = of_each("alertmanager: \"URL\"", at("/0/labels/severity"));
+    assert_eq!(labels, ["", "warning", "", ""]);
 }
 
 #[test]
