@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use quorate_config::settings::address::Address;
+use quorate_config::settings::address::with_default_port;
 use quorate_config::settings::duration;
 use quorate_config::settings::node::PORT_DEFAULT;
 use quorate_config::settings::suggest::{is_same, nearest};
@@ -53,10 +53,7 @@ impl Args {
 
     /// The value of a flag that takes the address of a node, whose port may be left out.
     pub fn address(&mut self, long: &str) -> Result<Option<String>, UsageError> {
-        Ok(self.text(long)?.map(|text| {
-            let complete = [format!("{text}:{PORT_DEFAULT}"), format!("[{text}]:{PORT_DEFAULT}")];
-            complete.into_iter().find(|it| Address::parse(it).is_ok()).unwrap_or(text)
-        }))
+        Ok(self.text(long)?.map(|text| with_default_port(&text, PORT_DEFAULT)))
     }
 
     /// The value of a flag that takes a path, which must not be empty.

@@ -14,6 +14,7 @@ mod probes;
 pub(crate) mod saved;
 mod service;
 mod spelling;
+mod merging;
 mod fragments;
 mod values;
 

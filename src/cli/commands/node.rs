@@ -1,6 +1,8 @@
 //! `quorate node`: lists the nodes of the committed document, with what the daemon knows about
 //! each; and adds, changes and removes them.
 
+use quorate_config::settings::address::with_default_port;
+use quorate_config::settings::node::PORT_DEFAULT;
 use quorate_config::settings::pending_members::{PendingMember, parse_pending_members};
 use quorate_config::settings::suggest::nearest;
 use quorate_config::settings::yaml_edit::YamlValue;
@@ -262,6 +264,10 @@ pub fn add(args: &mut Args) -> Result<Change, UsageError> {
     for wanted in ADD_KEYS {
         let found = pairs.iter().find(|(key, _)| *key == wanted);
         match found {
+            Some(("address", YamlValue::Text(address))) => {
+                let complete = with_default_port(address, PORT_DEFAULT);
+                entries.push((wanted.to_owned(), YamlValue::Text(complete)));
+            }
             Some((key, value)) => entries.push(((*key).to_owned(), value.clone())),
             // A new node has no vote before it is up to date.
             None if wanted == "role" => {
@@ -278,7 +284,7 @@ pub(super) const SET: CommandSpec = CommandSpec {
     operand: Operand::OneThenMany("NODE", "KEY=VALUE"),
     flags: &[DRY_RUN, TRANSFER, FORCE, WAIT, JSON],
     about: "KEY is address, role (voter, witness, observer) or priority. Comments and\n\
-            order of cluster.yaml are kept.",
+            order of cluster.yaml are kept. An address without a port keeps the old port.",
     exits: CHANGING,
     examples: "quorate node set alpha priority=150\n\
                quorate node set bravo address=10.0.0.12:9901",

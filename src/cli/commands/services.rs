@@ -14,7 +14,7 @@ use quorate_config::settings::paths::{Paths, ResolvedPath, SYSTEM_CONFIG};
 use quorate_config::settings::service::{self, NAME_RULE, STOPPED_KEY, Service, ServiceAddress};
 use quorate_config::settings::suggest::did_you_mean;
 use quorate_config::settings::yaml_edit::{YamlEdit, YamlValue};
-use quorate_config::settings::{ConfigError, assignment, cluster, masks, names};
+use quorate_config::settings::{ConfigError, assignment, cluster, masks, names, service_edit};
 use quorate_config::wire::control::{Request, SCHEMA, StatusReport};
 use quorate_config::wire::findings::Finding;
 use quorate_config::wire::services::{
@@ -105,7 +105,9 @@ pub(super) const SET: CommandSpec = CommandSpec {
     operand: Operand::OneThenMany("SERVICE", "KEY=VALUE"),
     flags: &[DRY_RUN, FORCE],
     about: "Takes the keys of `service add`, and leaves the rest of the file as it is.\n\
-            KEY= without a value removes a key. Steps restart only if they have changed.",
+            KEY= without a value removes a key. Steps restart only if they have changed.\n\
+            If it is unclear which step, probe or address is meant, the command changes\n\
+            nothing, and prints the whole list to type.",
     exits: WRITING,
     examples: "quorate service set web check.http=http://127.0.0.1/health",
     ..spec("service set", Services, "change keys of a service on this node", write)
@@ -322,23 +324,18 @@ fn write(args: &mut Args) -> Parsed {
     }
     let pairs =
         assignment::pairs(service::file().top, &words, None).map_err(|why| args.error(why))?;
-    let entries = service::entries(&pairs).map_err(|why| args.error(why))?;
+    let added = service_edit::added(&pairs).map_err(|why| args.error(why))?;
     let (is_dry_run, is_forced) = (args.has("dry-run"), args.has("force"));
     action(move |paths, console| {
         let path = file_of(paths, &name);
         let old = if is_new && !path.exists() { String::new() } else { read(&path, &name)? };
-        let base = if is_new {
-            String::new()
+        let text = if is_new {
+            added
         } else {
-            service::usual_spelling(&old).unwrap_or(old.clone())
+            // The arguments may repair a file that is invalid now.
+            let base = service::usual_spelling(&old).unwrap_or(old.clone());
+            service_edit::changed(&base, &pairs).map_err(|why| unchanged(Exit::BadData, &why))?
         };
-        let text = service::with_entries(&base, &entries, &pairs);
-        let text = text.ok_or_else(|| {
-            unchanged(
-                Exit::BadData,
-                &format!("edit {} by hand: its layout is unusual", path.display()),
-            )
-        })?;
         let text = service::usual_spelling(&text).map_err(invalid)?;
         if !preview(paths, &name, [&old, &text], console)? && !is_forced {
             return Err(unchanged(

@@ -5,6 +5,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use quorate_config::settings::address::{Address, with_default_port};
 use quorate_config::settings::cluster::ClusterDocument;
 use quorate_config::settings::extension;
 use quorate_config::settings::paths::ResolvedPath;
@@ -142,11 +143,27 @@ impl Change {
         }
     }
 
+    /// A node keeps its port if its new address has none.
+    fn keep_port(&mut self, socket: &ResolvedPath) -> Result<(), Failure> {
+        if let Self::Set(id, keys) = self
+            && let Some((_, YamlValue::Text(new))) = keys.iter_mut().find(|it| it.0 == "address")
+            && Address::parse(new).is_err()
+        {
+            let config = cluster::parse_agreed(&committed(socket)?.body, NAME).map_err(invalid)?;
+            let old = config.members.all().find(|it| it.id == *id).map(|it| it.address.to_string());
+            if let Some(Ok(old)) = old.as_deref().map(Address::parse) {
+                *new = with_default_port(new, old.port);
+            }
+        }
+        Ok(())
+    }
+
     /// Ends the parser of a command that makes this change.
     pub(crate) fn into_action(mut self, args: &mut Args) -> Parsed {
         let flags = ChangeFlags::parse(args)?;
         action(move |paths, console| {
             self.correct_case(&paths.socket, console);
+            self.keep_port(&paths.socket)?;
             let outcome = edit(&paths.socket, &self, flags, console)?;
             let is_suspended = matches!(self, Self::Suspend(_)) && outcome == Exit::Done;
             if is_suspended && !flags.dry_run {

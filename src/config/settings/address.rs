@@ -100,6 +100,12 @@ impl<'a> Address<'a> {
     }
 }
 
+/// `text` with `port` if it is only a host; otherwise `text` as it is.
+pub fn with_default_port(text: &str, port: u16) -> String {
+    let complete = [format!("{text}:{port}"), format!("[{text}]:{port}")];
+    complete.into_iter().find(|it| Address::parse(it).is_ok()).unwrap_or_else(|| text.to_owned())
+}
+
 /// Checks an IPv6 address without brackets, perhaps with an interface.
 fn check_ipv6(host: &str) -> Result<(), AddressError> {
     let (ip, interface) = match host.split_once('%') {

@@ -21,9 +21,38 @@ const IMPLIED: [(&str, &str); 9] = [
     ("::", "address"),
 ];
 
+/// [`usual_pairs`], in which a short form is expanded if a new entry cannot have it as it is.
+pub fn pairs(
+    mapping: &Mapping,
+    words: &[String],
+    kind: Option<&str>,
+) -> Result<Vec<(String, String)>, String> {
+    let mut pairs = usual_pairs(mapping, words, kind)?;
+    let kind = pairs.iter().find_map(|(key, text)| kind_of(mapping, key, text)).or(kind);
+    for at in 0..pairs.len() {
+        let (key, text) = &pairs[at];
+        let Some(inner) = declaration(mapping, key).filter(|it| key.ends_with(it.0.name)) else {
+            continue;
+        };
+        let has_others = pairs.iter().any(|(other, _)| other.starts_with(&format!("{key}.")));
+        let main = inner.0.mapping.filter(|it| has_others || it.shorthand.is_none());
+        let main = main.and_then(|it| match text.starts_with('/') && it.has("command") {
+            true => Some("command"),
+            false => spelling::main_key(it, text),
+        });
+        if let Some(main) = main.filter(|_| !text.is_empty() && !text.starts_with(['{', '['])) {
+            let is_status = inner.0.name == "expect"
+                && kind.is_none_or(|it| it == "http")
+                && spelling::is_status(text);
+            pairs[at].0 = format!("{key}.{}", if is_status { "status" } else { main });
+        }
+    }
+    Ok(pairs)
+}
+
 /// The `words` of a command line as keys of `mapping`, by their usual names, with their values.
 /// `kind` is that of the entry that they change.
-pub fn pairs(
+pub fn usual_pairs(
     mapping: &Mapping,
     words: &[String],
     kind: Option<&str>,
@@ -66,30 +95,16 @@ pub fn pairs(
             ));
         }
     }
-    for at in 0..pairs.len() {
-        let (key, text) = &pairs[at];
-        let Some(inner) = declaration(mapping, key).filter(|it| key.ends_with(it.0.name)) else {
-            continue;
-        };
-        let has_others = pairs.iter().any(|(other, _)| other.starts_with(&format!("{key}.")));
-        let main = inner.0.mapping.filter(|it| has_others || it.shorthand.is_none());
-        let main = main.and_then(|it| spelling::main_key(it, text));
-        if let Some(main) = main.filter(|_| !text.is_empty() && !text.starts_with(['{', '['])) {
-            let is_status = kind.is_none_or(|it| it == "http") && spelling::is_status(text);
-            pairs[at].0 = format!("{key}.{}", if is_status { "status" } else { main });
-        }
-    }
     Ok(pairs)
 }
 
 /// The kind that `key=text` selects. `tls=true` is an option of another kind.
-pub fn kind_of(mapping: &Mapping, key: &str, text: &str) -> Option<&'static str> {
-    let is_option =
-        ["true", "false", "yes", "no", "on", "off", ""].contains(&&*text.to_lowercase());
+pub(super) fn kind_of(mapping: &Mapping, key: &str, text: &str) -> Option<&'static str> {
+    let is_option = ["true", "false", "yes", "no", "on", "off"].contains(&&*text.to_lowercase());
     let mut kinds = mapping.kinds.iter().map(|kind| kind.key.name);
     kinds
         .find(|kind| Some(*kind) == key.split('.').next())
-        .filter(|_| !is_option || key.contains('.'))
+        .filter(|_| !text.is_empty() && (!is_option || key.contains('.')))
 }
 
 fn split(mapping: &Mapping, word: &str) -> Result<(String, String), String> {
@@ -113,7 +128,7 @@ fn split(mapping: &Mapping, word: &str) -> Result<(String, String), String> {
 }
 
 /// The dotted `key` with the usual name of each part.
-fn usual(mapping: &Mapping, kind: Option<&str>, key: &str) -> String {
+pub(super) fn usual(mapping: &Mapping, kind: Option<&str>, key: &str) -> String {
     let (name, rest) = key.split_once('.').unwrap_or((key, ""));
     let first = other_names::usual(mapping, kind, name).unwrap_or_else(|| name.to_owned());
     let inner = declaration(mapping, &first).and_then(|(key, _)| key.mapping);

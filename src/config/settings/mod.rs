@@ -24,6 +24,8 @@ pub mod http;
 pub mod keys;
 pub mod spelling;
 pub mod assignment;
+mod merge;
+pub mod service_edit;
 pub mod spans;
 pub mod masks;
 pub mod node;

@@ -2,13 +2,15 @@
 
 use std::path::{Path, PathBuf};
 
+use super::address::{Address, with_default_port};
 use super::cluster::{NAME, PEER_ADDRESS};
 use super::command::quoted;
 use super::error::ConfigError;
 use super::http::{self, HttpListen};
 use super::keys::{File, Key, Mapping, SWITCH, TEXT, column_of};
-use super::node::{LISTEN_DEFAULT, LOG, NodeSettings};
+use super::node::{LISTEN_DEFAULT, LOG, NodeSettings, PORT_DEFAULT};
 use super::reader::Field;
+use super::yaml::YamlNode;
 use super::{command_policy, hooks, probe, web};
 
 pub(super) static FILE: File = File {
@@ -60,11 +62,13 @@ pub(super) const KEYS: [NodeKey; 17] = [
             "listen",
             "The address for connections from other nodes; a name means all its addresses. [::] \
              stands for all addresses of the machine, 0.0.0.0 for those of IPv4. A link-local \
-             address needs its interface: `\"[fe80::1%eth0]:9901\"`.",
+             address needs its interface: `\"[fe80::1%eth0]:9901\"`. The default port is 9901.",
         ),
         read: |field, node| {
-            field.address()?;
-            field.text().map(|address| node.listen = address.into())
+            let complete = with_default_port(field.text()?, PORT_DEFAULT);
+            field.with_value(&YamlNode::Text(complete.clone())).address()?;
+            node.listen = complete;
+            Ok(())
         },
         write: |node| Some(format!("listen: \"{}\"", node.listen)),
         sample: "",
@@ -73,9 +77,14 @@ pub(super) const KEYS: [NodeKey; 17] = [
     NodeKey {
         key: PEER_ADDRESS.without("the value of `listen`; if that is every address, the host name with the same port").key(
             "advertise",
-            "The address that the other nodes connect to, if it differs from `listen`.",
+            "The address that the other nodes connect to, if it differs from `listen`. Without a \
+             port, it has the port of `listen`.",
         ),
-        read: |field, node| PEER_ADDRESS.parse(field).map(|it| node.advertise = Some(it)),
+        read: |field, node| {
+            let port = Address::parse(&node.listen).map_or(PORT_DEFAULT, |it| it.port);
+            let complete = YamlNode::Text(with_default_port(field.text()?, port));
+            PEER_ADDRESS.parse(&field.with_value(&complete)).map(|it| node.advertise = Some(it))
+        },
         write: |node| Some(format!("advertise: \"{}\"", node.advertise.as_ref()?)),
         sample: "advertise: \"alpha.example.net:9901\"",
         reloads: false,

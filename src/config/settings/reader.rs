@@ -321,6 +321,11 @@ impl<'a> Field<'a> {
         })
     }
 
+    /// The same place with another value, such as one that a default has completed.
+    pub(super) fn with_value<'b>(&'b self, tree: &'b YamlNode) -> Field<'b> {
+        Field { tree, ..self.clone() }
+    }
+
     /// The value as an address that other nodes can connect to.
     pub(super) fn specific_address(&self) -> Result<Address<'a>, ConfigError> {
         let address = self.address()?;

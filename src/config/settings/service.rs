@@ -8,7 +8,6 @@ use std::time::Duration;
 use quorate_protocol::runner::definition::START_TIMEOUT;
 use ring::digest::{SHA256, digest};
 
-use super::decode::unix_line_ends;
 use super::error::ConfigError;
 use super::keys::{
     COMMAND, File, Key, Mapping, SWITCH, Shape, Type, choice, duration, hours, is_same, keys,
@@ -16,10 +15,9 @@ use super::keys::{
 };
 use super::reader::{Field, Source, Strictness, Table};
 use super::route::{self, ServiceRoute};
-use super::service_probe::{self, ServiceProbe};
+use super::service_probe::{self, OnProbeFailure, ServiceProbe, ServiceTest};
 use super::yaml::{self, YamlNode};
-use super::yaml_edit::YamlValue;
-use super::{assignment, extension, probe_kinds, spelling};
+use super::{extension, probe_kinds, spelling};
 
 pub use quorate_protocol::runner::definition::{ScriptStep, Step};
 use quorate_system::interfaces::is_link_local;
@@ -66,7 +64,7 @@ pub(super) const STOPPED: Type<BTreeSet<String>> = text("a list of names", |fiel
 pub(super) const USER: Type<String> = text("the name or number of a user", user).without("root");
 const STEPS: Type<Vec<Step>> = mapping(&STEP, |field| several(field, STEPS_MAX, step))
     .shape(Shape::OneOrMore)
-    .format("a step, or a list of at most 16");
+    .format("a step or the name of a unit, or a list of at most 16");
 const PROBES: Type<Vec<ServiceProbe>> =
     mapping(&service_probe::SMALL_PROBE, |field| several(field, PROBES_MAX, service_probe::read))
         .shape(Shape::OneOrMore)
@@ -208,6 +206,26 @@ impl Service {
         let defaults = parse("", "interface: lo", "").expect("this is a valid service");
         Self { addresses, interfaces: Vec::new(), ..defaults }
     }
+
+    /// The `health` probes that require a unit or program which runs only on the master.
+    pub fn health_of_own_steps(&self) -> impl Iterator<Item = &ServiceTest> {
+        let counted = self.health.iter().filter(|it| it.on_fail == OnProbeFailure::Count);
+        counted.map(|it| &it.test).filter(|test| {
+            let name = match test {
+                ServiceTest::Process(process) => process.name.as_deref(),
+                ServiceTest::Unit(name) => Some(name.trim_end_matches(".service")),
+                ServiceTest::Command { .. } | ServiceTest::Tcp(_) | ServiceTest::Extended(_) => {
+                    None
+                }
+            };
+            let starts = |step: &Step| match step {
+                Step::Command { command, .. } => command[0].rsplit('/').next() == name,
+                Step::Unit { .. } => step.unit() == name,
+                Step::Script(_) => false,
+            };
+            self.run.iter().any(starts) && !self.backup.iter().any(starts)
+        })
+    }
 }
 
 impl ServiceAddress {
@@ -304,125 +322,6 @@ pub fn usual_spelling(text: &str) -> Result<String, ConfigError> {
 fn source<'a>(text: &'a str, file: &'a str) -> Result<Source<'a>, ConfigError> {
     let source = Source::read(text, file, Strictness::Strict)?;
     Ok(source.respelled(|tree| spelling::of_mapping(self::file().top, tree)))
-}
-
-/// The entries for `KEY=VALUE` arguments, in their order. A key that is repeated adds an item to
-/// its list, and so does a key that begins another kind of step or probe. A key without a value has
-/// an empty list.
-pub fn entries(pairs: &[(String, String)]) -> Result<Vec<(String, YamlValue)>, String> {
-    let mut all: Vec<(String, Vec<YamlValue>)> = Vec::new();
-    for (key, text) in pairs {
-        let (top, inner) = key.split_once('.').unwrap_or((key, ""));
-        let is_list = file().top.get(top).is_some_and(|it| it.shape != Shape::One);
-        let at = all.iter().position(|(name, _)| name == top).unwrap_or_else(|| {
-            all.push((top.to_owned(), Vec::new()));
-            all.len() - 1
-        });
-        let items = &mut all[at].1;
-        if text.is_empty() && inner.is_empty() {
-            items.clear();
-            continue;
-        }
-        let last = items.pop_if(|last| !is_list || continues(last, inner));
-        let mut entry: Vec<_> = last.map(|last| (top.to_owned(), last)).into_iter().collect();
-        assignment::set(file().top, &mut entry, key, text).map_err(|why| format!("{key} {why}"))?;
-        match entry.pop() {
-            Some((_, YamlValue::List(more))) if is_list => items.extend(more),
-            value => items.extend(value.map(|(_, value)| value)),
-        }
-    }
-    let value = |mut items: Vec<YamlValue>| {
-        if items.len() == 1 { items.remove(0) } else { YamlValue::List(items) }
-    };
-    Ok(all.into_iter().map(|(key, items)| (key, value(items))).collect())
-}
-
-/// `text` with `entries` in place of its keys of those names; an empty list removes a key. Where
-/// `pairs` have only nested keys, the other keys of that mapping stay. All other lines stay as they
-/// are. None if the text has a layout that this cannot edit.
-pub fn with_entries(
-    text: &str,
-    entries: &[(String, YamlValue)],
-    pairs: &[(String, String)],
-) -> Option<String> {
-    let mut text = unix_line_ends(text.to_owned());
-    for (key, value) in entries {
-        let is_nested = pairs.iter().all(|(given, _)| given != key);
-        let value = merged(value_of(&text, key).filter(|_| is_nested), value.clone());
-        let value = Some(value).filter(|value| *value != YamlValue::List(Vec::new()));
-        let mut lines: Vec<String> = text.lines().map(|line| format!("{line}\n")).collect();
-        let start = lines
-            .iter()
-            .position(|line| line.strip_prefix(key.as_str()).is_some_and(|it| it.starts_with(':')));
-        let start = start.unwrap_or(lines.len());
-        let is_content =
-            |line: &String| !line.trim().is_empty() && !line.trim_start().starts_with('#');
-        let below = lines
-            .iter()
-            .skip(start + 1)
-            .take_while(|line| !is_content(line) || line.starts_with([' ', '-', ']', '}']));
-        let last = below
-            .enumerate()
-            .filter(|(_, line)| is_content(line))
-            .last()
-            .map_or(0, |(at, _)| at + 1);
-        lines.splice(
-            start..lines.len().min(start + 1 + last),
-            value.iter().map(|value| block(key, value)),
-        );
-        text = lines.concat();
-        if value_of(&text, key).map(|it| it.tree()) != value.map(|it| it.tree()) {
-            return None;
-        }
-    }
-    Some(text)
-}
-
-fn merged(old: Option<YamlValue>, new: YamlValue) -> YamlValue {
-    let old = match old {
-        Some(YamlValue::List(mut items)) if items.len() == 1 => items.pop(),
-        old => old,
-    };
-    let (Some(YamlValue::Table(old)), YamlValue::Table(changes)) = (old, &new) else { return new };
-    let mut kept: Vec<_> =
-        old.into_iter().filter(|(key, _)| changes.iter().all(|it| it.0 != *key)).collect();
-    let rest = YamlValue::Table(kept.clone());
-    if changes.iter().any(|(key, _)| !continues(&rest, key)) {
-        return new;
-    }
-    kept.extend(changes.iter().cloned());
-    YamlValue::Table(kept)
-}
-
-fn block(key: &str, value: &YamlValue) -> String {
-    if let YamlValue::List(items) = value
-        && items.iter().any(|item| matches!(item, YamlValue::Table(_)))
-    {
-        let items: String = items.iter().map(|item| format!("  - {}\n", item.to_yaml())).collect();
-        return format!("{key}:\n{items}");
-    }
-    format!("{key}: {}\n", value.to_yaml())
-}
-
-fn value_of(text: &str, key: &str) -> Option<YamlValue> {
-    let YamlNode::Table(mut entries) = yaml::read(text, "").ok()? else { return None };
-    let value = entries.swap_remove(entries.iter().position(|(name, _)| name == key)?).1;
-    YamlValue::of(&value)
-}
-
-/// Whether the dotted `key` belongs to the step or probe `item`, and does not begin the next one.
-fn continues(item: &YamlValue, key: &str) -> bool {
-    let YamlValue::Table(entries) = item else { return false };
-    let is_probe = |key: &str| probe_keys().kinds.iter().any(|kind| kind.key.name == key);
-    let is_script = |key: &str| ["start", "stop"].contains(&key);
-    let excludes = |old: &str| {
-        let is_tls_option = (old, key) == ("tcp", "tls");
-        old == key
-            || is_probe(old) && is_probe(key) && !is_tls_option
-            || is_probe(old) && is_script(key)
-            || is_script(old) && is_probe(key)
-    };
-    !key.is_empty() && !entries.iter().any(|(old, _)| excludes(old))
 }
 
 fn several<T>(

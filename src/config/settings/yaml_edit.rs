@@ -25,13 +25,14 @@ use quorate_protocol::types::NodeId;
 
 use super::error::ConfigError;
 use super::keys::{Key, Shape};
+use super::merge::merge;
 use super::names;
 use super::reader::Respelling;
 use super::spans::{Spans, Step};
 use super::yaml::{self, YamlNode};
 use super::{cluster, cluster::PRIORITY_DEFAULT};
 
-pub(super) use rewrite::rewrite;
+pub(super) use rewrite::{rewrite, update};
 pub use value::YamlValue;
 
 /// The file's name in error messages.
@@ -47,6 +48,8 @@ pub enum YamlEdit {
     /// `id` of an entry, or else an index: `["checks", "shop", "expect", "status"]`. A new
     /// `name` of a check or contact also replaces the references to it.
     At(Vec<String>, Option<YamlValue>),
+    /// Merge `KEY=VALUE` arguments into the entry of this list that has this name.
+    Merge(&'static str, String, Vec<(String, String)>),
     /// Append an item to this list, which may be new.
     AddItem(&'static str, YamlValue),
     /// Remove the item with this index, and the list with its last item.
@@ -175,6 +178,10 @@ pub fn node_of(text: &str, file: &str) -> Result<YamlValue, ConfigError> {
 /// Applies one edit. Only the YAML is checked: a valid document may need the following edits too.
 pub fn apply_edit(text: &str, edit: &YamlEdit) -> Result<String, YamlEditError> {
     let tree = yaml::read(text, FILE).map_err(YamlEditError::Wrong)?;
+    if let YamlEdit::Merge(list, name, pairs) = edit {
+        let why = "its layout is unusual, or a comment would be lost";
+        return update(text, &merged(tree, list, name, pairs)?).ok_or(YamlEditError::ByHand(why));
+    }
     let Some(change) = TextChange::of(&tree, edit)? else { return Ok(text.to_owned()) };
     let spans = Spans::scan(text, &tree).ok_or(YamlEditError::ByHand("its layout is unusual"))?;
     let after = apply::apply(&spans, &change)?;
@@ -190,6 +197,23 @@ pub fn apply_edit(text: &str, edit: &YamlEdit) -> Result<String, YamlEditError> 
     let goes_on =
         matches!(edit, YamlEdit::PutEntry(..) | YamlEdit::At(_, Some(YamlValue::Table(_))));
     if goes_on { apply_edit(&after, edit) } else { references::follow_rename(&tree, after, edit) }
+}
+
+/// `tree` after [`YamlEdit::Merge`].
+fn merged(
+    mut tree: YamlNode,
+    list: &str,
+    name: &str,
+    pairs: &[(String, String)],
+) -> Result<YamlNode, YamlEditError> {
+    let path = resolve(&tree, &[list.to_owned(), name.to_owned()])?;
+    let mapping = declaration(&path).and_then(|key| key.mapping);
+    let (Some(mapping), Some(YamlNode::Table(entries))) = (mapping, tree.at_mut(&path)) else {
+        return Err(YamlEditError::ByHand("the entry is not a mapping"));
+    };
+    merge(mapping, entries, pairs)
+        .map_err(|why| YamlEditError::Wrong(ConfigError::new(FILE, why)))?;
+    Ok(tree)
 }
 
 /// An edit, resolved against a tree that has a place for it.
@@ -212,6 +236,7 @@ impl TextChange {
             YamlEdit::AddNode(member) => Some(Self::append(tree, "nodes", node(member))),
             YamlEdit::RemoveNode(id) => Some(Self::remove(tree, "nodes", index_of(tree, id)?)?),
             YamlEdit::At(steps, value) => Self::at(tree, resolve(tree, steps)?, value.as_ref())?,
+            YamlEdit::Merge(..) => unreachable!("`apply_edit` merges the whole entry"),
             YamlEdit::PutEntry(list, entry) => entries::put(tree, list, entry)?,
             YamlEdit::RemoveEntry(list, name) => entries::remove(tree, list, name),
             YamlEdit::RemoveEqual(list, item) => entries::position(tree, list, &item.tree())

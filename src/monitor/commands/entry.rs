@@ -322,19 +322,12 @@ impl EntryCommand {
         Ok(YamlEdit::PutEntry(self.list.key, spelling::of_entry(mapping, YamlValue::Table(keys))))
     }
 
-    /// One edit for each key, so that the other keys stay even if they are edited meanwhile.
+    /// The edits name only the given keys, so the other keys stay even if they are edited meanwhile.
     fn changed(&self, name: &str, kind: Option<&str>) -> Result<Vec<YamlEdit>, String> {
         let List { key: list, noun, mapping, .. } = *self.list;
         let at = |keys: &[&str], value| YamlEdit::at(&[&[list, name], keys].concat(), value);
         let pairs = assignment::pairs(mapping, &self.words, kind)?;
-        let (mut edits, mut renaming) = (Vec::new(), None);
-        let new_kind = pairs.iter().find_map(|(key, text)| assignment::kind_of(mapping, key, text));
-        // A `tcp` check keeps its option `tls`.
-        if new_kind.is_some() && new_kind != kind {
-            let others =
-                mapping.kinds.iter().map(|it| it.key.name).filter(|it| Some(*it) != new_kind);
-            edits.extend(others.map(|other| at(&[other], None)));
-        }
+        let mut renaming = None;
         for (index, (key, text)) in pairs.iter().enumerate() {
             let wrong = |why: &str| format!("{key} {why}");
             if pairs[..index].iter().any(|(earlier, _)| earlier == key) {
@@ -345,10 +338,15 @@ impl EntryCommand {
             if value.is_none() && !mapping.has(path[0]) {
                 return Err(wrong(&format!("is not a key of a {noun}")));
             }
-            match key.as_str() {
-                "name" => renaming = Some(at(&path, value)),
-                _ => edits.push(at(&path, value)),
+            if key == "name" {
+                renaming = Some(at(&path, value));
             }
+        }
+        let mut others = assignment::usual_pairs(mapping, &self.words, kind)?;
+        others.retain(|(key, _)| key != "name");
+        let mut edits = Vec::new();
+        if !others.is_empty() {
+            edits.push(YamlEdit::Merge(list, name.to_owned(), others));
         }
         // A rename is recognized by the other keys, unless they change too (M16).
         let lacks_was = mapping.has("was") && pairs.iter().all(|(key, _)| key != "was");

@@ -3,7 +3,7 @@
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 
-use quorate_config::settings::address::Address;
+use quorate_config::settings::address::with_default_port;
 use quorate_config::wire::operator::{Greeting, KeyFile};
 use quorate_protocol::types::{NodeId, Pin};
 use quorate_system::poll::Deadline;
@@ -67,9 +67,7 @@ pub fn connect(file: &KeyFile, host: &str) -> Result<UnixStream, RemoteError> {
 }
 
 fn with_port(host: &str) -> String {
-    let spellings = [format!("{host}:{PORT_DEFAULT}"), format!("[{host}]:{PORT_DEFAULT}")];
-    let valid = spellings.into_iter().find(|address| Address::parse(address).is_ok());
-    valid.unwrap_or_else(|| host.to_owned())
+    with_default_port(host, PORT_DEFAULT)
 }
 
 /// A session with the first of the name's addresses at which an expected key answers.

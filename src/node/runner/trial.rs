@@ -102,6 +102,12 @@ impl Trial {
         found.extend(rival.map(|it| {
             TrialResult::Error(format!("{it} has a `position` too, and a node has only one"))
         }));
+        found.extend(service.health_of_own_steps().map(|test| {
+            TrialResult::Warning(format!(
+                "`health` probes {test} on every node, but `run` starts it only on the master, so \
+                 the other nodes will not be eligible: move this probe from `health` to `check`"
+            ))
+        }));
         found
     }
 

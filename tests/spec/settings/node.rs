@@ -142,7 +142,7 @@ fn a_watchdog_is_off_or_a_device() {
 fn wrong_values_are_refused_with_their_place() {
     let cases = [
         ("id: a\nlisten: 9901\n", "node.yaml:2:9: `listen` must be text, but is a number"),
-        ("id: a\nlisten: 0.0.0.0\n", "node.yaml:2:9: `listen` is `0.0.0.0`: it has no port"),
+        ("id: a\nlisten: 0.0.0.0:x\n", "node.yaml:2:9: `listen` is `0.0.0.0:x`: its port is not"),
         ("id: a\nadvertise: 0.0.0.0:1\n", "node.yaml:2:12: `advertise` is a wildcard address"),
         ("id: a\nadvertise: \"[fe80::1%eth0]:1\"\n", "write [fe80::1]:1 here, and the interface"),
         ("id: a\nlisten: \"[fe80::1%]:1\"\n", "neither a name nor an IP address"),
@@ -169,4 +169,13 @@ fn probe_clients_are_addresses_and_networks_of_one_family_each() {
         let words = refusal(&format!("id: a\nprobe_clients: [{wrong}]\n"));
         assert!(words.contains("an IP address or network"), "{words}");
     }
+}
+
+#[test]
+fn an_advertised_host_has_the_port_on_which_the_node_listens() {
+    let advertised =
+        |lines| node::parse(&format!("id: a\n{lines}"), "").map(|it| it.advertise.unwrap());
+    assert_eq!(advertised("advertise: 192.0.2.1\nlisten: 0.0.0.0").unwrap(), "192.0.2.1:9901");
+    assert_eq!(advertised("advertise: fd00::1\nlisten: '[::]:7'").unwrap(), "[fd00::1]:7");
+    advertised("advertise: 0.0.0.0").unwrap_err();
 }

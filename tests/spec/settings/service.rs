@@ -1,16 +1,22 @@
 //! Service files, and `KEY=VALUE` arguments for them.
 
 use quorate_config::settings::service::{self, Service, Step};
+use quorate_config::settings::service_edit;
 
 fn parse(text: &str) -> Service {
     service::parse("web", text, "web.yaml").unwrap_or_else(|why| panic!("{why}\n{text}"))
 }
 
-/// `text` after `quorate service set` with these words.
+/// `text` after `quorate service set` with these words; without a text, after `service add`.
 fn set(text: &str, words: &[&str]) -> String {
     let pair = |word: &&str| word.split_once('=').map(|(key, value)| (key.into(), value.into()));
     let pairs: Vec<(String, String)> = words.iter().filter_map(pair).collect();
-    service::with_entries(text, &service::entries(&pairs).unwrap(), &pairs).unwrap()
+    let result = if text.is_empty() {
+        service_edit::added(&pairs)
+    } else {
+        service_edit::changed(text, &pairs)
+    };
+    result.unwrap()
 }
 
 #[test]
@@ -108,9 +114,21 @@ fn setting_a_key_leaves_the_other_lines_as_they_are() {
     let text = "# the shop\naddress:\n  - 192.0.2.10\n\n# slow\nstop: 5m  # at least\ncheck: \
         {tcp: \"a:1\"}\n";
     let changed = set(text, &["address=192.0.2.11", "check.fails=3", "on_fail=alert"]);
-    let expected = "# the shop\naddress: 192.0.2.11\n\n# slow\nstop: 5m  # at least\n\
+    let expected = "# the shop\naddress:\n  - 192.0.2.11\n\n# slow\nstop: 5m  # at least\n\
                     check: {tcp: \"a:1\", fails: 3}\non_fail: alert\n";
     assert_eq!(changed, expected);
     assert!(!set(text, &["stop="]).contains("stop"));
-    assert!(set(text, &["check.ping=b"]).ends_with("check: {ping: b}\n"));
+    assert!(set(text, &["check=", "check.ping=b"]).ends_with("check: {ping: b}\n"));
+}
+
+#[test]
+fn a_health_probe_for_what_only_the_master_runs_is_recognized() {
+    for (text, count) in [
+        ("{run: nginx.service, health: [{process: nginx}, {unit: nginx}, {process: other}]}", 2),
+        ("{run: {command: [/bin/shop]}, health: {process: shop}}", 1),
+        ("{run: {command: [/bin/a]}, backup: {command: [/bin/a, b]}, health: {process: a}}", 0),
+        ("{run: nginx, check: {process: nginx}}", 0),
+    ] {
+        assert_eq!(parse(text).health_of_own_steps().count(), count, "{text}");
+    }
 }

@@ -5,7 +5,7 @@ use std::ffi::OsString;
 
 use quorate_cli::parse;
 use quorate_config::settings::cluster::ClusterDocument;
-use quorate_config::settings::{assignment, cluster, service, time, yaml_edit};
+use quorate_config::settings::{assignment, cluster, service, service_edit, time, yaml_edit};
 use quorate_monitor::commands::entry::EntryCommand;
 use quorate_monitor::commands::window::{in_one_zone, local_date};
 use quorate_monitor::settings::{self, review};
@@ -16,21 +16,21 @@ use super::{SHOP, assert_refused};
 use crate::support::skipping::has_time_zones;
 
 /// The rows of a table, each of which is `TYPED => RESULT`.
-fn rows(table: &str) -> impl Iterator<Item = (&str, &str)> {
+pub(super) fn rows(table: &str) -> impl Iterator<Item = (&str, &str)> {
     table.trim().lines().map(|row| row.trim().split_once(" => ").expect(row))
 }
 
-fn tree(text: &str) -> Value {
+pub(super) fn tree(text: &str) -> Value {
     serde_json::from_str(&yaml_edit::changes::as_json(text)).unwrap()
 }
 
 /// The words of a line, in which `~` is a space within a word.
-fn words(line: &str) -> Vec<String> {
+pub(super) fn words(line: &str) -> Vec<String> {
     line.split(' ').map(|word| word.replace('~', " ")).collect()
 }
 
 /// What a command makes of the document `before`.
-fn after(before: &str, line: &str) -> Result<String, String> {
+pub(super) fn after(before: &str, line: &str) -> Result<String, String> {
     let sorted = parse::sort(words(line).into_iter().map(OsString::from));
     let command = sorted.and_then(|mut it| EntryCommand::parse(&mut it.args));
     let settings = settings::parse(before).unwrap();
@@ -323,6 +323,7 @@ const SERVICES: &str = r#"
     virtual_ipaddress=192.0.2.10~dev~eth0 track_interface=eth1 => {address: 192.0.2.10 dev eth0, interface: eth1}
     192.0.2.10/24 dev eth0 label eth0:1 => address: 192.0.2.10/24 dev eth0 label eth0:1
     vip=192.0.2.10 dev=eth1 address=192.0.2.11 => address: [192.0.2.10 dev eth1, 192.0.2.11]
+    run=a run=b check.tcp=80 => {run: [{unit: a}, {unit: b}], check: {tcp: "127.0.0.1:80"}}
     track_process=haproxy health.fall=3 => health: {process: haproxy, fails: 3}
     health.script=/bin/x~-q health.interval=5s => health: {command: [/bin/x, -q], every: 5s}
     run.service=a check=http://a/ check.expect=200 => {run: {unit: a}, check: {http: "http://a/", expect: {status: 200}}}
@@ -334,7 +335,7 @@ const SERVICES: &str = r#"
 fn a_service_is_stored_in_its_usual_spelling_and_has_the_same_digest_in_both() {
     for (typed, usual) in rows(SERVICES) {
         let pairs = assignment::pairs(service::file().top, &words(typed), None).expect(typed);
-        let text = service::with_entries("", &service::entries(&pairs).unwrap(), &pairs).unwrap();
+        let text = service_edit::added(&pairs).unwrap();
         assert_eq!(tree(&service::usual_spelling(&text).unwrap()), tree(usual), "{typed}");
         assert_eq!(
             service::parse("a", &text, "").unwrap(),

@@ -19,6 +19,7 @@ use std::net::IpAddr;
 
 use super::extension;
 use super::keys::{Key, Mapping, Spelling, ValueType};
+use super::service_probe::SMALL_PROBE;
 use super::spans::Step;
 use super::suggest::is_same;
 use super::yaml::YamlNode;
@@ -26,7 +27,7 @@ use super::yaml_edit::YamlValue;
 
 pub use schedules::{clock, instant, zone};
 
-type Entries = Vec<(String, YamlNode)>;
+pub(super) type Entries = Vec<(String, YamlNode)>;
 
 /// The place of a mapping or nothing for all, a key, and pairs of a word and what it stands for.
 const WORDS: [(&str, &str, &str); 4] = [
@@ -91,7 +92,25 @@ pub(super) fn typed_path(typed: &YamlNode, path: &[Step]) -> Vec<Step> {
 pub(super) fn main_key(mapping: &Mapping, text: &str) -> Option<&'static str> {
     let by_content = [("to", "@"), ("http", "://"), ("server", "://")];
     let found = by_content.iter().find(|(key, mark)| mapping.has(key) && text.contains(mark));
-    mapping.shorthand.or(found.map(|(key, _)| *key))
+    let is_unit = mapping.has("start") && mapping.has("unit") && !text.contains('/');
+    mapping.shorthand.or(found.map(|(key, _)| *key)).or(is_unit.then_some("unit"))
+}
+
+/// The keys that `short` stands for, as the value of `name` beside these `entries` of a `mapping`.
+pub(super) fn long_form(
+    mapping: &Mapping,
+    entries: &Entries,
+    name: &str,
+    short: YamlNode,
+) -> Option<Entries> {
+    let mut typed = vec![(name.to_owned(), short)];
+    typed.extend(kind(mapping, entries).map(|kind| (kind.to_owned(), YamlNode::Nothing)));
+    expectation(mapping, &mut typed);
+    let mut keys = expanded(mapping.get(name)?.mapping?, &typed[0].1)?;
+    if name == "dns" {
+        targets::query(&scalar(&typed[0].1), &mut keys);
+    }
+    Some(keys)
 }
 
 /// Whether `text` is one or more HTTP statuses, such as `200`, `2xx` or `200-299,401`.
@@ -127,6 +146,14 @@ fn table(mapping: &Mapping, entries: &mut Entries) {
 fn value(place: &str, key: &Key, node: &mut YamlNode) {
     if SEPARATED.contains(&key.name) {
         separate(node);
+    }
+    // A service runs on the node that probes it, so a port is enough.
+    if place == SMALL_PROBE.place
+        && matches!(key.spelling, Some(Spelling::Address))
+        && key.value == ValueType::Text
+        && let Ok(port) = scalar(node).strip_prefix(':').unwrap_or(&scalar(node)).parse::<u16>()
+    {
+        *node = YamlNode::Text(format!("127.0.0.1:{port}"));
     }
     let text = scalar(node);
     match (&mut *node, key.mapping) {
@@ -228,7 +255,7 @@ fn nest(mapping: &Mapping, entries: &mut Entries, at: usize) -> Option<()> {
 }
 
 /// The entries of the `mapping` that `node` is, or stands for.
-fn expanded(mapping: &Mapping, node: &YamlNode) -> Option<Entries> {
+pub(super) fn expanded(mapping: &Mapping, node: &YamlNode) -> Option<Entries> {
     if let YamlNode::Table(entries) = node
         && index(entries, "file").is_none()
     {
@@ -237,7 +264,7 @@ fn expanded(mapping: &Mapping, node: &YamlNode) -> Option<Entries> {
     Some(vec![(main_key(mapping, &scalar(node))?.to_owned(), node.clone())])
 }
 
-fn kind(mapping: &Mapping, entries: &Entries) -> Option<&'static str> {
+pub(super) fn kind(mapping: &Mapping, entries: &Entries) -> Option<&'static str> {
     mapping.kinds.iter().map(|kind| kind.key.name).find(|name| index(entries, name).is_some())
 }
 
@@ -290,7 +317,7 @@ fn expectation(mapping: &Mapping, entries: &mut Entries) -> Option<()> {
 }
 
 /// An address that `dns` expects is a whole record. As a text, 10.0.0.1 would be found in 10.0.0.12.
-fn address_record(mapping: &Mapping, entries: &mut Entries) -> Option<()> {
+pub(super) fn address_record(mapping: &Mapping, entries: &mut Entries) -> Option<()> {
     let (place, at) = (index(entries, "dns")?, index(entries, "expect")?);
     scalar(&entries[at].1).parse::<IpAddr>().ok()?;
     let mut inner = expanded(mapping.get("dns")?.mapping?, &entries[place].1)?;
@@ -338,12 +365,12 @@ fn login(mapping: &Mapping, entries: &mut Entries) -> Option<()> {
     Some(())
 }
 
-fn index(entries: &Entries, key: &str) -> Option<usize> {
+pub(super) fn index(entries: &Entries, key: &str) -> Option<usize> {
     entries.iter().position(|(name, _)| name == key)
 }
 
 /// Empty for a list, a mapping, null and a fraction.
-fn scalar(node: &YamlNode) -> String {
+pub(super) fn scalar(node: &YamlNode) -> String {
     match node {
         YamlNode::Text(text) => text.clone(),
         YamlNode::Whole(number) => number.to_string(),

@@ -40,6 +40,32 @@ pub(in crate::settings) fn rewrite(
     Err(problem)
 }
 
+/// [`rewrite`] where a new key is not another spelling of a removed key, and so must not inherit its
+/// line and comment. None if the layout does not allow the change.
+pub(in crate::settings) fn update(text: &str, wanted: &YamlNode) -> Option<String> {
+    let mut both = wanted.clone();
+    restore_keys(&mut both, &yaml::read(text, "").ok()?);
+    rewrite(&rewrite(text, "", &both).ok()?, "", wanted).ok()
+}
+
+/// Adds the keys that only `old` has to `new`, at every depth.
+fn restore_keys(new: &mut YamlNode, old: &YamlNode) {
+    match (new, old) {
+        (YamlNode::List(new), YamlNode::List(old)) if new.len() == old.len() => {
+            new.iter_mut().zip(old).for_each(|(new, old)| restore_keys(new, old));
+        }
+        (YamlNode::Table(new), YamlNode::Table(old)) if !new.is_empty() => {
+            for entry in old {
+                match new.iter_mut().find(|it| it.0 == entry.0) {
+                    Some((_, value)) => restore_keys(value, &entry.1),
+                    None => new.push(entry.clone()),
+                }
+            }
+        }
+        _ => {}
+    }
+}
+
 /// Adds the edits towards `wanted` at `path`, in the order of the text. If there is a value that
 /// cannot be edited, `path` then leads to it.
 fn collect(
@@ -61,7 +87,10 @@ fn collect(
             }
             return Some(());
         }
-        (YamlNode::Table(old), YamlNode::Table(new)) => {
+        (YamlNode::List(old), YamlNode::List(new)) if !old.is_empty() && new.starts_with(old) => {
+            TextChange::Append(path.clone(), written(&new[old.len()])?)
+        }
+        (YamlNode::Table(old), YamlNode::Table(new)) if !new.is_empty() => {
             let gone = old.iter().find(|(key, _)| new.iter().all(|it| it.0 != *key));
             let fresh = new.iter().find(|(key, _)| old.iter().all(|it| it.0 != *key));
             match (gone, fresh) {

@@ -207,7 +207,7 @@ fn start_gives_the_state_to_the_user_of_the_service_and_founds_no_second_cluster
     for _ in 0..2 {
         assert!(init("shop").printed().contains("127.0.0.1:9901: master of shop"));
     }
-    machine.must("quorate node set openrc address=192.0.2.44:9901");
+    machine.must("quorate node set openrc address=192.0.2.44");
     let is_warned = || init("shop").stderr.contains("192.0.2.44:9901 is not an address of this");
     assert!(is_warned());
     machine.must("ip address add 192.0.2.44/32 dev lo");

@@ -205,11 +205,11 @@ fn an_address_stays_where_it_is_when_its_file_gets_a_wrong_one() {
     let Some((scene, holder)) = AddressCluster::start(BOTH) else { return };
     let (services, other) = (&scene.services, (holder + 1) % 3);
     for (wrong, why) in [("10.98.0.100", "no interface is in"), ("10.99.0.100 dev wrie", "wrie")] {
-        let words = ["service", "set", "web", &format!("address={wrong}"), "--force"];
+        let words = ["service", "set", "web", "address=", &format!("address={wrong}"), "--force"];
         services.node(holder).ask(&words).refused(75, &["web.yaml:1: ", why]);
         assert!(ADDRESSES.iter().all(|it| scene.has(holder, it)));
     }
-    services.node(other).ask(&["service", "set", "web", "address=10.99.0.101"]).printed();
+    services.node(other).ask(&["service", "set", "web", "address=[10.99.0.101]"]).printed();
     let report = services.until(other, "it differs", |it| it.nodes.iter().any(|it| it.differs));
     assert_eq!(report.addresses, ADDRESSES, "the addresses that are in use are shown");
 }

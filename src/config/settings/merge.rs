@@ -1,0 +1,177 @@
+//! Merges the `KEY=VALUE` arguments of a `set` command into a stored mapping. Short forms are
+//! expanded on both sides first, so only the keys that were given change:
+//!
+//! ```text
+//! stored  expect: ok  ─►  expect: {body: ok}     ─┐
+//! typed   expect=200  ─►  expect: {status: 200}  ─┴─►  expect: {body: ok, status: 200}
+//! ```
+//!
+//! A mapping in braces is the whole new value of its key, and an empty value removes the key.
+
+use super::assignment;
+use super::keys::{Mapping, Shape};
+use super::spelling::{self, Entries, index};
+use super::yaml::YamlNode;
+
+/// Applies `pairs` to the `entries` of a `mapping`. The key of another kind replaces the key of the
+/// present kind. The parser of the file decides whether the result is valid.
+pub(super) fn merge(
+    mapping: &Mapping,
+    entries: &mut Entries,
+    pairs: &[(String, String)],
+) -> Result<(), String> {
+    let present = spelling::kind(mapping, entries);
+    let kind = pairs.iter().find_map(|(key, text)| assignment::kind_of(mapping, key, text));
+    if let Some(kind) = kind.filter(|_| kind != present) {
+        entries.retain(|(name, _)| mapping.kinds.iter().all(|it| it.key.name != name));
+        // The meaning of `expect` depends on the kind, whichever argument comes first.
+        entries.push((kind.to_owned(), YamlNode::Nothing));
+    }
+    for (key, text) in pairs {
+        let key = assignment::usual(mapping, kind.or(present), key);
+        let (path, value) =
+            assignment::parse(mapping, &key, text).map_err(|why| format!("{key} {why}"))?;
+        let value = (!text.is_empty()).then(|| value.tree());
+        let path = match path == ["expect"] && means_records(mapping, entries, value.as_ref())? {
+            true => vec!["dns", "expect"],
+            false => path,
+        };
+        assign(Some(mapping), entries, &path, value)?;
+    }
+    Ok(())
+}
+
+/// The value of `name`, unless it is missing or null.
+pub(super) fn get<'a>(entries: &'a Entries, name: &str) -> Option<&'a YamlNode> {
+    index(entries, name).map(|at| &entries[at].1).filter(|it| **it != YamlNode::Nothing)
+}
+
+/// Replaces, adds or removes the value of `name`.
+pub(super) fn put(entries: &mut Entries, name: &str, value: Option<YamlNode>) {
+    match (index(entries, name), value) {
+        (Some(at), Some(value)) => entries[at].1 = value,
+        (None, Some(value)) => entries.push((name.to_owned(), value)),
+        (_, None) => entries.retain(|it| it.0 != name),
+    }
+}
+
+/// `mapping` is none where the keys are arbitrary, as those of headers are.
+fn assign(
+    mapping: Option<&Mapping>,
+    entries: &mut Entries,
+    path: &[&str],
+    value: Option<YamlNode>,
+) -> Result<(), String> {
+    let (&name, rest) = path.split_first().expect("a key has at least one part");
+    let key = mapping.and_then(|it| it.get(name));
+    let is_unknown = key.is_none() && index(entries, name).is_none();
+    if let Some(mapping) = mapping.filter(|_| is_unknown && value.is_none()) {
+        return Err(format!("`{name}` is not a key; valid keys: {}", mapping.names().join(", ")));
+    }
+    // `{file: PATH}` is a single value, which stands for a text.
+    if let (["file"], Some(file)) = (rest, &value)
+        && key.is_none_or(|it| it.shape != Shape::Pairs)
+    {
+        let secret = YamlNode::Table(vec![("file".to_owned(), file.clone())]);
+        return assign(mapping, entries, &[name], Some(secret));
+    }
+    let (inner, stored) = (key.and_then(|it| it.mapping), get(entries, name));
+    let mut keys = match (stored, inner) {
+        (None, _) => Some(Entries::new()),
+        (Some(stored), Some(inner)) => spelling::expanded(inner, stored),
+        (Some(YamlNode::Table(keys)), None) => Some(keys.clone()),
+        (Some(_), None) => None,
+    };
+    match (rest, value, mapping.zip(inner), &mut keys) {
+        ([], Some(short), Some((mapping, inner)), Some(keys))
+            if stored.is_some_and(|it| !is_retyped(it, &short)) && !is_long(&short) =>
+        {
+            let typed = spelling::long_form(mapping, entries, name, short).ok_or_else(|| {
+                let known = inner.names().join(", ");
+                format!("`{name}` has several keys: write {name}.KEY=VALUE with one of {known}")
+            })?;
+            for (key, value) in typed {
+                refuse_one_of_several(inner, keys, [name, &key], &value)?;
+                put(keys, &key, Some(value));
+            }
+        }
+        ([], value, ..) => {
+            put(entries, name, value);
+            return Ok(());
+        }
+        ([first, below @ ..], value, _, Some(keys)) => {
+            let same = keys.iter().find(|it| name == "headers" && it.0.eq_ignore_ascii_case(first));
+            let first = same.map_or_else(|| (*first).to_owned(), |it| it.0.clone());
+            assign(inner, keys, &[&[first.as_str()], below].concat(), value)?;
+        }
+        (.., None) => return Err(format!("`{name}` has no keys: write {name}=VALUE")),
+    }
+    let shorthand = inner
+        .and_then(|it| it.shorthand)
+        .filter(|_| rest.is_empty() && !stored.is_some_and(is_long));
+    let value = keys.filter(|it| !it.is_empty()).map(|keys| match keys.as_slice() {
+        [(only, value)] if Some(only.as_str()) == shorthand => value.clone(),
+        _ => YamlNode::Table(keys),
+    });
+    put(entries, name, value);
+    Ok(())
+}
+
+/// Whether `typed` repeats a stored short form. So `expect=200` corrects `expect: "200"`, which is
+/// a condition on the body.
+fn is_retyped(stored: &YamlNode, typed: &YamlNode) -> bool {
+    *stored == YamlNode::Text(spelling::scalar(typed))
+}
+
+/// Whether `node` spells out the keys of a mapping.
+fn is_long(node: &YamlNode) -> bool {
+    matches!(node, YamlNode::Table(keys) if index(keys, "file").is_none())
+}
+
+/// A short form with one value does not say which of several stored values it replaces.
+fn refuse_one_of_several(
+    mapping: &Mapping,
+    stored: &Entries,
+    [owner, name]: [&str; 2],
+    value: &YamlNode,
+) -> Result<(), String> {
+    if let Some(YamlNode::List(items)) = get(stored, name)
+        && items.len() > 1
+        && !matches!(value, YamlNode::List(_))
+        && mapping.get(name).is_some_and(|it| it.shape == Shape::OneOrMore)
+    {
+        return Err(format!(
+            "`{owner}.{name}` has {} values: list all that it should have, as in \
+             {owner}.{name}='[\"FIRST\", \"SECOND\"]'",
+            items.len()
+        ));
+    }
+    Ok(())
+}
+
+/// Whether `expect=VALUE` stands for `dns.expect`, and not for a condition on the answer's text.
+fn means_records(
+    mapping: &Mapping,
+    entries: &Entries,
+    value: Option<&YamlNode>,
+) -> Result<bool, String> {
+    let Some(dns) = get(entries, "dns") else { return Ok(false) };
+    let has = |owner: &str, key: &str| {
+        let keys = || spelling::expanded(mapping.get(owner)?.mapping?, get(entries, owner)?);
+        keys().is_some_and(|it| get(&it, key).is_some())
+    };
+    let Some(value) = value else {
+        return Ok(has("dns", "expect") && get(entries, "expect").is_none());
+    };
+    match (has("dns", "expect"), has("expect", "body")) {
+        _ if is_long(value) => Ok(false),
+        (true, true) => Err("this check expects both records and text: write dns.expect=RECORD \
+                             or expect.body=TEXT"
+            .into()),
+        (false, false) => {
+            let mut typed = vec![("dns".into(), dns.clone()), ("expect".into(), value.clone())];
+            Ok(spelling::address_record(mapping, &mut typed).is_some())
+        }
+        (has_records, _) => Ok(has_records),
+    }
+}

@@ -1,0 +1,153 @@
+//! `set` changes the keys that it is given, and nothing else.
+
+use quorate_config::settings::keys::{Mapping, Shape};
+use quorate_config::settings::yaml_edit::{self, YamlEdit};
+use quorate_config::settings::{assignment, service, service_edit};
+use quorate_monitor::settings::pages::PAGE;
+use quorate_monitor::settings::{CHECK, CONTACT};
+use serde_json::{Value, json};
+
+use super::SHOP;
+use super::spelling::{after, rows, tree, words};
+
+fn service_after(text: &str, line: &str) -> Result<String, String> {
+    service_edit::changed(text, &assignment::pairs(service::file().top, &words(line), None)?)
+}
+
+/// An entry with every declared key, and with the kind number `kind` wherever there are kinds.
+/// `targets` gets each dotted key that can be typed, and the dotted key that it stands for.
+fn filled(mapping: &Mapping, kind: usize, prefix: &str, targets: &mut Vec<[String; 2]>) -> Value {
+    let mut keys: Vec<_> = mapping.groups.iter().copied().flatten().collect();
+    if let Some(kind) = mapping.kinds.iter().cycle().nth(kind) {
+        let options = kind.options.iter().copied().flatten();
+        // With a text as its value, this option would select another kind.
+        keys.extend(options.filter(|it| it.name != "tls").chain([&kind.key]));
+    }
+    let mut entry = json!({});
+    for key in keys {
+        let path = format!("{prefix}{}", key.name);
+        entry[key.name] = if let Some(inner) = key.mapping {
+            targets.extend(inner.shorthand.map(|it| [path.clone(), format!("{path}.{it}")]));
+            filled(inner, kind, &format!("{path}."), targets)
+        } else if key.shape == Shape::Pairs {
+            targets.push([format!("{path}.one"), format!("{path}.one")]);
+            json!({"one": "old", "two": "old"})
+        } else {
+            targets.push([path.clone(), path]);
+            json!("old")
+        };
+    }
+    entry
+}
+
+/// Removes the value of a dotted key, and returns it.
+fn take(entry: &mut Value, key: &str) -> Option<Value> {
+    match key.split_once('.') {
+        Some((first, rest)) => take(&mut entry[first], rest),
+        None => entry.as_object_mut()?.remove(key),
+    }
+}
+
+#[test]
+fn setting_or_removing_any_declared_key_changes_no_other_key() {
+    let nouns =
+        [("checks", &CHECK), ("contacts", &CONTACT), ("pages", &PAGE), ("", service::file().top)];
+    let mut tried = std::collections::BTreeSet::new();
+    for (list, mapping) in nouns {
+        let set = |entry: &Value, word: &str| {
+            if list.is_empty() {
+                return tree(&service_after(&entry.to_string(), word).expect(word));
+            }
+            let pairs = assignment::usual_pairs(mapping, &words(word), None).unwrap();
+            let edit = YamlEdit::Merge(list, "old".into(), pairs);
+            tree(&yaml_edit::apply_edit(&format!("{list}: [{entry}]"), &edit).expect(word))[list][0]
+                .take()
+        };
+        for kind in 0..CHECK.kinds.len().max(CONTACT.kinds.len()) {
+            let mut targets = Vec::new();
+            let before = filled(mapping, kind, "", &mut targets);
+            for [typed, meant] in
+                targets.into_iter().filter(|it| tried.insert((list, it[0].clone())))
+            {
+                let mut others = before.clone();
+                take(&mut others, &meant).unwrap();
+                let mut changed = set(&before, &format!("{typed}=new"));
+                let value = take(&mut changed, &meant).expect(&typed);
+                assert!([json!("new"), json!(["new"])].contains(&value), "{typed}: {value}");
+                assert_eq!(changed, others, "{typed}=new");
+                assert_eq!(set(&before, &format!("{meant}=")), others, "{meant}=");
+            }
+        }
+    }
+    assert!(tried.len() > 250, "{}", tried.len());
+}
+
+/// A result that begins with `!` is a part of the refusal.
+const CHANGES: &str = r#"
+    check http: "http://a", expect: ok | expect=200 => http: "http://a", expect: {body: ok, status: 200}
+    check http: "http://a", expect: [a, b] | latency=1s => http: "http://a", expect: {body: [a, b], latency: 1s}
+    check http: "http://a", expect: ok | expect={status:~204} => http: "http://a", expect: {status: 204}
+    check http: "http://a", expect: ok | expect.bdy= => !not a key
+    check http: "http://a", headers: {A: b, C: d} | header=a:~e => http: "http://a", headers: {A: e, C: d}
+    check http: "http://a", bearer: b | bearer.file=/s => http: "http://a", bearer: {file: /s}
+    check http: "http://a", expect: ok | expect=220 tcp=a:25 => tcp: "a:25", expect: "220"
+    check http: "http://a", method: HEAD | tcp=a:1 => !`method`
+    check ping: a | dns.type= => ping: a
+    check dns: {name: a, server: b} | dns=c~MX => dns: {name: c, server: b, type: MX}
+    check dns: {name: a, expect: b} | expect=c expect.latency=1s => dns: {name: a, expect: c}, expect: {latency: 1s}
+    check dns: a, expect: {latency: 1s} | expect=192.0.2.1 => dns: {name: a, expect: 192.0.2.1}, expect: {latency: 1s}
+    check dns: {name: a, expect: b}, expect: c | expect=d => !dns.expect=
+    contact ntfy: {file: /u} | priority=5 => ntfy: {url: {file: /u}, priority: 5}
+    contact ntfy: {url: "http://a/t", priority: 5} | ntfy.file=/u => ntfy: {url: {file: /u}, priority: 5}
+    contact email: {to: a@a.test, server: "a:25"} | mail=b@a.test => email: {to: b@a.test, server: "a:25"}
+    contact ntfy: "http://a/t" | email=b@a.test server=a:25 => email: {to: b@a.test, server: "a:25"}
+    contact alertmanager: ["http://a", "http://b"] | alertmanager=http://c => !alertmanager.url='[
+    service address: 192.0.2.1 | run.unit=nginx => address: 192.0.2.1, run: {unit: nginx}
+    service address: 192.0.2.1 | run=/bin/a~b health.tcp=80 => address: 192.0.2.1, run: {command: [/bin/a, b]}, health: {tcp: "127.0.0.1:80"}
+    service address: 192.0.2.1/24 dev a | vip=192.0.2.2 => address: 192.0.2.2/24 dev a
+    service address: 192.0.2.1/24 dev a | address= address=192.0.2.2 => address: 192.0.2.2
+    service address: 192.0.2.1 | address=fd00::1 => !address='[192.0.2.1, "fd00::1"]'
+    service address: [192.0.2.1, 192.0.2.2] | address=192.0.2.3 => !address='[192.0.2.3]'
+    service run: {unit: a, timeout: 5s} | run=b => run: {unit: b, timeout: 5s}
+    service run: {start: [/a]} | run.unit=b => !run='[{start: ["/a"]}, {unit: b}]'
+    service run: {start: [/a]} | run=[{start:~["/a"]},~{unit:~b}] => run: [{start: [/a]}, {unit: b}]
+    service run: [{unit: a}, {unit: b}] | run.timeout=5s => !run='[{unit: a}, {unit: b}]'
+    service run: [{unit: a}, {unit: b}] | run= run.unit=c => run: [{unit: c}]
+    service health: {process: a} | health.tcp=a:1 => !health='[{process: a}, {tcp: "a:1"}]'
+    service health: {process: a, fails: 3} | health.process= health.tcp=a:1 => health: {tcp: "a:1", fails: 3}
+    service health: {http: "http://a", expect: ok} | health.expect=200 => health: {http: "http://a", expect: {body: ok, status: 200}}
+    service health: {http: "http://a", bearer: hunter2} | health.tcp=a:1 => !edit the service file
+"#;
+
+#[test]
+fn a_short_form_changes_only_its_key_and_an_ambiguous_change_is_refused() {
+    for (row, expected) in rows(CHANGES) {
+        let (noun, rest) = row.split_once(' ').unwrap();
+        let (before, line) = rest.split_once(" | ").unwrap();
+        let text = |keys| match noun {
+            "service" => format!("{{{keys}}}"),
+            _ => format!("{SHOP}{noun}s: [{{name: a, {keys}}}]\n"),
+        };
+        let result = match noun {
+            "service" => {
+                service_after(&text(before), line).map(|it| service::usual_spelling(&it).unwrap())
+            }
+            _ => after(&text(before), &format!("{noun} set a {line}")),
+        };
+        if let Some(part) = expected.strip_prefix('!') {
+            let why = result.expect_err(row);
+            assert!(why.contains(part) && !why.contains("hunter2"), "{row}: {why}");
+        } else {
+            assert_eq!(tree(&result.expect(row)), tree(&text(expected)), "{row}");
+        }
+    }
+}
+
+#[test]
+fn a_comment_stays_with_its_key() {
+    let text = "run:\n  # first\n  - unit: a  # ours\n    timeout: 5s  # slow\nstop: 5m  # long\n";
+    let set = |line| service_after(text, line).unwrap();
+    assert_eq!(set("run.unit=b stop=6m"), text.replace(": a", ": b").replace("5m", "6m"));
+    assert_eq!(set("stop= grace=1s"), text.replace("stop: 5m  # long", "grace: 1s"));
+    assert_eq!(set("run=[{unit:~a,~timeout:~5s},~{unit:~b}]").matches('#').count(), 4);
+}
