@@ -10,6 +10,7 @@ use quorate_config::settings::cluster::parse_agreed;
 use quorate_config::settings::names;
 use quorate_config::settings::paths::{Paths, SYSTEM_CONFIG, SYSTEM_SOCKET, SYSTEM_STATE_DIR};
 use quorate_config::wire::control::StatusReport;
+use quorate_config::wire::services::ServiceProblem;
 use quorate_node::setup::init::own_address;
 use quorate_system::clock::{Stopwatch, pause};
 use quorate_system::failure::{Exit, Failure};
@@ -144,8 +145,14 @@ fn print_outcome(paths: &Paths, report: &StatusReport, console: &mut Console<'_>
     })?;
     let role = if report.role == "master" { "master" } else { names::of_role(own.role) };
     let voters = config.members.voters().count();
+    let mut placements = report.services.iter().flat_map(|it| &it.nodes);
+    let lacks_services =
+        placements.any(|it| it.node == *node && it.problem == Some(ServiceProblem::Missing));
     let next = match report.newcomers.iter().find(|it| it.id == *node) {
         Some(_) => format!("on another node: quorate approve SHA256:{}", own.pin),
+        None if lacks_services => {
+            "`quorate service pull`, to copy the services to this node".to_owned()
+        }
         None if voters < VOTERS_WANTED => {
             "`quorate invite` for one more machine; three survive the loss of one".to_owned()
         }

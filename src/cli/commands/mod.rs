@@ -25,6 +25,7 @@ mod program;
 mod recovery;
 pub mod run;
 pub mod services;
+mod service_pull;
 mod setup;
 pub mod status;
 pub mod wait;
@@ -118,6 +119,7 @@ static COMMANDS: &[CommandSpec] = &[
     services::SHOW,
     services::ADD,
     services::SET,
+    service_pull::PULL,
     services::REMOVE,
     services::TEST,
     services::STOP,

@@ -300,7 +300,7 @@ fn tone(service: &ServiceReport) -> Tone {
     }
 }
 
-fn service_name(args: &mut Args) -> Result<String, UsageError> {
+pub(super) fn service_name(args: &mut Args) -> Result<String, UsageError> {
     let name = args.name("SERVICE")?.to_lowercase();
     if service::is_name(&name) { Ok(name) } else { Err(args.error(format!("{name}: {NAME_RULE}"))) }
 }
@@ -343,7 +343,11 @@ fn write(args: &mut Args) -> Parsed {
                 "this node could not run the service; --force writes the file anyway",
             ));
         }
-        if is_dry_run { Ok(Exit::Done) } else { install(paths, &name, [&old, &text], console) }
+        if is_dry_run {
+            Ok(Exit::Done)
+        } else {
+            install(paths, &name, [&old, &text], NextStep::Pull, console)
+        }
     })
 }
 
@@ -357,16 +361,27 @@ pub fn preview(
     let service = service::parse(name, text, "").map_err(invalid)?;
     let path = file_of(paths, name).display().to_string();
     console.print(&difference(old, text, [&path, "wanted"]))?;
+    could_run(paths, &service, old, console)
+}
+
+/// Prints what would keep this node from running `service` in place of the file `old`.
+pub(super) fn could_run(
+    paths: &Paths,
+    service: &Service,
+    old: &str,
+    console: &mut Console<'_>,
+) -> Result<bool, Failure> {
+    let (name, path) = (&service.name, file_of(paths, &service.name));
     let before = service::parse(name, old, "").ok();
     let trial = trial(paths)?;
-    let mut results = examine(paths, &trial, &service, before.as_ref());
+    let mut results = examine(paths, &trial, service, before.as_ref());
     let mut new = service.addresses.clone();
     new.retain(|it| before.as_ref().is_none_or(|before| !before.addresses.contains(it)));
     results.extend(conflicts(&paths.socket, &trial, name, new));
     let problems = results.iter().filter(|it| !matches!(it, TrialResult::Fine(_)));
     let is_fine = print_results(problems, console)?;
     // For a user who forgot sudo the trial fails too, and --force would not help.
-    let directory = Path::new(&path).ancestors().skip(1).find(|it| it.exists());
+    let directory = path.ancestors().skip(1).find(|it| it.exists());
     if let Some(directory) = directory.filter(|_| !is_fine) {
         rustix::fs::access(directory, rustix::fs::Access::WRITE_OK)
             .map_err(|errno| cannot("write", directory, &errno.into()))?;
@@ -374,19 +389,38 @@ pub fn preview(
     Ok(is_fine)
 }
 
+/// What the user is advised to do on the nodes that have another definition.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum NextStep {
+    Pull,
+    Repeat,
+    Nothing,
+}
+
 /// Writes the file of a service, and puts it into effect.
 pub fn install(
     paths: &Paths,
     name: &str,
     [old, text]: [&str; 2],
+    next: NextStep,
     console: &mut Console<'_>,
 ) -> Outcome {
     let path = file_of(paths, name);
     if text != old {
-        store(&path, text).map_err(|error| cannot("write", &path, &error))?;
+        let mode = fs::metadata(&path).map_or(atomic_file::SECRET, |old| old.mode() & 0o644);
+        store(&path, text, mode)?;
     }
+    activate(paths, name, next, console)
+}
+
+pub(super) fn activate(
+    paths: &Paths,
+    name: &str,
+    next: NextStep,
+    console: &mut Console<'_>,
+) -> Outcome {
     start_runner(paths, console);
-    put_into_effect(paths, name, console)
+    put_into_effect(paths, name, next, console)
 }
 
 fn read(path: &Path, name: &str) -> Result<String, Failure> {
@@ -397,7 +431,7 @@ fn read(path: &Path, name: &str) -> Result<String, Failure> {
     input::read(path)
 }
 
-fn unchanged(exit: Exit, why: &str) -> Failure {
+pub(super) fn unchanged(exit: Exit, why: &str) -> Failure {
     Failure::new(exit, format!("nothing was changed: {why}"))
 }
 
@@ -415,11 +449,14 @@ fn cannot(verb: &str, path: &Path, error: &io::Error) -> Failure {
 }
 
 /// Only the runner reads the file, which may hold secrets. The daemon's user lists the directory.
-fn store(path: &Path, text: &str) -> io::Result<()> {
+pub(super) fn store(path: &Path, text: &str, mode: u32) -> Result<(), Failure> {
     rustix::process::umask(rustix::fs::Mode::WGRP | rustix::fs::Mode::WOTH);
-    DirBuilder::new().recursive(true).mode(0o755).create(atomic_file::folder_of(path))?;
-    let mode = fs::metadata(path).map_or(atomic_file::SECRET, |old| old.mode() & 0o644);
-    atomic_file::replace(path, text.as_bytes(), mode)
+    DirBuilder::new()
+        .recursive(true)
+        .mode(0o755)
+        .create(atomic_file::folder_of(path))
+        .and_then(|()| atomic_file::replace(path, text.as_bytes(), mode))
+        .map_err(|error| cannot("write", path, &error))
 }
 
 fn trial(paths: &Paths) -> Result<Trial, Failure> {
@@ -538,7 +575,12 @@ fn start_runner(paths: &Paths, console: &mut Console<'_>) {
 }
 
 /// Has the runner read the files, and reports what became of the service `name`.
-fn put_into_effect(paths: &Paths, name: &str, console: &mut Console<'_>) -> Outcome {
+fn put_into_effect(
+    paths: &Paths,
+    name: &str,
+    next: NextStep,
+    console: &mut Console<'_>,
+) -> Outcome {
     match client::ask(
         &paths.socket,
         &Request::Service { request: ServiceRequest::Reload },
@@ -575,7 +617,20 @@ fn put_into_effect(paths: &Paths, name: &str, console: &mut Console<'_>) -> Outc
     }
     let others: Vec<_> = others.iter().map(|it| it.node.as_str()).collect();
     if !others.is_empty() {
-        console.note(&format!("next: do the same on {}", names::listed(&others)));
+        let nodes = names::listed(&others);
+        match (next, status.master.as_ref().map(|it| it.id.as_str())) {
+            (NextStep::Nothing, _) => {}
+            (NextStep::Pull, Some(master)) if others.contains(&master) => console.note(&format!(
+                "next: do the same on the master, {master}, and then run quorate service pull on \
+                 any other node"
+            )),
+            (NextStep::Pull, Some(_)) => {
+                console.note(&format!("next: run quorate service pull on {nodes}"));
+            }
+            (NextStep::Pull, None) | (NextStep::Repeat, _) => {
+                console.note(&format!("next: do the same on {nodes}"));
+            }
+        }
     }
     service
         .warnings
@@ -585,7 +640,7 @@ fn put_into_effect(paths: &Paths, name: &str, console: &mut Console<'_>) -> Outc
     Ok(Exit::Done)
 }
 
-fn find<'a>(status: &'a StatusReport, name: &str) -> Option<&'a ServiceReport> {
+pub(super) fn find<'a>(status: &'a StatusReport, name: &str) -> Option<&'a ServiceReport> {
     status.services.iter().find(|service| service.name == name)
 }
 
@@ -603,7 +658,7 @@ fn remove(args: &mut Args) -> Parsed {
                 Ok(()) | Err(_) => {}
             }
         }
-        put_into_effect(paths, &name, console)
+        put_into_effect(paths, &name, NextStep::Repeat, console)
     })
 }
 

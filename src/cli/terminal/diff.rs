@@ -12,7 +12,12 @@ const PAIRS_MAX: usize = 4_000_000;
 /// The changes from `old` to `new`, with the names of both; empty if there are none.
 pub fn difference(old: &str, new: &str, names: [&str; 2]) -> String {
     let [old, new] = [masks::masked(old), masks::masked_beside(new, old, "-changed")];
-    let lines = compared(&old, &new);
+    unmasked_difference(&old, &new, names)
+}
+
+/// The same, of the texts as they are.
+pub(crate) fn unmasked_difference(old: &str, new: &str, names: [&str; 2]) -> String {
+    let lines = compared(old, new);
     let changed: Vec<usize> = (0..lines.len()).filter(|at| lines[*at].0 != ' ').collect();
     if changed.is_empty() {
         return String::new();

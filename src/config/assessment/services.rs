@@ -20,13 +20,7 @@ impl Assessment<'_> {
 
     fn check_service_on(&mut self, service: &ServiceReport, node: &ServiceNodeReport) {
         let (name, id) = (&service.name, &node.node);
-        let others = service.nodes.iter().filter(|it| it.node != *id && it.digest.is_some());
-        let source =
-            service.node.as_ref().filter(|it| *it != id).or(others.map(|it| &it.node).next());
-        let copy = format!(
-            "copy services/{name}.yaml from {} to {id}, then reload quorate on {id}",
-            source.map_or("another node", String::as_str)
-        );
+        let pull = format!("run quorate service pull {name} on {id}");
         let test = format!("run quorate service test {name} on {id}");
         let finding = |topic: &str, why: &str, advice: &str| {
             let message = format!("service {name} on {id}: {why}");
@@ -35,7 +29,7 @@ impl Assessment<'_> {
         let why = node.obstacle.as_deref().unwrap_or_default();
         let obstacle = node.problem.and_then(|problem| match problem {
             ServiceProblem::NeverLeads | ServiceProblem::Mistake => None,
-            ServiceProblem::Missing => Some(finding("file", why, &copy)),
+            ServiceProblem::Missing => Some(finding("file", why, &pull)),
             ServiceProblem::OlderRelease => Some(finding("release", why, "see upgrade.md")),
             ServiceProblem::FailedStop => {
                 let advice = format!(
@@ -62,7 +56,7 @@ impl Assessment<'_> {
         });
         let differs = node
             .differs
-            .then(|| finding("definition", "its definition differs from the master's", &copy));
+            .then(|| finding("definition", "its definition differs from the master's", &pull));
         let limit = node.probe_limit.as_ref().map(|why| {
             finding(
                 "probe",

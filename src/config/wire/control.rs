@@ -8,7 +8,7 @@ pub use crate::wire::history::ReignReport;
 use crate::wire::jobs::{JobChange, JobStep, JobVerdict, JobsReport};
 pub use crate::wire::reports::*;
 use crate::wire::run_session::{GrantReport, KeptRun, MomentReport, RunWhile, SpanReport};
-use crate::wire::services::{RunnerOrder, ServiceRequest};
+use crate::wire::services::{FileAnswer, RunnerOrder, ServiceRequest};
 use crate::wire::web::WebReport;
 
 /// The largest request or answer, in bytes (H44).
@@ -179,6 +179,10 @@ pub enum Response {
     },
     Jobs(JobsReport),
     Web(WebReport),
+    /// To `ServiceRequest::Fetch`.
+    ServiceFiles {
+        files: FileAnswer,
+    },
     /// After `Granted`: the program must stop. Answered by `Request::Gone`.
     Stop {
         /// The term that ends.

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::wire::codec::{WireError, quoted};
 use crate::wire::jobs::{JobChange, UtcOffsets};
-use crate::wire::services::NodeServices;
+use crate::wire::services::{FileAnswer, FileQuery, NodeServices};
 
 /// The name of these sessions in TLS (ALPN). A release that does not know it selects none.
 pub const PROTOCOL: &[u8] = b"quorate-monitor/1";
@@ -25,6 +25,8 @@ pub enum PeerServiceRequest {
     Services(NodeServices),
     /// Restart this service.
     RestartService(String),
+    /// Any node answers this request.
+    ServiceFiles(FileQuery),
 }
 
 /// A request about jobs.
@@ -53,6 +55,7 @@ pub enum PeerAnswer {
     Recorded(Position),
     Noted,
     TimeZone(UtcOffsets),
+    ServiceFiles(FileAnswer),
     /// It cannot be done, for this reason.
     Refused(String),
     /// It cannot be done now, for this reason.

@@ -36,6 +36,28 @@ pub enum ServiceRequest {
     Reload,
     /// Have the master restart this service. Answered by `Response::Taken` once it has begun.
     Restart(String),
+    /// Ask `node` about its service files. Answered by `Response::ServiceFiles`.
+    Fetch { node: String, query: FileQuery },
+}
+
+/// What `quorate service pull` asks another node.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum FileQuery {
+    Names,
+    /// The file of this service, as it was when it took effect.
+    Text(String),
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum FileAnswer {
+    /// The services of the node, and [`ServiceRecord::required`] without the record's delay.
+    Names {
+        in_force: BTreeSet<String>,
+        required: BTreeSet<String>,
+    },
+    Text(String),
 }
 
 /// A message of the daemon to the runner.
@@ -46,6 +68,11 @@ pub enum RunnerOrder {
     /// Run the `position` command now (R96).
     Sample,
     Restart(String),
+    /// Answered by `RunnerMessage::Text` with the same number.
+    SendText {
+        number: u64,
+        name: String,
+    },
 }
 
 /// A message of the runner to the daemon.
@@ -54,6 +81,7 @@ pub enum RunnerOrder {
 pub enum RunnerMessage {
     Report(RunnerReport),
     Position { began: MomentReport, value: Result<u64, String> },
+    Text { number: u64, text: Result<String, String> },
 }
 
 /// What one node has reported to the master.

@@ -29,7 +29,7 @@ use quorate_config::wire::control::{
 use quorate_config::wire::control_frame::{self, ControlFrameError};
 use quorate_config::wire::monitoring::ObstacleReport;
 use quorate_config::wire::run_session::RunWhile;
-use quorate_config::wire::services::ServiceRequest;
+use quorate_config::wire::services::{FileQuery, ServiceRequest};
 use quorate_protocol::durable::Byline;
 use quorate_protocol::effects::{ClientRequest, StepDownReason};
 use quorate_protocol::types::{Moment, NodeId};
@@ -57,6 +57,7 @@ use crate::network::keys::KeyError;
 use crate::peer_requests::PeerRequests;
 use crate::rate_limit::LogThrottle;
 use crate::services::Services;
+use crate::services::session::is_privileged;
 use crate::workload::backup_session::BackupSession;
 use crate::workload::connection::{Limited, refuse_client, send};
 use crate::workload::master_session::MasterSession;
@@ -288,6 +289,9 @@ impl Control {
                     let outcome = self.services().and_then(|services| services.attach(stream));
                     return outcome.or_else(|why| send(stream, &refusal(&why)));
                 }
+                Ok(Request::Service { request: ServiceRequest::Fetch { node, query } }) => {
+                    send(stream, &self.fetch_service_files(stream, &node, query))?;
+                }
                 Ok(Request::ConfirmFenced { node }) => {
                     send(stream, &self.confirm_fenced(self.byline(stream, remote), &node))?;
                 }
@@ -400,7 +404,7 @@ impl Control {
             | Request::Hold { .. }
             | Request::Monitor { .. }
             | Request::Web {}
-            | Request::Service { request: ServiceRequest::Attach }
+            | Request::Service { request: ServiceRequest::Attach | ServiceRequest::Fetch { .. } }
             | Request::ConfirmFenced { .. }
             | Request::Edit { .. } => {
                 unreachable!("this request needs a streaming connection")
@@ -418,6 +422,15 @@ impl Control {
 
     fn services(&self) -> Result<&Arc<Services>, String> {
         self.services.as_ref().ok_or_else(|| "this daemon has no services".into())
+    }
+
+    fn fetch_service_files(&self, stream: &UnixStream, node: &str, query: FileQuery) -> Response {
+        if !Credentials::of_peer(stream).is_ok_and(is_privileged) {
+            let message = "service files may contain secrets: run the command as root".to_owned();
+            return Response::Error(ErrorReport { message, retry: false, denied: true });
+        }
+        let files = self.services().and_then(|services| services.fetch(node, query));
+        files.map_or_else(|why| refusal(&why), |files| Response::ServiceFiles { files })
     }
 
     fn forget_programs(&self) -> Response {

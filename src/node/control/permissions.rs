@@ -47,6 +47,8 @@ pub fn needed(
         | Request::RotateKey {} => Some(Permission::Admin),
         // The extension that decodes one of these states its permission.
         Request::Monitor { .. } | Request::Web {} => None,
+        // Service files may contain secrets that only root reads.
+        Request::Service { request: ServiceRequest::Fetch { .. } } => None,
         // A lease is measured by this machine's clocks and enforced on its processes, and only its
         // own programs know how fresh its data is.
         Request::Hold { .. }

@@ -25,6 +25,8 @@ const UNIT_VARIABLE: &str = "QUORATE_RUNNER_UNIT";
 
 /// Each service by name, or what is wrong with its file.
 pub(super) type Definitions = BTreeMap<String, Result<Service, String>>;
+/// The text of each service file, by the name of its service.
+pub(super) type Texts = BTreeMap<String, String>;
 
 #[derive(Debug)]
 pub(super) enum FileJob {
@@ -35,7 +37,7 @@ pub(super) enum FileJob {
 
 #[derive(Debug)]
 pub(super) enum FileResult {
-    Loaded { definitions: Result<Definitions, String>, gateways: Vec<Gateway> },
+    Loaded { definitions: Result<Definitions, String>, texts: Texts, gateways: Vec<Gateway> },
     Stored(Applied, Result<(), String>),
 }
 
@@ -84,7 +86,9 @@ fn perform(job: FileJob, places: &FilePlaces, record: &mut RecordFile) -> FileRe
             FileResult::Stored(applied, outcome)
         }
         FileJob::Load(in_force) => {
-            let mut definitions = load(&places.services, places.node_has_position);
+            let mut texts = Texts::new();
+            let mut definitions =
+                load_with_texts(&places.services, places.node_has_position, &mut texts);
             if let (Ok(definitions), Some(in_force)) = (&mut definitions, &in_force) {
                 examination::hold_back(definitions, in_force, &places.services);
             }
@@ -93,7 +97,7 @@ fn perform(job: FileJob, places: &FilePlaces, record: &mut RecordFile) -> FileRe
             {
                 log::warn!("at shutdown, units may stop before their turn: {why}");
             }
-            FileResult::Loaded { definitions, gateways: gateways() }
+            FileResult::Loaded { definitions, texts, gateways: gateways() }
         }
     }
 }
@@ -139,13 +143,21 @@ pub fn path_of(directory: &Path, name: &str) -> PathBuf {
 }
 
 pub(super) fn load(directory: &Path, node_has_position: bool) -> Result<Definitions, String> {
+    load_with_texts(directory, node_has_position, &mut Texts::new())
+}
+
+fn load_with_texts(
+    directory: &Path,
+    node_has_position: bool,
+    texts: &mut Texts,
+) -> Result<Definitions, String> {
     let names = names(directory)
         .map_err(|error| format!("cannot read {}: {error}", directory.display()))?;
     let mut position = node_has_position.then(|| "node.yaml".to_owned());
     let mut definitions = Definitions::new();
     for name in names {
         let path = path_of(directory, &name);
-        let service = read(&name, &path).and_then(|service| match &position {
+        let service = read(&name, &path, texts).and_then(|service| match &position {
             _ if definitions.len() >= SERVICES_MAX => {
                 Err(format!("{}: a node can have at most {SERVICES_MAX} services", path.display()))
             }
@@ -163,12 +175,12 @@ pub(super) fn load(directory: &Path, node_has_position: bool) -> Result<Definiti
     Ok(definitions)
 }
 
-fn read(name: &str, path: &Path) -> Result<Service, String> {
+fn read(name: &str, path: &Path, texts: &mut Texts) -> Result<Service, String> {
     let file = path.display().to_string();
     trusted_path::check_owners(path).map_err(|why| format!("{file} is not used: {why}"))?;
     let text = config_files::read_if_there(path).map_err(|failure| failure.message)?;
-    service::parse(name, &text.unwrap_or_default(), &file)
-        .map_err(|problem| problem.to_string().replace("\n  ", "; "))
+    let text = texts.entry(name.to_owned()).or_insert(text.unwrap_or_default());
+    service::parse(name, text, &file).map_err(|problem| problem.to_string().replace("\n  ", "; "))
 }
 
 /// Orders the unit `own` after the units that services control, so that systemd leaves them to the

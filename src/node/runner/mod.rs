@@ -37,7 +37,7 @@ use std::time::Duration;
 
 use addresses::{Lifetime, Reserved};
 use examination::InForce;
-use files::{Definitions, FileJob, FilePlaces, FileResult, FileThread};
+use files::{Definitions, FileJob, FilePlaces, FileResult, FileThread, Texts};
 use host::Host;
 use link::DaemonLink;
 use log::Level;
@@ -73,6 +73,9 @@ use crate::storage::config_files;
 /// The name of this process on the command line.
 pub const NAME: &str = "service-runner";
 const FLUSH_WITHIN: Duration = Duration::from_millis(200);
+/// The largest file for `service pull`. It fits into the buffer of the socket, so sending it does not
+/// block the runner.
+const TEXT_KIB_MAX: usize = 32;
 
 /// Who has started the runner.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -178,6 +181,8 @@ struct Runner {
     host: Host,
     link: DaemonLink,
     files: FileThread,
+    /// The texts of the definitions in force.
+    texts: Texts,
     /// What is surely in the record on disk, apart from the steps.
     recorded: Applied,
     socket: std::path::PathBuf,
@@ -225,6 +230,7 @@ impl Runner {
             host,
             link: DaemonLink::new(paths.socket.path.clone()),
             files: FileThread::start(places, waker)?,
+            texts: Texts::new(),
             recorded,
             socket: paths.socket.path.clone(),
             parent,
@@ -420,6 +426,14 @@ impl Runner {
             }
             RunnerOrder::Sample => self.position.iter().for_each(|it| it.2.request()),
             RunnerOrder::Restart(name) => self.handle(Input::Restart(name)),
+            RunnerOrder::SendText { number, name } => {
+                let text = match self.texts.get(&name) {
+                    Some(text) if text.len() <= TEXT_KIB_MAX * 1024 => Ok(text.clone()),
+                    Some(_) => Err(format!("the file is larger than {TEXT_KIB_MAX} KiB")),
+                    None => Err("the service has no valid file".to_owned()),
+                };
+                self.link.send(&RunnerMessage::Text { number, text });
+            }
         }
     }
 
@@ -442,11 +456,11 @@ impl Runner {
                 }
                 self.handle(Input::Stored(outcome));
             }
-            FileResult::Loaded { definitions, gateways } => {
+            FileResult::Loaded { definitions, texts, gateways } => {
                 let members = &self.machine.situation().members;
                 self.host.addresses.set_reserved(reserved(members, &gateways));
                 self.gateways = gateways;
-                let definitions = definitions.map(|it| self.define(it));
+                let definitions = definitions.map(|it| self.define(it, texts));
                 self.handle(Input::Loaded(definitions));
             }
         }
@@ -454,7 +468,10 @@ impl Runner {
 
     /// Puts the valid files into force for probes and addresses, and returns what the state machine
     /// has to know of each file.
-    fn define(&mut self, files: Definitions) -> ServiceFiles {
+    fn define(&mut self, files: Definitions, mut texts: Texts) -> ServiceFiles {
+        texts.retain(|name, _| files.get(name).is_some_and(Result::is_ok));
+        self.texts.retain(|name, _| files.contains_key(name));
+        self.texts.append(&mut texts);
         let known: Vec<_> = self.host.services().map(|it| it.name.clone()).collect();
         for name in known.iter().filter(|name| !files.contains_key(*name)) {
             self.host.define(name, None);

@@ -113,7 +113,7 @@ pub(super) fn record(
 
 /// A service is required from the time that a master has it, until a master that had it removes it,
 /// or no member has it. So a master that was elected as the last resort stays unfit.
-fn merged(
+pub(super) fn merged(
     mut record: ServiceRecord,
     node: &str,
     new: &NodeServices,

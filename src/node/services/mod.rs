@@ -2,10 +2,11 @@
 //! the runner what the cluster looks like, passes its reports on to the election, and compares the
 //! services of all nodes.
 
-mod session;
+pub(crate) mod session;
 mod fitness;
 mod findings;
 mod comparison;
+mod sharing;
 mod older_nodes;
 pub mod report;
 mod child;
@@ -61,6 +62,8 @@ pub struct Services {
     marker: CleanupMarker,
     state: Mutex<State>,
     reported: Condvar,
+    /// Counts the requests to the runner for a text. Locked before `state`, for a whole request.
+    text_requests: Mutex<u64>,
     session_waker: Arc<Waker>,
     comparison_waker: Arc<Waker>,
     /// The stopped services, and the text from which they were read.
@@ -77,6 +80,8 @@ struct State {
     /// The number of the last request for a sign of life, and when the answer is overdue.
     ping: (u64, Option<Deadline>),
     orders: Vec<RunnerOrder>,
+    /// The runner's answer to the request for a text with this number.
+    text: Option<(u64, Result<String, String>)>,
     /// Until then a runner that is starting is no objection: adding the first service must not move
     /// mastership.
     lenient_until: Option<Deadline>,
@@ -126,6 +131,7 @@ impl Services {
             marker: CleanupMarker::read(&paths.state_dir.path),
             state: Mutex::default(),
             reported: Condvar::new(),
+            text_requests: Mutex::default(),
             session_waker,
             comparison_waker,
             stopped: Mutex::default(),
@@ -224,6 +230,10 @@ impl Services {
                 comparison::record(&self.driver, peer, theirs).map_err(|why| why.to_string())
             }
             PeerServiceRequest::RestartService(name) => self.restart_here(name),
+            PeerServiceRequest::ServiceFiles(query) => {
+                let answer = self.share(peer, query);
+                return answer.map_or_else(PeerAnswer::Unavailable, PeerAnswer::ServiceFiles);
+            }
         };
         outcome.map_or_else(PeerAnswer::Unavailable, |()| PeerAnswer::Noted)
     }

@@ -51,11 +51,15 @@ fn stopping_master(status: &Status) -> Option<(Term, String)> {
     (status.quorum_have >= status.quorum_need).then(|| (status.term, master.to_string()))
 }
 
+/// Whether a client is root or the daemon's user, and not merely in the group of the socket.
+pub(crate) fn is_privileged(client: Credentials) -> bool {
+    client.user == 0 || client.user == rustix::process::geteuid().as_raw()
+}
+
 impl Services {
     /// Serves the runner until it disconnects. The error is why this client cannot be the runner.
     pub(crate) fn attach(self: &Arc<Self>, stream: &UnixStream) -> Result<(), String> {
-        let user = Credentials::of_peer(stream).map_err(|error| error.to_string())?.user;
-        if user != 0 && user != rustix::process::geteuid().as_raw() {
+        if !is_privileged(Credentials::of_peer(stream).map_err(|error| error.to_string())?) {
             return Err("only root and the daemon's user may run services".into());
         }
         if std::mem::replace(&mut self.lock().is_attached, true) {
@@ -135,6 +139,10 @@ impl Services {
                     self.driver.deliver(Input::Sampled { began: began.into() });
                 }
                 RunnerMessage::Position { .. } => {}
+                RunnerMessage::Text { number, text } => {
+                    self.lock().text = Some((number, text));
+                    self.reported.notify_all();
+                }
             }
         }
     }

@@ -21,6 +21,7 @@ use quorate_config::wire::join::{JoinAnswer, JoinRequest};
 use quorate_config::wire::proof::Proof;
 use quorate_config::wire::token::{Seed, Token, TokenFrom, wipe};
 use quorate_protocol::durable::{Document, Durable, Identity};
+use quorate_protocol::membership::MemberRole;
 use quorate_protocol::types::StorageId;
 use quorate_system::clock::pause;
 use quorate_system::failure::{Exit, Failure};
@@ -436,7 +437,10 @@ fn failure(outcomes: &[(String, Outcome)], token: &Token) -> Failure {
     };
     Failure::new(
         Exit::Unreachable,
-        format!("no member that the token names can be reached: {reasons}{hint}"),
+        format!(
+            "no member that the token names can be reached: {reasons}. Check that no firewall \
+             blocks that TCP port, and that quorate is running there{hint}"
+        ),
     )
 }
 
@@ -473,7 +477,7 @@ fn with_address(
 }
 
 /// What the person who added the node needs to know.
-fn next_steps(document: &Document, client: &JoinClient<'_>) -> Result<[String; 2], Failure> {
+fn next_steps(document: &Document, client: &JoinClient<'_>) -> Result<Vec<String>, Failure> {
     let id = &client.plan.settings.id;
     let name = &document.config.name;
     let pin = client.keys.pin();
@@ -491,5 +495,9 @@ fn next_steps(document: &Document, client: &JoinClient<'_>) -> Result<[String; 2
         ),
     };
     let joined = format!("{id} has joined {name}: start the service, or `quorate serve`");
-    Ok([joined, format!("it {future}")])
+    let is_voter = newcomers.iter().any(|it| it.id == *id && it.becomes == MemberRole::Voter);
+    let pull = "if the cluster has services, then copy them with `quorate service pull`";
+    let mut steps = vec![joined, format!("it {future}")];
+    steps.extend(is_voter.then(|| pull.to_owned()));
+    Ok(steps)
 }

@@ -6,6 +6,7 @@ mod commands;
 mod findings;
 mod fitness;
 mod holders;
+mod pull;
 mod routes;
 mod steps;
 

@@ -78,6 +78,8 @@ impl Machines {
         let typed = typed.replace("https://ntfy.sh", &site);
         let typed =
             typed.replace("https://shop.example.net", &format!("http://{}", self.shop.address));
+        // There is no terminal here. `daemon::services::pull` tests the question.
+        let typed = typed.replace("service pull", "service pull --yes");
         let script = format!("exec 2>&1\n{typed}");
         let outcome = run(&self.machines[Self::index(name)].prefix, ["sh", "-c", &script]);
         let said = outcome.stdout.replace("10.99.0.", "10.0.0.");
@@ -174,6 +176,14 @@ fn the_tutorial_is_as_it_says_under_three_real_inits() {
             Step::Log(..) => panic!("the tutorial quotes no log"),
         }
     }
+    let charlie = &lab.machines[2];
+    charlie.must("quorate transfer alpha");
+    charlie.must("quorate service remove web");
+    let joined = charlie.must(&format!("quorate join {} --start", lab.token));
+    assert!(joined.contains("quorate service pull"), "{joined}");
+    eventually("it has pulled", || {
+        (charlie.run("quorate service pull --yes").code == 0).then_some(())
+    });
     let at_boot = [
         "etc/runlevels/default/quorate",
         "etc/service/quorate",
