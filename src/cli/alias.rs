@@ -9,7 +9,7 @@
 //! | `node rm`, `nodes remove` | `node remove` |
 //!
 //! The names of earlier releases, in [`ALIASES`], take precedence over these rules. So `checks
-//! list` and `check list --now` are about a check that is called `list`.
+//! list` and `check list --now` are about the check that is called `list`, if there is one.
 
 use std::ffi::OsString;
 
@@ -20,8 +20,15 @@ use crate::help;
 /// The groups that have `list` and `show`.
 pub const NOUNS: [&str; 7] = ["service", "check", "contact", "node", "page", "operator", "job"];
 
-const SYNONYMS: [(&str, &str); 4] =
-    [("rm", "remove"), ("delete", "remove"), ("ls", "list"), ("status", "list")];
+const SYNONYMS: [(&str, &str); 7] = [
+    ("rm", "remove"),
+    ("delete", "remove"),
+    ("ls", "list"),
+    ("status", "list"),
+    ("rm", "forget"),
+    ("remove", "forget"),
+    ("delete", "forget"),
+];
 
 /// The rules, for the help and the manual.
 pub const RULES: &str = "A noun alone, or its plural, means `list`: `quorate nodes`. A noun and a name\n\

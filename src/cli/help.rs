@@ -45,6 +45,7 @@ pub(super) fn advice(name: &str) -> Option<String> {
             format!("To {name} a service: quorate service {name} NAME\n{of_daemon}")
         }
         "reload" => of_daemon,
+        "node test" => "To examine a node, run this on that node: quorate doctor".to_owned(),
         "log" | "logs" => "For recent events: quorate events\n\
                            For the daemon's log under systemd: journalctl -u quorate"
             .to_owned(),

@@ -215,7 +215,7 @@ impl World {
 
     fn carry_out(&mut self, command: Command, at: usize) {
         match command {
-            // Whoever gets its first state now cannot know what that disk said (disaster.md).
+            // Whoever gets its first state now cannot know what that disk said.
             Command::Found | Command::Join | Command::Restore if self.has_old_disk() => {}
             Command::Found => self.found_from_file(at),
             Command::Join => self.join_by_token(at),
@@ -307,7 +307,7 @@ impl World {
     }
 
     /// Whether whoever led the first generation, or last of all, is lost with its terms: then
-    /// people write a higher one into the file before they found others from it (disaster.md).
+    /// people write a higher one into the file before they found others from it.
     fn has_lost_terms(&self) -> bool {
         let Some(operators) = &self.operators else { return false };
         let known = |node: usize| {

@@ -11,7 +11,7 @@ use serde_json::Value;
 pub(crate) use judge::Judge;
 
 /// The page that says which output is which definition.
-pub(crate) const PAGE: &str = "contrib/doc/json.md";
+pub(crate) const PAGE: &str = "contrib/doc/http.md";
 
 /// The schema.
 pub(crate) fn schema() -> &'static Value {
@@ -19,12 +19,14 @@ pub(crate) fn schema() -> &'static Value {
     SCHEMA.get_or_init(generate::schema)
 }
 
-/// What is asked, in words, and the definition of what comes: the rows of the page's tables.
+/// What is asked, in words, and the definition of what comes: the rows under "JSON outputs".
 pub(crate) fn rows() -> &'static [(Vec<String>, String)] {
     static ROWS: OnceLock<Vec<(Vec<String>, String)>> = OnceLock::new();
     ROWS.get_or_init(|| {
         let page = Path::new(env!("CARGO_MANIFEST_DIR")).join(PAGE);
         let page = std::fs::read_to_string(page).expect("the page is there");
+        let (_, rest) = page.split_once("\n### JSON outputs\n").expect("the section is there");
+        let section = rest.lines().take_while(|line| !line.starts_with('#'));
         let row = |line: &str| {
             let (asked, told) = line.strip_prefix("| `")?.split_once("` | ")?;
             let definition = told.split('`').nth(1)?.to_owned();
@@ -32,7 +34,7 @@ pub(crate) fn rows() -> &'static [(Vec<String>, String)] {
             let words = asked.split(' ').filter(|word| !["--json", "…"].contains(word));
             Some((regular(&words.collect::<Vec<_>>()), definition))
         };
-        page.lines().filter_map(row).collect()
+        section.filter_map(row).collect()
     })
 }
 

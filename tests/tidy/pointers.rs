@@ -10,13 +10,14 @@ use super::source::{root, rust_files};
 
 /// Words of the documents that look like a code and are none: other programs' words, and this
 /// one's outside of the table of codes.
-const OTHER_WORDS: [&str; 11] = [
+const OTHER_WORDS: [&str; 12] = [
     "agent-check",
     "ca-certificates",
     "corosync-quorumtool",
     "floating-ip",
     "lowest-id",
     "maintenance-mode",
+    "quorate-postgres",
     "resource-stickiness",
     "start-stop-daemon",
     "supervise-daemon",

@@ -127,7 +127,8 @@ pub(super) const INIT_FILES: CommandSpec = CommandSpec {
     about: "Prints the init files with which systemd, OpenRC or runit runs the daemon and\n\
             the service runner. With --root, writes the files below DIR, and prints each\n\
             path. Settings that you have changed (/etc/conf.d/quorate,\n\
-            /etc/sv/quorate/conf) are not overwritten. Nothing is started. See service.md.\n\n\
+            /etc/sv/quorate/conf) are not overwritten. Nothing is started.\n\
+            See install-reference.md.\n\n\
             With `run`, prints or writes an example of a systemd unit that runs your own\n\
             program on the master only. Copy that unit, and adapt the copy.",
     exits: &[(73, "a file cannot be created"), OUTPUT_FAILED, (77, "permission denied below DIR")],

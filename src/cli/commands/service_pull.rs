@@ -7,10 +7,10 @@ use std::collections::BTreeSet;
 use std::io::{self, IsTerminal};
 use std::time::Duration;
 
+use quorate_config::settings::names;
 use quorate_config::settings::paths::Paths;
 use quorate_config::settings::service::{self, Service};
 use quorate_config::settings::suggest::did_you_mean;
-use quorate_config::settings::{masks, names};
 use quorate_config::wire::control::{Request, Response, StatusReport};
 use quorate_config::wire::services::{FileAnswer, FileQuery, ServiceProblem, ServiceRequest};
 use quorate_protocol::text::one_line;
@@ -26,7 +26,7 @@ use crate::command::{CommandSpec, DRY_RUN, Operand, Parsed, UNREACHABLE, action,
 use crate::edit::rebase::answers_yes;
 use crate::input;
 use crate::terminal::console::{Console, Outcome};
-use crate::terminal::diff::unmasked_difference;
+use crate::terminal::diff::{service_difference, unmasked_difference};
 
 const FETCH_WITHIN: Duration = Duration::from_secs(15);
 const MESSAGE_BYTES_MAX: usize = 600;
@@ -150,7 +150,10 @@ impl Pull<'_> {
         }
         let master = self.status.master.as_ref().map(|it| it.id.as_str());
         master.filter(|it| NodeId::new(it).is_some()).ok_or_else(|| {
-            let why = format!("this node has no master; `quorate status` shows why. {BY_HAND}");
+            let why = format!(
+                "this node has no master: repeat the command when `quorate status` shows one. \
+                 {BY_HAND}"
+            );
             unchanged(Exit::TryAgain, &why)
         })
     }
@@ -229,8 +232,9 @@ impl Pull<'_> {
     ) -> Result<Option<PulledFile>, Failure> {
         let old = self.local_text(name)?;
         if source == self.status.node && !old.is_empty() {
-            console
-                .print(&format!("{name}: nothing to pull, because this node is the source\n"))?;
+            let is_master = self.master()? == source;
+            let why = if is_master { "this node is master" } else { "the master lacks it" };
+            console.print(&format!("{name}: nothing to pull, because {why}\n"))?;
             return Ok(None);
         }
         let FileAnswer::Text(text) = self.fetch(source, FileQuery::Text(name.to_owned()))? else {
@@ -255,14 +259,13 @@ impl Pull<'_> {
             return Ok(None);
         }
         // A mask could hide a command from the person who reviews the file.
-        let shown = [&old, &text].map(|text| match self.consent {
-            Consent::Ask | Consent::DryRun => text.clone(),
-            Consent::Given | Consent::NoTerminal if text.is_empty() => String::new(),
-            Consent::Given | Consent::NoTerminal => masks::masked_service(text),
-        });
+        let difference = match self.consent {
+            Consent::Ask | Consent::DryRun => unmasked_difference,
+            Consent::Given | Consent::NoTerminal => service_difference,
+        };
         let path = file_of(self.paths, name).display().to_string();
-        let compared = if text == old { "" } else { &shown[0] };
-        console.print(&unmasked_difference(compared, &shown[1], [&path, &origin]))?;
+        let compared = if text == old { "" } else { &old };
+        console.print(&difference(compared, &text, [&path, &origin]))?;
         if let Some(interface) = lost {
             let why = format!(
                 "skipped, because only the local file names the interface {interface}. Make the \

@@ -42,7 +42,7 @@ use crate::init_service::{self, InitService};
 use crate::input;
 use crate::query::selection::{SELECTING, Selection};
 use crate::terminal::console::{Console, Format, Outcome};
-use crate::terminal::diff::difference;
+use crate::terminal::diff::service_difference;
 use crate::terminal::style::{Style, Tone};
 use crate::terminal::table::TextTable;
 
@@ -94,7 +94,7 @@ pub(super) const ADD: CommandSpec = CommandSpec {
             master, and then `service pull` on every other node that may become master.\n\n\
             Typical keys are address=192.0.2.10, run.unit=nginx, check.http=URL and\n\
             health.process=haproxy. A repeated key adds an item to its list. A value in\n\
-            brackets or braces is YAML. All keys are in services.md.",
+            brackets or braces is YAML. All keys are in configuration.md.",
     exits: WRITING,
     examples: "quorate service add web address=192.0.2.10\n\
                quorate service add web address=192.0.2.10 run.unit=nginx",
@@ -255,12 +255,10 @@ fn table(status: &StatusReport, style: Style) -> String {
         let since =
             service.since.as_ref().and_then(|it| Some(format!("{}Z", it.split_once('.')?.0)));
         let [node, since] = [&service.node, &since].map(|it| it.as_deref().unwrap_or("-"));
-        let remarks = service
-            .reason
-            .iter()
-            .cloned()
-            .chain(remarks(status, service))
-            .chain(service.warnings.iter().cloned());
+        let causes = remarks(status, service);
+        let reason =
+            service.reason.clone().filter(|it| !causes.iter().any(|cause| cause.contains(it)));
+        let remarks = reason.into_iter().chain(causes).chain(service.warnings.iter().cloned());
         let cells = [&service.name, service.state.word(), node, since, &ready, &addresses];
         table.add(&cells, tone(service), &remarks.collect::<Vec<_>>().join("; "));
     }
@@ -329,14 +327,19 @@ fn write(args: &mut Args) -> Parsed {
     action(move |paths, console| {
         let path = file_of(paths, &name);
         let old = if is_new && !path.exists() { String::new() } else { read(&path, &name)? };
+        // The arguments may repair a file that is invalid now.
+        let base = service::usual_spelling(&old).unwrap_or(old.clone());
         let text = if is_new {
             added
         } else {
-            // The arguments may repair a file that is invalid now.
-            let base = service::usual_spelling(&old).unwrap_or(old.clone());
             service_edit::changed(&base, &pairs).map_err(|why| unchanged(Exit::BadData, &why))?
         };
         let text = service::usual_spelling(&text).map_err(invalid)?;
+        let text = masks::restored_service(&text, &base).ok_or_else(|| {
+            let why = "an argument has the mask of a secret that this service does not have: type \
+                       the secret itself";
+            unchanged(Exit::BadData, why)
+        })?;
         if !preview(paths, &name, [&old, &text], console)? && !is_forced {
             return Err(unchanged(
                 Exit::NeedsForce,
@@ -360,7 +363,7 @@ pub fn preview(
 ) -> Result<bool, Failure> {
     let service = service::parse(name, text, "").map_err(invalid)?;
     let path = file_of(paths, name).display().to_string();
-    console.print(&difference(old, text, [&path, "wanted"]))?;
+    console.print(&service_difference(old, text, [&path, "wanted"]))?;
     could_run(paths, &service, old, console)
 }
 

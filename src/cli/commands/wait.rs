@@ -105,8 +105,10 @@ impl WaitCondition {
 fn wait(socket: &ResolvedPath, condition: &WaitCondition, timeout: Duration) -> Outcome {
     let waited = Stopwatch::start();
     let mut news: Option<Client> = None;
+    // A timeout of zero asks once, and a busy daemon needs time for that answer.
+    let least = if timeout.is_zero() { ANSWER_LIMIT } else { Duration::from_millis(50) };
     loop {
-        let limit = waited.left_of(timeout).clamp(Duration::from_millis(50), ANSWER_LIMIT);
+        let limit = waited.left_of(timeout).clamp(least, ANSWER_LIMIT);
         let seen = match client::status(socket, limit) {
             Ok(report) if is_reached(&report, condition) => return Ok(Exit::Done),
             Ok(report) => as_seen(&report),

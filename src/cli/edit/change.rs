@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use quorate_config::settings::address::{Address, with_default_port};
 use quorate_config::settings::cluster::ClusterDocument;
-use quorate_config::settings::extension;
 use quorate_config::settings::paths::ResolvedPath;
-use quorate_config::settings::yaml_edit::{self, YamlEdit, YamlEditError, YamlValue};
+use quorate_config::settings::suggest::did_you_mean;
+use quorate_config::settings::yaml_edit::{self, YamlEdit, YamlEditError, YamlValue, entries};
 use quorate_config::settings::{ConfigError, cluster, names};
+use quorate_config::settings::{extension, yaml};
 use quorate_config::wire::control::{DocumentReport, EditReport, Request, StatusReport};
 use quorate_protocol::membership::{Member, MemberRole, Membership};
 use quorate_protocol::types::NodeId;
@@ -220,7 +221,11 @@ pub fn edit(
             let left = asked.left_of(flags.timeout);
             let report = unchanged(socket, &before, left)?;
             if !is_moved(&report) || left.is_zero() {
-                return conclude(nothing_to_do(change, report), flags.format, console);
+                return conclude(
+                    nothing_to_do(change, &before.body, report),
+                    flags.format,
+                    console,
+                );
             }
             before = committed(socket)?;
             continue;
@@ -276,7 +281,7 @@ pub fn edit(
 }
 
 /// Names what is missing, if `change` removes something that the current document does not have.
-fn nothing_to_do(change: &Change, mut report: EditReport) -> EditReport {
+fn nothing_to_do(change: &Change, body: &str, mut report: EditReport) -> EditReport {
     if report.outcome != "unchanged" {
         return report;
     }
@@ -285,7 +290,12 @@ fn nothing_to_do(change: &Change, mut report: EditReport) -> EditReport {
     } else if let Change::Entries(edits) = change
         && let Some(YamlEdit::RemoveEntry(list, name)) = edits.first()
     {
-        report.message = format!("there is no {name} among the {list}: nothing to do");
+        let meant = yaml::read(body, NAME).map(|tree| {
+            let known: Vec<_> = entries::named(&tree, list).iter().map(|it| it.0).collect();
+            did_you_mean(name, &known)
+        });
+        let meant = meant.unwrap_or_default();
+        report.message = format!("there is no {name} among the {list}: nothing to do{meant}");
     } else if let Change::Entries(edits) = change
         && let Some(YamlEdit::RemoveEqual(list, _)) = edits.first()
     {

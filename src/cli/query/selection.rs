@@ -22,6 +22,8 @@ pub struct Selection {
     noun: &'static str,
     /// None selects all entries.
     pub name: Option<String>,
+    /// `jobs list` selects all jobs, unless a job is called `list`.
+    pub may_be_verb: bool,
     has_settings: bool,
 }
 
@@ -34,7 +36,13 @@ impl Selection {
                 args.error(format!("the {noun}'s name is missing: see quorate {noun} list"))
             );
         }
-        Ok(Self { noun, name, has_settings: verb == "show" && args.format() == Format::Text })
+        let may_be_verb = verb == "list" && name.as_deref() == Some(verb);
+        Ok(Self {
+            noun,
+            name,
+            may_be_verb,
+            has_settings: verb == "show" && args.format() == Format::Text,
+        })
     }
 
     /// Keeps the selected `entries`, and corrects the case of the name.
@@ -43,8 +51,11 @@ impl Selection {
         entries: &mut Vec<T>,
         name_of: fn(&T) -> &str,
     ) -> Result<(), Failure> {
-        let Self { noun, name: Some(name), .. } = self else { return Ok(()) };
         let known: Vec<&str> = entries.iter().map(name_of).collect();
+        if self.may_be_verb && !known.contains(&"list") {
+            self.name = None;
+        }
+        let Self { noun, name: Some(name), .. } = self else { return Ok(()) };
         *name = meant(name, &known).to_owned();
         if !known.contains(&name.as_str()) {
             let hint = Some(did_you_mean(name, &known)).filter(|hint| !hint.is_empty());

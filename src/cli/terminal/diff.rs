@@ -15,6 +15,12 @@ pub fn difference(old: &str, new: &str, names: [&str; 2]) -> String {
     unmasked_difference(&old, &new, names)
 }
 
+/// The same for two service files.
+pub(crate) fn service_difference(old: &str, new: &str, names: [&str; 2]) -> String {
+    let new = masks::masked_service_beside(new, old, "-changed");
+    unmasked_difference(&masks::masked_service(old), &new, names)
+}
+
 /// The same, of the texts as they are.
 pub(crate) fn unmasked_difference(old: &str, new: &str, names: [&str; 2]) -> String {
     let lines = compared(old, new);

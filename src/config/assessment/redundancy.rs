@@ -44,8 +44,9 @@ impl Assessment<'_> {
         } else {
             self.check_single_failures(voters);
         }
+        let obstacles = self.found.iter().filter(|it| !services::is_about_probe(it));
         let is_barred =
-            |id: &str| self.found.iter().find(|it| it.is_on(id) && services::bars(it, None));
+            |id: &str| obstacles.clone().find(|it| it.is_on(id) && services::bars(it, None));
         let bars: Option<Vec<_>> = heirs.iter().map(|id| is_barred(id)).collect();
         let bar = bars.and_then(|it| it.first().copied());
         let is_explained = self.find(&[Code::OneFailure]).is_some() || !status.ranking.automatic;

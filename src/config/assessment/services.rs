@@ -8,6 +8,8 @@ use crate::wire::services::{ServiceNodeReport, ServiceProblem, ServiceReport, Se
 
 /// What keeps every service of a node from running.
 const AGAINST_SERVICES: [Code; 3] = [Code::NodeSilent, Code::NoCarrier, Code::RunnerDown];
+/// The topic of a probe whose result is only reported.
+const PROBE: &str = "probe";
 
 impl Assessment<'_> {
     pub(super) fn check_services_of_nodes(&mut self) {
@@ -54,12 +56,17 @@ impl Assessment<'_> {
         let mistake = node.mistake.as_ref().map(|why| {
             finding("file", why, &format!("correct that file, then reload quorate on {id}"))
         });
-        let differs = node
-            .differs
-            .then(|| finding("definition", "its definition differs from the master's", &pull));
+        // Mastership may have moved between a change and its pull.
+        let differs = node.differs.then(|| {
+            let advice = format!(
+                "{pull}; if {id} has the right file, run quorate transfer {id}, and pull on the \
+                 other nodes"
+            );
+            finding("definition", "its definition differs from the master's", &advice)
+        });
         let limit = node.probe_limit.as_ref().map(|why| {
             finding(
-                "probe",
+                PROBE,
                 why,
                 &format!("remove the cause, or change that probe in services/{name}.yaml"),
             )
@@ -115,7 +122,7 @@ impl Assessment<'_> {
                 self.add(finding.of(name).because(cause));
             }
             for warning in &service.warnings {
-                let (code, advice) = (Code::ServiceMayOverlap, "see services.md");
+                let (code, advice) = (Code::ServiceMayOverlap, "see service-reference.md");
                 self.add(Finding::new(Weight::Notice, code, message(warning), advice).of(name));
             }
         }
@@ -147,6 +154,11 @@ pub fn bars(finding: &Finding, service: Option<&str>) -> bool {
             None if finding.is(Code::HeldBack) => finding.cause.is_none() || service.is_none(),
             None => of_node.iter().any(|code| finding.is(*code)),
         }
+}
+
+/// Whether `finding` reports a probe that neither stops nor moves its service.
+pub(super) fn is_about_probe(finding: &Finding) -> bool {
+    finding.id.starts_with(&format!("{}/{PROBE} ", Code::ServiceNotReady.name()))
 }
 
 /// Sets for each service which nodes could take it over.

@@ -87,6 +87,13 @@ pub fn masked(body: &str) -> String {
 /// The same for a comparison: `mark` follows the mask of each secret that has another value in
 /// `other`.
 pub fn masked_beside(body: &str, other: &str, mark: &str) -> String {
+    masked_by(scalars, body, other, mark)
+}
+
+/// Finds the values with secrets or masks in one kind of file.
+type ScalarSearch = fn(&str) -> Option<Vec<Scalar>>;
+
+fn masked_by(scalars: ScalarSearch, body: &str, other: &str, mark: &str) -> String {
     let Some(own) = scalars(body) else { return UNREADABLE.to_owned() };
     let others = scalars(other).unwrap_or_default();
     let mask = |secret: &str, mask: &str| {
@@ -96,28 +103,31 @@ pub fn masked_beside(body: &str, other: &str, mark: &str) -> String {
     rewritten(body, &own, &|scalar| Some(quoted(&scalar.with(&mask))))
 }
 
-/// A service file in its usual spelling, as output shows it. Nothing restores these masks.
+/// A service file in its usual spelling, as output shows it.
 pub fn masked_service(text: &str) -> String {
-    let Ok(tree) = yaml::read(text, "") else { return UNREADABLE.to_owned() };
-    let Some(spans) = Spans::scan(text, &tree) else { return UNREADABLE.to_owned() };
-    let (top, mut found) = (super::service::file().top, Vec::new());
-    spans.visit_texts(&mut |path, value, span| {
-        let ranges = match is_in_secret_section(top, path) {
-            true => SecretFinder { top, tree: &tree }.secrets_in(path, value),
-            // Outside of probes, only the arguments of programs can be secret.
-            false => secrets_from(argument_start(&previous_items(&tree, path), value), value),
-        };
-        if !ranges.is_empty() {
-            let secrets = with_masks(ranges, &tree, path);
-            found.push(Scalar { span, value: value.to_owned(), secrets });
-        }
-    });
-    rewritten(text, &found, &|scalar| Some(quoted(&scalar.with(&|_, mask| mask.to_owned()))))
+    masked_service_beside(text, "", "")
+}
+
+/// [`masked_beside`] for service files.
+pub fn masked_service_beside(text: &str, other: &str, mark: &str) -> String {
+    masked_by(service_scalars, text, other, mark)
+}
+
+/// The service file `text` with the secrets of `known` in place of their masks. None if `known`
+/// lacks the secret of a mask.
+pub fn restored_service(text: &str, known: &str) -> Option<String> {
+    let text = restored_by(service_scalars, text, known);
+    let has_mask = |all: Vec<Scalar>| all.iter().any(|it| find_mask(&it.value).is_some());
+    (find_mask(&text).is_none() || !service_scalars(&text).is_none_or(has_mask)).then_some(text)
 }
 
 /// `text` with the secrets of `known` in place of their masks. Other masks stay, and
 /// `refuse_masks` reports them.
 pub fn restored(text: &str, known: &str) -> String {
+    restored_by(scalars, text, known)
+}
+
+fn restored_by(scalars: ScalarSearch, text: &str, known: &str) -> String {
     let Some(own) = find_mask(text).and_then(|_| scalars(text)) else { return text.to_owned() };
     let originals = scalars(known).unwrap_or_default();
     let unmask = |part: &str, own_mask: &str| {
@@ -223,6 +233,27 @@ fn scalars(text: &str) -> Option<Vec<Scalar>> {
             return;
         }
         let ranges = SecretFinder { top, tree: &tree }.secrets_in(path, value);
+        let secrets = with_masks(ranges, &tree, path);
+        if !secrets.is_empty() || find_mask(value).is_some() {
+            found.push(Scalar { span, value: value.to_owned(), secrets });
+        }
+    });
+    Some(found)
+}
+
+/// The same for a service file.
+fn service_scalars(text: &str) -> Option<Vec<Scalar>> {
+    let (top, mut found) = (super::service::file().top, Vec::new());
+    if text.is_empty() {
+        return Some(found);
+    }
+    let tree = yaml::read(text, "").ok()?;
+    Spans::scan(text, &tree)?.visit_texts(&mut |path, value, span| {
+        let ranges = match is_in_secret_section(top, path) {
+            true => SecretFinder { top, tree: &tree }.secrets_in(path, value),
+            // Outside of probes, only the arguments of programs can be secret.
+            false => secrets_from(argument_start(&previous_items(&tree, path), value), value),
+        };
         let secrets = with_masks(ranges, &tree, path);
         if !secrets.is_empty() || find_mask(value).is_some() {
             found.push(Scalar { span, value: value.to_owned(), secrets });

@@ -32,6 +32,9 @@ pub(super) fn merge(
         let (path, value) =
             assignment::parse(mapping, &key, text).map_err(|why| format!("{key} {why}"))?;
         let value = (!text.is_empty()).then(|| value.tree());
+        if path == ["notify"] {
+            refuse_signs(get(entries, "notify"), text)?;
+        }
         let path = match path == ["expect"] && means_records(mapping, entries, value.as_ref())? {
             true => vec!["dns", "expect"],
             false => path,
@@ -147,6 +150,29 @@ fn refuse_one_of_several(
         ));
     }
     Ok(())
+}
+
+/// `+NAME` and `-NAME` change the default contacts, but read like a change of the stored list.
+fn refuse_signs(stored: Option<&YamlNode>, typed: &str) -> Result<(), String> {
+    const SIGNS: [char; 2] = ['+', '-'];
+    let Some(stored) = stored.filter(|_| typed.starts_with(SIGNS)) else { return Ok(()) };
+    let stored: Vec<_> = items(stored).iter().map(spelling::scalar).collect();
+    let named: Vec<_> = typed.split(',').filter_map(|it| it.trim().strip_prefix(SIGNS)).collect();
+    let is_named = |it: &String| it.strip_prefix(SIGNS).is_some_and(|name| named.contains(&name));
+    if !stored.is_empty() && stored.iter().all(is_named) {
+        return Ok(());
+    }
+    Err(format!(
+        "a sign refers to the default contacts, but this check has its own list\n  \
+         to change that list, edit this: notify='[{}]'\n  \
+         to start from the default contacts: notify='[{typed}]'",
+        stored.join(", ")
+    ))
+}
+
+/// The items of a list, or the single value in its place.
+pub(super) fn items(value: &YamlNode) -> &[YamlNode] {
+    if let YamlNode::List(items) = value { items } else { std::slice::from_ref(value) }
 }
 
 /// Whether `expect=VALUE` stands for `dns.expect`, and not for a condition on the answer's text.

@@ -1,7 +1,7 @@
 //! The text of a service file after `quorate service add` and `quorate service set`.
 
 use super::keys::{Key, Mapping, Shape};
-use super::merge::{get, merge, put};
+use super::merge::{get, items, merge, put};
 use super::service::{ServiceAddress, file, probe_keys};
 use super::spelling::Entries;
 use super::yaml::{self, YamlNode};
@@ -130,7 +130,8 @@ fn ambiguity(name: &str, old: &[YamlNode], new: &[YamlNode]) -> String {
     );
     let has_kind = |keys: &Entries| {
         keys.iter().any(|(key, value)| {
-            (is_probe(key) || is_script(key)) && *value != YamlNode::Text(String::new())
+            let is_empty = items(value).is_empty() || *value == YamlNode::Text(String::new());
+            (is_probe(key) || key == "start") && !is_empty
         })
     };
     if new.iter().all(|it| !matches!(it, YamlNode::Table(keys) if !has_kind(keys))) {
@@ -208,8 +209,4 @@ fn is_script(key: &str) -> bool {
 
 fn first_part(key: &str) -> &str {
     key.split_once('.').map_or(key, |it| it.0)
-}
-
-fn items(value: &YamlNode) -> &[YamlNode] {
-    if let YamlNode::List(items) = value { items } else { std::slice::from_ref(value) }
 }

@@ -23,7 +23,7 @@ generation: 1
 # timing: {{heartbeat: 500ms, dead_after: 4s, stop: 500ms, drift: 1%}}
 
 # Which node should be master if several can: the lowest id, once it has been up for `failback`.
-# Other policies: priority, seniority, freshest, sticky; see policies.md in the manual.
+# Other policies: priority, seniority, freshest, sticky; see cluster-reference.md.
 # election: {{policy: lowest-id, failback: 2m}}     # never: keeps the current master
 
 # One line for each node, as printed by `quorate init` on that machine.

@@ -178,7 +178,7 @@ pub(crate) const PAGE_ADD: CommandSpec = CommandSpec {
     flags: &[DRY_RUN, WAIT, JSON],
     about: "Publishes all checks of a group at /public/PAGE/, and takes them off the main\n\
             public page. group=NAME names the group, or several with commas. The other\n\
-            keys are title, text, link and logo. See status-pages.md.",
+            keys are title, text, link and logo. See web.md.",
     exits: EXITS,
     examples: "quorate page add acme group=Acme title='Acme status'",
     ..spec("page add", Monitor, "add a public page for a group, or replace it", parse)

@@ -20,6 +20,7 @@ use quorate_cli::command::{
     option, spec, switch,
 };
 use quorate_cli::commands::{Capability, Group};
+use quorate_cli::input::invalid;
 use quorate_cli::query::selection::Selection;
 use quorate_cli::query::watch::{self, Printable};
 use quorate_cli::terminal::console::{Console, Format, Outcome};
@@ -126,6 +127,10 @@ fn checks(args: &mut Args) -> Parsed {
     }
     let mut selection = Selection::parse(args)?;
     action(move |paths, console| {
+        if selection.may_be_verb {
+            let settings = settings::parse(&committed(&paths.socket)?.body).map_err(invalid)?;
+            selection.retain(&mut review::check_names(settings.as_ref()), |name| name)?;
+        }
         selection.name =
             selection.name.map(|name| meant(&paths.socket, &name, review::check_names));
         let name = selection.name.clone();

@@ -1,5 +1,5 @@
 //! A block: the samples of all subjects for one hour or one day. It has the same bytes in memory,
-//! on disk and between nodes. `contrib/doc/status-pages.md` describes the format.
+//! on disk and between nodes. `contrib/doc/internals/history-files.md` describes the format.
 
 use std::fs::File;
 use std::io;

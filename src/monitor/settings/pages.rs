@@ -20,7 +20,7 @@ pub(super) const KEY: Key = entries(&PAGE, PAGES_MAX)
     .key("pages", "Further public pages, each of which shows only its own groups of checks.");
 
 pub const PAGE: Mapping =
-    Mapping::new("pages", &[PageKeys::KEYS, PublicPage::KEYS]).about("See status-pages.md.");
+    Mapping::new("pages", &[PageKeys::KEYS, PublicPage::KEYS]).about("See web.md.");
 
 keys! {
     struct PageKeys {

@@ -15,7 +15,7 @@ pub(super) const KEY: Key = SWITCH.or_mapping(&MAPPING).or("true").key(
     "Alerts about unreachable voters, a lost quorum, and checks that no node can probe.",
 );
 const MAPPING: Mapping = Mapping::new("watch", &[WatchKeys::KEYS, &[NOTIFY]])
-    .about("`off` disables one alert. monitoring.md describes them.");
+    .about("`off` disables one alert. alerting.md describes them.");
 const NOTIFY: Key =
     checks::NOTIFY.key("notify", "The contacts for alerts about nodes, failovers and the quorum.");
 

@@ -155,7 +155,7 @@ impl Control {
                 ObjectionSource::Hooks => {
                     ("read its log", of_hooks.iter().find(|it| it.is_trouble()))
                 }
-                ObjectionSource::Watchdog => ("see watchdog.md", None),
+                ObjectionSource::Watchdog => ("see timing.md", None),
                 ObjectionSource::Processes => ("end these processes, or reboot it", None),
                 // The services have findings of their own.
                 ObjectionSource::ServiceRunner

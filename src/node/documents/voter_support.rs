@@ -49,8 +49,8 @@ pub fn check(level: Option<FeatureLevel>, old: &str, new: &str) -> Result<(), St
     match requirement(new).filter(|it| level_of(it.release) > accepted) {
         None => Ok(()),
         Some(Requirement { what, .. }) => Err(format!(
-            "a voter's release does not support {what}; upgrade all voters first (quorate status \
-             shows their releases)"
+            "a voter's release does not support {what}; upgrade all voters first (quorate doctor \
+             --all shows their releases)"
         )),
     }
 }

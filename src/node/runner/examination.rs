@@ -205,7 +205,7 @@ fn examine_routes(addresses: &Addresses, name: &str) -> impl Iterator<Item = Exa
             Ok((Some(why), _)) => TrialResult::Warning(format!("route {route}: {why}")),
             Ok((None, true)) => TrialResult::Warning(format!(
                 "route {route} stays on a master whose processes are all killed, until quorate \
-                 starts there again: see \"Routes\" in services.md"
+                 starts there again: see \"Routes\" in service-reference.md"
             )),
             Ok((None, false)) => TrialResult::Fine(format!("route {route}")),
         };

@@ -520,6 +520,9 @@ fn show_prints_one_entry_without_its_secrets() {
         assert_eq!(ask(node, &format!("{noun} show nothing")).code, 1);
     }
     assert_eq!(report(node, "pages")["checks"], json!(["list"]));
+    for line in ["check rm list", "checks list", "jobs list"] {
+        assert_eq!(ask(node, line).code, 0, "{line}");
+    }
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The command of containment.md that gives a program a PID namespace, as root and as a user.
+//! The command of hooks.md that gives a program a PID namespace, as root and as a user.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt, chown};
@@ -20,7 +20,7 @@ const TIMING: &str = "{heartbeat: 500ms, dead_after: 6s, stop: 2s}";
 /// Calls `check` with a cluster of one node, and with the words before CMD: as the user of the
 /// tests, and as nobody if that is root.
 fn for_each_user(check: impl Fn(RunCluster, &[&str])) {
-    let text = page("contrib/doc/containment.md").text;
+    let text = page("contrib/doc/hooks.md").text;
     let line = text.lines().find_map(|line| line.strip_prefix("quorate run -- unshare "));
     let recipe = line.and_then(|line| line.strip_suffix(" CMD")).expect("the page has the command");
     let is_root = geteuid().is_root();

@@ -125,7 +125,7 @@ fn service_files_help_and_advice_name_the_installation_that_is_running() {
     for (words, page) in [
         ("help", "index.md"),
         ("help recover", "disaster.md"),
-        ("fence-check --help", "fencing.md"),
+        ("fence-check --help", "guarantees.md"),
         ("explain releases-differ", "upgrade.md"),
         ("explain releases-differ --json", "upgrade.md"),
     ] {

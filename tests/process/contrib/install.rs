@@ -59,7 +59,7 @@ fn completions_and_the_manual_are_those_of_the_program_that_is_installed() {
 }
 
 #[test]
-fn every_link_of_the_installed_documents_leads_somewhere() {
+fn installed_pages_have_working_links_and_no_test_markup() {
     let image = Image::new();
     let sources = concat!(env!("CARGO_MANIFEST_DIR"), "/contrib/install");
     let (root, program) = (image.file("root"), image.file("release/quorate"));
@@ -73,6 +73,7 @@ fn every_link_of_the_installed_documents_leads_somewhere() {
             continue;
         }
         let text = fs::read_to_string(&path).unwrap();
+        assert!(!text.contains("<!--"), "{}", path.display());
         for target in links_in(&text).filter(|target| !target.contains("://")) {
             let file = target.split('#').next().unwrap();
             links += 1;

@@ -1,6 +1,6 @@
 //! One disk that lives twice: a machine that was copied while it ran, a disk that a snapshot rolled
 //! back in place, and `confirm-moved` where the state was not moved.
-//! Leaves out what no node could notice (disaster.md, "What cannot be noticed"): whoever hears one
+//! Leaves out what no node could notice ("Limits of recovery" in the manual): whoever hears one
 //! of two copies hears the other, and of a disk that forgot something all others know that.
 
 use core::time::Duration;

@@ -378,7 +378,7 @@ impl World {
 
     /// Whether the clusters of two masters know of each other. They do not if neither lists, or
     /// used to list, a node of the other, or if only one does and cannot prove a member's key
-    /// (disaster.md, "What cannot be noticed").
+    /// ("Limits of recovery" in the manual).
     fn have_met(&self, one: usize, other: usize) -> bool {
         let members = |master: usize| {
             let is_member = move |node: &usize| {

@@ -125,7 +125,7 @@ impl World {
     }
 
     /// A founding file was written. If it lists no machine of a recovered cluster, its nodes have
-    /// nobody to ask about that (disaster.md, "What cannot be noticed").
+    /// nobody to ask about that ("Limits of recovery" in the manual).
     pub(super) fn note_new_file(&mut self, file: &Document) {
         let listed = file.config.members.voters().filter_map(|voter| self.at_address(&voter.id));
         let founded = listed.map(|there| &self.machines[there]).filter(|one| !one.is_away);

@@ -86,3 +86,12 @@ fn a_service_file_is_shown_without_the_secrets_of_its_steps_and_probes() {
     assert_eq!(shown.matches("REDACTED-").count(), 3, "{shown}");
     assert!(!shown.contains("hunter") && shown.contains("192.0.2.10"), "{shown}");
 }
+
+#[test]
+fn a_mask_in_a_service_file_stands_for_its_secret_or_is_refused() {
+    let stored = "check: {http: \"http://a/old?token=hunter1\"}\n";
+    let edited = masks::masked_service(stored).replace("old", "new");
+    assert!(!edited.contains("hunter1"), "{edited}");
+    assert_eq!(masks::restored_service(&edited, stored), Some(stored.replace("old", "new")));
+    assert_eq!(masks::restored_service(&edited, ""), None);
+}

@@ -405,6 +405,16 @@ fn a_report_fits_its_frame_and_obeys_no_peer() {
     assert_eq!(scene.verdict().0, "good");
 }
 
+#[test]
+fn a_probe_that_only_alerts_blocks_no_failover() {
+    let mut scene = Scene::changed(|scene| {
+        (0..3).for_each(|node| scene.web_on(node).probe_limit = Some("a disk fills up".into()));
+    });
+    let status = scene.assessed();
+    assert!(status.findings.iter().any(|it| it.is(Code::ServiceNotReady)));
+    assert!(!status.findings.iter().any(|it| it.is(Code::FailoverRisk)), "{:?}", status.findings);
+}
+
 /// R190
 #[test]
 fn a_node_is_ready_for_a_service_only_if_it_could_take_over() {

@@ -12,7 +12,7 @@ use crate::support::generated::assert_written;
 const INTRODUCTION: &str = "\
 This page is generated from the program's own tables; `quorate COMMAND --help` and `quorate man` \
 show the same. Results go to standard output, messages to standard error. `--json` prints objects \
-that [json.md](json.md) describes. Times are written like 250ms, 5s, 2m or 1h.";
+that [http.md](http.md) describes. Times are written like 250ms, 5s, 2m or 1h.";
 
 const RUN_EXITS: &str = "\
 Every command can exit with 0 or 2. Each command below lists its other codes, and explains a code \

@@ -215,7 +215,7 @@ fn on_bad_links_adapting_promises_fail_over_no_more_often_than_fixed_ones() {
     assert!(false_failovers(Timing::LAN, MS, 0) > 1, "the links are bad enough");
 }
 
-/// The lifetime of an address ends at least this long before the lease (services.md, "Lifetimes").
+/// An address expires at least this long before the lease (service-reference.md, "Lifetimes").
 const KERNEL_DELAY: Duration = Duration::from_millis(1_020);
 
 /// What a timing costs and gives in a hundred runs, each of which begins on a quiet network.

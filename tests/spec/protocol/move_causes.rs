@@ -1,4 +1,4 @@
-//! What moves mastership under which setting: the table of contrib/doc/policies.md, row by row.
+//! What moves mastership under which setting: the table of cluster-reference.md, row by row.
 //!
 //! A row without a test fails, and so does a cause without a row.
 
@@ -12,7 +12,7 @@ use crate::membership::Failback;
 use crate::sim::configs::{self, Customs};
 use crate::timing::Timing;
 
-const PAGE: &str = "contrib/doc/policies.md";
+const PAGE: &str = "contrib/doc/cluster-reference.md";
 /// The line above the table.
 const HEAD: &str = "| what happens on the master | by default |";
 const SECOND: Duration = Duration::from_secs(1);
@@ -26,7 +26,7 @@ const CAUSES: [(&str, Cause); 13] = [
         cluster.client_request(A, ClientRequest::Transfer { to: Some(configs::name(B)) });
     }),
     ("`quorate step-down`", |cluster| step_down(cluster, StepDownReason::Operator)),
-    ("its daemon is stopped, or its machine", |cluster| cluster.leave(A)),
+    ("its daemon or machine is shut down", |cluster| cluster.leave(A)),
     ("it is put on standby", |cluster| {
         let customs = configs::settings(&cluster.disk(A).committed).customs;
         cluster.edit_customs(A, Customs { standby: 1 << A, ..customs });
@@ -37,15 +37,17 @@ const CAUSES: [(&str, Cause); 13] = [
         cluster.edit_customs(A, Customs { policy, ..customs });
     }),
     ("its health command fails", |cluster| cluster.set_health(A, false)),
-    ("its `master` hook fails for good", |cluster| step_down(cluster, StepDownReason::HookFailed)),
-    ("what `quorate run --restart -- CMD` runs fails at once, five times", |cluster| {
+    ("its `master` hook fails after all retries", |cluster| {
+        step_down(cluster, StepDownReason::HookFailed);
+    }),
+    ("the program of `quorate run --restart -- CMD` fails quickly five times", |cluster| {
         step_down(cluster, StepDownReason::ProgramFailed);
     }),
-    ("a write to its disk stands still", |cluster| {
-        step_down(cluster, StepDownReason::StalledStorage)
+    ("a write to its disk hangs", |cluster| step_down(cluster, StepDownReason::StalledStorage)),
+    ("the supervisor of its hooks is killed", |cluster| {
+        step_down(cluster, StepDownReason::GuardLost);
     }),
-    ("the guard of its hooks is killed", |cluster| step_down(cluster, StepDownReason::GuardLost)),
-    ("it hears no majority for a while", |cluster| {
+    ("it cannot reach a majority for a while", |cluster| {
         cluster.isolate(A);
         cluster.run_for(SECOND * 5);
         cluster.heal();
@@ -82,7 +84,7 @@ fn outcome(cause: Cause, is_automatic: bool) -> &'static str {
     match cluster.acting() {
         Some(_) if cluster.term(A) == term => "stays",
         Some(_) => "comes back",
-        None => "nobody leads",
+        None => "no master",
     }
 }
 

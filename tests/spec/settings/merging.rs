@@ -92,6 +92,7 @@ const CHANGES: &str = r#"
     check http: "http://a", bearer: b | bearer.file=/s => http: "http://a", bearer: {file: /s}
     check http: "http://a", expect: ok | expect=220 tcp=a:25 => tcp: "a:25", expect: "220"
     check http: "http://a", method: HEAD | tcp=a:1 => !`method`
+    check ping: a, notify: [] | notify=+b => !notify='[+b]'
     check ping: a | dns.type= => ping: a
     check dns: {name: a, server: b} | dns=c~MX => dns: {name: c, server: b, type: MX}
     check dns: {name: a, expect: b} | expect=c expect.latency=1s => dns: {name: a, expect: c}, expect: {latency: 1s}

@@ -70,7 +70,7 @@ pub(crate) fn schema() -> Value {
         "$schema": "https://json-schema.org/draft/2020-12/schema",
         "title": "The JSON of quorate",
         "description": "One definition for each output of `--json`, HTTP response, hook input \
-                        and log line; contrib/doc/json.md lists which is which.",
+                        and log line; contrib/doc/http.md lists which is which.",
         "anyOf": (outputs.to_vec()),
         "$defs": definitions,
     });

@@ -146,7 +146,7 @@ pub(super) fn recovered(forced: &str) -> Finding {
 fn watchdog(status: &StatusReport) -> Option<Finding> {
     let message = status.watchdog.as_ref().filter(|_| !status.watchdog_armed)?;
     let weight = if status.role == "master" { Weight::Problem } else { Weight::Notice };
-    let advice = with_paths("watchdog.md explains how to set it up");
+    let advice = with_paths("timing.md explains how to set it up");
     Some(Finding::new(weight, Code::HeldBack, format!("hardware watchdog: {message}"), advice))
 }
 
@@ -189,7 +189,7 @@ fn uncontained(report: &FactsReport) -> Option<Finding> {
     let message = format!("without a control group: {}", report.uncontained.join(", "));
     let advice = with_paths(
         "start it as root, in a unit with Delegate=yes, or with systemd-run --user --scope -p \
-         Delegate=yes: containment.md",
+         Delegate=yes: hooks.md",
     );
     Some(Finding::new(Weight::Notice, Code::NoControlGroup, message, advice))
 }

@@ -18,6 +18,7 @@ use quorate_config::wire::control::{
 use quorate_config::wire::findings::{Finding, Weight};
 use quorate_node::setup::inspect;
 use quorate_protocol::types::NodeId;
+use quorate_system::clock::{Stopwatch, pause};
 use quorate_system::failure::Exit;
 use quorate_system::{installation, procfs, trusted_path};
 use schemars::JsonSchema;
@@ -40,6 +41,8 @@ mod environment;
 
 /// Time limit for the daemon's answer.
 const ANSWER_LIMIT: Duration = Duration::from_secs(3);
+const RUNNER_STARTS_WITHIN: Duration = Duration::from_secs(10);
+const ASK_EVERY: Duration = Duration::from_millis(200);
 
 /// Whether this binary has musl's resolver. The released one does.
 const IS_MUSL: bool = cfg!(target_env = "musl");
@@ -167,8 +170,20 @@ fn unresolved(daemon: &Daemon) -> Vec<Finding> {
     peers.filter_map(|peer| setup.judge(&peer.id, &peer.address, inspect::resolves)).collect()
 }
 
+/// The init system starts the service runner after the daemon. Right after a restart, as in an
+/// upgrade, a missing runner therefore gets a moment to appear.
 fn ask_daemon(socket: &ResolvedPath) -> Result<Box<FactsReport>, ClientError> {
-    client::ask(socket, &Request::Doctor {}, ANSWER_LIMIT)
+    let waited = Stopwatch::start();
+    loop {
+        let report: Box<FactsReport> = client::ask(socket, &Request::Doctor {}, ANSWER_LIMIT)?;
+        let status = &report.status;
+        let age = Duration::from_millis(status.uptime_ms).max(waited.elapsed());
+        let is_own_runner = |it: &Finding| it.is(Code::RunnerDown) && it.is_on(&status.node);
+        if age >= RUNNER_STARTS_WITHIN || !status.findings.iter().any(is_own_runner) {
+            return Ok(report);
+        }
+        pause(ASK_EVERY);
+    }
 }
 
 impl Answer for Box<FactsReport> {

@@ -28,7 +28,7 @@ pub(super) const FENCE_CHECK: CommandSpec = CommandSpec {
             wants to write, by default $QUORATE_TERM. Write only if the command exits with\n\
             0, whatever it prints.\n\n\
             The command needs no daemon and no configuration. Keep both FILE and\n\
-            FILE.lock. See fencing.md for the guarantees and limits.",
+            FILE.lock. See guarantees.md for the limits.",
     exits: &[
         (1, "stale: a higher term was seen"),
         (65, "FILE does not contain a term, or is not a regular file"),

@@ -10,7 +10,7 @@ use crate::support::cluster::unused_address;
 use crate::support::command::must;
 use crate::support::node::Node;
 use crate::support::polling::eventually;
-use crate::support::rejoining::{comes_back, told};
+use crate::support::rejoining::told;
 
 impl Lab {
     /// What happens, or has to be so.
@@ -35,7 +35,6 @@ impl Lab {
             ["backup", name] => {
                 self.types(name, "quorate backup shop.backup", &[]);
             }
-            ["rejoin", name] => self.rejoin(name),
             ["voters", names @ ..] => self.has_voters(names),
             ["told", name, words @ ..] => {
                 let words = words.join(" ");
@@ -124,13 +123,6 @@ impl Lab {
             let report = told(self.node(&other))?;
             report.doubts.iter().any(|doubt| doubt.contains("two processes")).then_some(())
         });
-    }
-
-    /// The rest of the way back, which the page shows once: see its first section.
-    fn rejoin(&mut self, name: &str) {
-        let line = fs::read_to_string(self.home(name).join(format!("{name}.line"))).unwrap();
-        comes_back(&mut self.cluster, "alpha", name, &line);
-        self.running.push(name.to_owned());
     }
 
     /// Exactly these vote, all are heard, and there is a master.

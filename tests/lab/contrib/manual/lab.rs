@@ -20,7 +20,9 @@ use crate::support::rejoining::told;
 const TIMING: &str = "{heartbeat: 100ms, dead_after: 1s, stop: 100ms}";
 
 /// Commands that change nothing: where their answer is not the page's yet, they are asked again.
-const ASKING: [&str; 14] = [
+const ASKING: [&str; 17] = [
+    "check list",
+    "check show",
     "checks",
     "config",
     "doctor",
@@ -32,6 +34,7 @@ const ASKING: [&str; 14] = [
     "key show",
     "master",
     "node list",
+    "service list",
     "services",
     "show",
     "status",

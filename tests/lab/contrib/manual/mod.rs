@@ -96,44 +96,52 @@ fn the_page_ends_a_recovery_that_was_wrong() {
 }
 
 #[test]
-fn the_page_about_days_at_work_is_as_it_says() {
-    play_page("contrib/doc/operations.md");
+fn the_commands_of_cluster_reference_work() {
+    play_page("contrib/doc/cluster-reference.md");
 }
 
 #[test]
-fn the_page_about_trouble_is_as_it_says() {
-    play_page("contrib/doc/troubleshooting.md");
+fn the_commands_of_from_keepalived_work() {
+    play_page("contrib/doc/from-keepalived.md");
 }
 
 #[test]
-fn the_page_about_coming_from_elsewhere_is_as_it_says() {
-    play_page("contrib/doc/migration.md");
-}
-
-#[test]
-fn the_page_about_monitoring_is_as_it_says() {
+fn the_commands_of_monitoring_work() {
     play_page("contrib/doc/monitoring.md");
 }
 
 #[test]
-fn the_page_about_two_machines_is_as_it_says() {
+fn the_commands_of_nodes_work() {
+    play_page("contrib/doc/nodes.md");
+}
+
+#[test]
+fn the_commands_of_operations_work() {
+    play_page("contrib/doc/operations.md");
+}
+
+#[test]
+fn the_commands_of_troubleshooting_work() {
+    play_page("contrib/doc/troubleshooting.md");
+}
+
+#[test]
+fn the_commands_of_two_machines_work() {
     play_page("contrib/doc/two-machines.md");
 }
 
 #[test]
-fn the_pages_about_joining_documents_and_upgrades_are_as_they_say() {
-    ["joining", "documents", "upgrade"]
-        .iter()
-        .for_each(|name| play_page(&format!("contrib/doc/{name}.md")));
+fn the_commands_of_upgrade_work() {
+    play_page("contrib/doc/upgrade.md");
 }
 
 /// The pages that are played, each by a test above or in `tutorial`; of one, by its sections.
 const PLAYED: [&str; 10] = [
+    "contrib/doc/cluster-reference.md",
     "contrib/doc/disaster.md",
-    "contrib/doc/documents.md",
-    "contrib/doc/joining.md",
-    "contrib/doc/migration.md",
+    "contrib/doc/from-keepalived.md",
     "contrib/doc/monitoring.md",
+    "contrib/doc/nodes.md",
     "contrib/doc/operations.md",
     "contrib/doc/troubleshooting.md",
     "contrib/doc/tutorial.md",

@@ -18,7 +18,7 @@ use crate::support::stub_server::{StubServer, response};
 use crate::support::time_scale::PATIENCE;
 
 const DOCUMENTS: [&str; 3] =
-    ["contrib/doc/load-balancers.md", "contrib/doc/status-pages.md", "contrib/doc/web.md"];
+    ["contrib/doc/load-balancers.md", "contrib/doc/http.md", "contrib/doc/web.md"];
 
 /// A program of the system; none, and a visible line, where it is not installed.
 pub(super) fn found(name: &str) -> Option<PathBuf> {
@@ -170,7 +170,7 @@ impl HaProxy {
         let port = agent_port(&fronts[0]);
         let mut cluster = with_agents(port);
         cluster.start();
-        let mut text = recipe("haproxy");
+        let mut text = recipe("haproxy") + &recipe("haproxy-agent");
         for (index, name) in ["alpha", "bravo", "charlie"].iter().enumerate() {
             let http = door(&cluster, name);
             let (host, port) = http.rsplit_once(':').unwrap();

@@ -162,7 +162,7 @@ fn no_command_of_a_service_outlives_its_mastership() {
 #[test]
 fn every_cell_of_the_matrix_keeps_its_promise() {
     let Ok(chosen) = std::env::var("CONTAINMENT") else {
-        return tell_skipped("CONTAINMENT names no cells: see contrib/doc/containment.md");
+        return tell_skipped("CONTAINMENT names no cells: see internals/containment.md");
     };
     let waiting = Mutex::new(chosen.split(';').flat_map(Case::named));
     let next = || waiting.lock().unwrap().next();

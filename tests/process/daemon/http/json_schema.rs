@@ -41,6 +41,7 @@ const ELSEWHERE: &[(&str, &str)] = &[
     ("PublicIncident", "with checks"),
     ("Operator", "with remote operators"),
     ("Contact", "with contacts: the tests of `contact list` read it"),
+    ("Page", "with public pages: the tests of `page list` read it"),
     ("Web", "with the web interface: its tests read it"),
     ("NodeWeb", "with the web interface"),
     ("Status.forced", "after `quorate recover` only"),
