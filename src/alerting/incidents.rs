@@ -28,6 +28,8 @@ pub(super) struct IncidentTracker {
     took_over: LocalTime,
     /// When this master last decided that a subject went down, came up, or is unreachable.
     decided: BTreeMap<Subject, LocalTime>,
+    /// The checks whose outage this pass has postponed for a node's first probe (M27).
+    postponed: BTreeSet<Name>,
     unseen: UnseenTargets,
     warnings: WarningTracker,
     uplink: UplinkTracker,
@@ -47,6 +49,7 @@ impl IncidentTracker {
             took_over: now.local,
             decided: BTreeMap::new(),
             unseen: UnseenTargets::default(),
+            postponed: BTreeSet::new(),
             warnings: WarningTracker::default(),
             uplink: UplinkTracker::default(),
             beats: Beats::new(now),
@@ -97,6 +100,7 @@ impl IncidentTracker {
         // A check needs more checks than any that it needs, so dependencies are judged first.
         let mut checks: Vec<_> = config.checks.iter().collect();
         checks.sort_by_key(|(name, check)| (check.may_need_uplink, check.needs.len(), *name));
+        self.postponed.clear();
         for (name, check) in checks {
             for subject in Subject::all_of(name, check) {
                 let find = |subject: &Subject, is_warning: bool| {
@@ -193,13 +197,8 @@ impl IncidentTracker {
                 let ballot = Ballot { tally, reports };
                 let verdict = if state.is_failing {
                     tally.verdict_if_down(check)
-                } else if reach::awaits_first_probe((state, check), &ballot, now.local)
-                    || tally.fresh_down == 1
-                        && reach::awaits_outsider(evidence, (name, check), decided)
-                {
-                    CheckVerdict::Undecided
                 } else {
-                    tally.verdict_if_up(check)
+                    self.verdict_if_up(evidence, (name, check, state), &ballot, decided)
                 };
                 (verdict, ballot, tally.down > 0)
             }
@@ -256,6 +255,28 @@ impl IncidentTracker {
             && (is_cut_off && (is_seen_down || !check.nodes.is_empty())
                 || state.is_behind_uplink && now.local.since(outage_decided) < check.validity());
         [outage, warning]
+    }
+
+    /// The verdict on a check that is not failing. While the outage of a dependency is postponed,
+    /// that outage may explain the failure, so the check waits too (M5).
+    fn verdict_if_up(
+        &mut self,
+        evidence: &Evidence<'_>,
+        (name, check, state): (&Name, &CheckPolicy, &SubjectState),
+        ballot: &Ballot<'_>,
+        decided: LocalTime,
+    ) -> CheckVerdict {
+        let verdict = ballot.tally.verdict_if_up(check);
+        let is_outage = matches!(verdict, CheckVerdict::Down | CheckVerdict::PartlyDown);
+        let waits = reach::awaits_first_probe((state, check), ballot, evidence.now)
+            || ballot.tally.fresh_down == 1
+                && reach::awaits_outsider(evidence, (name, check), decided)
+            || is_outage
+                && check.dependencies(evidence.uplink).any(|it| self.postponed.contains(it));
+        if waits && is_outage {
+            self.postponed.insert(name.clone());
+        }
+        if waits { CheckVerdict::Undecided } else { verdict }
     }
 
     /// Forgets subjects that were removed, and ends their incidents and those of paused ones.

@@ -72,6 +72,20 @@ fn rare_seeds_keep_uptime_true_and_outages_open() {
     }
 }
 
+/// Seeds in which the target fails three times amid faults of the nodes.
+#[test]
+fn a_flapping_target_gets_its_recovery_after_faults_of_the_nodes() {
+    watching_faults::run_seed(4_592);
+    watching_faults::run_seed(8_792);
+}
+
+/// Seeds in which a dependency fails before any node has reached it, while one node is silent.
+#[test]
+fn a_check_waits_for_the_first_verdict_on_its_dependency() {
+    faults::run_seed(10_987);
+    faults::run_seed(17_606);
+}
+
 /// N10: a seed in which new notices that failed kept renewing the pause before an outage's retry.
 #[test]
 fn failing_new_notices_do_not_starve_the_retry_of_an_outage() {

@@ -23,6 +23,8 @@ const UNWATCHED_WITHIN: u64 = 55;
 const RETRY_WITHIN: u64 = 60;
 /// No observation counts for longer, and a new master waits no longer for one.
 const UNSEEN_WITHIN: u64 = 30;
+/// A flapping check has settled after this time.
+const FLAPPING_WINDOW: u64 = 1800;
 
 struct Run {
     rng: Rng,
@@ -41,6 +43,10 @@ struct Run {
     /// Whether each incident that the contact knows of has ended.
     known: BTreeMap<u64, (Subject, bool)>,
     told_seen: usize,
+    /// How often the target has gone down.
+    outages: u32,
+    /// The incident that the contact knows as flapping.
+    flapping: Option<u64>,
 }
 
 /// Panics if the invariant breaks. Returns the alerts about voters, quorums and unwatched checks.
@@ -57,6 +63,10 @@ pub(super) fn run_seed(seed: u64) -> [usize; 3] {
     }
     run.repair();
     run.hold(60);
+    // M5 holds back the recovery of a target that has really failed three times.
+    if run.outages >= 3 {
+        run.hold(FLAPPING_WINDOW);
+    }
     let open: Vec<_> = run.known.values().filter(|(_, has_ended)| !has_ended).collect();
     assert!(open.is_empty(), "each alert is followed by its recovery: {open:?}");
     let count = |is: fn(&Subject) -> bool| run.known.values().filter(|it| is(&it.0)).count();
@@ -86,6 +96,8 @@ impl Run {
             last_incident: 0,
             known: BTreeMap::new(),
             told_seen: 0,
+            outages: 0,
+            flapping: None,
         }
     }
 
@@ -109,7 +121,10 @@ impl Run {
             8 => world.watchers[node].is_standby ^= true,
             9 => world.watchers[node].is_mute ^= true,
             10 => world.machines.iter_mut().skip(side).for_each(|it| it.cannot_probe = true),
-            11 => world.targets[0].is_down ^= true,
+            11 => {
+                world.targets[0].is_down ^= true;
+                self.outages += u32::from(world.targets[0].is_down);
+            }
             12 => world.watchers[1].is_outdated = false,
             _ => self.repair(),
         }
@@ -197,6 +212,14 @@ impl Run {
     }
 
     fn check_notice(&mut self, Told { by, kind, is_repetition, incident, .. }: &Told) {
+        // M5: an outage that was reported as flapping is confirmed once, when it lasts.
+        if *kind == NoticeKind::StillDown && self.flapping.take() == Some(incident.number) {
+            return;
+        }
+        if *kind == NoticeKind::Down && incident.is_flapping && !is_repetition {
+            assert!(self.outages >= 3, "only the third outage is flapping");
+            self.flapping = Some(incident.number);
+        }
         let has_ended = *kind == NoticeKind::Up;
         let before = self.known.insert(incident.number, (incident.subject.clone(), has_ended));
         // A voter may have left its side before it learned that their alert was sent.
