@@ -358,11 +358,16 @@ fn a_member_that_moves_is_followed() {
     alpha.knows(&[&bravo, &moved]);
     moved.knows(&[&alpha]);
     alpha.wait_for_link(&moved, "connected");
+    // A hello that arrived after the move would lead alpha back to the old address.
+    moved.wait_for_link(&alpha, "connected");
+    moved.send(&alpha, fetch(1));
+    wait_until("mail after the hello", || alpha.inbox.received("charlie") == [fetch(1)]);
     let elsewhere = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = elsewhere.local_addr().unwrap().to_string();
     moved.member.address = address.as_str().into();
     alpha.knows(&[&bravo, &moved]);
-    elsewhere.accept().unwrap();
+    elsewhere.set_nonblocking(true).unwrap();
+    wait_until("a call at the new address", || elsewhere.accept().is_ok());
     alpha.wait_for_link(&bravo, "connected");
 }
 
