@@ -1,7 +1,6 @@
 """An operator who knows only the first finding: its code, its node and its advice."""
 
 import re
-import shutil
 from typing import Any
 
 from ..hosts import NAMES
@@ -37,7 +36,6 @@ NODE = "|".join(NAMES)
 END = r"[,;:](?= |$)| (?:and|ends|shows|prevents|moves|tries) |$"
 STEP = re.compile(
     rf"\b(?P<signal>reload|restart) quorate on (?P<daemon>{NODE})"
-    rf"|\bcopy (?P<file>services/\S+) from (?P<source>{NODE}) to (?P<target>{NODE})"
     rf"|(?<!start )\bquorate (?!on )(?P<line>.+?)(?: on (?P<where>the master|that node|{NODE})|{END})"
 )
 # "If it is gone for good, …" and "or clean up by hand, …" are for an operator who has found nothing to repair.
@@ -65,12 +63,9 @@ def follow(cluster: Cluster, asked: Server, finding: Finding) -> None:
                 run(cluster, cluster.server(step["daemon"]), RELOAD)
             elif step["signal"] == "restart":
                 run(cluster, cluster.server(step["daemon"]), RESTART)
-            elif step["file"]:
-                source, target = (cluster.server(step[it]).root / "etc/quorate" for it in ("source", "target"))
-                shutil.copy(source / step["file"], target / step["file"])
             else:
                 # The operator knows the only contact, and can look up the address of a machine.
-                line = step["line"].replace("CONTACT", CONTACT)
+                line = step["line"].replace("CONTACT", CONTACT).replace("service pull", "service pull --yes")
                 line = line.replace("HOST:PORT", f"{named.address}:9901") if named else line
                 run(cluster, place_of(cluster, step["where"], named) or asked, f"quorate {line}")
 
