@@ -65,9 +65,10 @@ fn a_node_that_is_gone_is_named_and_the_next_loss_is_foretold_as_fatal() {
     cluster.crash("charlie");
     let report = eventually("charlie is missed", || {
         let (outcome, report) = check_up(&mut cluster, "alpha");
-        let findings = found(&report);
-        let is_complete = findings.iter().any(|(code, _)| code == "node-silent")
-            && findings.iter().any(|(code, _)| code == "one-failure");
+        // Until the next dial is refused, alpha knows only that the connection was closed.
+        let is_down = |it: &Value| it["message"] == "charlie is down";
+        let is_complete = report["findings"].as_array()?.iter().any(is_down)
+            && found(&report).iter().any(|(code, _)| code == "one-failure");
         (outcome.code == 1 && is_complete).then_some(report)
     });
     let findings = report["findings"].as_array().unwrap();
