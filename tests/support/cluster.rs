@@ -167,9 +167,12 @@ impl Cluster {
     fn acted_one_at_a_time(&self) {
         let logs: Vec<PathBuf> = self.nodes.iter().map(Node::acting_log).collect();
         let read = |log: &PathBuf| std::fs::read_to_string(log).expect("an acting log is text");
-        let kept: Vec<String> = logs.iter().filter(|log| log.exists()).map(read).collect();
-        let faults = faults_in(&kept);
-        assert!(faults.is_empty(), "{faults:#?}");
+        let faults =
+            || faults_in(&logs.iter().filter(|log| log.exists()).map(read).collect::<Vec<_>>());
+        // The daemons still run, so one log may be read before the `end` of a handover, and the next
+        // one after its `begin`. Lines have their times and are only appended: a real overlap stays.
+        let what = format!("the acting logs show one master at a time; at first: {:#?}", faults());
+        eventually(&what, || faults().is_empty().then_some(()));
     }
 
     /// Where this cluster's files are.
