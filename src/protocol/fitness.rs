@@ -47,6 +47,8 @@ pub struct ServiceFitness {
     pub has_failed_run: bool,
     /// Whether the `stop` of one of its steps has failed, or has not finished in time (R182).
     pub awaits_stop: bool,
+    /// Whether its definition is not the one that the cluster wants.
+    pub is_outdated: bool,
 }
 
 /// The first of `names` that fit into a heartbeat, each with its quotes and a comma.

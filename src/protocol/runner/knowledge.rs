@@ -48,6 +48,7 @@ pub fn service_fitness(runner: &RunnerReport) -> BTreeMap<Label, ServiceFitness>
         digest: service.digest.as_deref().map(Label::from),
         has_failed_run: service.has_failed_run,
         awaits_stop: service.awaits_stop,
+        is_outdated: false,
     };
     let counted = runner.services.iter().filter(|(_, service)| service.counts());
     counted.map(|(name, service)| (name.as_str().into(), fitness(service))).collect()
