@@ -24,6 +24,10 @@ KINDS = {
     "remove-address": 2,  # by another program
     "restart-service": 2,  # an operator's command
     "edit-service": 2,  # one address leaves the file or returns, and the daemon is reloaded
+    # These three last until the next heal.
+    "fail-start": 3,  # on that node
+    "fail-check": 3,
+    "fail-health": 2,  # on whichever node has the address
     "job": 5,  # `run --once` on every node, as by cron
 }
 # How long a planned end waits for a job.
@@ -62,15 +66,25 @@ class Services:
         """Writes the service file of that node."""
         command = [str(word) for word in (self.place / "holder", node.name, self.file, self.pause_ms)]
         steps, stop_s = [{"command": command}], 1
+        steps.append({"start": self.fails_with("start-$QUORATE_NODE"), "stop": ["/bin/true"]})
         if self.world.resource:
             steps.insert(0, holding.step(node.name, self.place, self.world.dead_after))
             # A slow stop fits into a planned end, but not into a lost lease.
             stop_s = round(3 * self.world.dead_after)
-        service = {"address": [f"{it} dev wire" for it in addresses], "run": steps, "stop": f"{stop_s}s"}
+        service: dict[str, Any] = {"address": [f"{it} dev wire" for it in addresses], "run": steps, "stop": f"{stop_s}s"}
+        probe = {"every": "1s", "fails": 1}
+        is_follower = f"! ip -o address show to {ADDRESSES[1]} | grep -q ."
+        service["check"] = {"command": self.fails_with("check-$QUORATE_NODE"), **probe}
+        service["health"] = {"command": self.fails_with("health", unless=is_follower), **probe}
+        service["grace"] = "2s"
         folder = node.home / "services"
         folder.mkdir(exist_ok=True)
         (folder / ".new").write_text(json.dumps(service))
         (folder / ".new").rename(folder / "shop.yaml")
+
+    def fails_with(self, defect: str, unless: str = "false") -> list[str]:
+        """A command that fails while the file of that defect exists."""
+        return ["/bin/sh", "-c", f'test ! -e "{self.place}/fails-{defect}" || {unless}']
 
     def start_job(self, seconds: float) -> None:
         name = f"job-{self.world.done['job'] % JOB_NAMES}"
@@ -95,6 +109,8 @@ class Services:
 
     def heal(self) -> None:
         self.thaw(self.frozen)
+        for defect in self.place.glob("fails-*"):
+            defect.unlink()
 
     def is_running_on(self, name: str) -> bool:
         """Whether that node alone has the address that never leaves the file, and runs the program."""
@@ -120,9 +136,15 @@ class Services:
         def remove(world: Any, step: Any, index: int, *_: Any) -> None:
             world.machines[index].do("ip", "address", "flush", "to", ADDRESSES[step.group % 2])
 
+        def break_service(defect: str) -> Callable[..., None]:
+            return lambda _world, _step, _index, node, *_: (self.place / f"fails-{defect.format(node.name)}").touch()
+
         signals = {f"{act.__name__}-{who}": of(act, who) for act in (kill, freeze) for who in ("runner", "supervisor")}
         return signals | {
             "remove-address": remove,
+            "fail-start": break_service("start-{}"),
+            "fail-check": break_service("check-{}"),
+            "fail-health": break_service("health"),
             "restart-service": lambda world, _step, _index, node, *_: world.command(node, "service", "restart", "shop"),
             "edit-service": lambda _world, _step, _index, node, *_: self.edit(node),
             "job": lambda _world, _step, _index, _node, _peer, seconds: self.start_job(seconds),

@@ -428,7 +428,7 @@ fn wait(
             Signal::Reload => {
                 parts.supervisor.reloading();
                 let config = &paths.config.path;
-                let counters = parts.driver.counters();
+                let (counters, hooks) = (parts.driver.counters(), settings.hooks.clone());
                 let (taken, needs_restart) =
                     reload(config, settings, parts.hooks.as_deref(), counters);
                 settings = taken;
@@ -440,6 +440,9 @@ fn wait(
                     let driver = &parts.driver;
                     parts.hooks =
                         PreparedHooks::start_late(&settings, paths, limits, driver, survivors);
+                }
+                if settings.hooks != hooks {
+                    parts.driver.deliver(Input::HooksChanged);
                 }
                 parts.driver.hook_results().forget_failures();
                 parts.socket.restore();

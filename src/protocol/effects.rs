@@ -59,6 +59,8 @@ pub enum Input {
     StopTime(Duration),
     /// Whether a job runs under this node's mastership, or is about to (R180).
     RunsJob(bool),
+    /// The hooks were changed, so the failures of the former ones say nothing (R41).
+    HooksChanged,
     /// Whether this master waits for its `fence` hook, which its successor then needs too (R95).
     AwaitsFence(bool),
     /// Whether the record of holders names this node, or will when it is master (R168).
@@ -425,6 +427,16 @@ impl StopReason {
     /// Whether an operator chose another master.
     pub(crate) fn moves_by_hand(&self) -> bool {
         matches!(self, Self::TransferAsked | Self::StepDownAsked)
+    }
+
+    /// Whether the master gives up, because one of its hooks or programs keeps failing.
+    pub(crate) fn is_giving_up(&self) -> bool {
+        matches!(self, Self::HookFailed | Self::ProgramFailed)
+    }
+
+    /// Whether mastership moves in the hope that something works on another node (R200).
+    pub(crate) fn is_repair(&self) -> bool {
+        *self == Self::Unhealthy || self.is_giving_up()
     }
 
     /// Whether the master ends only because another node is fitter (R176).

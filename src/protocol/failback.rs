@@ -3,6 +3,9 @@
 //! The delay starts at the later of two events: the preferred node became able to lead, or an
 //! operator moved mastership. Every node remembers the second, because any of them may be the next
 //! master.
+//!
+//! A preference is no reason to risk an outage. So there is no failback while anything speaks against
+//! the preferred node, or while the last stop of the master has failed.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -10,6 +13,7 @@ use core::time::Duration;
 
 use crate::effects::{Alarm, StopReason};
 use crate::membership::{Failback, Member};
+use crate::mutant::Rule;
 use crate::node_state::NodeState;
 use crate::outlook::{MovedByHand, Outlook, PendingFailback};
 use crate::preference;
@@ -19,9 +23,8 @@ use crate::types::{Moment, NodeId, Term};
 const FAULT_REMEMBERED: Duration = Duration::from_secs(300);
 
 /// The pause after a handover was called off. Each attempt restarts what runs as master, so the
-/// pause doubles, up to `BACKOFF_MAX`.
+/// pause doubles.
 const BACKOFF_MIN: Duration = Duration::from_secs(60);
-const BACKOFF_MAX: Duration = Duration::from_secs(3600);
 
 /// The pause in which a master does not plan a handover that could be called off again (R85).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -43,7 +46,8 @@ pub(crate) struct LastMove {
 pub(crate) fn pending(voter: &NodeState, now: Moment) -> Vec<PendingFailback> {
     let config = &voter.durable().committed.config;
     let Failback::After(once) = config.election.failback else { return Vec::new() };
-    if !voter.moves_by_itself() {
+    // An unfit master hands over by R176, and so observes the wait of R200.
+    if !voter.moves_by_itself() || !voter.fitness.is_fit() || voter.has_failed_stop() {
         return Vec::new();
     }
     let candidates = preference::order(voter, voter.other_voters(), now);
@@ -59,11 +63,11 @@ fn returning(
 ) -> Option<PendingFailback> {
     let is_preferred = member.may_lead()
         && member.standby.is_none()
-        && preference::displaces_me(voter, &member.id, now);
+        && preference::displaces_me(voter, &member.id, now)
+        && voter.prospect(&member.id).would_run_services();
     let peer = voter.peers.heard(&member.id, now, voter.dead_after()).filter(|_| is_preferred)?;
     let delay = voter.cooldown(&member.id, once);
-    let hold_off = peer.hold_off_left(now).filter(|_| peer.presence.is_healthy);
-    let left = match hold_off {
+    let left = match peer.hold_off_left(now) {
         Some(hold_off) => hold_off.saturating_add(delay),
         None if peer.presence.is_electable => {
             let moved = voter.last_move.map(|last| last.at);
@@ -85,8 +89,15 @@ impl NodeState {
 
     /// A handover was called off because this node could not undo its term.
     pub(crate) fn back_off(&mut self, now: Moment) {
-        let length = self.handover_backoff.map_or(BACKOFF_MIN, |it| BACKOFF_MAX.min(it.length * 2));
+        let length = self.handover_backoff.map_or(BACKOFF_MIN, |it| it.length.saturating_mul(2));
         self.handover_backoff = Some(HandoverBackoff { since: now, length });
+    }
+
+    /// Whether the last attempt of this master to stop a service or to undo a hook has failed.
+    fn has_failed_stop(&self) -> bool {
+        let mut services = self.fitness.services.values();
+        self.has_failed_to_undo && self.keeps(Rule::FailedUndoCounts)
+            || services.any(|it| it.awaits_stop || it.runs_after_failed_stop)
     }
 
     /// How much longer this node plans no handover that could be called off again.
@@ -116,7 +127,9 @@ impl NodeState {
             is_exiting: self.departure.announced.is_some(),
             exit_rule: self.exit_rule(now),
             unfitness: self.reported_unfitness(),
-            failed_runs: self.failed_runs.names(),
+            failed_runs: self.failed_runs(),
+            doubt: self.doubt(),
+            repairs: self.repairs.report(),
         }
     }
 
@@ -139,6 +152,7 @@ impl NodeState {
         {
             self.last_move = Some(LastMove { term, at: now.before(age) });
         }
+        outlook.repairs.into_iter().for_each(|moves| self.repairs.adopt(moves, now));
         if outlook.online.as_ref() == Some(&self.me) {
             self.hold_off = None;
         }

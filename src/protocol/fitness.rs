@@ -37,16 +37,34 @@ pub enum Unfitness {
     Broken,
 }
 
+/// Why a node that is fit may not run the services as they run now, the mildest reason first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Doubt {
+    /// Its `backup` steps do not run. That may be the fault of the master.
+    AwaitsBackup,
+    /// It has a definition that the cluster has replaced.
+    Outdated,
+    /// It gave up its last mastership, because a hook or a program kept failing. This is also what
+    /// any reason of a later release counts as.
+    #[serde(other)]
+    GaveUp,
+}
+
 /// One service of a node.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub struct ServiceFitness {
-    /// Identifies its definition; `None` if there is no valid one.
-    pub digest: Option<Label>,
+    /// Whether this node is master, and the service does not work at present.
+    pub is_down: bool,
     /// Whether it is failing because it was started here and did not work. Unlike a failing
     /// `health`, that cannot be observed on a node that is not master (R177).
     pub has_failed_run: bool,
     /// Whether the `stop` of one of its steps has failed, or has not finished in time (R182).
     pub awaits_stop: bool,
+    /// Whether it was started again after its `stop` had failed (R41).
+    pub runs_after_failed_stop: bool,
+    /// Whether it has `backup` steps that should run, and are not all started.
+    pub awaits_backup: bool,
     /// Whether its definition is not the one that the cluster wants.
     pub is_outdated: bool,
 }

@@ -1,41 +1,70 @@
-//! Compares the fitness of this node with that of its peers (R175 to R177).
+//! Whether a node would run the services, and so where mastership may go (R175 to R177).
 //!
-//! A master hands over only to a node whose failing services are a strict subset of its own. Each
-//! move then repairs a service and breaks none, so the moves come to an end.
-//!
-//! That needs true sets. A follower can observe `health` and its interfaces, but not whether a
-//! program would crash: it learns that only as master. So every node gets one attempt, and then
-//! remembers its failure for as long as the service fails on the masters after it. Time alone is no
-//! evidence that another attempt would succeed.
+//! A master hands over only to a node that runs every service that works here, and one more. That
+//! needs true sets. A follower can observe `health` and its interfaces, but not whether a program
+//! would crash: it learns that only as master. So its service runner keeps the evidence, and the
+//! node stays unfit until the service has worked there. Time alone repairs nothing.
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeSet;
 use core::time::Duration;
 
-use crate::fitness::{Unfitness, sendable};
+use crate::fitness::{Doubt, ServiceFitness, Unfitness, sendable};
 use crate::message::PeerState;
 use crate::mutant::Rule;
 use crate::node_state::NodeState;
 use crate::types::{Label, Moment, NodeId};
 
-/// How long a failed run is remembered after the service last failed on any master. The service
-/// runner reports two failures within ten minutes, so this leaves the next master time for that.
-const FAILED_RUN_REMEMBERED: Duration = Duration::from_secs(30 * 60);
+/// How long a service has to be down before a node is tried on which it has failed earlier. The
+/// first restarts of a crashed program take less.
+const LAST_RESORT_AFTER: Duration = Duration::from_secs(20);
 
-/// The services that failed when this node last ran them (R177).
-#[derive(Clone, Hash, Debug, Default)]
-pub(crate) struct FailedRuns(BTreeMap<Label, FailedRun>);
-
-#[derive(Clone, Hash, Debug)]
-struct FailedRun {
-    /// The definition that failed.
-    digest: Option<Label>,
-    /// When the service was last seen failing, here or on the master.
-    seen: Moment,
+/// What the cluster knows against a node as master.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Prospect {
+    /// Why it is unfit; `None` if it is fit.
+    unfitness: Option<Unfitness>,
+    /// The services whose only fault is that they failed when it last ran them.
+    failed_runs: BTreeSet<Label>,
+    doubt: Option<Doubt>,
 }
 
-impl FailedRuns {
-    pub(crate) fn names(&self) -> BTreeSet<Label> {
-        sendable(self.0.keys())
+/// How much speaks against a node. The fields are compared in this order.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+pub(crate) struct Severity {
+    unfitness: Option<(u8, usize)>,
+    has_failed_run: bool,
+    doubt: Option<Doubt>,
+}
+
+impl Prospect {
+    /// Whether all that is known says that the node would run the services.
+    pub(crate) fn would_run_services(&self) -> bool {
+        self.unfitness.is_none() && self.failed_runs.is_empty() && self.doubt.is_none()
+    }
+
+    /// The same for one service. A node that is outdated or lacks `backup` steps says itself which
+    /// services that concerns.
+    pub fn would_run(&self, service: &str) -> bool {
+        self.failing().is_some_and(|it| !it.contains(service)) && self.doubt != Some(Doubt::GaveUp)
+    }
+
+    /// The `backup` steps of all nodes stop when the master is lost, so they decide no order.
+    fn severity(&self) -> Severity {
+        Severity {
+            unfitness: self.unfitness.as_ref().map(Unfitness::severity),
+            has_failed_run: self.unfitness.is_none() && !self.failed_runs.is_empty(),
+            doubt: self.doubt.filter(|it| *it != Doubt::AwaitsBackup),
+        }
+    }
+
+    /// The services that would fail; `None` if the node is unfit as a whole. A node of 0.10 calls
+    /// itself fit again some time after a failed run.
+    fn failing(&self) -> Option<BTreeSet<Label>> {
+        match &self.unfitness {
+            None => Some(self.failed_runs.clone()),
+            Some(Unfitness::Failing { services }) => Some(services | &self.failed_runs),
+            Some(Unfitness::Starting | Unfitness::Leaving | Unfitness::Broken) => None,
+        }
     }
 }
 
@@ -53,6 +82,31 @@ impl PeerState {
 }
 
 impl NodeState {
+    /// What is known against `id`, which may be this node. Failback, ranking, handovers and
+    /// the status all judge by this. A peer that has never reported is taken for fit, and is not heard.
+    pub(crate) fn prospect(&self, id: &NodeId) -> Prospect {
+        if *id == self.me {
+            let unfitness = self.fitness.unfitness.clone();
+            return Prospect { unfitness, failed_runs: self.failed_runs(), doubt: self.doubt() };
+        }
+        let presence = self.peers.get(id).map(|peer| &peer.presence);
+        let outlook = presence.and_then(|it| it.outlook.as_ref());
+        Prospect {
+            unfitness: presence.and_then(PeerState::unfitness).cloned(),
+            failed_runs: outlook.map(|it| it.failed_runs.clone()).unwrap_or_default(),
+            doubt: outlook.and_then(|it| it.doubt),
+        }
+    }
+
+    /// The key by which `id` is ordered among nodes, best first (R175).
+    pub(crate) fn severity_of(&self, id: &NodeId) -> Severity {
+        if self.keeps(Rule::RankByFitness) {
+            self.prospect(id).severity()
+        } else {
+            Severity::default()
+        }
+    }
+
     /// The reason that this node sends beside the bit `healthy`, which alone means `Broken`. Peers
     /// cannot see whether an unfit node is able to lead, so one that is not sends no set of
     /// services. Neither does one whose set is too long.
@@ -65,25 +119,27 @@ impl NodeState {
         self.fitness.unfitness.as_ref().filter(is_sent).cloned()
     }
 
-    /// Notes new failed runs, and forgets those of services that work elsewhere or were changed.
-    pub(crate) fn watch_failed_runs(&mut self, now: Moment) {
-        let services = &self.fitness.services;
-        for (name, service) in services.iter().filter(|(_, it)| it.has_failed_run) {
-            let run = FailedRun { digest: service.digest.clone(), seen: now };
-            self.failed_runs.0.insert(Label::clone(name), run);
-        }
-        if self.failed_runs.0.is_empty() {
-            return;
-        }
-        let master = self.follows(now).and_then(|master| self.peers.get(&master));
-        let on_master = master.and_then(|master| master.presence.failing_services());
-        self.failed_runs.0.retain(|name, run| {
-            if on_master.is_some_and(|failing| failing.contains(name)) {
-                run.seen = now;
-            }
-            services.get(name).is_some_and(|service| service.digest == run.digest)
-                && now.waited_since(run.seen) < FAILED_RUN_REMEMBERED
-        });
+    pub(crate) fn failed_runs(&self) -> BTreeSet<Label> {
+        sendable(self.services_where(|it| it.has_failed_run))
+    }
+
+    /// The gravest doubt about this node.
+    pub(crate) fn doubt(&self) -> Option<Doubt> {
+        let any = |test: fn(&ServiceFitness) -> bool| self.fitness.services.values().any(test);
+        let all = [
+            (any(|it| it.awaits_backup), Doubt::AwaitsBackup),
+            (any(|it| it.is_outdated), Doubt::Outdated),
+            (self.has_given_up, Doubt::GaveUp),
+        ];
+        let doubts = all.into_iter().filter_map(|(applies, doubt)| applies.then_some(doubt));
+        doubts.max().filter(|_| self.keeps(Rule::DoubtsCount))
+    }
+
+    /// Notes since when this master has been without one of its services.
+    pub(crate) fn watch_outage(&mut self, now: Moment) {
+        let is_down = self.activity.is_acting()
+            && self.fitness.services.values().any(|it| it.is_down || self.is_unfit_as_a_whole());
+        self.down_since = is_down.then(|| self.down_since.unwrap_or(now));
     }
 
     /// Whether the unfit `peer` runs every service that this node does (R176).
@@ -92,51 +148,73 @@ impl NodeState {
             && self.keeps(Rule::FewerFailuresLead)
     }
 
-    /// Whether a move from this unfit node to `id` would repair something and break nothing (R176).
-    pub(crate) fn gains_by(&self, id: &NodeId) -> bool {
-        let (Some(own), Some(peer)) = (&self.fitness.unfitness, self.peers.get(id)) else {
-            return false;
-        };
-        if peer.presence.is_healthy && !matches!(own, Unfitness::Failing { .. }) {
-            return true;
-        }
-        let (theirs, own) = (self.expected_failures(id), self.unavailable());
-        let is_comparable = peer.presence.is_healthy || peer.presence.failing_services().is_some();
-        let is_strict = theirs != own || !self.keeps(Rule::StrictSubset);
-        is_comparable && theirs.is_subset(&own) && is_strict
+    /// Whether only failed runs would make a service fail on `id` that works here. An operator who
+    /// names that node wants them to be tried again (R177).
+    pub(crate) fn may_retry_on(&self, id: &NodeId) -> bool {
+        let theirs = self.prospect(id);
+        let excused = &self.unavailable() | &theirs.failed_runs;
+        !theirs.failed_runs.is_empty() && theirs.failing().is_some_and(|it| it.is_subset(&excused))
     }
 
-    /// The services that would fail if `id` took over from this node: those that it reports, and
-    /// those whose run has failed both there and here (R177).
-    pub(crate) fn expected_failures(&self, id: &NodeId) -> BTreeSet<Label> {
-        let Some(peer) = self.peers.get(id) else { return BTreeSet::new() };
-        let fails_here = |name: &&Label| {
-            self.fitness.services.get(*name).is_some_and(|service| service.has_failed_run)
-                && self.keeps(Rule::FailedRunsCount)
+    /// Whether a move from this unfit node to `id` would repair something and break nothing (R176).
+    pub(crate) fn gains_by(&self, id: &NodeId, now: Moment) -> bool {
+        let (Some(own), theirs) = (&self.fitness.unfitness, self.prospect(id)) else {
+            return false;
         };
-        let failed_runs = peer.presence.outlook.iter().flat_map(|outlook| &outlook.failed_runs);
-        let failing = peer.presence.failing_services().into_iter().flatten();
-        failing.chain(failed_runs.filter(fails_here)).cloned().collect()
+        let Some(would_fail) = theirs.failing() else { return false };
+        let wanted = match own {
+            Unfitness::Failing { services } => services.clone(),
+            Unfitness::Starting | Unfitness::Leaving | Unfitness::Broken => self.unavailable(),
+        };
+        let is_last_resort = self.needs_last_resort(now) || !self.keeps(Rule::FailedRunsCount);
+        let is_repaired = |name: &Label| {
+            !would_fail.contains(name)
+                || is_last_resort && theirs.failed_runs.contains(name)
+                || !self.keeps(Rule::StrictSubset)
+        };
+        if self.is_unfit_as_a_whole() {
+            return theirs.unfitness.is_none() || wanted.iter().any(is_repaired);
+        }
+        let is_doubted = match theirs.doubt {
+            None | Some(Doubt::AwaitsBackup) => false,
+            Some(Doubt::Outdated) => self.doubt() != theirs.doubt,
+            Some(Doubt::GaveUp) => !is_last_resort,
+        };
+        !is_doubted && would_fail.is_subset(&self.unavailable()) && wanted.iter().any(is_repaired)
+    }
+
+    /// Whether a service is down here that has never failed on `id`. Such moves come to an end by
+    /// themselves, because each leaves a failed run behind (R200).
+    pub(crate) fn is_untried(&self, id: &NodeId) -> bool {
+        let mut down = self.services_where(|it| it.is_down && it.has_failed_run);
+        down.any(|name| self.prospect(id).failing().is_some_and(|it| !it.contains(name)))
+    }
+
+    /// Whether an outage lasts, and no other node has been tried for it (R177).
+    fn needs_last_resort(&self, now: Moment) -> bool {
+        self.down_since.is_some_and(|since| now.waited_since(since) >= LAST_RESORT_AFTER)
+            && self.repairs.count() == 0
     }
 
     /// The services that do not work here: all of them if the node is unfit as a whole.
     fn unavailable(&self) -> BTreeSet<Label> {
-        match &self.fitness.unfitness {
-            None => BTreeSet::new(),
-            Some(Unfitness::Failing { services }) => services.clone(),
-            Some(Unfitness::Starting | Unfitness::Leaving | Unfitness::Broken) => {
-                self.fitness.services.keys().cloned().collect()
-            }
+        let mut names = BTreeSet::new();
+        if let Some(Unfitness::Failing { services }) = &self.fitness.unfitness {
+            names.clone_from(services);
         }
+        let down = self.services_where(|it| it.is_down || self.is_unfit_as_a_whole());
+        names.extend(down.cloned());
+        names
     }
 
-    /// The key by which `id` is ordered among nodes, best first; `None` if it is fit (R175).
-    pub(crate) fn severity_of(&self, id: &NodeId) -> Option<(u8, usize)> {
-        let unfitness = if *id == self.me {
-            self.fitness.unfitness.as_ref()
-        } else {
-            self.peers.get(id)?.presence.unfitness()
-        };
-        if self.keeps(Rule::RankByFitness) { unfitness.map(Unfitness::severity) } else { None }
+    fn is_unfit_as_a_whole(&self) -> bool {
+        !matches!(self.fitness.unfitness, None | Some(Unfitness::Failing { .. }))
+    }
+
+    fn services_where(
+        &self,
+        test: impl Fn(&ServiceFitness) -> bool,
+    ) -> impl Iterator<Item = &Label> {
+        self.fitness.services.iter().filter(move |(_, it)| test(it)).map(|(name, _)| name)
     }
 }

@@ -99,9 +99,17 @@ impl HandoverCheck<'_> {
     }
 
     /// The same for the successor that `plan` names. Its data has to be as new as this node's, up
-    /// to `max_lag`, unless the operator insists (R72).
+    /// to `max_lag`, unless the operator insists (R72). A transfer tries a failed run again (R177).
     fn check_named(&self, target: &NodeId, plan: &Plan) -> Result<(), HandoverRefusal> {
-        self.check_within(target, lag_limit(self.voter, &plan.reason).filter(|_| !plan.is_forced))
+        let max_lag = lag_limit(self.voter, &plan.reason).filter(|_| !plan.is_forced);
+        let is_retry = plan.reason.moves_by_hand() && self.voter.may_retry_on(target);
+        self.check_within(target, max_lag).or_else(|why| {
+            if why == HandoverRefusal::Unhealthy && is_retry {
+                self.check_fit(target)
+            } else {
+                Err(why)
+            }
+        })
     }
 
     pub(crate) fn check_within(
@@ -141,18 +149,17 @@ impl HandoverCheck<'_> {
         }
         voter.check_successor_data(target, max_lag, self.now)?;
         // This check comes last: a node that fails only here could lead if no other can.
-        let resort = if voter.loses_nothing_to(presence) {
-            let is_held_off = presence.outlook.as_ref().is_some_and(|it| it.hold_off.is_some());
-            Resort::of(member, true, !is_held_off)
-        } else {
-            Resort::of(member, presence.is_healthy, presence.is_electable)
-        };
-        match resort {
-            Resort::Ready => Ok(()),
-            Resort::Standby => Err(HandoverRefusal::Standby),
-            Resort::Unhealthy => Err(HandoverRefusal::Unhealthy),
-            Resort::HeldOff => Err(HandoverRefusal::HeldOff),
+        if voter.loses_nothing_to(presence) {
+            return self.check_fit(target);
         }
+        refusal_of(Resort::of(member, presence.is_healthy, presence.is_electable))
+    }
+
+    /// What keeps the unfit `target` from leading, apart from its services.
+    fn check_fit(&self, target: &NodeId) -> Result<(), HandoverRefusal> {
+        let member = self.voter.members().find(target).ok_or(HandoverRefusal::NotElectable)?;
+        let outlook = self.voter.peers.get(target).and_then(|it| it.presence.outlook.as_ref());
+        refusal_of(Resort::of(member, true, outlook.is_none_or(|it| it.hold_off.is_none())))
     }
 
     /// The successor for `plan`, or the reason why there is none. `None` while replies since the
@@ -202,9 +209,15 @@ impl HandoverCheck<'_> {
         self.first(Result::is_ok)
     }
 
-    /// The same for an end with this `reason`. An unfit master needs a fitter node (R176).
+    /// The same for an end with this `reason`. An unfit master needs a fitter node (R176), and waits
+    /// after moves that did not help (R200).
     pub(crate) fn best_for(&self, reason: &StopReason) -> Option<NodeId> {
-        let is_gain = |id: &NodeId| !reason.is_unfitness() || self.voter.gains_by(id);
+        let (voter, now) = (self.voter, self.now);
+        let must_wait = reason.is_repair() && voter.awaits_next_repair(now);
+        let is_gain = |id: &NodeId| {
+            (!reason.is_unfitness() || voter.gains_by(id, now))
+                && (!must_wait || voter.is_untried(id))
+        };
         self.candidates().find(|id| self.check(id).is_ok() && is_gain(id)).cloned()
     }
 
@@ -229,8 +242,7 @@ impl HandoverCheck<'_> {
     fn candidates(&self) -> impl Iterator<Item = &NodeId> {
         let voter = self.voter;
         let mut ordered = preference::order(voter, voter.other_voters(), self.now);
-        ordered
-            .sort_by_key(|it| (voter.severity_of(&it.id), voter.expected_failures(&it.id).len()));
+        ordered.sort_by_key(|it| voter.severity_of(&it.id));
         ordered.into_iter().map(|member| &member.id)
     }
 
@@ -259,6 +271,15 @@ impl HandoverCheck<'_> {
 /// lag unless the document does (R72).
 pub(crate) fn lag_limit(voter: &NodeState, reason: &StopReason) -> Option<u64> {
     voter.lag_limit().or((*reason == StopReason::TransferAsked).then_some(0))
+}
+
+fn refusal_of(resort: Resort) -> Result<(), HandoverRefusal> {
+    match resort {
+        Resort::Ready => Ok(()),
+        Resort::Standby => Err(HandoverRefusal::Standby),
+        Resort::Unhealthy => Err(HandoverRefusal::Unhealthy),
+        Resort::HeldOff => Err(HandoverRefusal::HeldOff),
+    }
 }
 
 /// Whether the reason for a refusal may disappear within a heartbeat or two.

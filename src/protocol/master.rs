@@ -333,7 +333,7 @@ impl Master {
 
     fn start_acting_until(&mut self, voter: &mut NodeState, until: Moment, now: Moment) {
         self.has_acted = true;
-        voter.fault = None;
+        (voter.fault, voter.has_given_up) = (None, false);
         voter.start_acting(self.term, until);
         if voter.is_summoned(now) {
             voter.note_move(self.term, now);

@@ -143,8 +143,16 @@ rules! {
     FewerFailuresLead,
     /// R176: an unfit master also hands over to a node on which the same services fail.
     StrictSubset,
-    /// R177: a node on which a service has crashed counts as fitter once its unfit period is over.
+    /// R177: a node on which a service has crashed counts as fitter than a master on which it crashes.
     FailedRunsCount,
+    /// R41: a failback goes to a node that is outdated, has given up, or lacks its `backup` steps.
+    DoubtsCount,
+    /// R41: a failback is tried again although a hook could not undo the last term.
+    FailedUndoCounts,
+    /// R41: the failback delay stops growing, or does not grow after a failback that failed late.
+    FailedFailbackCounts,
+    /// R200: moves that do not help follow each other without a longer wait.
+    RepairsBackOff,
     /// R178: every end of an unfit master is a fault.
     UnfitEndIsPlanned,
     /// R179: a fault cuts the stop of services short.

@@ -110,6 +110,18 @@ impl Node {
         self
     }
 
+    /// The same node with the [`Self::has_given_up`] of its previous process.
+    pub fn with_given_up(mut self, has_given_up: bool) -> Self {
+        self.voter.has_given_up = has_given_up;
+        self
+    }
+
+    /// Whether a hook or a program kept failing in its last mastership. That has to survive a
+    /// restart (R41).
+    pub fn has_given_up(&self) -> bool {
+        self.voter.has_given_up
+    }
+
     /// The same node with a `position` command, which answers `Effects::sample`.
     pub fn with_position_command(mut self) -> Self {
         self.voter.sampler.has_command = true;
@@ -190,7 +202,8 @@ impl Node {
         self.check_expired_lease(now);
         self.voter.adapt_promise(now);
         self.take(now, input);
-        self.voter.watch_failed_runs(now);
+        self.voter.watch_outage(now);
+        self.voter.watch_repair(now);
         self.watch_data(now);
         self.answer_deferred_votes(now);
         self.pursue_plan(now);
@@ -239,6 +252,9 @@ impl Node {
             Input::Undo(report) => self.voter.set_undo(report, now),
             Input::StopTime(stop_time) => self.voter.stop_time = stop_time,
             Input::RunsJob(runs_job) => self.voter.runs_job = runs_job,
+            Input::HooksChanged => {
+                (self.voter.has_given_up, self.voter.has_failed_to_undo) = (false, false);
+            }
             Input::AwaitsFence(awaits) => self.voter.awaits_fence = awaits,
             Input::IsHolder(is_holder) => self.voter.departure.is_holder = is_holder,
             Input::EndRecorded { term } => self.voter.departure.recorded_end = Some(term),

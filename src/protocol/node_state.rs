@@ -15,7 +15,6 @@ use crate::disk_state::DiskState;
 use crate::durable::{Document, Durable};
 use crate::effects::{Alarm, Effects, Event, Fitness, StopReason};
 use crate::failback::{HandoverBackoff, LastMove};
-use crate::fitness_order::FailedRuns;
 use crate::lag::LastMaster;
 use crate::lease::Promise;
 use crate::liveness::{Peer, Peers, ReportedPeers};
@@ -23,6 +22,7 @@ use crate::membership::{Member, Membership};
 use crate::message::{Envelope, Message, PeerState};
 use crate::mutant::Rule;
 use crate::register;
+use crate::repair_moves::RepairHistory;
 use crate::sampling::Sampler;
 use crate::timing::Timing;
 use crate::types::{Hash, Moment, NodeId, Nonce, Position, Rng, StorageId, Term, Words};
@@ -69,7 +69,13 @@ pub(crate) struct NodeState {
     pub(crate) withdrawn: Option<Words>,
     /// The last report on the health and freshness of this node.
     pub(crate) fitness: Fitness,
-    pub(crate) failed_runs: FailedRuns,
+    /// Whether this node gave up its last mastership because a hook or a program kept failing (R41).
+    pub(crate) has_given_up: bool,
+    /// Whether a hook could not undo a term, and no later term has been undone (R41).
+    pub(crate) has_failed_to_undo: bool,
+    /// Since when this master has been without one of its services.
+    pub(crate) down_since: Option<Moment>,
+    pub(crate) repairs: RepairHistory,
     pub(crate) sampler: Sampler,
     pub(crate) last_master: LastMaster,
     /// After a step-down: no candidacy before this, unless no other node can lead.
@@ -128,7 +134,10 @@ impl NodeState {
             is_leaving: false,
             withdrawn: None,
             fitness: Fitness::default(),
-            failed_runs: FailedRuns::default(),
+            has_given_up: false,
+            has_failed_to_undo: false,
+            down_since: None,
+            repairs: RepairHistory::default(),
             sampler: Sampler::default(),
             last_master: LastMaster::default(),
             hold_off: None,

@@ -9,7 +9,7 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::encoding;
-use crate::fitness::Unfitness;
+use crate::fitness::{Doubt, Unfitness};
 use crate::types::{Label, Moment, NodeId, Term};
 
 /// The part of a node's state that concerns the next masterships.
@@ -49,6 +49,20 @@ pub struct Outlook {
     /// The services that failed when the sender last ran them (R177).
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub failed_runs: BTreeSet<Label>,
+    /// What else speaks against a move to the sender.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub doubt: Option<Doubt>,
+    /// The latest count that the sender knows (R200).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub repairs: Option<RepairMoves>,
+}
+
+/// The automatic moves in a row away from a master that could not do its work.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
+pub struct RepairMoves {
+    /// The term from which on the count holds.
+    pub term: Term,
+    pub count: u32,
 }
 
 /// What a node, once it is master, asks of a voter that is about to exit.

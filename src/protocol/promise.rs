@@ -13,9 +13,18 @@ use crate::undo::ReleasedTerm;
 /// The minimum interval between step-downs of an acting master because of the same voter (R17).
 pub(crate) const DISRUPTION_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The failback delay doubles after each short term of a preferred node, up to this many times
-/// (R41).
+/// The failback delay doubles after each short term of a preferred node, up to this many times. Only
+/// terms that began with a failback double it further (R41).
 const COOLDOWN_DOUBLINGS_MAX: u32 = 4;
+/// A failback has not helped if the preferred node fails within this time.
+const FAILBACK_HELPED_AFTER: Duration = Duration::from_secs(3600);
+
+/// How a mastership began.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum TermOrigin {
+    Failback,
+    Other,
+}
 
 impl NodeState {
     /// Whether `holder` has released `term` or a later one (R38).
@@ -86,23 +95,34 @@ impl NodeState {
     /// zero has no effect, so a node that has failed waits for at least the length of a promise.
     pub(crate) fn cooldown(&self, id: &NodeId, once: Duration) -> Duration {
         match self.short_terms.get(id) {
-            Some(doublings) => once.max(self.dead_after()).saturating_mul(1 << doublings),
+            Some(doublings) => {
+                once.max(self.dead_after()).saturating_mul(2_u32.saturating_pow(*doublings))
+            }
             None => once,
         }
     }
 
-    /// `id` was master for `lasted`, or failed to become it. If that was too short, its failback
-    /// delay grows and starts again (R41).
-    pub(crate) fn note_term_length(&mut self, id: &NodeId, lasted: Duration, now: Moment) {
+    /// Whether a mastership of `id` has lasted long enough to restore its plain failback delay.
+    pub(crate) fn is_long_term(&self, id: &NodeId, lasted: Duration, origin: TermOrigin) -> bool {
         let Failback::After(once) = self.durable().committed.config.election.failback else {
-            return;
+            return true;
         };
-        if lasted >= self.cooldown(id, once).max(self.dead_after()) {
-            self.short_terms.remove(id);
-        } else {
-            self.peers.begin_anew(id, now);
-            let doublings = self.short_terms.entry(id.clone()).or_insert(0);
-            *doublings = COOLDOWN_DOUBLINGS_MAX.min(*doublings + 1);
+        let least =
+            if self.is_failback(origin) { FAILBACK_HELPED_AFTER } else { self.dead_after() };
+        lasted >= self.cooldown(id, once).max(least)
+    }
+
+    /// `id` has failed after a short mastership, or has failed to become master. Its failback delay
+    /// grows (R41).
+    pub(crate) fn note_short_term(&mut self, id: &NodeId, origin: TermOrigin) {
+        let is_unlimited = self.is_failback(origin);
+        let doublings = self.short_terms.entry(id.clone()).or_insert(0);
+        if *doublings < COOLDOWN_DOUBLINGS_MAX || is_unlimited {
+            *doublings += 1;
         }
+    }
+
+    fn is_failback(&self, origin: TermOrigin) -> bool {
+        origin == TermOrigin::Failback && self.keeps(Rule::FailedFailbackCounts)
     }
 }

@@ -16,7 +16,8 @@ use crate::vote;
 /// All members. Those that could lead come first, in the order in which they would.
 pub(crate) fn of(voter: &NodeState, now: Moment) -> Vec<RankedMember> {
     let members = &voter.durable().committed.config.members;
-    let ordered = preference::order(voter, members.all(), now);
+    let mut ordered = preference::order(voter, members.all(), now);
+    ordered.sort_by_key(|member| voter.severity_of(&member.id));
     let placings = ordered.into_iter().map(|member| ranked_member(voter, member, now));
     let (mut able, hindered): (Vec<_>, Vec<_>) =
         placings.partition(|ranked_member| ranked_member.ineligibility.is_none());
@@ -36,6 +37,7 @@ fn ranked_member(voter: &NodeState, member: &Member, now: Moment) -> RankedMembe
     RankedMember {
         id: member.id.clone(),
         ineligibility,
+        prospect: voter.prospect(&member.id),
         priority: member.priority,
         freshness: voter.freshness_of(member, now),
         is_lagging: member.may_lead() && exceeds(LagLimit::MaxLag),

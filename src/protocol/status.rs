@@ -7,6 +7,7 @@ use core::fmt;
 use core::time::Duration;
 
 use crate::effects::{Fitness, StopReason};
+use crate::fitness_order::Prospect;
 use crate::membership::{MemberRole, Policy, Unheard};
 use crate::outlook::PendingFailback;
 use crate::types::{ClusterId, Label, Moment, NodeId, Position, StorageId, Term, Words};
@@ -186,6 +187,10 @@ pub struct Status {
     pub stopping_master: Option<NodeId>,
     /// Health and freshness of this node.
     pub fitness: Fitness,
+    /// Whether a hook or a program kept failing when this node was last master (R41).
+    pub has_given_up: bool,
+    /// Whether a hook of this master could not undo its last term, which prevents a failback (R41).
+    pub has_failed_to_undo: bool,
     /// The rest of the hold-off after a step-down, if there is one.
     pub hold_off_left: Option<Duration>,
     /// The automatic handover that the master is going to begin.
@@ -243,6 +248,8 @@ pub struct RankedMember {
     pub id: NodeId,
     /// What prevents it from leading, or makes it a last resort. `None` if it could lead now.
     pub ineligibility: Option<Ineligibility>,
+    /// Whether it would run the services.
+    pub prospect: Prospect,
     /// Its priority in the document.
     pub priority: u32,
     /// How fresh its data is, as it reports.

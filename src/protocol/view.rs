@@ -53,6 +53,8 @@ pub(crate) fn of(node: &Node, now: Moment) -> Status {
         has_fence: voter.undo.has_fence,
         stopping_master: node.stopping_master(now).cloned(),
         fitness: voter.fitness.clone(),
+        has_given_up: voter.has_given_up,
+        has_failed_to_undo: voter.has_failed_to_undo,
         hold_off_left: voter.hold_off_left(now),
         failback: node
             .cluster_view

@@ -406,9 +406,13 @@ impl World {
         let document = self.machines[leader].node.as_ref().map(|node| node.committed().clone());
         let cooldown = document.as_ref().and_then(configs::failback_after);
         let margin = Duration::from_secs(2);
-        // Short terms of the preferred node double its cool-down, up to sixteenfold (R41).
+        // Short terms of the preferred node double its cool-down, up to sixteenfold. Each failback
+        // that fails doubles it further (R41).
         let least = self.promise();
-        if cooldown.is_some_and(|span| span.max(least) * 16 + margin < self.plan.watch)
+        let doublings =
+            self.machines[leader].node.iter().flat_map(|it| it.voter.short_terms.values());
+        let factor = 2_u32.saturating_pow(doublings.copied().fold(4, u32::max));
+        if cooldown.is_some_and(|span| span.max(least) * factor + margin < self.plan.watch)
             && !self.is_best(leader)
             && self.policy() != Policy::Seniority
         {

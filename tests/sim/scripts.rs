@@ -26,7 +26,7 @@ use crate::sim::missing::Missing;
 use crate::sim::replay::words_of;
 use crate::spec::protocol::holders;
 use crate::spec::protocol::test_cluster::{A, B, C, TestCluster};
-use crate::spec::protocol::{fitness, stop_order, undoing};
+use crate::spec::protocol::{failed_runs, fitness, repair_moves, stop_order, undoing};
 use crate::timing::Timing;
 use crate::types::{Hash, Nonce, Position, Term};
 
@@ -197,8 +197,22 @@ pub(crate) const SCRIPTS: &[Script] = &[
         Rule::FailedRunsCount,
         Cast::Lan,
         "crashes_on_all",
-        fitness::crash_a_service_wherever_it_starts,
+        failed_runs::crash_a_service_wherever_it_starts,
     ),
+    script(Rule::DoubtsCount, Cast::Lan, "outdated_node", failed_runs::prefer_an_outdated_node),
+    script(
+        Rule::FailedUndoCounts,
+        Cast::Lan,
+        "failed_undo",
+        failed_runs::fail_to_undo_for_a_failback,
+    ),
+    script(
+        Rule::FailedFailbackCounts,
+        Cast::Lan,
+        "late_failure",
+        repair_moves::fail_late_after_each_failback,
+    ),
+    script(Rule::RepairsBackOff, Cast::Lan, "sick_masters", repair_moves::sicken_every_master),
     script(Rule::UnfitEndIsPlanned, Cast::Lan, "slow_reboot", fitness::reboot_a_slow_master),
     script(
         Rule::ServicesStopInFull,

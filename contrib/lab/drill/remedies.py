@@ -21,7 +21,7 @@ REPAIRS = {
     "service-not-ready": {"service file", "health"},
     "service-down": {"start"},
     "start-failed": {"start"},
-    "held-back": {"health"},
+    "held-back": {"health", "start"},
     "hook-broken": {"start", "stop", "fence"},
     "cleanup-failed": {"stop"},
     "not-undone": {"power", "daemon", "cable", "stop"},

@@ -442,7 +442,7 @@ pub(crate) fn failback_lines(next: &FailbackReport) -> Vec<String> {
     };
     let mut parts = vec![format!("{to} gets mastership back {when}")];
     if *doublings > 0 {
-        let [delay, once] = [*delay_ms, delay_ms >> doublings].map(span);
+        let [delay, once] = [*delay_ms, delay_ms.checked_shr(*doublings).unwrap_or(0)].map(span);
         parts
             .push(format!("the delay is {delay} instead of {once}, because its terms ended early"));
     }

@@ -48,6 +48,9 @@ pub struct StateMetadata {
     /// The hold-off after a step-down.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hold_off: Option<HoldOff>,
+    /// Whether a hook or a program kept failing when this node was last master (R41).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_given_up: bool,
     /// With `max_lag_on_failover`: a recent position of the last master (R98).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_master: Option<MasterPosition>,

@@ -14,6 +14,7 @@ use quorate_config::wire::codes::Code;
 use quorate_config::wire::control::StatusReport;
 use quorate_config::wire::findings::{Finding, SelfReport, Weight};
 use quorate_protocol::durable::Document;
+use quorate_protocol::status::{CurrentRole, Status};
 use quorate_system::interfaces::{Interface, Interfaces, NetworkView, is_link_local};
 use quorate_system::poll::Deadline;
 use quorate_system::thread::lock;
@@ -79,12 +80,14 @@ impl Control {
         let services = self.services.iter().flat_map(|it| it.findings(disk)).collect();
         let hooks = self.hook_findings(status);
         let objections = self.objection_findings(&hooks);
+        let past = self.findings_of_past_terms(&hooks);
         let carrier = network.as_ref().and_then(|it| no_carrier(status, it, listed));
         let others = [
             Vec::from_iter(carrier),
             files,
             hooks,
             objections,
+            past,
             services,
             self.election_findings(status, &document),
             self.extensions.iter().flat_map(|it| it.findings()).collect(),
@@ -139,12 +142,36 @@ impl Control {
                     );
                     Some(Finding::fault(Code::CleanupFailed, message, advice))
                 }
+                HookName::Master if self.driver.status().has_given_up => {
+                    let advice =
+                        format!("repair that hook, then try it with quorate transfer {node}");
+                    Some(of_hook(hook, message, &advice))
+                }
                 HookName::Master | HookName::Fence | HookName::NoQuorum | HookName::Event => {
                     Some(of_hook(hook, message, &repair))
                 }
             }
         };
         self.driver.hook_results().read().failures.into_iter().filter_map(finding).collect()
+    }
+
+    /// What prevents a failback until it has been tried again. A reload does not end these (R41).
+    fn findings_of_past_terms(&self, of_hooks: &[Finding]) -> Vec<Finding> {
+        let Status { node, has_given_up, has_failed_to_undo, current_role, .. } =
+            self.driver.status();
+        let cause = of_hooks.iter().find(|it| it.is_trouble());
+        let gave_up = (has_given_up && current_role == CurrentRole::Follower).then(|| {
+            let message =
+                format!("{node} gave up mastership, because a hook or a program kept failing");
+            let advice = format!("repair that, then try it with quorate transfer {node}");
+            Finding::risk(Code::HeldBack, message, advice).about("gave-up")
+        });
+        let not_undone = has_failed_to_undo.then(|| {
+            let message = format!("a handover was called off, because {node} could not clean up");
+            let advice = "repair its hook backup, then try it with quorate transfer";
+            Finding::risk(Code::CleanupFailed, message, advice).about("called-off")
+        });
+        gave_up.into_iter().chain(not_undone).map(|it| it.because(cause)).collect()
     }
 
     fn objection_findings(&self, of_hooks: &[Finding]) -> Vec<Finding> {

@@ -98,6 +98,7 @@ struct Core {
     job_wait: Option<Duration>,
     connected_for: (Hash, Hash, u64),
     hold_off: Option<Moment>,
+    has_given_up: bool,
     last_master: Option<MasterPosition>,
     /// The term that this node won last, and the term of the document with which it won.
     won: Option<(Term, Term)>,
@@ -192,6 +193,7 @@ impl Driver {
             connected_for: contents(&node),
             announced: node.committed().position,
             hold_off: node.hold_off(),
+            has_given_up: node.has_given_up(),
             last_master: node.stored_last_master().cloned(),
             node,
             clock_watch: ClockWatch::new(clock::read()),
@@ -726,14 +728,15 @@ impl Driver {
         );
     }
 
-    /// Stores the node's hold-off if it changed.
+    /// Stores the node's hold-off, and whether it has given up, if either changed.
     fn note_hold_off(&self, core: &mut Core) {
-        let hold_off = core.node.hold_off();
-        if hold_off == core.hold_off {
+        let (hold_off, has_given_up) = (core.node.hold_off(), core.node.has_given_up());
+        if (hold_off, has_given_up) == (core.hold_off, core.has_given_up) {
             return;
         }
-        core.hold_off = hold_off;
+        (core.hold_off, core.has_given_up) = (hold_off, has_given_up);
         let Some(disk_metadata) = self.disk_metadata.get() else { return };
+        disk_metadata.set_given_up(has_given_up);
         disk_metadata.hold_off(hold_off.map(|until| {
             let Reading { moment, wall_ns } = clock::read();
             let left = Duration::from_nanos(until.boot_ns.saturating_sub(moment.boot_ns));
@@ -999,8 +1002,9 @@ impl Core {
     }
 }
 
-/// `node` with the rest of the hold-off that its last process had.
+/// `node` with the rest of the hold-off that its last process had, and with the reason for it.
 pub(crate) fn resume_hold_off(node: Node, disk_metadata: &DiskMetadata) -> Node {
+    let node = node.with_given_up(disk_metadata.marks().has_given_up);
     let Reading { moment, wall_ns } = clock::read();
     let kept = disk_metadata.marks().hold_off;
     let left = kept.and_then(|kept| {

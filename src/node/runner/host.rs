@@ -94,7 +94,6 @@ impl Host {
             has_new_addresses: hosted.has_new_addresses,
             holds_addresses: hosted.holds_addresses,
             are_addresses_settled: self.addresses.are_settled(name),
-            address_losses: self.addresses.losses(name),
             network_fault: self.addresses.obstacle(name).or_else(interface),
             health: probes::verdict(&hosted.health),
             checks: hosted.checks.as_deref().map(probes::verdict),

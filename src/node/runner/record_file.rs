@@ -24,6 +24,8 @@ use crate::storage::state_dir::{StateDir, UNFINISHED_FILE};
 pub const RECORD_FILE: &str = "applied.json";
 /// The room for the environment of a step, which is stored with each one.
 const CONTEXT_BYTES: usize = 1536;
+/// The room for the failed run of a service.
+const FAILED_RUN_BYTES: usize = 640;
 /// The room for a service, and for each of its addresses and routes.
 const ENTRY_BYTES: usize = 256;
 
@@ -70,7 +72,8 @@ pub(super) fn room_for<'a>(services: impl Iterator<Item = &'a Arc<Service>>) -> 
     let room = |service: &Arc<Service>| {
         let steps = service.run.iter().chain(&service.backup).filter(|it| it.has_stop());
         let entries = 1 + service.addresses.len() + service.routes.len();
-        entries * ENTRY_BYTES + steps.map(|it| CONTEXT_BYTES + it.text_bytes()).sum::<usize>()
+        let of_steps: usize = steps.map(|it| CONTEXT_BYTES + it.text_bytes()).sum();
+        FAILED_RUN_BYTES + entries * ENTRY_BYTES + of_steps
     };
     services.map(room).sum()
 }

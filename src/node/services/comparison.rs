@@ -144,6 +144,7 @@ fn bounded(mut node: NodeServices) -> NodeServices {
         let texts = [
             &mut service.digest,
             &mut service.failure,
+            &mut service.last_failure,
             &mut service.obstacle,
             &mut service.mistake,
             &mut service.probe_limit,

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_config::wire::codes::Code;
 use quorate_config::wire::findings::Finding;
-use quorate_config::wire::services::{RunnerPhase, RunnerReport, ServiceState};
+use quorate_config::wire::services::{RunnerPhase, ServiceState};
 use quorate_system::poll::Deadline;
 
 use super::{NO_RUNNER, Services, State};
@@ -13,34 +13,9 @@ use crate::core::objections::ObjectionSource;
 /// How long the runner may take for a sign of life, and the least time between two requests.
 const PING_WITHIN: Duration = Duration::from_secs(5);
 
-/// A failure of a service on this node as master.
-#[derive(Debug)]
-pub(super) struct FailedStart {
-    digest: Option<String>,
-    reason: String,
-}
-
 impl State {
     fn awaits_ping(&self) -> bool {
         self.runner.as_ref().and_then(|it| it.ping).is_some_and(|it| it != self.ping.0)
-    }
-
-    /// A failure counts until the service works here, or is changed. Time alone repairs nothing.
-    pub(super) fn note_failed_starts(&mut self, report: &RunnerReport) {
-        self.failed_starts.retain(|name, failed| {
-            let service = report.services.get(name).filter(|it| it.digest == failed.digest);
-            report.reloads.is_none() || service.is_some_and(|it| it.state != ServiceState::Running)
-        });
-        for (name, service) in &report.services {
-            // Any other obstacle is observed for as long as it lasts.
-            let is_own_fault = service.obstacle.is_none() || service.has_failed_run;
-            if let (ServiceState::Failed, Some(why)) = (service.state, &service.failure)
-                && is_own_fault
-            {
-                let failed = FailedStart { digest: service.digest.clone(), reason: why.clone() };
-                self.failed_starts.insert(name.clone(), failed);
-            }
-        }
     }
 }
 
@@ -89,15 +64,16 @@ impl Services {
                 format!("restart the service quorate-services on {node}"),
             )
         });
-        let is_past = |name: &String| {
-            let service = state.runner.as_ref().and_then(|it| it.services.get(name));
-            service.is_some_and(|it| matches!(it.state, ServiceState::Idle | ServiceState::Backup))
-        };
-        let failed = state.failed_starts.iter().filter(|it| is_past(it.0)).map(|(name, failed)| {
-            let message =
-                format!("service {name} failed when {node} last ran it: {}", failed.reason);
-            let advice = format!("repair that, then reload quorate on {node}");
-            Finding::risk(Code::StartFailed, message, advice).of(name)
+        let services = state.runner.iter().flat_map(|it| &it.services);
+        let failed = services.filter_map(|(name, service)| {
+            let is_past = matches!(service.state, ServiceState::Idle | ServiceState::Backup);
+            let why = service.last_failure.as_ref().filter(|_| is_past)?;
+            let message = format!("service {name} failed when {node} last ran it: {why}");
+            let advice = format!(
+                "repair that, then try it with quorate transfer {node}; or, if {name} may run on two \
+                 nodes at once, with quorate service test --steps --force {name} on {node}"
+            );
+            Some(Finding::risk(Code::StartFailed, message, advice).of(name))
         });
         hanging.or(runner).into_iter().chain(failed).collect()
     }

@@ -12,14 +12,13 @@ pub mod report;
 mod child;
 mod marker;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use child::RunnerChild;
-use findings::FailedStart;
 use marker::CleanupMarker;
 use quorate_config::settings::cluster::ClusterDocument;
 use quorate_config::settings::node::NodeSettings;
@@ -88,8 +87,6 @@ struct State {
     /// Set while the node has had steps with a `stop`, its service files are gone, and no runner has
     /// reported since the start: the number of the last confirmation at that start.
     abandoned: Option<u64>,
-    /// By service. A reload says that they were repaired.
-    failed_starts: BTreeMap<String, FailedStart>,
 }
 
 impl Services {
@@ -169,7 +166,6 @@ impl Services {
         if state.files.is_empty() && !state.is_attached {
             state.lenient_until = Some(Deadline::after(RUNNER_WITHIN));
         }
-        state.failed_starts.clear();
         state.reloads += 1;
         let number = state.reloads;
         drop(state);

@@ -190,7 +190,6 @@ impl Services {
             self.driver.set_services_need_cleanup(report.needs_cleanup || is_holding);
             self.marker.set(report.needs_cleanup || report.undo != RunnerUndo::Done);
         }
-        self.lock().note_failed_starts(report);
         let old = self.lock().runner.replace(report.clone()).unwrap_or_default();
         self.object();
         let addresses = |report: &RunnerReport| -> Vec<std::net::IpAddr> {

@@ -164,6 +164,16 @@ impl DiskMetadata {
         }
     }
 
+    /// Sets whether this node gave up its last mastership; written at once.
+    pub(crate) fn set_given_up(&self, has_given_up: bool) {
+        let mut kept = self.lock();
+        if std::mem::replace(&mut kept.marks.has_given_up, has_given_up) != has_given_up {
+            kept.has_changed = true;
+            // One slot is enough: the store thread writes the latest state.
+            self.hurry.0.try_send(()).ok();
+        }
+    }
+
     /// Sets or clears the position of the last master; written at once.
     pub fn set_last_master(&self, last_master: Option<MasterPosition>) {
         let mut kept = self.lock();

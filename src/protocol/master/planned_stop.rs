@@ -187,9 +187,12 @@ impl Master {
         now: Moment,
     ) {
         voter.event(Event::HandoverBegun { to: successor.clone(), reason: plan.reason.clone() });
+        let next = self.term.next().unwrap_or(self.term);
         if plan.reason.moves_by_hand() {
-            voter.note_move(self.term.next().unwrap_or(self.term), now);
+            voter.note_move(next, now);
         }
+        voter.count_move(next, &plan.reason, now);
+        voter.has_given_up |= plan.reason.is_giving_up();
         let stop = PlannedStop::new(plan, successor, voter, now);
         self.begin_to_stop(voter, stop, now);
     }
@@ -323,7 +326,8 @@ impl Master {
             let failing = voter.peers.get(id).and_then(|peer| peer.presence.failing_services());
             let verdict = handover_check.check_within(id, None);
             let was_fitter = stop.reason.is_unfitness() && failing.is_some();
-            verdict.is_ok() || verdict == Err(HandoverRefusal::Unhealthy) && was_fitter
+            let is_excused = was_fitter || stop.is_named && voter.may_retry_on(id);
+            verdict.is_ok() || verdict == Err(HandoverRefusal::Unhealthy) && is_excused
         };
         match &stop.successor {
             chosen if !is_outdated || stop.was_overdue => chosen.clone(),
@@ -344,8 +348,12 @@ impl Master {
         now: Moment,
     ) -> Transition {
         (voter.hold_off, voter.was_fault_called_off) = (None, stop.kind == EndKind::Fault);
-        if why == HandoverRefusal::NotUndone && !stop.reason.moves_by_hand() {
-            voter.back_off(now);
+        if why == HandoverRefusal::NotUndone {
+            // A service reports its own failed `stop`, and the end of that failure.
+            voter.has_failed_to_undo = voter.fitness.services.values().all(|it| !it.awaits_stop);
+            if !stop.reason.moves_by_hand() {
+                voter.back_off(now);
+            }
         }
         if let Some(EditOrigin::Peer(asker, nonce)) = stop.asker
             // Earlier releases cannot decode the reason. They see this node lead again.
@@ -380,7 +388,7 @@ impl Master {
         }
         let me = voter.me.clone();
         voter.record_release(&me, released, now);
-        voter.handover_backoff = None;
+        (voter.handover_backoff, voter.has_failed_to_undo) = (None, false);
         // The successor goes first (R40).
         let voters = u32::try_from(voter.members().voters().count()).unwrap_or(u32::MAX);
         let pause = voter.timing().stagger().saturating_mul(voters.saturating_add(1));

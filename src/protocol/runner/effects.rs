@@ -31,6 +31,11 @@ pub enum Input {
     Disconnected,
     /// An operator restarts this service.
     Restart(String),
+    /// A trial has started, checked and stopped this definition of a service (R177).
+    Proven {
+        name: String,
+        digest: String,
+    },
     /// SIGHUP.
     Reload,
     /// SIGTERM, or another reason to exit.
@@ -101,8 +106,6 @@ pub struct ServiceObservation {
     pub holds_addresses: bool,
     /// Whether each of them is there, or cannot be.
     pub are_addresses_settled: bool,
-    /// How often one of them has had to be added again.
-    pub address_losses: u64,
     /// Why its addresses or interfaces are of no use on this machine.
     pub network_fault: Option<String>,
     pub health: ProbeState,

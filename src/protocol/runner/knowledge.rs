@@ -4,7 +4,7 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 
 use crate::fitness::{ServiceFitness, Unfitness};
-use crate::runner::messages::{LocalService, RunnerPhase, RunnerReport, RunnerUndo};
+use crate::runner::messages::{LocalService, RunnerPhase, RunnerReport, RunnerUndo, ServiceState};
 use crate::runner::mutant::{RunnerRule, keeps};
 use crate::types::{Label, Term};
 use crate::undo::UndoState;
@@ -45,9 +45,11 @@ pub fn failing_services(runner: &RunnerReport) -> Option<Unfitness> {
 /// The services that this node would run as master.
 pub fn service_fitness(runner: &RunnerReport) -> BTreeMap<Label, ServiceFitness> {
     let fitness = |service: &LocalService| ServiceFitness {
-        digest: service.digest.as_deref().map(Label::from),
+        is_down: service.state == ServiceState::Failed,
         has_failed_run: service.has_failed_run,
         awaits_stop: service.awaits_stop,
+        runs_after_failed_stop: service.runs_after_failed_stop,
+        awaits_backup: service.awaits_backup,
         is_outdated: false,
     };
     let counted = runner.services.iter().filter(|(_, service)| service.counts());

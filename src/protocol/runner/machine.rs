@@ -103,6 +103,10 @@ impl Machine {
             let service = services.entry(name.clone()).or_insert_with(|| ServiceRun::new(name));
             service.cleanup.add(step.clone());
         }
+        for (name, run) in &files.recorded.failed_runs {
+            let service = services.entry(name.clone()).or_insert_with(|| ServiceRun::new(name));
+            service.failed_run = keeps(RunnerRule::FailedRunIsStored).then(|| run.clone());
+        }
         Self {
             environment_of,
             situation: Situation::default(),
@@ -132,6 +136,9 @@ impl Machine {
             (Input::Restart(name), _) => {
                 self.services.get_mut(&name).into_iter().for_each(|it| it.restart(now));
             }
+            (Input::Proven { name, digest }, _) => {
+                self.services.get_mut(&name).into_iter().for_each(|it| it.note_trial(&digest));
+            }
             (Input::Reload, _) => self.files.must_load |= self.session.is_some(),
             (Input::Exit, _) => {
                 let wait = Duration::from_millis(self.situation.job_wait_ms.unwrap_or(0));
@@ -147,8 +154,10 @@ impl Machine {
         self.advance_exit(now);
         self.with_round(observed, now, |services, round| {
             services.values_mut().for_each(|service| service.advance(round));
-            services.retain(|_, service| !service.is_gone());
         });
+        // Until the files are read, a service may consist of its failed run only.
+        let has_loaded = self.has_loaded();
+        self.services.retain(|_, service| !(has_loaded && service.is_gone()));
         let is_start = |(_, order): &(RunId, StepOrder)| matches!(order, StepOrder::Start(..));
         if let Some(session) = self.session.as_mut().filter(|_| self.lease.is_some())
             && self.effects.steps.iter().any(is_start)
@@ -246,7 +255,6 @@ impl Machine {
                 match files.remove(name).transpose() {
                     Ok(definition) => {
                         service.mistake = None;
-                        service.forget_failed_runs();
                         service.define(definition, round);
                     }
                     Err(mistake) => service.mistake = Some(mistake),
@@ -325,7 +333,10 @@ impl Machine {
         }
         let steps = self.services.values().flat_map(ServiceRun::to_record);
         let confirmation = files.confirmation.unwrap_or(0);
+        let failed_runs =
+            self.services.iter().filter_map(|(name, it)| Some((name, it.failed_run.as_ref()?)));
         let is_current = !observed.is_record_outdated
+            && failed_runs.clone().eq(&files.recorded.failed_runs)
             && steps.clone().eq(&files.recorded.steps)
             && (confirmation == files.recorded.confirmation || files.recorded.steps.is_empty());
         if steps.clone().next().is_none() && !keeps(RunnerRule::UnwritableRecord) {
@@ -339,7 +350,8 @@ impl Machine {
         let is_complete = files.is_record_lost.is_none()
             && self.services.values().all(|it| !it.has_lost_record || self.lease.is_some());
         if is_due && is_complete {
-            let record = StepRecord { steps: steps.cloned().collect(), confirmation };
+            let failed_runs = failed_runs.map(|(name, it)| (name.clone(), it.clone())).collect();
+            let record = StepRecord { steps: steps.cloned().collect(), confirmation, failed_runs };
             // What the new record lacks must not be started while that is being written.
             files.recorded.steps.retain(|it| record.steps.contains(it));
             files.running = Some(FileOrder::Store(record));

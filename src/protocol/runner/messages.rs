@@ -115,6 +115,9 @@ pub struct LocalService {
     /// that only alerts.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub probe_limit: Option<String>,
+    /// Why it failed when this node last ran it, unless it has worked here since (R177).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_failure: Option<String>,
     /// Whether the obstacle is that it was started here and did not work (R177).
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub has_failed_run: bool,
@@ -124,6 +127,9 @@ pub struct LocalService {
     /// Whether the `stop` of a step of `run` has failed, or has not finished in time.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub awaits_stop: bool,
+    /// Whether it was started again after its `stop` had failed.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub runs_after_failed_stop: bool,
     /// Whether it has `backup` steps that should run, and are not all started.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub awaits_backup: bool,

@@ -28,8 +28,12 @@ pub enum RunnerRule {
     UnwritableRecord,
     /// R142: a unit that runs on a node without the lease is stopped.
     StrayUnit,
-    /// R143: steps are restarted after an address was added again.
-    RestartAfterAddress,
+    /// R177: a failed run makes a node ineligible until the service has worked there.
+    FailedRunLasts,
+    /// R177: a failed run outlasts the runner.
+    FailedRunIsStored,
+    /// R41: a master reports that its last `stop` has failed.
+    FailedStopLasts,
     /// R144: maintenance leaves a service alone that has gone down.
     MaintenanceLeavesDown,
 }
@@ -50,7 +54,9 @@ impl RunnerRule {
         Self::ExitAwaitsJobs,
         Self::UnwritableRecord,
         Self::StrayUnit,
-        Self::RestartAfterAddress,
+        Self::FailedRunLasts,
+        Self::FailedRunIsStored,
+        Self::FailedStopLasts,
         Self::MaintenanceLeavesDown,
     ];
 }

@@ -1,6 +1,7 @@
 //! The steps in the runner's record: all that is needed to stop them without their service file.
 //! Later releases have to read this form.
 
+use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use core::time::Duration;
 
@@ -18,6 +19,17 @@ pub struct StepRecord {
     pub steps: Vec<AppliedStep>,
     /// The last confirmation of an operator that has had its effect (R138).
     pub confirmation: u64,
+    /// By service: what failed when this node last ran it (R177).
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub failed_runs: BTreeMap<String, FailedRun>,
+}
+
+/// The evidence that a service does not work on this node. Only a master can gather it.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct FailedRun {
+    /// The definition that failed.
+    pub digest: String,
+    pub reason: String,
 }
 
 /// What a runner finds at its start.

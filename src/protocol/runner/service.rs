@@ -11,14 +11,15 @@ use crate::runner::effects::{FailureCause, ProbeState, ServiceObservation, Servi
 use crate::runner::lease::Limits;
 use crate::runner::messages::{HAS_MISTAKE, LocalService, MaintenanceKind, ServiceState};
 use crate::runner::mutant::{RunnerRule, keeps};
-use crate::runner::record::AppliedStep;
+use crate::runner::record::{AppliedStep, FailedRun};
 use crate::runner::round::Round;
 use crate::runner::sequence::Sequence;
+use crate::text::{REASON_BYTES_MAX, one_line};
 use crate::types::Moment;
 
 /// Failures within this time of each other count as a row.
 const ROW_WITHIN: Duration = Duration::from_secs(600);
-/// How long a node is ineligible, from the second failure in a row on.
+/// How long a master is ineligible, from the second failure in a row on.
 const INELIGIBLE: Backoff = Backoff::from_secs(60, 480);
 /// How long the stop of a failed service may take: it may hang.
 const FAILED_STOP_MAX: Duration = Duration::from_secs(5);
@@ -57,8 +58,14 @@ pub(super) struct ServiceRun {
     of_backup: Failures,
     /// Why it is down, while maintenance keeps it from being restarted (R144).
     left_down: Option<String>,
-    /// Until when this node is ineligible because the service has failed here, and why.
-    ineligible: Option<(Moment, String)>,
+    /// Until when this node, as master, is ineligible because the service has failed.
+    ineligible_until: Option<Moment>,
+    /// It keeps this node ineligible whenever another one is master (R177).
+    pub(super) failed_run: Option<FailedRun>,
+    /// Whether it has worked since its steps were last started.
+    has_worked: bool,
+    /// Whether its steps were started although an address or an interface was of no use.
+    was_started_offline: bool,
     state: ServiceState,
     since_ms: u64,
 }
@@ -74,7 +81,8 @@ impl ServiceRun {
             return;
         }
         let old = core::mem::replace(&mut self.definition, new.map(Arc::new));
-        (self.of_master, self.of_backup, self.ineligible) = Default::default();
+        (self.of_master, self.of_backup, self.ineligible_until) = Default::default();
+        self.failed_run.take_if(|run| self.definition.iter().all(|it| it.digest != run.digest));
         let Some(new) = self.definition.clone() else { return };
         old.iter().for_each(|old| self.cleanup.note_change(old, &new));
         let has_lost_record = core::mem::take(&mut self.has_lost_record);
@@ -99,18 +107,18 @@ impl ServiceRun {
     /// Brings the service one step closer to what is wanted.
     pub(super) fn advance(&mut self, round: &mut Round<'_>) {
         let observed = round.observed.services.get(&self.name).cloned().unwrap_or_default();
-        let has_lost_address = observed.address_losses > self.observed.address_losses;
         if self.observed.network_fault.is_some() && observed.network_fault.is_none() {
             // The failures so far may have been those of the network.
             (self.of_master.in_a_row, self.of_master.restart_at) = (0, None);
+            // A program that binds the addresses which it finds at its start has missed one (R155).
+            if core::mem::take(&mut self.was_started_offline) && self.left_down.is_none() {
+                self.sequence.iter_mut().for_each(|it| it.stop_in_order(round.now));
+            }
         }
         self.observed = observed;
         self.follow_duty(round);
         if let Some(sequence) = self.sequence.take() {
             self.advance_sequence(sequence, round);
-        }
-        if has_lost_address && self.left_down.is_none() && keeps(RunnerRule::RestartAfterAddress) {
-            self.restart_for_address(round);
         }
         self.watch_units(round);
         self.cleanup.advance(self.definition.as_deref(), round);
@@ -129,8 +137,8 @@ impl ServiceRun {
                 (failures.reason, failures.restart_at) = (None, None);
             }
         }
-        let is_over = |until: Moment| self.is_stopped || round.now.has_surely_reached(until);
-        self.ineligible.take_if(|(until, _)| is_over(*until));
+        let is_master = self.is_master();
+        self.ineligible_until.take_if(|until| !is_master || round.now.has_surely_reached(*until));
     }
 
     fn advance_sequence(&mut self, mut sequence: Sequence, round: &mut Round<'_>) {
@@ -182,9 +190,7 @@ impl ServiceRun {
 
     fn fail(&mut self, role: Role, why: String, round: &mut Round<'_>) {
         let has_steps = self.definition.as_ref().is_some_and(|it| !it.steps(role).is_empty());
-        // A fault of the network makes the node ineligible by itself, and only while it lasts.
-        let moves = self.definition.as_ref().is_some_and(|it| it.moves_on_failure)
-            && self.observed.network_fault.is_none();
+        let is_known = role == Role::Master && self.failed_run.is_some();
         let (now, failures) = (round.now, self.failures(role));
         let is_in_row =
             failures.last.replace(now).is_some_and(|last| now.waited_since(last) < ROW_WITHIN);
@@ -194,19 +200,17 @@ impl ServiceRun {
         if failures.reason.replace(why.clone()).is_none() || has_steps {
             round.effects.warnings.push(format!("service {}: {why}", self.name));
         }
-        if role == Role::Master && moves && (count > 1 || !has_steps) {
-            let span = INELIGIBLE.pause(count.saturating_sub(2));
-            self.ineligible = Some((now.after(span), why));
+        // A fault of the network makes the node ineligible by itself, and only while it lasts.
+        let is_own_fault = role == Role::Master && self.observed.network_fault.is_none();
+        let Some(definition) = self.definition.as_ref().filter(|_| is_own_fault) else { return };
+        // The first failure of a service that has worked may be over after the restart.
+        let is_repeated = count > 1 || is_known || !has_steps;
+        if is_repeated || !self.has_worked {
+            let reason = one_line(&why, REASON_BYTES_MAX);
+            self.failed_run = Some(FailedRun { digest: definition.digest.clone(), reason });
         }
-    }
-
-    /// The kernel removes routes together with an address, and sockets may have lost it (R143).
-    fn restart_for_address(&mut self, round: &mut Round<'_>) {
-        let Some(sequence) = &mut self.sequence else { return };
-        if sequence.context.role == Role::Master && sequence.has_runs() && !sequence.is_stopping() {
-            sequence.stop_in_order(round.now);
-            let message = "an address had to be added again; restarting its steps";
-            round.effects.warnings.push(format!("service {}: {message}", self.name));
+        if is_repeated && definition.moves_on_failure {
+            self.ineligible_until = Some(now.after(INELIGIBLE.pause(count.saturating_sub(2))));
         }
     }
 
@@ -277,10 +281,14 @@ impl ServiceRun {
         {
             let context = round.context(&self.name, &definition, duty);
             self.sequence = Some(Sequence::new(context, steps, inherited));
+            (self.has_worked, self.was_started_offline) = (false, false);
         }
         let may_start = duty.role == Role::Backup || self.has_its_addresses();
         if let Some(sequence) = self.sequence.as_mut().filter(|_| may_start) {
+            let is_first = !sequence.has_runs() && duty.role == Role::Master;
             sequence.start_next(limits(duty.role, round), round);
+            self.was_started_offline |=
+                is_first && sequence.has_runs() && self.observed.network_fault.is_some();
         }
     }
 
@@ -315,8 +323,13 @@ impl ServiceRun {
 
     fn note_recovery(&mut self) {
         let has_steps = self.sequence.as_ref().is_some_and(Sequence::has_runs);
-        if self.works() && self.of_master.reason.take().is_some() && !has_steps {
-            self.ineligible = None;
+        if self.works() && self.is_master() {
+            self.has_worked = true;
+            if self.of_master.reason.take().is_some() && !has_steps {
+                self.ineligible_until = None;
+            }
+            // A service that keeps crashing also works for a moment after each start.
+            self.failed_run.take_if(|_| self.ineligible_until.is_none());
         }
         if self.is_started() {
             self.of_backup.reason = None;
@@ -327,16 +340,16 @@ impl ServiceRun {
         round.effects.services.push((self.name.clone(), order));
     }
 
-    /// A reload says that what failed when this node was master has been repaired (R192).
-    pub(super) fn forget_failed_runs(&mut self) {
-        if !self.is_master() {
-            self.ineligible = None;
+    /// A trial has shown that the definition with this `digest` works here (R177).
+    pub(super) fn note_trial(&mut self, digest: &str) {
+        if self.failed_run.take_if(|run| run.digest == digest).is_some() {
+            (self.of_master.last, self.ineligible_until) = (None, None);
         }
     }
 
     /// Stops and starts its steps, as an operator has asked for.
     pub(super) fn restart(&mut self, now: Moment) {
-        (self.of_master, self.ineligible) = Default::default();
+        (self.of_master, self.ineligible_until) = Default::default();
         self.sequence.iter_mut().for_each(|sequence| sequence.stop_in_order(now));
         // The next report is news, even if the restart is over by then.
         self.state = ServiceState::Stopping;
@@ -410,7 +423,7 @@ impl ServiceRun {
             self.cleanup.next_wake(),
             self.of_master.restart_at,
             self.of_backup.restart_at,
-            self.ineligible.as_ref().map(|it| it.0),
+            self.ineligible_until,
         ];
         all.into_iter().flatten().reduce(Moment::earliest)
     }
@@ -441,8 +454,9 @@ impl ServiceRun {
         if core::mem::replace(&mut self.state, state) != state || self.since_ms == 0 {
             self.since_ms = wall_ms;
         }
-        let ineligible =
-            self.ineligible.as_ref().map(|(_, why)| format!("it has failed on this node: {why}"));
+        let last_failure = self.failed_run.as_ref().map(|run| run.reason.clone());
+        let ineligible = last_failure.as_ref().filter(|_| self.is_barred_by_failed_run());
+        let ineligible = ineligible.map(|why| format!("it has failed on this node: {why}"));
         let definition = self.definition.as_deref();
         let has_stop_step = |step: &Step| matches!(step, Step::Script(_)) && step.has_stop();
         LocalService {
@@ -451,9 +465,12 @@ impl ServiceRun {
             state,
             since_ms: self.since_ms,
             failure: failure.or_else(|| self.last_failed_stop()),
+            last_failure,
             has_failed_run: hindrance.is_none() && ineligible.is_some(),
             has_failed_stop: self.cleanup.failed().next().is_some(),
             awaits_stop: master_term(self.cleanup.steps()).is_some(),
+            runs_after_failed_stop: self.last_failed_stop().is_some()
+                && keeps(RunnerRule::FailedStopLasts),
             awaits_backup: role == Some(Role::Backup)
                 && !self.is_started()
                 && definition.is_some_and(|it| !it.backup.is_empty()),
@@ -466,6 +483,15 @@ impl ServiceRun {
             },
             has_stop_step: definition.is_some_and(|it| it.run.iter().any(has_stop_step)),
             is_permanent: definition.is_some_and(|it| it.is_permanent),
+        }
+    }
+
+    /// A master is trying the service again, so there only a new failure counts.
+    fn is_barred_by_failed_run(&self) -> bool {
+        if self.is_master() {
+            self.ineligible_until.is_some()
+        } else {
+            !self.is_stopped && keeps(RunnerRule::FailedRunLasts)
         }
     }
 

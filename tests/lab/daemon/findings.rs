@@ -92,7 +92,13 @@ fn a_hook_that_has_failed_counts_after_mastership_has_moved_on() {
     });
     await_cause(cluster.node("alpha"), "hook-broken/master on charlie");
     fs::remove_file(&mark).unwrap();
+    // A reload is no evidence of a repair, and neither is a restart.
     cluster.node("charlie").signal(Signal::HUP);
+    await_cause(cluster.node("alpha"), "held-back/gave-up on charlie");
+    cluster.crash("charlie");
+    cluster.node("charlie").start();
+    await_cause(cluster.node("charlie"), "held-back/gave-up on charlie");
+    cluster.hand_to("charlie");
     await_all_is_well(cluster.node("alpha"));
 }
 

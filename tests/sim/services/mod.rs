@@ -1,6 +1,7 @@
 //! The simulator of services: three machines with the real election, the real order of stopping, the
 //! real record of holders and the real state machine of the runner. Daemons, runners, records,
-//! stops and fences fail at random, and the three promises are checked after every event.
+//! fences and the starts, checks, probes and stops of services fail at random, and the three promises
+//! are checked after every event.
 //!
 //! ```text
 //! scenario ──► host ──┬── daemon   Node, LeaseHolders, HolderRecord, a job, the fence hook
@@ -18,6 +19,7 @@ mod daemon;
 mod runner;
 mod steps;
 mod scenario;
+mod defects;
 mod oracles;
 
 use std::collections::BTreeMap;
@@ -33,7 +35,7 @@ const SEEDS: Range<u64> = 1..401;
 const MUTANT_SEEDS: Range<u64> = 1..3001;
 
 /// What has to have happened, so that the seeds show anything.
-const EXPECTED: [&str; 12] = [
+const EXPECTED: [&str; 14] = [
     "a call-off",
     "a confirmation",
     "a correction",
@@ -41,10 +43,12 @@ const EXPECTED: [&str; 12] = [
     "a fence",
     "a finished job",
     "a lost record",
+    "a neglect",
     "a reboot",
     "a stop of all machines",
     "a stray unit",
     "a transfer",
+    "a trial after a repair",
     "an announced overlap",
 ];
 

@@ -17,7 +17,7 @@ use crate::sim::configs;
 use crate::types::Term;
 
 /// What a move may cost beyond the `stop` of the service.
-const HANDOVER_MAX: Duration = millis(400);
+pub(super) const HANDOVER_MAX: Duration = millis(400);
 /// How long after the last fault the cluster may take to be whole again. A node stays ineligible
 /// for up to eight minutes after repeated failures of a service.
 const RECOVERY_MAX: Duration = seconds(700);
@@ -163,7 +163,6 @@ pub(super) fn is_whole(hosts: &[Host], bus: &Bus) -> bool {
         let Some(daemon) = &host.daemon else { return false };
         let mut services = daemon.report().into_iter().flat_map(|it| it.services.values());
         serves_all(host)
-            && host.steps.resources.has_route
             && daemon.acting_term().is_some()
             && daemon.record().former().next().is_none()
             && services.all(|it| it.state == ServiceState::Running)

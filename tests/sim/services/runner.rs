@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::defects::{Defect, DefectKind};
 use super::scenario::Plan;
 use super::steps::{Resource, Steps};
 use super::world::{Bus, Channel, Event, millis, time_of};
@@ -18,14 +19,13 @@ pub(super) struct RunnerFiles {
     pub(super) services: BTreeMap<String, Definition>,
     pub(super) record: FoundRecord,
     pub(super) is_read_only: bool,
-    /// The service whose `health` fails on this machine.
-    pub(super) unhealthy: Option<&'static str>,
+    pub(super) defect: Option<Defect>,
 }
 
 impl RunnerFiles {
     pub(super) fn new(plan: &Plan) -> Self {
         let (services, record) = (plan.services(), FoundRecord::Missing);
-        Self { services, record, is_read_only: false, unhealthy: None }
+        Self { services, record, is_read_only: false, defect: None }
     }
 }
 
@@ -72,12 +72,6 @@ impl Runner {
     /// Its addresses go with the process: their lifetime ends before the lease does.
     pub(super) fn has_address(&self) -> bool {
         self.addressed.iter().any(|name| self.services[name].holds_addresses)
-    }
-
-    /// Another program removes the address of `service`, and the runner adds it again.
-    pub(super) fn lose_address(&mut self, service: &str) {
-        self.services.entry(service.to_owned()).and_modify(|it| it.address_losses += 1);
-        self.is_due = true;
     }
 
     pub(super) fn handle(&mut self, input: Input, bus: &Bus) {
@@ -142,7 +136,13 @@ impl Runner {
     fn observe(&self, steps: &Steps, files: &RunnerFiles) -> Observations {
         let mut services = self.services.clone();
         for (name, service) in &mut services {
-            let is_healthy = files.unhealthy != Some(name);
+            let kind = files.defect.filter(|it| it.service == name).map(|it| it.kind);
+            let has_traffic = self.machine.lease().is_some() && service.checks.is_some();
+            let is_healthy = kind != Some(DefectKind::Health)
+                && !(kind == Some(DefectKind::HealthAsMaster) && has_traffic);
+            if kind == Some(DefectKind::Check) && service.checks.is_some() {
+                service.checks = Some(ProbeState::Fails("".into()));
+            }
             service.health =
                 if is_healthy { ProbeState::Passes } else { ProbeState::Fails("".into()) };
             service.are_addresses_settled = true;

@@ -2,12 +2,14 @@
 //!
 //! In half of the seeds no lease is ever lost: operators move, restart and reboot, stops fail, and
 //! services break, one thing at a time. Then no service may be on two machines, whatever happens.
-//! In the other half processes are also killed and machines cut off, at any time.
+//! In the other half processes are also killed and machines cut off, at any time. A quarter of all
+//! seeds end with defects that nobody repairs for minutes.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
 
 use super::daemon::Daemon;
+use super::defects::{Defect, Neglect};
 use super::host::{Afterwards, Host, Process};
 use super::oracles::is_whole;
 use super::steps::{Resource, TYPO};
@@ -61,7 +63,7 @@ fn script(start: &str, stop: &str) -> Step {
 /// The end of a fault.
 #[derive(Clone, Copy, Debug)]
 enum Repair {
-    Health(usize),
+    Defect(usize),
     Sick(usize),
     Busy(usize),
     Network(usize),
@@ -92,6 +94,8 @@ pub(super) struct Scenario {
     repairs: Vec<(TrueTime, Repair)>,
     /// The node whose file has a typo, and whether its correction replaces the whole step.
     typo: Option<(usize, bool)>,
+    pub(super) neglect: Option<Neglect>,
+    is_neglect_due: bool,
     is_over: bool,
 }
 
@@ -118,6 +122,8 @@ impl Scenario {
             last_fault: bus.now,
             repairs: Vec::new(),
             typo: None,
+            neglect: None,
+            is_neglect_due: bus.draw.one_in(4),
             is_over: false,
         }
     }
@@ -126,8 +132,19 @@ impl Scenario {
         self.is_over
     }
 
-    pub(super) fn take_turn(&mut self, hosts: &mut [Host], bus: &mut Bus) {
+    pub(super) fn take_turn(&mut self, hosts: &mut [Host], bus: &mut Bus) -> Result<(), String> {
         self.next_turn = bus.now.after(bus.draw.between(TURN / 20, TURN * 2));
+        hosts.iter_mut().for_each(Host::crash_if_defective);
+        let Some(neglect) = &mut self.neglect else {
+            self.take_attended_turn(hosts, bus);
+            return Ok(());
+        };
+        neglect.take_turn(hosts, bus);
+        self.last_fault = bus.now;
+        self.neglect.take_if(|it| it.is_over(bus)).map_or(Ok(()), |it| it.finish(hosts, bus))
+    }
+
+    fn take_attended_turn(&mut self, hosts: &mut [Host], bus: &mut Bus) {
         while let Some(at) = self.repairs.iter().position(|(due, _)| *due <= bus.now) {
             let (_, repair) = self.repairs.remove(at);
             self.repair(repair, hosts, bus);
@@ -141,7 +158,9 @@ impl Scenario {
         let is_quiet = is_over && is_whole(hosts, bus);
         self.is_disturbed &= !is_quiet || self.typo.is_some();
         let master = hosts.iter().position(|it| it.daemon.as_ref().is_some_and(Daemon::has_lease));
-        if bus.elapsed() > STORM {
+        if bus.elapsed() > STORM && is_quiet && self.is_neglect_due {
+            self.begin_neglect(hosts, bus);
+        } else if bus.elapsed() > STORM {
             self.is_over = is_quiet;
         } else if self.plan.loses_leases && bus.draw.one_in(7) {
             let node = master.filter(|_| bus.draw.percent(60));
@@ -149,6 +168,23 @@ impl Scenario {
         } else if let Some(master) = master.filter(|_| is_quiet && bus.draw.one_in(2)) {
             self.last_fault = bus.now;
             self.operate(master, hosts, bus);
+        }
+    }
+
+    /// Waits for the last typo and the last job, and in half of the seeds until mastership is not on
+    /// the preferred node.
+    fn begin_neglect(&mut self, hosts: &mut [Host], bus: &mut Bus) {
+        let master = hosts.iter().position(|it| it.daemon.as_ref().is_some_and(Daemon::has_lease));
+        let has_job = hosts.iter().any(|it| it.daemon.as_ref().is_some_and(Daemon::has_job));
+        self.is_disturbed = true;
+        if let Some(master) =
+            master.filter(|it| self.typo.is_some() || *it == 0 && bus.draw.one_in(2))
+        {
+            transfer(&mut hosts[master], (master + 1) % NODES, bus);
+            self.repair_in(self.plan.stop_takes + TURN, Repair::Heartbeats, bus);
+        } else if !has_job {
+            self.neglect = Some(Neglect::begin(hosts, &self.plan, bus));
+            self.is_neglect_due = false;
         }
     }
 
@@ -179,10 +215,13 @@ impl Scenario {
                     was_disturbed || self.plan.settings.failback != Failback::Never && master != 0;
                 self.restart(choice, node, hosts, bus);
             }
-            10 => {
-                hosts[node].runner_files.unhealthy = Some(bus.draw.pick(&["disk", "web"]));
-                hosts[node].runner.iter_mut().for_each(|it| it.is_due = true);
-                self.repair_in(lasting, Repair::Health(node), bus);
+            10 | 13 => {
+                let defect = Defect::draw(bus);
+                let everywhere = bus.draw.one_in(3);
+                for host in hosts.iter_mut().filter(|it| everywhere || it.index == node) {
+                    host.set_defect(Some(defect), bus);
+                    self.repair_in(lasting, Repair::Defect(host.index), bus);
+                }
             }
             11 => {
                 hosts[master].steps.resources.is_busy = true;
@@ -198,10 +237,6 @@ impl Scenario {
                 self.typo = Some((master, bus.draw.one_in(2)));
                 edit(&mut hosts[master], vec![script("attach", TYPO)], bus);
                 self.repair_in(self.plan.stop_takes + TURN, Repair::Busy(master), bus);
-            }
-            13 if self.plan.has_address => {
-                hosts[master].steps.resources.has_route = false;
-                hosts[master].runner.iter_mut().for_each(|it| it.lose_address("disk"));
             }
             14 => {
                 bus.count("a stray unit");
@@ -284,10 +319,7 @@ impl Scenario {
     fn repair(&mut self, repair: Repair, hosts: &mut [Host], bus: &mut Bus) {
         bus.trace(0, format_args!("repair {repair:?}"));
         match repair {
-            Repair::Health(node) => {
-                hosts[node].runner_files.unhealthy = None;
-                hosts[node].runner.iter_mut().for_each(|it| it.is_due = true);
-            }
+            Repair::Defect(node) => hosts[node].set_defect(None, bus),
             Repair::Sick(node) => set_sick(&mut hosts[node], false, bus),
             Repair::Busy(node) => hosts[node].steps.resources.is_busy = false,
             Repair::Network(node) => {
@@ -346,9 +378,10 @@ impl Scenario {
         self.repair_in(TURN, Repair::Maintenance, bus);
     }
 
-    /// Does what `quorate status` asks for, and nothing else: corrects a `stop` that has failed,
-    /// and confirms nodes that are switched off or were cleaned up by hand.
+    /// Does what `quorate status` asks for, and nothing else: tries what was repaired, corrects a
+    /// `stop` that has failed, and confirms nodes that are switched off or were cleaned up by hand.
     fn follow_advice(&mut self, hosts: &mut [Host], bus: &mut Bus) {
+        hosts.iter_mut().for_each(|it| it.prove_repairs(bus));
         if let Some((node, replaces)) =
             self.typo.filter(|it| hosts[it.0].steps.resources.has_seen_typo)
         {

@@ -63,8 +63,7 @@ struct Supervisor {
 #[derive(Default)]
 pub(super) struct Resources {
     held: [bool; 3],
-    /// The step of the disk also adds a route, which the kernel removes with the address.
-    pub(super) has_route: bool,
+    pub(super) fails_to_start: Option<Resource>,
     /// While this is set, the disk cannot be released.
     pub(super) is_busy: bool,
     /// Whether a `stop` with a typo has run.
@@ -189,7 +188,7 @@ impl Steps {
     }
 
     pub(super) fn lose_power(&mut self) {
-        (self.resources.held, self.resources.has_route) = ([false; 3], false);
+        self.resources.held = [false; 3];
     }
 }
 
@@ -209,7 +208,6 @@ impl Supervisor {
                 (self.progress.has_begun, self.progress.needs_stop) =
                     (true, self.applied.step.has_stop());
                 on.held[resource as usize] = true;
-                on.has_route |= resource == Resource::Disk;
                 on.starts.push(self.applied.clone());
                 Stage::Starting(now.after(QUICK))
             }
@@ -219,6 +217,10 @@ impl Supervisor {
             (Stage::Starting(_) | Stage::Started | Stage::Stopping(_), Some(kill)) => {
                 self.progress.failure = Some(failure(FailureCause::Other));
                 Stage::Forcing(stopped, kill)
+            }
+            (Stage::Starting(end), None) if end <= now && on.fails_to_start == Some(resource) => {
+                self.progress.failure = Some(failure(FailureCause::Other));
+                Stage::Stopping(now.after(QUICK))
             }
             (Stage::Starting(end), None) if end <= now => Stage::Started,
             (Stage::Started, None) if self.wants_stop => Stage::Stopping(stopped),

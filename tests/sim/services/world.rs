@@ -151,22 +151,22 @@ impl World {
     pub(super) fn run(&mut self) -> Result<(), String> {
         let mut spins = 0;
         while !self.scenario.is_over() {
-            let before = self.bus.now;
+            let (before, mut verdict) = (self.bus.now, Ok(()));
             if let Some((at, (node, event))) = self.bus.queue.take_until(self.scenario.next_turn) {
                 self.bus.now = at;
                 self.happen(node, event);
             } else {
                 self.bus.now = self.scenario.next_turn;
-                self.scenario.take_turn(&mut self.hosts, &mut self.bus);
+                verdict = self.scenario.take_turn(&mut self.hosts, &mut self.bus);
                 self.hosts.iter_mut().for_each(|host| host.settle(&mut self.bus));
             }
             spins = if self.bus.now == before { spins + 1 } else { 0 };
-            let verdict = if spins > EVENTS_PER_INSTANT_MAX {
-                Err("time does not go on".to_owned())
-            } else {
-                self.oracles.check(&mut self.hosts, &self.scenario, &mut self.bus)
-            };
+            if spins > EVENTS_PER_INSTANT_MAX {
+                verdict = Err("time does not go on".to_owned());
+            }
+            self.scenario.neglect.iter_mut().for_each(|it| it.watch(&self.hosts, &self.bus));
             verdict
+                .and_then(|()| self.oracles.check(&mut self.hosts, &self.scenario, &mut self.bus))
                 .map_err(|why| format!("at {:.3} s: {why}", self.bus.elapsed().as_secs_f64()))?;
         }
         Ok(())

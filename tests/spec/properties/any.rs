@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_config::wire::codec::hash_of;
 use quorate_protocol::durable::{Byline, Document, Durable};
 use quorate_protocol::edit::{Edit, EditOutcome, EditReply, Rejection};
-use quorate_protocol::fitness::Unfitness;
+use quorate_protocol::fitness::{Doubt, Unfitness};
 use quorate_protocol::membership::{ChangeRefusal, Unheard};
 use quorate_protocol::message::{
     Append, AppendAck, Echo, Fetch, Handover, HandoverRefusal, HandoverReply, Heartbeat,
@@ -13,7 +13,8 @@ use quorate_protocol::message::{
     VoteReply, VoteRequest,
 };
 use quorate_protocol::outlook::{
-    ExitRule, MasterPosition, MovedByHand, Outlook, PendingFailback, SampleReport, SampleState,
+    ExitRule, MasterPosition, MovedByHand, Outlook, PendingFailback, RepairMoves, SampleReport,
+    SampleState,
 };
 use quorate_protocol::types::{Hash, Moment, NodeId, Nonce, Position, Rng, StorageId, Term};
 use quorate_protocol::undo::{UndoReport, UndoState};
@@ -252,6 +253,8 @@ impl<'a> Any<'a> {
                 2 => Some(Unfitness::Leaving),
                 _ => None,
             },
+            doubt: self.is_so().then_some(Doubt::Outdated),
+            repairs: self.is_so().then(|| RepairMoves { term: Term(self.number()), count: 3 }),
             failed_runs: self.maybe_name().iter().map(|name| name.as_str().into()).collect(),
         }
     }

@@ -1,4 +1,4 @@
-//! Why a node is unfit decides where mastership goes, and how the master stops (R175 to R178, R180).
+//! Why a node is unfit decides where mastership goes, and how the master stops (R175, R176, R178, R180).
 
 use core::time::Duration;
 
@@ -12,20 +12,26 @@ use crate::sim::configs::{Customs, name};
 use crate::timing::Timing;
 
 const SECOND: Duration = Duration::from_secs(1);
-const MINUTE: Duration = Duration::from_secs(60);
 
 /// A node with the services `cache`, `mail` and `web`, of which these fail their `health`.
-fn failing(names: &[&str]) -> Fitness {
+pub(super) fn failing(names: &[&str]) -> Fitness {
     let services = names.iter().map(|name| (*name).into()).collect();
     let all = ["cache", "mail", "web"].map(|name| (name.into(), ServiceFitness::default()));
     let unfitness = (!names.is_empty()).then_some(Unfitness::Failing { services });
     Fitness { unfitness, services: all.into(), freshness: None }
 }
 
-/// The same node after `cache` has crashed on it.
-fn crashed() -> Fitness {
+/// The same node as a follower, after `cache` has crashed on it.
+pub(super) fn has_crashed() -> Fitness {
     let mut fitness = failing(&["cache"]);
     fitness.services.get_mut("cache").unwrap().has_failed_run = true;
+    fitness
+}
+
+/// The same node as a master on which `cache` is down.
+pub(super) fn crashed() -> Fitness {
+    let mut fitness = has_crashed();
+    fitness.services.get_mut("cache").unwrap().is_down = true;
     fitness
 }
 
@@ -40,14 +46,14 @@ fn settled() -> TestCluster {
 }
 
 /// The followers report first, so that the master judges by all three.
-fn report(cluster: &mut TestCluster, [a, b, c]: [Fitness; 3]) {
+pub(super) fn report(cluster: &mut TestCluster, [a, b, c]: [Fitness; 3]) {
     cluster.report_fitness(B, b);
     cluster.report_fitness(C, c);
     cluster.run_for(SECOND * 2);
     cluster.report_fitness(A, a);
 }
 
-fn transfer(to: usize) -> ClientRequest {
+pub(super) fn transfer(to: usize) -> ClientRequest {
     ClientRequest::Transfer { to: Some(name(to)) }
 }
 
@@ -130,69 +136,6 @@ fn a_master_that_shuts_down_prefers_a_starting_node_to_a_leaving_one() {
     report(&mut cluster, [failing(&[]), unfit(Unfitness::Leaving), unfit(Unfitness::Starting)]);
     cluster.leave(A);
     cluster.await_master(C);
-}
-
-/// `cache` crashes on each master in turn, and the unfit periods of `a` and `b` end.
-fn crash_on_every_node(cluster: &mut TestCluster) {
-    report(cluster, [failing(&[]), failing(&[]), failing(&[])]);
-    for node in [A, B, C] {
-        cluster.await_master(node);
-        cluster.report_fitness(node, crashed());
-    }
-    cluster.run_for(SECOND * 5);
-    cluster.report_fitness(A, failing(&[]));
-    cluster.report_fitness(B, failing(&[]));
-}
-
-pub(crate) fn crash_a_service_wherever_it_starts(mut cluster: TestCluster) {
-    crash_on_every_node(&mut cluster);
-    cluster.run_for(SECOND * 5);
-    assert!(
-        cluster.acting() == Some(C),
-        "P8 a service that crashes everywhere moves once per node"
-    );
-}
-
-/// R177
-#[test]
-fn a_service_that_crashes_wherever_it_starts_is_tried_once_on_each_node() {
-    let mut cluster = TestCluster::timed(3, Timing::DEFAULT);
-    cluster.run_for(SECOND * 10);
-    crash_on_every_node(&mut cluster);
-    cluster.assert_only_acting(C, MINUTE * 32);
-    assert!(matches!(cluster.ask(C, transfer(A)), ClientReply::HandedOver { .. }));
-}
-
-/// R177
-#[test]
-fn a_node_with_a_changed_definition_gets_another_attempt() {
-    let mut cluster = settled();
-    crash_on_every_node(&mut cluster);
-    let mut changed = failing(&[]);
-    changed.services.get_mut("cache").unwrap().digest = Some("corrected".into());
-    cluster.report_fitness(B, changed);
-    cluster.await_master(B);
-}
-
-/// R177
-#[test]
-fn a_node_on_which_a_service_has_crashed_takes_over_from_one_that_cannot_start_it() {
-    let mut cluster = settled();
-    crash_on_every_node(&mut cluster);
-    cluster.report_fitness(C, failing(&["cache"]));
-    cluster.await_master(A);
-}
-
-/// R177
-#[test]
-fn a_failed_run_is_forgotten_once_the_service_has_worked_for_half_an_hour() {
-    let mut cluster = TestCluster::timed(3, Timing::DEFAULT);
-    cluster.run_for(SECOND * 10);
-    crash_on_every_node(&mut cluster);
-    cluster.report_fitness(C, failing(&[]));
-    cluster.run_for(MINUTE * 31);
-    cluster.report_fitness(C, crashed());
-    cluster.await_master(A);
 }
 
 /// Stopping takes 12 s. The master becomes unfit, and its daemon is told to stop 3 s later.

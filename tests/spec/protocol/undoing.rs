@@ -6,9 +6,8 @@ use super::holders::not_undone;
 use super::test_cluster::{A, B, C, TestCluster};
 use crate::effects::{ClientReply, ClientRequest, Input, StepDownReason};
 use crate::holders::HolderRecord;
-use crate::membership::Failback;
 use crate::message::HandoverRefusal;
-use crate::sim::configs::{attach, name};
+use crate::sim::configs::{Customs, attach, name};
 use crate::sim::guard::Hooks;
 use crate::undo::{ReleasedTerm, UndoState};
 
@@ -134,13 +133,13 @@ fn a_transfer_to_any_node_goes_to_another_if_the_first_choice_dies_during_the_st
 
 /// R85
 #[test]
-fn a_failback_that_is_called_off_is_tried_again_after_one_minute_and_then_after_two() {
-    let mut stage = TestCluster::of(3, Failback::After(SECOND * 5));
-    stage.await_master(A);
+fn a_standby_that_is_called_off_is_tried_again_after_one_minute_and_then_after_two() {
+    let mut stage = TestCluster::led_by_a(3);
     stage.run_for(SECOND);
     stage.ask(A, transfer_to_b());
     stage.set_hooks(FAILING);
     let first = stage.term(B).0;
+    stage.edit_customs(B, Customs { standby: 1 << B, ..Customs::PLAIN });
     for (seconds, attempts) in [(55, 1), (20, 2), (100, 2), (20, 3)] {
         stage.run_for(SECOND * seconds);
         assert_eq!((stage.holders(), stage.term(B).0), (vec![B], first + attempts));

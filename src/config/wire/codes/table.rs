@@ -730,7 +730,8 @@ codes! {
             "Start the service quorate-services, or read its log.";
         StartFailed = "start-failed":
             "A service failed when a node last ran it, and has not worked there since.",
-            "Repair it, then reload the daemon on that node, or transfer mastership to it.";
+            "Repair it, then transfer mastership to that node, or run quorate service test --steps \
+             there.";
         TargetsDown = "targets-down":
             "Checks are down, or other incidents are open.",
             "See quorate incidents.";

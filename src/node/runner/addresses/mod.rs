@@ -167,7 +167,6 @@ pub(super) struct Addresses {
     saved_routes: BTreeMap<u32, Vec<SavedRoute>>,
     /// The interfaces for which `promote_secondaries` may have been set.
     promoting: BTreeSet<u32>,
-    losses: BTreeMap<String, u64>,
 }
 
 impl Addresses {
@@ -189,7 +188,6 @@ impl Addresses {
             routes: Vec::new(),
             saved_routes: BTreeMap::new(),
             promoting: BTreeSet::new(),
-            losses: BTreeMap::new(),
         })
     }
 
@@ -322,13 +320,6 @@ impl Addresses {
     pub(super) fn are_settled(&self, name: &str) -> bool {
         self.of(name).all(|entry| entry.is_present() || self.obstacle_of(entry).is_some())
             && self.are_routes_settled(name)
-    }
-
-    /// How often an address of the service `name` was added after its steps may have started: it
-    /// had gone, or could not be added at first. What a step builds on an address goes with it
-    /// (R155).
-    pub(super) fn losses(&self, name: &str) -> u64 {
-        self.losses.get(name).copied().unwrap_or(0)
     }
 
     /// The first address of the service `name` with its interface, or why it cannot be added.
@@ -655,7 +646,6 @@ impl Addresses {
         entry.error = None;
         if std::mem::take(&mut entry.is_lost) || is_new && was_held {
             log::warn!("service {}: {ip} was missing, and has been added", entry.service);
-            *self.losses.entry(entry.service.clone()).or_default() += 1;
         }
         match &mut entry.held {
             Some(held) if !is_new => held.expires = expires,

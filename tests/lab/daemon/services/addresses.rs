@@ -152,6 +152,19 @@ fn a_deleted_address_comes_back_and_a_changed_one_goes() {
     assert!(!scene.has(holder, "10.99.0.100"));
 }
 
+/// R155
+#[test]
+fn an_address_that_is_added_again_restarts_no_step() {
+    let text = "address: 10.99.0.100\nrun: {command: [STEP, a, stay]}\n";
+    let Some((scene, holder)) = AddressCluster::start(text) else { return };
+    assert_eq!(scene.services.take_steps(holder, 1).len(), 1);
+    scene.run(holder, "ip address del 10.99.0.100/32 dev wire");
+    let node = scene.services.node(holder);
+    eventually("it is back", || node.log().contains("was missing").then_some(()));
+    node.ask(&["service", "stop", "web"]).printed();
+    assert_eq!(scene.services.take_steps(holder, 1), ["A a term"]);
+}
+
 #[test]
 fn a_node_without_a_carrier_is_unfit_until_that_returns() {
     let Some((scene, holder)) = AddressCluster::start(BOTH) else { return };

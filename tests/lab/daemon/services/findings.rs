@@ -10,7 +10,7 @@ use crate::support::shop::Shop;
 
 /// R192, M25
 #[test]
-fn a_start_that_has_failed_on_a_node_counts_until_a_reload_and_is_one_incident() {
+fn a_start_that_has_failed_on_a_node_counts_until_it_works_there_and_is_one_incident() {
     let mut scene = ServiceCluster::new();
     let master = scene.start("run: {start: [STEP, a], stop: [STEP, a]}\n");
     let (broken, third) = ((master + 1) % 3, (master + 2) % 3);
@@ -23,7 +23,7 @@ fn a_start_that_has_failed_on_a_node_counts_until_a_reload_and_is_one_incident()
     assert!(web.nodes.iter().all(|it| it.ready == (it.node != name)), "{web:?}");
     shop.await_message("finding start-failed of web", "down");
     fs::remove_file(scene.file(&format!("fail-{name}-a-start"))).unwrap();
-    scene.node(broken).signal(Signal::HUP);
+    scene.cluster.hand_to(&name);
     await_all_is_well(scene.node(third));
     shop.await_message("finding start-failed of web", "up");
 }

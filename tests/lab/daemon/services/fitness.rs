@@ -5,11 +5,11 @@ use std::io::{self, Write};
 use std::net::TcpStream;
 
 use quorate_config::wire::codes::Code;
+use quorate_config::wire::control::StatusReport;
 use quorate_config::wire::services::{ServiceReport, ServiceState};
 use rustix::process::{Signal, kill_process};
 
 use super::ServiceCluster;
-use crate::support::cluster::Cluster;
 use crate::support::command::Running;
 use crate::support::polling::eventually;
 
@@ -120,25 +120,37 @@ fn a_service_moves_past_one_that_fails_everywhere_and_a_slow_third_is_not_killed
     scene.outlast_a_fault(old);
 }
 
-/// R177
+/// R41, R177
 #[test]
-fn a_node_on_which_a_service_has_crashed_gets_no_second_attempt_while_it_crashes_on_the_master() {
-    let timing = "{heartbeat: 250ms, dead_after: 3s, stop: 500ms}";
-    let mut scene = ServiceCluster::of(Cluster::timed(3, timing));
-    let first =
-        scene.start("interface: lo\ngrace: 1s\ncheck: {command: [STEP, a], every: 1s, fails: 1}\n");
-    (0..3).for_each(|index| scene.order(&format!("fail-{}-a-check", scene.name(index))));
-    let has_failed_on_all = |it: &ServiceReport| it.nodes.iter().all(|it| it.obstacle.is_some());
-    let last = scene.until(first, "web has failed on every node", has_failed_on_all).node;
-    // That ends the unfit periods of all nodes, as a minute would.
-    scene.node(first).ask(&["service", "stop", "web"]).printed();
-    let is_fit = |index| scene.status(index).is_some_and(|it| it.objections.is_empty());
-    eventually("every node is fit", || (0..3).all(is_fit).then_some(()));
-    let term = scene.status(first).unwrap().term;
-    scene.node(first).ask(&["service", "start", "web"]);
-    scene.until(first, "web fails again", |it| it.state == ServiceState::Failed);
-    scene.cluster.outlives(scene.name(first), scene.status(first).unwrap().uptime_ms + 8_000);
-    assert_eq!(scene.status(first).unwrap().term, term, "web was on {last:?}");
+fn a_failed_run_outlasts_a_reload_and_a_restart_and_a_transfer_tries_it_again() {
+    let mut scene = ServiceCluster::new();
+    scene.start(WEB);
+    let (broken, other) = (scene.name(0).to_owned(), scene.name(1).to_owned());
+    scene.cluster.hand_to(&other);
+    scene.order(&format!("fail-{broken}-a-start"));
+    let text = scene.node(1).ask(&["show"]).printed();
+    let lines = text.lines().filter(|it| !it.starts_with("election:"));
+    let text = lines.chain(["election: {failback: 0}"]).collect::<Vec<_>>().join("\n");
+    fs::write(scene.file("next.yaml"), text).unwrap();
+    scene.node(1).ask(&["apply", scene.file("next.yaml").to_str().unwrap()]).printed();
+    let has_failed = |it: &StatusReport| it.findings.iter().any(|it| it.is(Code::StartFailed));
+    eventually("the failback has failed", || scene.status(2).filter(has_failed));
+    let runs = |it: &ServiceReport| it.state == ServiceState::Running;
+    let master = scene.until(2, "web runs again", runs).node;
+
+    scene.node(0).signal(Signal::HUP);
+    scene.kill_everything(0);
+    scene.cluster.node(&broken).start();
+    let known = eventually("the new runner has reported", || scene.status(0).filter(has_failed));
+    // Beyond the quiet period, and beyond the doubled delay of a failback.
+    scene.cluster.outlives(&broken, known.uptime_ms + 15_000);
+    let status = scene.status(2).unwrap();
+    assert!(has_failed(&status) && status.ranking.failback.is_none(), "{status:?}");
+    assert_eq!((status.term, &status.services[0].node), (known.term, &master));
+
+    fs::remove_file(scene.file(&format!("fail-{broken}-a-start"))).unwrap();
+    scene.node(2).ask(&["transfer", &broken]).printed();
+    assert_eq!(scene.await_ready(), 0);
 }
 
 /// R181

@@ -1,0 +1,247 @@
+//! Services that fail by themselves, and the oracle of outages that quorate causes.
+//!
+//! In a *neglect*, a defect lasts for minutes, and nobody repairs it or asks for a move. The oracle
+//! knows the defects, and counts the seconds of outage that they do not explain. It knows nothing of
+//! fitness, waits or failbacks.
+
+use core::time::Duration;
+
+use super::daemon::Daemon;
+use super::host::{Afterwards, Host, Process};
+use super::oracles::HANDOVER_MAX;
+use super::scenario::Plan;
+use super::steps::Resource;
+use super::world::{Bus, NODES, seconds};
+use crate::runner::effects::Input as RunnerInput;
+use crate::sim::clock::TrueTime;
+use crate::types::Term;
+
+const NEGLECT: Duration = seconds(420);
+/// Waits that double allow this many moves in that time, there and back.
+const DOUBLING_MOVES_MAX: usize = 12;
+const SERVICES: [&str; 2] = ["disk", "web"];
+
+/// What is wrong with one service on one machine.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct Defect {
+    pub(super) service: &'static str,
+    pub(super) kind: DefectKind,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum DefectKind {
+    Start,
+    Check,
+    /// It starts, and goes down a moment later.
+    Crash,
+    Stop,
+    Health,
+    /// The service works, but its `health` fails while it has the traffic.
+    HealthAsMaster,
+}
+
+impl Defect {
+    pub(super) fn draw(bus: &mut Bus) -> Self {
+        use DefectKind::{Check, Crash, Health, HealthAsMaster, Start, Stop};
+        let kind = bus.draw.pick(&[Start, Check, Crash, Stop, Health, HealthAsMaster]);
+        let service = match kind {
+            Stop => "disk",
+            Crash => "web",
+            Start | Check | Health | HealthAsMaster => bus.draw.pick(&SERVICES),
+        };
+        Self { service, kind }
+    }
+
+    /// Whether `service` is of no use on a machine with this defect.
+    fn breaks(self, service: &str) -> bool {
+        self.service == service
+            && matches!(self.kind, DefectKind::Start | DefectKind::Check | DefectKind::Crash)
+    }
+}
+
+impl Host {
+    pub(super) fn set_defect(&mut self, defect: Option<Defect>, bus: &Bus) {
+        bus.trace(self.index, format_args!("has the defect {defect:?}"));
+        let of_kind = |defect: Option<Defect>, kind| defect.filter(|it| it.kind == kind);
+        let old = std::mem::replace(&mut self.runner_files.defect, defect);
+        let resources = &mut self.steps.resources;
+        resources.fails_to_start =
+            of_kind(defect, DefectKind::Start).map(|it| resource_of(it.service));
+        if of_kind(old, DefectKind::Stop).or(of_kind(defect, DefectKind::Stop)).is_some() {
+            resources.is_busy = of_kind(defect, DefectKind::Stop).is_some();
+        }
+        self.runner.iter_mut().for_each(|it| it.is_due = true);
+        // A start can only fail once the service has gone down.
+        if let Some(resource) = resources.fails_to_start.filter(|it| *it != Resource::Disk) {
+            self.steps.set_by_hand(resource, false);
+        }
+    }
+
+    pub(super) fn crash_if_defective(&mut self) {
+        let crashes = self.runner_files.defect.is_some_and(|it| it.kind == DefectKind::Crash);
+        if crashes && self.steps.serves(Resource::Command) {
+            self.steps.set_by_hand(Resource::Command, false);
+        }
+    }
+
+    /// Runs the printed `quorate service test --steps` for each service that was repaired.
+    pub(super) fn prove_repairs(&mut self, bus: &mut Bus) {
+        let report = self.daemon.as_ref().and_then(Daemon::report);
+        let services = report.into_iter().flat_map(|it| &it.services);
+        let failed = services.filter(|(_, it)| it.has_failed_run);
+        let trials: Vec<_> =
+            failed.filter_map(|(name, it)| Some((name.clone(), it.digest.clone()?))).collect();
+        let Some(runner) = self.runner.as_mut().filter(|_| self.runner_files.defect.is_none())
+        else {
+            return;
+        };
+        for (name, digest) in trials {
+            bus.count("a trial after a repair");
+            runner.handle(RunnerInput::Proven { name, digest }, bus);
+        }
+    }
+
+    fn is_broken_for(&self, service: &str) -> bool {
+        self.runner_files.defect.is_some_and(|it| it.breaks(service))
+    }
+
+    fn runs(&self, service: &str) -> bool {
+        let fails = |it: Defect| it.service == service && it.kind == DefectKind::Check;
+        self.steps.serves(resource_of(service)) && !self.runner_files.defect.is_some_and(fails)
+    }
+}
+
+/// What the last step of `service` sets up.
+fn resource_of(service: &str) -> Resource {
+    if service == "disk" { Resource::Disk } else { Resource::Command }
+}
+
+/// A time in which defects last, and what the oracle has counted in it.
+#[derive(Debug)]
+pub(super) struct Neglect {
+    end: TrueTime,
+    has_failing_stop: bool,
+    /// How many moves the defects explain, and the outage that each explains.
+    moves_max: usize,
+    move_takes: Duration,
+    /// The master of each term so far, and when the last one began.
+    masters: Vec<(Term, usize)>,
+    changed_at: TrueTime,
+    /// For each service: since when it is down although nothing is wrong with it on its master.
+    down_since: [Option<TrueTime>; 2],
+    unexplained: Duration,
+    seen_at: TrueTime,
+}
+
+impl Neglect {
+    /// Gives a defect to one machine or to all, or different defects to two.
+    pub(super) fn begin(hosts: &mut [Host], plan: &Plan, bus: &mut Bus) -> Self {
+        bus.count("a neglect");
+        let (first, node) = (Defect::draw(bus), bus.draw.index(NODES));
+        let mut defects = [None; NODES];
+        match bus.draw.below(4) {
+            0 => defects[0] = Some(first),
+            1 => defects[node] = Some(first),
+            2 => defects = [Some(first); NODES],
+            _ => {
+                (defects[node], defects[(node + 1) % NODES]) =
+                    (Some(first), Some(Defect::draw(bus)))
+            }
+        }
+        hosts.iter_mut().zip(defects).for_each(|(host, defect)| host.set_defect(defect, bus));
+        let all = || defects.iter().flatten();
+        let has = |kind| all().any(|it| it.kind == kind);
+        let has_failing_stop = has(DefectKind::Stop);
+        let is_elusive = has(DefectKind::HealthAsMaster);
+        // A move may meet a failed disk that is being stopped by force, and stop it once more.
+        let stops = if all().any(|it| it.breaks("disk")) { 2 } else { 1 };
+        Self {
+            end: bus.now.after(NEGLECT),
+            has_failing_stop,
+            // One failback, and one move away from each defect.
+            moves_max: if is_elusive { DOUBLING_MOVES_MAX } else { 1 + all().count() },
+            move_takes: plan.stop_takes * stops + HANDOVER_MAX,
+            masters: master_of(hosts).into_iter().collect(),
+            changed_at: bus.now,
+            down_since: [None; 2],
+            unexplained: Duration::ZERO,
+            seen_at: bus.now,
+        }
+    }
+
+    pub(super) fn is_over(&self, bus: &Bus) -> bool {
+        self.end <= bus.now
+    }
+
+    /// Does what repairs nothing: reloads, and restarts or reboots a follower.
+    pub(super) fn take_turn(&mut self, hosts: &mut [Host], bus: &mut Bus) {
+        let Some((_, master)) = master_of(hosts).filter(|_| bus.draw.one_in(15)) else { return };
+        let follower = (master + 1 + bus.draw.index(NODES - 1)) % NODES;
+        hosts[follower].runner.iter_mut().for_each(|it| it.handle(RunnerInput::Reload, bus));
+        // A follower that goes while it is being chosen would cause an outage of its own.
+        let is_calm = bus.now.since(self.changed_at) > seconds(60)
+            && self.end.since(bus.now.min(self.end)) > seconds(90)
+            && self.moves_max < DOUBLING_MOVES_MAX
+            && hosts[master].runner_files.defect.is_none()
+            && hosts.iter().all(|it| it.daemon.as_ref().is_some_and(|it| it.report().is_some()));
+        if is_calm && hosts[follower].runner_files.defect.is_some() {
+            let then = bus.draw.pick(&[Afterwards::Restart, Afterwards::Reboot]);
+            hosts[follower].shut_down(&[Process::Runner, Process::Daemon], then);
+            self.changed_at = bus.now;
+        }
+    }
+
+    /// Counts the outage since the last event.
+    pub(super) fn watch(&mut self, hosts: &[Host], bus: &Bus) {
+        let before = std::mem::replace(&mut self.seen_at, bus.now);
+        let is_unexplained = |since: &TrueTime| {
+            self.masters.len() > 1 + self.moves_max
+                || !self.has_failing_stop && bus.now.since(*since) > self.move_takes
+        };
+        if self.down_since.iter().flatten().any(is_unexplained) {
+            self.unexplained += bus.now.since(before);
+        }
+        if let Some(new) = master_of(hosts).filter(|it| self.masters.last() != Some(it)) {
+            self.masters.push(new);
+            self.changed_at = bus.now;
+        }
+        for (service, since) in SERVICES.iter().zip(&mut self.down_since) {
+            let is_down = !hosts.iter().any(|it| it.runs(service));
+            let is_counted = is_down && !is_own_fault(service, &self.masters, hosts);
+            *since = is_counted.then(|| since.unwrap_or(bus.now));
+        }
+    }
+
+    /// Judges the whole time, and repairs the defects.
+    pub(super) fn finish(self, hosts: &mut [Host], bus: &Bus) -> Result<(), String> {
+        if !self.unexplained.is_zero() {
+            let (seconds, moves) = (self.unexplained.as_secs_f64(), self.masters.len() - 1);
+            return Err(format!(
+                "never the cause: no fault explains {seconds:.2} s of outage in {moves} moves"
+            ));
+        }
+        let has_sound_node = hosts.iter().any(|it| it.runner_files.defect.is_none());
+        let is_on_broken_node = master_of(hosts).is_some_and(|(_, master)| {
+            SERVICES.iter().any(|it| hosts[master].is_broken_for(it) && !hosts[master].runs(it))
+        });
+        if has_sound_node && is_on_broken_node {
+            return Err("never stuck: a service stays down beside a node without a defect".into());
+        }
+        hosts.iter_mut().for_each(|it| it.set_defect(None, bus));
+        Ok(())
+    }
+}
+
+/// Whether `service` is broken on the last of `masters`, and either nobody could know that, or the
+/// service did not work on the master before either.
+fn is_own_fault(service: &str, masters: &[(Term, usize)], hosts: &[Host]) -> bool {
+    let Some(((_, master), earlier)) = masters.split_last() else { return false };
+    let is_broken = |node: &usize| hosts[*node].is_broken_for(service);
+    is_broken(master)
+        && (earlier.iter().all(|(_, it)| it != master)
+            || earlier.last().is_some_and(|(_, it)| is_broken(it)))
+}
+
+fn master_of(hosts: &[Host]) -> Option<(Term, usize)> {
+    hosts.iter().find_map(|it| Some((it.daemon.as_ref()?.acting_term()?, it.index)))
+}

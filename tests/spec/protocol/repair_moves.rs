@@ -1,0 +1,133 @@
+//! Automatic moves that do not help become rarer and rarer (R41, R200).
+
+use core::time::Duration;
+
+use super::fitness::{crashed, failing, transfer};
+use super::test_cluster::{A, B, C, TestCluster};
+use crate::effects::{ClientRequest, StepDownReason};
+use crate::membership::Failback;
+use crate::timing::Timing;
+
+const SECOND: Duration = Duration::from_secs(1);
+const MINUTE: Duration = Duration::from_secs(60);
+
+/// Runs for `span`, and calls `each_tick` with the master and the time for which it has led. Returns
+/// the length of each mastership that has ended.
+fn masterships(
+    cluster: &mut TestCluster,
+    span: Duration,
+    each_tick: impl Fn(&mut TestCluster, usize, Duration),
+) -> Vec<Duration> {
+    let (end, mut lengths) = (cluster.now() + span, Vec::new());
+    let (mut master, mut since) = (cluster.acting().unwrap(), cluster.now());
+    while cluster.now() < end {
+        each_tick(cluster, master, cluster.now() - since);
+        cluster.run_for(SECOND / 4);
+        if let Some(next) = cluster.acting().filter(|it| *it != master) {
+            lengths.push(cluster.now() - since);
+            (master, since) = (next, cluster.now());
+        }
+    }
+    lengths
+}
+
+/// `health` fails on the node that has the traffic.
+fn overload(cluster: &mut TestCluster, master: usize, _: Duration) {
+    for node in [A, B, C] {
+        cluster.report_fitness(node, failing(if node == master { &["web"] } else { &[] }));
+    }
+}
+
+fn keep_growing(lengths: &[Duration]) -> bool {
+    lengths.len() > 4 && lengths[1..].windows(2).all(|it| it[1] > it[0] * 3 / 2)
+}
+
+pub(crate) fn sicken_every_master(mut cluster: TestCluster) {
+    let lengths = masterships(&mut cluster, MINUTE * 3, overload);
+    assert!(keep_growing(&lengths), "P8 each move that does not help lengthens the wait");
+}
+
+/// R200
+#[test]
+fn each_move_for_a_probe_that_fails_on_every_master_doubles_the_wait() {
+    sicken_every_master(TestCluster::led_by_a(3));
+}
+
+/// R200
+#[test]
+fn a_failback_does_not_shorten_that_wait() {
+    let mut cluster = TestCluster::of(3, Failback::After(Duration::ZERO));
+    cluster.await_master(A);
+    sicken_every_master(cluster);
+}
+
+/// R200
+#[test]
+fn each_move_for_a_program_that_fails_on_every_master_doubles_the_wait() {
+    let lengths = masterships(&mut TestCluster::led_by_a(3), MINUTE * 3, |cluster, master, _| {
+        let reason = StepDownReason::ProgramFailed;
+        cluster.client_request(master, ClientRequest::StepDown { hold_off: SECOND, reason });
+    });
+    assert!(keep_growing(&lengths), "{lengths:?}");
+}
+
+/// The wait has grown beyond a minute. Returns the master, which has just begun.
+fn after_many_moves() -> (TestCluster, usize) {
+    let mut cluster = TestCluster::led_by_a(3);
+    masterships(&mut cluster, MINUTE * 3, overload);
+    let mut master = cluster.acting().unwrap();
+    while cluster.acting().is_none_or(|it| it == master) {
+        cluster.run_for(SECOND);
+    }
+    master = cluster.acting().unwrap();
+    [A, B, C].into_iter().for_each(|node| cluster.report_fitness(node, failing(&[])));
+    (cluster, master)
+}
+
+fn assert_prompt_moves(cluster: &mut TestCluster) {
+    let lengths = masterships(cluster, Timing::LAN.dead_after() * 8, overload);
+    assert!(lengths.len() >= 2, "{lengths:?}");
+}
+
+/// R200
+#[test]
+fn the_wait_is_short_again_once_a_master_has_been_fit_for_ten_minutes() {
+    let (mut cluster, _) = after_many_moves();
+    cluster.run_for(MINUTE * 10 + SECOND);
+    assert_prompt_moves(&mut cluster);
+}
+
+/// R200
+#[test]
+fn the_wait_is_short_again_after_a_transfer() {
+    let (mut cluster, master) = after_many_moves();
+    cluster.run_for(SECOND);
+    cluster.ask(master, transfer((master + 1) % 3));
+    assert_prompt_moves(&mut cluster);
+}
+
+/// R200
+#[test]
+fn a_service_that_is_down_does_not_wait_for_a_node_on_which_it_has_never_failed() {
+    let (mut cluster, master) = after_many_moves();
+    cluster.report_fitness(master, crashed());
+    cluster.run_for(Timing::LAN.dead_after() * 3);
+    assert!(cluster.acting().is_some_and(|it| it != master));
+}
+
+pub(crate) fn fail_late_after_each_failback(mut cluster: TestCluster) {
+    cluster.run_for(SECOND);
+    cluster.edit(A, Failback::After(SECOND * 2));
+    let lengths = masterships(&mut cluster, MINUTE * 6, |cluster, master, led| {
+        cluster.set_health(A, master != A || led < SECOND * 10);
+    });
+    let waits: Vec<_> = lengths.into_iter().skip(1).step_by(2).collect();
+    assert!(keep_growing(&waits), "P8 each failback that does not help lengthens the delay");
+    assert!(waits.last() > Some(&(SECOND * 2 * 16 * 3 / 2)), "{waits:?}");
+}
+
+/// R41
+#[test]
+fn the_failback_delay_grows_without_a_limit_while_the_preferred_node_fails_after_each() {
+    fail_late_after_each_failback(TestCluster::led_by_a(3));
+}
