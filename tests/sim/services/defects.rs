@@ -153,13 +153,15 @@ impl Neglect {
         let has = |kind| all().any(|it| it.kind == kind);
         let has_failing_stop = has(DefectKind::Stop);
         let is_elusive = has(DefectKind::HealthAsMaster);
+        // One failback to each node that is preferred to the master, and one move away from each defect.
+        let failbacks = master_of(hosts).map_or(0, |(_, master)| master);
+        let repairs = all().filter(|it| it.kind != DefectKind::Stop).count();
         // A move may meet a failed disk that is being stopped by force, and stop it once more.
         let stops = if all().any(|it| it.breaks("disk")) { 2 } else { 1 };
         Self {
             end: bus.now.after(NEGLECT),
             has_failing_stop,
-            // One failback, and one move away from each defect.
-            moves_max: if is_elusive { DOUBLING_MOVES_MAX } else { 1 + all().count() },
+            moves_max: if is_elusive { DOUBLING_MOVES_MAX } else { failbacks + repairs },
             move_takes: plan.stop_takes * stops + HANDOVER_MAX,
             masters: master_of(hosts).into_iter().collect(),
             changed_at: bus.now,

@@ -180,7 +180,8 @@ impl Scenario {
         if let Some(master) =
             master.filter(|it| self.typo.is_some() || *it == 0 && bus.draw.one_in(2))
         {
-            transfer(&mut hosts[master], (master + 1) % NODES, bus);
+            let with_typo = self.typo.map(|(node, _)| node).filter(|it| *it != master);
+            transfer(&mut hosts[master], with_typo.unwrap_or((master + 1) % NODES), bus);
             self.repair_in(self.plan.stop_takes + TURN, Repair::Heartbeats, bus);
         } else if !has_job {
             self.neglect = Some(Neglect::begin(hosts, &self.plan, bus));

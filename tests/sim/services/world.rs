@@ -17,6 +17,8 @@ use crate::types::Moment;
 pub(super) const NODES: usize = 3;
 /// So many events of one instant are a process that spins.
 const EVENTS_PER_INSTANT_MAX: u32 = 10_000;
+/// Longer than the faults, a neglect and the recovery from both.
+const SEED_MAX: Duration = seconds(3600);
 
 pub(super) const fn millis(count: u64) -> Duration {
     Duration::from_millis(count)
@@ -163,6 +165,8 @@ impl World {
             spins = if self.bus.now == before { spins + 1 } else { 0 };
             if spins > EVENTS_PER_INSTANT_MAX {
                 verdict = Err("time does not go on".to_owned());
+            } else if self.bus.elapsed() > SEED_MAX {
+                verdict = Err("the scenario does not end".to_owned());
             }
             self.scenario.neglect.iter_mut().for_each(|it| it.watch(&self.hosts, &self.bus));
             verdict
