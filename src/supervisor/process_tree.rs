@@ -84,9 +84,9 @@ impl ProcessTree {
             || entry.parent == self.root && self.session == Some(entry.session)
     }
 
-    /// Kills all descendants of another process, which is stopped meanwhile.
-    pub fn kill_below(root: i32) {
-        Self { root, spared: Vec::new(), session: None }.kill();
+    /// Kills all descendants of other processes, which are stopped meanwhile.
+    pub fn kill_below(roots: &[i32]) {
+        kill_all(|| living_below(roots, |_| false));
     }
 
     /// Sends `signals` to all processes, one after the other, according to one reading of /proc.
@@ -100,8 +100,7 @@ impl ProcessTree {
 
     /// One round of killing everything. Repeated until `reap` finds nothing left.
     pub fn kill(&self) {
-        // A process that may not be killed shows in `reap`, and is reported then.
-        kill::stop_then_kill(|| self.find().into_iter().map(Descendant).collect()).ok();
+        kill_all(|| self.find());
     }
 
     /// Reaps dead processes, reports each change, and returns whether anything is left.
@@ -124,15 +123,26 @@ impl ProcessTree {
         if are_spared { Left::Nothing } else { Left::Something }
     }
 
-    /// All living descendants, according to one reading of /proc. Of those that /proc hides, only
-    /// our own children are found; when they are dead, theirs become ours.
     fn find(&self) -> Vec<Process> {
-        let Ok(mut seen) = Snapshot::take() else { return Vec::new() };
-        seen.add_hidden_children(self.root);
-        let mut found = seen.below(&[self.root], |one| self.spares(one));
-        found.retain(|process| !process.is_dead());
-        found
+        living_below(&[self.root], |one| self.spares(one))
     }
+}
+
+/// All living descendants of `roots`, according to one reading of /proc. Of those that /proc hides,
+/// only the children are found; when they are dead, theirs take their place.
+fn living_below(roots: &[i32], is_spared: impl Fn(&Process) -> bool) -> Vec<Process> {
+    let Ok(mut seen) = Snapshot::take() else { return Vec::new() };
+    for root in roots {
+        seen.add_hidden_children(*root);
+    }
+    let mut found = seen.below(roots, is_spared);
+    found.retain(|process| !process.is_dead());
+    found
+}
+
+fn kill_all(find: impl Fn() -> Vec<Process>) {
+    // A process that may not be killed shows in `reap`, and is reported then.
+    kill::stop_then_kill(|| find().into_iter().map(Descendant).collect()).ok();
 }
 
 /// The first few of `processes`, for a message. Starts no thread.

@@ -1,6 +1,7 @@
 //! The steps, addresses and probes of this machine: executes the orders of the state machine, and
 //! tells it what has become of them.
 
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::io;
 use std::os::fd::BorrowedFd;
@@ -13,7 +14,8 @@ use quorate_protocol::runner::effects::{
     Observations, ProbeState, RunId, ServiceObservation, ServiceOrder, StepOrder,
 };
 use quorate_protocol::types::Moment;
-use quorate_supervisor::process_tree::ProcessTree;
+use quorate_supervisor::hooks::handle::HookSupervisorHandle;
+use quorate_supervisor::process_tree::{Left, ProcessTree};
 
 use crate::runner::addresses::Addresses;
 use crate::runner::probes::{self, ProbeHost, ProbeThread};
@@ -23,6 +25,8 @@ pub(super) struct Host {
     pub(super) addresses: Addresses,
     pub(super) steps: StepHost,
     pub(super) probes: ProbeHost,
+    /// Set when a step gets its supervisor.
+    pub(super) has_new_supervisor: bool,
     runs: BTreeMap<RunId, StepRun>,
     services: BTreeMap<String, HostedService>,
 }
@@ -41,11 +45,12 @@ struct HostedService {
 impl Host {
     /// `directory` is for the lock files of steps.
     pub(super) fn open(directory: Option<PathBuf>, probes: ProbeHost) -> io::Result<Self> {
-        let orphans = ProcessTree::of_strangers()?;
+        let (orphans, launcher) = (ProcessTree::of_strangers()?, probes.launcher.clone());
         Ok(Self {
             addresses: Addresses::open()?,
-            steps: StepHost { directory, orphans, is_terminating: false },
+            steps: StepHost { directory, orphans, is_terminating: false, launcher },
             probes,
+            has_new_supervisor: false,
             runs: BTreeMap::new(),
             services: BTreeMap::new(),
         })
@@ -114,10 +119,10 @@ impl Host {
         for (id, order) in steps {
             match (order, self.runs.get_mut(&id)) {
                 (StepOrder::Start(step, limits), _) => {
-                    self.runs.insert(id, StepRun::start(step, limits, &self.steps));
+                    self.runs.insert(id, StepRun::start(step, limits, &self.steps, now));
                 }
                 (StepOrder::CleanUp(step), _) => {
-                    self.runs.insert(id, StepRun::clean_up(step, &self.steps));
+                    self.runs.insert(id, StepRun::clean_up(step, &self.steps, now));
                 }
                 (StepOrder::SetLimits(limits), Some(run)) => run.set_limits(limits),
                 (StepOrder::Stop, Some(run)) => run.stop(),
@@ -125,17 +130,39 @@ impl Host {
                 (StepOrder::SetLimits(_) | StepOrder::Stop | StepOrder::Abandon, None) => {}
             }
         }
-        self.runs.values_mut().for_each(|run| run.advance(now, &self.steps));
+        for run in self.runs.values_mut() {
+            self.has_new_supervisor |= run.await_supervisor(now);
+            run.advance(now, &self.steps);
+        }
+        self.sweep(now);
+        let configures = services.iter().any(|it| it.1 == ServiceOrder::ConfigureAddresses);
         services.into_iter().for_each(|(name, order)| self.execute_for(&name, order));
+        if configures {
+            self.addresses.place_all();
+        }
         self.services
             .retain(|_, it| it.service.is_some() || it.has_new_addresses || it.holds_addresses);
+    }
+
+    /// Kills what closing steps have left. A search of /proc is slow, so all steps share one (R240).
+    fn sweep(&mut self, now: Moment) {
+        let mut closing: Vec<_> = self.runs.values_mut().filter(|run| run.is_closing()).collect();
+        let abandoned: Vec<_> = closing.iter_mut().filter_map(|run| run.take_abandoned()).collect();
+        if !abandoned.is_empty() {
+            HookSupervisorHandle::kill_all(&abandoned);
+        }
+        let mut has_reaped = false;
+        closing.iter_mut().for_each(|run| has_reaped |= run.reap());
+        let orphans = if has_reaped { self.steps.orphans.clear() } else { Left::Something };
+        let names = LazyCell::new(|| self.steps.orphans.names());
+        closing.into_iter().for_each(|run| run.sweep(now, orphans, || names.clone()));
     }
 
     fn execute_for(&mut self, name: &str, order: ServiceOrder) {
         let Some(hosted) = self.services.get_mut(name) else { return };
         match order {
             ServiceOrder::ConfigureAddresses => {
-                self.addresses.configure(name, hosted.service.as_deref());
+                self.addresses.declare(name, hosted.service.as_deref());
                 hosted.has_new_addresses = false;
             }
             ServiceOrder::HoldAddresses => hosted.holds_addresses = true,

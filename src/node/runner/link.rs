@@ -2,6 +2,7 @@
 //! [`quorate_config::wire::services`] and [`quorate_config::wire::run_session`].
 
 use std::io;
+use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -17,6 +18,8 @@ use quorate_protocol::runner::lease::Limits;
 use quorate_protocol::types::Moment;
 use quorate_supervisor::handle::is_by_our_clocks;
 use quorate_system::clock;
+use rustix::event::{PollFd, PollFlags, poll};
+use rustix::time::Timespec;
 use serde::Serialize;
 
 use crate::events::logger::repeated;
@@ -34,14 +37,16 @@ pub(super) struct DaemonLink {
     /// Set from the loss of the connections until the state machine is told.
     is_lost: bool,
     lost_at: Moment,
+    /// What was last announced on `hold`.
+    announcement: Option<KeptRun>,
     pub(super) next_attempt: Option<Moment>,
 }
 
 impl DaemonLink {
     pub(super) fn new(socket: PathBuf) -> Self {
         let now = clock::now();
-        let (orders, hold) = (None, None);
-        Self { socket, orders, hold, is_lost: false, lost_at: now, next_attempt: Some(now) }
+        let (orders, hold, announcement, next_attempt) = (None, None, None, Some(now));
+        Self { socket, orders, hold, is_lost: false, lost_at: now, announcement, next_attempt }
     }
 
     /// Connects if it is time. The caller waits until the last lease is over: the next daemon takes
@@ -73,16 +78,24 @@ impl DaemonLink {
             DaemonOrder::Hold if self.orders.is_none() => {}
             DaemonOrder::Hold => {
                 match self.open(&Request::Hold { gathers: true, role: RunWhile::Master }) {
-                    Ok(stream) => self.hold = Some(stream),
+                    Ok(stream) => (self.hold, self.announcement) = (Some(stream), None),
                     Err(error) => self.disconnect(&error),
                 }
             }
             DaemonOrder::AnnounceGrace(grace) => {
                 let grace_ms = grace.map(milliseconds);
                 let kept = KeptRun { grace_ms, is_service_runner: true, ..KeptRun::default() };
-                self.send_on_hold(&Request::Kept(kept));
+                self.announcement = Some(kept);
+                self.announce();
             }
             DaemonOrder::Report(report) => self.send(&RunnerMessage::Report(report)),
+        }
+    }
+
+    /// Sends the announcement, which also makes the daemon look for new supervisors.
+    pub(super) fn announce(&mut self) {
+        if let Some(kept) = self.announcement.clone() {
+            self.send_on_hold(&Request::Kept(kept));
         }
     }
 
@@ -105,8 +118,11 @@ impl DaemonLink {
         None
     }
 
-    /// Reads one message about the lease.
+    /// Reads one message about the lease, if one has arrived.
     pub(super) fn receive_lease(&mut self) -> Option<Input> {
+        let mut hold = [PollFd::from_borrowed_fd(self.hold.as_ref()?.as_fd(), PollFlags::IN)];
+        // After a failure, mostly EINTR, the next round reads the message.
+        poll(&mut hold, Some(&Timespec::default())).ok().filter(|ready| *ready > 0)?;
         let limits = |span: SpanReport| Limits { until: span.until.into(), kill: span.kill.into() };
         match control_frame::read(self.hold.as_mut()?) {
             Ok(Response::Granted(grant)) if !is_by_our_clocks(&grant) => {

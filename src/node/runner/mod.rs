@@ -9,7 +9,8 @@
 //! ```
 //!
 //! [`quorate_protocol::runner`] makes every decision. One thread passes it what has happened, and executes
-//! what it returns.
+//! what it returns. That thread relays the lease, so it leaves all that can take long to others: files,
+//! probes, and the start of processes and threads.
 
 mod link;
 pub mod files;
@@ -17,6 +18,7 @@ pub mod record_file;
 mod examination;
 mod host;
 mod addresses;
+mod launcher;
 mod step;
 mod probes;
 pub mod helper;
@@ -45,7 +47,6 @@ use probes::{ProbeHost, ProbeThread, Sample};
 use quorate_config::settings::node::{self, LogFormat, NodeSettings};
 use quorate_config::settings::paths::Paths;
 use quorate_config::settings::service::{self as service_file, ServicePosition};
-use quorate_config::settings::service_probe::ProbeResources;
 use quorate_config::wire::environment;
 use quorate_config::wire::services::{RunnerMessage, RunnerOrder, Situation};
 use quorate_protocol::runner::effects::{Effects, FileOrder, Input, Observations, ServiceFiles};
@@ -56,7 +57,6 @@ use quorate_supervisor::child_limits;
 use quorate_supervisor::exec;
 use quorate_supervisor::resume_timer::ResumeTimer;
 use quorate_supervisor::signals::SignalFlags;
-use quorate_system::poll::Waker;
 use quorate_system::routes::Gateway;
 use quorate_system::thread::spawn;
 use quorate_system::timer::{BootTimer, ring_at};
@@ -203,8 +203,7 @@ impl Runner {
         if exec::foreground().is_none() {
             setpgid(None, None)?;
         }
-        let (directory, waker) =
-            (std::path::absolute(&paths.state_dir.path)?, Arc::new(Waker::new()?));
+        let directory = std::path::absolute(&paths.state_dir.path)?;
         let (found, recorded) = match Applied::read(&directory) {
             Ok(Some(applied)) => (FoundRecord::Intact(applied.steps.clone()), applied),
             Ok(None) => (FoundRecord::Missing, Applied::empty()),
@@ -221,8 +220,8 @@ impl Runner {
             state: directory.clone(),
             node_has_position: settings.position.is_some(),
         };
-        let resources = Arc::new(ProbeResources::new(settings));
-        let probes = ProbeHost { resources, waker: Arc::clone(&waker), environment: Vec::new() };
+        let probes = ProbeHost::new(settings)?;
+        let waker = Arc::clone(&probes.waker);
         let mut host = Host::open(Some(directory), probes)?;
         host.addresses.remove_recorded(&recorded.addresses)?;
         Ok(Self {
@@ -261,8 +260,12 @@ impl Runner {
 
     /// Runs the state machine until it has nothing more to order.
     fn settle(&mut self) {
-        let mut observed = self.observe();
+        let (mut observed, mut read_again) = (self.observe(), None);
         loop {
+            // Each extension costs a round, so rounds that all read one might never end.
+            if read_again.is_none_or(|at| clock::now().may_have_reached(at)) {
+                read_again = Some(self.read_lease());
+            }
             self.note_disconnection();
             let now = clock::now();
             let effects = self.machine.advance(&observed, now, wall_ms());
@@ -272,6 +275,22 @@ impl Runner {
                 return;
             }
         }
+    }
+
+    /// Reads every extension that has arrived, so that no round judges by an outdated one (R240).
+    /// Returns when half of the time that is left will have passed.
+    fn read_lease(&mut self) -> Moment {
+        while let Some(input) = self.link.receive_lease() {
+            let is_extension = matches!(input, Input::Extended { .. });
+            self.handle(input);
+            if !is_extension {
+                break;
+            }
+        }
+        let now = clock::now();
+        now.after(
+            self.machine.lease_deadline(now).map_or(Duration::ZERO, |at| at.held_since(now) / 2),
+        )
     }
 
     fn observe(&self) -> Observations {
@@ -308,6 +327,9 @@ impl Runner {
             None => {}
         }
         effects.daemon.into_iter().for_each(|order| self.link.execute(order));
+        if std::mem::take(&mut self.host.has_new_supervisor) && self.machine.lease().is_some() {
+            self.link.announce();
+        }
     }
 
     fn lifetime(&self) -> Lifetime {
@@ -360,7 +382,7 @@ impl Runner {
         }
     }
 
-    /// Waits for the next event or deadline, and reads what has arrived.
+    /// Waits for the next event or deadline, and reads what has arrived, apart from the lease.
     fn wait(&mut self) {
         let now = clock::now();
         let wakes = [
@@ -386,13 +408,10 @@ impl Runner {
         let mut all: Vec<_> = all.map(|fd| PollFd::from_borrowed_fd(fd, PollFlags::IN)).collect();
         // A failure, mostly EINTR, only means that the next round is early.
         let _ = poll(&mut all, None);
-        let [lease, orders, signals, waker, network] =
-            [0, 1, 2, 3, 4].map(|at| !all[at].revents().is_empty());
+        let [orders, signals, waker, network] =
+            [1, 2, 3, 4].map(|at| !all[at].revents().is_empty());
         if orders && let Some(order) = self.link.receive_order() {
             self.handle_order(order);
-        }
-        if lease && let Some(input) = self.link.receive_lease() {
-            self.handle(input);
         }
         if signals {
             self.read_signals();

@@ -1,12 +1,14 @@
 //! The `health`, `check` and `position` probes of services. Each has a thread, which wakes the
 //! runner only when its result changes, and ends when its handle is dropped.
 
+use std::io;
 use std::mem::discriminant;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use crossbeam_channel::{Sender, bounded};
 use quorate_config::settings::duration;
+use quorate_config::settings::node::NodeSettings;
 use quorate_config::settings::service::ServicePosition;
 use quorate_config::settings::service_probe::{
     OnProbeFailure, ProbeResources, ServiceProbe, ServiceProbeError, ServiceTest,
@@ -27,6 +29,7 @@ use crate::probes::command::{CommandRunner, EarlierRunHangs, ProbeCommand, stder
 use crate::probes::tcp::TcpConnector;
 use crate::probes::{ProbeFinding, process, schedule, unit};
 use crate::runner::helper;
+use crate::runner::launcher::Launcher;
 use crate::runner::unit::Unit;
 
 /// The longest interval of a check that has not passed yet.
@@ -42,7 +45,20 @@ pub(super) type Sample = (Moment, Result<u64, String>);
 pub(super) struct ProbeHost {
     pub(super) resources: Arc<ProbeResources>,
     pub(super) waker: Arc<Waker>,
+    pub(super) launcher: Launcher,
     pub(super) environment: Vec<(String, String)>,
+}
+
+impl ProbeHost {
+    pub(super) fn new(settings: &NodeSettings) -> io::Result<Self> {
+        let waker = Arc::new(Waker::new()?);
+        Ok(Self {
+            resources: Arc::new(ProbeResources::new(settings)),
+            launcher: Launcher::start(Arc::clone(&waker))?,
+            waker,
+            environment: Vec::new(),
+        })
+    }
 }
 
 /// The handle of a thread that repeats one probe.
@@ -87,7 +103,8 @@ impl ProbeThread<ProbeState> {
             OnProbeFailure::Count => (ProbeState::Unknown, ProbeState::Fails),
             OnProbeFailure::Alert => (ProbeState::Passes, ProbeState::Inconclusive),
         };
-        Self::start(first, failed, move |verdict| {
+        let launcher = executor.host.launcher.clone();
+        Self::start(&launcher, first, failed, move |verdict| {
             let outcome = match executor.probe(&probe) {
                 Ok(()) => Ok(ProbeState::Passes),
                 Err(why @ ServiceProbeError::Limit(_)) => {
@@ -130,7 +147,7 @@ impl ProbeThread<Vec<String>> {
             log::error!("units that run on this node are not noticed: {why}");
             Vec::new()
         };
-        Self::start(Vec::new(), unwatched, move |running| {
+        Self::start(&host.launcher, Vec::new(), unwatched, move |running| {
             let may_run = |name: &&String| {
                 Init::running().is_some_and(|init| Unit { init, name }.is_stopped() != Ok(true))
             };
@@ -157,6 +174,7 @@ impl ProbeThread<Option<Sample>> {
         let (executor, position) =
             (ProbeExecutor::new(service, "position", host), position.clone());
         Self::start(
+            &host.launcher,
             None,
             |why| Some((clock::now(), Err(why))),
             move |sample| {
@@ -187,19 +205,24 @@ impl<T: Clone + Send + 'static> ProbeThread<T> {
 
     /// `run` returns the interval until its next call.
     fn start(
+        launcher: &Launcher,
         first: T,
         failed: fn(String) -> T,
         mut run: impl FnMut(&Mutex<T>) -> Duration + Send + 'static,
     ) -> Self {
         let (result, (requests, received)) = (Arc::new(Mutex::new(first)), bounded(1));
-        let shared = Arc::clone(&result);
-        let repeat = move || {
-            child_limits::restore_priority();
-            schedule::repeat(&received, || run(&shared));
-        };
-        if let Err(error) = spawn("probe", repeat) {
-            *lock(&result) = failed(format!("cannot start a thread for the probe: {error}"));
-        }
+        let wanted = Arc::downgrade(&result);
+        launcher.submit(move || {
+            let Some(result) = wanted.upgrade() else { return };
+            let shared = Arc::clone(&result);
+            let repeat = move || {
+                child_limits::restore_priority();
+                schedule::repeat(&received, || run(&shared));
+            };
+            if let Err(error) = spawn("probe", repeat) {
+                *lock(&result) = failed(format!("cannot start a thread for the probe: {error}"));
+            }
+        });
         Self { result, requests }
     }
 }

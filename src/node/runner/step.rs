@@ -18,7 +18,7 @@ use quorate_config::settings::duration;
 use quorate_config::wire::environment;
 use quorate_config::wire::json::milliseconds;
 use quorate_config::wire::run_session::SpanReport;
-use quorate_protocol::runner::definition::{Role, Step};
+use quorate_protocol::runner::definition::{Role, START_TIMEOUT, Step};
 use quorate_protocol::runner::effects::{FailureCause, StepFailure, StepProgress};
 use quorate_protocol::runner::lease::Limits;
 use quorate_protocol::runner::record::AppliedStep;
@@ -34,6 +34,7 @@ use quorate_supervisor::process_tree::{Left, ProcessTree};
 use rustix::process::{Pid, WaitOptions, waitpid};
 
 use crate::runner::helper;
+use crate::runner::launcher::{IdleSupervisor, Launch, Launcher};
 
 const CHECK_EVERY: Duration = Duration::from_secs(2);
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
@@ -53,6 +54,7 @@ pub(super) struct StepHost {
     /// Processes that a killed supervisor has left to the runner.
     pub(super) orphans: ProcessTree,
     pub(super) is_terminating: bool,
+    pub(super) launcher: Launcher,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -80,6 +82,8 @@ enum Task {
 
 #[derive(Debug)]
 enum Supervisor {
+    /// It has to be there by that time.
+    Launching(Launch, Moment),
     Command(RunSupervisorHandle),
     Hooks(HookSupervisorHandle),
     Closed,
@@ -91,6 +95,8 @@ pub(super) struct StepRun {
     supervisor: Supervisor,
     /// The supervisor's process, until it is reaped.
     pid: Option<Pid>,
+    /// A supervisor that was given up, until the host kills it.
+    abandoned: Option<HookSupervisorHandle>,
     stage: Stage,
     is_ready: bool,
     /// The limits that the supervisor has; none if it only undoes an earlier run.
@@ -111,29 +117,35 @@ pub(super) struct StepRun {
 }
 
 impl StepRun {
-    pub(super) fn start(applied: AppliedStep, limits: Limits, host: &StepHost) -> Self {
-        let mut run = Self::new(applied, Some(limits));
-        let spawned = match &run.applied.step {
-            Step::Command { command, user } => {
-                run.spawn_command(helper::as_user(user.as_deref(), command), limits)
+    pub(super) fn start(
+        applied: AppliedStep,
+        limits: Limits,
+        host: &StepHost,
+        now: Moment,
+    ) -> Self {
+        let launch = match command_line(&applied.step) {
+            Some(cmd) => {
+                let service = applied.context.service.clone();
+                let start = move || ReadySupervisor::start(&cmd, Some(&service));
+                host.launcher.launch(move || start().map(IdleSupervisor::Command))
             }
-            Step::Script(_) | Step::Unit { .. } => run.spawn_hooks(host),
+            None => launch_hooks(&applied, host),
         };
-        run.with(spawned)
+        Self::new(applied, Some(limits), launch, now)
     }
 
     /// Runs `stop` of a step that has no supervisor any more.
-    pub(super) fn clean_up(applied: AppliedStep, host: &StepHost) -> Self {
-        let mut run = Self { needs_undo: true, ..Self::new(applied, None) };
-        let spawned = run.spawn_hooks(host);
-        run.with(spawned)
+    pub(super) fn clean_up(applied: AppliedStep, host: &StepHost, now: Moment) -> Self {
+        let launch = launch_hooks(&applied, host);
+        Self { needs_undo: true, ..Self::new(applied, None, launch, now) }
     }
 
-    fn new(applied: AppliedStep, limits: Option<Limits>) -> Self {
+    fn new(applied: AppliedStep, limits: Option<Limits>, launch: Launch, now: Moment) -> Self {
         Self {
             applied,
-            supervisor: Supervisor::Closed,
+            supervisor: Supervisor::Launching(launch, now.after(START_TIMEOUT)),
             pid: None,
+            abandoned: None,
             stage: Stage::Preparing,
             is_ready: false,
             limits,
@@ -150,40 +162,40 @@ impl StepRun {
         }
     }
 
-    fn with(mut self, spawned: io::Result<()>) -> Self {
-        if let Err(error) = spawned {
-            self.fail(&format!("cannot start its supervisor: {error}"));
-            self.stage = Stage::Closing;
+    /// Takes its supervisor from the launcher, unless the step is no longer wanted. Returns whether
+    /// it has just got one.
+    pub(super) fn await_supervisor(&mut self, now: Moment) -> bool {
+        let Supervisor::Launching(launch, by) = &self.supervisor else { return false };
+        self.limits = self.new_limits;
+        if self.wants_stop || self.limits.is_some_and(|it| now.may_have_reached(it.until)) {
+            self.close("");
+            return false;
         }
-        self
+        let is_late = now.may_have_reached(*by);
+        let result =
+            launch.result().or_else(|| is_late.then(|| Err(io::ErrorKind::TimedOut.into())));
+        match result.map(|started| self.begin(started?)) {
+            Some(Ok(())) => return true,
+            Some(Err(error)) => self.close(&format!("cannot start its supervisor: {error}")),
+            None => {}
+        }
+        false
     }
 
-    fn spawn_command(&mut self, argv: Vec<String>, limits: Limits) -> io::Result<()> {
-        let cmd: Vec<OsString> = argv.into_iter().map(OsString::from).collect();
-        let ready = ReadySupervisor::start(&cmd, Some(&self.applied.context.service))?;
-        self.pid = Some(ready.pid());
-        // It joins our process group, since the leader of one cannot begin a session.
-        let (environment, group) = (self.environment(Task::Start), exec::foreground());
-        let spec = RunSpec { cmd, environment, grace: None, group, needs_cgroup: false };
-        self.supervisor = Supervisor::Command(ready.begin(&spec, &self.span(limits))?);
-        self.stage = Stage::Started;
-        Ok(())
-    }
-
-    /// The lock makes it wait for the supervisor that a dead runner has left for this step.
-    fn spawn_hooks(&mut self, host: &StepHost) -> io::Result<()> {
-        let AppliedStep { context, index, .. } = &self.applied;
-        let list = if context.role == Role::Master { "run" } else { "backup" };
-        let lock = host
-            .directory
-            .as_ref()
-            .map(|it| it.join(format!("{}.{list}.{index}.lock", context.service)));
-        let handle = HookSupervisorHandle::start(
-            lock.as_deref(),
-            ChildLimits::default(),
-            Some(&context.service),
-        )?;
-        (self.pid, self.supervisor) = (Pid::from_raw(handle.pid()), Supervisor::Hooks(handle));
+    fn begin(&mut self, idle: IdleSupervisor) -> io::Result<()> {
+        self.pid = idle.pid();
+        self.supervisor = match idle {
+            IdleSupervisor::Hooks(handle) => Supervisor::Hooks(handle),
+            IdleSupervisor::Command(ready) => {
+                let started = command_line(&self.applied.step).zip(self.limits);
+                let (cmd, limits) = started.expect("only `start` of a command has this supervisor");
+                // It joins our process group, since the leader of one cannot begin a session.
+                let (environment, group) = (self.environment(Task::Start), exec::foreground());
+                let spec = RunSpec { cmd, environment, grace: None, group, needs_cgroup: false };
+                self.stage = Stage::Started;
+                Supervisor::Command(ready.begin(&spec, &self.span(limits))?)
+            }
+        };
         Ok(())
     }
 
@@ -215,7 +227,7 @@ impl StepRun {
         match &self.supervisor {
             Supervisor::Command(handle) => Some(handle.as_fd()),
             Supervisor::Hooks(handle) => Some(handle.as_fd()),
-            Supervisor::Closed => None,
+            Supervisor::Launching(..) | Supervisor::Closed => None,
         }
     }
 
@@ -223,7 +235,9 @@ impl StepRun {
         let overdue =
             self.limits.filter(|_| self.channel().is_some()).map(|it| it.kill.after(OVERDUE));
         let check = self.next_check.filter(|_| self.stage == Stage::Started && self.task.is_none());
-        [overdue, check, self.next_sweep].into_iter().flatten().reduce(Moment::earliest)
+        let launch =
+            if let Supervisor::Launching(_, by) = self.supervisor { Some(by) } else { None };
+        [overdue, check, launch, self.next_sweep].into_iter().flatten().reduce(Moment::earliest)
     }
 
     /// Reads the supervisor's reports, and sends it what is due.
@@ -236,13 +250,11 @@ impl StepRun {
                 self.stage = Stage::Stopping;
                 self.run(Task::Undo, self.applied.context.stop_time(), host);
             }
-            (Supervisor::Command(_) | Supervisor::Hooks(_) | Supervisor::Closed, _) => {}
+            (Supervisor::Command(_) | Supervisor::Hooks(_), None)
+            | (Supervisor::Launching(..) | Supervisor::Closed, _) => {}
         }
         if self.limits.is_some_and(|it| now.may_have_reached(it.kill.after(OVERDUE))) {
             self.abandon();
-        }
-        if self.stage == Stage::Closing {
-            self.sweep(now, host);
         }
     }
 
@@ -258,7 +270,7 @@ impl StepRun {
                     ChannelMessage::Nothing => return,
                     ChannelMessage::End => self.close("its supervisor was killed"),
                 },
-                Supervisor::Closed => return,
+                Supervisor::Launching(..) | Supervisor::Closed => return,
             }
         }
     }
@@ -503,14 +515,20 @@ impl StepRun {
         }
     }
 
-    /// Kills the supervisor and all that it has started.
+    /// Has the supervisor killed, with all that it has started.
     pub(super) fn abandon(&mut self) {
-        match &self.supervisor {
+        match std::mem::replace(&mut self.supervisor, Supervisor::Closed) {
+            launching @ Supervisor::Launching(..) => self.supervisor = launching,
             Supervisor::Command(handle) => handle.give_up(),
-            Supervisor::Hooks(handle) => handle.kill(),
+            Supervisor::Hooks(handle) => self.abandoned = Some(handle),
             Supervisor::Closed => return,
         }
         self.close("its supervisor did not stop it in time");
+    }
+
+    /// The supervisor that the caller has to kill before it calls [`Self::reap`].
+    pub(super) fn take_abandoned(&mut self) -> Option<HookSupervisorHandle> {
+        self.abandoned.take()
     }
 
     /// Closes the channel, which ends the supervisor. `why` counts if that was not asked for.
@@ -518,13 +536,28 @@ impl StepRun {
         if (!self.wants_stop || self.needs_undo) && !why.is_empty() {
             self.fail(why);
         }
+        if let Supervisor::Launching(launch, _) = &self.supervisor
+            && let Some(Ok(idle)) = launch.cancel()
+        {
+            self.pid = idle.pid();
+        }
         (self.supervisor, self.stage) = (Supervisor::Closed, Stage::Closing);
     }
 
-    /// Waits for the end of the supervisor, and kills what it has left.
-    fn sweep(&mut self, now: Moment, host: &StepHost) {
+    pub(super) fn is_closing(&self) -> bool {
+        self.stage == Stage::Closing
+    }
+
+    /// Returns whether the supervisor of this closing step has ended.
+    pub(super) fn reap(&mut self) -> bool {
         self.pid.take_if(|pid| !matches!(waitpid(Some(*pid), WaitOptions::NOHANG), Ok(None)));
-        if self.pid.is_none() && host.orphans.clear() == Left::Nothing {
+        self.pid.is_none()
+    }
+
+    /// Ends this closing step once its supervisor is reaped, and no `orphans` were left after that.
+    /// `names` lists those.
+    pub(super) fn sweep(&mut self, now: Moment, orphans: Left, names: impl FnOnce() -> String) {
+        if self.pid.is_none() && orphans == Left::Nothing {
             (self.stage, self.next_sweep) = (Stage::Ended, None);
             return;
         }
@@ -533,7 +566,7 @@ impl StepRun {
             log::error!(
                 "service {}: killed, but still alive: {}",
                 self.applied.context.service,
-                host.orphans.names()
+                names()
             );
         }
     }
@@ -552,6 +585,23 @@ impl StepRun {
         self.failure
             .get_or_insert_with(|| StepFailure { cause, message: format!("{step}: {why}") });
     }
+}
+
+/// What the supervisor of a `command` runs; none for other steps.
+fn command_line(step: &Step) -> Option<Vec<OsString>> {
+    let Step::Command { command, user } = step else { return None };
+    Some(helper::as_user(user.as_deref(), command).into_iter().map(OsString::from).collect())
+}
+
+/// The lock makes it wait for the supervisor that a dead runner has left for this step.
+fn launch_hooks(AppliedStep { context, index, .. }: &AppliedStep, host: &StepHost) -> Launch {
+    let list = if context.role == Role::Master { "run" } else { "backup" };
+    let service = context.service.clone();
+    let lock = host.directory.as_ref().map(|it| it.join(format!("{service}.{list}.{index}.lock")));
+    host.launcher.launch(move || {
+        HookSupervisorHandle::start(lock.as_deref(), ChildLimits::default(), Some(&service))
+            .map(IdleSupervisor::Hooks)
+    })
 }
 
 /// Shells use the same two exit codes for a command that they cannot execute (POSIX, Shell Command

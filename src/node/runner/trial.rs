@@ -6,13 +6,12 @@ use std::io;
 use std::net::IpAddr;
 use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_config::settings::node::NodeSettings;
 use quorate_config::settings::paths::Paths;
 use quorate_config::settings::service::{Service, ServiceAddress};
-use quorate_config::settings::service_probe::{OnProbeFailure, ProbeResources};
+use quorate_config::settings::service_probe::OnProbeFailure;
 use quorate_config::wire::services::{LocalService, ServiceState, Situation};
 use quorate_protocol::runner::effects::{DaemonOrder, FileOrder, Input};
 use quorate_protocol::runner::lease::Limits;
@@ -20,7 +19,7 @@ use quorate_protocol::runner::machine::Machine;
 use quorate_protocol::runner::record::FoundRecord;
 use quorate_supervisor::signals::SignalFlags;
 use quorate_system::clock;
-use quorate_system::poll::{Deadline, Interest, Waker, wait_for_any};
+use quorate_system::poll::{Deadline, Interest, wait_for_any};
 use quorate_system::thread::spawn;
 use signal_hook::consts::{SIGCHLD, SIGINT, SIGTERM};
 
@@ -64,13 +63,9 @@ impl Trial {
     ) -> Result<Self, String> {
         let settings = node_settings(&paths.config.path)?;
         let (node, cluster) = (settings.id.to_string(), cluster.to_owned());
-        let probes = ProbeHost {
-            resources: Arc::new(ProbeResources::new(&settings)),
-            waker: Arc::new(
-                Waker::new().map_err(|error| format!("cannot create an eventfd: {error}"))?,
-            ),
-            environment: base_environment(&node, &cluster, &paths.socket.path),
-        };
+        let mut probes =
+            ProbeHost::new(&settings).map_err(|error| format!("cannot prepare probes: {error}"))?;
+        probes.environment = base_environment(&node, &cluster, &paths.socket.path);
         Ok(Self {
             settings,
             socket: paths.socket.path.clone(),

@@ -185,8 +185,7 @@ pub enum DaemonOrder {
     },
     /// Ask for the lease from now on.
     Hold,
-    /// How long a planned stop may take; none if no service has steps. The daemon then also looks
-    /// for new supervisors.
+    /// How long a planned stop may take; none if no service has steps.
     AnnounceGrace(Option<Duration>),
     Report(RunnerReport),
 }

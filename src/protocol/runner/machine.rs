@@ -15,7 +15,7 @@ use core::time::Duration;
 use crate::runner::cleanup::master_term;
 use crate::runner::definition::{Definition, Role};
 use crate::runner::effects::{
-    DaemonOrder, Effects, FileOrder, Input, Observations, RunId, ServiceFiles, StepOrder,
+    DaemonOrder, Effects, FileOrder, Input, Observations, RunId, ServiceFiles,
 };
 use crate::runner::lease::Lease;
 use crate::runner::messages::{RunnerPhase, RunnerReport, RunnerUndo, Situation};
@@ -158,13 +158,6 @@ impl Machine {
         // Until the files are read, a service may consist of its failed run only.
         let has_loaded = self.has_loaded();
         self.services.retain(|_, service| !(has_loaded && service.is_gone()));
-        let is_start = |(_, order): &(RunId, StepOrder)| matches!(order, StepOrder::Start(..));
-        if let Some(session) = self.session.as_mut().filter(|_| self.lease.is_some())
-            && self.effects.steps.iter().any(is_start)
-        {
-            // A new announcement makes the daemon look for the new supervisor.
-            session.grace = None;
-        }
         // The record and the daemon get only states that are not about to change.
         if self.effects.steps.is_empty() && self.effects.services.is_empty() {
             self.order_files(observed, now);

@@ -74,10 +74,16 @@ impl HookSupervisorHandle {
     /// The order ensures that one of both always cleans up: if this process dies, the stopped
     /// supervisor continues.
     pub fn kill(&self) {
+        Self::kill_all(std::slice::from_ref(self));
+    }
+
+    /// The same for several supervisors, in the time that one takes.
+    pub fn kill_all(all: &[Self]) {
         // Any of these may have just ended, which is the goal.
-        let _ = kill_process(self.pid, Signal::STOP);
-        ProcessTree::kill_below(self.pid());
-        let _ = kill_process(self.pid, Signal::KILL);
+        let signal = |signal| all.iter().for_each(|it| kill_process(it.pid, signal).unwrap_or(()));
+        signal(Signal::STOP);
+        ProcessTree::kill_below(&all.iter().map(Self::pid).collect::<Vec<_>>());
+        signal(Signal::KILL);
     }
 }
 

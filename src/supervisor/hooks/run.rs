@@ -106,7 +106,7 @@ impl Run {
         if !self.is_reaped {
             // It has not been reaped, so its process id is still valid.
             let _ = kill_process(self.main, Signal::STOP);
-            ProcessTree::kill_below(self.main.as_raw_nonzero().get());
+            ProcessTree::kill_below(&[self.main.as_raw_nonzero().get()]);
             let _ = kill_process(self.main, Signal::KILL);
         }
     }

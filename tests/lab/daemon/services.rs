@@ -8,6 +8,7 @@ mod fitness;
 mod holders;
 mod pull;
 mod routes;
+mod slow_machine;
 mod steps;
 
 use crate::support::services::*;

@@ -241,6 +241,12 @@ impl Addresses {
 
     /// Replaces the addresses and routes of the service `name`. Those that stay are not interrupted.
     pub(super) fn configure(&mut self, name: &str, service: Option<&Service>) {
+        self.declare(name, service);
+        self.place_all();
+    }
+
+    /// The same for one of several services. [`Self::place_all`] has to follow the last one.
+    pub(super) fn declare(&mut self, name: &str, service: Option<&Service>) {
         self.configure_routes(name, service);
         let own = self.entries.iter_mut().filter(|it| it.service == name);
         own.for_each(|entry| entry.is_configured = false);
@@ -273,7 +279,6 @@ impl Addresses {
                 }),
             }
         }
-        self.place_all();
     }
 
     /// From the next `advance` on, this node has the addresses and routes of the service `name`.
@@ -494,7 +499,8 @@ impl Addresses {
         self.yield_to_own_addresses();
     }
 
-    fn place_all(&mut self) {
+    /// Decides where each address and route belongs, and whether it may be added.
+    pub(super) fn place_all(&mut self) {
         for index in 0..self.entries.len() {
             let entry = &self.entries[index];
             let (refusal, place) = (self.refusal(entry), self.place(entry));
