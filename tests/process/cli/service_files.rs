@@ -8,12 +8,13 @@ use crate::support::command::{Outcome, QUORATE, Running, run};
 use crate::support::polling::eventually;
 
 /// Every file, its mode, and where the repository has it.
-const FILES: [(&str, &str, u32, &str); 14] = [
+const FILES: [(&str, &str, u32, &str); 15] = [
     ("openrc", "etc/init.d/quorate", 0o755, "openrc/quorate"),
     ("openrc", "etc/conf.d/quorate", 0o644, "openrc/quorate.confd"),
     ("runit", "etc/sv/quorate/run", 0o755, "runit/run"),
     ("runit", "etc/sv/quorate/finish", 0o755, "runit/finish"),
     ("runit", "etc/sv/quorate/check", 0o755, "runit/check"),
+    ("runit", "etc/sv/quorate/control/t", 0o755, "runit/control/t"),
     ("runit", "etc/sv/quorate/log/run", 0o755, "runit/log/run"),
     ("runit", "etc/sv/quorate/conf", 0o644, "runit/conf"),
     ("systemd", "etc/systemd/system/quorate.service", 0o644, "systemd/quorate.service"),

@@ -6,7 +6,7 @@ use std::io::Write;
 use std::path::Path;
 
 use super::eventually;
-use super::inits::{Machine, command};
+use super::inits::{INITS, Machine, command};
 use crate::support::command::{Outcome, QUORATE};
 use crate::support::installing::SHIPPED;
 
@@ -77,11 +77,13 @@ impl Host {
     }
 
     fn start_others(&self) {
-        for (name, place) in &NODES[1..] {
-            let deeds = format!("exec /opt/quorate serve {place} --socket /opt/{name}/sock");
-            self.machine.define(name, &deeds);
-            self.machine.order("start", name);
-        }
+        NODES[1..].iter().for_each(|node| self.start_other(*node));
+    }
+
+    fn start_other(&self, (name, place): (&str, &str)) {
+        let deeds = format!("exec /opt/quorate serve {place} --socket /opt/{name}/sock");
+        self.machine.define(name, &deeds);
+        self.machine.order("start", name);
     }
 
     fn start(&self) {
@@ -237,6 +239,40 @@ fn a_node_under_systemd_is_upgraded_and_goes_back_to_what_it_ran_before() {
         upgraded(host);
         gone_back_on(host);
     });
+}
+
+/// R242
+#[test]
+fn a_restart_of_the_last_voter_of_a_majority_does_not_make_the_master_stop_and_a_stop_does() {
+    for host in INITS.into_iter().filter_map(Host::with) {
+        host.install("").printed();
+        host.found();
+        let service = "run: {start: [/bin/true], stop: [/bin/true]}\n";
+        host.machine.write("opt/bravo/services/web.yaml", service);
+        host.start_other(NODES[1]);
+        host.start();
+        let has_stopped_master = |action: &dyn Fn()| {
+            eventually("bravo runs the service, and needs alpha", || {
+                host.ask("transfer bravo");
+                let status = host.ask("status --json").stdout;
+                status.contains(r#""state":"running","node":"bravo""#)
+                    && status.contains(r#""have":2"#)
+            });
+            let process = host.process();
+            action();
+            assert!(!host.machine.file("proc").join(process).exists(), "{}", host.init);
+            host.endings().contains("ended-voters-leaving")
+        };
+        let restart = || drop(host.machine.order("restart", "quorate"));
+        assert!(!has_stopped_master(&restart), "{}", host.init);
+        host.release_anew();
+        assert!(!has_stopped_master(&|| drop(host.install("--force").printed())), "{}", host.init);
+        assert!(
+            has_stopped_master(&|| drop(host.machine.order("stop", "quorate"))),
+            "{}",
+            host.init
+        );
+    }
 }
 
 #[test]
