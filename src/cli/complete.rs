@@ -18,7 +18,7 @@ use quorate_config::wire::codes::Code;
 use quorate_config::wire::control::{DocumentReport, Request};
 
 use crate::command::{CommandGroup, CommandSpec, Flag, GLOBAL_FLAGS, Operand};
-use crate::commands::{self, Group, wait};
+use crate::commands::{self, Group, set, wait};
 use crate::{alias, client, help};
 
 /// Time limit for the daemon's answer, while the user waits at the prompt.
@@ -229,10 +229,13 @@ impl Offers<'_> {
                     "check add" | "check set" => "checks",
                     "contact add" | "contact set" => "contacts",
                     "page add" | "page set" => "pages",
+                    "set" => "",
                     _ => return,
                 };
-                let entry = cluster::file().top.get(section).and_then(|key| key.mapping);
-                let keys = entry.map(Mapping::keys).unwrap_or_default();
+                let top = cluster::file().top;
+                let entry = top.get(section).map_or(Some(top), |key| key.mapping);
+                let mut keys = entry.map(Mapping::keys).unwrap_or_default();
+                keys.retain(|key| command != "set" || set::is_settable(key));
                 for key in keys.iter().filter(|key| key.name != "name") {
                     self.add(&format!("{}=", key.name), key.means);
                 }

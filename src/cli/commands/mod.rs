@@ -26,6 +26,7 @@ mod recovery;
 pub mod run;
 pub mod services;
 mod service_pull;
+pub(crate) mod set;
 mod setup;
 pub mod status;
 pub mod wait;
@@ -139,6 +140,7 @@ static COMMANDS: &[CommandSpec] = &[
     documents::SHOW,
     apply::APPLY,
     edit::EDIT,
+    set::SET,
     node::LIST,
     node::SHOW,
     node::ADD,

@@ -59,7 +59,7 @@ pub enum Change {
     /// `maintenance on --stop`, possibly for a limited time.
     Suspend(Option<Duration>),
     MaintenanceOff,
-    /// Commands about checks, contacts and maintenance windows.
+    /// `set`, and the commands about checks, contacts and maintenance windows.
     Entries(Vec<YamlEdit>),
 }
 

@@ -57,7 +57,7 @@ pub static SMALL_FILE: File = File {
     name: FILE_NAME,
     about: "The cluster configuration, which all nodes share. `quorate init --cluster NAME` \
             prints the first version. The cluster then stores it, `quorate show` prints it, and \
-            `quorate edit` and `quorate apply` change it on all nodes at once. The version that a \
+            `quorate set`, `quorate edit` and `quorate apply` change it on all nodes at once. The version that a \
             majority has committed is in force.",
     example: "cluster: shop\n\
               id: \"6f1e8c0d2b3a49587766554433221100\"\n\

@@ -6,10 +6,11 @@
 //! typed   expect=200  ─►  expect: {status: 200}  ─┴─►  expect: {body: ok, status: 200}
 //! ```
 //!
-//! A mapping in braces is the whole new value of its key, and an empty value removes the key.
+//! A mapping in braces is the whole new value of its key. So is a keyword, as in `timing=lan`. An
+//! empty value removes the key.
 
 use super::assignment;
-use super::keys::{Mapping, Shape};
+use super::keys::{Mapping, Shape, ValueType};
 use super::spelling::{self, Entries, index};
 use super::yaml::YamlNode;
 
@@ -79,15 +80,20 @@ fn assign(
         return assign(mapping, entries, &[name], Some(secret));
     }
     let (inner, stored) = (key.and_then(|it| it.mapping), get(entries, name));
+    let has_keywords =
+        key.is_some_and(|it| matches!(it.value, ValueType::Switch | ValueType::Choice));
     let mut keys = match (stored, inner) {
         (None, _) => Some(Entries::new()),
+        (Some(stored), Some(inner)) if has_keywords => keys_of_keyword(inner, stored),
         (Some(stored), Some(inner)) => spelling::expanded(inner, stored),
         (Some(YamlNode::Table(keys)), None) => Some(keys.clone()),
         (Some(_), None) => None,
     };
     match (rest, value, mapping.zip(inner), &mut keys) {
         ([], Some(short), Some((mapping, inner)), Some(keys))
-            if stored.is_some_and(|it| !is_retyped(it, &short)) && !is_long(&short) =>
+            if stored.is_some_and(|it| !is_retyped(it, &short))
+                && !is_long(&short)
+                && !has_keywords =>
         {
             let typed = spelling::long_form(mapping, entries, name, short).ok_or_else(|| {
                 let known = inner.names().join(", ");
@@ -118,6 +124,15 @@ fn assign(
     });
     put(entries, name, value);
     Ok(())
+}
+
+/// The keys that a `stored` value stands for, where a keyword may replace the `mapping`.
+fn keys_of_keyword(mapping: &Mapping, stored: &YamlNode) -> Option<Entries> {
+    if mapping.has("preset") && !is_long(stored) {
+        return Some(vec![("preset".to_owned(), stored.clone())]);
+    }
+    let is_on = spelling::scalar(stored) == "true";
+    spelling::expanded(mapping, stored).or_else(|| is_on.then(Entries::new))
 }
 
 /// Whether `typed` repeats a stored short form. So `expect=200` corrects `expect: "200"`, which is

@@ -48,8 +48,9 @@ pub enum YamlEdit {
     /// `id` of an entry, or else an index: `["checks", "shop", "expect", "status"]`. A new
     /// `name` of a check or contact also replaces the references to it.
     At(Vec<String>, Option<YamlValue>),
-    /// Merge `KEY=VALUE` arguments into the entry of this list that has this name.
-    Merge(&'static str, String, Vec<(String, String)>),
+    /// Merge `KEY=VALUE` arguments into the mapping at this path, which is as for [`Self::At`]. An
+    /// empty path is the top level.
+    Merge(Vec<String>, Vec<(String, String)>),
     /// Append an item to this list, which may be new.
     AddItem(&'static str, YamlValue),
     /// Remove the item with this index, and the list with its last item.
@@ -178,9 +179,9 @@ pub fn node_of(text: &str, file: &str) -> Result<YamlValue, ConfigError> {
 /// Applies one edit. Only the YAML is checked: a valid document may need the following edits too.
 pub fn apply_edit(text: &str, edit: &YamlEdit) -> Result<String, YamlEditError> {
     let tree = yaml::read(text, FILE).map_err(YamlEditError::Wrong)?;
-    if let YamlEdit::Merge(list, name, pairs) = edit {
+    if let YamlEdit::Merge(steps, pairs) = edit {
         let why = "its layout is unusual, or a comment would be lost";
-        return update(text, &merged(tree, list, name, pairs)?).ok_or(YamlEditError::ByHand(why));
+        return update(text, &merged(tree, steps, pairs)?).ok_or(YamlEditError::ByHand(why));
     }
     let Some(change) = TextChange::of(&tree, edit)? else { return Ok(text.to_owned()) };
     let spans = Spans::scan(text, &tree).ok_or(YamlEditError::ByHand("its layout is unusual"))?;
@@ -202,12 +203,12 @@ pub fn apply_edit(text: &str, edit: &YamlEdit) -> Result<String, YamlEditError> 
 /// `tree` after [`YamlEdit::Merge`].
 fn merged(
     mut tree: YamlNode,
-    list: &str,
-    name: &str,
+    steps: &[String],
     pairs: &[(String, String)],
 ) -> Result<YamlNode, YamlEditError> {
-    let path = resolve(&tree, &[list.to_owned(), name.to_owned()])?;
-    let mapping = declaration(&path).and_then(|key| key.mapping);
+    let path = resolve(&tree, steps)?;
+    let top = path.is_empty().then(|| cluster::file().top);
+    let mapping = top.or_else(|| declaration(&path)?.mapping);
     let (Some(mapping), Some(YamlNode::Table(entries))) = (mapping, tree.at_mut(&path)) else {
         return Err(YamlEditError::ByHand("the entry is not a mapping"));
     };

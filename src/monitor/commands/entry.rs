@@ -346,7 +346,7 @@ impl EntryCommand {
         others.retain(|(key, _)| key != "name");
         let mut edits = Vec::new();
         if !others.is_empty() {
-            edits.push(YamlEdit::Merge(list, name.to_owned(), others));
+            edits.push(YamlEdit::Merge(vec![list.to_owned(), name.to_owned()], others));
         }
         // A rename is recognized by the other keys, unless they change too (M16).
         let lacks_was = mapping.has("was") && pairs.iter().all(|(key, _)| key != "was");

@@ -79,7 +79,7 @@ pub(crate) fn propose_term(driver: &Driver, disk_metadata: &DiskMetadata, used: 
                     Severity::Warning,
                     format!(
                         "this machine has used term {used} in a cluster that was given up, which \
-                         cannot be written: {why}. Enter `term: {used}` by quorate edit, or \
+                         cannot be written: {why}. Run `quorate set term={used}`, or \
                          `quorate fence-check` refuses the master"
                     ),
                 );

@@ -8,4 +8,5 @@ pub(crate) mod import_keepalived;
 pub(crate) mod node_commands;
 pub(crate) mod revisions;
 pub(crate) mod service_files;
+pub(crate) mod set;
 pub(crate) mod wait;

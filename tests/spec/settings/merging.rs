@@ -2,7 +2,7 @@
 
 use quorate_config::settings::keys::{Mapping, Shape};
 use quorate_config::settings::yaml_edit::{self, YamlEdit};
-use quorate_config::settings::{assignment, service, service_edit};
+use quorate_config::settings::{assignment, cluster, service, service_edit};
 use quorate_monitor::settings::pages::PAGE;
 use quorate_monitor::settings::{CHECK, CONTACT};
 use serde_json::{Value, json};
@@ -59,7 +59,7 @@ fn setting_or_removing_any_declared_key_changes_no_other_key() {
                 return tree(&service_after(&entry.to_string(), word).expect(word));
             }
             let pairs = assignment::usual_pairs(mapping, &words(word), None).unwrap();
-            let edit = YamlEdit::Merge(list, "old".into(), pairs);
+            let edit = YamlEdit::Merge(vec![list.into(), "old".into()], pairs);
             tree(&yaml_edit::apply_edit(&format!("{list}: [{entry}]"), &edit).expect(word))[list][0]
                 .take()
         };
@@ -80,6 +80,30 @@ fn setting_or_removing_any_declared_key_changes_no_other_key() {
         }
     }
     assert!(tried.len() > 250, "{}", tried.len());
+}
+
+#[test]
+fn a_top_level_key_is_merged_and_a_keyword_replaces_its_mapping() {
+    for [before, line, wanted] in [
+        ["id: a", "election.failback=never", "id: a\nelection: {failback: never}"],
+        [
+            "election: {policy: sticky}",
+            "election.max_lag=0",
+            "election: {policy: sticky, max_lag: 0}",
+        ],
+        ["id: a\nelection: {failback: 1m}", "election.failback=", "id: a"],
+        ["timing: {heartbeat: 1s, dead_after: 9s}", "timing=lan", "timing: lan"],
+        ["timing: wan", "timing=lan", "timing: lan"],
+        ["timing: wan", "timing.stop=3s", "timing: {preset: wan, stop: 3s}"],
+        ["watch: {nodes: 1m}", "watch=false", "watch: false"],
+        ["watch: true", "watch.nodes=1m", "watch: {nodes: 1m}"],
+    ] {
+        let pairs = assignment::usual_pairs(cluster::file().top, &words(line), None).unwrap();
+        let edit = YamlEdit::Merge(Vec::new(), pairs);
+        let after = yaml_edit::apply_edit(&format!("# kept\n{before}\n"), &edit).expect(line);
+        assert!(after.starts_with("# kept\n"), "{after}");
+        assert_eq!(tree(&after), tree(wanted), "{line}");
+    }
 }
 
 /// A result that begins with `!` is a part of the refusal.

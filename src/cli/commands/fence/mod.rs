@@ -97,7 +97,7 @@ pub fn check(
 fn beyond(highest: Term) -> String {
     format!(
         ". The higher term comes from a forced recovery. If that was a mistake and has been \
-         corrected, set `term: {highest}` with `quorate edit`: the next master then has a higher \
+         corrected, run `quorate set term={highest}`: the next master then has a higher \
          one"
     )
 }

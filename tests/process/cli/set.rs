@@ -1,0 +1,22 @@
+//! `quorate set` against a real daemon.
+
+use crate::support::cluster::Cluster;
+
+#[test]
+fn set_changes_top_level_keys_and_refuses_what_it_cannot_do() {
+    let mut cluster = Cluster::of(1);
+    cluster.settles();
+    let node = &*cluster.node("alpha");
+    let before = node.ask(&["show"]).printed();
+    node.ask(&["set", "election.failback=soon"]).refused(65, &["nothing was changed", "failback"]);
+    node.ask(&["set", "election.failbak=never"]).refused(65, &["did you mean `failback`"]);
+    node.ask(&["set", "nodes="]).refused(2, &["quorate node --help"]);
+    node.ask(&["set", "timing=lan", "timing=wan"]).refused(2, &["given twice"]);
+    node.ask(&["set"]).refused(2, &["KEY=VALUE is missing"]);
+    assert!(node.ask(&["set", "election.failback=7m", "--dry-run"]).printed().contains("7m"));
+    assert_eq!(node.ask(&["show"]).printed(), before);
+    node.ask(&["set", "election.failback=7m", "election.policy=priority"]).printed();
+    let after = node.ask(&["show"]).printed();
+    assert!(after.contains("failback: 7m") && after.contains("policy: priority"), "{after}");
+    assert!(node.ask(&["set", "election.failback=7m", "--json"]).printed().contains("unchanged"));
+}
