@@ -35,6 +35,7 @@ mod node_name;
 mod init_service;
 pub mod input;
 mod start;
+mod takeover;
 pub mod query;
 pub mod terminal;
 pub mod timing;

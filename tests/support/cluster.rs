@@ -112,7 +112,8 @@ impl Cluster {
                 let master = view.values().flatten().find(|report| report.role == "master")?;
                 Some(master.node == name)
             });
-            (is_master || self.nodes.last()?.ask(&["transfer", name]).code == 0).then_some(())
+            (is_master || self.nodes.last()?.ask(&["transfer", name, "--wait", "0s"]).code == 0)
+                .then_some(())
         });
     }
 

@@ -224,7 +224,7 @@ def transfer_there_and_back(cluster: Cluster, _server: Server) -> None:
 
 
 def transfer(cluster: Cluster, target: Server) -> None:
-    done = target.try_asking(f"transfer {target.name}")
+    done = target.try_asking(f"transfer {target.name} --wait 0s")
     cluster.note(f"quorate transfer {target.name}: {done.returncode}, {(done.stdout + done.stderr).strip()}")
     since = time.monotonic()
     cluster.wait(lambda: cluster.serving(since), MOVE_WITHIN_S)

@@ -11,17 +11,23 @@ use crate::args::Args;
 use crate::client::{self, ANSWER_LIMIT, ClientError};
 use crate::command::CommandGroup::Control;
 use crate::command::{
-    Access, CommandSpec, DENIED, JSON, NO_ANSWER, Operand, Parsed, UNREACHABLE, action, option,
-    spec, switch,
+    Access, CommandSpec, DENIED, Flag, JSON, NO_ANSWER, Operand, Parsed, UNREACHABLE, action,
+    option, spec, switch,
 };
 use crate::handover::{check_outcome, request_handover};
 use crate::node_name::{in_any_case, in_other_case};
+use crate::takeover::Takeover;
 use crate::terminal::console::{Console, Format, Outcome};
+
+const WAIT: Flag = option("wait", "TIME", "how long to wait for the services (default 2m)");
+const SERVICES_WITHIN: Duration = Duration::from_secs(120);
 
 pub(super) const TRANSFER: CommandSpec = CommandSpec {
     operand: Operand::Optional("NODE"),
-    flags: &[switch("force", "even if NODE has older data, or `backup` fails"), JSON],
-    about: "Without NODE, the best other node is chosen. Nothing is stopped unless that\n\
+    flags: &[switch("force", "even if NODE has older data, or `backup` fails"), WAIT, JSON],
+    about: "Waits until each service runs on the new master, or has failed. A service that\n\
+            is still starting after --wait does not change the exit code.\n\n\
+            Without NODE, the best other node is chosen. Nothing is stopped unless that\n\
             node can take over at once. You need --force in two cases:\n\n\
             - `position` reports older data on NODE. The data that NODE lacks is lost.\n\
             - `backup` fails on the master, and NODE has no `fence` hook. A resource may\n  \
@@ -29,7 +35,7 @@ pub(super) const TRANSFER: CommandSpec = CommandSpec {
             If the master is waiting for its `fence` hook, a transfer also confirms that\n\
             the lost nodes are fenced, as `quorate fence-confirm` does.",
     exits: &[
-        (1, "refused, or another node took over; see the message"),
+        (1, "refused, another node took over, or a service has failed"),
         UNREACHABLE,
         (75, "the daemon is too busy, or unknown outcome: check status"),
         DENIED,
@@ -45,6 +51,7 @@ fn transfer(args: &mut Args) -> Parsed {
     if is_forced && wanted.is_none() {
         return Err(args.error("--force needs a node: quorate transfer NODE --force"));
     }
+    let limit = args.duration("wait", SERVICES_WITHIN)?;
     action(move |paths, console| {
         let mut ask = |wanted: Option<String>| {
             let request = match wanted.clone() {
@@ -66,14 +73,18 @@ fn transfer(args: &mut Args) -> Parsed {
             }
             _ => check_outcome(&report),
         };
+        if end.is_ok() && report.outcome == "handed-over" {
+            return print_takeover(&paths.socket, report, limit, format, console);
+        }
         print_handover(end, &report, format, console)
     })
 }
 
 pub(super) const STEP_DOWN: CommandSpec = CommandSpec {
-    flags: &[option("for", "TIME", "how long not to run for election (default 60s)"), JSON],
+    flags: &[option("for", "TIME", "how long not to run for election (default 60s)"), WAIT, JSON],
+    about: "Like `quorate transfer`, it waits for the services on the new master.",
     exits: &[
-        (1, "refused, or another node took over; see the message"),
+        (1, "refused, another node took over, or a service has failed"),
         UNREACHABLE,
         (75, "the daemon is too busy, or unknown outcome: check status"),
         DENIED,
@@ -85,11 +96,40 @@ pub(super) const STEP_DOWN: CommandSpec = CommandSpec {
 
 fn step_down(args: &mut Args) -> Parsed {
     let (hold_off, format) = (args.duration("for", Duration::from_secs(60))?, args.format());
+    let limit = args.duration("wait", SERVICES_WITHIN)?;
     action(move |paths, console| {
         let hold_off_ms = u64::try_from(hold_off.as_millis()).unwrap_or(u64::MAX);
         let report = request_handover(&paths.socket, &Request::StepDown { hold_off_ms }, console)?;
+        if report.outcome == "handed-over" {
+            return print_takeover(&paths.socket, report, limit, format, console);
+        }
         print_handover(check_outcome(&report), &report, format, console)
     })
+}
+
+/// Prints a handover that has succeeded, and what becomes of the services within `limit`.
+fn print_takeover(
+    socket: &ResolvedPath,
+    mut report: HandoverReport,
+    limit: Duration,
+    format: Format,
+    console: &mut Console<'_>,
+) -> Outcome {
+    if format == Format::Text {
+        console.print(&format!("{}\n", report.message))?;
+    }
+    let takeover = Takeover::wait(socket, &report, limit, |words| console.note(words));
+    let (end, doubt) = (takeover.outcome(), takeover.doubt());
+    if format == Format::Json {
+        let failure = end.as_ref().err().map(|it| it.message.replace('\n', "; "));
+        report.message.extend(failure.iter().chain(&doubt).map(|it| format!("; {it}")));
+        report.services = takeover.reports();
+        console.print_json(&report)?;
+    } else if let Some(success) = takeover.success() {
+        console.print(&format!("{success}\n"))?;
+    }
+    doubt.iter().for_each(|it| console.note(it));
+    end.map(|()| Exit::Done)
 }
 
 /// Prints the outcome: in JSON always, as text only if it succeeded.

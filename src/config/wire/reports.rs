@@ -529,6 +529,10 @@ pub struct HandoverReport {
     /// For `handed-over`: the node that gets mastership next without a request, and when; null if
     /// none.
     pub failback: Option<FailbackReport>,
+    /// For `handed-over`: each service when it had come up or failed, or when the wait for that
+    /// ended. Absent without services.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub services: Vec<ServiceReport>,
     /// What happened, and what to do about it.
     pub message: String,
 }

@@ -245,6 +245,7 @@ pub fn handover(answer: Option<&ClientReply>) -> HandoverReport {
         term: None,
         reason: None,
         failback: None,
+        services: Vec::new(),
         message,
     };
     match answer {
@@ -316,8 +317,8 @@ pub fn advised(
                 left => format!("in {}", humantime::format_duration(left)),
             };
             let message = format!(
-                "{message}; {to} gets it back {when}: `quorate standby {to}` or `failback: never` \
-                 prevents that"
+                "{message}; {to} gets it back {when}: `quorate standby {to}` or \
+                 `quorate set election.failback=never` prevents that"
             );
             HandoverReport { failback: Some(failback(next)), message, ..report }
         }

@@ -24,7 +24,10 @@ fn a_transfer_stays_for_a_whole_failback_delay_and_says_when_it_ends() {
     let said = cluster.node("charlie").ask(&["transfer", "bravo"]).printed();
     assert!(said.starts_with("bravo is now master, term "), "{said}");
     assert!(said.contains("; alpha gets it back in "), "{said}");
-    assert!(said.contains("`quorate standby alpha` or `failback: never` prevents that"), "{said}");
+    assert!(
+        said.contains("`quorate standby alpha` or `quorate set election.failback=never`"),
+        "{said}"
+    );
     cluster.until("every node tells of the failback", |view| {
         let next = |name| report(view, name)?.ranking.failback.clone();
         let all = ["alpha", "bravo", "charlie"].map(next);

@@ -321,7 +321,10 @@ fn a_page_says_how_to_type_it_and_what_it_exits_with() {
         }
     }
     let page = help::page(help::find("transfer").unwrap());
-    assert!(page.contains("Usage: quorate transfer [--force] [--json] [NODE]\n"), "{page}");
+    assert!(
+        page.contains("Usage: quorate transfer [--force] [--wait TIME] [--json] [NODE]\n"),
+        "{page}"
+    );
     let page = help::page(help::find("fence-check").unwrap());
     assert!(page.contains("Usage: quorate fence-check [--timeout TIME] FILE [TERM]\n"), "{page}");
 }

@@ -235,6 +235,7 @@ fn handover(outcome: &str, reason: Option<&str>) -> HandoverReport {
         term: None,
         reason: reason.map(str::to_owned),
         failback: None,
+        services: Vec::new(),
         message: "words".into(),
     }
 }
@@ -269,7 +270,9 @@ fn a_transfer_that_another_node_won_is_a_no() {
         (ran.code, ran.out + &ran.message)
     };
     let to_bravo = "transfer bravo";
-    assert_eq!(ask(to_bravo, "bravo"), (0, "bravo is master in term 13\n".into()));
+    // This daemon answers one request only.
+    let (code, said) = ask(to_bravo, "bravo");
+    assert!(code == 0 && said.starts_with("bravo is master in term 13\nthe services are unknown"));
     let lost = "bravo could not take over; charlie did";
     assert_eq!(ask(to_bravo, "charlie"), (1, lost.into()));
     assert_eq!(ask("transfer", "charlie").0, 0);
