@@ -26,6 +26,7 @@ mod recovery;
 pub mod run;
 pub mod services;
 mod service_pull;
+mod service_test;
 pub(crate) mod set;
 mod setup;
 pub mod status;
@@ -122,7 +123,7 @@ static COMMANDS: &[CommandSpec] = &[
     services::SET,
     service_pull::PULL,
     services::REMOVE,
-    services::TEST,
+    service_test::TEST,
     services::STOP,
     services::START,
     services::RESTART,

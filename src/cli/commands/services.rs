@@ -1,4 +1,4 @@
-//! The commands for services: `service add`, `set`, `remove` and `test` on this node, and `service
+//! The commands for services: `service add`, `set` and `remove` on this node, and `service
 //! list`, `show`, `stop`, `start` and `restart` for the cluster.
 
 use std::collections::BTreeMap;
@@ -121,25 +121,6 @@ pub(super) const REMOVE: CommandSpec = CommandSpec {
     exits: &[(73, "the file cannot be deleted"), WRITING[3], WRITING[4]],
     examples: "quorate service remove web",
     ..spec("service remove", Services, "remove a service from this node", remove)
-};
-
-pub(super) const TEST: CommandSpec = CommandSpec {
-    operand: Operand::One("SERVICE|FILE"),
-    flags: &[
-        switch("steps", "also start, check and stop the steps of `run`"),
-        switch("force", "with --steps: although the service may be running"),
-    ],
-    about: "Checks the file, its addresses, units, programs and users, and runs `health`\n\
-            and `position` once. With --steps it runs the steps as the service runner\n\
-            does, without the addresses; stop the service first with `service stop`.",
-    exits: &[
-        (1, "this node could not run the service"),
-        (65, "the file is invalid; see the message"),
-        (66, "there is no such service or file"),
-        (107, "the service may be running: see --force"),
-    ],
-    examples: "quorate service test web",
-    ..spec("service test", Services, "try a service on this node", test)
 };
 
 pub(super) const STOP: CommandSpec = CommandSpec {
@@ -426,7 +407,7 @@ pub(super) fn activate(
     put_into_effect(paths, name, next, console)
 }
 
-fn read(path: &Path, name: &str) -> Result<String, Failure> {
+pub(super) fn read(path: &Path, name: &str) -> Result<String, Failure> {
     if !path.exists() && service::is_name(name) {
         let message = format!("this node has no service {name}: {} does not exist", path.display());
         return Err(Failure::new(Exit::NoInput, message));
@@ -462,7 +443,7 @@ pub(super) fn store(path: &Path, text: &str, mode: u32) -> Result<(), Failure> {
         .map_err(|error| cannot("write", path, &error))
 }
 
-fn trial(paths: &Paths) -> Result<Trial, Failure> {
+pub(super) fn trial(paths: &Paths) -> Result<Trial, Failure> {
     // Without a daemon, the addresses of the other nodes are not known.
     let config = client::committed(&paths.socket)
         .ok()
@@ -476,7 +457,7 @@ fn trial(paths: &Paths) -> Result<Trial, Failure> {
         .map_err(|why| Failure::new(Exit::NoInput, why))
 }
 
-fn examine(
+pub(super) fn examine(
     paths: &Paths,
     trial: &Trial,
     service: &Service,
@@ -496,7 +477,7 @@ fn examine(
 }
 
 /// The `addresses` of the service `name` that another machine has, unless that is the master.
-fn conflicts(
+pub(super) fn conflicts(
     socket: &ResolvedPath,
     trial: &Trial,
     name: &str,
@@ -536,7 +517,7 @@ fn conflicts(
 }
 
 /// Returns whether there is no error among them.
-fn print_results<'a>(
+pub(super) fn print_results<'a>(
     results: impl Iterator<Item = &'a TrialResult>,
     console: &mut Console<'_>,
 ) -> Result<bool, Failure> {
@@ -663,53 +644,6 @@ fn remove(args: &mut Args) -> Parsed {
         }
         put_into_effect(paths, &name, NextStep::Repeat, console)
     })
-}
-
-fn test(args: &mut Args) -> Parsed {
-    let word = args.name("SERVICE|FILE")?;
-    let (has_steps, is_forced) = (args.has("steps"), args.has("force"));
-    action(move |paths, console| {
-        let path =
-            if service::is_name(&word) { file_of(paths, &word) } else { PathBuf::from(&word) };
-        let name = path
-            .file_stem()
-            .and_then(|it| it.to_str())
-            .filter(|it| service::is_name(it))
-            .unwrap_or("test");
-        let service = service::parse(name, &read(&path, &word)?, &path.display().to_string())
-            .map_err(input::invalid)?;
-        let installed = input::read(&file_of(paths, name))
-            .ok()
-            .and_then(|text| service::parse(name, &text, "").ok());
-        let trial = trial(paths)?;
-        let mut results = vec![TrialResult::Fine(format!("{} is valid", path.display()))];
-        results.extend(
-            examine(paths, &trial, &service, installed.as_ref())
-                .into_iter()
-                .chain(conflicts(&paths.socket, &trial, name, service.addresses.clone()))
-                .chain(trial.probe(&service)),
-        );
-        let mut is_fine = print_results(results.iter(), console)?;
-        if has_steps && is_fine {
-            if !is_forced {
-                refuse_if_running(&paths.socket, name)?;
-            }
-            let failed = |error| Failure::new(Exit::No, format!("cannot try the steps: {error}"));
-            is_fine = print_results(trial.run_steps(&service).map_err(failed)?.iter(), console)?;
-        }
-        Ok(if is_fine { Exit::Done } else { Exit::No })
-    })
-}
-
-fn refuse_if_running(socket: &ResolvedPath, name: &str) -> Result<(), Failure> {
-    let why = match client::status(socket, ANSWER_LIMIT) {
-        Ok(status) if find(&status, name).is_none_or(|it| it.state == ServiceState::Stopped) => {
-            return Ok(());
-        }
-        Ok(_) => format!("the cluster runs {name}: stop it with quorate service stop {name}"),
-        Err(error) => format!("it is not known whether {name} is running: {error}"),
-    };
-    Err(Failure::new(Exit::NeedsForce, format!("{why}; --force starts the steps anyway")))
 }
 
 fn switch_service(args: &mut Args) -> Parsed {

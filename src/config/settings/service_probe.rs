@@ -102,6 +102,9 @@ pub trait ExtendedProbe: Any + fmt::Debug + fmt::Display + Send + Sync {
     /// Probes the target once. A warning is a failure.
     fn run(&self, timeout: Duration, resources: &ProbeResources) -> Result<(), ServiceProbeError>;
 
+    /// The name or address of the machine that it asks, if the file says so.
+    fn host(&self) -> Option<&str>;
+
     /// Whether `user` is its login.
     fn takes_user(&self) -> bool;
 

@@ -36,6 +36,9 @@ pub enum ServiceRequest {
     Reload,
     /// Have the master restart this service. Answered by `Response::Taken` once it has begun.
     Restart(String),
+    /// The steps of this definition have worked on this node, in `service test`. Answered by
+    /// `Response::Taken` once the runner holds no failure against it.
+    Proven { name: String, digest: String },
     /// Ask `node` about its service files. Answered by `Response::ServiceFiles`.
     Fetch { node: String, query: FileQuery },
 }
@@ -68,6 +71,12 @@ pub enum RunnerOrder {
     /// Run the `position` command now (R96).
     Sample,
     Restart(String),
+    /// A runner of 0.10 disconnects at this order. It goes only to one that reports a
+    /// [`LocalService::last_failure`], which such a runner does not know either.
+    Proven {
+        name: String,
+        digest: String,
+    },
     /// Answered by `RunnerMessage::Text` with the same number.
     SendText {
         number: u64,

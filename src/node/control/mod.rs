@@ -392,6 +392,10 @@ impl Control {
                 let outcome = self.services().and_then(|services| services.restart(&name));
                 outcome.map_or_else(|why| refusal(&why), |()| Response::Taken)
             }
+            Request::Service { request: ServiceRequest::Proven { name, digest } } => {
+                let outcome = self.services().and_then(|it| it.clear_failure(&name, digest));
+                outcome.map_or_else(|why| refusal(&why), |()| Response::Taken)
+            }
             Request::Locate { node, address } => self.locate(&node, &address),
             Request::Jobs {} => self.jobs(),
             Request::ChangeJobs { change } => self.change_jobs(change),

@@ -31,7 +31,9 @@ pub fn needed(
         | Request::Events { .. }
         | Request::History {} => Some(Permission::Read),
         Request::ForgetPrograms {}
-        | Request::Service { request: ServiceRequest::Restart(_) }
+        | Request::Service {
+            request: ServiceRequest::Restart(_) | ServiceRequest::Proven { .. },
+        }
         | Request::ChangeJobs { change: JobChange::Forget(_) }
         | Request::Transfer { .. }
         | Request::ConfirmFenced { .. }

@@ -185,6 +185,11 @@ impl Host {
         }
     }
 
+    /// Whether each step has been seen to work since its start.
+    pub(super) fn has_verified(&self) -> bool {
+        self.runs.values().all(StepRun::is_verified)
+    }
+
     /// The connections to the supervisors of steps.
     pub(super) fn channels(&self) -> impl Iterator<Item = BorrowedFd<'_>> {
         self.runs.values().filter_map(StepRun::channel)

@@ -25,6 +25,7 @@ pub mod helper;
 pub(crate) mod each;
 pub mod unit;
 mod vip;
+mod targets;
 pub mod trial;
 
 use std::collections::BTreeMap;
@@ -445,6 +446,7 @@ impl Runner {
             }
             RunnerOrder::Sample => self.position.iter().for_each(|it| it.2.request()),
             RunnerOrder::Restart(name) => self.handle(Input::Restart(name)),
+            RunnerOrder::Proven { name, digest } => self.handle(Input::Proven { name, digest }),
             RunnerOrder::SendText { number, name } => {
                 let text = match self.texts.get(&name) {
                     Some(text) if text.len() <= TEXT_KIB_MAX * 1024 => Ok(text.clone()),

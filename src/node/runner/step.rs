@@ -112,6 +112,9 @@ pub(super) struct StepRun {
     failure: Option<StepFailure>,
     next_check: Option<Moment>,
     failed_checks: u32,
+    /// Whether its check has passed, or it has none. A command has to run for as long as the wait
+    /// for a check lasts.
+    is_verified: bool,
     backoff: KillBackoff,
     next_sweep: Option<Moment>,
 }
@@ -157,6 +160,7 @@ impl StepRun {
             failure: None,
             next_check: None,
             failed_checks: 0,
+            is_verified: false,
             backoff: KillBackoff::default(),
             next_sweep: None,
         }
@@ -174,7 +178,7 @@ impl StepRun {
         let is_late = now.may_have_reached(*by);
         let result =
             launch.result().or_else(|| is_late.then(|| Err(io::ErrorKind::TimedOut.into())));
-        match result.map(|started| self.begin(started?)) {
+        match result.map(|started| self.begin(started?, now)) {
             Some(Ok(())) => return true,
             Some(Err(error)) => self.close(&format!("cannot start its supervisor: {error}")),
             None => {}
@@ -182,7 +186,7 @@ impl StepRun {
         false
     }
 
-    fn begin(&mut self, idle: IdleSupervisor) -> io::Result<()> {
+    fn begin(&mut self, idle: IdleSupervisor, now: Moment) -> io::Result<()> {
         self.pid = idle.pid();
         self.supervisor = match idle {
             IdleSupervisor::Hooks(handle) => Supervisor::Hooks(handle),
@@ -192,7 +196,7 @@ impl StepRun {
                 // It joins our process group, since the leader of one cannot begin a session.
                 let (environment, group) = (self.environment(Task::Start), exec::foreground());
                 let spec = RunSpec { cmd, environment, grace: None, group, needs_cgroup: false };
-                self.stage = Stage::Started;
+                (self.stage, self.next_check) = (Stage::Started, Some(now.after(CHECK_EVERY)));
                 Supervisor::Command(ready.begin(&spec, &self.span(limits))?)
             }
         };
@@ -212,6 +216,10 @@ impl StepRun {
 
     pub(super) fn has_ended(&self) -> bool {
         self.stage == Stage::Ended
+    }
+
+    pub(super) fn is_verified(&self) -> bool {
+        self.is_verified && self.failure.is_none()
     }
 
     pub(super) fn set_limits(&mut self, limits: Limits) {
@@ -349,6 +357,7 @@ impl StepRun {
 
     /// A step that has gone down works again as soon as its check passes.
     fn count_check(&mut self, failure: Option<String>) {
+        self.is_verified = failure.is_none();
         self.failed_checks = if failure.is_some() { self.failed_checks + 1 } else { 0 };
         match failure {
             Some(why) if self.failed_checks >= CHECK_FAILURES_MAX => {
@@ -368,12 +377,14 @@ impl StepRun {
             Step::Unit { .. } => true,
             Step::Command { .. } => false,
         };
+        self.is_verified |= !has_check;
         self.next_check = has_check.then(|| now.after(CHECK_EVERY));
     }
 
     fn drive_command(&mut self, now: Moment, limits: Limits) {
         let (span, is_changed) = (self.span(limits), self.limits.replace(limits) != Some(limits));
         let Supervisor::Command(handle) = &mut self.supervisor else { return };
+        self.is_verified |= self.next_check.take_if(|at| now.may_have_reached(*at)).is_some();
         self.wants_stop |= now.may_have_reached(limits.until);
         if self.wants_stop && self.stage == Stage::Started {
             self.stage = Stage::Stopping;

@@ -11,7 +11,7 @@ use std::time::Duration;
 use quorate_config::settings::node::NodeSettings;
 use quorate_config::settings::paths::Paths;
 use quorate_config::settings::service::{Service, ServiceAddress};
-use quorate_config::settings::service_probe::OnProbeFailure;
+use quorate_config::settings::service_probe::{OnProbeFailure, ServiceProbe};
 use quorate_config::wire::services::{LocalService, ServiceState, Situation};
 use quorate_protocol::runner::effects::{DaemonOrder, FileOrder, Input};
 use quorate_protocol::runner::lease::Limits;
@@ -29,7 +29,7 @@ use crate::runner::host::{self, Host};
 use crate::runner::probes::{ProbeExecutor, ProbeHost};
 use crate::runner::{
     FLUSH_WITHIN, base_environment, examination, files, log_messages, node_settings, reserved,
-    step_environment, wall_ms,
+    step_environment, targets, wall_ms,
 };
 
 /// The lease of a trial: it ends only with this process.
@@ -117,15 +117,7 @@ impl Trial {
 
     /// Runs the `health` probes and `position` once.
     pub fn probe(&self, service: &Service) -> Vec<TrialResult> {
-        let health = service.health.iter().map(|probe| {
-            match ProbeExecutor::new(&service.name, "health", &self.probes).probe(probe) {
-                Ok(()) => TrialResult::Fine(format!("health {}", probe.test)),
-                Err(why) if probe.on_fail == OnProbeFailure::Alert => {
-                    TrialResult::Warning(format!("health {}: {why}", probe.test))
-                }
-                Err(why) => TrialResult::Error(format!("health {}: {why}", probe.test)),
-            }
-        });
+        let health = service.health.iter().map(|it| self.probe_once(service, "health", it));
         let position = service.position.iter().map(|it| {
             match ProbeExecutor::new(&service.name, "position", &self.probes).position(it) {
                 Ok(value) => TrialResult::Fine(format!("position {value}")),
@@ -133,6 +125,37 @@ impl Trial {
             }
         });
         health.chain(position).collect()
+    }
+
+    /// Runs the `check` probes once.
+    pub fn check(&self, service: &Service) -> Vec<TrialResult> {
+        service.checks.iter().map(|it| self.probe_once(service, "check", it)).collect()
+    }
+
+    fn probe_once(&self, service: &Service, key: &str, probe: &ServiceProbe) -> TrialResult {
+        match ProbeExecutor::new(&service.name, key, &self.probes).probe(probe) {
+            Ok(()) => TrialResult::Fine(format!("{key} {}", probe.test)),
+            Err(why) if probe.on_fail == OnProbeFailure::Alert => {
+                TrialResult::Warning(format!("{key} {}: {why}", probe.test))
+            }
+            Err(why) => TrialResult::Error(format!("{key} {}: {why}", probe.test)),
+        }
+    }
+
+    /// Names each check of `service` that another node may answer: it asks an address that this
+    /// machine does not have, and that is `reported` for a service, or in a service file.
+    pub fn foreign_checks(
+        &self,
+        service: &Service,
+        directory: &Path,
+        reported: &[IpAddr],
+    ) -> io::Result<Vec<String>> {
+        let others = files::load(directory, false).map_err(io::Error::other)?;
+        let listed = others.values().flatten().chain([service]).flat_map(|it| &it.addresses);
+        let mut foreign: Vec<_> = listed.map(|it| it.ip).chain(reported.iter().copied()).collect();
+        let addresses = Addresses::open()?;
+        foreign.retain(|ip| addresses.view().addresses.iter().all(|it| it.ip != *ip));
+        Ok(targets::foreign_checks(service, &foreign))
     }
 
     /// Starts the steps of `run`, waits for the checks, and stops the steps. It adds no address
@@ -150,7 +173,7 @@ impl Trial {
             ..service.clone()
         };
         let (mut machine, mut host) = self.begin(bare)?;
-        let (mut found, mut observed) = (Vec::new(), host.observe());
+        let (mut found, mut observed, mut reported) = (Vec::new(), host.observe(), None);
         loop {
             let now = clock::now();
             let effects = machine.advance(&observed, now, wall_ms());
@@ -160,13 +183,14 @@ impl Trial {
             is_quiet &= std::mem::replace(&mut observed, host.observe()) == observed;
             // A trial keeps no record, and stands in for the daemon.
             effects.file.iter().for_each(|_| machine.handle(Input::Stored(Ok(())), now));
-            let mut result = None;
             for order in effects.daemon {
                 let DaemonOrder::Report(report) = order else { continue };
                 let situation = Situation { undo: report.undo, ..self.situation.clone() };
                 machine.handle(Input::Situation(situation), now);
-                result = report.services.into_values().find_map(result_of_start);
+                reported = report.services.into_values().find_map(result_of_start);
             }
+            let is_early = matches!(reported, Some(TrialResult::Fine(_))) && !host.has_verified();
+            let result = reported.clone().filter(|_| !is_early);
             let is_interrupted = signals.take().iter().any(|it| *it != SIGCHLD);
             let result =
                 result.or(is_interrupted.then(|| TrialResult::Error("interrupted".into())));

@@ -197,6 +197,32 @@ impl Services {
         self.ask_master(&PeerServiceRequest::RestartService(name.to_owned()))
     }
 
+    /// Tells the runner that the steps of that definition have worked on this node, and waits until
+    /// it holds no failure against the service.
+    pub(crate) fn clear_failure(&self, name: &str, digest: String) -> Result<(), String> {
+        let reported = |state: &State| state.runner.as_ref()?.services.get(name).cloned();
+        let mut state = self.lock();
+        let service = reported(&state).ok_or("the service runner does not report that service")?;
+        if service.digest.as_ref() != Some(&digest) {
+            return Err("the file that was tried is not in effect: reload quorate".into());
+        }
+        if service.last_failure.is_none() {
+            let why = "the service runner is of an earlier release: restart quorate-services";
+            return if service.has_failed_run { Err(why.into()) } else { Ok(()) };
+        }
+        if state.orders.len() >= ORDERS_MAX {
+            return Err("the service runner is busy: try again".into());
+        }
+        state.orders.push(RunnerOrder::Proven { name: name.to_owned(), digest });
+        self.session_waker.wake();
+        let is_pending = |it: &mut State| reported(it).is_none_or(|it| it.last_failure.is_some());
+        let waited = self.reported.wait_timeout_while(state, RUNNER_WITHIN, is_pending);
+        if waited.unwrap_or_else(PoisonError::into_inner).1.timed_out() {
+            return Err("the service runner still reports it: read its log".into());
+        }
+        Ok(())
+    }
+
     /// The services of the cluster, for `status`.
     pub fn report(&self) -> Vec<ServiceReport> {
         let mut record: ServiceRecord = self.driver.record(SERVICE_RECORD).unwrap_or_default();

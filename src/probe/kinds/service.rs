@@ -21,6 +21,20 @@ impl ExtendedProbe for Probe {
         }
     }
 
+    fn host(&self) -> Option<&str> {
+        match &self.target {
+            ProbeTarget::Http(http) => Some(&http.url.host),
+            ProbeTarget::Tcp(tcp) | ProbeTarget::Tls(tcp) => Some(&tcp.address.host),
+            ProbeTarget::Udp(udp) => Some(&udp.address.host),
+            ProbeTarget::Ping(host) => Some(host),
+            ProbeTarget::Dns(dns) => dns.server.as_ref().map(|it| it.host.as_str()),
+            ProbeTarget::Command(_)
+            | ProbeTarget::Process(_)
+            | ProbeTarget::Unit(_)
+            | ProbeTarget::Domain(_) => None,
+        }
+    }
+
     fn takes_user(&self) -> bool {
         matches!(self.target, ProbeTarget::Http(_))
     }

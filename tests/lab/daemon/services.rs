@@ -10,5 +10,6 @@ mod pull;
 mod routes;
 mod slow_machine;
 mod steps;
+mod trial;
 
 use crate::support::services::*;

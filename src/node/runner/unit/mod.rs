@@ -59,7 +59,7 @@ impl Unit<'_> {
         if has_started {
             self.expect_running("was started and is now")
         } else {
-            Err(format!("{} cannot be started", self.name))
+            Err(format!("{} cannot be started; {}", self.name, self.log_advice()))
         }
     }
 
@@ -81,9 +81,26 @@ impl Unit<'_> {
                 UnitState::Crashed => "crashed",
             };
             let role = if name == self.name { "" } else { "its part " };
-            return Err(format!("{role}{name} {phrase}: {state}"));
+            let advice = Unit { name: &name, ..self }.log_advice();
+            return Err(format!("{role}{name} {phrase}: {state}; {advice}"));
         }
         Ok(())
+    }
+
+    /// The command that shows its last log lines. The lines may hold secrets, and a failure is
+    /// published, so they stay on this machine (R241).
+    fn log_advice(self) -> String {
+        let name = self.name;
+        let file = match self.init {
+            Init::Systemd => return format!("see `journalctl -n 20 -u {name}`"),
+            Init::OpenRc => openrc::log_file(name),
+            Init::Runit => runit::log_file(name),
+        };
+        match file {
+            Some(file) => format!("see `tail -n 20 {}`", file.display()),
+            // It logs to syslog, or has printed to the log of the service runner.
+            None => format!("see `grep -rIs {name} /var/log | tail -n 20`"),
+        }
     }
 
     /// Whether the unit, its parts and their processes are known to be gone, and nothing is about

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
 
 use quorate_system::init::Init;
@@ -40,6 +40,17 @@ pub(super) fn start(name: &str) -> Result<bool, String> {
         }
     }
     Ok(true)
+}
+
+/// The file of `error_log` or `output_log` (openrc-run(8)), if the service names it plainly.
+pub(super) fn log_file(name: &str) -> Option<PathBuf> {
+    let read = |directory| fs::read_to_string(format!("/etc/{directory}/{name}")).ok();
+    let text = ["init.d", "conf.d"].into_iter().filter_map(read).collect::<Vec<_>>().join("\n");
+    ["error_log=", "output_log="].into_iter().find_map(|key| {
+        let value = text.lines().find_map(|line| line.trim().strip_prefix(key))?;
+        let value = value.replace("${RC_SVCNAME}", name).replace("$RC_SVCNAME", name);
+        Some(PathBuf::from(value.trim_matches(['"', '\'']))).filter(|it| it.is_file())
+    })
 }
 
 /// `start` fails while the service is locked, as it is during a restart of quorate (R152).

@@ -31,6 +31,13 @@ pub(super) fn start(name: &str) -> Result<bool, String> {
     Ok(true)
 }
 
+/// The file of its svlogd(8), in the places that runit's own examples and distributions use.
+pub(super) fn log_file(name: &str) -> Option<PathBuf> {
+    let own = directory(name).map(|it| it.join("log/main"));
+    let shared = ["/var/log", "/var/log/runit"].map(|it| Path::new(it).join(name));
+    own.into_iter().chain(shared).map(|it| it.join("current")).find(|it| it.is_file())
+}
+
 pub(super) fn state(name: &str) -> Result<UnitState, String> {
     Ok(status(name).map_or(UnitState::Changing, |shown| state_in(&shown)))
 }

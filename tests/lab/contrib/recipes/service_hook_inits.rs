@@ -49,6 +49,24 @@ fn a_service_of_a_real_init_that_was_killed_is_not_taken_for_one_that_runs() {
     });
 }
 
+/// R241
+#[test]
+fn a_service_of_a_real_init_that_is_down_is_reported_with_the_command_for_its_log() {
+    each(|machine, init| {
+        machine.define("shop", WILLING);
+        let (log, advice) = match init {
+            "openrc" => ("var/log/shop.err", "see `tail -n 20 /var/log/shop.err`"),
+            "runit" => ("var/log/shop/current", "see `tail -n 20 /var/log/shop/current`"),
+            _ => ("var/log/unused", "see `journalctl -n 20 -u shop`"),
+        };
+        machine.write(log, "password=secret\n");
+        machine.write("etc/conf.d/shop", "error_log=\"/var/log/${RC_SVCNAME}.err\"\n");
+        let outcome = machine.hook("shop check");
+        outcome.refused(1, &["shop should run and is: stopped", advice]);
+        assert!(!outcome.stderr.contains("secret"), "{}", outcome.stderr);
+    });
+}
+
 /// F89
 #[test]
 fn a_service_of_a_real_init_that_does_not_stop_is_killed() {

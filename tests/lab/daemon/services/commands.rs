@@ -179,7 +179,7 @@ fn a_trial_runs_the_steps_unless_the_cluster_does() {
     assert_eq!(other.ask(&trial).code, 107);
     other.ask(&["service", "stop", "web"]).printed();
     scene.take_steps(master, 2);
-    assert!(other.ask(&trial).printed().ends_with("all steps stop\n"));
+    assert!(other.ask(&trial).printed().contains("all steps stop\n"));
     assert_eq!(scene.take_steps(master, 2), ["B a start", "B a stop planned"]);
 }
 
