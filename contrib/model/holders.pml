@@ -5,7 +5,7 @@
  * it, and a winner has everything that was committed. Everything else fails independently.
  */
 
-/* The design. Each switch brings back one decision of release 0.9.0. */
+/* The design. Each switch replaces one decision by a wrong one. */
 #ifndef DONE_AT_START
 #define DONE_AT_START 0   /* a new daemon reports "done" until its runner has reported */
 #endif
@@ -17,6 +17,12 @@
 #endif
 #ifndef FENCE_ONLY
 #define FENCE_ONLY 0      /* without a fence hook, services are not recorded */
+#endif
+#ifndef PASS_OVER_HOLDER
+#define PASS_OVER_HOLDER 0 /* without a fence hook, a winner waits for no holder */
+#endif
+#ifndef RELEASE_EARLY
+#define RELEASE_EARLY 0   /* a master ends its term without waiting for its stop */
 #endif
 
 /* The cluster. */
@@ -62,6 +68,8 @@ bool released[2];     /* a peer's daemon remembers a clean release by this node 
 
 /* For the properties only. */
 bool is_orderly = true;  /* nothing has crashed or failed so far */
+bool lost[2];            /* its last term ended by a fault, or beside a stop that had failed */
+bool is_excused;         /* the master began to act when such a node could not be heard */
 bool is_calm;            /* faults have ended, and only the operator repairs */
 
 #if NODES == 1
@@ -78,18 +86,28 @@ bool is_calm;            /* faults have ended, and only the operator repairs */
 #define HAS_CLEANED_UP(n) (daemon[n] && report[n] == Done || released[n])
 /* What `quorate status` names: a former holder, or a node that reports a failed stop. */
 #define IS_NAMED(n) (holder[n] && !LEADS(n) || daemon[n] && report[n] == Failed)
+/* A winner waits for every holder if it can fence, and otherwise for one that it hears (R220). */
+#define IS_AWAITED(n) (holder[n] && (HAS_FENCE || daemon[n] && !PASS_OVER_HOLDER))
 #define RUNS(n) (running[n] && resource[n] && MAY_RUN(n))
 /* A voter may exit unless the master would lose its majority with something to record. */
 #define MAY_EXIT (END_IN_MEMORY || lease == NOBODY || MAJORITY_WITHOUT_ONE)
 
 inline end_term() {
-	lease = NOBODY; acting = false; stopping = false;
+	lease = NOBODY; acting = false; stopping = false; is_excused = false;
 	running[0] = false; running[1] = false
+}
+
+inline lose_term() {
+	if
+	:: acting -> lost[lease] = true
+	:: else
+	fi;
+	end_term()
 }
 
 inline check_majority() {
 	if
-	:: !MAJORITY -> end_term()
+	:: !MAJORITY -> lose_term()
 	:: else
 	fi
 }
@@ -97,7 +115,7 @@ inline check_majority() {
 inline end_daemon(n) {
 	daemon[n] = false; report[n] = Pending; released[OTHER(n)] = false;
 	if
-	:: LEADS(n) -> end_term()
+	:: LEADS(n) -> lose_term()
 	:: else -> check_majority()
 	fi
 }
@@ -145,8 +163,14 @@ end:	do
 	:: d_step { lease == NOBODY && daemon[n] && MAJORITY -> lease = n; released[n] = false }
 	:: d_step { LEADS(n) && holder[OTHER(n)] && HAS_CLEANED_UP(OTHER(n)) ->
 		holder[OTHER(n)] = false }
-	:: d_step { LEADS(n) && !acting && !stopping && !(HAS_FENCE && holder[OTHER(n)]) ->
-		acting = true; holder[n] = HAS_FENCE || !FENCE_ONLY }
+	:: d_step { LEADS(n) && !acting && !stopping && !IS_AWAITED(OTHER(n)) ->
+		acting = true; holder[n] = HAS_FENCE || !FENCE_ONLY;
+		lost[n] = applied[n] && lost[n];
+		is_excused = !HAS_FENCE && lost[OTHER(n)] && !daemon[OTHER(n)] }
+	/* A winner hands over to a holder whose stop has failed (R221). */
+	:: d_step { LEADS(n) && !acting && !stopping && report[n] == Done && IS_AWAITED(OTHER(n)) &&
+			daemon[OTHER(n)] && report[OTHER(n)] == Failed ->
+		holder[n] = false; lease = OTHER(n); released[OTHER(n)] = false }
 
 	/* The fence hook (R95). It may also fail for ever, so nothing relies on it once it is calm. */
 	:: d_step { HAS_FENCE && !is_calm && LEADS(n) && !stopping && holder[OTHER(n)] &&
@@ -158,10 +182,14 @@ end:	do
 	:: d_step { runner[n] && MAY_RUN(n) && IS_RECORDED(n) && !applied[n] && !disk_full[n] &&
 			!confirmed[n] ->
 		applied[n] = true; running[n] = true; tell(n) }
+	/* A master starts a step again that it could not stop (R136), unless its file has changed. */
+	:: d_step { !is_calm && runner[n] && MAY_RUN(n) && IS_RECORDED(n) && stop_failed[n] &&
+			!confirmed[n] ->
+		stop_failed[n] = false; running[n] = true; tell(n) }
 	:: d_step { running[n] && MAY_RUN(n) && !resource[n] ->
 		resource[n] = true;
-		/* Without a fence, the record has to name the other node, which raises the alarm. */
-		CHECK(NEVER_TWICE, !resource[OTHER(n)] || !HAS_FENCE && holder[OTHER(n)]);
+		/* In the one exception the record has to name the other node, which raises the alarm. */
+		CHECK(NEVER_TWICE, !resource[OTHER(n)] || is_excused && holder[OTHER(n)]);
 		CHECK(ORDERLY_STOP, !is_orderly || !holder[OTHER(n)]) }
 
 	/* It stops a step, and then removes it from its record. */
@@ -191,7 +219,8 @@ end:	do
 		:: else -> holder[n] = false
 		fi;
 		end_term() }
-	:: d_step { LEADS(n) && stopping && report[n] == Failed -> end_term() }
+	:: d_step { LEADS(n) && stopping && report[n] == Failed -> lose_term() }
+	:: d_step { RELEASE_EARLY && LEADS(n) && stopping -> end_term() }
 
 	/* SIGTERM. A master ends its term first. */
 	:: d_step { !is_calm && daemon[n] && !LEADS(n) && MAY_EXIT -> end_daemon(n) }
@@ -201,7 +230,7 @@ end:	do
 	:: d_step { !is_calm && daemon[n] -> is_orderly = false; end_daemon(n) }
 	:: d_step { !is_calm && runner[n] -> is_orderly = false; end_runner(n) }
 	:: d_step { !is_calm -> is_orderly = false; power_off(n) }
-	:: d_step { !is_calm && LEADS(n) -> is_orderly = false; end_term() }
+	:: d_step { !is_calm && LEADS(n) -> is_orderly = false; lose_term() }
 	:: d_step { !is_calm && applied[n] -> is_orderly = false; stop_broken[n] = true }
 	:: d_step { !is_calm -> is_orderly = false; disk_full[n] = !disk_full[n] }
 	:: d_step { !is_calm && resource[n] -> is_orderly = false; resource[n] = false }

@@ -2,6 +2,7 @@
 //!
 //! The daemon or the simulator executes the effects, in the order of the fields.
 
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::fmt;
 use core::time::Duration;
@@ -61,8 +62,12 @@ pub enum Input {
     RunsJob(bool),
     /// The hooks were changed, so the failures of the former ones say nothing (R41).
     HooksChanged,
-    /// Whether this master waits for its `fence` hook, which its successor then needs too (R95).
+    /// Whether this winner waits for a former master to clean up or to be fenced (R95, R220).
     AwaitsFence(bool),
+    /// The other nodes that the record of holders names for earlier terms (R222).
+    FormerHolders(BTreeSet<NodeId>),
+    /// This winner cannot act, because the stop of the holder `to` has failed (R221).
+    HandBack { to: NodeId },
     /// Whether the record of holders names this node, or will when it is master (R168).
     IsHolder(bool),
     /// The record of holders shows how `term` has ended, which may now be released (R169).
@@ -390,6 +395,8 @@ pub enum StopReason {
     Unhealthy,
     /// This node is on standby.
     Standby,
+    /// A former master could not clean up, and is the only node that may act (R221).
+    HolderLeads,
     /// So many voters are shutting down that no majority will be left (R168).
     VotersLeaving,
     /// Maintenance stops everything on all nodes (R77).
@@ -460,6 +467,7 @@ impl fmt::Display for StopReason {
             Self::StalledStorage => f.write_str("the disk does not finish a write"),
             Self::Unhealthy => f.write_str("this node is not healthy"),
             Self::Standby => f.write_str("this node is on standby"),
+            Self::HolderLeads => f.write_str("a former master could not clean up, and leads again"),
             Self::VotersLeaving => f.write_str("too many voters are shutting down"),
             Self::Suspended => f.write_str("maintenance stops everything"),
             Self::HookFailed => f.write_str("the master hook failed"),

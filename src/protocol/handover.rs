@@ -91,17 +91,24 @@ impl HandoverCheck<'_> {
         self.check_fence(target)
     }
 
-    /// A node without a `fence` hook would act beside a former master that is not fenced (R95).
+    /// A node without a `fence` hook would act beside a former master that is not fenced (R95), or
+    /// wait for one that has not cleaned up (R222).
     pub(crate) fn check_fence(&self, target: &NodeId) -> Result<(), HandoverRefusal> {
-        let is_covered = !self.voter.awaits_fence || self.voter.is_fenced_by(target);
-        let is_covered = is_covered || !self.voter.keeps(Rule::SuccessorFences);
+        let voter = self.voter;
+        let is_due = voter.awaits_fence || voter.hears_holder_beside(target, self.now);
+        let is_covered = !is_due || voter.is_fenced_by(target);
+        let is_covered = is_covered || !voter.keeps(Rule::SuccessorFences);
         if is_covered { Ok(()) } else { Err(HandoverRefusal::NoFence) }
     }
 
-    /// The same for the successor that `plan` names. Its data has to be as new as this node's, up
-    /// to `max_lag`, unless the operator insists (R72). A transfer tries a failed run again (R177).
+    /// The same as `check` for the successor that `plan` names. Its data has to be as new as this
+    /// node's, up to `max_lag`, unless the operator insists (R72). A transfer tries a failed run
+    /// again (R177).
     fn check_named(&self, target: &NodeId, plan: &Plan) -> Result<(), HandoverRefusal> {
         let max_lag = lag_limit(self.voter, &plan.reason).filter(|_| !plan.is_forced);
+        if plan.reason == StopReason::HolderLeads {
+            return self.check_holder(target, max_lag);
+        }
         let is_retry = plan.reason.moves_by_hand() && self.voter.may_retry_on(target);
         self.check_within(target, max_lag).or_else(|why| {
             if why == HandoverRefusal::Unhealthy && is_retry {
@@ -109,7 +116,19 @@ impl HandoverCheck<'_> {
             } else {
                 Err(why)
             }
-        })
+        })?;
+        if plan.is_forced { Ok(()) } else { self.check_fence(target) }
+    }
+
+    /// A holder whose stop has failed leads however unfit it is (R221).
+    fn check_holder(&self, target: &NodeId, max_lag: Option<u64>) -> Result<(), HandoverRefusal> {
+        match self.check_within(target, max_lag) {
+            _ if self.voter.is_exiting(target) => Err(HandoverRefusal::HeldOff),
+            Err(
+                HandoverRefusal::Standby | HandoverRefusal::Unhealthy | HandoverRefusal::HeldOff,
+            ) => Ok(()),
+            verdict => verdict,
+        }
     }
 
     pub(crate) fn check_within(
@@ -165,7 +184,12 @@ impl HandoverCheck<'_> {
     /// The successor for `plan`, or the reason why there is none. `None` while replies since the
     /// plan was made are missing.
     pub(crate) fn decide(&self, plan: &Plan) -> Option<Result<NodeId, HandoverRefusal>> {
+        let is_plain_transfer = plan.reason == StopReason::TransferAsked && !plan.is_forced;
+        let is_refused = is_plain_transfer
+            && self.voter.awaits_fence
+            && self.voter.keeps(Rule::TransferAwaitsFence);
         let successor = match &plan.to {
+            _ if is_refused => Err(HandoverRefusal::NoFence),
             Some(id) => self.check_named(id, plan).map(|()| id.clone()),
             None => self.best_for(&plan.reason).ok_or_else(|| {
                 let lacks_hook = self.first(|outcome| *outcome == Err(HandoverRefusal::NoFence));

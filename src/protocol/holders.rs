@@ -2,16 +2,16 @@
 //!
 //! A master commits its name before it sets up anything that outlives its lease, and a winner has
 //! everything that was committed (R13). A name leaves the record by a successful stop, a fence or
-//! an operator's confirmation. A winner with a `fence` hook waits for that (R95). Any other winner
-//! acts, and every node warns.
+//! an operator's confirmation. No winner acts beside a holder that it hears (R220), and a winner
+//! with a `fence` hook acts beside no holder at all (R95). Otherwise the winner acts, and every node
+//! warns.
 //!
 //! | when | the master calls, and commits the result |
 //! |---|---|
-//! | it has won | [`HolderRecord::take_over`], or [`HolderRecord::take_over_to_fence`] |
-//! | at any time | [`HolderRecord::clear_by_reports`] |
+//! | it has won, and may not act yet | [`Takeover::advance`](crate::takeover::Takeover::advance) |
 //! | its `fence` hook has succeeded | [`HolderRecord::clear_fenced`] |
+//! | afterwards, at any time, and before it sets anything up | [`HolderRecord::keep_up`] |
 //! | an operator confirms | [`HolderRecord::confirm`] |
-//! | [`HolderRecord::may_act`], before it sets anything up | [`HolderRecord::enter`] |
 //! | it has stopped for a shutdown (R169) | [`HolderRecord::end_term`] |
 //!
 //! A master that has neither a `fence` hook nor anything to clean up records nothing, and neither
@@ -27,7 +27,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::mutant::{Mutation, Rule};
 use crate::status::{PeerStatus, Status, Suspension};
-use crate::types::{NodeId, Term};
+use crate::types::{NodeId, StorageId, Term};
 use crate::undo::UndoState;
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default, Serialize, Deserialize)]
@@ -48,6 +48,19 @@ pub struct HolderRecord {
     pub fence_due: BTreeSet<NodeId>,
     /// The number of the last confirmation for each node (R167).
     pub confirmations: BTreeMap<NodeId, u64>,
+    /// The storage id of each holder and suspect (R223). Release 0.10 drops it.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub storage: BTreeMap<NodeId, StorageId>,
+    /// The former holders for whose cleanup the winner of `term` waits (R220).
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub awaited: BTreeSet<NodeId>,
+}
+
+/// Whether a master sets up something that outlives its lease.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum CleanupNeed {
+    None,
+    Some,
 }
 
 /// The last master according to the winner's events, if it has to be fenced.
@@ -66,6 +79,7 @@ impl HolderRecord {
     pub fn take_over(&mut self, reports: &HolderReports<'_>) {
         let status = reports.status;
         if self.term < status.term {
+            self.awaited.clear();
             if !reports.keeps(Rule::FenceOutlivesWinner) {
                 let last = self.term;
                 self.retain(|_, term| term >= last);
@@ -80,6 +94,7 @@ impl HolderRecord {
             self.fence_due = self.former().cloned().collect();
         }
         (self.term, self.has_fence) = (status.term, status.has_fence);
+        self.note_storage(reports);
         self.clear_by_reports(reports);
     }
 
@@ -109,12 +124,63 @@ impl HolderRecord {
         self.complete_until = self.term;
     }
 
+    /// Brings the record up to date for a master that nothing holds back.
+    pub fn keep_up(&mut self, reports: &HolderReports<'_>, need: CleanupNeed) {
+        let mut changed = self.clone();
+        changed.take_over(reports);
+        if need == CleanupNeed::Some {
+            changed.enter(&reports.status.node, reports.status.storage);
+        }
+        // A change of master without anything to clean up commits nothing.
+        if self.entries().chain(changed.entries()).next().is_some() {
+            *self = changed;
+        }
+    }
+
+    /// Whether a node that has just won has to wait for a former holder (R220).
+    pub fn holds_back(&self, reports: &HolderReports<'_>) -> bool {
+        let mut record = self.clone();
+        record.take_over(reports);
+        record.note_awaited(reports);
+        !record.awaited.is_empty()
+    }
+
+    /// Notes the former holders that are heard and have not cleaned up (R220). A master that has
+    /// died counts as heard for `dead_after`, and its promise may have been shorter. So the wait
+    /// begins only for a node whose last message is more recent than any promise is long.
+    pub(crate) fn note_awaited(&mut self, reports: &HolderReports<'_>) {
+        let status = reports.status;
+        let is_recent = |age| age < status.timing.shortest_promise() / 2;
+        let is_awaited = |peer: &&PeerStatus| {
+            peer.is_heard
+                && (self.awaited.contains(&peer.id) || peer.last_heard.is_some_and(is_recent))
+                && peer.last_undo != Some(UndoState::Done)
+                && (!status.is_forced || !reports.keeps(Rule::ForcedWinnerActs))
+                && status.suspension.is_none()
+                && reports.keeps(Rule::HeardHolderAwaited)
+        };
+        let former = self.former().filter_map(|node| reports.peer(node));
+        self.awaited = former.filter(is_awaited).map(|peer| peer.id.clone()).collect();
+    }
+
+    /// The holder that has to lead in place of the winner, because its stop has failed (R221). If
+    /// several nodes hold something, none of them may start it.
+    pub(crate) fn failed_holder(&self, reports: &HolderReports<'_>) -> Option<&NodeId> {
+        let is_only = |node: &&NodeId| self.awaited.iter().all(|it| it == *node);
+        self.awaited.first().filter(is_only).filter(|node| {
+            matches!(reports.present_state(node), Some(UndoState::Failed(_)))
+                && reports.status.undo == UndoState::Done
+                && reports.keeps(Rule::FailedHolderLeads)
+        })
+    }
+
     /// Removes the nodes that have reported a successful stop. Unless a fence is due, the removal
     /// of a member counts as a confirmation.
     pub fn clear_by_reports(&mut self, reports: &HolderReports<'_>) {
         let is_cleared = |(node, term): &(&NodeId, &Term)| {
-            reports.has_cleaned_up(node, **term)
-                || !self.is_fence_due(node) && !reports.is_member(node)
+            let is_holder = |storage| self.is_held_by(node, storage, reports);
+            reports.has_cleaned_up(node, **term) && reports.sender(node).is_none_or(is_holder)
+                || !self.is_fence_due(node) && !reports.member(node).is_some_and(is_holder)
         };
         let cleared: Vec<NodeId> =
             self.entries().filter(is_cleared).map(|(node, _)| node.clone()).collect();
@@ -148,14 +214,15 @@ impl HolderRecord {
         self.confirmations.get(node).copied().unwrap_or_default()
     }
 
-    /// Whether `winner`, which has taken the record over, has no other node left to fence.
+    /// Whether `winner`, which has taken the record over, has no other node left to wait for.
     pub fn may_act(&self, winner: &NodeId) -> bool {
-        !self.has_fence || self.former().all(|node| node == winner)
+        self.awaited.is_empty() && (!self.has_fence || self.former().all(|node| node == winner))
     }
 
     /// Names the master, which has taken the record over, as a holder in its term.
-    pub fn enter(&mut self, master: &NodeId) {
+    pub fn enter(&mut self, master: &NodeId, storage: StorageId) {
         self.add(master.clone(), self.term);
+        self.storage.insert(master.clone(), storage);
         self.fence_due.remove(master);
         self.complete_until = self.term;
     }
@@ -195,7 +262,10 @@ impl HolderRecord {
             record.term = record.term.max(status.term);
         }
         record.clear_by_reports(reports);
-        let is_master = |node: &NodeId| status.master.as_ref().is_some_and(|it| it.id == *node);
+        let is_master = |node: &NodeId| {
+            status.master.as_ref().is_some_and(|it| it.id == *node)
+                && !self.is_replaced(node, reports)
+        };
         // Such a report delays the end of the stop for maintenance by itself.
         let is_stopping = |node: &NodeId| matches!(reports.present_state(node), Some(UndoState::Pending(term)) if term != Term(0));
         let is_left = |node: &&NodeId| !(is_master(node) || is_suspended && is_stopping(node));
@@ -243,6 +313,25 @@ impl HolderRecord {
         self.has_fence || self.fence_due.contains(node)
     }
 
+    /// Whether another machine has joined under the name of the holder `node` (R223).
+    pub(crate) fn is_replaced(&self, node: &NodeId, reports: &HolderReports<'_>) -> bool {
+        reports.member(node).is_some_and(|storage| !self.is_held_by(node, storage, reports))
+    }
+
+    fn is_held_by(&self, node: &NodeId, storage: StorageId, reports: &HolderReports<'_>) -> bool {
+        self.storage.get(node).is_none_or(|known| *known == storage)
+            || !reports.keeps(Rule::HolderByStorage)
+    }
+
+    /// An entry without a storage id is about the present member of that name.
+    fn note_storage(&mut self, reports: &HolderReports<'_>) {
+        for node in self.holders.keys().chain(self.suspects.keys()) {
+            if let Some(storage) = reports.member(node) {
+                self.storage.entry(node.clone()).or_insert(storage);
+            }
+        }
+    }
+
     fn entries(&self) -> impl Iterator<Item = (&NodeId, &Term)> {
         self.holders.iter().chain(&self.suspects)
     }
@@ -250,14 +339,18 @@ impl HolderRecord {
     fn retain(&mut self, may_hold: impl Fn(&NodeId, Term) -> bool) {
         self.holders.retain(|node, term| may_hold(node, *term));
         self.suspects.retain(|node, term| may_hold(node, *term));
-        self.fence_due.retain(|it| self.holders.contains_key(it) || self.suspects.contains_key(it));
+        let is_named =
+            |it: &NodeId| self.holders.contains_key(it) || self.suspects.contains_key(it);
+        self.fence_due.retain(is_named);
+        self.awaited.retain(is_named);
+        self.storage.retain(|node, _| is_named(node));
     }
 }
 
 /// What one node knows from its own state, and from the reports and releases of its peers.
 #[derive(Debug)]
 pub struct HolderReports<'a> {
-    status: &'a Status,
+    pub(crate) status: &'a Status,
     mutation: Mutation,
 }
 
@@ -296,8 +389,15 @@ impl<'a> HolderReports<'a> {
         if *node == self.status.node { Some(self.status.undo) } else { self.peer(node)?.undo }
     }
 
-    fn is_member(&self, node: &NodeId) -> bool {
-        *node == self.status.node || self.peer(node).is_some()
+    /// The storage id of the member `node`.
+    fn member(&self, node: &NodeId) -> Option<StorageId> {
+        let own = (*node == self.status.node).then_some(self.status.storage);
+        own.or_else(|| Some(self.peer(node)?.storage))
+    }
+
+    /// The storage id with which `node` has reported last.
+    fn sender(&self, node: &NodeId) -> Option<StorageId> {
+        self.peer(node).and_then(|peer| peer.reported_storage).or_else(|| self.member(node))
     }
 
     fn peer(&self, node: &NodeId) -> Option<&PeerStatus> {

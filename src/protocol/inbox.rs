@@ -321,6 +321,7 @@ impl Node {
             return;
         }
         self.timeout_now_of = Some(term);
+        self.voter.forced_term = term.next().filter(|_| release.is_forced);
         let release = Released { holder: from.clone(), term, is_undone: release.is_undone };
         self.enter_role(Transition::Stand(Some(release)), now);
     }

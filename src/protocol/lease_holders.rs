@@ -88,7 +88,7 @@ pub enum StopTime {
 pub enum ActivationGate {
     /// The hardware watchdog, until it is armed.
     Watchdog,
-    /// The `fence` hook, until the former master surely does not act.
+    /// A former master, until it has cleaned up or is fenced (R95, R220).
     Fence,
 }
 
@@ -291,10 +291,15 @@ impl LeaseHolders {
 
     /// This node acts from now on, and so may all holders.
     pub fn start(&mut self, span: LeaseSpan) {
+        self.start_behind(span, None);
+    }
+
+    /// The same, with `gate` closed for this term in addition to those of `hold_back`.
+    pub fn start_behind(&mut self, span: LeaseSpan, gate: Option<ActivationGate>) {
         let is_idle = self.holders.values().all(|holder| holder.acts.is_none());
         assert!(is_idle, "holders of an earlier term are gone before the next begins");
         self.span = Some(span);
-        self.held_by.clone_from(&self.gates);
+        self.held_by = self.gates.iter().copied().chain(gate).collect();
         if !self.is_held() {
             self.grant_all(span);
         }
@@ -311,6 +316,11 @@ impl LeaseHolders {
                 self.updates.push((*id, LeaseUpdate::Extended(span)));
             }
         }
+    }
+
+    /// Whether this node has begun a term, and has not begun to end it.
+    pub(crate) fn has_lease(&self) -> bool {
+        self.span.is_some()
     }
 
     /// Whether what acts in `term` was not told to end.

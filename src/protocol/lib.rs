@@ -117,6 +117,7 @@ pub mod jobs;
 pub(crate) mod job_mutant;
 pub mod duplicate_detector;
 pub mod fence_target;
+pub mod takeover;
 pub mod runner;
 
 #[cfg(test)]

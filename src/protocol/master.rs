@@ -57,6 +57,8 @@ pub(crate) struct Master {
     /// The planned handover, which waits for a reply of its successor.
     pub(crate) plan: Option<Plan>,
     planned_stop: Option<PlannedStop>,
+    /// Whether an operator has forced the handover that ends this term (R224).
+    is_forced: bool,
     /// Whether an operator has named a master while this node is caretaker.
     pub(crate) is_asked_to_release: bool,
     pub(crate) data_check: DataCheck,
@@ -82,6 +84,7 @@ impl Master {
             fresh_after: now,
             plan: None,
             planned_stop: None,
+            is_forced: false,
             is_asked_to_release: false,
             data_check: DataCheck::default(),
         };

@@ -373,6 +373,9 @@ pub struct Release {
     #[serde(default = "encoding::yes", rename = "undone")]
     #[serde(skip_serializing_if = "encoding::is_true")]
     pub is_undone: bool,
+    /// Whether an operator wants the successor to act although a holder has not cleaned up (R224).
+    #[serde(default, rename = "forced", skip_serializing_if = "encoding::is_false")]
+    pub is_forced: bool,
 }
 
 impl Release {
@@ -478,8 +481,8 @@ pub enum HandoverRefusal {
         #[serde(default)]
         target: Option<u64>,
     },
-    /// A former master is not fenced yet, and the target has no `fence` hook (R95). Nodes report
-    /// this to each other as `NotReady`, which every release knows.
+    /// A former master has not cleaned up, and is not fenced yet (R95, R222). Nodes report this to
+    /// each other as `NotReady`, which every release knows.
     #[serde(rename = "not-ready", skip_deserializing)]
     NoFence,
 }
@@ -529,8 +532,8 @@ impl fmt::Display for HandoverRefusal {
                  to use it"
             }
             Self::NoFence => {
-                "a former master is not fenced yet, and no node that could take over has a fence \
-                 hook and release 0.7 or later: repair the hook, or see quorate fence-confirm"
+                "a former master has not cleaned up, and is not fenced yet: quorate status names \
+                 it; switch it off or clean up there, then run quorate fence-confirm NODE"
             }
             Self::SuccessorLost => {
                 "the target could no longer take over when the master had stopped"

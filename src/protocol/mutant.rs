@@ -185,6 +185,18 @@ rules! {
     ReportOfLaterTerm,
     /// R167: a confirmation removes the acting master from the record of holders.
     ConfirmedMasterStays,
+    /// R220: a winner acts beside a former holder that it hears.
+    HeardHolderAwaited,
+    /// R221: a winner waits for ever for a holder whose stop has failed.
+    FailedHolderLeads,
+    /// R222: a master that acts hands over to a node that would have to wait for a holder.
+    NoMoveBesideHolder,
+    /// R222: a plain transfer goes ahead while a fence is due.
+    TransferAwaitsFence,
+    /// R223: the report of a new machine clears the holder whose name it has.
+    HolderByStorage,
+    /// R224: the successor of a forced transfer waits for the holder.
+    ForcedWinnerActs,
     /// R168: the last voter of a majority exits while the master still has to clean up.
     LastVoterWaits,
     /// R169: a master that shuts down releases its term before its stop is committed.

@@ -256,6 +256,8 @@ impl Node {
                 (self.voter.has_given_up, self.voter.has_failed_to_undo) = (false, false);
             }
             Input::AwaitsFence(awaits) => self.voter.awaits_fence = awaits,
+            Input::FormerHolders(nodes) => self.voter.former_holders = nodes,
+            Input::HandBack { to } => self.plan_hand_back(now, to),
             Input::IsHolder(is_holder) => self.voter.departure.is_holder = is_holder,
             Input::EndRecorded { term } => self.voter.departure.recorded_end = Some(term),
             Input::LeftBehind { node, term } => {

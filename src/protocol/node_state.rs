@@ -2,7 +2,7 @@
 //!
 //! The roles work on it, and decide when to stand and to lead.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::mem;
@@ -50,6 +50,10 @@ pub(crate) struct NodeState {
     pub(crate) was_fault_called_off: bool,
     /// Whether a former master was not fenced yet when this node last led (R95).
     pub(crate) awaits_fence: bool,
+    /// The other nodes that the record of holders names for earlier terms (R222).
+    pub(crate) former_holders: BTreeSet<NodeId>,
+    /// The term for which a forced transfer has asked this node to stand (R224).
+    pub(crate) forced_term: Option<Term>,
     pub(crate) departure: Departure,
     /// Set after a handover that the master had planned itself was called off (R85).
     pub(crate) handover_backoff: Option<HandoverBackoff>,
@@ -123,6 +127,8 @@ impl NodeState {
             runs_job: false,
             was_fault_called_off: false,
             awaits_fence: false,
+            former_holders: BTreeSet::new(),
+            forced_term: None,
             departure: Departure::default(),
             handover_backoff: None,
             effects: Effects::default(),

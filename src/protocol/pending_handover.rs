@@ -224,6 +224,16 @@ impl Node {
         }
     }
 
+    /// Plans a handover to a holder whose stop has failed (R221). The daemon asks again if nothing
+    /// comes of it.
+    pub(crate) fn plan_hand_back(&mut self, now: Moment, holder: NodeId) {
+        let Role::Master(master) = &mut self.role else { return };
+        if master.plan.is_none() && !master.has_planned_stop() && self.voter.awaits_fence {
+            master.ask_everybody(&mut self.voter, now);
+            master.plan = Some(Plan::unasked(Some(holder), StopReason::HolderLeads, now));
+        }
+    }
+
     /// Begins the planned handover if its successor has replied, or refuses it.
     pub(crate) fn pursue_plan(&mut self, now: Moment) {
         let Role::Master(master) = &mut self.role else { return };

@@ -80,6 +80,10 @@ pub struct PeerStatus {
     pub id: NodeId,
     pub address: Label,
     pub role: MemberRole,
+    /// The storage id that the document lists for it.
+    pub storage: StorageId,
+    /// The storage id in its last report.
+    pub reported_storage: Option<StorageId>,
     /// Whether the document lets it become master.
     pub may_lead: bool,
     /// Whether this node heard it within `dead_after`.
@@ -183,6 +187,8 @@ pub struct Status {
     pub undo: UndoState,
     /// Whether this node has a `fence` hook.
     pub has_fence: bool,
+    /// Whether a forced transfer has given the present term to this node (R224).
+    pub is_forced: bool,
     /// The master that is stopping its programs and hooks, and still renews its lease (R83).
     pub stopping_master: Option<NodeId>,
     /// Health and freshness of this node.

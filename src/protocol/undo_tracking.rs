@@ -26,6 +26,14 @@ impl NodeState {
         self.peers.get(id).and_then(|peer| peer.presence.undo).is_some_and(|it| it.has_fence)
     }
 
+    /// Whether `successor` would have to wait for a former holder that this node hears (R222).
+    pub(crate) fn hears_holder_beside(&self, successor: &NodeId, now: Moment) -> bool {
+        let others = self.former_holders.iter().filter(|id| *id != successor);
+        let mut heard = others.filter_map(|id| self.peers.heard(id, now, self.dead_after()));
+        heard.any(|peer| peer.presence.undo.is_some_and(|it| it.state != UndoState::Done))
+            && self.keeps(Rule::NoMoveBesideHolder)
+    }
+
     /// Raises an alarm while `id` reports that it could not undo a term.
     pub(crate) fn on_peer_undo(&mut self, id: &NodeId, presence: &PeerState, now: Moment) {
         if let Some(term) = presence.undo.and_then(|report| report.state.failed_term()) {

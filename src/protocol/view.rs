@@ -51,6 +51,7 @@ pub(crate) fn of(node: &Node, now: Moment) -> Status {
         withdrawn: voter.withdrawn.clone(),
         undo: voter.undo.state,
         has_fence: voter.undo.has_fence,
+        is_forced: voter.forced_term == Some(durable.term),
         stopping_master: node.stopping_master(now).cloned(),
         fitness: voter.fitness.clone(),
         has_given_up: voter.has_given_up,
@@ -139,6 +140,8 @@ fn peer(voter: &NodeState, member: &Member, now: Moment) -> PeerStatus {
         id: member.id.clone(),
         address: member.address.clone(),
         role: member.role,
+        storage: member.storage,
+        reported_storage: presence.map(|presence| presence.storage),
         may_lead: member.may_lead(),
         is_heard: heard.is_some(),
         // Peers report only which voters they hear, so nothing can be concluded for other nodes.

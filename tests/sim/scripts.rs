@@ -274,6 +274,17 @@ pub(crate) const SCRIPTS: &[Script] = &[
         holders::lose_a_holder_before_its_report,
     ),
     script(Rule::ConfirmedMasterStays, Cast::Lan, "confirmed_master", holders::confirm_the_master),
+    script(Rule::HeardHolderAwaited, Cast::Lan, "heard_holder", holders::hear_a_stopping_holder),
+    script(Rule::FailedHolderLeads, Cast::Lan, "failed_holder", holders::hear_a_failed_holder),
+    script(Rule::NoMoveBesideHolder, Cast::Lan, "beside_holder", holders::transfer_beside_a_holder),
+    script(
+        Rule::TransferAwaitsFence,
+        Cast::Lan,
+        "early_transfer",
+        holders::transfer_before_the_fence,
+    ),
+    script(Rule::HolderByStorage, Cast::Lan, "replaced_holder", holders::replace_a_holder),
+    script(Rule::ForcedWinnerActs, Cast::Lan, "forced_winner", holders::force_a_transfer),
     script(Rule::LastVoterWaits, Cast::Lan, "last_voter", holders::exit_both_followers),
     script(Rule::EndIsRecorded, Cast::Lan, "recorded_end", holders::shut_a_holder_down),
     script(
@@ -445,7 +456,8 @@ fn an_old_timeout_now_comes_late(mut stage: TestCluster) {
     stage.run_for(SECOND);
     stage.crash(B);
     stage.await_that("c is free", |stage| stage.status(C).promise.is_none());
-    let release = Release { term, successor: Some(configs::name(C)), is_undone: true };
+    let release =
+        Release { term, successor: Some(configs::name(C)), is_undone: true, is_forced: false };
     stage.tell(C, A, Message::TimeoutNow(release));
     stage.run_for(SECOND);
 }

@@ -30,10 +30,10 @@ pub(super) const TRANSFER: CommandSpec = CommandSpec {
             Without NODE, the best other node is chosen. Nothing is stopped unless that\n\
             node can take over at once. You need --force in two cases:\n\n\
             - `position` reports older data on NODE. The data that NODE lacks is lost.\n\
-            - `backup` fails on the master, and NODE has no `fence` hook. A resource may\n  \
-            then be active on both machines.\n\n\
-            If the master is waiting for its `fence` hook, a transfer also confirms that\n\
-            the lost nodes are fenced, as `quorate fence-confirm` does.",
+            - The master or a former master has not cleaned up, and NODE has no `fence`\n  \
+            hook. A resource may then be active on both machines.\n\n\
+            While the winner of an election waits for a former master to clean up or to\n\
+            be fenced, a transfer is refused: see `quorate fence-confirm`.",
     exits: &[
         (1, "refused, another node took over, or a service has failed"),
         UNREACHABLE,

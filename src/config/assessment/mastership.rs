@@ -45,11 +45,21 @@ impl Assessment<'_> {
             None if status.role == "winner" => format!(" on {}", status.node),
             None => " on the next master".to_owned(),
         };
+        let waiting = |id: &String| {
+            let winner = status.master.as_ref().map_or(&status.node, |it| &it.id);
+            let message = format!("{id} has not cleaned up, so {winner} waits and starts nothing");
+            let advice = format!(
+                "if that lasts, check that the service runner and the hooks of {id} run, and read \
+                 its log; or clean up by hand, then run quorate fence-confirm {id}{place}"
+            );
+            status.awaited.contains(id).then_some((message, advice))
+        };
         for id in &status.unfenced {
             let message = format!("{id} may have been master, and has not been fenced");
             let advice = format!(
                 "if no fence hook succeeds, switch {id} off, then run quorate fence-confirm {id}{place}"
             );
+            let (message, advice) = waiting(id).unwrap_or((message, advice));
             self.add(Finding::outage(Code::NotFenced, message, advice).on(id));
         }
         for id in &status.not_undone {
@@ -61,8 +71,9 @@ impl Assessment<'_> {
             };
             let message = format!("{id} may still hold what it set up as master");
             let advice = format!("{remedy}, then run quorate fence-confirm {id}{place}");
+            let (message, advice) = waiting(id).unwrap_or((message, advice));
             let cause = self.found.iter().find(|it| it.is(Code::CleanupFailed) && it.is_on(id));
-            let cause = cause.filter(|_| is_alive);
+            let cause = cause.filter(|_| is_alive && !status.awaited.contains(id));
             self.add(Finding::outage(Code::NotUndone, message, advice).on(id).because(cause));
         }
     }
@@ -70,7 +81,8 @@ impl Assessment<'_> {
     fn no_master(&self) -> Finding {
         let status = self.status;
         let lack = |message: &str, advice: &str| Finding::outage(Code::NoMaster, message, advice);
-        let cause = self.find(&[Code::NoQuorum, Code::NotFenced]);
+        let awaited = status.awaited.iter().find_map(|id| self.find_on(id, &[Code::NotUndone]));
+        let cause = self.find(&[Code::NoQuorum, Code::NotFenced]).or(awaited);
         let has_waited = status.since_ms >= 4 * status.dead_after_ms;
         if cause.is_some() {
             lack("there is no master", "remove the cause").because(cause)

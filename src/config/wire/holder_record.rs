@@ -107,6 +107,7 @@ impl OlderRecords {
             suspects: fence.suspects.into_iter().map(|node| (node, before(fence.term))).collect(),
             fence_due,
             confirmations: last.confirmations,
+            ..HolderRecord::default()
         };
         let lost = fence.lost.into_iter().map(|node| (node, before(fence.term)));
         let warned_of = not_undone.nodes.into_iter().map(|node| (node, before(present)));

@@ -124,6 +124,10 @@ pub struct StatusReport {
     /// Former masters whose `backup` hook has not succeeded: they may still hold a resource.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_undone: Vec<String>,
+    /// Former masters that are reachable and have not cleaned up. The winner of the election waits
+    /// for them, and starts nothing.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub awaited: Vec<String>,
     /// Observers that wait for their promotion.
     #[serde(default)]
     pub newcomers: Vec<NewcomerReport>,

@@ -185,6 +185,7 @@ impl Control {
         let now = clock::now();
         let View { status, ranking, committed } = self.driver.view();
         let (unfenced, not_undone) = self.driver.left_behind(&status);
+        let awaited = &self.driver.holder_record().awaited & &(&unfenced | &not_undone);
         let connections = self.driver.connections();
         let accepted = self.driver.accepted();
         let removal = joining_members::removal(&accepted, &status.node);
@@ -206,6 +207,7 @@ impl Control {
             room: self.doctor_facts.writing.volume().report(),
             needs_restart: needs_restart.clone(),
             waits_for: self.driver.waits_for(),
+            awaited: awaited.iter().map(ToString::to_string).collect(),
             not_undone: not_undone.iter().map(ToString::to_string).collect(),
             unfenced: unfenced.iter().map(ToString::to_string).collect(),
             uncontained: self.fitness.survivors().uncontained().len(),
@@ -522,6 +524,12 @@ impl Control {
     }
 
     fn hand_over(&self, client_request: ClientRequest) -> Response {
+        if matches!(client_request, ClientRequest::Transfer { .. })
+            && let Some(winner) = self.driver.waiting_winner()
+            && let Some(refusal) = report::waits_for_holder(&self.plain_status(), &winner)
+        {
+            return Response::Handover(refusal);
+        }
         let to = match &client_request {
             ClientRequest::Transfer { to } => to.clone(),
             ClientRequest::ForceTransfer { to } => Some(to.clone()),

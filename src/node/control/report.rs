@@ -62,6 +62,8 @@ pub struct StatusInputs {
     pub unfenced: Vec<String>,
     /// The nodes that may still hold something, and that no `fence` hook deals with.
     pub not_undone: Vec<String>,
+    /// Those of both for whose cleanup the winner waits.
+    pub awaited: Vec<String>,
     /// The number of programs under mastership that have no control group.
     pub uncontained: usize,
     /// The usual programs that the master lacks.
@@ -136,6 +138,7 @@ pub fn status(status: &Status, around: &StatusInputs) -> StatusReport {
             None => format!("{master} is stopping its programs and hooks"),
         }),
         not_undone: around.not_undone.clone(),
+        awaited: around.awaited.clone(),
         newcomers: around.newcomers.clone(),
         doubts: around.doubts.clone(),
         needs_restart: around.needs_restart.iter().map(ToString::to_string).collect(),
@@ -282,6 +285,19 @@ pub fn handover(answer: Option<&ClientReply>) -> HandoverReport {
                 .to_owned(),
         ),
     }
+}
+
+/// The refusal of a plain transfer while the winner waits for a former master (R222). The node that
+/// is asked refuses by itself, because a winner of 0.10 would take the transfer as a confirmation.
+pub fn waits_for_holder(status: &StatusReport, winner: &NodeId) -> Option<HandoverReport> {
+    let node = status.awaited.iter().chain(&status.unfenced).next()?;
+    let message = format!(
+        "nothing was changed: {node} may still hold what it set up as master, and has not been \
+         fenced; switch {node} off or clean up there by hand, then run quorate fence-confirm \
+         {node} on {winner}"
+    );
+    let refusal = ClientReply::HandoverRefused(HandoverRefusal::NoFence);
+    Some(HandoverReport { message, ..handover(Some(&refusal)) })
 }
 
 /// The same with a warning if mastership has moved, and another node may still hold a resource.

@@ -291,8 +291,7 @@ impl Driver {
         let mut core = self.lock();
         let request = core.next_request();
         core.waiting.insert(request, sender);
-        let input = core.unless_deferred(Input::Asked { request, client_request });
-        self.take(core, input);
+        self.take(core, Input::Asked { request, client_request });
         (request, receiver)
     }
 
@@ -775,11 +774,8 @@ impl Driver {
             self.step(&mut core, news);
         }
         core.announce_jobs();
-        if let Some(input) = core.fence_news() {
-            self.step(&mut core, input);
-        }
-        if let Some(input) = core.holder_news() {
-            self.step(&mut core, input);
+        for news in core.holder_news() {
+            self.step(&mut core, news);
         }
         let heard = HeardCommit::of(&input, reading.moment);
         self.step(&mut core, input);
@@ -863,7 +859,8 @@ impl Driver {
             match *order {
                 ActivityOrder::Start { term, until, kill } => {
                     log.inspect(|log| log.begin(now, term, until));
-                    core.holders.start(LeaseSpan { term, until, kill });
+                    let gate = core.holder_gate(now);
+                    core.holders.start_behind(LeaseSpan { term, until, kill }, gate);
                     core.notify(Notice::Started(term));
                     self.open(core, term, until);
                 }
@@ -1023,9 +1020,7 @@ impl InputSink for Driver {
             // The evidence must not be lost if this daemon is killed right after the release.
             log.flush(Duration::from_secs(1));
         }
-        let mut core = self.lock();
-        let input = core.unless_deferred(input);
-        self.take(core, input);
+        self.take(self.lock(), input);
     }
 
     fn report_event(&self, daemon_event: DaemonEvent) {

@@ -436,7 +436,7 @@ impl RoleHooks {
                 }
                 SchedulerAction::UndoneLate => {
                     let message = "hook backup did not clean up in time: it is retried while this daemon \
-                         runs, and until it succeeds this node is the last choice for master";
+                         runs, and until it succeeds no other node starts what it has left";
                     self.driver
                         .report_event(DaemonEvent::new(Code::HookUndoneLate, message.to_owned()));
                 }

@@ -17,16 +17,15 @@ use std::time::Duration;
 
 use quorate_config::settings::hooks::{HookName, OnFail};
 use quorate_protocol::backoff::Backoff;
+use quorate_protocol::takeover::HOOK_RETRIES;
 use quorate_protocol::types::{Moment, Term};
 use quorate_protocol::undo::UndoState;
 use quorate_supervisor::hooks::messages::HookExit;
 
-/// The pauses before a failed hook runs again.
-pub(super) const RETRIES: Backoff = Backoff::from_secs(1, 60);
 /// The interval between runs of `check`.
 pub const CHECK_EVERY: Duration = Duration::from_secs(3);
 /// The pauses before `master` runs again while `check` goes on failing.
-const REPAIRS: Backoff = Backoff { first: CHECK_EVERY, ..RETRIES };
+const REPAIRS: Backoff = Backoff { first: CHECK_EVERY, ..HOOK_RETRIES };
 /// How many pauses in a row are skipped for links that came up during a run. The hook itself may
 /// bring them up.
 const SKIPPED_PAUSES_MAX: u32 = 3;
@@ -244,11 +243,9 @@ enum PendingUndo {
     Nothing,
     /// Possibly everything: `backup` has not ended yet.
     Due,
-    /// `backup` failed, or was cut short.
+    /// `backup` failed, or was cut short. If this node leads again, `master` runs over what is left
+    /// (R85, R221).
     Failed,
-    /// `backup` failed in a planned end. If that is called off, `master` runs over what is left
-    /// (R85).
-    Resumable,
 }
 
 /// Attempts to reach the latest wanted state.
@@ -332,7 +329,7 @@ impl HookScheduler {
             _ if !self.policy.must_undo() => UndoState::Done,
             PendingUndo::Nothing => UndoState::Done,
             PendingUndo::Due => UndoState::Pending(self.last_term),
-            PendingUndo::Failed | PendingUndo::Resumable => UndoState::Failed(self.last_term),
+            PendingUndo::Failed => UndoState::Failed(self.last_term),
         }
     }
 
@@ -416,7 +413,7 @@ impl HookScheduler {
             return;
         }
         self.is_confirmed = true;
-        if matches!(self.pending_undo, PendingUndo::Failed | PendingUndo::Resumable) {
+        if self.pending_undo == PendingUndo::Failed {
             self.apply(State::Backup);
         }
     }
@@ -486,23 +483,19 @@ impl HookScheduler {
         if !is_late {
             return self.turn(now);
         }
-        self.fail_undo();
+        self.pending_undo = PendingUndo::Failed;
         SchedulerAction::UndoneLate
-    }
-
-    fn fail_undo(&mut self) {
-        self.pending_undo =
-            if self.is_planned() { PendingUndo::Resumable } else { PendingUndo::Failed };
     }
 
     fn is_planned(&self) -> bool {
         self.grant.is_some_and(|grant| grant.is_planned)
     }
 
-    /// Whether this node leads again after a planned end in which `backup` failed.
+    /// Whether this node leads again after a mastership that `backup` could not undo.
     fn resumes(&self) -> bool {
         let is_granted = self.grant.is_some_and(|grant| !grant.is_over);
-        is_granted && (self.pending_undo == PendingUndo::Resumable || self.is_armed())
+        let has_failed = self.pending_undo == PendingUndo::Failed && self.last_term != Term(0);
+        is_granted && (has_failed || self.is_armed())
     }
 
     fn needs_undo(&self, armed: Armed) -> bool {
@@ -613,9 +606,7 @@ impl HookScheduler {
     fn failed(&mut self, now: Moment, state: State) {
         if state == State::Backup {
             self.invalidate();
-            if self.pending_undo != PendingUndo::Resumable {
-                self.pending_undo = PendingUndo::Failed;
-            }
+            self.pending_undo = PendingUndo::Failed;
         }
         let before = self.tries.filter(|tries| tries.state == state).map_or(0, |one| one.failed);
         let failed = before.saturating_add(1);
@@ -653,7 +644,7 @@ impl HookScheduler {
             self.apply(State::Backup);
         } else {
             self.invalidate();
-            self.fail_undo();
+            self.pending_undo = PendingUndo::Failed;
             if self.is_planned() {
                 self.tries = Some(Tries { state: State::Backup, failed, next: retry_at });
                 self.due.push_back(SchedulerAction::GiveUp { state: State::Backup });
@@ -796,5 +787,5 @@ impl Upkeep {
 }
 
 fn pause(failed: u32) -> Duration {
-    RETRIES.pause(failed.saturating_sub(1))
+    HOOK_RETRIES.pause(failed.saturating_sub(1))
 }

@@ -33,7 +33,7 @@ pub(super) fn take_over(driver: &Driver, next: &mut Deadline) -> Option<Deadline
     let View { status, ranking, .. } = driver.view();
     let master = status.master.as_ref().filter(|it| older.contains(&it.id))?;
     let first = ranking.iter().find(|it| it.ineligibility.is_none() && it.id != master.id);
-    // A transfer away from a master that waits for `fence` would confirm that the lost nodes are out.
+    // While such a release waits for `fence`, it takes a transfer as a confirmation.
     let is_fenced = !status.has_fence || driver.has_fenced_all(&master.id, master.term);
     if !(status.moves_by_itself && is_fenced && first.is_some_and(|it| it.id == status.node)) {
         return Some(Deadline::after(ASK_EVERY));

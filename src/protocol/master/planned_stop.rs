@@ -75,6 +75,7 @@ impl EndKind {
             StopReason::TransferAsked
             | StopReason::StepDownAsked
             | StopReason::Failback
+            | StopReason::HolderLeads
             | StopReason::Standby => Self::Optional,
             StopReason::Leaving | StopReason::VotersLeaving => Self::Shutdown,
             StopReason::Suspended | StopReason::HigherTerm { .. } => Self::NextTerm,
@@ -144,13 +145,14 @@ impl PlannedStop {
         self.kind.is_optional() && voter.is_able()
     }
 
-    /// Whether an end for a fault would leave a service on this node, which could go on leading. A
+    /// Whether an end for a fault would leave something on this node, which could go on leading. A
     /// disk that hangs would not let it win the next term (R182).
     fn leaves_service_behind(&self, voter: &NodeState) -> bool {
         self.kind == EndKind::Fault
             && self.reason != StopReason::StalledStorage
             && voter.is_able()
-            && voter.fitness.services.values().any(|service| service.awaits_stop)
+            && (voter.undo.state.failed_term().is_some()
+                || voter.fitness.services.values().any(|service| service.awaits_stop))
             && voter.keeps(Rule::FaultKeepsService)
     }
 
@@ -193,6 +195,7 @@ impl Master {
         }
         voter.count_move(next, &plan.reason, now);
         voter.has_given_up |= plan.reason.is_giving_up();
+        self.is_forced = plan.is_forced;
         let stop = PlannedStop::new(plan, successor, voter, now);
         self.begin_to_stop(voter, stop, now);
     }
@@ -374,7 +377,12 @@ impl Master {
         now: Moment,
     ) -> Transition {
         let is_undone = voter.is_undone();
-        let release = Release { term: self.term, successor: successor.clone(), is_undone };
+        let release = Release {
+            term: self.term,
+            successor: successor.clone(),
+            is_undone,
+            is_forced: self.is_forced,
+        };
         let released = release.released();
         for to in voter.other_voters().map(|m| m.id.clone()).collect::<Vec<_>>() {
             voter.send(&to, Message::Release(release.clone()));

@@ -10,6 +10,7 @@
 //! executes the effects, until there are none and the observations stay the same.
 
 use alloc::collections::BTreeMap;
+use alloc::sync::Arc;
 use core::time::Duration;
 
 use crate::runner::cleanup::master_term;
@@ -18,6 +19,7 @@ use crate::runner::effects::{
     DaemonOrder, Effects, FileOrder, Input, Observations, RunId, ServiceFiles,
 };
 use crate::runner::lease::Lease;
+use crate::runner::leftovers;
 use crate::runner::messages::{RunnerPhase, RunnerReport, RunnerUndo, Situation};
 use crate::runner::mutant::{RunnerRule, keeps};
 use crate::runner::record::{Environment, FoundRecord, StepRecord};
@@ -49,6 +51,8 @@ pub struct Machine {
     lease: Option<Lease>,
     exit: Option<Exit>,
     services: BTreeMap<String, ServiceRun>,
+    /// The definition whose addresses each service has been given last.
+    addressed: BTreeMap<String, Arc<Definition>>,
     last_run: RunId,
     files: Files,
     /// What the next call of `advance` returns.
@@ -114,6 +118,7 @@ impl Machine {
             lease: None,
             exit: None,
             services,
+            addressed: BTreeMap::new(),
             last_run: RunId::default(),
             files,
             effects: Effects::default(),
@@ -152,9 +157,17 @@ impl Machine {
     /// One round. `wall_ms` is the time of day, which only reports use.
     pub fn advance(&mut self, observed: &Observations, now: Moment, wall_ms: u64) -> Effects {
         self.advance_exit(now);
-        self.with_round(observed, now, |services, round| {
-            services.values_mut().for_each(|service| service.advance(round));
-        });
+        self.note_leftovers(observed);
+        loop {
+            self.with_round(observed, now, |services, round| {
+                services.values_mut().for_each(|service| service.advance(round));
+            });
+            // A stop that has just ended may let another service start. After any order the caller
+            // runs the next round, with new observations.
+            if !self.note_leftovers(observed) || !self.effects.is_empty() {
+                break;
+            }
+        }
         // Until the files are read, a service may consist of its failed run only.
         let has_loaded = self.has_loaded();
         self.services.retain(|_, service| !(has_loaded && service.is_gone()));
@@ -265,6 +278,24 @@ impl Machine {
                 self.files.store_failure = Some((why, now.after(STORE_AGAIN)));
             }
         }
+    }
+
+    /// Tells each service what it has to wait for (R225). Returns whether that has changed.
+    fn note_leftovers(&mut self, observed: &Observations) -> bool {
+        self.addressed.retain(|name, _| self.services.contains_key(name));
+        for (name, service) in &self.services {
+            let is_current = observed.services.get(name).is_some_and(|it| !it.has_new_addresses);
+            if let Some(definition) = service.definition.as_ref().filter(|_| is_current) {
+                self.addressed.insert(name.clone(), Arc::clone(definition));
+            }
+        }
+        let found = leftovers::find(&self.services, &self.addressed);
+        let mut has_changed = false;
+        for (name, service) in &mut self.services {
+            has_changed |= service.leftover.as_ref() != found.get(name);
+            service.leftover = found.get(name).cloned();
+        }
+        has_changed
     }
 
     fn advance_exit(&mut self, now: Moment) {

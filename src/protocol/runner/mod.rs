@@ -26,5 +26,6 @@ mod round;
 mod service;
 mod sequence;
 mod cleanup;
+mod leftovers;
 // in the daemon
 pub mod knowledge;

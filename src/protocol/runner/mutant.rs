@@ -36,11 +36,14 @@ pub enum RunnerRule {
     FailedStopLasts,
     /// R144: maintenance leaves a service alone that has gone down.
     MaintenanceLeavesDown,
+    /// R225: a service waits for what another service of this node has yet to stop.
+    LeftoverFirst,
 }
 
 #[cfg(test)]
 #[allow(dead_code, reason = "only tests/protocol uses it")]
 impl RunnerRule {
+    /// Those that the random seeds have to notice. The others have a scene.
     pub const ALL: &[Self] = &[
         Self::RecordBeforeStart,
         Self::HolderBeforeStart,

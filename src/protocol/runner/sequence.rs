@@ -47,6 +47,10 @@ impl Sequence {
         }
     }
 
+    pub(super) fn steps(&self) -> &[AppliedStep] {
+        &self.steps
+    }
+
     pub(super) fn has_steps(&self, steps: &[Step]) -> bool {
         self.steps.iter().map(|it| &it.step).eq(steps)
     }

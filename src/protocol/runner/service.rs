@@ -9,6 +9,7 @@ use crate::runner::cleanup::{Cleanup, master_term};
 use crate::runner::definition::{Definition, Role, Step};
 use crate::runner::effects::{FailureCause, ProbeState, ServiceObservation, ServiceOrder};
 use crate::runner::lease::Limits;
+use crate::runner::leftovers::Leftover;
 use crate::runner::messages::{HAS_MISTAKE, LocalService, MaintenanceKind, ServiceState};
 use crate::runner::mutant::{RunnerRule, keeps};
 use crate::runner::record::{AppliedStep, FailedRun};
@@ -48,6 +49,8 @@ pub(super) struct ServiceRun {
     pub(super) is_addition: bool,
     /// Whether any of its steps may have been started, because the record was lost (R135).
     pub(super) has_lost_record: bool,
+    /// What it needs, and another service has yet to stop (R225).
+    pub(super) leftover: Option<Leftover>,
     observed: ServiceObservation,
     sequence: Option<Sequence>,
     pub(super) cleanup: Cleanup,
@@ -253,7 +256,7 @@ impl ServiceRun {
         let is_stopping = self.master_sequence().is_some_and(Sequence::is_stopping);
         let is_lost = round.lease.is_none_or(|it| round.now.may_have_reached(it.until));
         let is_permanent = self.definition.as_ref().is_some_and(|it| it.is_permanent);
-        let may_add = round.is_known_holder || !is_permanent;
+        let may_add = (round.is_known_holder || !is_permanent) && self.leftover.is_none();
         let ServiceObservation { has_new_addresses, holds_addresses, .. } = self.observed;
         if has_new_addresses && !is_stopping && (may_add || !self.is_master()) {
             self.order(ServiceOrder::ConfigureAddresses, round);
@@ -276,6 +279,7 @@ impl ServiceRun {
         failures.restart_at.take_if(|at| round.now.may_have_reached(*at));
         if failures.restart_at.is_none()
             && self.sequence.is_none()
+            && self.leftover.is_none()
             && (duty.role == Role::Master || !steps.is_empty())
             && let Some(inherited) = self.cleanup.hand_over(duty.role, steps)
         {
@@ -376,6 +380,10 @@ impl ServiceRun {
                 self.observed.checks,
                 Some(ProbeState::Passes | ProbeState::Inconclusive(_))
             )
+    }
+
+    pub(super) fn sequence(&self) -> Option<&Sequence> {
+        self.sequence.as_ref()
     }
 
     pub(super) fn master_sequence(&self) -> Option<&Sequence> {
@@ -509,6 +517,9 @@ impl ServiceRun {
         }
         if self.definition.is_none() {
             return (self.mistake.is_some() && !self.is_addition).then(|| HAS_MISTAKE.to_owned());
+        }
+        if let (Some(Leftover::Failed(why)), None) = (&self.leftover, &self.sequence) {
+            return Some(why.clone());
         }
         self.observed.network_fault.clone().or_else(|| match &self.observed.health {
             ProbeState::Fails(why) => Some(format!("health {why}")),

@@ -35,7 +35,7 @@ fn a_daemon_that_is_told_to_stop_waits_for_a_backup_that_outlasts_the_stop_time(
     assert_eq!(hooked.deeds()[undone].term, term);
 }
 
-/// R87, F124
+/// R87, F124, R224
 #[test]
 fn a_transfer_whose_backup_fails_is_called_off_unless_it_is_forced() {
     let (mut hooked, master, term) = with_master("  retries: 1");
@@ -223,18 +223,30 @@ fn a_master_that_is_lost_with_hooks_raises_the_alarm_on_every_node_until_it_is_b
 /// R167
 #[test]
 fn a_confirmation_lets_an_only_voter_give_up_a_backup_that_fails() {
-    let mut hooked = HookedCluster::of(1, "  retries: 0");
-    hooked.waits_for(0, "alpha", "master", "end");
-    assert_eq!(hooked.cluster.node("alpha").ask(&["fence-confirm", "alpha"]).code, 1);
+    let mut hooked = HookedCluster::founded(1, "  retries: 0");
     hooked.let_it("alpha", "backup", "fails");
-    assert_eq!(hooked.cluster.node("alpha").end(Signal::TERM), 75);
-    let seen = hooked.deeds().len();
-    hooked.cluster.node("alpha").start();
-    hooked.cluster.until("it leads, and is named", |view| {
-        let mut reports = view.values().flatten();
-        reports.any(|it| it.role == "master" && it.not_undone == ["alpha"]).then_some(())
+    hooked.cluster.start();
+    let is_confirmed = || hooked.cluster.nodes[0].ask(&["fence-confirm", "alpha"]).code == 0;
+    hooked.waits_for(1, "alpha", "backup", "begin");
+    assert!(hooked.deeds().iter().all(|deed| deed.what != "master"));
+    eventually("it leads, and takes the confirmation", || is_confirmed().then_some(()));
+    hooked.waits_for(0, "alpha", "master", "end");
+    assert!(!is_confirmed());
+}
+
+/// R221
+#[test]
+fn a_crashed_master_whose_backup_fails_is_the_only_one_to_run_master_again() {
+    let (mut hooked, master, term) = with_master("  retries: 0");
+    let state = hooked.cluster.node(&master).state();
+    eventually("the master's record is written", || {
+        fs::read_to_string(state.join("hooks.json")).ok()?.contains("\"master\"").then_some(())
     });
-    assert!(hooked.deeds()[seen..].iter().all(|deed| deed.what != "master"));
-    hooked.cluster.node("alpha").ask(&["fence-confirm", "alpha"]).printed();
-    hooked.waits_for(seen, "alpha", "master", "end");
+    hooked.let_it(&master, "backup", "fails");
+    let seen = hooked.deeds().len();
+    hooked.cluster.crash(&master);
+    hooked.cluster.node(&master).start();
+    let next = hooked.succeeds(seen, "");
+    let deed = &hooked.deeds()[next];
+    assert!(deed.node == master && deed.term > term, "{:?}", hooked.deeds());
 }

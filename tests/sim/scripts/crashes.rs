@@ -36,7 +36,11 @@ pub(super) fn a_release_comes_twice(mut stage: TestCluster) {
     stage.isolate(A);
     stage.run_for(TICK);
     for voter in [B, C] {
-        stage.tell(voter, A, Message::Release(Release { term, successor: None, is_undone: true }));
+        stage.tell(
+            voter,
+            A,
+            Message::Release(Release { term, successor: None, is_undone: true, is_forced: false }),
+        );
     }
     stage.run_for(SECOND);
 }

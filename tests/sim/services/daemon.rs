@@ -9,11 +9,12 @@ use super::scenario::Plan;
 use super::world::{Bus, Channel, Event, NODES, millis, seconds, time_of};
 use crate::effects::{ActivityOrder, ClientRequest, Event as NodeEvent, Input, StopReason};
 use crate::fitness::{Fitness, Unfitness};
-use crate::holders::{HolderRecord, HolderReports, Target};
+use crate::holders::{CleanupNeed, HolderRecord, HolderReports, Target};
 use crate::lease_holders::{
     ActivationGate, HolderId, LeaseHolders, LeaseSpan, LeaseUpdate, StopTime,
 };
 use crate::membership::Override;
+use crate::message::Message;
 use crate::node::Node;
 use crate::runner::effects::{DaemonOrder, Input as RunnerInput};
 use crate::runner::knowledge;
@@ -23,15 +24,15 @@ use crate::sim::clock::TrueTime;
 use crate::sim::configs;
 use crate::sim::disk::{Disk, Ending};
 use crate::status::{CurrentRole, PeerStatus, Status};
+use crate::takeover::{FencePolicy, HolderNews, Takeover, TakeoverStep};
 use crate::types::{NodeId, Position, RequestId, Term};
-use crate::undo::{UndoReport, UndoState};
+use crate::undo::UndoReport;
 
 /// The `--grace` of every job.
 const JOB_GRACE: Duration = seconds(10);
-/// How long the `fence` hook runs, and the pause after it has failed.
+/// How long the `fence` hook runs, and its `timeout`.
 const FENCE_TAKES: Duration = seconds(1);
-/// How long a winner waits for a former master that reports a stop in progress.
-const STOP_AWAITED: Duration = seconds(40);
+const FENCE_TIMEOUT: Duration = seconds(10);
 
 /// What outlives the daemon.
 pub(super) struct DaemonFiles {
@@ -75,12 +76,11 @@ struct Job {
 }
 
 /// The term that this node has won last.
-#[derive(Clone)]
 struct Won {
     inherited: Term,
-    at: TrueTime,
-    /// When the present run of the `fence` hook ends.
-    fence_end: Option<TrueTime>,
+    takeover: Option<Takeover>,
+    /// When the present run of the `fence` hook ends, and for whom it runs.
+    run: Option<(TrueTime, Vec<NodeId>)>,
     fenced: Vec<NodeId>,
 }
 
@@ -90,6 +90,8 @@ pub(super) struct Daemon {
     pub(super) has_left: bool,
     /// Set when a job is killed, until an oracle has seen that.
     pub(super) has_killed_job: bool,
+    /// The last term that it has released.
+    pub(super) released: Option<Term>,
     index: usize,
     node: Node,
     holders: LeaseHolders,
@@ -97,12 +99,11 @@ pub(super) struct Daemon {
     /// The place of a runner that is gone, while its supervisors are alive.
     watched: Option<HolderId>,
     runner_unfitness: Option<Unfitness>,
-    needs_cleanup: bool,
+    cleanup_need: CleanupNeed,
     job: Option<Job>,
     won: Option<Won>,
     record: (Position, HolderRecord),
-    /// The last values that the node was told: whether it is a holder, and awaits `fence`.
-    told: (bool, bool),
+    news: HolderNews,
     tick: Option<TrueTime>,
     /// When the record and the situation are looked at again.
     upkeep: Option<TrueTime>,
@@ -122,6 +123,7 @@ impl Daemon {
             started: bus.now,
             has_left: false,
             has_killed_job: false,
+            released: None,
             index,
             record: (node.committed().position, decode(&node)),
             node: node.with_undo(undo),
@@ -129,10 +131,10 @@ impl Daemon {
             session: None,
             watched: None,
             runner_unfitness: None,
-            needs_cleanup: false,
+            cleanup_need: CleanupNeed::None,
             job: None,
             won: None,
-            told: (false, false),
+            news: HolderNews::default(),
             tick: None,
             upkeep: Some(bus.now),
         };
@@ -150,6 +152,10 @@ impl Daemon {
 
     pub(super) fn status(&self, bus: &Bus) -> Status {
         self.node.status(bus.moment())
+    }
+
+    fn reports<'a>(&self, status: &'a Status) -> HolderReports<'a> {
+        HolderReports::under(status, self.node.mutation())
     }
 
     pub(super) fn record(&self) -> &HolderRecord {
@@ -243,6 +249,9 @@ impl Daemon {
             }
             for envelope in effects.mail {
                 let (from, message) = (configs::name(self.index), envelope.message);
+                if let Message::Release(release) = &message {
+                    self.released = Some(release.term);
+                }
                 let input = Box::new(Input::Received { from, message });
                 let event = Event::FromPeer { from: self.index, input };
                 bus.send(configs::index(&envelope.to), Channel::Peer(self.index), event);
@@ -264,19 +273,8 @@ impl Daemon {
     }
 
     fn news(&mut self, files: &DaemonFiles) -> Vec<Input> {
-        let name = configs::name(self.index);
-        let record = &self.record.1;
-        let is_holder = files.has_fence || self.needs_cleanup || record.holders.contains_key(&name);
-        let leads = self.node.held_lease().filter(|(term, _)| self.holders.may_go_on(*term));
-        let is_awaited = leads.map_or(self.told.1, |(term, _)| {
-            self.holders.is_held() && !(record.complete_until == term && record.may_act(&name))
-        });
-        let old = std::mem::replace(&mut self.told, (is_holder, is_awaited));
-        let holder = (old.0 != is_holder).then_some(Input::IsHolder(is_holder));
-        holder
-            .into_iter()
-            .chain((old.1 != is_awaited).then_some(Input::AwaitsFence(is_awaited)))
-            .collect()
+        let need = if files.has_fence { CleanupNeed::Some } else { self.cleanup_need };
+        self.news.take(&configs::name(self.index), &self.record.1, &self.holders, need)
     }
 
     fn stopped(&mut self, bus: &Bus) -> Option<Input> {
@@ -287,7 +285,9 @@ impl Daemon {
         let timing = self.node.committed().config.timing;
         match order {
             ActivityOrder::Start { term, until, kill } => {
-                self.holders.start(LeaseSpan { term, until, kill });
+                let is_held = decode(&self.node).holds_back(&self.reports(&self.status(bus)));
+                let gate = is_held.then_some(ActivationGate::Fence);
+                self.holders.start_behind(LeaseSpan { term, until, kill }, gate);
                 self.upkeep = Some(bus.now);
             }
             ActivityOrder::Extend { term, until, kill } => {
@@ -305,8 +305,10 @@ impl Daemon {
         self.upkeep = Some(bus.now);
         match event {
             NodeEvent::Won { .. } => {
-                self.won =
-                    Some(Won { inherited, at: bus.now, fence_end: None, fenced: Vec::new() });
+                self.won = Some(Won { inherited, takeover: None, run: None, fenced: Vec::new() });
+            }
+            NodeEvent::HandoverBegun { reason: StopReason::HolderLeads, .. } => {
+                bus.count("a holder that leads again");
             }
             NodeEvent::HandoverCalledOff { .. } => bus.count("a call-off"),
             NodeEvent::HandoverBegun { reason: StopReason::Failback, .. } => {
@@ -372,73 +374,67 @@ impl Daemon {
         files: &mut DaemonFiles,
         bus: &mut Bus,
     ) -> Option<Duration> {
-        let (reports, name) = (HolderReports::of(status), &status.node);
+        let reports = self.reports(status);
         let (term, ending) = (status.term, self.node.unrecorded_end(bus.moment()));
         ending.or(self.node.held_lease().map(|it| it.0)).filter(|it| *it == term)?;
-        let (mut record, inherited) = (self.record().clone(), self.won.as_ref()?.inherited);
-        let is_settled = self.node.durable().accepted.position == self.record.0;
+        let (mut record, won) = (self.record().clone(), self.won.as_mut()?);
+        let mut step = None;
         if ending.is_some() {
-            record.end_term(&reports, inherited);
-            if record == *self.record() && is_settled {
-                self.deliver(Input::EndRecorded { term }, files, bus);
-            }
+            record.end_term(&reports, won.inherited);
         } else if self.holders.held_by(ActivationGate::Fence).is_some() {
-            record.take_over_to_fence(&reports, inherited, &Target::Nobody);
-            self.fence(&mut record, status, files, bus);
-            if record.may_act(name) {
-                record.enter(name);
-            }
-            if record.names(name, term) && record == *self.record() && is_settled {
-                self.holders.let_act(ActivationGate::Fence, term);
-                self.deliver(Input::Tick, files, bus);
-            }
+            let hook = files.has_fence.then(|| FencePolicy {
+                timeout: FENCE_TIMEOUT,
+                ignored_after: None,
+                longest_grace: self.holders.longest_grace(),
+                last_master: Target::Nobody,
+            });
+            step = Some(won.advance(&mut record, &reports, hook.as_ref(), files, bus));
         } else if self.holders.may_go_on(term) {
-            record.take_over(&reports);
-            if self.needs_cleanup {
-                record.enter(name);
-            }
+            record.keep_up(&reports, self.cleanup_need);
         }
         if record != *self.record() {
             self.commit(&record, files, bus);
             return Some(millis(50));
         }
-        let is_waiting = self.holders.is_held() || self.node.unrecorded_end(bus.moment()).is_some();
-        is_waiting.then_some(millis(250)).or(record.former().next().map(|_| seconds(1)))
+        if self.node.durable().accepted.position != self.record.0 {
+            return Some(millis(50));
+        }
+        if ending.is_some() {
+            self.deliver(Input::EndRecorded { term }, files, bus);
+        }
+        let pause = step.map(|step| self.take_step(step, status, files, bus));
+        pause.or(record.former().next().map(|_| seconds(1)))
     }
 
-    /// Runs the hook for the former masters, unless one of them may still report its stop.
-    fn fence(
+    /// Returns the pause before the next step.
+    fn take_step(
         &mut self,
-        record: &mut HolderRecord,
+        step: TakeoverStep,
         status: &Status,
-        files: &DaemonFiles,
+        files: &mut DaemonFiles,
         bus: &mut Bus,
-    ) {
-        let dead_after = self.node.committed().config.timing.dead_after();
-        let Some(won) = &mut self.won else { return };
-        record.clear_fenced(&won.fenced);
-        let lost: Vec<_> = record.former().filter(|it| **it != status.node).cloned().collect();
-        let waited = bus.now.since(won.at);
-        let may_report =
-            status.peers.iter().filter(|it| lost.contains(&it.id)).any(|peer| match peer.undo {
-                Some(UndoState::Pending(_)) => waited < STOP_AWAITED,
-                Some(UndoState::Done) => waited < dead_after,
-                Some(UndoState::Failed(_)) | None => false,
-            });
-        if lost.is_empty() || may_report {
-            won.fence_end = None;
-        } else if won.fence_end.is_none() {
-            won.fence_end = Some(bus.now.after(FENCE_TAKES));
-            let is_unclean = |peer: &&PeerStatus| peer.release.is_some_and(|it| !it.is_undone);
-            let unclean: Vec<_> = status.peers.iter().filter(is_unclean).map(|it| &it.id).collect();
-            bus.fence_targets
-                .extend(lost.iter().filter(|it| !unclean.contains(it)).map(configs::index));
-        } else if won.fence_end.take_if(|end| *end <= bus.now).is_some() {
-            bus.trace(self.index, format_args!("has run fence for {lost:?}"));
-            bus.count("a fence");
-            if !files.does_fence_fail {
-                bus.fenced.extend(lost.iter().map(configs::index));
-                won.fenced.extend(lost);
+    ) -> Duration {
+        match step {
+            TakeoverStep::Act | TakeoverStep::StayIdle => {
+                self.holders.let_act(ActivationGate::Fence, status.term);
+                self.deliver(Input::Tick, files, bus);
+                Duration::ZERO
+            }
+            TakeoverStep::Wait(pause) => pause,
+            TakeoverStep::HandBack(to, pause) => {
+                self.deliver(Input::HandBack { to }, files, bus);
+                pause
+            }
+            TakeoverStep::Fence(groups) => {
+                let lost = groups.concat();
+                let is_unclean = |peer: &&PeerStatus| peer.release.is_some_and(|it| !it.is_undone);
+                let unclean =
+                    Vec::from_iter(status.peers.iter().filter(is_unclean).map(|it| &it.id));
+                let targets = lost.iter().filter(|it| !unclean.contains(it));
+                bus.fence_targets.extend(targets.map(configs::index));
+                let won = self.won.as_mut().expect("only a winner takes over");
+                won.run = Some((bus.now.after(FENCE_TAKES), lost));
+                FENCE_TAKES
             }
         }
     }
@@ -491,7 +487,9 @@ impl Daemon {
                 let (states, RunnerReport { phase, undo, .. }) = (Vec::from_iter(states), &report);
                 bus.trace(self.index, format_args!("runner is {phase:?}, {undo:?}, {states:?}"));
                 let undo = UndoReport { state: report.undo.into(), has_fence: files.has_fence };
-                self.needs_cleanup |= report.needs_cleanup;
+                if report.needs_cleanup {
+                    self.cleanup_need = CleanupNeed::Some;
+                }
                 files.has_cleanup_marker |= report.needs_cleanup;
                 session.report = Some(report);
                 self.deliver(Input::Undo(undo), files, bus);
@@ -579,6 +577,37 @@ impl Daemon {
                 }
             });
             bus.send(self.index, Channel::Lease, Event::ToRunner { life: session.life, input });
+        }
+    }
+}
+
+impl Won {
+    /// Lets the present run of the hook end, and asks for the next step.
+    fn advance(
+        &mut self,
+        record: &mut HolderRecord,
+        reports: &HolderReports<'_>,
+        hook: Option<&FencePolicy>,
+        files: &DaemonFiles,
+        bus: &mut Bus,
+    ) -> TakeoverStep {
+        let takeover = self.takeover.get_or_insert(Takeover::new(self.inherited, bus.moment()));
+        self.run.take_if(|(_, lost)| !record.former().any(|node| lost.contains(node)));
+        if let Some((_, lost)) = self.run.take_if(|(end, _)| *end <= bus.now) {
+            let winner = configs::index(&reports.status.node);
+            bus.trace(winner, format_args!("has run fence for {lost:?}"));
+            bus.count("a fence");
+            if files.does_fence_fail {
+                takeover.note_failure(bus.moment());
+            } else {
+                bus.fenced.extend(lost.iter().map(configs::index));
+                self.fenced.extend(lost);
+            }
+        }
+        record.clear_fenced(&self.fenced);
+        match &self.run {
+            Some((end, _)) => TakeoverStep::Wait(end.since(bus.now)),
+            None => takeover.advance(record, reports, hook),
         }
     }
 }

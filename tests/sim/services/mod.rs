@@ -4,7 +4,7 @@
 //! are checked after every event.
 //!
 //! ```text
-//! scenario ──► host ──┬── daemon   Node, LeaseHolders, HolderRecord, a job, the fence hook
+//! scenario ──► host ──┬── daemon   Node, LeaseHolders, Takeover, a job, the fence hook
 //!    │                ├── runner   Machine, its files, its probes
 //! oracles             └── steps    supervisors, and what they have set up
 //! ```
@@ -21,6 +21,7 @@ mod steps;
 mod scenario;
 mod defects;
 mod oracles;
+mod renames;
 
 use std::collections::BTreeMap;
 use std::env;
@@ -35,13 +36,14 @@ const SEEDS: Range<u64> = 1..401;
 const MUTANT_SEEDS: Range<u64> = 1..3001;
 
 /// What has to have happened, so that the seeds show anything.
-const EXPECTED: [&str; 14] = [
+const EXPECTED: [&str; 15] = [
     "a call-off",
     "a confirmation",
     "a correction",
     "a failback",
     "a fence",
     "a finished job",
+    "a holder that leads again",
     "a lost record",
     "a neglect",
     "a reboot",
@@ -52,7 +54,7 @@ const EXPECTED: [&str; 14] = [
     "an announced overlap",
 ];
 
-/// R132, R133, R139
+/// R132, R133, R139, R220
 #[test]
 fn every_seed_keeps_the_promises_of_services() {
     let seeds = env::var("SERVICE_SEEDS").map_or(SEEDS, |text| {

@@ -8,7 +8,7 @@ use super::host::Host;
 use super::runner::Runner;
 use super::scenario::Scenario;
 use super::steps::{RESOURCES, Resource};
-use super::world::{Bus, millis, seconds};
+use super::world::{Bus, NODES, millis, seconds};
 use crate::holders::HolderReports;
 use crate::runner::messages::{RunnerPhase, RunnerReport, RunnerUndo, ServiceState};
 use crate::runner::record::{AppliedStep, FoundRecord};
@@ -22,6 +22,8 @@ pub(super) const HANDOVER_MAX: Duration = millis(400);
 /// for up to eight minutes after repeated failures of a service.
 const RECOVERY_MAX: Duration = seconds(700);
 const STRAY_MAX: Duration = seconds(5);
+/// After this time two machines that can reach each other have exchanged their states.
+const HEARD_WITHIN: Duration = millis(1100);
 /// After this time a new daemon votes.
 const QUIET_PERIOD: Duration = seconds(8);
 
@@ -29,6 +31,43 @@ const QUIET_PERIOD: Duration = seconds(8);
 pub(super) struct Oracles {
     /// Since when a service is down without an excuse.
     outage_since: Option<TrueTime>,
+    witnessed: [Witnessed; NODES],
+}
+
+/// What has really happened to one machine.
+#[derive(Clone, Copy, Default)]
+struct Witnessed {
+    /// When it was last cut off, or without a daemon.
+    unreachable: TrueTime,
+    /// The last term in which it acted, and since when.
+    acting: Option<(Term, TrueTime)>,
+    /// The last term that it has released.
+    released: Option<Term>,
+}
+
+impl Witnessed {
+    fn observe(&mut self, host: &Host, now: TrueTime) {
+        let term = host.daemon.as_ref().and_then(Daemon::acting_term);
+        if let Some(term) = term.filter(|term| self.acting.is_none_or(|it| it.0 != *term)) {
+            self.acting = Some((term, now));
+        }
+        self.released = self.released.max(host.daemon.as_ref().and_then(|it| it.released));
+        if host.daemon.is_none() || host.is_isolated {
+            self.unreachable = now;
+        }
+    }
+
+    /// Whether its last term has ended without a release, or it has dropped out since that began.
+    fn has_lost_lease(self) -> bool {
+        let is_lost = |(term, since)| self.released < Some(term) || self.unreachable > since;
+        self.acting.is_some_and(is_lost)
+    }
+
+    /// Whether this machine could not hear `holder` when it began to act.
+    fn could_not_hear(self, holder: Self) -> bool {
+        let unreachable = self.unreachable.max(holder.unreachable);
+        self.acting.is_some_and(|(_, since)| since <= unreachable.after(HEARD_WITHIN))
+    }
 }
 
 impl Oracles {
@@ -38,11 +77,12 @@ impl Oracles {
         scenario: &Scenario,
         bus: &mut Bus,
     ) -> Result<(), String> {
+        self.witnessed.iter_mut().zip(&*hosts).for_each(|(it, host)| it.observe(host, bus.now));
         for node in 0..hosts.len() {
             for step in std::mem::take(&mut hosts[node].steps.resources.starts) {
                 bus.trace(node, format_args!("starts {}", step.step));
                 is_recorded(&hosts[node], &step)?;
-                never_twice(node, Resource::of(&step.step), hosts, scenario, bus)?;
+                never_twice(node, Resource::of(&step.step), hosts, &self.witnessed, scenario, bus)?;
                 if scenario.stopped_by_hand == Some(node) && step.step.unit().is_some() {
                     return Err("a unit that was stopped during maintenance is restarted".into());
                 }
@@ -112,12 +152,13 @@ fn is_recorded(host: &Host, step: &AppliedStep) -> Result<(), String> {
     Ok(())
 }
 
-/// The one exception is a stop that has not finished after a lost lease, without a fence. The new
-/// master then has to warn of that node.
+/// The one exception is a holder that has lost its lease, and that a winner without a fence cannot
+/// hear. The new master then has to warn of that node.
 fn never_twice(
     node: usize,
     resource: Resource,
     hosts: &[Host],
+    witnessed: &[Witnessed],
     scenario: &Scenario,
     bus: &mut Bus,
 ) -> Result<(), String> {
@@ -128,8 +169,12 @@ fn never_twice(
         hosts.iter().filter(|it| it.index != node && it.steps.holds(resource) && !is_stray(it))
     {
         let (plan, name) = (&scenario.plan, configs::name(other.index));
-        if !plan.loses_leases || plan.has_fence || resource == Resource::Command {
+        let holder = witnessed[other.index];
+        if !holder.has_lost_lease() || plan.has_fence || resource == Resource::Command {
             return Err(format!("never twice: {resource:?} is still on {name}"));
+        }
+        if !witnessed[node].could_not_hear(holder) {
+            return Err(format!("never twice: {resource:?} is still on {name}, which is heard"));
         }
         let warns = |daemon: &Daemon| {
             daemon.record().not_undone(&HolderReports::of(&daemon.status(bus))).contains(&name)

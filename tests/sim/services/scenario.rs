@@ -162,6 +162,8 @@ impl Scenario {
             self.begin_neglect(hosts, bus);
         } else if bus.elapsed() > STORM {
             self.is_over = is_quiet;
+        } else if let Some(master) = master.filter(|_| is_quiet && bus.draw.one_in(12)) {
+            self.fail_stops(master, hosts, bus);
         } else if self.plan.loses_leases && bus.draw.one_in(7) {
             let node = master.filter(|_| bus.draw.percent(60));
             self.strike(&mut hosts[node.unwrap_or_else(|| bus.draw.index(NODES))], bus);
@@ -251,6 +253,24 @@ impl Scenario {
                 self.repair_in(TURN * 3 + lasting, Repair::Maintenance, bus);
             }
             _ => {}
+        }
+    }
+
+    /// The disk cannot be released on the master, or on whichever node has it. Then the master
+    /// has to stop: its runner is killed, or its followers exit.
+    fn fail_stops(&mut self, master: usize, hosts: &mut [Host], bus: &mut Bus) {
+        bus.count("a stop that fails by itself");
+        (self.is_disturbed, self.last_fault) = (true, bus.now);
+        let (is_everywhere, lasting) = (bus.draw.one_in(2), bus.draw.between(TURN, seconds(60)));
+        for node in (0..NODES).filter(|node| is_everywhere || *node == master) {
+            hosts[node].steps.resources.is_busy = true;
+            self.repair_in(lasting, Repair::Busy(node), bus);
+        }
+        if self.plan.loses_leases && bus.draw.one_in(2) {
+            return hosts[master].kill(Process::Runner, bus);
+        }
+        for follower in hosts.iter_mut().filter(|it| it.index != master) {
+            follower.shut_down(&stop_order(bus), Afterwards::Reboot);
         }
     }
 

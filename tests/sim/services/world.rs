@@ -126,7 +126,7 @@ pub(super) fn time_of(moment: Moment) -> TrueTime {
 
 pub(super) struct World {
     pub(super) bus: Bus,
-    hosts: Vec<Host>,
+    pub(super) hosts: Vec<Host>,
     scenario: Scenario,
     oracles: Oracles,
 }
@@ -174,6 +174,18 @@ impl World {
                 .map_err(|why| format!("at {:.3} s: {why}", self.bus.elapsed().as_secs_f64()))?;
         }
         Ok(())
+    }
+
+    /// Runs without operators, faults and oracles, and calls `look` after each event.
+    pub(super) fn run_for(&mut self, span: Duration, mut look: impl FnMut(&mut [Host])) {
+        let end = self.bus.now.after(span);
+        self.hosts.iter_mut().for_each(|host| host.settle(&mut self.bus));
+        while let Some((at, (node, event))) = self.bus.queue.take_until(end) {
+            self.bus.now = at;
+            self.happen(node, event);
+            look(&mut self.hosts);
+        }
+        self.bus.now = end;
     }
 
     fn happen(&mut self, node: usize, event: Event) {

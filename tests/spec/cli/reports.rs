@@ -68,6 +68,7 @@ pub(super) fn follower() -> StatusReport {
         forced: None,
         stopping: None,
         not_undone: Vec::new(),
+        awaited: Vec::new(),
         unfenced: Vec::new(),
         uncontained: 0,
         missing_programs: Vec::new(),

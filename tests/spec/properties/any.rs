@@ -390,7 +390,12 @@ impl<'a> Any<'a> {
     }
 
     fn release(&mut self) -> Release {
-        Release { term: Term(self.number()), successor: self.maybe_name(), is_undone: self.is_so() }
+        Release {
+            term: Term(self.number()),
+            successor: self.maybe_name(),
+            is_undone: self.is_so(),
+            is_forced: self.is_so(),
+        }
     }
 
     pub(crate) fn message(&mut self) -> Message {

@@ -81,11 +81,17 @@ fn nothing_a_peer_makes_up_moves_the_mastership() {
             Message::AppendAck(ack.clone()),
             Message::Fetch(Fetch { have: AHEAD }),
             Message::Offer(Offer { document: document.clone() }),
-            Message::Release(Release { term: Term(u64::MAX), successor: None, is_undone: true }),
+            Message::Release(Release {
+                term: Term(u64::MAX),
+                successor: None,
+                is_undone: true,
+                is_forced: false,
+            }),
             Message::TimeoutNow(Release {
                 term: Term(1),
                 successor: Some(configs::name(to)),
                 is_undone: true,
+                is_forced: false,
             }),
         ] {
             cluster.tell(to, B, message);

@@ -264,7 +264,8 @@ fn a_second_timeout_now_of_the_same_term_moves_nothing() {
     cluster.ask(A, transfer_to(B));
     cluster.await_master(B);
     let after = cluster.term(B);
-    let again = Release { term, successor: Some(configs::name(C)), is_undone: true };
+    let again =
+        Release { term, successor: Some(configs::name(C)), is_undone: true, is_forced: false };
     cluster.tell(C, A, Message::TimeoutNow(again));
     cluster.assert_only_acting(B, Duration::from_secs(5));
     assert_eq!(cluster.term(B), after);

@@ -4,12 +4,14 @@ use core::time::Duration;
 
 use super::test_cluster::{A, B, C, TestCluster};
 use super::undoing::{FAILING, slow};
-use crate::effects::{ClientRequest, Input};
+use crate::effects::{ClientReply, ClientRequest, Input};
 use crate::holders::{HolderRecord, HolderReports, Target};
+use crate::message::HandoverRefusal;
 use crate::sim::configs::{Customs, name};
 use crate::sim::guard::Hooks;
 use crate::status::Suspension;
-use crate::types::{NodeId, Term};
+use crate::takeover::{FencePolicy, Takeover, TakeoverStep};
+use crate::types::{NodeId, StorageId, Term};
 use crate::undo::{UndoReport, UndoState};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -29,7 +31,7 @@ pub(super) fn not_undone(stage: &TestCluster, node: usize, record: &HolderRecord
 fn held_by(stage: &TestCluster, node: usize) -> HolderRecord {
     let mut record = HolderRecord::default();
     on(stage, node, |reports| record.take_over(reports));
-    record.enter(&name(node));
+    record.enter(&name(node), stage.status(node).storage);
     record
 }
 
@@ -228,6 +230,198 @@ pub(crate) fn confirm_the_master(mut stage: TestCluster) {
         assert!(record.confirmation(&name(A)) > before);
     }
     assert!(record.names(&name(A), term), "P9 a master that acts is in the record");
+}
+
+/// The next step of the winner `node`, whose `hook` has just failed so often.
+fn step(
+    stage: &TestCluster,
+    node: usize,
+    record: &mut HolderRecord,
+    (hook, failures): (Option<&FencePolicy>, u32),
+) -> TakeoverStep {
+    let now = stage.status(node).at;
+    let mut takeover = Takeover::new(record.term, now);
+    for _ in 0..failures {
+        takeover.note_failure(now);
+    }
+    on(stage, node, |reports| takeover.advance(record, reports, hook))
+}
+
+fn hook(ignored_after: Option<u32>) -> FencePolicy {
+    let (timeout, longest_grace) = (SECOND, SECOND);
+    FencePolicy { timeout, ignored_after, longest_grace, last_master: Target::Nobody }
+}
+
+/// The record of a, which has lost mastership to b, is heard again, and reports `state`.
+fn left_by_a(stage: &mut TestCluster, state: fn(Term) -> UndoState) -> HolderRecord {
+    let (record, term) = (held_by(stage, A), stage.term(A));
+    stage.isolate(A);
+    stage.await_master(B);
+    report(stage, A, state(term));
+    stage.heal();
+    stage.run_for(SECOND * 2);
+    record
+}
+
+/// R220
+#[test]
+fn a_winner_waits_for_a_holder_until_that_has_cleaned_up_or_is_not_heard() {
+    let ends: [fn(&mut TestCluster); 2] =
+        [|stage| report(stage, A, UndoState::Done), |stage| stage.crash(A)];
+    for end in ends {
+        let mut stage = TestCluster::led_by_a(3);
+        let mut record = left_by_a(&mut stage, UndoState::Pending);
+        assert!(matches!(step(&stage, B, &mut record, (None, 0)), TakeoverStep::Wait(_)));
+        assert_eq!(record.awaited, [name(A)].into());
+        end(&mut stage);
+        stage.run_for(stage.status(B).timing.dead_after() + SECOND);
+        assert_eq!(step(&stage, B, &mut record, (None, 0)), TakeoverStep::Act);
+        assert!(record.awaited.is_empty());
+    }
+}
+
+/// R220
+#[test]
+fn a_fence_that_may_fail_does_not_end_the_wait_for_a_holder_that_is_heard() {
+    hear_a_stopping_holder(TestCluster::led_by_a(3));
+}
+
+pub(crate) fn hear_a_stopping_holder(mut stage: TestCluster) {
+    let mut record = left_by_a(&mut stage, UndoState::Pending);
+    let next = step(&stage, B, &mut record, (Some(&hook(Some(1))), 1));
+    assert!(
+        matches!(next, TakeoverStep::Wait(_)),
+        "P9 no winner acts beside a holder that it hears"
+    );
+}
+
+/// R220
+#[test]
+fn a_winner_does_not_wait_for_a_holder_that_has_died() {
+    let mut stage = TestCluster::led_by_a(3);
+    let (record, term) = (held_by(&stage, A), stage.term(A));
+    report(&mut stage, A, UndoState::Pending(term));
+    stage.run_for(SECOND);
+    stage.crash(A);
+    stage.await_master(B);
+    assert!(!on(&stage, B, |reports| record.holds_back(reports)));
+}
+
+/// R221
+#[test]
+fn a_holder_whose_stop_has_failed_leads_again_although_it_is_unfit() {
+    hear_a_failed_holder(TestCluster::led_by_a(3));
+}
+
+pub(crate) fn hear_a_failed_holder(mut stage: TestCluster) {
+    let record = left_by_a(&mut stage, UndoState::Failed);
+    stage.set_health(A, false);
+    stage.run_for(SECOND);
+    let fence = step(&stage, B, &mut record.clone(), (Some(&hook(None)), 0));
+    assert_eq!(fence, TakeoverStep::Fence(vec![vec![name(A)]]));
+    for attempts in [(None, 0), (Some(&hook(None)), 1)] {
+        let next = step(&stage, B, &mut record.clone(), attempts);
+        let is_asked = matches!(next, TakeoverStep::HandBack(to, _) if to == name(A));
+        assert!(is_asked, "P9 a holder whose stop has failed leads again");
+    }
+    stage.world.feed(B, Input::AwaitsFence(true));
+    stage.world.feed(B, Input::HandBack { to: name(A) });
+    stage.await_master(A);
+}
+
+/// R221
+#[test]
+fn two_holders_whose_stops_have_failed_do_not_hand_over_to_each_other() {
+    let mut stage = TestCluster::led_by_a(3);
+    let mut record = left_by_a(&mut stage, UndoState::Failed);
+    report(&mut stage, B, UndoState::Failed(record.term));
+    assert!(matches!(step(&stage, B, &mut record, (None, 0)), TakeoverStep::Wait(_)));
+}
+
+/// R222
+#[test]
+fn a_master_does_not_hand_over_to_a_node_that_would_have_to_wait() {
+    transfer_beside_a_holder(TestCluster::led_by_a(3));
+}
+
+pub(crate) fn transfer_beside_a_holder(mut stage: TestCluster) {
+    report(&mut stage, C, UndoState::Failed(Term(1)));
+    stage.world.feed(A, Input::FormerHolders([name(C)].into()));
+    stage.run_for(SECOND);
+    let is_refused =
+        stage.ask(A, transfer_to_b()) == ClientReply::HandoverRefused(HandoverRefusal::NoFence);
+    assert!(is_refused, "P9 a master does not stop for a successor that would wait");
+    report(&mut stage, C, UndoState::Done);
+    stage.run_for(SECOND);
+    stage.ask(A, transfer_to_b());
+    assert_eq!(stage.acting(), Some(B));
+}
+
+/// R222
+#[test]
+fn a_plain_transfer_is_refused_while_a_fence_is_due() {
+    transfer_before_the_fence(TestCluster::led_by_a(3));
+}
+
+pub(crate) fn transfer_before_the_fence(mut stage: TestCluster) {
+    stage.set_hooks(FENCING);
+    stage.run_for(SECOND);
+    stage.world.feed(A, Input::AwaitsFence(true));
+    let is_refused =
+        stage.ask(A, transfer_to_b()) == ClientReply::HandoverRefused(HandoverRefusal::NoFence);
+    assert!(is_refused, "P9 a plain transfer is refused while a fence is due");
+}
+
+/// R223
+#[test]
+fn a_new_machine_with_the_name_of_a_holder_neither_clears_it_nor_is_fenced_for_it() {
+    replace_a_holder(TestCluster::led_by_a(3));
+}
+
+pub(crate) fn replace_a_holder(mut stage: TestCluster) {
+    let mut old = HolderRecord { has_fence: true, ..held_by(&stage, A) };
+    old.enter(&name(A), StorageId([0xee; 16]));
+    stage.set_hooks(FENCING);
+    stage.ask(A, transfer_to_b());
+    stage.run_for(SECOND);
+    let mut record = old.clone();
+    let next = step(&stage, B, &mut record, (Some(&hook(None)), 1));
+    assert!(matches!(next, TakeoverStep::Wait(_)), "P9 a new machine does not clear a holder");
+    assert_eq!(on(&stage, B, |reports| record.unfenced(reports)), [name(A)].into());
+    on(&stage, B, |reports| record.confirm(reports, &name(A)));
+    assert_eq!(step(&stage, B, &mut record, (Some(&hook(None)), 1)), TakeoverStep::Act);
+
+    // The same if the new machine is the winner.
+    let mut own = HolderRecord { holders: [(name(B), old.term)].into(), ..old };
+    own.storage = [(name(B), StorageId([0xee; 16]))].into();
+    assert!(matches!(step(&stage, B, &mut own, (Some(&hook(None)), 0)), TakeoverStep::Wait(_)));
+    assert!(on(&stage, B, |reports| own.may_confirm(reports, &name(B))));
+}
+
+/// R223
+#[test]
+fn a_holder_that_was_recorded_without_its_storage_id_gets_that_of_the_member() {
+    let mut stage = TestCluster::led_by_a(3);
+    let mut record =
+        HolderRecord { storage: [].into(), ..left_by_a(&mut stage, UndoState::Pending) };
+    on(&stage, B, |reports| record.take_over(reports));
+    assert_eq!(record.storage, [(name(A), stage.status(A).storage)].into());
+}
+
+/// R224
+#[test]
+fn the_successor_of_a_forced_transfer_acts_beside_the_holder() {
+    force_a_transfer(TestCluster::led_by_a(3));
+}
+
+pub(crate) fn force_a_transfer(mut stage: TestCluster) {
+    stage.set_hooks(FAILING);
+    let mut record = held_by(&stage, A);
+    stage.ask(A, ClientRequest::ForceTransfer { to: name(B) });
+    stage.run_for(SECOND);
+    let is_acting = step(&stage, B, &mut record, (None, 0)) == TakeoverStep::Act;
+    assert!(is_acting, "P9 the successor of a forced transfer acts");
+    assert_eq!(not_undone(&stage, B, &record), [name(A)]);
 }
 
 /// Every node has a stop that takes `takes`, and is a holder once it is master.

@@ -106,6 +106,7 @@ fn stops() -> Vec<StopReason> {
         StopReason::StalledStorage => StopReason::StalledStorage,
         StopReason::Unhealthy => StopReason::Unhealthy,
         StopReason::Standby => StopReason::Standby,
+        StopReason::HolderLeads => StopReason::HolderLeads,
         StopReason::VotersLeaving => StopReason::VotersLeaving,
         StopReason::Suspended => StopReason::Suspended,
         StopReason::HookFailed => StopReason::HookFailed,

@@ -4,7 +4,7 @@ use quorate_config::wire::attachment::{named, with_named};
 use quorate_config::wire::holder_record::{read, write};
 use quorate_protocol::durable::Document;
 use quorate_protocol::holders::HolderRecord;
-use quorate_protocol::types::{Position, Term};
+use quorate_protocol::types::{Position, StorageId, Term};
 use serde_json::{Value, json};
 
 use super::{document, id};
@@ -17,7 +17,7 @@ fn in_term(term: u64, document: Document) -> Document {
 fn after_a_loss(has_fence: bool) -> HolderRecord {
     let mut record = HolderRecord { term: Term(5), has_fence, ..HolderRecord::default() };
     record.add(id("a"), Term(4));
-    record.enter(&id("b"));
+    record.enter(&id("b"), StorageId([2; 16]));
     record.confirmations.insert(id("c"), 3);
     record
 }

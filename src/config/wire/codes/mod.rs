@@ -167,6 +167,7 @@ pub fn of_stop(reason: &StopReason) -> Code {
         StopReason::Withdrawn => Code::EndedWithdrawn,
         StopReason::StalledStorage => Code::EndedStalledStorage,
         StopReason::Unhealthy => Code::EndedUnhealthy,
+        StopReason::HolderLeads => Code::EndedForHolder,
         StopReason::Standby => Code::EndedStandby,
         StopReason::VotersLeaving => Code::EndedVotersLeaving,
         StopReason::Suspended => Code::EndedSuspended,

@@ -440,6 +440,10 @@ codes! {
         EndedStandby = "ended-standby":
             "cluster.yaml puts this node on standby, and another node was ready to take over.",
             "Nothing, if that was intended; quorate show lists who set `standby` and until when.";
+        EndedForHolder = "ended-for-holder":
+            "This node won an election, but a former master could not clean up. That node leads \
+             again, because no other may start what it still holds.",
+            "Check the log of that node, and repair its `backup` hook or `stop`.";
         EndedVotersLeaving = "ended-voters-leaving":
             "So many daemons were stopped that no majority would be left. The master stopped \
              first, so that it could clean up and record that.",
@@ -589,8 +593,9 @@ codes! {
              handover was called off.",
             "Check the replication, or name another node. --force hands over anyway.";
         HandoverNoFence = "handover-no-fence":
-            "A former master is not fenced yet, and no node that could take over has a fence hook.",
-            "Repair the hook, or switch that node off and run quorate fence-confirm NODE.";
+            "A former master has not cleaned up, and is not fenced yet.",
+            "Repair its cleanup or the fence hook. Or switch that node off, and run quorate \
+             fence-confirm NODE.";
         HandoverNotUndone = "handover-not-undone":
             "The master's `backup` hook or the `stop` of a service failed, and the target has no \
              fence hook or runs a release before 0.7, so the handover was called off.",

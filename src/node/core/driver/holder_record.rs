@@ -1,6 +1,8 @@
 //! The record of holders (R165) in the daemon: reads it, commits changes, and takes an operator's
-//! confirmation. The decisions are those of [`quorate_protocol::holders`].
+//! confirmation. The decisions are those of [`quorate_protocol::holders`] and
+//! [`quorate_protocol::takeover`].
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -9,11 +11,11 @@ use quorate_config::wire::codes::Code;
 use quorate_config::wire::holder_record;
 use quorate_config::wire::services::{SERVICE_RECORD, ServiceRecord};
 use quorate_protocol::durable::Document;
-use quorate_protocol::effects::{ClientRequest, Input};
-use quorate_protocol::holders::{HolderRecord, HolderReports};
-use quorate_protocol::message::Message;
+use quorate_protocol::effects::Input;
+use quorate_protocol::holders::{CleanupNeed, HolderRecord, HolderReports};
 use quorate_protocol::status::{CurrentRole, Status};
-use quorate_protocol::types::{NodeId, Position, Term};
+use quorate_protocol::takeover::{FencePolicy, HolderNews, Takeover, TakeoverStep};
+use quorate_protocol::types::{Moment, NodeId, Position, Term};
 use quorate_protocol::undo::UndoState;
 use quorate_system::clock::{self, pause};
 use quorate_system::poll::Deadline;
@@ -35,10 +37,6 @@ pub(super) struct FenceState {
     decoded: Option<(Position, HolderRecord)>,
     /// The record of this node's term while it cannot be committed.
     local: Option<HolderRecord>,
-    /// An operator's transfer, which waits until its effect on the record is committed.
-    transfer: Option<Input>,
-    /// The last `Input::AwaitsFence`.
-    is_awaited: bool,
     /// Whether the `fence` hook can hold this node back.
     pub(super) has_gate: bool,
     /// The last term for which that gate was opened.
@@ -48,8 +46,7 @@ pub(super) struct FenceState {
     services_need_cleanup: bool,
     /// This node's entry and confirmation in the last `Notice::Holders`.
     announced: (Option<Term>, u64),
-    /// The last `Input::IsHolder`.
-    is_holder: bool,
+    news: HolderNews,
 }
 
 impl Driver {
@@ -110,18 +107,58 @@ impl Driver {
         self.lock().suspended_term()
     }
 
-    /// The term that this node leads, unless the thread of the `fence` hook has yet to finish with
-    /// the record.
+    /// The term that this node leads, unless it waits for a former master.
     pub fn unblocked_term(&self) -> Option<Term> {
         let core = self.lock();
         let (term, _) = core.node.held_lease().filter(|(term, _)| core.leads(*term))?;
         core.holders.held_by(ActivationGate::Fence).is_none().then_some(term)
     }
 
-    /// Whether hooks or services are going to set something up in `term`.
-    pub fn must_enter_record(&self, term: Term) -> bool {
+    /// The term in which this node waits for a former master, if it has no thread for `fence`.
+    pub fn term_held_without_fence(&self) -> Option<Term> {
         let core = self.lock();
-        core.holders.may_go_on(term) && core.fence.needs_cleanup()
+        core.holders.held_by(ActivationGate::Fence).filter(|_| !core.fence.has_gate)
+    }
+
+    /// Whether this node leads `term`, and nothing acts here yet.
+    pub fn is_held(&self, term: Term) -> bool {
+        let core = self.lock();
+        [core.suspended_term(), core.holders.held_by(ActivationGate::Fence)].contains(&Some(term))
+    }
+
+    /// The winner that waits for a former master by the record, on any node.
+    pub fn waiting_winner(&self) -> Option<NodeId> {
+        let (status, record) = (self.status(), self.holder_record());
+        let master = status.master.filter(|it| it.term == record.term)?;
+        let has_entered = record.names(&master.id, master.term);
+        (!has_entered && !record.may_act(&master.id)).then_some(master.id)
+    }
+
+    /// Commits what the winner of `term` has to, and returns its next step; none if it is not held
+    /// back any more.
+    pub fn advance_takeover(
+        &self,
+        term: Term,
+        takeover: &Takeover,
+        hook: Option<&FencePolicy>,
+    ) -> Result<Option<TakeoverStep>, RecordUpdateError> {
+        let step = Cell::new(None);
+        let outcome = self.update_holder_record(term, |record, reports| {
+            step.set(self.is_held(term).then(|| takeover.advance(record, reports, hook)));
+        });
+        if self.is_held(term) { outcome.map(|()| step.take()) } else { Ok(None) }
+    }
+
+    /// Asks for a handover to the holder `to`, whose stop has failed (R221).
+    pub fn hand_back(&self, to: NodeId) {
+        self.take(self.lock(), Input::HandBack { to });
+    }
+
+    /// Whether hooks or services are going to set something up in `term`.
+    pub fn cleanup_need(&self, term: Term) -> CleanupNeed {
+        let core = self.lock();
+        let is_needed = core.holders.may_go_on(term) && core.fence.needs_cleanup();
+        if is_needed { CleanupNeed::Some } else { CleanupNeed::None }
     }
 
     /// The term whose release waits for [`Self::record_end`] (R169).
@@ -263,7 +300,8 @@ impl Driver {
             return Err("mastership ended before this was recorded: try again".to_owned());
         }
         self.announce_holder_record();
-        self.report_fence_waived(&format!("{node} counts as fenced: {author} confirmed it"));
+        let message = format!("{node} counts as fenced: {author} confirmed it");
+        self.report_event(DaemonEvent::new(Code::FenceWaived, message));
         Ok(())
     }
 
@@ -287,24 +325,8 @@ impl Driver {
 
     /// Whether `master` has taken the record over in `term`, and has no node left to fence.
     pub fn has_fenced_all(&self, master: &NodeId, term: Term) -> bool {
-        self.lock().has_fenced_all(master, term)
-    }
-
-    pub fn report_fence_waived(&self, message: &str) {
-        self.report_event(DaemonEvent::new(Code::FenceWaived, message));
-    }
-
-    /// Whether an operator's transfer waits for [`Self::resume_transfer`].
-    pub fn has_deferred_transfer(&self) -> bool {
-        self.lock().fence.transfer.is_some()
-    }
-
-    /// Passes the deferred transfer to the node, if there is one.
-    pub fn resume_transfer(&self) {
-        let mut core = self.lock();
-        if let Some(input) = core.fence.transfer.take() {
-            self.take(core, input);
-        }
+        let record = self.holder_record();
+        record.complete_until == term && record.may_act(master)
     }
 }
 
@@ -337,17 +359,19 @@ impl Core {
         self.fence.local.as_ref().filter(|record| self.leads(record.term))
     }
 
-    fn has_fenced_all(&mut self, master: &NodeId, term: Term) -> bool {
-        let record = self.holder_record();
-        record.complete_until == term && record.may_act(master)
+    /// The gate that a winner without a `fence` hook has to wait behind, if any (R220).
+    pub(super) fn holder_gate(&mut self, now: Moment) -> Option<ActivationGate> {
+        let status = self.status(now);
+        let is_held = self.holder_record().holds_back(&HolderReports::of(&status));
+        is_held.then_some(ActivationGate::Fence)
     }
 
-    /// Tells the node when it becomes a holder, or ceases to be one.
-    pub(super) fn holder_news(&mut self) -> Option<Input> {
-        let state = &mut self.fence;
-        let is_holder = state.has_gate || state.needs_cleanup() || state.announced.0.is_some();
-        let has_changed = std::mem::replace(&mut state.is_holder, is_holder) != is_holder;
-        has_changed.then_some(Input::IsHolder(is_holder))
+    /// What has changed for the node.
+    pub(super) fn holder_news(&mut self) -> Vec<Input> {
+        let is_needed = self.fence.has_gate || self.fence.needs_cleanup();
+        let need = if is_needed { CleanupNeed::Some } else { CleanupNeed::None };
+        let record = self.holder_record().clone();
+        self.fence.news.take(&self.name, &record, &self.holders, need)
     }
 
     fn leads(&self, term: Term) -> bool {
@@ -359,39 +383,5 @@ impl Core {
         let is_suspended = self.node.committed().config.is_suspended()
             && self.node.summary(clock::now()).current_role == CurrentRole::Winner;
         is_suspended.then_some(term)
-    }
-
-    /// Tells the node when this master begins or ceases to wait for `fence`. The last value stays
-    /// while the master hands over.
-    pub(super) fn fence_news(&mut self) -> Option<Input> {
-        let (term, _) = self.node.held_lease().filter(|(term, _)| self.holders.may_go_on(*term))?;
-        let is_awaited = self.holders.held_by(ActivationGate::Fence).is_some()
-            && !self.has_fenced_all(&self.name.clone(), term);
-        let has_changed = std::mem::replace(&mut self.fence.is_awaited, is_awaited) != is_awaited;
-        has_changed.then_some(Input::AwaitsFence(is_awaited))
-    }
-
-    /// Returns `input`, unless it is a transfer away from a winner that waits for `fence`. With
-    /// that an operator confirms that the lost nodes are out, which has to be committed first.
-    pub(super) fn unless_deferred(&mut self, input: Input) -> Input {
-        let is_transfer = matches!(
-            &input,
-            Input::Received { message: Message::Handover(_), .. }
-                | Input::Asked {
-                    client_request: ClientRequest::Transfer { .. }
-                        | ClientRequest::ForceTransfer { .. },
-                    ..
-                }
-        );
-        let held = self.holders.held_by(ActivationGate::Fence);
-        let Some(term) = held.filter(|_| is_transfer && self.fence.transfer.is_none()) else {
-            return input;
-        };
-        let record = decode(self.node.committed());
-        if record.complete_until != term || record.may_act(&self.name) {
-            return input;
-        }
-        self.fence.transfer = Some(input);
-        Input::Tick
     }
 }

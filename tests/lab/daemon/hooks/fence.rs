@@ -19,22 +19,31 @@ fn a_lost_master_that_comes_back_and_follows_needs_no_fence_any_more() {
     );
 }
 
-/// R95
+/// R95, R222
 #[test]
-fn a_transfer_confirms_the_fence_unless_it_is_refused_and_a_step_down_does_not() {
+fn neither_a_transfer_nor_a_step_down_confirms_a_fence() {
     let (mut hooked, lost) = fenced();
     let seen = hooked.deeds().len();
     held_after(&mut hooked, &lost);
     let (first, term) = waiting_after(&hooked, 0, &lost);
     assert_eq!(hooked.cluster.node(&first).ask(&["transfer", &lost]).code, 1);
     hooked.cluster.node(&first).ask(&["step-down", "--for", "1s"]);
-    let (second, _) = waiting_after(&hooked, term, &lost);
+    let (second, second_term) = waiting_after(&hooked, term, &lost);
     assert!(!has_acted(&hooked, seen), "{:?}", hooked.deeds());
     let runs_before = runs(&hooked);
     eventually("its hook has failed", || (runs(&hooked) >= runs_before + 2).then_some(()));
+    let remedy = format!("quorate fence-confirm {lost} on {second}");
+    hooked.cluster.node(&second).ask(&["online", &first]);
+    for node in [&first, &second] {
+        let refusal = hooked.cluster.node(node).ask(&["transfer", &first]);
+        assert!(refusal.code == 1 && refusal.stderr.contains(&remedy), "{refusal:?}");
+    }
     let waiting = hooked.cluster.node(&second);
-    eventually("it hands over", || (waiting.ask(&["transfer"]).code == 0).then_some(()));
-    hooked.succeeds(seen, &second);
+    eventually("a forced transfer hands over", || {
+        (waiting.ask(&["transfer", &first, "--force"]).code == 0).then_some(())
+    });
+    waiting_after(&hooked, second_term, &lost);
+    assert!(!has_acted(&hooked, seen), "{:?}", hooked.deeds());
 }
 
 /// R77

@@ -50,3 +50,74 @@ fn a_crashed_daemon_is_not_fenced_while_its_runner_repeats_a_slow_stop() {
     });
     assert!(!steps.contains("fence"), "{steps}");
 }
+
+/// Restarts the daemon of the master `old` after a crash, and forgets the steps so far.
+fn crash_and_restart(scene: &mut ServiceCluster, old: usize) -> String {
+    fs::write(scene.file("steps"), "").unwrap();
+    let name = scene.name(old).to_owned();
+    scene.cluster.crash(&name);
+    scene.cluster.node(&name).start();
+    name
+}
+
+/// The nodes that have started a step since then, once there is one.
+fn starters(scene: &ServiceCluster) -> Vec<String> {
+    eventually("the service starts again", || {
+        let steps = fs::read_to_string(scene.file("steps")).ok()?;
+        let nodes: Vec<_> = steps.lines().filter_map(|it| it.strip_suffix(" a start")).collect();
+        (!nodes.is_empty()).then(|| nodes.into_iter().map(str::to_owned).collect())
+    })
+}
+
+/// R220, R222
+#[test]
+fn without_a_fence_a_winner_waits_for_a_holder_that_still_stops_and_every_node_says_so() {
+    let mut scene = ServiceCluster::new();
+    let old = scene.start(&format!("{WITH_STOP}stop: 10m\n"));
+    scene.order("slow-a-lost");
+    let name = crash_and_restart(&mut scene, old);
+    let remedy = format!("quorate fence-confirm {name} on ");
+    for index in 0..3 {
+        let status = eventually("the node reports the wait", || {
+            scene.status(index).filter(|it| it.awaited == [name.clone()])
+        });
+        let finding = status.findings.iter().find(|it| it.message.contains("starts nothing"));
+        assert!(finding.is_some_and(|it| it.advice.contains(&remedy)), "{:?}", status.findings);
+        let refusal = scene.node(index).ask(&["transfer"]);
+        assert!(refusal.code == 1 && refusal.stderr.contains(&remedy), "{refusal:?}");
+        assert_eq!(scene.node(index).ask(&["is-master"]).code, 1);
+    }
+    let steps = fs::read_to_string(scene.file("steps")).unwrap();
+    assert!(!steps.contains("a start"), "{steps}");
+    fs::remove_file(scene.file("slow-a-lost")).unwrap();
+    assert_eq!(starters(&scene).len(), 1);
+}
+
+/// R221
+#[test]
+fn without_a_fence_a_holder_whose_stop_fails_runs_the_service_again() {
+    let mut scene = ServiceCluster::new();
+    let old = scene.start(WITH_STOP);
+    scene.order(&format!("fail-{}-a-stop", scene.name(old)));
+    let name = crash_and_restart(&mut scene, old);
+    assert_eq!(starters(&scene), [name]);
+}
+
+/// R225
+#[test]
+fn a_renamed_service_starts_only_when_the_stop_under_its_old_name_has_succeeded() {
+    let mut scene = ServiceCluster::new();
+    let master = scene.start(WITH_STOP);
+    scene.take_steps(master, 1);
+    scene.order("slow-a-planned");
+    scene.define(master, "app", WITH_STOP);
+    fs::remove_file(scene.node(master).home.join("services/web.yaml")).unwrap();
+    scene.node(master).ask(&["service", "set", "app", "grace=29s"]).printed();
+    assert_eq!(scene.take_steps(master, 1), ["A a stop planned"]);
+    eventually("the master has the new service", || {
+        scene.status(master)?.services.into_iter().find(|it| it.name == "app")
+    });
+    assert_eq!(fs::read_to_string(scene.file("steps")).unwrap(), "");
+    fs::remove_file(scene.file("slow-a-planned")).unwrap();
+    assert_eq!(scene.take_steps(master, 1), ["A a start"]);
+}

@@ -79,8 +79,9 @@ fn a_transfer_during_the_first_run_of_the_hook_confirms_nothing() {
     }
     hooked.cluster.crash(&lost);
     let (first, term) = waiting_after(&hooked, 0, &lost);
-    hooked.cluster.node(&first).ask(&["transfer"]);
-    waiting_after(&hooked, term, &lost);
+    let refusal = hooked.cluster.node(&first).ask(&["transfer"]);
+    assert!(refusal.code == 1 && refusal.stderr.contains("fence-confirm"), "{refusal:?}");
+    assert_eq!(waiting_after(&hooked, 0, &lost), (first, term));
     assert!(!has_acted(&hooked, seen), "{:?}", hooked.deeds());
 }
 

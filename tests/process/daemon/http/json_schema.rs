@@ -30,6 +30,7 @@ const ELSEWHERE: &[(&str, &str)] = &[
     ("Service", "with services"),
     ("ServiceNode", "with services"),
     ("Status.not_undone", "after the hook `backup` has failed"),
+    ("Status.awaited", "while a winner waits for a former master"),
     ("Status.stopping", "while the master is stopping"),
     ("Status.promise_reason", "with `timing: auto`"),
     ("Timing.adapt_us", "with `timing: auto`"),

@@ -34,6 +34,7 @@ fn report_of_a_newcomer() -> StatusReport {
         forced: None,
         waits_for: None,
         not_undone: Vec::new(),
+        awaited: Vec::new(),
         unfenced: Vec::new(),
         uncontained: 0,
         missing_programs: Vec::new(),

@@ -38,7 +38,12 @@ fn fetch(version: u64) -> Message {
 }
 
 fn release(term: u64) -> Message {
-    Message::Release(Release { term: Term(term), successor: None, is_undone: true })
+    Message::Release(Release {
+        term: Term(term),
+        successor: None,
+        is_undone: true,
+        is_forced: false,
+    })
 }
 
 fn all(outbox: &Outbox) -> Vec<Message> {

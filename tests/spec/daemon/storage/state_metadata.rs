@@ -31,6 +31,7 @@ fn former(generation: u8, others: &[&str]) -> Former {
 
 fn full() -> StateMetadata {
     StateMetadata {
+        has_given_up: true,
         last_master: Some(MasterPosition {
             master: NodeId::new("alpha").unwrap(),
             term: Term(7),

@@ -55,7 +55,7 @@ fn terms_beyond_all_belief_are_refused_with_an_alarm() {
             freshness: None,
             is_forced: false,
         };
-        let release = Release { term, successor: None, is_undone: true };
+        let release = Release { term, successor: None, is_undone: true, is_forced: false };
         scene.says_to_both(&[
             Message::Heartbeat(actor.heartbeat(term)),
             Message::PreVote(vote_request.clone()),
