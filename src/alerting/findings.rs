@@ -40,6 +40,8 @@ pub struct FindingSample {
     /// Whether it may open an incident. Any other finding only keeps its incident open.
     pub is_cause: bool,
     pub is_outage: bool,
+    /// For how long it opens no incident, even if `watch.nodes` is shorter.
+    pub delay_min: Duration,
 }
 
 #[derive(Clone, Debug)]
@@ -117,7 +119,7 @@ pub(super) fn judge(record: &mut Record, config: &MonitorConfig, roster: &Roster
     let delay = delay.max(ABSENCE_MIN);
     let present = times.tracked.iter().filter(|it| it.last_seen == times.observed);
     for Tracked { sample, since, .. } in
-        present.filter(|it| it.sample.is_cause && it.lasted >= delay)
+        present.filter(|it| it.sample.is_cause && it.lasted >= delay.max(it.sample.delay_min))
     {
         // The incident about a lost voter covers whatever else is wrong with it.
         let of_node = sample.node.clone().map(Subject::Node);

@@ -193,7 +193,7 @@ impl ApplyFlags {
             )?;
         }
         for (name, text) in new {
-            services::install(paths, name, ["", text], services::NextStep::Repeat, console)?;
+            services::install(paths, name, ["", text], console)?;
         }
         kept(&differences)
     }

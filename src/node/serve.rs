@@ -209,7 +209,8 @@ fn start(
         earlier: &[],
     };
     let extensions = start_extensions(extensions, context);
-    let services = Services::start(&driver, &fitness, &peers, &extensions, settings, paths)
+    let stored = &durable.committed;
+    let services = Services::start(&driver, &fitness, &peers, &extensions, settings, paths, stored)
         .map_err(Failure::from)?;
     let control = Control::new(
         Arc::clone(&driver),

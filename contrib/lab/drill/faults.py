@@ -8,7 +8,7 @@ import struct
 import subprocess
 import time
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from ..hosts import processes, send, with_word, write
@@ -265,7 +265,8 @@ FAULTS = [
     Fault("changed-address", change_address),
     # A child would inherit the shim's system call filter without its handler.
     Fault("wrong-clock", set_clock_ahead, needs="childless daemon", prepare=preload_shim),
-    of_service_file("missing-file", Path.unlink),
+    # On the master, this removes the service. A follower has ten minutes to pull before there is an alert.
+    replace(of_service_file("missing-file", Path.unlink), roles=("follower",), excuses_alerts=True),
     of_service_file("different-file", replace_text("timeout: 5s", "timeout: 6s")),
     of_service_file("invalid-file", replace_text("run:", "rum:")),
     Fault("failing-health", break_program("health", "exit 2"), CANDIDATES, "health"),

@@ -66,6 +66,13 @@ fn transfer(args: &mut Args) -> Parsed {
         {
             (target, report) = ask(Some(member.to_string()))?;
         }
+        let status = client::status(&paths.socket, ANSWER_LIMIT).ok();
+        let gap = status.zip(target.as_ref().or(report.master.as_ref()));
+        match gap.and_then(|(status, node)| super::services::missing_pull(&status, node)) {
+            Some(gap) if report.outcome == "refused" => report.message += &format!("; {gap}"),
+            Some(gap) => console.note(&format!("warning: {gap}")),
+            None => {}
+        }
         let end = match (target, &report.master) {
             (Some(wanted), Some(master)) if wanted != *master => {
                 let message = format!("{wanted} could not take over; {master} did");

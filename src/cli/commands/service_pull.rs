@@ -1,4 +1,5 @@
-//! `service pull`: installs the master's service files on this node, after root has confirmed them.
+//! `service pull`: installs the wanted service files on this node, and deletes those of removed
+//! services, after root has confirmed that.
 //!
 //! The steps of a service run as root, and other nodes are not trusted with that. So each file is
 //! fetched once, and the same text is checked, shown and written.
@@ -12,13 +13,15 @@ use quorate_config::settings::paths::Paths;
 use quorate_config::settings::service::{self, Service};
 use quorate_config::settings::suggest::did_you_mean;
 use quorate_config::wire::control::{Request, Response, StatusReport};
-use quorate_config::wire::services::{FileAnswer, FileQuery, ServiceProblem, ServiceRequest};
+use quorate_config::wire::services::{
+    FileAnswer, FileNames, FileQuery, ServiceProblem, ServiceRequest,
+};
 use quorate_protocol::text::one_line;
 use quorate_protocol::types::NodeId;
 use quorate_system::atomic_file;
 use quorate_system::failure::{Exit, Failure};
 
-use super::services::{self, NextStep, file_of, unchanged};
+use super::services::{self, file_of, unchanged};
 use crate::args::Args;
 use crate::client::{self, ANSWER_LIMIT, Answer, ClientError};
 use crate::command::CommandGroup::Services;
@@ -35,16 +38,16 @@ const BY_HAND: &str = "You can also copy the service files by hand, and then rel
 pub(super) const PULL: CommandSpec = CommandSpec {
     operand: Operand::Many("SERVICE"),
     flags: &[
-        switch("yes", "install without asking; mask secrets in the output"),
+        switch("yes", "proceed without asking; mask secrets in the output"),
         DRY_RUN,
         switch("force", "ignore failed checks and local interface names"),
     ],
-    about: "Run it as root on each node that can become master. It fetches the master's\n\
-            service files, or only the named ones, and shows how the local files would\n\
-            change. After you confirm, it installs the files and puts them into effect.\n\
-            Read them first: their commands run as root. If the master lacks a service,\n\
-            the file comes from another node. Programs, units and secret files are not\n\
-            copied, and no service is removed.",
+    about: "Run it as root on each node that can become master. It fetches the wanted\n\
+            definition of each service, or of the named ones, from a node that has it, and\n\
+            shows how the local files would change. After you confirm, it installs the\n\
+            files and puts them into effect. Read them first: their commands run as root.\n\
+            It also offers to delete the files of removed services. Programs, units and\n\
+            secret files are not copied.",
     exits: &[
         (1, "declined, this node is never master, or the nodes' files differ"),
         (65, "a file is invalid, or contains invisible characters"),
@@ -56,7 +59,7 @@ pub(super) const PULL: CommandSpec = CommandSpec {
         (107, "it needs --yes or --force; see the message"),
     ],
     examples: "quorate service pull\nquorate service pull web --yes",
-    ..spec("service pull", Services, "copy the master's services to this node", parse)
+    ..spec("service pull", Services, "bring the services of this node up to date", parse)
 };
 
 /// How root agrees to the installation.
@@ -103,26 +106,35 @@ fn parse(args: &mut Args) -> Parsed {
 
 impl Pull<'_> {
     /// A service that fails does not hold up the others. The first failure sets the exit code.
-    fn run(&self, mut wanted: BTreeSet<String>, console: &mut Console<'_>) -> Outcome {
+    fn run(&self, mut selected: BTreeSet<String>, console: &mut Console<'_>) -> Outcome {
         let master = self.master()?;
-        let FileAnswer::Names { in_force, required } = self.fetch(master, FileQuery::Names)? else {
+        let FileAnswer::Names(names) = self.fetch(master, FileQuery::Names)? else {
             return Err(self.unexpected_reply());
         };
-        if wanted.is_empty() {
-            wanted = &in_force | &required;
-            if !wanted.iter().all(|name| service::is_name(name)) {
+        let is_removed = |name: &String| names.wanted.get(name) == Some(&None);
+        if selected.is_empty() {
+            selected = &names.in_force | &names.required;
+            selected.extend(names.wanted.keys().cloned());
+            if !selected.iter().all(|name| service::is_name(name)) {
                 return Err(unchanged(Exit::BadData, &format!("{master} sent an invalid name")));
             }
-            self.note_other_services(&wanted, console);
+            selected.retain(|it| !is_removed(it) || file_of(self.paths, it).exists());
+            self.note_other_services(&selected, &names, console);
         }
         self.note_mistakes(master, console);
+        // Removals come first: a new service may have the address or the unit of a removed one.
+        let (removed, wanted): (Vec<_>, Vec<_>) = selected.into_iter().partition(is_removed);
+        let removal = self.remove(&removed, console);
         let (mut files, mut exit) = (Vec::new(), None);
         let mut report = |name: &str, failure: Failure, console: &mut Console<'_>| {
             console.note(&format!("quorate: service {name}: {}", printable(&failure.message)));
             exit.get_or_insert(failure.exit);
         };
+        if let Err(failure) = removal {
+            report(&removed.join(", "), failure, console);
+        }
         for name in &wanted {
-            let source = if in_force.contains(name) { Ok(master) } else { self.other_source(name) };
+            let source = self.source(name, &names, console);
             match source.and_then(|source| self.review(name, source, console)) {
                 Ok(file) => files.extend(file),
                 Err(failure) if failure.exit == Exit::Done => {
@@ -131,10 +143,10 @@ impl Pull<'_> {
                 Err(failure) => report(name, failure, console),
             }
         }
-        if !files.is_empty() && self.confirm(&files, console)? {
+        if !files.is_empty() && self.confirm(&question_about(&files), console)? {
             for file in &files {
                 match self.install(file, console) {
-                    Ok(_) => console.note(&format!("installed {}", file.name)),
+                    Ok(()) => console.note(&format!("installed {}", file.name)),
                     Err(failure) => report(&file.name, failure, console),
                 }
             }
@@ -181,14 +193,20 @@ impl Pull<'_> {
         }
     }
 
-    /// Names the services that the master has removed, or has never had.
-    fn note_other_services(&self, wanted: &BTreeSet<String>, console: &mut Console<'_>) {
+    /// Names the services that the master does not know: one of 0.10 keeps no record of removals.
+    fn note_other_services(
+        &self,
+        wanted: &BTreeSet<String>,
+        names: &FileNames,
+        console: &mut Console<'_>,
+    ) {
         if wanted.is_empty() {
             console.note("the master has no services: see quorate help service add");
         }
         let all = self.status.services.iter();
         let all = all.filter(|it| it.nodes.iter().any(|it| it.digest.is_some())).map(|it| &it.name);
-        for name in all.filter(|it| service::is_name(it) && !wanted.contains(*it)) {
+        let all = all.filter(|it| !wanted.contains(*it) && !names.wanted.contains_key(*it));
+        for name in all.filter(|it| service::is_name(it)) {
             let advice = if file_of(self.paths, name).exists() {
                 format!("It stays on this node until you run quorate service remove {name}")
             } else {
@@ -198,7 +216,79 @@ impl Pull<'_> {
         }
     }
 
-    /// The node that supplies a service which the master lacks, as a replaced machine does.
+    /// Shows the local files of the `removed` services, and deletes them.
+    fn remove(&self, removed: &[String], console: &mut Console<'_>) -> Result<(), Failure> {
+        let mut files = Vec::new();
+        for name in removed {
+            let (old, path) = (self.local_text(name)?, file_of(self.paths, name));
+            if path.exists() {
+                let sides = [&path.display().to_string(), "removed from the cluster"];
+                console.print(&self.difference(&old, "", sides))?;
+                files.push((name.as_str(), old));
+            } else {
+                console.print(&format!("{name} was removed, and this node has no file of it\n"))?;
+            }
+        }
+        let list = files.iter().map(|it| it.0).collect::<Vec<_>>().join(", ");
+        if files.is_empty() || !self.confirm(&format!("Delete {list} on this node?"), console)? {
+            return Ok(());
+        }
+        for (name, old) in files {
+            self.refuse_if_changed(name, &old)?;
+            // On the master, deleting the file would remove a service that was added again.
+            if !self.is_removed(name)? {
+                return Err(Failure::new(Exit::TryAgain, "it was added again: repeat the command"));
+            }
+            services::delete(self.paths, name)?;
+            services::put_into_effect(self.paths, name, console)?;
+            console.note(&format!("deleted {name}"));
+        }
+        Ok(())
+    }
+
+    /// Asks the master again, since root may have taken long to confirm.
+    fn is_removed(&self, name: &str) -> Result<bool, Failure> {
+        let FileAnswer::Names(names) = self.fetch(self.master()?, FileQuery::Names)? else {
+            return Err(self.unexpected_reply());
+        };
+        Ok(names.wanted.get(name) == Some(&None))
+    }
+
+    /// The node that supplies a service, and the digest that its file must have.
+    fn source<'a>(
+        &'a self,
+        name: &str,
+        names: &'a FileNames,
+        console: &mut Console<'_>,
+    ) -> Result<(&'a str, Option<&'a String>), Failure> {
+        let wanted = names.wanted.get(name).and_then(Option::as_ref);
+        if names.in_force.contains(name) {
+            return Ok((self.master()?, wanted));
+        }
+        let Some(sources) = names.sources.get(name) else {
+            return Ok((self.other_source(name)?, None));
+        };
+        let sources: Vec<_> = sources.iter().map(String::as_str).collect();
+        let is_heard = |id: &str| self.status.peers.iter().any(|it| it.id == id && it.heard);
+        let own = sources.iter().find(|it| **it == self.status.node);
+        if let Some(source) = own.or(sources.iter().find(|it| is_heard(it))) {
+            return Ok((source, wanted));
+        }
+        let why = match sources[..] {
+            [] => "no node has the wanted definition in effect".to_owned(),
+            _ => {
+                format!("no node with the wanted definition is reachable ({})", sources.join(", "))
+            }
+        };
+        // An outdated definition is better than none.
+        if let (false, Ok(source)) = (file_of(self.paths, name).exists(), self.other_source(name)) {
+            console.note(&printable(&format!("note: {why}, so {name} comes from {source}")));
+            return Ok((source, None));
+        }
+        Err(Failure::new(Exit::TryAgain, format!("{why}: see quorate service list")))
+    }
+
+    /// The node that supplies a service if the order of its definitions is of no help.
     fn other_source(&self, name: &str) -> Result<&str, Failure> {
         let service = services::find(&self.status, name).ok_or_else(|| {
             let known: Vec<_> = self.status.services.iter().map(|it| it.name.as_str()).collect();
@@ -214,8 +304,7 @@ impl Pull<'_> {
         if holders.iter().any(|it| it.digest != first.digest) {
             let nodes: Vec<_> = holders.iter().map(|it| it.node.as_str()).collect();
             let why = format!(
-                "the master lacks it, and the files of {} differ. First make the node with the \
-                 right file master: quorate transfer NODE",
+                "the master lacks it, and the files of {} differ. {BY_HAND}",
                 names::listed(&nodes)
             );
             return Err(Failure::new(Exit::No, why));
@@ -227,13 +316,16 @@ impl Pull<'_> {
     fn review(
         &self,
         name: &str,
-        source: &str,
+        (source, digest): (&str, Option<&String>),
         console: &mut Console<'_>,
     ) -> Result<Option<PulledFile>, Failure> {
         let old = self.local_text(name)?;
         if source == self.status.node && !old.is_empty() {
-            let is_master = self.master()? == source;
-            let why = if is_master { "this node is master" } else { "the master lacks it" };
+            let why = match (digest, self.master()? == source) {
+                (_, true) => "this node is master",
+                (Some(_), false) => "this node has the wanted definition",
+                (None, false) => "the master lacks it",
+            };
             console.print(&format!("{name}: nothing to pull, because {why}\n"))?;
             return Ok(None);
         }
@@ -243,6 +335,10 @@ impl Pull<'_> {
         let origin = printable(&format!("{name}.yaml on {source}"));
         refuse_invisible(&text, &origin)?;
         let new = service::parse(name, &text, &origin).map_err(input::invalid)?;
+        if digest.is_some_and(|it| *it != new.digest) {
+            let why = format!("it has just been changed on {source}: repeat the command");
+            return Err(Failure::new(Exit::TryAgain, why));
+        }
         let local = service::parse(name, &old, "").ok();
         let lost =
             local.as_ref().filter(|_| !self.is_forced).and_then(|it| lost_interface(it, &new));
@@ -258,14 +354,9 @@ impl Pull<'_> {
             ))?;
             return Ok(None);
         }
-        // A mask could hide a command from the person who reviews the file.
-        let difference = match self.consent {
-            Consent::Ask | Consent::DryRun => unmasked_difference,
-            Consent::Given | Consent::NoTerminal => service_difference,
-        };
         let path = file_of(self.paths, name).display().to_string();
         let compared = if text == old { "" } else { &old };
-        console.print(&difference(compared, &text, [&path, &origin]))?;
+        console.print(&self.difference(compared, &text, [&path, &origin]))?;
         if let Some(interface) = lost {
             let why = format!(
                 "skipped, because only the local file names the interface {interface}. Make the \
@@ -281,6 +372,14 @@ impl Pull<'_> {
         Ok(Some(PulledFile { name: name.to_owned(), old, text }))
     }
 
+    fn difference(&self, old: &str, new: &str, sides: [&str; 2]) -> String {
+        // A mask could hide a command from the person who reviews the file.
+        match self.consent {
+            Consent::Ask | Consent::DryRun => unmasked_difference(old, new, sides),
+            Consent::Given | Consent::NoTerminal => service_difference(old, new, sides),
+        }
+    }
+
     fn local_text(&self, name: &str) -> Result<String, Failure> {
         let path = file_of(self.paths, name);
         if path.exists() { input::read(&path) } else { Ok(String::new()) }
@@ -288,17 +387,12 @@ impl Pull<'_> {
 
     fn is_in_force(&self, service: &Service) -> bool {
         let report = services::find(&self.status, &service.name);
-        let own = report.and_then(|it| it.nodes.iter().find(|it| it.node == self.status.node));
+        let own = report.and_then(|it| it.on(&self.status.node));
         own.is_some_and(|it| it.digest.as_ref() == Some(&service.digest) && it.mistake.is_none())
     }
 
-    fn confirm(&self, files: &[PulledFile], console: &mut Console<'_>) -> Result<bool, Failure> {
-        // The length reveals a file whose beginning has scrolled out of sight.
-        let describe = |it: &PulledFile| {
-            format!("{} ({})", it.name, names::count(it.text.lines().count(), "line"))
-        };
-        let list = files.iter().map(describe).collect::<Vec<_>>().join(", ");
-        let question = format!("Services run as root. Install {list} on this node? [y/N]");
+    fn confirm(&self, question: &str, console: &mut Console<'_>) -> Result<bool, Failure> {
+        let question = format!("{question} [y/N]");
         match self.consent {
             Consent::Given => Ok(true),
             Consent::DryRun => Ok(false),
@@ -310,15 +404,33 @@ impl Pull<'_> {
         }
     }
 
-    fn install(&self, file: &PulledFile, console: &mut Console<'_>) -> Outcome {
-        if self.local_text(&file.name)? != file.old {
-            let why = "the local file has changed since it was shown: repeat the command";
-            return Err(Failure::new(Exit::TryAgain, why));
+    fn install(&self, file: &PulledFile, console: &mut Console<'_>) -> Result<(), Failure> {
+        self.refuse_if_changed(&file.name, &file.old)?;
+        // A new file could add the service again.
+        if self.is_removed(&file.name)? {
+            return Err(Failure::new(Exit::TryAgain, "it has been removed since it was shown"));
         }
         // The old file may have been readable because it had no secrets.
         services::store(&file_of(self.paths, &file.name), &file.text, atomic_file::SECRET)?;
-        services::activate(self.paths, &file.name, NextStep::Nothing, console)
+        services::activate(self.paths, &file.name, console).map(drop)
     }
+
+    fn refuse_if_changed(&self, name: &str, shown: &str) -> Result<(), Failure> {
+        if self.local_text(name)? == shown {
+            return Ok(());
+        }
+        let why = "the local file has changed since it was shown: repeat the command";
+        Err(Failure::new(Exit::TryAgain, why))
+    }
+}
+
+fn question_about(files: &[PulledFile]) -> String {
+    // The length reveals a file whose beginning has scrolled out of sight.
+    let describe = |it: &PulledFile| {
+        format!("{} ({})", it.name, names::count(it.text.lines().count(), "line"))
+    };
+    let list = files.iter().map(describe).collect::<Vec<_>>().join(", ");
+    format!("Services run as root. Install {list} on this node?")
 }
 
 impl Answer for FileAnswer {

@@ -90,8 +90,8 @@ pub(super) const ADD: CommandSpec = CommandSpec {
     operand: Operand::OneThenMany("SERVICE", "KEY=VALUE"),
     flags: &[DRY_RUN, FORCE],
     about: "Writes services/SERVICE.yaml beside node.yaml, and puts it into effect. An\n\
-            existing service of that name is replaced. Run this command as root on the\n\
-            master, and then `service pull` on every other node that may become master.\n\n\
+            existing service of that name is replaced. Run this command as root on one\n\
+            node, and then `service pull` on every other node that may become master.\n\n\
             Typical keys are address=192.0.2.10, run.unit=nginx, check.http=URL and\n\
             health.process=haproxy. A repeated key adds an item to its list. A value in\n\
             brackets or braces is YAML. All keys are in configuration.md.",
@@ -107,7 +107,9 @@ pub(super) const SET: CommandSpec = CommandSpec {
     about: "Takes the keys of `service add`, and leaves the rest of the file as it is.\n\
             KEY= without a value removes a key. Steps restart only if they have changed.\n\
             If it is unclear which step, probe or address is meant, the command changes\n\
-            nothing, and prints the whole list to type.",
+            nothing, and prints the whole list to type.\n\n\
+            The result becomes the wanted definition, which the other nodes pull. With\n\
+            --force and no key, this node's file becomes the wanted one as it is.",
     exits: WRITING,
     examples: "quorate service set web check.http=http://127.0.0.1/health",
     ..spec("service set", Services, "change keys of a service on this node", write)
@@ -115,12 +117,13 @@ pub(super) const SET: CommandSpec = CommandSpec {
 
 pub(super) const REMOVE: CommandSpec = CommandSpec {
     operand: Operand::One("SERVICE"),
-    about: "Deletes the service file, and stops the service on this node. Run the command\n\
-            on the master first: while the master has the service, a node without it is\n\
-            not eligible, and becomes master only as the last resort.",
+    about: "On the master, removes the service from the cluster: it stops, and starts on no\n\
+            node again. `service pull` then deletes its file on the other nodes. On any\n\
+            other node, the command only deletes the local file. While the cluster has the\n\
+            service, a node without it becomes master only as the last resort.",
     exits: &[(73, "the file cannot be deleted"), WRITING[3], WRITING[4]],
     examples: "quorate service remove web",
-    ..spec("service remove", Services, "remove a service from this node", remove)
+    ..spec("service remove", Services, "remove a service", remove)
 };
 
 pub(super) const STOP: CommandSpec = CommandSpec {
@@ -240,7 +243,9 @@ fn table(status: &StatusReport, style: Style) -> String {
         let reason =
             service.reason.clone().filter(|it| !causes.iter().any(|cause| cause.contains(it)));
         let remarks = reason.into_iter().chain(causes).chain(service.warnings.iter().cloned());
-        let cells = [&service.name, service.state.word(), node, since, &ready, &addresses];
+        let is_gone = service.removed && service.state == ServiceState::Stopped;
+        let state = if is_gone { "removed" } else { service.state.word() };
+        let cells = [&service.name, state, node, since, &ready, &addresses];
         table.add(&cells, tone(service), &remarks.collect::<Vec<_>>().join("; "));
     }
     table.text().trim_start_matches('\n').to_owned()
@@ -254,7 +259,7 @@ fn remarks(status: &StatusReport, service: &ServiceReport) -> Vec<String> {
         match &it.service {
             Some(name) => *name == service.name && it.node.is_some(),
             None => {
-                it.node.as_ref().is_some_and(is_unready)
+                it.node.as_ref().is_some_and(|id| !service.removed && is_unready(id))
                     && assessment::bars(it, Some(&service.name))
             }
         }
@@ -298,13 +303,13 @@ fn write(args: &mut Args) -> Parsed {
     while let Some(word) = args.operand()? {
         words.push(word);
     }
-    if words.is_empty() {
+    let (is_dry_run, is_forced) = (args.has("dry-run"), args.has("force"));
+    if words.is_empty() && (is_new || !is_forced) {
         return Err(args.error(format!("KEY=VALUE is missing: {usage}")));
     }
     let pairs =
         assignment::pairs(service::file().top, &words, None).map_err(|why| args.error(why))?;
     let added = service_edit::added(&pairs).map_err(|why| args.error(why))?;
-    let (is_dry_run, is_forced) = (args.has("dry-run"), args.has("force"));
     action(move |paths, console| {
         let path = file_of(paths, &name);
         let old = if is_new && !path.exists() { String::new() } else { read(&path, &name)? };
@@ -327,11 +332,7 @@ fn write(args: &mut Args) -> Parsed {
                 "this node could not run the service; --force writes the file anyway",
             ));
         }
-        if is_dry_run {
-            Ok(Exit::Done)
-        } else {
-            install(paths, &name, [&old, &text], NextStep::Pull, console)
-        }
+        if is_dry_run { Ok(Exit::Done) } else { install(paths, &name, [&old, &text], console) }
     })
 }
 
@@ -373,38 +374,98 @@ pub(super) fn could_run(
     Ok(is_fine)
 }
 
-/// What the user is advised to do on the nodes that have another definition.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum NextStep {
-    Pull,
-    Repeat,
-    Nothing,
-}
-
-/// Writes the file of a service, and puts it into effect.
+/// Writes the file of a service, puts it into effect, and makes it the wanted definition.
 pub fn install(
     paths: &Paths,
     name: &str,
     [old, text]: [&str; 2],
-    next: NextStep,
     console: &mut Console<'_>,
 ) -> Outcome {
     let path = file_of(paths, name);
+    let before = client::status(&paths.socket, ANSWER_LIMIT).ok();
     if text != old {
         let mode = fs::metadata(&path).map_or(atomic_file::SECRET, |old| old.mode() & 0o644);
         store(&path, text, mode)?;
     }
-    activate(paths, name, next, console)
+    let Some(status) = activate(paths, name, console)? else { return Ok(Exit::Done) };
+    let is_chosen = choose(paths, name, console);
+    let Some(service) = find(&status, name).filter(|_| is_chosen) else { return Ok(Exit::Done) };
+    let digest = service.on(&status.node).and_then(|it| it.digest.as_ref());
+    let before = before.as_ref().and_then(|it| find(it, name));
+    if let Some(before) = before.filter(|it| it.on(&status.node).is_some_and(|it| it.differs)) {
+        let sources = before.nodes.iter().filter(|it| it.digest == before.wanted);
+        let sources: Vec<_> = sources.map(|it| it.node.as_str()).collect();
+        if before.wanted.as_ref().is_some_and(|it| Some(it) != digest) && !sources.is_empty() {
+            console.note(&format!(
+                "note: this node had not pulled the last change, so its file supersedes that of \
+                 {}. To take that back, run quorate service set {name} --force there",
+                names::listed(&sources)
+            ));
+        }
+    }
+    let others = service.nodes.iter().filter(|it| it.digest.as_ref() != digest);
+    let (older, others): (Vec<_>, Vec<_>) =
+        others.partition(|it| it.problem == Some(ServiceProblem::OlderRelease));
+    for it in older {
+        console.note(&format!("note: {} is the last resort, since {OLDER_RELEASE}", it.node));
+    }
+    let others: Vec<_> = others.iter().map(|it| it.node.as_str()).collect();
+    let master = status.master.as_ref().map(|it| it.id.as_str()).filter(|it| others.contains(it));
+    if let Some(master) = master.filter(|_| !is_ordered(paths, name)) {
+        console.note(&format!(
+            "next: copy the file to the master, {master}, and reload quorate there. Its release \
+             does not record changes on other nodes, so a pull would undo this one"
+        ));
+    } else {
+        advise_pull(&others, console);
+    }
+    Ok(Exit::Done)
 }
 
+/// Whether the cluster records a wanted definition of the service. A master of 0.10 does not.
+fn is_ordered(paths: &Paths, name: &str) -> bool {
+    let is_recorded = || known(&paths.socket, name).is_ok_and(|it| it.wanted.is_some());
+    let began = Stopwatch::start();
+    while !is_recorded() {
+        if began.left_of(KNOWN_WITHIN).is_zero() {
+            return false;
+        }
+        pause(POLL_EVERY);
+    }
+    true
+}
+
+/// Has the cluster record what this node has of the service. Returns whether that has succeeded.
+fn choose(paths: &Paths, name: &str, console: &mut Console<'_>) -> bool {
+    let request = Request::Service { request: ServiceRequest::Choose(name.to_owned()) };
+    let note = |error: &ClientError| {
+        console.note(&format!(
+            "note: the change is in effect on this node, but the cluster has not recorded it yet: \
+             {error}. Check quorate service list when there is a master"
+        ));
+    };
+    client::ask::<()>(&paths.socket, &request, RELOAD_WITHIN).inspect_err(note).is_ok()
+}
+
+fn advise_pull(nodes: &[&str], console: &mut Console<'_>) {
+    if !nodes.is_empty() {
+        console.note(&format!("next: run quorate service pull on {}", names::listed(nodes)));
+    }
+}
+
+/// Puts a file that was written into effect. Returns the status after that, if the daemon runs.
 pub(super) fn activate(
     paths: &Paths,
     name: &str,
-    next: NextStep,
     console: &mut Console<'_>,
-) -> Outcome {
+) -> Result<Option<StatusReport>, Failure> {
     start_runner(paths, console);
-    put_into_effect(paths, name, next, console)
+    let status = put_into_effect(paths, name, console)?;
+    let service = status.as_ref().and_then(|it| find(it, name));
+    for warning in service.iter().flat_map(|it| &it.warnings) {
+        console.note(&format!("note: {warning}"));
+    }
+    Ok(status)
 }
 
 pub(super) fn read(path: &Path, name: &str) -> Result<String, Failure> {
@@ -558,13 +619,12 @@ fn start_runner(paths: &Paths, console: &mut Console<'_>) {
     }
 }
 
-/// Has the runner read the files, and reports what became of the service `name`.
-fn put_into_effect(
+/// Has the runner read the files. Returns the status after that, if the daemon runs.
+pub(super) fn put_into_effect(
     paths: &Paths,
     name: &str,
-    next: NextStep,
     console: &mut Console<'_>,
-) -> Outcome {
+) -> Result<Option<StatusReport>, Failure> {
     match client::ask(
         &paths.socket,
         &Request::Service { request: ServiceRequest::Reload },
@@ -573,7 +633,7 @@ fn put_into_effect(
         Ok(()) => {}
         Err(ClientError::NotRunning(_)) => {
             console.note("the daemon is not running: this takes effect when it starts");
-            return Ok(Exit::Done);
+            return Ok(None);
         }
         Err(error) => {
             return Err(Failure::new(
@@ -583,45 +643,30 @@ fn put_into_effect(
         }
     }
     let status = client::status(&paths.socket, ANSWER_LIMIT)?;
-    let Some(service) = find(&status, name) else { return Ok(Exit::Done) };
-    let own = service.nodes.iter().find(|it| it.node == status.node);
+    let own = find(&status, name).and_then(|it| it.on(&status.node));
     if let Some(mistake) = own.and_then(|it| it.mistake.as_ref()) {
         return Err(Failure::new(
             Exit::TryAgain,
             format!("the change is not in effect: {mistake}"),
         ));
     }
-    let has_it = own.is_some_and(|it| it.digest.is_some());
-    let others = service.nodes.iter().filter(|it| it.node != status.node);
-    let others = others.filter(|it| it.digest.as_ref() != own.and_then(|it| it.digest.as_ref()));
-    let (older, others): (Vec<_>, Vec<_>) =
-        others.partition(|it| it.problem == Some(ServiceProblem::OlderRelease));
-    for it in older.iter().filter(|_| has_it) {
-        console.note(&format!("note: {} is the last resort, since {OLDER_RELEASE}", it.node));
-    }
-    let others: Vec<_> = others.iter().map(|it| it.node.as_str()).collect();
-    if !others.is_empty() {
-        let nodes = names::listed(&others);
-        match (next, status.master.as_ref().map(|it| it.id.as_str())) {
-            (NextStep::Nothing, _) => {}
-            (NextStep::Pull, Some(master)) if others.contains(&master) => console.note(&format!(
-                "next: do the same on the master, {master}, and then run quorate service pull on \
-                 any other node"
-            )),
-            (NextStep::Pull, Some(_)) => {
-                console.note(&format!("next: run quorate service pull on {nodes}"));
-            }
-            (NextStep::Pull, None) | (NextStep::Repeat, _) => {
-                console.note(&format!("next: do the same on {nodes}"));
-            }
+    Ok(Some(status))
+}
+
+/// What the node `id` has to pull before it runs the services as the cluster wants them.
+pub(super) fn missing_pull(status: &StatusReport, id: &str) -> Option<String> {
+    let gap = |service: &ServiceReport| {
+        let (name, node) = (&service.name, service.on(id)?);
+        if node.problem == Some(ServiceProblem::Missing) && !service.pending {
+            return Some(format!("lacks the service {name}"));
         }
-    }
-    service
-        .warnings
-        .iter()
-        .filter(|_| has_it)
-        .for_each(|warning| console.note(&format!("note: {warning}")));
-    Ok(Exit::Done)
+        (node.differs && service.wanted.is_some())
+            .then(|| format!("has an outdated definition of {name}"))
+    };
+    let gaps: Vec<_> = status.services.iter().filter_map(gap).collect();
+    let gaps: Vec<_> = gaps.iter().map(String::as_str).collect();
+    (!gaps.is_empty())
+        .then(|| format!("{id} {}: run quorate service pull on {id}", names::listed(&gaps)))
 }
 
 pub(super) fn find<'a>(status: &'a StatusReport, name: &str) -> Option<&'a ServiceReport> {
@@ -631,19 +676,48 @@ pub(super) fn find<'a>(status: &'a StatusReport, name: &str) -> Option<&'a Servi
 fn remove(args: &mut Args) -> Parsed {
     let name = service_name(args)?;
     action(move |paths, console| {
-        // Without its `.yaml`, a service would have its `.yml`.
-        for attempt in 0..2 {
-            let path = file_of(paths, &name);
-            match fs::remove_file(&path) {
-                Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                    return Err(cannot("delete", &path, &error));
-                }
-                Err(_) if attempt == 0 => console.note(&format!("this node has no service {name}")),
-                Ok(()) | Err(_) => {}
-            }
+        if !delete(paths, &name)? {
+            console.note(&format!("this node has no service {name}"));
         }
-        put_into_effect(paths, &name, NextStep::Repeat, console)
+        let Some(status) = put_into_effect(paths, &name, console)? else { return Ok(Exit::Done) };
+        let Some(service) = find(&status, &name) else { return Ok(Exit::Done) };
+        let master = status.master.as_ref().map(|it| it.id.as_str());
+        let others = service.nodes.iter().filter(|it| it.node != status.node && it.state.is_some());
+        let others: Vec<_> = others.map(|it| it.node.as_str()).collect();
+        if master == Some(&status.node) && !choose(paths, &name, console) || others.is_empty() {
+            return Ok(Exit::Done);
+        }
+        let status = client::status(&paths.socket, ANSWER_LIMIT)?;
+        let kept = find(&status, &name).filter(|it| !it.removed);
+        if kept.is_some_and(|it| it.wanted.is_none()) {
+            let others = names::listed(&others);
+            console.note(&format!("next: run quorate service remove {name} on {others}"));
+        } else if kept.is_some() {
+            console.note(&format!(
+                "note: the cluster keeps {name}. To remove it everywhere, run quorate service \
+                 remove {name} on the master{}",
+                master.map(|it| format!(", {it}")).unwrap_or_default()
+            ));
+        } else {
+            advise_pull(&others, console);
+        }
+        Ok(Exit::Done)
     })
+}
+
+/// Deletes the file of a service. Returns whether there was one.
+pub(super) fn delete(paths: &Paths, name: &str) -> Result<bool, Failure> {
+    let mut was_there = false;
+    // Without its `.yaml`, a service would have its `.yml`.
+    for _ in 0..2 {
+        let path = file_of(paths, name);
+        match fs::remove_file(&path) {
+            Ok(()) => was_there = true,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            Err(error) => return Err(cannot("delete", &path, &error)),
+        }
+    }
+    Ok(was_there)
 }
 
 fn switch_service(args: &mut Args) -> Parsed {
@@ -686,6 +760,13 @@ fn restart(args: &mut Args) -> Parsed {
 
 fn known(socket: &ResolvedPath, name: &str) -> Result<ServiceReport, Failure> {
     let status = client::status(socket, ANSWER_LIMIT)?;
+    if find(&status, name).is_some_and(|it| it.removed) {
+        let why = format!(
+            "{name} was removed. To add it again, run quorate service set {name} --force on a node \
+             that still has its file"
+        );
+        return Err(Failure::new(Exit::No, why));
+    }
     find(&status, name).cloned().ok_or_else(|| {
         let names: Vec<_> = status.services.iter().map(|it| it.name.as_str()).collect();
         Failure::new(

@@ -38,7 +38,7 @@ use crate::wire::findings::{Effect, Finding, SelfReport, Weight};
 use crate::wire::monitoring::ObstacleReport;
 
 pub use causes::Causes;
-pub use services::bars;
+pub use services::{awaits_pull, bars};
 pub use voters::disk;
 
 /// The most findings about observers. `quorate status` lists all observers anyway.

@@ -44,7 +44,14 @@ impl Assessment<'_> {
         } else {
             self.check_single_failures(voters);
         }
-        let obstacles = self.found.iter().filter(|it| !services::is_about_probe(it));
+        // A file that is left of a removed service keeps its node from nothing.
+        let is_left_over = |finding: &Finding| {
+            let mut removed = status.services.iter().filter(|it| it.removed);
+            services::awaits_pull(finding)
+                && removed.any(|it| finding.service.as_ref() == Some(&it.name))
+        };
+        let obstacles =
+            self.found.iter().filter(|it| !services::is_about_probe(it) && !is_left_over(it));
         let is_barred =
             |id: &str| obstacles.clone().find(|it| it.is_on(id) && services::bars(it, None));
         let bars: Option<Vec<_>> = heirs.iter().map(|id| is_barred(id)).collect();

@@ -1,6 +1,7 @@
 //! Whether every service runs on the master, and could start on each other node.
 
 use super::{Assessment, Causes};
+use crate::settings::names::listed;
 use crate::wire::codes::Code;
 use crate::wire::control::StatusReport;
 use crate::wire::findings::{Finding, Weight};
@@ -10,6 +11,8 @@ use crate::wire::services::{ServiceNodeReport, ServiceProblem, ServiceReport, Se
 const AGAINST_SERVICES: [Code; 3] = [Code::NodeSilent, Code::NoCarrier, Code::RunnerDown];
 /// The topic of a probe whose result is only reported.
 const PROBE: &str = "probe";
+/// The topic of a definition that `service pull` has yet to bring to a node.
+const DEFINITION: &str = "definition";
 
 impl Assessment<'_> {
     pub(super) fn check_services_of_nodes(&mut self) {
@@ -28,10 +31,17 @@ impl Assessment<'_> {
             let message = format!("service {name} on {id}: {why}");
             Finding::risk(Code::ServiceNotReady, message, advice).about(topic).of(name).on(id)
         };
+        if service.removed && node.problem != Some(ServiceProblem::FailedStop) {
+            let why = "it was removed from the cluster, and its file is left";
+            return self.add(finding(DEFINITION, why, &pull).because(self.silence_of(node)));
+        }
         let why = node.obstacle.as_deref().unwrap_or_default();
         let obstacle = node.problem.and_then(|problem| match problem {
-            ServiceProblem::NeverLeads | ServiceProblem::Mistake => None,
-            ServiceProblem::Missing => Some(finding("file", why, &pull)),
+            ServiceProblem::NeverLeads
+            | ServiceProblem::Mistake
+            | ServiceProblem::Outdated
+            | ServiceProblem::Removed => None,
+            ServiceProblem::Missing => Some(finding(DEFINITION, why, &pull)),
             ServiceProblem::OlderRelease => Some(finding("release", why, "see upgrade.md")),
             ServiceProblem::FailedStop => {
                 let advice = format!(
@@ -56,13 +66,9 @@ impl Assessment<'_> {
         let mistake = node.mistake.as_ref().map(|why| {
             finding("file", why, &format!("correct that file, then reload quorate on {id}"))
         });
-        // Mastership may have moved between a change and its pull.
         let differs = node.differs.then(|| {
-            let advice = format!(
-                "{pull}; if {id} has the right file, run quorate transfer {id}, and pull on the \
-                 other nodes"
-            );
-            finding("definition", "its definition differs from the master's", &advice)
+            let (why, advice) = difference(service, id);
+            finding(DEFINITION, why, &advice).because(self.silence_of(node))
         });
         let limit = node.probe_limit.as_ref().map(|why| {
             finding(
@@ -90,6 +96,11 @@ impl Assessment<'_> {
         failure.into_iter().for_each(|it| self.add(it));
     }
 
+    fn silence_of(&self, node: &ServiceNodeReport) -> Option<&Finding> {
+        let is_silent = node.problem == Some(ServiceProblem::Unreachable);
+        self.find_on(&node.node, &[Code::NodeSilent]).filter(|_| is_silent)
+    }
+
     pub(super) fn check_services_of_master(&mut self) {
         let status = self.status;
         for service in &status.services {
@@ -99,6 +110,9 @@ impl Assessment<'_> {
             let place = service.node.as_deref().or(master).unwrap_or("the master");
             let finding = match (service.state, service.outage()) {
                 (ServiceState::Running, _) => None,
+                // The findings about its nodes say what is left to do.
+                (ServiceState::Stopped, _) if service.removed => None,
+                _ if service.pending => None,
                 (ServiceState::Stopped, _) => Some(Finding::expected(
                     Code::ServiceHeld,
                     message("it is stopped in the whole cluster"),
@@ -134,6 +148,42 @@ impl Assessment<'_> {
             .or(self.find_on(master, &AGAINST_SERVICES))
             .or(self.found.iter().find(is_own))
     }
+}
+
+/// How the definition on the node `id` differs, and what to do about that (R233).
+fn difference(service: &ServiceReport, id: &str) -> (&'static str, String) {
+    let name = &service.name;
+    if service.wanted.is_none() {
+        let advice = "the master has not recorded which one is newer: copy the right file to \
+                      every node, and reload quorate there";
+        return ("its definition differs from the master's", advice.to_owned());
+    }
+    let why = if service.node.as_deref() == Some(id) {
+        "the master has an outdated definition"
+    } else {
+        "its definition is outdated"
+    };
+    let sources = service.nodes.iter().filter(|it| it.digest == service.wanted);
+    let lost: Vec<_> = sources.clone().map(|it| it.node.as_str()).collect();
+    let pull = format!("run quorate service pull {name} on {id}");
+    let keep = format!("run quorate service set {name} --force on");
+    let advice = if sources.clone().any(|it| it.problem != Some(ServiceProblem::Unreachable)) {
+        pull
+    } else if lost.is_empty() {
+        format!("no node has the wanted definition: {keep} the node whose file is right")
+    } else {
+        format!(
+            "the wanted definition is only on {}; when that is reachable again, {pull}. To give \
+             that definition up, {keep} {id}",
+            listed(&lost)
+        )
+    };
+    (why, advice)
+}
+
+/// Whether `finding` ends when its node has pulled a service.
+pub fn awaits_pull(finding: &Finding) -> bool {
+    finding.id.starts_with(&format!("{}/{DEFINITION} ", Code::ServiceNotReady.name()))
 }
 
 /// Whether `finding` keeps its node from taking over `service`, or anything at all.

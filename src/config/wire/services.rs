@@ -34,6 +34,9 @@ pub enum ServiceRequest {
     Attach,
     /// Read the service files again. Answered by `Response::Taken` once the runner has.
     Reload,
+    /// Make this node's file of this service the wanted one; on the master, also its absence.
+    /// Answered by `Response::Taken` once that is committed.
+    Choose(String),
     /// Have the master restart this service. Answered by `Response::Taken` once it has begun.
     Restart(String),
     /// The steps of this definition have worked on this node, in `service test`. Answered by
@@ -55,13 +58,27 @@ pub enum FileQuery {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum FileAnswer {
-    /// The services of the node, and [`ServiceRecord::required`] without the record's delay.
-    Names {
-        in_force: BTreeSet<String>,
-        required: BTreeSet<String>,
-    },
+    Names(FileNames),
     Text(String),
 }
+
+/// The services as a node knows them, without the delay of the record.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct FileNames {
+    /// Its own services, apart from those that are outdated or removed.
+    pub in_force: BTreeSet<String>,
+    /// [`ServiceRecord::required`].
+    pub required: BTreeSet<String>,
+    /// A node of 0.10 sends none.
+    #[serde(default)]
+    pub wanted: WantedDigests,
+    /// By service, the nodes that have the wanted definition.
+    #[serde(default)]
+    pub sources: BTreeMap<String, BTreeSet<String>>,
+}
+
+/// By service, the digest of the wanted definition; none if the service is removed.
+pub type WantedDigests = BTreeMap<String, Option<String>>;
 
 /// A message of the daemon to the runner.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -102,15 +119,68 @@ pub struct NodeServices {
     pub services: BTreeMap<String, LocalService>,
     /// Whether it has a `fence` hook or a hardware watchdog.
     pub is_fenced: bool,
+    /// Only in a report, and not in one of 0.10.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reading: Option<FileReading>,
+    /// Only in a report: the service of a [`ServiceRequest::Choose`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub chosen: Option<String>,
 }
 
-/// The replicated record. It is for comparing and reporting only: nothing is run from it.
+impl NodeServices {
+    pub fn has(&self, name: &str) -> bool {
+        self.services.get(name).is_some_and(LocalService::counts)
+    }
+}
+
+/// What a node knew when it last had its service files read.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct FileReading {
+    /// The term in which it acted as master, or zero.
+    pub term: u64,
+    pub wanted: WantedDigests,
+}
+
+/// The replicated record. It contains no text of a service: nothing is run from it.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ServiceRecord {
     pub nodes: BTreeMap<String, NodeServices>,
-    /// The services that a master has had, and has not removed. A node that lacks one is unfit.
+    /// The services that a master has had, and that are not removed. A node that lacks one is unfit.
     pub required: BTreeSet<String>,
+    /// A master of 0.10 drops this field. The next master of a later release begins it anew.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub wanted: BTreeMap<String, WantedService>,
+}
+
+/// The definition of a service that the cluster wants (R230).
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct WantedService {
+    /// None if the service is removed.
+    pub digest: Option<String>,
+    /// The digests that were wanted before, the latest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub replaced: Vec<String>,
+    /// By disk, the last valid definition of each voter that has had one; none after a deletion.
+    pub seen: BTreeMap<String, Option<String>>,
+}
+
+impl ServiceRecord {
+    pub fn wanted_digests(&self) -> WantedDigests {
+        self.wanted.iter().map(|(name, it)| (name.clone(), it.digest.clone())).collect()
+    }
+
+    pub fn removed(&self) -> impl Iterator<Item = &String> {
+        self.wanted.iter().filter(|(_, it)| it.digest.is_none()).map(|(name, _)| name)
+    }
+
+    /// Whether the cluster wants another definition of the service `name` than that of `service`.
+    pub fn is_outdated(&self, name: &str, service: &LocalService) -> bool {
+        let wanted = self.wanted.get(name).and_then(|it| it.digest.as_ref());
+        wanted.zip(service.digest.as_ref()).is_some_and(|(wanted, own)| wanted != own)
+    }
 }
 
 /// A service in the cluster.
@@ -128,6 +198,14 @@ pub struct ServiceReport {
     pub addresses: Vec<String>,
     /// Why it has failed, or runs nowhere.
     pub reason: Option<String>,
+    /// The digest of the definition that the cluster wants; none if it has recorded none.
+    pub wanted: Option<String>,
+    /// Whether it was removed. It is `stopped`, and listed until no node has its file.
+    #[serde(default)]
+    pub removed: bool,
+    /// Whether it was added on another node than the master, and no master has had it yet.
+    #[serde(default)]
+    pub pending: bool,
     /// The nodes that may lead, and any other that has the service.
     pub nodes: Vec<ServiceNodeReport>,
     /// The cases in which it could be on two machines.
@@ -143,7 +221,7 @@ pub struct ServiceNodeReport {
     pub state: Option<ServiceState>,
     /// Identifies its definition; none if it has no valid one.
     pub digest: Option<String>,
-    /// Whether its definition is not the master's.
+    /// Whether its definition is not the wanted one; without `wanted`, not the master's.
     pub differs: bool,
     /// Whether the service could move there.
     #[serde(default)]
@@ -175,6 +253,10 @@ pub enum ServiceProblem {
     Missing,
     /// That file has a mistake.
     Mistake,
+    /// Its definition is not the wanted one.
+    Outdated,
+    /// The service was removed, and the node still has its file.
+    Removed,
     /// A `stop` has failed there.
     FailedStop,
     /// Its runner, its network or the `health` of the service fails, or the service has failed there.
@@ -183,9 +265,14 @@ pub enum ServiceProblem {
 }
 
 impl ServiceReport {
+    pub fn on(&self, node: &str) -> Option<&ServiceNodeReport> {
+        self.nodes.iter().find(|it| it.node == node)
+    }
+
     /// Why it is not available although it should be.
     pub fn outage(&self) -> Option<String> {
         let what = match (self.state, &self.node) {
+            _ if self.pending => return None,
             (ServiceState::Failed, Some(node)) => format!("it has failed on {node}"),
             (ServiceState::Failed | ServiceState::Idle, _) => "it runs nowhere".to_owned(),
             (ServiceState::Starting | ServiceState::Running | ServiceState::Backup, _) => {

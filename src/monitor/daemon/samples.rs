@@ -1,15 +1,20 @@
 //! The findings and services of the cluster, as the rules of incidents take them.
 
+use std::time::Duration;
+
 use quorate_alerting::findings::{FindingSample, FindingsSample};
 use quorate_alerting::record::Subject;
 use quorate_alerting::services::{ServiceCondition, ServiceSample};
-use quorate_config::assessment::{Causes, SelfReports};
+use quorate_config::assessment::{Causes, SelfReports, awaits_pull};
 use quorate_config::wire::codes::Code;
 use quorate_config::wire::control::StatusReport;
 use quorate_config::wire::findings::{Effect, Finding};
 use quorate_config::wire::services::{ServiceReport, ServiceState};
 use quorate_protocol::membership::ClusterConfig;
 use quorate_protocol::text::{REASON_BYTES_MAX, one_line};
+
+/// How long a node may take to pull a service before that is an incident (R233).
+const PULL_WITHIN: Duration = Duration::from_secs(600);
 
 /// The findings that can become incidents, and the voters whose findings are known (M25).
 pub fn sample(status: &StatusReport, reports: &SelfReports) -> FindingsSample {
@@ -31,7 +36,8 @@ pub fn sample(status: &StatusReport, reports: &SelfReports) -> FindingsSample {
             Subject::Node(finding.node.as_deref().filter(|_| !finding.is(Code::NodeSilent))?.into())
         } else if let Some(service) = &finding.service {
             // One service that fails on several nodes has one cause.
-            Subject::Finding(format!("{} of {service}", finding.code).into())
+            let topic = if awaits_pull(finding) { "/definition" } else { "" };
+            Subject::Finding(format!("{}{topic} of {service}", finding.code).into())
         } else {
             Subject::Finding(finding.id.as_str().into())
         };
@@ -46,6 +52,7 @@ pub fn sample(status: &StatusReport, reports: &SelfReports) -> FindingsSample {
             reason: one_line(&causes.sentence(finding), REASON_BYTES_MAX).into(),
             is_cause: root.id == finding.id && is_reported && !is_excused,
             is_outage: family.any(|it| it.effect == Effect::Outage),
+            delay_min: if awaits_pull(finding) { PULL_WITHIN } else { Duration::ZERO },
         })
     };
     let troubles = all.iter().filter(|it| it.is_trouble() && !it.node.iter().any(is_observer));
@@ -69,7 +76,7 @@ pub(super) fn service_samples(
     let is_suspended = config.maintenance.as_ref().is_some_and(|it| it.stops);
     let sample = |service: &ServiceReport| {
         let condition = match service.outage() {
-            _ if is_suspended || service.state == ServiceState::Stopped => {
+            _ if is_suspended || service.pending || service.state == ServiceState::Stopped => {
                 ServiceCondition::Stopped
             }
             Some(why) => ServiceCondition::Down(one_line(&why, REASON_BYTES_MAX)),

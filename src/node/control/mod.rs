@@ -390,6 +390,10 @@ impl Control {
                 let outcome = self.services().and_then(|services| services.reload_and_wait());
                 outcome.map_or_else(|why| refusal(&why), |()| Response::Taken)
             }
+            Request::Service { request: ServiceRequest::Choose(name) } => {
+                let outcome = self.services().and_then(|services| services.choose(&name));
+                outcome.map_or_else(|why| refusal(&why), |()| Response::Taken)
+            }
             Request::Service { request: ServiceRequest::Restart(name) } => {
                 let outcome = self.services().and_then(|services| services.restart(&name));
                 outcome.map_or_else(|why| refusal(&why), |()| Response::Taken)

@@ -55,6 +55,7 @@ pub fn needed(
         // own programs know how fresh its data is.
         Request::Hold { .. }
         | Request::Service { request: ServiceRequest::Attach | ServiceRequest::Reload }
+        | Request::Service { request: ServiceRequest::Choose(_) }
         | Request::Kept(_)
         | Request::Job { .. }
         | Request::ChangeJobs { change: JobChange::Missed(_) }

@@ -1,5 +1,5 @@
 //! The thread `services`: keeps this node's entry in the replicated record up to date, and objects
-//! to this node as master while it lacks a service that a master has had.
+//! to this node as master while it lacks a service that a master has had, or has an outdated one.
 
 use std::time::Duration;
 
@@ -8,14 +8,16 @@ use quorate_config::settings::names;
 use quorate_config::settings::service::{SERVICES_MAX, is_name};
 use quorate_config::wire::peer_link::PeerServiceRequest;
 use quorate_config::wire::services::{
-    LocalService, NodeServices, RECORDED_ADDRESSES_MAX, SERVICE_RECORD, ServiceRecord,
+    NodeServices, RECORDED_ADDRESSES_MAX, SERVICE_RECORD, ServiceRecord,
 };
 use quorate_protocol::backoff::Backoff;
-use quorate_protocol::membership::{MemberRole, Membership};
+use quorate_protocol::membership::MemberRole;
 use quorate_protocol::text::one_line;
 use quorate_system::poll::{Deadline, wait_for_waker};
+use quorate_system::thread::lock;
 
 use super::child::RunnerChild;
+use super::order::merged;
 use super::{Services, older_nodes};
 use crate::core::driver::{CachedRecord, Driver, RecordUpdateError};
 use crate::core::objections::ObjectionSource;
@@ -39,14 +41,16 @@ pub(super) fn run(services: &Services, mut child: RunnerChild) {
         let members = &committed.config.members;
         let wanted = merged(known.clone(), name.as_str(), &own, members);
         let may_lead = members.find(name).is_some_and(|it| it.role == MemberRole::Voter);
-        let lacking = wanted.required.iter().filter(|it| may_lead && !has(&own, it));
+        let lacking = wanted.required.iter().filter(|it| may_lead && !own.has(it));
         let lacking: Vec<_> = lacking.map(String::as_str).collect();
         let lack = (!lacking.is_empty())
             .then(|| format!("this node lacks {}", names::abridged(&lacking, lacking.len())));
         services.health.objections().set(ObjectionSource::MissingServices, lack);
+        let outdated = own.services.iter().filter(|(name, it)| wanted.is_outdated(name, it));
+        services.lock().outdated = outdated.map(|(name, _)| name.clone()).collect();
         services.apply_confirmation();
         services.object();
-        let stopped = services.stopped(&committed);
+        let stopped = services.stopped_or_removed(&committed);
         let is_wanted = |name: &String| !stopped.contains(name);
         let has_work = own.services.iter().any(|(name, it)| it.digest.is_some() && is_wanted(name));
         if let Some(network) = services.driver.network() {
@@ -59,16 +63,21 @@ pub(super) fn run(services: &Services, mut child: RunnerChild) {
         };
         let report = services.report();
         services.extensions.iter().for_each(|it| it.observe_services(&report, &committed.config));
+        let is_order_current = wanted.wanted == known.wanted;
         let is_current = if own.term == 0 {
-            wanted.nodes.get(name.as_str()) == known.nodes.get(name.as_str())
+            is_order_current && wanted.nodes.get(name.as_str()) == known.nodes.get(name.as_str())
         } else {
             wanted == *known
         };
         if std::mem::replace(&mut last, own.clone()) != own && pause > SETTLE || is_current {
             (due, pause) = (None, SETTLE);
         }
+        // Until the other nodes know of a change, they take themselves for up to date.
+        if !is_order_current && pause == SETTLE {
+            due = Some(Deadline::now());
+        }
         if !is_current && due.get_or_insert_with(|| Deadline::after(pause)).has_passed() {
-            if let Err(why) = services.ask_master(&PeerServiceRequest::Services(own)) {
+            if let Err(why) = send_report(services, None) {
                 log::debug!("the services of this node are recorded later: {why}");
             }
             pause = RETRIES.after(pause);
@@ -92,6 +101,14 @@ pub(super) fn run(services: &Services, mut child: RunnerChild) {
     }
 }
 
+/// Has the master commit the services of this node, with the one that an operator has `chosen`.
+pub(super) fn send_report(services: &Services, chosen: Option<String>) -> Result<(), String> {
+    // A report that is overtaken by a later one would look like a change.
+    let _in_order = lock(&services.reporting);
+    let own = NodeServices { chosen, ..bounded(services.own_services()) };
+    services.ask_master(&PeerServiceRequest::Services(own))
+}
+
 /// On the master: commits what `node` has reported.
 pub(super) fn record(
     driver: &Driver,
@@ -109,30 +126,6 @@ pub(super) fn record(
         let old = old.unwrap_or_default();
         Some(merged(old.clone(), node, &theirs, &config.members)).filter(|new| *new != old)
     })
-}
-
-/// A service is required from the time that a master has it, until a master that had it removes it,
-/// or no member has it. So a master that was elected as the last resort stays unfit.
-pub(super) fn merged(
-    mut record: ServiceRecord,
-    node: &str,
-    new: &NodeServices,
-    members: &Membership,
-) -> ServiceRecord {
-    let old = record.nodes.remove(node).unwrap_or_default();
-    if new.term != 0 {
-        record.required.retain(|name| !has(&old, name));
-        record.required.extend(new.services.keys().filter(|it| has(new, it)).cloned());
-    }
-    record.nodes.extend((!new.services.is_empty()).then(|| (node.to_owned(), new.clone())));
-    record.nodes.retain(|node, _| members.all().any(|it| it.id.as_str() == node));
-    let ServiceRecord { nodes, required } = &mut record;
-    required.retain(|name| nodes.values().any(|node| node.services.contains_key(name)));
-    record
-}
-
-fn has(node: &NodeServices, name: &str) -> bool {
-    node.services.get(name).is_some_and(LocalService::counts)
 }
 
 /// Without what would make the record large, or change it often.

@@ -64,8 +64,12 @@ fn of_services(runner: &RunnerReport) -> Option<Objection> {
 /// The services that the runner reports, or else those that have a file.
 fn services(state: &State) -> BTreeMap<Label, ServiceFitness> {
     let unknown = |name: &String| (name.as_str().into(), ServiceFitness::default());
-    match state.runner.as_ref().filter(|it| it.reloads.is_some()) {
+    let mut services = match state.runner.as_ref().filter(|it| it.reloads.is_some()) {
         Some(runner) => knowledge::service_fitness(runner),
         None => state.files.iter().map(unknown).collect(),
+    };
+    for (name, service) in &mut services {
+        service.is_outdated = state.outdated.contains(&**name);
     }
+    services
 }

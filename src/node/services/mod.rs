@@ -6,6 +6,7 @@ pub(crate) mod session;
 mod fitness;
 mod findings;
 mod comparison;
+pub mod order;
 mod sharing;
 mod older_nodes;
 pub mod report;
@@ -26,8 +27,8 @@ use quorate_config::settings::paths::Paths;
 use quorate_config::settings::service;
 use quorate_config::wire::peer_link::{PeerAnswer, PeerServiceRequest};
 use quorate_config::wire::services::{
-    LocalService, NodeServices, RunnerOrder, RunnerReport, SERVICE_RECORD, ServiceRecord,
-    ServiceReport,
+    FileReading, LocalService, NodeServices, RunnerOrder, RunnerReport, SERVICE_RECORD,
+    ServiceRecord, ServiceReport,
 };
 use quorate_protocol::durable::Document;
 use quorate_protocol::runner::knowledge;
@@ -37,7 +38,7 @@ use quorate_system::clock;
 use quorate_system::poll::{Deadline, Waker};
 use quorate_system::thread::{lock, spawn};
 
-use crate::core::driver::{Driver, Notice};
+use crate::core::driver::{CachedRecord, Driver, Notice};
 use crate::extension::Extension;
 use crate::health::fitness::NodeHealth;
 use crate::peer_requests::PeerRequests;
@@ -47,7 +48,8 @@ use crate::runner::files;
 const RUNNER_WITHIN: Duration = Duration::from_secs(10);
 /// The most orders that wait for the runner.
 const ORDERS_MAX: usize = 64;
-const NO_RUNNER: &str = "the service runner is not running";
+/// Other nodes recognize an unread file by this text, so it is the same in all releases.
+pub const NO_RUNNER: &str = "the service runner is not running";
 
 #[derive(Debug)]
 pub struct Services {
@@ -67,6 +69,9 @@ pub struct Services {
     comparison_waker: Arc<Waker>,
     /// The stopped services, and the text from which they were read.
     stopped: Mutex<Option<(Hash, BTreeSet<String>)>>,
+    record: Mutex<CachedRecord<ServiceRecord>>,
+    /// Locked before `state`, for a whole report to the master.
+    reporting: Mutex<()>,
 }
 
 #[derive(Debug, Default)]
@@ -76,6 +81,9 @@ struct State {
     is_attached: bool,
     runner: Option<RunnerReport>,
     reloads: u64,
+    reading: FileReading,
+    /// The services whose definition on this node is not the wanted one.
+    outdated: BTreeSet<String>,
     /// The number of the last request for a sign of life, and when the answer is overdue.
     ping: (u64, Option<Deadline>),
     orders: Vec<RunnerOrder>,
@@ -105,7 +113,8 @@ impl Services {
         }
     }
 
-    /// Objects to this node as master if it has services, until their runner has reported.
+    /// Objects to this node as master if it has services, until their runner has reported. `stored` is
+    /// the document from before the start: files that were changed meanwhile know no later one.
     pub(crate) fn start(
         driver: &Arc<Driver>,
         health: &Arc<NodeHealth>,
@@ -113,6 +122,7 @@ impl Services {
         extensions: &[Arc<dyn Extension>],
         settings: &NodeSettings,
         paths: &Paths,
+        stored: &Document,
     ) -> io::Result<Arc<Self>> {
         let wakers = [Arc::new(Waker::new()?), Arc::new(Waker::new()?)];
         let [session_waker, comparison_waker] = wakers.clone();
@@ -132,6 +142,8 @@ impl Services {
             session_waker,
             comparison_waker,
             stopped: Mutex::default(),
+            record: Mutex::default(),
+            reporting: Mutex::default(),
         });
         driver.subscribe(move |notice| {
             if matches!(
@@ -147,7 +159,9 @@ impl Services {
         });
         services.list_files();
         let child = RunnerChild::new(paths);
+        let wanted = services.record_in(stored).wanted_digests();
         let mut state = services.lock();
+        state.reading.wanted = wanted;
         state.abandoned =
             (services.marker.is_set() && state.files.is_empty()).then(|| driver.confirmation());
         drop(state);
@@ -162,6 +176,7 @@ impl Services {
 
     /// Has the runner read the files again. Returns the number of this request.
     pub(crate) fn reload(&self) -> u64 {
+        self.note_reading();
         let mut state = self.lock();
         if state.files.is_empty() && !state.is_attached {
             state.lenient_until = Some(Deadline::after(RUNNER_WITHIN));
@@ -190,6 +205,11 @@ impl Services {
             }
             _ => Err(format!("{NO_RUNNER}: start the service quorate-services, or read its log")),
         }
+    }
+
+    /// Makes this node's file of the service `name` the wanted one (R231).
+    pub(crate) fn choose(&self, name: &str) -> Result<(), String> {
+        comparison::send_report(self, Some(name.to_owned()))
     }
 
     /// Has the master restart the service `name`.
@@ -225,13 +245,12 @@ impl Services {
 
     /// The services of the cluster, for `status`.
     pub fn report(&self) -> Vec<ServiceReport> {
-        let mut record: ServiceRecord = self.driver.record(SERVICE_RECORD).unwrap_or_default();
-        let own = self.own_services();
+        let (committed, own) = (self.driver.committed(), self.own_services());
+        let mut record = self.record_with(&own, &committed);
         if record.nodes.is_empty() && own.services.is_empty() {
             return Vec::new();
         }
         record.nodes.insert(self.driver.name().to_string(), own);
-        let committed = self.driver.committed();
         report::services(
             &record,
             &self.driver.status(),
@@ -262,7 +281,9 @@ impl Services {
 
     fn restart_here(&self, name: String) -> Result<(), String> {
         let (own, node) = (self.own_services(), self.driver.name());
-        let is_stopped = self.stopped(&self.driver.committed()).contains(&name);
+        let committed = self.driver.committed();
+        let is_stopped = self.stopped(&committed).contains(&name);
+        let is_removed = self.record_in(&committed).removed().any(|it| *it == name);
         let mut state = self.lock();
         if own.term == 0 || state.orders.len() >= ORDERS_MAX {
             return Err(format!("{node} does not act as master now: try again"));
@@ -270,7 +291,7 @@ impl Services {
         if is_stopped {
             return Err(format!("{name} is stopped: start it with quorate service start {name}"));
         }
-        if own.services.get(&name).is_none_or(|it| it.digest.is_none()) {
+        if is_removed || own.services.get(&name).is_none_or(|it| it.digest.is_none()) {
             return Err(format!(
                 "the master, {node}, does not run that service: see `quorate service list`"
             ));
@@ -281,7 +302,7 @@ impl Services {
     }
 
     fn own_services(&self) -> NodeServices {
-        let term = self.driver.serving(clock::now()).map_or(0, |(term, _)| term.0);
+        let term = self.acting_term();
         let state = self.lock();
         let services = match state.runner.as_ref().filter(|it| it.reloads.is_some()) {
             Some(runner) => {
@@ -302,7 +323,37 @@ impl Services {
                 state.files.iter().map(|name| (name.clone(), unknown.clone())).collect()
             }
         };
-        NodeServices { term, services, is_fenced: self.is_fenced }
+        let reading = Some(state.reading.clone());
+        NodeServices { term, services, is_fenced: self.is_fenced, reading, chosen: None }
+    }
+
+    /// Zero unless this node acts as master.
+    fn acting_term(&self) -> u64 {
+        self.driver.serving(clock::now()).map_or(0, |(term, _)| term.0)
+    }
+
+    /// Called before a runner reads the files.
+    fn note_reading(&self) {
+        let wanted = self.record_in(&self.driver.committed()).wanted_digests();
+        let reading = FileReading { term: self.acting_term(), wanted };
+        self.lock().reading = reading;
+    }
+
+    fn record_in(&self, document: &Document) -> ServiceRecord {
+        lock(&self.record).read(document, SERVICE_RECORD).clone()
+    }
+
+    /// The record as it will be once the master has the report `own`.
+    fn record_with(&self, own: &NodeServices, committed: &Document) -> ServiceRecord {
+        let (node, members) = (self.driver.name().as_str(), &committed.config.members);
+        order::merged(self.record_in(committed), node, own, members)
+    }
+
+    /// The services that start on no node (R232).
+    fn stopped_or_removed(&self, committed: &Document) -> BTreeSet<String> {
+        let mut all = self.stopped(committed);
+        all.extend(lock(&self.record).read(committed, SERVICE_RECORD).removed().cloned());
+        all
     }
 
     fn stopped(&self, committed: &Document) -> BTreeSet<String> {

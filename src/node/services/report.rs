@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use quorate_config::wire::services::ServiceProblem::{
-    CannotRun, FailedStop, Missing, Mistake, NeverLeads, OlderRelease, Unreachable,
+    CannotRun, FailedStop, Missing, Mistake, NeverLeads, OlderRelease, Outdated, Removed,
+    Unreachable,
 };
 use quorate_config::wire::services::{
     HAS_MISTAKE, LocalService, NodeServices, OLDER_RELEASE, ServiceNodeReport, ServiceRecord,
@@ -17,6 +18,8 @@ use quorate_system::clock;
 use super::session::lease_tail;
 
 const NEVER_LEADS: &str = "its role cannot be master";
+const OUTDATED: &str = "its definition is outdated";
+const LEFT_OVER: &str = "it still has the file of the removed service";
 const AWAITS_BACKUP: &str = "its `backup` steps have not finished starting";
 const SHORT_LEASE: &str = "the lifetime of its addresses does not fit into a lease of this \
     timing: if all processes of quorate are killed at once, an address can stay for up to 3 s, \
@@ -58,14 +61,18 @@ impl RecordView<'_> {
             on_master.is_some_and(|(node, _)| acting.is_none_or(|it| node.term == it.term.0));
         let service = on_master.map(|(_, service)| service);
         let is_over = |it: &LocalService| it.state == ServiceState::Stopped || it.digest.is_none();
+        let removed = self.is_removed(name);
+        let is_stopped = removed || stopped.contains(name);
         let (state, reason) = match (master, service) {
-            (_, Some(it)) if is_current && stopped.contains(name) && it.has_failed_stop => {
+            (_, Some(it)) if is_current && is_stopped && it.has_failed_stop => {
                 (ServiceState::Failed, it.obstacle.clone())
             }
-            (_, Some(it)) if is_current && stopped.contains(name) && !is_over(it) => {
+            (_, Some(it)) if is_current && is_stopped && !is_over(it) => {
                 (ServiceState::Stopping, None)
             }
-            _ if stopped.contains(name) => (ServiceState::Stopped, None),
+            _ if is_stopped => {
+                (ServiceState::Stopped, removed.then(|| "it was removed".to_owned()))
+            }
             (None, _) => (ServiceState::Idle, Some("there is no master".to_owned())),
             (Some(master), None) if self.older.contains(master) => {
                 (ServiceState::Idle, Some(format!("the master is {master}, and {OLDER_RELEASE}")))
@@ -97,6 +104,8 @@ impl RecordView<'_> {
             (all.iter().any(|(node, it)| it.has_stop_step && !node.is_fenced), UNFENCED),
         ];
         let since = service.filter(|it| is_current && it.state == state && it.since_ms > 0);
+        let wanted = self.record.wanted.get(name).and_then(|it| it.digest.clone());
+        let is_lacking = master.is_some() && service.is_none() && !is_stopped;
         ServiceReport {
             name: name.to_owned(),
             state,
@@ -104,6 +113,9 @@ impl RecordView<'_> {
             since: since.map(|it| clock::wall_text_of(it.since_ms.saturating_mul(1_000_000))),
             addresses: shown.map(|it| it.addresses.clone()).unwrap_or_default(),
             reason,
+            pending: is_lacking && wanted.is_some() && !self.record.required.contains(name),
+            wanted,
+            removed,
             nodes: self
                 .config
                 .members
@@ -112,7 +124,7 @@ impl RecordView<'_> {
                 .collect(),
             warnings: warnings
                 .into_iter()
-                .filter(|(applies, _)| *applies)
+                .filter(|(applies, _)| *applies && !removed)
                 .map(|(_, text)| text.to_owned())
                 .collect(),
         }
@@ -126,25 +138,33 @@ impl RecordView<'_> {
     ) -> Option<ServiceNodeReport> {
         let service = self.on(member.id.as_str(), name).map(|(_, service)| service);
         let digest = service.and_then(|it| it.digest.clone());
-        let theirs = on_master.and_then(|it| it.digest.as_ref());
+        let wanted = self.record.wanted.get(name).map(|it| &it.digest);
+        let wanted = wanted.or(on_master.map(|it| &it.digest)).and_then(Option::as_ref);
+        let is_outdated = service.is_some_and(|it| self.record.is_outdated(name, it));
         let is_down = self.status.peers.iter().any(|peer| peer.id == member.id && !peer.is_heard)
             && member.votes();
         let (problem, obstacle) = match service {
-            None if member.role != MemberRole::Voter => return None,
+            None if member.role != MemberRole::Voter || self.is_removed(name) => return None,
             _ if is_down => (Unreachable, Some("it is not reachable".to_owned())),
             None if self.older.contains(&member.id) => {
                 (OlderRelease, Some(OLDER_RELEASE.to_owned()))
             }
             None => (Missing, Some(format!("it lacks services/{name}.yaml"))),
             Some(it) if it.has_failed_stop => (FailedStop, obstacle_of(it)),
+            Some(_) if self.is_removed(name) => (Removed, Some(LEFT_OVER.to_owned())),
             Some(it) if it.mistake.is_some() && it.digest.is_none() => (Mistake, obstacle_of(it)),
+            Some(it)
+                if member.role == MemberRole::Voter && is_outdated && it.obstacle.is_none() =>
+            {
+                (Outdated, Some(OUTDATED.to_owned()))
+            }
             Some(it) if member.role == MemberRole::Voter => (CannotRun, obstacle_of(it)),
             Some(it) => (NeverLeads, obstacle_of(it).or(Some(NEVER_LEADS.to_owned()))),
         };
         Some(ServiceNodeReport {
             node: member.id.to_string(),
             state: service.map(|it| if is_down { ServiceState::Idle } else { it.state }),
-            differs: digest.as_ref().zip(theirs).is_some_and(|(own, theirs)| own != theirs),
+            differs: digest.as_ref().zip(wanted).is_some_and(|(own, wanted)| own != wanted),
             digest,
             ready: obstacle.is_none(),
             problem: obstacle.as_ref().map(|_| problem),
@@ -155,6 +175,10 @@ impl RecordView<'_> {
                 |it| it.failure.clone().or(it.awaits_backup.then(|| AWAITS_BACKUP.to_owned())),
             ),
         })
+    }
+
+    fn is_removed(&self, name: &str) -> bool {
+        self.record.wanted.get(name).is_some_and(|it| it.digest.is_none())
     }
 
     fn on(&self, node: &str, name: &str) -> Option<(&NodeServices, &LocalService)> {

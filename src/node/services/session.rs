@@ -72,6 +72,7 @@ impl Services {
         }
         self.follow_position(None, &mut sampler);
         self.list_files();
+        self.note_reading();
         let mut state = self.lock();
         (state.is_attached, state.runner, state.lenient_until) = (false, None, None);
         state.orders.clear();
@@ -151,7 +152,7 @@ impl Services {
         let (status, committed) = (self.driver.status(), self.driver.committed());
         let members =
             committed.config.members.all().map(|it| (it.id.to_string(), it.address.to_string()));
-        let stopped = self.stopped(&committed);
+        let stopped = self.stopped_or_removed(&committed);
         let recorded_term = self.driver.recorded_term().map_or(0, |term| term.0);
         let confirmation = self.driver.confirmation();
         let job_wait_ms = self.driver.job_wait().map(milliseconds);

@@ -1,7 +1,7 @@
 //! Service files on their way to `quorate service pull`.
 //!
 //! ```text
-//! service pull ──► daemon ──► daemon of the master ──► its service runner
+//! service pull ──► daemon ──► daemon of another node ──► its service runner
 //! ```
 //!
 //! The runner supplies the text, because it knows the text in force, and because the daemon's user
@@ -12,7 +12,7 @@ use std::sync::PoisonError;
 use std::time::Duration;
 
 use quorate_config::wire::peer_link::{PeerAnswer, PeerServiceRequest};
-use quorate_config::wire::services::{FileAnswer, FileQuery, RunnerOrder, SERVICE_RECORD};
+use quorate_config::wire::services::{FileAnswer, FileNames, FileQuery, NodeServices, RunnerOrder};
 use quorate_protocol::membership::MemberRole;
 use quorate_system::thread::lock;
 
@@ -24,6 +24,12 @@ const TEXT_WITHIN: Duration = Duration::from_secs(3);
 impl Services {
     /// Passes the query of a local client on to `node`.
     pub(crate) fn fetch(&self, node: &str, query: FileQuery) -> Result<FileAnswer, String> {
+        // The master's answer has to include a change that was just made on this node.
+        let committed = self.driver.committed();
+        let wanted = self.record_with(&self.own_services(), &committed).wanted_digests();
+        if query == FileQuery::Names && wanted != self.record_in(&committed).wanted_digests() {
+            comparison::send_report(self, None)?;
+        }
         let request = PeerServiceRequest::ServiceFiles(query);
         let (answer, _) = self.peers.ask(node, (&request, &[]), ANSWER_LIMIT)?;
         if let PeerAnswer::ServiceFiles(answer) = answer {
@@ -44,13 +50,7 @@ impl Services {
         }
         let own = self.own_services();
         match query {
-            FileQuery::Names => {
-                let record = self.driver.record(SERVICE_RECORD).unwrap_or_default();
-                let record = comparison::merged(record, node.as_str(), &own, &config.members);
-                let valid = own.services.into_iter().filter(|(_, it)| it.digest.is_some());
-                let in_force = valid.map(|(name, _)| name).collect();
-                Ok(FileAnswer::Names { in_force, required: record.required })
-            }
+            FileQuery::Names => Ok(FileAnswer::Names(self.names(&own))),
             FileQuery::Text(name) if own.services.contains_key(&name) => {
                 let text = self.text_in_force(&name).map_err(|why| format!("on {node}, {why}"))?;
                 log::info!("sending the file of service {name} to {peer}");
@@ -58,6 +58,22 @@ impl Services {
             }
             FileQuery::Text(_) => Err(format!("{node} does not have this service")),
         }
+    }
+
+    fn names(&self, own: &NodeServices) -> FileNames {
+        let record = self.record_with(own, &self.driver.committed());
+        let wanted = record.wanted_digests();
+        let has_wanted = |node: &NodeServices, name: &str| {
+            let digest = node.services.get(name).map(|it| &it.digest).filter(|it| it.is_some());
+            digest.is_some_and(|digest| wanted.get(name).is_none_or(|it| it == digest))
+        };
+        let sources_of = |name: &String| {
+            let nodes = record.nodes.iter().filter(|(_, node)| has_wanted(node, name));
+            (name.clone(), nodes.map(|(id, _)| id.clone()).collect())
+        };
+        let sources = wanted.keys().map(sources_of).collect();
+        let in_force = own.services.keys().filter(|it| has_wanted(own, it)).cloned().collect();
+        FileNames { in_force, required: record.required, wanted, sources }
     }
 
     fn text_in_force(&self, name: &str) -> Result<String, String> {

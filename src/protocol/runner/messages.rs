@@ -17,7 +17,7 @@ pub struct Situation {
     pub members: BTreeMap<String, String>,
     /// The term and the name of the master that this node follows.
     pub follows: Option<(u64, String)>,
-    /// The services that cluster.yaml lists as stopped.
+    /// The services that cluster.yaml lists as stopped, and those that were removed.
     pub stopped: BTreeSet<String>,
     /// How long a lease lasts beyond its kill deadline; none if leases are too short for the
     /// lifetime of an address.

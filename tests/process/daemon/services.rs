@@ -1,5 +1,6 @@
 //! Services on real daemons, each of which starts its own runner.
 
+mod order;
 mod steps;
 
 use crate::support::services::*;

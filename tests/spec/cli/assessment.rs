@@ -100,6 +100,9 @@ impl Scene {
             since: None,
             addresses: Vec::new(),
             reason: None,
+            wanted: Some("1".into()),
+            removed: false,
+            pending: false,
             nodes: THREE.map(node).into(),
             warnings: Vec::new(),
         };
@@ -419,7 +422,7 @@ fn a_probe_that_only_alerts_blocks_no_failover() {
 #[test]
 fn a_node_is_ready_for_a_service_only_if_it_could_take_over() {
     let is_ready = |change: Change| Scene::changed(change).assessed().services[0].nodes[2].ready;
-    assert!(is_ready(|_| {}) && is_ready(|it| it.web_on(2).differs = true));
+    assert!(is_ready(|_| {}));
     assert!(!is_ready(Scene::fail_disk_of_charlie));
     assert!(!is_ready(|it| it.web_on(2).failure = Some("no stream".into())));
     assert!(!is_ready(|it| {
@@ -508,6 +511,30 @@ fn each_cause_has_one_subject_of_incidents() {
     ];
     for (row, (change, subjects)) in table.into_iter().enumerate() {
         assert_eq!(Scene::changed(change).incidents(), subjects, "row {row}");
+    }
+}
+
+/// R233
+#[test]
+fn a_node_that_has_to_pull_is_an_incident_of_its_own_after_ten_minutes() {
+    let table: [Change; 4] = [
+        |it| (1..3).for_each(|index| it.web_on(index).differs = true),
+        |it| it.web_on(2).problem = Some(ServiceProblem::Missing),
+        |it| {
+            (it.status.services[0].removed, it.status.services[0].state) =
+                (true, ServiceState::Stopped)
+        },
+        |it| {
+            it.web_on(0).problem = Some(ServiceProblem::Missing);
+            (it.status.services[0].pending, it.status.services[0].state) =
+                (true, ServiceState::Idle);
+        },
+    ];
+    for (row, change) in table.into_iter().enumerate() {
+        let mut scene = Scene::changed(change);
+        let found = sample(&scene.assessed(), &scene.reports).findings;
+        assert!(found.iter().all(|it| !it.is_cause || it.delay_min.as_secs() == 600), "row {row}");
+        assert_eq!(scene.incidents(), ["finding service-not-ready/definition of web"], "row {row}");
     }
 }
 

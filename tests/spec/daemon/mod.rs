@@ -9,6 +9,7 @@ pub(crate) mod hooks;
 pub(crate) mod http;
 pub(crate) mod membership;
 pub(crate) mod network;
+pub(crate) mod service_order;
 pub(crate) mod setup;
 pub(crate) mod storage;
 pub(crate) mod uptime_history;

@@ -61,7 +61,8 @@ fn a_voter_that_is_silent_for_30_seconds_is_an_incident_even_without_checks() {
 /// A finding about the node `n2`.
 fn finding(subject: Subject) -> Vec<FindingSample> {
     let (node, reason) = (Some(node_name(2)), "its hook is broken".into());
-    vec![FindingSample { subject, node, reason, is_cause: true, is_outage: false }]
+    let delay_min = std::time::Duration::ZERO;
+    vec![FindingSample { subject, node, reason, is_cause: true, is_outage: false, delay_min }]
 }
 
 /// M25
@@ -85,6 +86,16 @@ fn a_finding_that_lasts_is_one_incident_through_failovers_and_the_silence_of_its
     assert_eq!(world.news(600), NOTHING);
     world.watchers[2].findings.clear();
     assert_eq!(world.news(20), ["finding hook-broken on n2 up"]);
+}
+
+/// R233
+#[test]
+fn a_finding_with_a_delay_of_its_own_is_no_incident_before_that() {
+    let mut world = settled(config(3, 0));
+    world.watchers[2].findings = finding(Subject::Finding("outdated on n2".into()));
+    world.watchers[2].findings[0].delay_min = std::time::Duration::from_secs(600);
+    assert_eq!(world.news(590), NOTHING);
+    assert_eq!(world.news(30), ["finding outdated on n2 down"]);
 }
 
 /// M25

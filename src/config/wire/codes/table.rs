@@ -833,8 +833,8 @@ codes! {
             "quorate service stop has stopped a service in the whole cluster.",
             "Run quorate service start NAME when it should run again.";
         ServiceNotReady = "service-not-ready":
-            "A node lacks a service, has another definition than the master, or could not run or \
-             probe it.",
+            "A node lacks a service, has an outdated definition or the file of a removed \
+             service, or could not run or probe a service.",
             "The finding names the node, and what to do there.";
         ServiceMayOverlap = "service-may-overlap":
             "In the case that the message names, a service can be on two machines.",

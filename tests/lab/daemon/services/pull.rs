@@ -121,7 +121,7 @@ fn a_service_that_cannot_be_pulled_leaves_its_file_and_does_not_hold_up_the_othe
     }
     pull(" --force").printed();
     assert_eq!(text(&scene, 1, "db").unwrap(), PLAIN);
-    pull("").refused(0, &["service remove own"]);
+    assert!(pull("").printed().contains("own: nothing to pull"));
 
     publish(&scene, "db", "run: {start: [/bin/true], stop: [STEP, a]}\n");
     fs::set_permissions(scene.file("step"), Permissions::from_mode(0o644)).unwrap();
