@@ -192,8 +192,12 @@ impl ApplyFlags {
                 console,
             )?;
         }
-        for (name, text) in new {
+        for (name, text) in &new {
             services::install(paths, name, ["", text], console)?;
+        }
+        if !new.is_empty() && !edits.is_empty() {
+            console
+                .note("note: a pull copies no priority: import on each node that ran keepalived");
         }
         kept(&differences)
     }

@@ -54,6 +54,23 @@ fn a_file_that_is_changed_on_a_follower_is_pulled_from_there() {
     assert_eq!(scene.await_ready(), master);
 }
 
+/// R230
+#[test]
+fn a_master_that_shuts_down_hands_over_to_the_node_that_has_pulled() {
+    let (mut scene, [master, one, other]) = started();
+    // By their names alone, the outdated node would come first.
+    let (outdated, pulled) = (one.min(other), one.max(other));
+    ask(&scene, master, "service set web grace=1m").printed();
+    ask(&scene, pulled, "service pull --yes").printed();
+    await_outdated(&scene, master, &[outdated]);
+    let name = scene.name(master).to_owned();
+    scene.cluster.stop(&name);
+    let web = scene.until(pulled, "it runs on the next master", |it| {
+        it.state == ServiceState::Running && it.node.as_ref() != Some(&name)
+    });
+    assert_eq!(web.node.as_deref(), Some(scene.name(pulled)));
+}
+
 /// R230, R231, R233
 #[test]
 fn an_outdated_last_resort_runs_its_file_and_that_is_wanted_only_by_command() {
