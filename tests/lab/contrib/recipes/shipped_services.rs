@@ -171,7 +171,7 @@ fn a_restart_under_openrc_starts_the_dependents_and_not_what_quorate_has_stopped
     let Some(machine) = Machine::alone("openrc") else { return };
     machine.must("quorate init-files openrc --root / --binary /opt/master");
     let stand_in = "#!/bin/sh\ncase $1 in serv*) ;; *) exit ;; esac\n\
-        trap 'env -i /sbin/rc-service shop stop; exit' TERM\n: >/run/$1\n\
+        trap 'env -i /sbin/rc-service shop stop; exit' INT TERM\n: >/run/$1\n\
         while :; do sleep 0.1; done\n";
     machine.write("opt/master", stand_in);
     machine.define("shop", WILLING);
