@@ -44,7 +44,6 @@ fn full() -> StateMetadata {
         )]),
         undialable: BTreeSet::from([node("bravo")]),
         suspended: Some("it was rolled back".into()),
-        has_given_up: true,
         former: Some(Former {
             cluster: ClusterId([4; 16]),
             generation: 3,
