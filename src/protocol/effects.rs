@@ -233,7 +233,7 @@ pub enum ActivityOrder {
 pub enum StopLimit {
     /// Jobs, because a service is down until mastership has moved (R178).
     Jobs(Moment),
-    /// Everything but services, because the node is broken (R83, R179).
+    /// Everything but services and hooks, because the node is broken (R83, R179).
     All(Moment),
 }
 

@@ -4,7 +4,7 @@
 //!
 //! ```text
 //! planned end:  jobs finish ──► services and programs stop ──► hook `backup` runs
-//! fault:        all stop at once, and only services may take longer than the limit (R179)
+//! fault:        all stop at once, and only cleanup may take longer than the limit (R179)
 //! ```
 //!
 //! It stands between the node and the holders, and its caller connects the three:
@@ -417,11 +417,12 @@ impl LeaseHolders {
         Drain { began: now, is_fault, stop, jobs_end, awaits_jobs: jobs.is_some() }
     }
 
-    /// The most that `limit` leaves to `holder`. A service that is killed in the middle of its stop
-    /// may stay on this node beside the next master's (R179).
+    /// The most that `limit` leaves to `holder`. A cleanup that is cut short has failed, and keeps
+    /// mastership on this node (R179).
     fn time_limit(&self, holder: &LeaseHolder, limit: Option<StopLimit>, now: Moment) -> Duration {
-        let is_exempt = matches!(holder.stop_time, Some(StopTime::Services(_)))
-            && self.keeps(Rule::ServicesStopInFull);
+        let is_exempt =
+            matches!(holder.stop_time, Some(StopTime::Services(_) | StopTime::Hooks(_)))
+                && self.keeps(Rule::ServicesStopInFull);
         match limit {
             Some(StopLimit::All(at)) if !is_exempt => at.waited_since(now),
             Some(StopLimit::Jobs(at)) if holder.job().is_some() => at.waited_since(now),

@@ -25,7 +25,7 @@ use crate::outlook::PendingFailback;
 use crate::transition::{StandDelay, Transition};
 use crate::types::{Moment, NodeId};
 
-/// How long an end for a fault waits for programs, jobs and hooks, unless `timing.stop` is longer.
+/// How long an end for a fault waits for programs and jobs, unless `timing.stop` is longer.
 const FAULT_STOP_MAX: Duration = Duration::from_secs(5);
 
 /// The decision to end this mastership, while its programs are stopping (R37).
@@ -62,7 +62,7 @@ enum EndKind {
     Shutdown,
     /// This node continues in a later term: stopping takes its time, and nothing is released.
     NextTerm,
-    /// This node cannot do the work: only services get more than `FAULT_STOP_MAX`.
+    /// This node cannot do the work: only services and hooks get more than `FAULT_STOP_MAX`.
     Fault,
     /// Nothing supervises what acts, or another master may act: stopping takes `timing.stop`.
     Emergency,

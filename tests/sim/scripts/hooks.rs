@@ -6,6 +6,7 @@ use super::{SECOND, TICK};
 use crate::effects::{ClientReply, ClientRequest, Input, StepDownReason};
 use crate::message::HandoverRefusal;
 use crate::sim::configs;
+use crate::sim::guard::Hooks;
 use crate::spec::protocol::test_cluster::{A, B, C, TestCluster};
 use crate::spec::protocol::undoing::{FAILING, slow};
 
@@ -29,9 +30,9 @@ pub(super) fn the_lease_ends_during_a_slow_hook(mut stage: TestCluster) {
     stage.await_master(B);
 }
 
-/// R83: the master is unhealthy, and undoing would take a minute.
+/// R83: the master is unhealthy, stopping would take a minute, and the successor can fence it.
 pub(super) fn a_sick_master_has_a_slow_hook(mut stage: TestCluster) {
-    stage.set_hooks(slow(SECOND * 60));
+    stage.set_hooks(Hooks { has_fence: true, ..slow(SECOND * 60) });
     stage.set_health(A, false);
     stage.run_for(Duration::from_secs(7));
     assert!(stage.acting() == Some(B), "P9 a fault moves mastership within seconds");

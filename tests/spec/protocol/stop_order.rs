@@ -112,13 +112,13 @@ pub(crate) fn break_a_master_with_slow_services(cluster: TestCluster) {
     let mut master = Master::new(LeaseHolders::under(cluster.rules(A)));
     let [job, services, _, hooks] = master.drain(Some(StopLimit::All(at(5))));
     assert!(services == Some(drains_until(at(30))), "P9 services stop in their own time");
-    assert_eq!([job, hooks], [Some(drains_until(at(5))); 2]);
-    assert_eq!(master.holders.stop_time(), SECOND * 30);
+    assert_eq!([job, hooks], [5, 40].map(|limit| Some(drains_until(at(limit)))));
+    assert_eq!(master.holders.stop_time(), SECOND * 40);
 }
 
 /// R179
 #[test]
-fn after_a_fault_everything_stops_at_once_and_only_services_get_their_whole_time() {
+fn after_a_fault_everything_stops_at_once_and_only_cleanup_gets_its_whole_time() {
     break_a_master_with_slow_services(TestCluster::led_by_a(1));
 }
 
