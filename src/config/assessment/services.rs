@@ -9,6 +9,8 @@ use crate::wire::services::{ServiceNodeReport, ServiceProblem, ServiceReport, Se
 
 /// What keeps every service of a node from running.
 const AGAINST_SERVICES: [Code; 3] = [Code::NodeSilent, Code::NoCarrier, Code::RunnerDown];
+/// Why a node is not ready, if only the election knows of that so far.
+const NOT_ELIGIBLE: &str = "it is not eligible to be master";
 /// The topic of a probe whose result is only reported.
 const PROBE: &str = "probe";
 /// The topic of a definition that `service pull` has yet to bring to a node.
@@ -211,7 +213,7 @@ pub(super) fn is_about_probe(finding: &Finding) -> bool {
     finding.id.starts_with(&format!("{}/{PROBE} ", Code::ServiceNotReady.name()))
 }
 
-/// Sets for each service which nodes could take it over.
+/// Adds what the findings say to the verdicts of the election on which nodes could take a service over.
 pub(super) fn mark_ready(status: &mut StatusReport) {
     let causes = Causes::of(&status.findings);
     for service in &mut status.services {
@@ -224,6 +226,12 @@ pub(super) fn mark_ready(status: &mut StatusReport) {
             if let Some(bar) = bars.find(|it| !runs_as_it_is || !is_about_file(it)) {
                 let root = causes.root_of(bar);
                 node.obstacle.get_or_insert_with(|| root.message.clone());
+            }
+            if !node.ready {
+                let why =
+                    service.reason.as_ref().filter(|_| node.state == Some(ServiceState::Failed));
+                node.obstacle
+                    .get_or_insert_with(|| why.map_or(NOT_ELIGIBLE, String::as_str).into());
             }
             node.ready = node.obstacle.is_none();
         }

@@ -251,13 +251,8 @@ impl Services {
             return Vec::new();
         }
         record.nodes.insert(self.driver.name().to_string(), own);
-        report::services(
-            &record,
-            &self.driver.status(),
-            &committed.config,
-            &self.stopped(&committed),
-            &older_nodes::find(&self.driver),
-        )
+        let (stopped, older) = (self.stopped(&committed), older_nodes::find(&self.driver));
+        report::services(&record, &self.driver.view(), &stopped, &older)
     }
 
     fn ask_master(&self, request: &PeerServiceRequest) -> Result<(), String> {

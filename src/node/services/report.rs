@@ -11,11 +11,12 @@ use quorate_config::wire::services::{
     ServiceReport, ServiceState,
 };
 use quorate_protocol::membership::{ClusterConfig, Member, MemberRole};
-use quorate_protocol::status::Status;
+use quorate_protocol::status::{RankedMember, Status};
 use quorate_protocol::types::NodeId;
 use quorate_system::clock;
 
 use super::session::lease_tail;
+use crate::core::driver::View;
 
 const NEVER_LEADS: &str = "its role cannot be master";
 const OUTDATED: &str = "its definition is outdated";
@@ -33,20 +34,20 @@ const UNFENCED: &str = "when the lease is lost, its `stop` can only be tried, an
 /// release has no services.
 pub fn services(
     record: &ServiceRecord,
-    status: &Status,
-    config: &ClusterConfig,
+    View { status, ranking, committed }: &View,
     stopped: &BTreeSet<String>,
     older: &BTreeSet<NodeId>,
 ) -> Vec<ServiceReport> {
     let names: BTreeSet<&String> =
         record.nodes.values().flat_map(|node| node.services.keys()).collect();
-    let view = RecordView { record, status, config, older };
+    let view = RecordView { record, status, ranking, config: &committed.config, older };
     names.into_iter().map(|name| view.service(name, stopped)).collect()
 }
 
 struct RecordView<'a> {
     record: &'a ServiceRecord,
     status: &'a Status,
+    ranking: &'a [RankedMember],
     config: &'a ClusterConfig,
     older: &'a BTreeSet<NodeId>,
 }
@@ -166,7 +167,7 @@ impl RecordView<'_> {
             state: service.map(|it| if is_down { ServiceState::Idle } else { it.state }),
             differs: digest.as_ref().zip(wanted).is_some_and(|(own, wanted)| own != wanted),
             digest,
-            ready: obstacle.is_none(),
+            ready: obstacle.is_none() && self.would_run(member, name, service),
             problem: obstacle.as_ref().map(|_| problem),
             obstacle,
             mistake: service.and_then(|it| it.mistake.clone()),
@@ -179,6 +180,12 @@ impl RecordView<'_> {
 
     fn is_removed(&self, name: &str) -> bool {
         self.record.wanted.get(name).is_some_and(|it| it.digest.is_none())
+    }
+
+    /// The verdict of the election, by which mastership moves. A master has to show it.
+    fn would_run(&self, member: &Member, name: &str, service: Option<&LocalService>) -> bool {
+        self.ranking.iter().any(|it| it.id == member.id && it.prospect.would_run(name))
+            && service.is_none_or(|it| it.state != ServiceState::Failed)
     }
 
     fn on(&self, node: &str, name: &str) -> Option<(&NodeServices, &LocalService)> {
