@@ -8,7 +8,7 @@
 use alloc::collections::BTreeSet;
 use core::time::Duration;
 
-use crate::fitness::{Doubt, ServiceFitness, Unfitness, sendable};
+use crate::fitness::{Doubt, Prospect, ServiceFitness, Severity, Unfitness, sendable};
 use crate::message::PeerState;
 use crate::mutant::Rule;
 use crate::node_state::NodeState;
@@ -17,56 +17,6 @@ use crate::types::{Label, Moment, NodeId};
 /// How long a service has to be down before a node is tried on which it has failed earlier. The
 /// first restarts of a crashed program take less.
 const LAST_RESORT_AFTER: Duration = Duration::from_secs(20);
-
-/// What the cluster knows against a node as master.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Prospect {
-    /// Why it is unfit; `None` if it is fit.
-    unfitness: Option<Unfitness>,
-    /// The services whose only fault is that they failed when it last ran them.
-    failed_runs: BTreeSet<Label>,
-    doubt: Option<Doubt>,
-}
-
-/// How much speaks against a node. The fields are compared in this order.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
-pub(crate) struct Severity {
-    unfitness: Option<(u8, usize)>,
-    has_failed_run: bool,
-    doubt: Option<Doubt>,
-}
-
-impl Prospect {
-    /// Whether all that is known says that the node would run the services.
-    pub(crate) fn would_run_services(&self) -> bool {
-        self.unfitness.is_none() && self.failed_runs.is_empty() && self.doubt.is_none()
-    }
-
-    /// The same for one service. A node that is outdated or lacks `backup` steps says itself which
-    /// services that concerns.
-    pub fn would_run(&self, service: &str) -> bool {
-        self.failing().is_some_and(|it| !it.contains(service)) && self.doubt != Some(Doubt::GaveUp)
-    }
-
-    /// The `backup` steps of all nodes stop when the master is lost, so they decide no order.
-    fn severity(&self) -> Severity {
-        Severity {
-            unfitness: self.unfitness.as_ref().map(Unfitness::severity),
-            has_failed_run: self.unfitness.is_none() && !self.failed_runs.is_empty(),
-            doubt: self.doubt.filter(|it| *it != Doubt::AwaitsBackup),
-        }
-    }
-
-    /// The services that would fail; `None` if the node is unfit as a whole. A node of 0.10 calls
-    /// itself fit again some time after a failed run.
-    fn failing(&self) -> Option<BTreeSet<Label>> {
-        match &self.unfitness {
-            None => Some(self.failed_runs.clone()),
-            Some(Unfitness::Failing { services }) => Some(services | &self.failed_runs),
-            Some(Unfitness::Starting | Unfitness::Leaving | Unfitness::Broken) => None,
-        }
-    }
-}
 
 impl PeerState {
     /// Why the sender is unfit; `None` if it is fit.
@@ -132,7 +82,7 @@ impl NodeState {
             (self.has_given_up, Doubt::GaveUp),
         ];
         let doubts = all.into_iter().filter_map(|(applies, doubt)| applies.then_some(doubt));
-        doubts.max().filter(|_| self.keeps(Rule::DoubtsCount))
+        if self.keeps(Rule::DoubtsCount) { doubts.max() } else { None }
     }
 
     /// Notes since when this master has been without one of its services.

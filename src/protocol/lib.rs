@@ -82,7 +82,7 @@ pub(crate) mod node_state;
 pub(crate) mod sampling;
 pub(crate) mod lag;
 pub(crate) mod preference;
-pub mod fitness_order;
+pub(crate) mod fitness_order;
 pub(crate) mod eligibility;
 pub(crate) mod ranking;
 pub(crate) mod succession;

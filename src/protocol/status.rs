@@ -7,7 +7,7 @@ use core::fmt;
 use core::time::Duration;
 
 use crate::effects::{Fitness, StopReason};
-use crate::fitness_order::Prospect;
+use crate::fitness::Prospect;
 use crate::membership::{MemberRole, Policy, Unheard};
 use crate::outlook::PendingFailback;
 use crate::types::{ClusterId, Label, Moment, NodeId, Position, StorageId, Term, Words};

@@ -17,6 +17,7 @@ const ELSEWHERE: &[(&str, &str)] = &[
     ("Change.silent_ms", "after a master fell silent: the tests of the history read it"),
     ("Document.revoked", "after a revocation"),
     ("Finding.service", "with services"),
+    ("Handover.services", "with services"),
     ("Status.machines", "while voters share a machine"),
     ("Invite.address", "with `invite --address`"),
     ("Peer.dial_failure", "while a peer is reached by its callback"),

@@ -116,7 +116,7 @@ fn the_rightful_master_may_write_again_after_a_mistaken_recovery_is_undone() {
     fs::remove_file(cluster.node("alpha").acting_log()).unwrap();
     ["bravo", "charlie"].iter().for_each(|name| cluster.node(name).start());
     let term = leads(cluster.node("bravo"));
-    check(term).refused(1, &["stale", &format!("`term: {wrong}`"), "quorate edit"]);
+    check(term).refused(1, &["stale", &format!("`quorate set term={wrong}`")]);
     cluster.node("alpha").ask(&["init", "--renew"]).printed();
     cluster.node("bravo").ask(&["node", "remove", "alpha"]).printed();
     let token = cluster.node("bravo").ask(&["invite", "--name", "alpha"]).printed();
