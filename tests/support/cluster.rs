@@ -112,8 +112,10 @@ impl Cluster {
                 let master = view.values().flatten().find(|report| report.role == "master")?;
                 Some(master.node == name)
             });
-            (is_master || self.nodes.last()?.ask(&["transfer", name, "--wait", "0s"]).code == 0)
-                .then_some(())
+            let asked = self.nodes.last()?;
+            // Earlier releases do not wait for services, and have no such flag.
+            let flags: &[&str] = if asked.is_this_build() { &["--wait", "0s"] } else { &[] };
+            (is_master || asked.ask(&[&["transfer", name], flags].concat()).code == 0).then_some(())
         });
     }
 

@@ -63,14 +63,14 @@ impl Node {
 
     /// Runs one of its commands to its end; what it says as JSON is what the schema describes.
     pub(crate) fn ask(&self, words: &[&str]) -> Outcome {
-        let (mut line, is_this_build) = (self.line(words), self.program.as_os_str() == QUORATE);
-        let link = (is_this_build && words.first() == Some(&"doctor")).then(link_to_program);
+        let mut line = self.line(words);
+        let link = (self.is_this_build() && words.first() == Some(&"doctor")).then(link_to_program);
         if let Some(directory) = &link {
             line[0] = directory.path().join("quorate").into();
         }
         let outcome = run(&self.prefix, line);
         // Another release may say more.
-        if words.contains(&"--json") && is_this_build {
+        if words.contains(&"--json") && self.is_this_build() {
             assert_described(words, &outcome.stdout);
         }
         outcome
@@ -108,6 +108,10 @@ impl Node {
     pub(crate) fn found(&self, cluster_yaml: &Path) {
         let path = cluster_yaml.to_str().expect("temporary paths are text");
         self.ask(&["init", "--from", path]).printed();
+    }
+
+    pub(crate) fn is_this_build(&self) -> bool {
+        self.program.as_os_str() == QUORATE
     }
 
     /// Starts its daemon.

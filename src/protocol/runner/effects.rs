@@ -11,7 +11,6 @@ use crate::types::Moment;
 
 /// Something that has happened.
 #[derive(Clone, Debug)]
-#[expect(clippy::large_enum_variant, reason = "an input is handled at once, and never stored")]
 pub enum Input {
     Situation(Situation),
     Granted {

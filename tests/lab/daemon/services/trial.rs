@@ -1,9 +1,11 @@
 //! What `service test` and `transfer` report about a service that does not work.
 
 use std::fs;
+use std::time::Duration;
 
 use quorate_config::wire::control::HandoverReport;
 use quorate_config::wire::services::ServiceState;
+use quorate_system::poll::Deadline;
 
 use super::ServiceCluster;
 use crate::lab::support::findings::await_cause;
@@ -87,10 +89,12 @@ fn a_check_that_another_node_may_answer_clears_no_failure() {
 }
 
 #[test]
-fn a_trial_fails_for_a_step_that_goes_down_right_after_its_start() {
+fn a_trial_lets_a_command_run_for_two_seconds_and_waits_for_the_check_of_a_step() {
     let scene = ServiceCluster::new();
-    scene.define(0, "web", "run: {command: [/bin/sh, -c, 'sleep 0.2; exit 4']}");
-    shows(&scene.node(0).ask(&TRIAL), 1, "it exited with code 4");
+    scene.define(0, "web", "run: {command: [STEP, a, stay]}");
+    let earliest = Deadline::after(Duration::from_secs(2));
+    shows(&scene.node(0).ask(&TRIAL), 0, "all steps start");
+    assert!(earliest.has_passed());
     scene.define(0, "web", super::ONE);
     scene.order(&format!("fail-{}-a-check", scene.name(0)));
     shows(&scene.node(0).ask(&TRIAL), 1, "check exited with code 3");
