@@ -292,7 +292,8 @@ impl ClusterView {
                 || voter.repairs.has_ended(ended.term);
             let has_crashed = voter.has_restarted_since(&ended.id, self.since);
             let has_failed = *reason == ChangeReason::PromiseExpired
-                || *reason == ChangeReason::Released && (is_sick || has_crashed);
+                || *reason == ChangeReason::Released && (is_sick || has_crashed)
+                || ended.id == voter.me && is_sick;
             if has_failed {
                 voter.peers.begin_anew(&ended.id, now);
             }

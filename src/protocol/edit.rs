@@ -97,7 +97,7 @@ impl fmt::Display for Rejection {
             Self::Members(refusal) => refusal.fmt(f),
             Self::LeaseTooShort => f.write_str(
                 "the present lease is too short for the new timing: raise dead_after first, and \
-                 stop and heartbeat in a second edit",
+                 stop and heartbeat in a second edit; timing.md has the steps",
             ),
             Self::TooFarApart { round_trip: Some(round_trip) } => write!(
                 f,

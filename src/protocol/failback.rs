@@ -77,7 +77,7 @@ fn returning(
         None => return None,
     };
     let left = left.max(voter.backoff_left(now));
-    let doublings = voter.short_terms.get(&member.id).copied().unwrap_or(0);
+    let doublings = voter.doublings(&member.id).unwrap_or(0);
     Some(PendingFailback { to: member.id.clone(), left, delay, doublings })
 }
 
@@ -129,6 +129,7 @@ impl NodeState {
             unfitness: self.reported_unfitness(),
             failed_runs: self.failed_runs(),
             doubt: self.doubt(),
+            doublings: self.short_terms.get(&self.me).copied(),
             repairs: self.repairs.report(),
         }
     }

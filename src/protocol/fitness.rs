@@ -41,6 +41,8 @@ pub enum Unfitness {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Doubt {
+    /// A service has failed on it, and is stopped in the whole cluster.
+    StoppedAfterFailure,
     /// Its `backup` steps do not run. That may be the fault of the master.
     AwaitsBackup,
     /// It has a definition that the cluster has replaced.
@@ -65,6 +67,8 @@ pub struct ServiceFitness {
     pub runs_after_failed_stop: bool,
     /// Whether it has `backup` steps that should run, and are not all started.
     pub awaits_backup: bool,
+    /// Whether it has failed here, and an operator has stopped it since. It may be started again.
+    pub is_stopped_after_failure: bool,
     /// Whether its definition is not the one that the cluster wants.
     pub is_outdated: bool,
 }
@@ -148,12 +152,13 @@ impl Prospect {
         self.failing().is_some_and(|it| !it.contains(service)) && self.doubt != Some(Doubt::GaveUp)
     }
 
-    /// The `backup` steps of all nodes stop when the master is lost, so they decide no order.
+    /// The `backup` steps of all nodes stop when the master is lost, so they decide no order. Neither
+    /// does a stopped service.
     pub(crate) fn severity(&self) -> Severity {
         Severity {
             unfitness: self.unfitness.as_ref().map(Unfitness::severity),
             has_failed_run: self.unfitness.is_none() && !self.failed_runs.is_empty(),
-            doubt: self.doubt.filter(|it| *it != Doubt::AwaitsBackup),
+            doubt: self.doubt.filter(|it| *it > Doubt::AwaitsBackup),
         }
     }
 

@@ -77,6 +77,7 @@ impl NodeState {
     pub(crate) fn doubt(&self) -> Option<Doubt> {
         let any = |test: fn(&ServiceFitness) -> bool| self.fitness.services.values().any(test);
         let all = [
+            (any(|it| it.is_stopped_after_failure), Doubt::StoppedAfterFailure),
             (any(|it| it.awaits_backup), Doubt::AwaitsBackup),
             (any(|it| it.is_outdated), Doubt::Outdated),
             (self.has_given_up, Doubt::GaveUp),
@@ -126,7 +127,7 @@ impl NodeState {
             return theirs.unfitness.is_none() || wanted.iter().any(is_repaired);
         }
         let is_doubted = match theirs.doubt {
-            None | Some(Doubt::AwaitsBackup) => false,
+            None | Some(Doubt::StoppedAfterFailure | Doubt::AwaitsBackup) => false,
             Some(Doubt::Outdated) => self.doubt() != theirs.doubt,
             Some(Doubt::GaveUp) => !is_last_resort,
         };

@@ -52,6 +52,9 @@ pub struct Outlook {
     /// What else speaks against a move to the sender.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub doubt: Option<Doubt>,
+    /// How often the failback delay of the sender was doubled, as far as it knows itself (R41).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub doublings: Option<u32>,
     /// The latest count that the sender knows (R200).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repairs: Option<RepairMoves>,

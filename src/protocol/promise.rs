@@ -94,12 +94,18 @@ impl NodeState {
     /// How long `id` must have been able to lead before it gets mastership back (R41). Doubling
     /// zero has no effect, so a node that has failed waits for at least the length of a promise.
     pub(crate) fn cooldown(&self, id: &NodeId, once: Duration) -> Duration {
-        match self.short_terms.get(id) {
+        match self.doublings(id) {
             Some(doublings) => {
-                once.max(self.dead_after()).saturating_mul(2_u32.saturating_pow(*doublings))
+                once.max(self.dead_after()).saturating_mul(2_u32.saturating_pow(doublings))
             }
             None => once,
         }
+    }
+
+    /// How often the failback delay of `id` was doubled. This node may have restarted since.
+    pub(crate) fn doublings(&self, id: &NodeId) -> Option<u32> {
+        let outlook = self.peers.get(id).and_then(|peer| peer.presence.outlook.as_ref());
+        self.short_terms.get(id).copied().max(outlook.and_then(|it| it.doublings))
     }
 
     /// Whether a mastership of `id` has lasted long enough to restore its plain failback delay.

@@ -50,6 +50,8 @@ pub fn service_fitness(runner: &RunnerReport) -> BTreeMap<Label, ServiceFitness>
         awaits_stop: service.awaits_stop,
         runs_after_failed_stop: service.runs_after_failed_stop,
         awaits_backup: service.awaits_backup,
+        is_stopped_after_failure: service.last_failure.is_some()
+            && service.state == ServiceState::Stopped,
         is_outdated: false,
     };
     let counted = runner.services.iter().filter(|(_, service)| service.counts());

@@ -65,8 +65,6 @@ pub(super) struct ServiceRun {
     ineligible_until: Option<Moment>,
     /// It keeps this node ineligible whenever another one is master (R177).
     pub(super) failed_run: Option<FailedRun>,
-    /// Whether it has worked since its steps were last started.
-    has_worked: bool,
     /// Whether its steps were started although an address or an interface was of no use.
     was_started_offline: bool,
     state: ServiceState,
@@ -156,7 +154,14 @@ impl ServiceRun {
         if now.may_have_reached(limits.until) {
             sequence.stop(limits.until);
         }
-        self.left_down = None;
+        // It has not worked again before this node's mastership has ended.
+        if let Some(why) = self.left_down.take()
+            && role == Role::Master
+            && !self.is_master()
+            && !self.is_stopped
+        {
+            self.note_failed_run(&why);
+        }
         if !sequence.is_stopping() {
             self.judge(&mut sequence, round);
         }
@@ -205,16 +210,21 @@ impl ServiceRun {
         }
         // A fault of the network makes the node ineligible by itself, and only while it lasts.
         let is_own_fault = role == Role::Master && self.observed.network_fault.is_none();
-        let Some(definition) = self.definition.as_ref().filter(|_| is_own_fault) else { return };
-        // The first failure of a service that has worked may be over after the restart.
-        let is_repeated = count > 1 || is_known || !has_steps;
-        if is_repeated || !self.has_worked {
-            let reason = one_line(&why, REASON_BYTES_MAX);
-            self.failed_run = Some(FailedRun { digest: definition.digest.clone(), reason });
+        if is_own_fault {
+            self.note_failed_run(&why);
         }
-        if is_repeated && definition.moves_on_failure {
+        // The first failure may be over after the restart.
+        let is_repeated = count > 1 || is_known || !has_steps;
+        let moves = self.definition.as_ref().is_some_and(|it| it.moves_on_failure);
+        if is_own_fault && is_repeated && moves {
             self.ineligible_until = Some(now.after(INELIGIBLE.pause(count.saturating_sub(2))));
         }
+    }
+
+    fn note_failed_run(&mut self, why: &str) {
+        let reason = one_line(why, REASON_BYTES_MAX);
+        let digest = self.definition.as_ref().map(|it| it.digest.clone());
+        self.failed_run = digest.map(|digest| FailedRun { digest, reason });
     }
 
     /// Stops the units of `run` that somebody has started on a node without the lease (R142). An
@@ -285,7 +295,7 @@ impl ServiceRun {
         {
             let context = round.context(&self.name, &definition, duty);
             self.sequence = Some(Sequence::new(context, steps, inherited));
-            (self.has_worked, self.was_started_offline) = (false, false);
+            self.was_started_offline = false;
         }
         let may_start = duty.role == Role::Backup || self.has_its_addresses();
         if let Some(sequence) = self.sequence.as_mut().filter(|_| may_start) {
@@ -328,7 +338,6 @@ impl ServiceRun {
     fn note_recovery(&mut self) {
         let has_steps = self.sequence.as_ref().is_some_and(Sequence::has_runs);
         if self.works() && self.is_master() {
-            self.has_worked = true;
             if self.of_master.reason.take().is_some() && !has_steps {
                 self.ineligible_until = None;
             }

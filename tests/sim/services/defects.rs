@@ -129,6 +129,8 @@ pub(super) struct Neglect {
     changed_at: TrueTime,
     /// For each service: since when it is down although nothing is wrong with it on its master.
     down_since: [Option<TrueTime>; 2],
+    /// For each service and node: the first of `masters` in which its defect has shown.
+    shown_in: [[Option<usize>; NODES]; 2],
     unexplained: Duration,
     seen_at: TrueTime,
 }
@@ -155,7 +157,8 @@ impl Neglect {
         let is_elusive = has(DefectKind::HealthAsMaster);
         // One failback to each node that is preferred to the master, and one move away from each defect.
         let failbacks = master_of(hosts).map_or(0, |(_, master)| master);
-        let repairs = all().filter(|it| it.kind != DefectKind::Stop).count();
+        // A failing stop explains a move only with a fence, after which its node returns.
+        let repairs = all().filter(|it| it.kind != DefectKind::Stop || plan.has_fence).count();
         // A move may meet a failed disk that is being stopped by force, and stop it once more.
         let stops = if all().any(|it| it.breaks("disk")) { 2 } else { 1 };
         Self {
@@ -166,6 +169,7 @@ impl Neglect {
             masters: master_of(hosts).into_iter().collect(),
             changed_at: bus.now,
             down_since: [None; 2],
+            shown_in: [[None; NODES]; 2],
             unexplained: Duration::ZERO,
             seen_at: bus.now,
         }
@@ -207,9 +211,14 @@ impl Neglect {
             self.masters.push(new);
             self.changed_at = bus.now;
         }
-        for (service, since) in SERVICES.iter().zip(&mut self.down_since) {
+        let states = self.down_since.iter_mut().zip(&mut self.shown_in);
+        for (service, (since, shown_in)) in SERVICES.iter().zip(states) {
+            let has_shown = |it: &Host| it.is_broken_for(service) && !it.runs(service);
+            if let Some((_, master)) = master_of(hosts).filter(|(_, it)| has_shown(&hosts[*it])) {
+                shown_in[master].get_or_insert(self.masters.len() - 1);
+            }
             let is_down = !hosts.iter().any(|it| it.runs(service));
-            let is_counted = is_down && !is_own_fault(service, &self.masters, hosts);
+            let is_counted = is_down && !is_own_fault(&self.masters, shown_in);
             *since = is_counted.then(|| since.unwrap_or(bus.now));
         }
     }
@@ -234,14 +243,13 @@ impl Neglect {
     }
 }
 
-/// Whether `service` is broken on the last of `masters`, and either nobody could know that, or the
+/// Whether a service is broken on the last of `masters`, and either nobody could know that, or the
 /// service did not work on the master before either.
-fn is_own_fault(service: &str, masters: &[(Term, usize)], hosts: &[Host]) -> bool {
+fn is_own_fault(masters: &[(Term, usize)], shown_in: &[Option<usize>; NODES]) -> bool {
     let Some(((_, master), earlier)) = masters.split_last() else { return false };
-    let is_broken = |node: &usize| hosts[*node].is_broken_for(service);
-    is_broken(master)
-        && (earlier.iter().all(|(_, it)| it != master)
-            || earlier.last().is_some_and(|(_, it)| is_broken(it)))
+    shown_in[*master].is_some_and(|first| {
+        first == earlier.len() || earlier.last().is_some_and(|(_, it)| shown_in[*it].is_some())
+    })
 }
 
 fn master_of(hosts: &[Host]) -> Option<(Term, usize)> {

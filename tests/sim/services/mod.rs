@@ -84,6 +84,14 @@ fn a_stop_that_does_not_finish_keeps_a_broken_master() {
     }
 }
 
+/// R41, R177: a master that is fenced after each failback, and one whose check has failed just once.
+#[test]
+fn neither_a_reboot_of_the_master_nor_an_early_failback_erases_a_failure() {
+    for seed in [16_993, 18_092] {
+        assert_eq!(World::new(seed, false).run(), Ok(()), "seed {seed}");
+    }
+}
+
 #[test]
 fn every_rule_of_the_runner_is_needed() {
     for &rule in RunnerRule::ALL {

@@ -254,6 +254,7 @@ impl<'a> Any<'a> {
                 _ => None,
             },
             doubt: self.is_so().then_some(Doubt::Outdated),
+            doublings: self.is_so().then_some(3),
             repairs: self.is_so().then(|| RepairMoves { term: Term(self.number()), count: 3 }),
             failed_runs: self.maybe_name().iter().map(|name| name.as_str().into()).collect(),
         }

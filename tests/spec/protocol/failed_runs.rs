@@ -135,7 +135,8 @@ pub(crate) fn prefer_an_outdated_node(cluster: TestCluster) {
 fn no_failback_goes_to_a_node_against_which_anything_is_known() {
     let of_older_release = Fitness { unfitness: None, ..has_crashed() };
     let lacks_backup = with_web(ServiceFitness { awaits_backup: true, ..Default::default() });
-    for known in [has_crashed(), of_older_release, outdated(), lacks_backup] {
+    let stopped = with_web(ServiceFitness { is_stopped_after_failure: true, ..Default::default() });
+    for known in [has_crashed(), of_older_release, outdated(), lacks_backup, stopped] {
         let mut cluster = before_a_failback(TestCluster::led_by_a(3));
         cluster.report_fitness(A, known);
         cluster.assert_only_acting(B, MINUTE);

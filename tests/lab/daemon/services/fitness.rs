@@ -153,6 +153,22 @@ fn a_failed_run_outlasts_a_reload_and_a_restart_and_a_transfer_tries_it_again() 
     assert_eq!(scene.await_ready(), 0);
 }
 
+/// R177
+#[test]
+fn a_service_that_is_down_when_a_master_in_maintenance_hands_over_has_failed_there() {
+    let mut scene = ServiceCluster::new();
+    let old = scene.start(&format!("{WEB}check: {{command: [STEP, a], every: 1s, fails: 1}}\n"));
+    let (name, next) = (scene.name(old).to_owned(), (old + 1) % 3);
+    scene.node(old).ask(&["maintenance", "on"]).printed();
+    scene.order(&format!("fail-{name}-a-check"));
+    scene.until(old, "web is down", |it| it.state == ServiceState::Failed);
+    scene.cluster.hand_to(scene.name(next));
+    let is_known = |it: &StatusReport| {
+        it.findings.iter().any(|it| it.is(Code::StartFailed) && it.is_on(&name))
+    };
+    eventually("the failure is known", || scene.status(next).filter(is_known));
+}
+
 /// R181
 #[test]
 fn a_transfer_stops_the_services_only_when_a_job_has_finished() {
