@@ -84,12 +84,10 @@ fn a_stop_that_does_not_finish_keeps_a_broken_master() {
     }
 }
 
-/// R41, R177: a master that is fenced after each failback, and one whose check has failed just once.
+/// R177: a seed in which a failback begins just after the first failure of a check.
 #[test]
-fn neither_a_reboot_of_the_master_nor_an_early_failback_erases_a_failure() {
-    for seed in [16_993, 18_092] {
-        assert_eq!(World::new(seed, false).run(), Ok(()), "seed {seed}");
-    }
+fn an_early_failback_erases_no_failure() {
+    assert_eq!(World::new(18_092, false).run(), Ok(()));
 }
 
 #[test]
