@@ -121,8 +121,13 @@ fn resource_of(service: &str) -> Resource {
 pub(super) struct Neglect {
     end: TrueTime,
     has_failing_stop: bool,
-    /// How many moves the defects explain, and the outage that each explains.
-    moves_max: usize,
+    /// Whether a probe fails on a master only, so that no comparison of nodes ends the moves.
+    is_elusive: bool,
+    /// How many moves away from a defect there may be.
+    repairs_max: usize,
+    /// The nodes that were preferred to a master before they had led. Each may get one failback.
+    preferred: [bool; NODES],
+    /// The outage that one move explains.
     move_takes: Duration,
     /// The master of each term so far, and when the last one began.
     masters: Vec<(Term, usize)>,
@@ -131,8 +136,28 @@ pub(super) struct Neglect {
     down_since: [Option<TrueTime>; 2],
     /// For each service and node: the first of `masters` in which its defect has shown.
     shown_in: [[Option<usize>; NODES]; 2],
+    /// For each service: what the present master has seen of it.
+    runs: [RunHistory; 2],
     unexplained: Duration,
     seen_at: TrueTime,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct RunHistory {
+    is_running: bool,
+    crashes: u32,
+}
+
+impl RunHistory {
+    fn observe(&mut self, is_running: bool) {
+        self.crashes +=
+            u32::from(std::mem::replace(&mut self.is_running, is_running) && !is_running);
+    }
+
+    /// A service that runs after one crash has worked since. One that crashes again has not.
+    fn has_worked(self) -> bool {
+        self.is_running && self.crashes <= 1
+    }
 }
 
 impl Neglect {
@@ -154,9 +179,6 @@ impl Neglect {
         let all = || defects.iter().flatten();
         let has = |kind| all().any(|it| it.kind == kind);
         let has_failing_stop = has(DefectKind::Stop);
-        let is_elusive = has(DefectKind::HealthAsMaster);
-        // One failback to each node that is preferred to the master, and one move away from each defect.
-        let failbacks = master_of(hosts).map_or(0, |(_, master)| master);
         // A failing stop explains a move only with a fence, after which its node returns.
         let repairs = all().filter(|it| it.kind != DefectKind::Stop || plan.has_fence).count();
         // A move may meet a failed disk that is being stopped by force, and stop it once more.
@@ -164,15 +186,27 @@ impl Neglect {
         Self {
             end: bus.now.after(NEGLECT),
             has_failing_stop,
-            moves_max: if is_elusive { DOUBLING_MOVES_MAX } else { failbacks + repairs },
+            is_elusive: has(DefectKind::HealthAsMaster),
+            repairs_max: repairs,
+            preferred: std::array::from_fn(|node| master_of(hosts).is_some_and(|it| node < it.1)),
             move_takes: plan.stop_takes * stops + HANDOVER_MAX,
             masters: master_of(hosts).into_iter().collect(),
             changed_at: bus.now,
             down_since: [None; 2],
             shown_in: [[None; NODES]; 2],
+            runs: SERVICES.map(|service| RunHistory {
+                is_running: hosts.iter().any(|it| it.runs(service)),
+                crashes: 0,
+            }),
             unexplained: Duration::ZERO,
             seen_at: bus.now,
         }
+    }
+
+    /// How many moves the defects explain.
+    fn moves_max(&self) -> usize {
+        let failbacks = self.preferred.iter().filter(|it| **it).count();
+        if self.is_elusive { DOUBLING_MOVES_MAX } else { failbacks + self.repairs_max }
     }
 
     pub(super) fn is_over(&self, bus: &Bus) -> bool {
@@ -187,7 +221,7 @@ impl Neglect {
         // A follower that goes while it is being chosen would cause an outage of its own.
         let is_calm = bus.now.since(self.changed_at) > seconds(60)
             && self.end.since(bus.now.min(self.end)) > seconds(90)
-            && self.moves_max < DOUBLING_MOVES_MAX
+            && !self.is_elusive
             && hosts[master].runner_files.defect.is_none()
             && hosts.iter().all(|it| it.daemon.as_ref().is_some_and(|it| it.report().is_some()));
         if is_calm && hosts[follower].runner_files.defect.is_some() {
@@ -201,15 +235,20 @@ impl Neglect {
     pub(super) fn watch(&mut self, hosts: &[Host], bus: &Bus) {
         let before = std::mem::replace(&mut self.seen_at, bus.now);
         let is_unexplained = |since: &TrueTime| {
-            self.masters.len() > 1 + self.moves_max
+            self.masters.len() > 1 + self.moves_max()
                 || !self.has_failing_stop && bus.now.since(*since) > self.move_takes
         };
         if self.down_since.iter().flatten().any(is_unexplained) {
             self.unexplained += bus.now.since(before);
         }
         if let Some(new) = master_of(hosts).filter(|it| self.masters.last() != Some(it)) {
-            self.masters.push(new);
-            self.changed_at = bus.now;
+            self.note_master(new, bus);
+        }
+        if let Some((_, master)) = master_of(hosts) {
+            self.runs
+                .iter_mut()
+                .zip(SERVICES)
+                .for_each(|(it, name)| it.observe(hosts[master].runs(name)));
         }
         let states = self.down_since.iter_mut().zip(&mut self.shown_in);
         for (service, (since, shown_in)) in SERVICES.iter().zip(states) {
@@ -221,6 +260,19 @@ impl Neglect {
             let is_counted = is_down && !is_own_fault(&self.masters, shown_in);
             *since = is_counted.then(|| since.unwrap_or(bus.now));
         }
+    }
+
+    fn note_master(&mut self, new: (Term, usize), bus: &Bus) {
+        for (run, shown_in) in std::mem::take(&mut self.runs).iter().zip(&mut self.shown_in) {
+            if let Some((_, old)) = self.masters.last().filter(|_| run.has_worked()) {
+                shown_in[*old] = None;
+            }
+        }
+        for node in 0..new.1 {
+            self.preferred[node] |= self.masters.iter().all(|(_, led)| *led != node);
+        }
+        self.masters.push(new);
+        self.changed_at = bus.now;
     }
 
     /// Judges the whole time, and repairs the defects.

@@ -24,6 +24,8 @@ const RECOVERY_MAX: Duration = seconds(700);
 const STRAY_MAX: Duration = seconds(5);
 /// After this time two machines that can reach each other have exchanged their states.
 const HEARD_WITHIN: Duration = millis(1100);
+/// The time that a change of state needs to reach a connected peer.
+const NEWS_TAKES: Duration = millis(50);
 /// After this time a new daemon votes.
 const QUIET_PERIOD: Duration = seconds(8);
 
@@ -43,6 +45,8 @@ struct Witnessed {
     acting: Option<(Term, TrueTime)>,
     /// The last term that it has released.
     released: Option<Term>,
+    /// When its runner last reported a failed stop.
+    failed_stop: Option<TrueTime>,
 }
 
 impl Witnessed {
@@ -52,6 +56,10 @@ impl Witnessed {
             self.acting = Some((term, now));
         }
         self.released = self.released.max(host.daemon.as_ref().and_then(|it| it.released));
+        let report = host.daemon.as_ref().and_then(Daemon::report);
+        if report.is_some_and(|it| matches!(it.undo, RunnerUndo::Failed(_))) {
+            self.failed_stop = Some(now);
+        }
         if host.daemon.is_none() || host.is_isolated {
             self.unreachable = now;
         }
@@ -101,13 +109,17 @@ impl Oracles {
         if bus.now.since(scenario.last_fault) > RECOVERY_MAX {
             return Err("never stuck: the cluster has not recovered".into());
         }
+        let fenced = std::mem::take(&mut bus.fence_targets);
         let is_clean = |node: usize| {
             let report = hosts[node].daemon.as_ref().and_then(Daemon::report);
-            !hosts[node].has_recorded_steps() && report.is_none_or(|it| it.undo == RunnerUndo::Done)
+            // No winner can know of a retry that has succeeded while it was deciding.
+            let is_news =
+                self.witnessed[node].failed_stop.is_some_and(|at| bus.now.since(at) < NEWS_TAKES);
+            !hosts[node].has_recorded_steps()
+                && report.is_none_or(|it| it.undo == RunnerUndo::Done)
+                && !is_news
         };
-        if std::mem::take(&mut bus.fence_targets).into_iter().any(is_clean)
-            && !scenario.plan.loses_leases
-        {
+        if fenced.into_iter().any(is_clean) && !scenario.plan.loses_leases {
             return Err("a node that has cleaned up is fenced although no lease was lost".into());
         }
         self.no_outage_for_a_preference(hosts, scenario, bus)
