@@ -13,7 +13,6 @@ use crate::effects::{ChangeReason, Event, StopReason};
 use crate::fitness::Unfitness;
 use crate::lease::Promise;
 use crate::node_state::NodeState;
-use crate::promise::TermOrigin;
 use crate::status::{MasterSource, Predecessor, TermEnd};
 use crate::types::{Moment, NodeId, Term};
 
@@ -200,10 +199,9 @@ impl ClusterView {
             self.reason = Some(self.reason_for(current.as_ref(), voter));
         } else {
             let [old, new] = [old.cloned(), new.cloned()];
-            let origin = self.origin(voter);
             self.note_ended(voter, now);
             let reason = self.reason_for(current.as_ref(), voter);
-            self.note_end_of(voter, origin, new.as_ref(), &reason, now);
+            self.note_end_of(voter, new.as_ref(), &reason, now);
             self.changes = self.changes.saturating_add(1);
             let silent_for = self.silence(voter, now);
             (self.since, self.last_seen) = (now, now);
@@ -265,21 +263,10 @@ impl ClusterView {
         Some(Predecessor { id: id.clone(), end })
     }
 
-    /// How the present mastership began.
-    fn origin(&self, voter: &NodeState) -> TermOrigin {
-        let end = self.predecessor(voter).map(|it| it.end);
-        if matches!(end, Some(TermEnd::Failback | TermEnd::Stopped(StopReason::Failback))) {
-            TermOrigin::Failback
-        } else {
-            TermOrigin::Other
-        }
-    }
-
     /// Updates the failback delay: a preferred node waits longer after short terms (R41).
     fn note_end_of(
         &self,
         voter: &mut NodeState,
-        origin: TermOrigin,
         new: Option<&NodeId>,
         reason: &ChangeReason,
         now: Moment,
@@ -289,18 +276,17 @@ impl ClusterView {
             let unfitness = peer.and_then(|peer| peer.presence.unfitness());
             // A probe that fails under traffic passes again while the services stop.
             let is_sick = unfitness.is_some_and(|it| *it != Unfitness::Leaving)
-                || voter.repairs.has_ended(ended.term);
+                || voter.moves.repairs.has_ended(ended.term);
             let has_crashed = voter.has_restarted_since(&ended.id, self.since);
             let has_failed = *reason == ChangeReason::PromiseExpired
-                || *reason == ChangeReason::Released && (is_sick || has_crashed)
-                || ended.id == voter.me && is_sick;
+                || *reason == ChangeReason::Released && (is_sick || has_crashed);
             if has_failed {
                 voter.peers.begin_anew(&ended.id, now);
             }
-            if voter.is_long_term(&ended.id, now.waited_since(self.since), origin) {
+            if voter.is_long_term(&ended.id, now.waited_since(self.since)) {
                 voter.short_terms.remove(&ended.id);
             } else if has_failed {
-                voter.note_short_term(&ended.id, origin);
+                voter.note_short_term(&ended.id);
             }
         }
         if new.is_some()
@@ -308,7 +294,7 @@ impl ClusterView {
             && new != Some(&expected)
         {
             voter.peers.begin_anew(&expected, now);
-            voter.note_short_term(&expected, TermOrigin::Failback);
+            voter.note_short_term(&expected);
         }
     }
 

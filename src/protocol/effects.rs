@@ -446,6 +446,18 @@ impl StopReason {
         *self == Self::Unhealthy || self.is_giving_up()
     }
 
+    /// Whether an operator or the init ends a mastership in which nothing has failed.
+    pub(crate) fn is_routine(&self) -> bool {
+        matches!(
+            self,
+            Self::Leaving
+                | Self::RunnerLeaving
+                | Self::VotersLeaving
+                | Self::Standby
+                | Self::Suspended
+        )
+    }
+
     /// Whether the master ends only because another node is fitter (R176).
     pub(crate) fn is_unfitness(&self) -> bool {
         matches!(self, Self::Unhealthy | Self::RunnerLeaving)

@@ -77,7 +77,7 @@ fn returning(
         None => return None,
     };
     let left = left.max(voter.backoff_left(now));
-    let doublings = voter.doublings(&member.id).unwrap_or(0);
+    let doublings = voter.doublings(&member.id);
     Some(PendingFailback { to: member.id.clone(), left, delay, doublings })
 }
 
@@ -129,8 +129,8 @@ impl NodeState {
             unfitness: self.reported_unfitness(),
             failed_runs: self.failed_runs(),
             doubt: self.doubt(),
-            doublings: self.short_terms.get(&self.me).copied(),
-            repairs: self.repairs.report(),
+            repairs: self.moves.repairs.report(),
+            failbacks: self.moves.failbacks.report(),
         }
     }
 
@@ -153,7 +153,7 @@ impl NodeState {
         {
             self.last_move = Some(LastMove { term, at: now.before(age) });
         }
-        outlook.repairs.into_iter().for_each(|moves| self.repairs.adopt(moves, now));
+        self.moves.adopt(outlook, now);
         if outlook.online.as_ref() == Some(&self.me) {
             self.hold_off = None;
         }
@@ -198,6 +198,8 @@ impl NodeState {
         let peer = self.peers.heard(master, now, self.dead_after())?;
         let said = peer.presence.outlook.as_ref()?.failback.clone()?;
         let left = said.left.saturating_sub(now.held_since(peer.last_heard));
-        Some(PendingFailback { left, ..said })
+        // The old master knows of its own failed run before the new one does.
+        let has_failed = said.to == self.me && !self.failed_runs().is_empty();
+        (!has_failed).then_some(PendingFailback { left, ..said })
     }
 }

@@ -144,7 +144,7 @@ impl NodeState {
     /// Whether an outage lasts, and no other node has been tried for it (R177).
     fn needs_last_resort(&self, now: Moment) -> bool {
         self.down_since.is_some_and(|since| now.waited_since(since) >= LAST_RESORT_AFTER)
-            && self.repairs.count() == 0
+            && self.moves.repairs.count() == 0
     }
 
     /// The services that do not work here: all of them if the node is unfit as a whole.

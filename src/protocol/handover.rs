@@ -215,7 +215,11 @@ impl HandoverCheck<'_> {
     fn obstacle(&self) -> HandoverRefusal {
         let may_lead = |it: &Result<(), HandoverRefusal>| *it != Err(HandoverRefusal::NotElectable);
         let closest = self.last_resort().or_else(|| self.first(may_lead));
-        closest.and_then(|id| self.check(&id).err()).unwrap_or(HandoverRefusal::NotElectable)
+        match closest.map(|id| self.check(&id)) {
+            Some(Err(why)) => why,
+            Some(Ok(())) if self.voter.repair_wait(self.now).is_some() => HandoverRefusal::TooSoon,
+            Some(Ok(())) | None => HandoverRefusal::NotElectable,
+        }
     }
 
     /// Whether `target`, and enough of the nodes that could vote for it, replied to a heartbeat
@@ -237,7 +241,7 @@ impl HandoverCheck<'_> {
     /// after moves that did not help (R200).
     pub(crate) fn best_for(&self, reason: &StopReason) -> Option<NodeId> {
         let (voter, now) = (self.voter, self.now);
-        let must_wait = reason.is_repair() && voter.awaits_next_repair(now);
+        let must_wait = reason.is_repair() && voter.repair_wait(now).is_some();
         let is_gain = |id: &NodeId| {
             (!reason.is_unfitness() || voter.gains_by(id, now))
                 && (!must_wait || voter.is_untried(id))
@@ -325,6 +329,7 @@ fn may_pass(why: &HandoverRefusal) -> bool {
         | HandoverRefusal::EditPending
         | HandoverRefusal::Underway
         | HandoverRefusal::ByHandOnly
+        | HandoverRefusal::TooSoon
         | HandoverRefusal::NotUndone
         | HandoverRefusal::SuccessorLost
         | HandoverRefusal::FellBehind { .. }

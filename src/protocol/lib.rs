@@ -89,7 +89,7 @@ pub(crate) mod succession;
 pub(crate) mod promise;
 mod undo_tracking;
 pub(crate) mod failback;
-pub(crate) mod repair_moves;
+pub(crate) mod automatic_moves;
 pub(crate) mod adaptive;
 pub(crate) mod beats;
 pub(crate) mod crash_release;

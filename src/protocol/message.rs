@@ -466,6 +466,9 @@ pub enum HandoverRefusal {
     /// No operator requested the handover, and only operators move mastership now. Never sent to
     /// another node.
     ByHandOnly,
+    /// The wait after automatic moves that did not help is running (R200). Never sent to another
+    /// node.
+    TooSoon,
     /// Nothing acts on any node, because of maintenance. Never sent to another node.
     Suspended,
     /// Called off: the master could not undo its term, and the target has no `fence` hook (R85).
@@ -522,6 +525,10 @@ impl fmt::Display for HandoverRefusal {
             }
             Self::ByHandOnly => {
                 "mastership moves only on request (maintenance, or `auto_failover: false`)"
+            }
+            Self::TooSoon => {
+                "the last automatic moves did not help, so the next one has to wait; quorate \
+                 transfer moves mastership at once"
             }
             Self::Suspended => {
                 "maintenance stops everything, so no node acts as master: quorate maintenance off \

@@ -203,7 +203,7 @@ impl Node {
         self.voter.adapt_promise(now);
         self.take(now, input);
         self.voter.watch_outage(now);
-        self.voter.watch_repair(now);
+        self.voter.watch_moves(now);
         self.watch_data(now);
         self.answer_deferred_votes(now);
         self.pursue_plan(now);

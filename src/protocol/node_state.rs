@@ -10,6 +10,7 @@ use core::time::Duration;
 
 use crate::activity::Activity;
 use crate::adaptive::AdaptivePromise;
+use crate::automatic_moves::MoveHistory;
 use crate::departure::Departure;
 use crate::disk_state::DiskState;
 use crate::durable::{Document, Durable};
@@ -22,7 +23,6 @@ use crate::membership::{Member, Membership};
 use crate::message::{Envelope, Message, PeerState};
 use crate::mutant::Rule;
 use crate::register;
-use crate::repair_moves::RepairHistory;
 use crate::sampling::Sampler;
 use crate::timing::Timing;
 use crate::types::{Hash, Moment, NodeId, Nonce, Position, Rng, StorageId, Term, Words};
@@ -79,7 +79,7 @@ pub(crate) struct NodeState {
     pub(crate) has_failed_to_undo: bool,
     /// Since when this master has been without one of its services.
     pub(crate) down_since: Option<Moment>,
-    pub(crate) repairs: RepairHistory,
+    pub(crate) moves: MoveHistory,
     pub(crate) sampler: Sampler,
     pub(crate) last_master: LastMaster,
     /// After a step-down: no candidacy before this, unless no other node can lead.
@@ -143,7 +143,7 @@ impl NodeState {
             has_given_up: false,
             has_failed_to_undo: false,
             down_since: None,
-            repairs: RepairHistory::default(),
+            moves: MoveHistory::default(),
             sampler: Sampler::default(),
             last_master: LastMaster::default(),
             hold_off: None,

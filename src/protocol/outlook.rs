@@ -52,17 +52,17 @@ pub struct Outlook {
     /// What else speaks against a move to the sender.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub doubt: Option<Doubt>,
-    /// How often the failback delay of the sender was doubled, as far as it knows itself (R41).
+    /// The latest count of repairs that the sender knows (R200).
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub doublings: Option<u32>,
-    /// The latest count that the sender knows (R200).
+    pub repairs: Option<MoveCount>,
+    /// The latest count of failbacks that the sender knows (R41).
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub repairs: Option<RepairMoves>,
+    pub failbacks: Option<MoveCount>,
 }
 
-/// The automatic moves in a row away from a master that could not do its work.
+/// The automatic moves of one kind in a row that have not helped, or not yet.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
-pub struct RepairMoves {
+pub struct MoveCount {
     /// The term from which on the count holds.
     pub term: Term,
     pub count: u32,
@@ -132,7 +132,7 @@ pub struct PendingFailback {
     /// The whole delay.
     #[serde(rename = "delay_ns", with = "encoding::nanoseconds")]
     pub delay: Duration,
-    /// How often the delay was doubled because terms of that node ended early.
+    /// How often the delay was doubled because terms ended early.
     #[serde(default)]
     pub doublings: u32,
 }

@@ -149,7 +149,7 @@ impl Node {
             self.end_at_once(now, reason);
             return self.answer(request, ClientReply::SteppedDown);
         }
-        self.voter.repairs.note_fault();
+        self.voter.moves.note_fault();
         if reason != StepDownReason::Operator && !self.voter.moves_by_itself() {
             self.voter.stay_with(reason.into(), now);
             return self.answer(request, ClientReply::HandoverRefused(HandoverRefusal::ByHandOnly));

@@ -14,17 +14,8 @@ use crate::undo::ReleasedTerm;
 pub(crate) const DISRUPTION_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The failback delay doubles after each short term of a preferred node, up to this many times. Only
-/// terms that began with a failback double it further (R41).
+/// failbacks that do not help double it further (R41).
 const COOLDOWN_DOUBLINGS_MAX: u32 = 4;
-/// A failback has not helped if the preferred node fails within this time.
-const FAILBACK_HELPED_AFTER: Duration = Duration::from_secs(3600);
-
-/// How a mastership began.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum TermOrigin {
-    Failback,
-    Other,
-}
 
 impl NodeState {
     /// Whether `holder` has released `term` or a later one (R38).
@@ -95,40 +86,30 @@ impl NodeState {
     /// zero has no effect, so a node that has failed waits for at least the length of a promise.
     pub(crate) fn cooldown(&self, id: &NodeId, once: Duration) -> Duration {
         match self.doublings(id) {
-            Some(doublings) => {
+            0 => once,
+            doublings => {
                 once.max(self.dead_after()).saturating_mul(2_u32.saturating_pow(doublings))
             }
-            None => once,
         }
     }
 
-    /// How often the failback delay of `id` was doubled. This node may have restarted since.
-    pub(crate) fn doublings(&self, id: &NodeId) -> Option<u32> {
-        let outlook = self.peers.get(id).and_then(|peer| peer.presence.outlook.as_ref());
-        self.short_terms.get(id).copied().max(outlook.and_then(|it| it.doublings))
+    /// How often the failback delay of `id` was doubled.
+    pub(crate) fn doublings(&self, id: &NodeId) -> u32 {
+        self.short_terms.get(id).copied().unwrap_or(0).max(self.failed_failbacks())
     }
 
-    /// Whether a mastership of `id` has lasted long enough to restore its plain failback delay.
-    pub(crate) fn is_long_term(&self, id: &NodeId, lasted: Duration, origin: TermOrigin) -> bool {
+    /// Whether a mastership of `id` has lasted long enough to outweigh its short terms.
+    pub(crate) fn is_long_term(&self, id: &NodeId, lasted: Duration) -> bool {
         let Failback::After(once) = self.durable().committed.config.election.failback else {
             return true;
         };
-        let least =
-            if self.is_failback(origin) { FAILBACK_HELPED_AFTER } else { self.dead_after() };
-        lasted >= self.cooldown(id, once).max(least)
+        lasted >= self.cooldown(id, once).max(self.dead_after())
     }
 
     /// `id` has failed after a short mastership, or has failed to become master. Its failback delay
     /// grows (R41).
-    pub(crate) fn note_short_term(&mut self, id: &NodeId, origin: TermOrigin) {
-        let is_unlimited = self.is_failback(origin);
+    pub(crate) fn note_short_term(&mut self, id: &NodeId) {
         let doublings = self.short_terms.entry(id.clone()).or_insert(0);
-        if *doublings < COOLDOWN_DOUBLINGS_MAX || is_unlimited {
-            *doublings += 1;
-        }
-    }
-
-    fn is_failback(&self, origin: TermOrigin) -> bool {
-        origin == TermOrigin::Failback && self.keeps(Rule::FailedFailbackCounts)
+        *doublings = COOLDOWN_DOUBLINGS_MAX.min(*doublings + 1);
     }
 }

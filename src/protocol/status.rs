@@ -197,6 +197,8 @@ pub struct Status {
     pub has_given_up: bool,
     /// Whether a hook of this master could not undo its last term, which prevents a failback (R41).
     pub has_failed_to_undo: bool,
+    /// The whole wait that keeps mastership on this unfit master, after moves that did not help (R200).
+    pub repair_wait: Option<Duration>,
     /// The rest of the hold-off after a step-down, if there is one.
     pub hold_off_left: Option<Duration>,
     /// The automatic handover that the master is going to begin.

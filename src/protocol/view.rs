@@ -56,6 +56,9 @@ pub(crate) fn of(node: &Node, now: Moment) -> Status {
         fitness: voter.fitness.clone(),
         has_given_up: voter.has_given_up,
         has_failed_to_undo: voter.has_failed_to_undo,
+        repair_wait: voter
+            .repair_wait(now)
+            .filter(|_| voter.activity.is_acting() && !voter.fitness.is_fit()),
         hold_off_left: voter.hold_off_left(now),
         failback: node
             .cluster_view

@@ -409,12 +409,9 @@ impl World {
         // Short terms of the preferred node double its cool-down, up to sixteenfold. Each failback
         // that fails doubles it further (R41).
         let least = self.promise();
-        let doublings = self
-            .machines
-            .iter()
-            .flat_map(|it| &it.node)
-            .flat_map(|it| it.voter.short_terms.values());
-        let factor = 2_u32.saturating_pow(doublings.copied().fold(4, u32::max));
+        let doublings =
+            self.machines.iter().flat_map(|it| &it.node).map(|it| it.voter.failed_failbacks());
+        let factor = 2_u32.saturating_pow(doublings.fold(4, u32::max));
         if cooldown.is_some_and(|span| span.max(least) * factor + margin < self.plan.watch)
             && !self.is_best(leader)
             && self.policy() != Policy::Seniority

@@ -26,7 +26,7 @@ use crate::sim::missing::Missing;
 use crate::sim::replay::words_of;
 use crate::spec::protocol::holders;
 use crate::spec::protocol::test_cluster::{A, B, C, TestCluster};
-use crate::spec::protocol::{failed_runs, fitness, repair_moves, stop_order, undoing};
+use crate::spec::protocol::{automatic_moves, failed_runs, fitness, stop_order, undoing};
 use crate::timing::Timing;
 use crate::types::{Hash, Nonce, Position, Term};
 
@@ -210,9 +210,9 @@ pub(crate) const SCRIPTS: &[Script] = &[
         Rule::FailedFailbackCounts,
         Cast::Lan,
         "late_failure",
-        repair_moves::fail_late_after_each_failback,
+        automatic_moves::fail_late_after_each_failback,
     ),
-    script(Rule::RepairsBackOff, Cast::Lan, "sick_masters", repair_moves::sicken_every_master),
+    script(Rule::RepairsBackOff, Cast::Lan, "sick_masters", automatic_moves::sicken_every_master),
     script(Rule::UnfitEndIsPlanned, Cast::Lan, "slow_reboot", fitness::reboot_a_slow_master),
     script(
         Rule::ServicesStopInFull,

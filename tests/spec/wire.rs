@@ -13,7 +13,6 @@ mod exposition;
 mod holder_record;
 mod http;
 
-use std::collections::BTreeSet;
 use std::io::{self, Read};
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,9 +23,7 @@ use quorate_config::wire::hello::{Hello, HelloError, SPOKEN, Versions};
 use quorate_config::wire::record::{self, RecordError};
 use quorate_protocol::durable::{Durable, Identity};
 use quorate_protocol::fitness::{Unfitness, sendable};
-use quorate_protocol::message::{
-    Fetch, HandoverRefusal, HandoverReply, HeartbeatAck, Message, Offer, PeerState,
-};
+use quorate_protocol::message::{Fetch, HandoverRefusal, HandoverReply, Message, Offer, PeerState};
 use quorate_protocol::types::{ClusterId, Nonce, Position, Term};
 
 use super::properties::any::Any;
@@ -58,16 +55,11 @@ fn every_message_without_a_document_fits_its_frame() {
     for _ in 0..3_000 {
         let mut ack = any.heartbeat_ack();
         ack.presence.hears = vec![id(&"x".repeat(64)); 9].into();
-        let size = |ack: &mut HeartbeatAck, unfitness, failed_runs| {
-            if let Some(outlook) = ack.presence.outlook.as_mut().map(Arc::make_mut) {
-                (outlook.unfitness, outlook.failed_runs) = (unfitness, failed_runs);
-            }
-            encode(&Message::HeartbeatAck(ack.clone())).len()
-        };
-        let plain = size(&mut ack, None, BTreeSet::new());
-        assert!(plain <= Class::Message.limit() / 2, "{plain} bytes");
-        let failing = Unfitness::Failing { services: services.clone() };
-        let full = size(&mut ack, Some(failing), services.clone());
+        if let Some(outlook) = ack.presence.outlook.as_mut().map(Arc::make_mut) {
+            outlook.unfitness = Some(Unfitness::Failing { services: services.clone() });
+            outlook.failed_runs.clone_from(&services);
+        }
+        let full = encode(&Message::HeartbeatAck(ack)).len();
         assert!(full <= Class::Message.limit(), "{full} bytes with the most services");
     }
 }

@@ -155,9 +155,9 @@ impl Control {
         self.driver.hook_results().read().failures.into_iter().filter_map(finding).collect()
     }
 
-    /// What prevents a failback until it has been tried again. A reload does not end these (R41).
+    /// What delays or prevents automatic moves. A reload does not end these (R41, R200).
     fn findings_of_past_terms(&self, of_hooks: &[Finding]) -> Vec<Finding> {
-        let Status { node, has_given_up, has_failed_to_undo, current_role, .. } =
+        let Status { node, has_given_up, has_failed_to_undo, repair_wait, current_role, .. } =
             self.driver.status();
         let cause = of_hooks.iter().find(|it| it.is_trouble());
         let gave_up = (has_given_up && current_role == CurrentRole::Follower).then(|| {
@@ -171,7 +171,15 @@ impl Control {
             let advice = "repair its hook backup, then try it with quorate transfer";
             Finding::risk(Code::CleanupFailed, message, advice).about("called-off")
         });
-        gave_up.into_iter().chain(not_undone).map(|it| it.because(cause)).collect()
+        let waits = repair_wait.map(|wait| {
+            let wait = humantime::format_duration(Duration::from_secs(wait.as_secs().max(1)));
+            let message = format!(
+                "the last move of mastership did not help, so {node} stays master for up to {wait}"
+            );
+            let advice = "repair what fails on every master; quorate transfer moves it at once";
+            Finding::new(Weight::Notice, Code::HandoverTooSoon, message, advice)
+        });
+        gave_up.into_iter().chain(not_undone).map(|it| it.because(cause)).chain(waits).collect()
     }
 
     fn objection_findings(&self, of_hooks: &[Finding]) -> Vec<Finding> {

@@ -90,6 +90,14 @@ fn an_early_failback_erases_no_failure() {
     assert_eq!(World::new(18_092, false).run(), Ok(()));
 }
 
+/// R41: seeds in which each failback ends in a fence of the old master, which then restarts.
+#[test]
+fn a_restart_of_a_node_does_not_shorten_the_failback_delay() {
+    for seed in [15_823, 16_993, 32_162, 86_984] {
+        assert_eq!(World::new(seed, false).run(), Ok(()), "seed {seed}");
+    }
+}
+
 #[test]
 fn every_rule_of_the_runner_is_needed() {
     for &rule in RunnerRule::ALL {

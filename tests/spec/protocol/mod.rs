@@ -26,7 +26,7 @@ mod one_way_links;
 mod policies;
 mod preference;
 mod recovery;
-pub(crate) mod repair_moves;
+pub(crate) mod automatic_moves;
 pub(crate) mod stop_order;
 mod suspended_machines;
 mod suspension;

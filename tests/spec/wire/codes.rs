@@ -171,6 +171,7 @@ fn handovers() -> Vec<HandoverRefusal> {
         HandoverRefusal::EditPending => HandoverRefusal::EditPending,
         HandoverRefusal::Underway => HandoverRefusal::Underway,
         HandoverRefusal::ByHandOnly => HandoverRefusal::ByHandOnly,
+        HandoverRefusal::TooSoon => HandoverRefusal::TooSoon,
         HandoverRefusal::NotUndone => HandoverRefusal::NotUndone,
         HandoverRefusal::SuccessorLost => HandoverRefusal::SuccessorLost,
         HandoverRefusal::FellBehind { .. } => {

@@ -232,6 +232,7 @@ pub fn of_handover(refusal: &HandoverRefusal) -> Code {
         HandoverRefusal::TooFewVoters => Code::HandoverTooFewVoters,
         HandoverRefusal::EditPending => Code::HandoverEditPending,
         HandoverRefusal::Underway => Code::HandoverUnderway,
+        HandoverRefusal::TooSoon => Code::HandoverTooSoon,
         HandoverRefusal::ByHandOnly => Code::HandoverByHandOnly,
         HandoverRefusal::NotUndone => Code::HandoverNotUndone,
         HandoverRefusal::SuccessorLost => Code::HandoverSuccessorLost,

@@ -620,6 +620,9 @@ codes! {
         HandoverByHandOnly = "handover-by-hand-only":
             "Mastership moves only on request now: maintenance, or `auto_failover: false`.",
             "Fix what fails on the master, or run quorate transfer NODE.";
+        HandoverTooSoon = "handover-too-soon":
+            "The last automatic moves of mastership did not help, so the next one has to wait.",
+            "Fix what fails on every master, or run quorate transfer NODE.";
         HandoverSuspended = "handover-suspended":
             "No node acts as master, because maintenance stops everything.",
             "End it with quorate maintenance off.";

@@ -4,8 +4,9 @@ use core::time::Duration;
 
 use super::fitness::{crashed, failing, transfer};
 use super::test_cluster::{A, B, C, TestCluster};
-use crate::effects::{ClientRequest, StepDownReason};
+use crate::effects::{ClientReply, ClientRequest, StepDownReason};
 use crate::membership::Failback;
+use crate::message::HandoverRefusal;
 use crate::timing::Timing;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -130,4 +131,68 @@ pub(crate) fn fail_late_after_each_failback(mut cluster: TestCluster) {
 #[test]
 fn the_failback_delay_grows_without_a_limit_while_the_preferred_node_fails_after_each() {
     fail_late_after_each_failback(TestCluster::led_by_a(3));
+}
+
+/// The preferred node fails a while after each of three failbacks, and then `b` leads.
+fn after_failed_failbacks() -> TestCluster {
+    let mut cluster = TestCluster::of(3, Failback::After(SECOND * 2));
+    for _ in 0..4 {
+        cluster.set_health(A, true);
+        cluster.await_master(A);
+        cluster.run_for(MINUTE);
+        cluster.set_health(A, false);
+        cluster.await_master(B);
+    }
+    cluster.set_health(A, true);
+    cluster
+}
+
+/// How often the delay of the coming failback was doubled.
+fn doublings(cluster: &mut TestCluster) -> u32 {
+    cluster.await_that("a failback is pending", |it| it.status(C).failback.is_some());
+    cluster.status(C).failback.unwrap().doublings
+}
+
+/// R41
+#[test]
+fn the_count_of_failbacks_outlasts_a_restart_of_each_node() {
+    let mut cluster = after_failed_failbacks();
+    cluster.set_health(A, false);
+    for node in [A, C, B] {
+        cluster.crash(node);
+        cluster.restart(node);
+        cluster.set_health(A, false);
+        cluster.run_for(Timing::LAN.dead_after() * 3);
+    }
+    cluster.set_health(A, true);
+    cluster.await_that("the failback to a is pending", |it| {
+        it.status(C).failback.is_some_and(|next| next.to.as_str() == "a")
+    });
+    assert!(doublings(&mut cluster) >= 3);
+}
+
+/// R41
+#[test]
+fn the_failback_delay_is_short_again_once_the_preferred_node_has_led_for_an_hour() {
+    let mut cluster = after_failed_failbacks();
+    assert_eq!(doublings(&mut cluster), 3);
+    cluster.await_master(A);
+    cluster.run_for(MINUTE * 61);
+    cluster.set_health(A, false);
+    cluster.await_master(B);
+    cluster.set_health(A, true);
+    assert_eq!(doublings(&mut cluster), 0);
+}
+
+/// R200
+#[test]
+fn a_master_that_waits_says_for_how_long_and_why_it_does_not_give_up() {
+    let (mut cluster, master) = after_many_moves();
+    assert_eq!(cluster.status(master).repair_wait, None, "a fit master waits for nothing");
+    let give_up = ClientRequest::StepDown { hold_off: SECOND, reason: StepDownReason::HookFailed };
+    cluster.run_for(SECOND);
+    let reply = cluster.ask(master, give_up);
+    assert_eq!(reply, ClientReply::HandoverRefused(HandoverRefusal::TooSoon));
+    cluster.report_fitness(master, failing(&["web"]));
+    assert!(cluster.status(master).repair_wait > Some(MINUTE));
 }
