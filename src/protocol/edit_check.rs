@@ -62,10 +62,7 @@ pub(crate) fn judge(
         return Err(Rejection::EditPending);
     }
     let [before, after] = [&old.config, &edited.config];
-    let same = |config: &ClusterConfig| (config.name.clone(), config.cluster, config.generation);
-    if same(before) != same(after) || after.term < before.term {
-        return Err(Rejection::OtherCluster);
-    }
+    before.check_identity(after)?;
     // The node of an earlier release does not know that this master could send no alerts (R195).
     if after.is_monitoring && !before.is_monitoring && !after.is_understood {
         return Err(Rejection::Members(ChangeRefusal::MasterMustLead));
@@ -94,6 +91,17 @@ pub(crate) fn judge(
     let position = Position { term, version };
     let config = Arc::clone(&edited.config);
     Ok(Document { position, revision, config, ..edited.clone() })
+}
+
+impl ClusterConfig {
+    /// The part of the decision that depends on nothing but the two texts, so a client can know it.
+    pub fn check_identity(&self, edited: &Self) -> Result<(), Rejection> {
+        let same = |config: &Self| (config.name.clone(), config.cluster, config.generation);
+        if same(self) != same(edited) || edited.term < self.term {
+            return Err(Rejection::OtherCluster);
+        }
+        Ok(())
+    }
 }
 
 /// Checks that `changed` is the present document of a settled master with another attachment (R78).

@@ -176,6 +176,7 @@ fn apply_text(
             }
             let before = base.as_ref().map_or(now.body.as_str(), |base| base.body.as_str());
             if options.dry_run {
+                run_plan::refuse_impossible(before, &text)?;
                 if let Some(list) = run_plan::shown(before, &text) {
                     console.note(&list);
                 }

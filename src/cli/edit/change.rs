@@ -237,6 +237,7 @@ pub fn edit(
         let next = Next::weighed(socket, &before, &text, flags, console)?;
         effects.iter().for_each(|effect| console.note(&format!("note: {effect}")));
         if flags.dry_run {
+            run_plan::refuse_impossible(&before.body, &text)?;
             return next.show(console);
         }
         let hint = locate(socket, change, console)?;

@@ -75,6 +75,13 @@ pub(crate) fn carry_out(
     Ok(last.expect("a plan has at least one step"))
 }
 
+/// For a dry run: fails as the edit would, if no master would accept `after` in place of `before`.
+pub(crate) fn refuse_impossible(before: &str, after: &str) -> Result<(), Failure> {
+    let config = |text| cluster::parse_agreed(text, "cluster.yaml").map_err(invalid);
+    let refusal = |why| Failure::new(Exit::No, format!("nothing was changed: {why}"));
+    config(before)?.check_identity(&config(after)?).map_err(refusal)
+}
+
 /// The list of these steps, if there are several.
 pub(crate) fn listed(titles: &[String]) -> Option<String> {
     if titles.len() < 2 {

@@ -13,6 +13,9 @@ fn set_changes_top_level_keys_and_refuses_what_it_cannot_do() {
     node.ask(&["set", "nodes="]).refused(2, &["quorate node --help"]);
     node.ask(&["set", "timing=lan", "timing=wan"]).refused(2, &["given twice"]);
     node.ask(&["set"]).refused(2, &["KEY=VALUE is missing"]);
+    for flags in [&["--dry-run"][..], &[]] {
+        node.ask(&[&["set", "cluster=shed"], flags].concat()).refused(1, &["cannot be edited"]);
+    }
     assert!(node.ask(&["set", "election.failback=7m", "--dry-run"]).printed().contains("7m"));
     assert_eq!(node.ask(&["show"]).printed(), before);
     node.ask(&["set", "election.failback=7m", "election.policy=priority"]).printed();

@@ -99,6 +99,7 @@ fn a_wrong_file_is_refused_with_its_place_and_an_impossible_edit_with_its_reason
     let path = file.to_str().unwrap().to_owned();
     let words = ["nothing was changed", "cluster, id and generation cannot be edited"];
     cluster.node("bravo").ask(&["apply", &path]).refused(1, &words);
+    cluster.node("bravo").ask(&["apply", &path, "--dry-run"]).refused(1, &words);
     assert_eq!(shown(&mut cluster, "alpha").0, before);
 }
 
