@@ -1,10 +1,11 @@
-//! Whether the services have come up on the new master, after a handover.
+//! Whether the services and the `master` hook have come up on the new master, after a handover.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
 
 use quorate_config::settings::names;
 use quorate_config::settings::paths::ResolvedPath;
+use quorate_config::wire::codes::Code;
 use quorate_config::wire::control::{HandoverReport, StatusReport};
 use quorate_config::wire::services::{ServiceReport, ServiceState};
 use quorate_system::clock::{Stopwatch, pause};
@@ -15,6 +16,9 @@ use crate::client::{self, ANSWER_LIMIT};
 /// A program that exits right after its start counts as running until then. So a service has come
 /// up only if it stays up for this long.
 const STEADY_FOR: Duration = Duration::from_secs(1);
+/// How long a service that has come up is watched for a crash. Also how long a hook that has failed
+/// may take to succeed at a retry.
+pub(crate) const WATCH_FOR: Duration = Duration::from_secs(5);
 const POLL_EVERY: Duration = Duration::from_millis(100);
 /// How long a wait may last before it is explained.
 const EXPLAIN_AFTER: Duration = Duration::from_secs(3);
@@ -24,6 +28,7 @@ pub(crate) struct Takeover {
     master: String,
     /// Each service that is not stopped.
     services: BTreeMap<String, AwaitedService>,
+    hook: MasterHook,
     /// Why the wait has ended before each had come up or failed.
     end: Option<EarlyEnd>,
 }
@@ -34,6 +39,20 @@ struct AwaitedService {
     /// Since when it has been reported in that state.
     seen: Stopwatch,
     is_decided: bool,
+    /// Whether it has run on the new master, and has been started again since.
+    was_restarted: bool,
+}
+
+enum MasterHook {
+    /// This node does not know the new master yet.
+    Unknown,
+    Pending,
+    /// It cannot run while the `fence` hook fails, which may last until an operator steps in.
+    Unfenced,
+    /// Why its last run has failed, and since when that is reported.
+    Failing(String, Stopwatch),
+    /// It has succeeded, or there is none.
+    Done,
 }
 
 enum EarlyEnd {
@@ -50,20 +69,33 @@ impl Takeover {
         mut note: impl FnMut(&str),
     ) -> Self {
         let master = handover.master.clone().unwrap_or_default();
-        let mut takeover = Self { master, services: BTreeMap::new(), end: None };
+        let (services, hook) = (BTreeMap::new(), MasterHook::Unknown);
+        let mut takeover = Self { master, services, hook, end: None };
         let (began, mut is_explained) = (Stopwatch::start(), false);
         loop {
             match client::status(socket, ANSWER_LIMIT) {
                 Ok(status) => takeover.observe(&status, handover.term.unwrap_or(0)),
                 Err(error) => takeover.end = Some(EarlyEnd::NoStatus(error.to_string())),
             }
-            let open = takeover.named(|it| !it.is_decided);
-            if open.is_empty() || takeover.end.is_some() || began.left_of(limit).is_zero() {
+            let awaits_hook = match &takeover.hook {
+                MasterHook::Unknown => !began.left_of(WATCH_FOR).is_zero(),
+                MasterHook::Pending => true,
+                MasterHook::Failing(_, since) => !since.left_of(WATCH_FOR).is_zero(),
+                MasterHook::Unfenced | MasterHook::Done => false,
+            };
+            let is_open =
+                awaits_hook || takeover.services.values().any(|it| it.is_watched(&takeover.master));
+            if !is_open || takeover.end.is_some() || began.left_of(limit).is_zero() {
                 return takeover;
             }
-            if began.left_of(EXPLAIN_AFTER).is_zero() && !std::mem::replace(&mut is_explained, true)
+            let open = Some(takeover.awaited()).filter(|it| !it.is_empty());
+            let open = open
+                .or_else(|| Some(format!("{} to outlive the last failure", takeover.on_trial()?)));
+            if let Some(open) = open
+                && began.left_of(EXPLAIN_AFTER).is_zero()
+                && !std::mem::replace(&mut is_explained, true)
             {
-                note(&format!("waiting for {open} to start on {}", takeover.master));
+                note(&format!("waiting for {open} on {}", takeover.master));
             }
             pause(POLL_EVERY);
         }
@@ -78,14 +110,74 @@ impl Takeover {
         let known = status.master.as_ref().filter(|it| it.term >= term);
         self.end =
             known.filter(|it| it.id != self.master).map(|it| EarlyEnd::MovedOn(it.id.clone()));
+        self.observe_hook(status, known.is_some_and(|it| it.id == self.master));
         for report in wanted {
-            let new =
-                || AwaitedService { report: None, seen: Stopwatch::start(), is_decided: false };
+            let new = || AwaitedService {
+                report: None,
+                seen: Stopwatch::start(),
+                is_decided: false,
+                was_restarted: false,
+            };
             let awaited = self.services.entry(report.name.clone()).or_insert_with(new);
             // A service that runs is watched for as long as others are starting.
-            if known.is_some() && !awaited.has_failed() {
+            // Mastership may move on for another reason, such as a failback.
+            let is_leaving = self.end.is_some() || report.state == ServiceState::Stopping;
+            let has_worked = is_leaving && awaited.is_decided && !is_on_trial(report, &self.master);
+            if known.is_some() && !awaited.has_failed() && !has_worked {
                 awaited.observe(report, &self.master);
             }
+        }
+    }
+
+    fn observe_hook(&mut self, status: &StatusReport, is_master: bool) {
+        let own = || status.findings.iter().filter(|it| it.is_on(&self.master));
+        let is_pending = own().any(|it| it.is(Code::NotSetUp));
+        let [failure, of_fence] = ["master", "fence"].map(|hook| {
+            let id = format!("{}/{hook} on {}", Code::HookBroken.name(), self.master);
+            own().find(|it| it.id == id).map(|it| it.message.clone())
+        });
+        self.hook = match (std::mem::replace(&mut self.hook, MasterHook::Done), failure) {
+            _ if is_master && !is_pending => MasterHook::Done,
+            _ if is_master && of_fence.is_some() && !status.unfenced.is_empty() => {
+                MasterHook::Unfenced
+            }
+            (MasterHook::Failing(_, since), Some(why)) => MasterHook::Failing(why, since),
+            (_, Some(why)) => MasterHook::Failing(why, Stopwatch::start()),
+            (_, None) if is_master => MasterHook::Pending,
+            (last, None) => last,
+        };
+    }
+
+    /// What has neither come up nor failed, in words.
+    fn awaited(&self) -> String {
+        let hook = !matches!(self.hook, MasterHook::Unknown | MasterHook::Done)
+            && self.hook_failure().is_none();
+        let services = Some(self.named(|it| !it.is_decided)).filter(|it| !it.is_empty());
+        let all = services.into_iter().chain(hook.then(|| "the `master` hook".to_owned()));
+        all.collect::<Vec<_>>().join(" and ")
+    }
+
+    /// Names the services that run, but not for as long as their last failure requires.
+    fn on_trial(&self) -> Option<String> {
+        Some(self.named(|it| it.is_on_trial(&self.master))).filter(|it| !it.is_empty())
+    }
+
+    fn hook_failure(&self) -> Option<String> {
+        match (&self.hook, &self.end) {
+            (MasterHook::Failing(why, _), Some(EarlyEnd::MovedOn(next))) => {
+                Some(format!("{why}; mastership has moved on to {next}"))
+            }
+            (MasterHook::Failing(why, since), _) => {
+                since.left_of(WATCH_FOR).is_zero().then(|| why.clone())
+            }
+            (MasterHook::Pending, Some(EarlyEnd::MovedOn(next))) => Some(format!(
+                "mastership has moved on to {next} before the `master` hook had succeeded on {}",
+                self.master
+            )),
+            (
+                MasterHook::Unknown | MasterHook::Pending | MasterHook::Unfenced | MasterHook::Done,
+                _,
+            ) => None,
         }
     }
 
@@ -97,26 +189,30 @@ impl Takeover {
     /// Names the services that have come up.
     pub(crate) fn success(&self) -> Option<String> {
         let running = self.named(|it| it.is_decided && !it.has_failed());
-        (!running.is_empty()).then(|| format!("running on {}: {running}", self.master))
+        (!running.is_empty() && self.hook_failure().is_none())
+            .then(|| format!("running on {}: {running}", self.master))
     }
 
     /// Names those of which that is not known. Being slow is no failure.
     pub(crate) fn doubt(&self) -> Option<String> {
-        let (open, master) = (self.named(|it| !it.is_decided), &self.master);
+        let (open, master) = (self.awaited(), &self.master);
         match &self.end {
             Some(EarlyEnd::MovedOn(_)) => None,
             Some(EarlyEnd::NoStatus(why)) => Some(format!("the services are unknown: {why}")),
-            None => (!open.is_empty())
-                .then(|| format!("not running on {master} yet: {open}; see quorate service list")),
+            None if open.is_empty() => self.on_trial().map(|names| {
+                format!("the last failure on {master} still counts for {names}; see quorate status")
+            }),
+            None => Some(format!("not running on {master} yet: {open}; see quorate status")),
         }
     }
 
-    /// Fails if a service has not come up, with each cause.
+    /// Fails if a service or the hook has not come up, with each cause.
     pub(crate) fn outcome(&self) -> Result<(), Failure> {
         let master = &self.master;
         let failure = |(name, it): (&String, &AwaitedService)| {
             let report = it.report.as_ref()?;
             let why = match &self.end {
+                _ if it.was_restarted => format!("it has not stayed up on {master}"),
                 _ if it.is_decided => report.outage()?,
                 Some(EarlyEnd::MovedOn(next)) => {
                     let own = report.nodes.iter().find(|it| it.node == *master);
@@ -128,11 +224,13 @@ impl Takeover {
             };
             Some(format!("service {name}: {why}"))
         };
-        let failures: Vec<_> = self.services.iter().filter_map(failure).collect();
+        let mut failures: Vec<_> = self.services.iter().filter_map(failure).collect();
+        let command = if failures.is_empty() { "status" } else { "service list" };
+        failures.extend(self.hook_failure());
         if failures.is_empty() {
             return Ok(());
         }
-        Err(Failure::new(Exit::No, format!("{}; see quorate service list", failures.join("\n"))))
+        Err(Failure::new(Exit::No, format!("{}; see quorate {command}", failures.join("\n"))))
     }
 
     /// The first few of those services, in words.
@@ -148,11 +246,16 @@ impl AwaitedService {
         if self.report.as_ref().is_none_or(|old| (old.state, &old.since) != (new.state, &new.since))
         {
             self.seen = Stopwatch::start();
+            // A crash and the restart after it may fall between two reports.
+            let old = self.report.as_ref().filter(|it| it.state == ServiceState::Running);
+            self.was_restarted = old.is_some_and(|it| it.node == new.node)
+                && matches!(new.state, ServiceState::Starting | ServiceState::Running);
         }
         let (is_steady, is_there) =
             (self.seen.left_of(STEADY_FOR).is_zero(), new.node.as_deref() == Some(master));
         let is_lacking = new.nodes.iter().any(|it| it.node == master && it.digest.is_none());
         self.is_decided = match new.state {
+            _ if self.was_restarted => true,
             ServiceState::Failed => is_there,
             ServiceState::Running => is_there && is_steady,
             ServiceState::Idle => is_lacking && is_steady,
@@ -165,6 +268,23 @@ impl AwaitedService {
     }
 
     fn has_failed(&self) -> bool {
-        self.is_decided && self.report.as_ref().is_some_and(|it| it.outage().is_some())
+        self.was_restarted
+            || self.is_decided && self.report.as_ref().is_some_and(|it| it.outage().is_some())
     }
+
+    /// Whether it may yet come up or crash. It also has to outlive its last failure there (R252).
+    fn is_watched(&self, master: &str) -> bool {
+        let is_early = !self.seen.left_of(WATCH_FOR).is_zero();
+        !self.has_failed() && (!self.is_decided || is_early || self.is_on_trial(master))
+    }
+
+    fn is_on_trial(&self, master: &str) -> bool {
+        let is_up = self.is_decided && !self.has_failed();
+        is_up && self.report.as_ref().is_some_and(|it| is_on_trial(it, master))
+    }
+}
+
+/// Whether the service has worked on `node`, has failed, and has not outlived that failure yet.
+fn is_on_trial(service: &ServiceReport, node: &str) -> bool {
+    service.on(node).is_some_and(|it| it.trial_ms.is_some())
 }

@@ -209,8 +209,7 @@ fn start(
         earlier: &[],
     };
     let extensions = start_extensions(extensions, context);
-    let stored = &durable.committed;
-    let services = Services::start(&driver, &fitness, &peers, &extensions, settings, paths, stored)
+    let services = Services::start(&driver, &fitness, &peers, &extensions, settings, paths)
         .map_err(Failure::from)?;
     let control = Control::new(
         Arc::clone(&driver),

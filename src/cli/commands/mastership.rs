@@ -25,8 +25,9 @@ const SERVICES_WITHIN: Duration = Duration::from_secs(120);
 pub(super) const TRANSFER: CommandSpec = CommandSpec {
     operand: Operand::Optional("NODE"),
     flags: &[switch("force", "even if NODE has older data, or `backup` fails"), WAIT, JSON],
-    about: "Waits until each service runs on the new master, or has failed. A service that\n\
-            is still starting after --wait does not change the exit code.\n\n\
+    about: "Waits until the `master` hook has succeeded on the new master, and each service\n\
+            has run there for 5 s, or until they have failed. What is still starting after\n\
+            --wait does not change the exit code.\n\n\
             Without NODE, the best other node is chosen. Nothing is stopped unless that\n\
             node can take over at once. You need --force in two cases:\n\n\
             - `position` reports older data on NODE. The data that NODE lacks is lost.\n\
@@ -35,7 +36,7 @@ pub(super) const TRANSFER: CommandSpec = CommandSpec {
             While the winner of an election waits for a former master to clean up or to\n\
             be fenced, a transfer is refused: see `quorate fence-confirm`.",
     exits: &[
-        (1, "refused, another node took over, or a service has failed"),
+        (1, "refused, another node took over, or a service or hook has failed"),
         UNREACHABLE,
         (75, "the daemon is too busy, or unknown outcome: check status"),
         DENIED,
@@ -91,7 +92,7 @@ pub(super) const STEP_DOWN: CommandSpec = CommandSpec {
     flags: &[option("for", "TIME", "how long not to run for election (default 60s)"), WAIT, JSON],
     about: "Like `quorate transfer`, it waits for the services on the new master.",
     exits: &[
-        (1, "refused, another node took over, or a service has failed"),
+        (1, "refused, another node took over, or a service or hook has failed"),
         UNREACHABLE,
         (75, "the daemon is too busy, or unknown outcome: check status"),
         DENIED,

@@ -122,6 +122,7 @@ impl Pull<'_> {
             self.note_other_services(&selected, &names, console);
         }
         self.note_mistakes(master, console);
+        self.warn_of_conflicts(&selected, console);
         // Removals come first: a new service may have the address or the unit of a removed one.
         let (removed, wanted): (Vec<_>, Vec<_>) = selected.into_iter().partition(is_removed);
         let removal = self.remove(&removed, console);
@@ -190,6 +191,18 @@ impl Pull<'_> {
                 "note: a change on {master} is not in effect, and is not pulled: {}",
                 printable(mistake)
             ));
+        }
+    }
+
+    fn warn_of_conflicts(&self, selected: &BTreeSet<String>, console: &mut Console<'_>) {
+        for name in selected {
+            let own = services::find(&self.status, name).and_then(|it| it.on(&self.status.node));
+            if own.is_some_and(|it| it.conflicts) {
+                console.note(&format!(
+                    "warning: the file of {name} on this node conflicts with a change on another \
+                     node, and a pull discards it. quorate service set {name} --force keeps it"
+                ));
+            }
         }
     }
 

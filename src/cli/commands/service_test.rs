@@ -10,10 +10,11 @@ use quorate_config::settings::service::{self, Service};
 use quorate_config::wire::codes::Code;
 use quorate_config::wire::control::{Request, StatusReport};
 use quorate_config::wire::findings::Finding;
+use quorate_config::wire::json::milliseconds;
 use quorate_config::wire::services::{
     ServiceNodeReport, ServiceProblem, ServiceRequest, ServiceState,
 };
-use quorate_node::runner::trial::{Trial, TrialResult};
+use quorate_node::runner::trial::{StepResults, Trial, TrialResult};
 use quorate_system::clock::{Stopwatch, pause};
 use quorate_system::failure::{Exit, Failure};
 
@@ -24,6 +25,7 @@ use crate::command::CommandGroup::Services;
 use crate::command::{CommandSpec, Operand, Parsed, action, spec, switch};
 use crate::handover::LOOK_EVERY;
 use crate::input;
+use crate::takeover::WATCH_FOR;
 use crate::terminal::console::{Console, Outcome};
 
 /// How long the daemon may take to clear a failure, and then to show that in its status.
@@ -40,8 +42,9 @@ pub(super) const TEST: CommandSpec = CommandSpec {
             and `position` once. For a SERVICE it also runs `check` on the master, and\n\
             shows why the service is down, or why it failed when this node last ran it.\n\n\
             With --steps it runs the steps as the service runner does, without the\n\
-            addresses; stop the service first with `service stop`. If they work, an\n\
-            earlier failure of the SERVICE on this node stops counting.",
+            addresses; stop the service first with `service stop`. They have to work for\n\
+            5 s, and twice as long as before the last failure of the SERVICE on this\n\
+            node. That failure then stops counting.",
     exits: &[
         (1, "this node could not run the service, or the service is down"),
         (65, "the file is invalid; see the message"),
@@ -91,8 +94,10 @@ fn test(args: &mut Args) -> Parsed {
         }
         match try_steps(paths, &trial, &service, console)? {
             StepsTried::Failed => Ok(Exit::No),
-            StepsTried::Proven if is_installed => clear_failure(&paths.socket, &service, console),
-            StepsTried::Proven | StepsTried::Inconclusive => Ok(Exit::Done),
+            StepsTried::Proven(span) if is_installed => {
+                clear_failure(&paths.socket, &service, span, console)
+            }
+            StepsTried::Proven(_) | StepsTried::Inconclusive => Ok(Exit::Done),
         }
     })
 }
@@ -173,7 +178,8 @@ enum StepsTried {
     Failed,
     /// They have worked, but another node may have answered a check.
     Inconclusive,
-    Proven,
+    /// They have worked for that long.
+    Proven(Duration),
 }
 
 fn try_steps(
@@ -189,7 +195,17 @@ fn try_steps(
     let reported: Vec<IpAddr> = reported.filter_map(|it| it.parse().ok()).collect();
     let directory = service::directory(&paths.config.path);
     let doubts = trial.foreign_checks(service, &directory, &reported).map_err(failed)?;
-    let mut results = trial.run_steps(service).map_err(failed)?;
+    let own = status.as_ref().and_then(|it| own_entry(it, &service.name));
+    let own = own.filter(|it| it.digest.as_ref() == Some(&service.digest));
+    let span =
+        own.and_then(|it| it.trial_ms).map_or(WATCH_FOR, Duration::from_millis).max(WATCH_FOR);
+    if span > WATCH_FOR {
+        let seconds = milliseconds(span).div_ceil(1000);
+        console.note(&format!("running the steps for {seconds} s, to outlive their last failure"));
+    }
+    let StepResults { start, stop } = trial.run_steps(service, span).map_err(failed)?;
+    let left = matches!(stop, TrialResult::Error(_)).then(|| repeat_stop(&paths.socket, service));
+    let mut results: Vec<_> = [start, stop].into_iter().chain(left).collect();
     let node = status.as_ref().map_or("NODE", |it| &it.node);
     results.extend(doubts.iter().map(|why| {
         TrialResult::Warning(format!(
@@ -200,12 +216,32 @@ fn try_steps(
     Ok(match (print_results(results.iter(), console)?, doubts.is_empty()) {
         (false, _) => StepsTried::Failed,
         (true, false) => StepsTried::Inconclusive,
-        (true, true) => StepsTried::Proven,
+        (true, true) => StepsTried::Proven(span),
     })
 }
 
-/// Tells the daemon that the steps of `service` have worked on this node.
-fn clear_failure(socket: &ResolvedPath, service: &Service, console: &mut Console<'_>) -> Outcome {
+/// Leaves the steps that could not be stopped to the service runner (R253).
+fn repeat_stop(socket: &ResolvedPath, service: &Service) -> TrialResult {
+    let (name, digest) = (service.name.clone(), service.digest.clone());
+    let request = Request::Service { request: ServiceRequest::StopFailed { name, digest } };
+    TrialResult::Warning(match client::ask::<()>(socket, &request, ANSWER_LIMIT) {
+        Ok(()) => {
+            "the service runner repeats the stop until it succeeds: see quorate status".into()
+        }
+        Err(error) => format!(
+            "the stop is not repeated, and quorate status does not show it ({error}): check what \
+             the steps have left on this node"
+        ),
+    })
+}
+
+/// Tells the daemon that the steps of `service` have worked on this node for `span`.
+fn clear_failure(
+    socket: &ResolvedPath,
+    service: &Service,
+    span: Duration,
+    console: &mut Console<'_>,
+) -> Outcome {
     let name = &service.name;
     // A daemon that is not running was reported above.
     let Ok(before) = client::status(socket, ANSWER_LIMIT) else { return Ok(Exit::Done) };
@@ -214,7 +250,8 @@ fn clear_failure(socket: &ResolvedPath, service: &Service, console: &mut Console
     }
     // The status has no such finding on the master, or while the service is stopped.
     let had_failed = last_failure(&before, name).is_some();
-    let request = ServiceRequest::Proven { name: name.clone(), digest: service.digest.clone() };
+    let (digest, worked_ms) = (service.digest.clone(), milliseconds(span));
+    let request = ServiceRequest::Proven { name: name.clone(), digest, worked_ms };
     if let Err(error) = client::ask::<()>(socket, &Request::Service { request }, CLEARED_WITHIN) {
         let result = match had_failed {
             true => TrialResult::Error(format!("the earlier failure still counts: {error}")),

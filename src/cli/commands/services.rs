@@ -441,7 +441,8 @@ fn choose(paths: &Paths, name: &str, console: &mut Console<'_>) -> bool {
     let note = |error: &ClientError| {
         console.note(&format!(
             "note: the change is in effect on this node, but the cluster has not recorded it yet: \
-             {error}. Check quorate service list when there is a master"
+             {error}. When there is a master, check quorate service list: if this node has missed \
+             a change, that shows a conflict"
         ));
     };
     client::ask::<()>(&paths.socket, &request, RELOAD_WITHIN).inspect_err(note).is_ok()

@@ -11,6 +11,8 @@ use crate::wire::services::{ServiceNodeReport, ServiceProblem, ServiceReport, Se
 const AGAINST_SERVICES: [Code; 3] = [Code::NodeSilent, Code::NoCarrier, Code::RunnerDown];
 /// Why a node is not ready, if only the election knows of that so far.
 const NOT_ELIGIBLE: &str = "it is not eligible to be master";
+/// Why a definition was never the wanted one (R251).
+const CONFLICT: &str = "its file conflicts with a change or removal on another node";
 /// The topic of a probe whose result is only reported.
 const PROBE: &str = "probe";
 /// The topic of a definition that `service pull` has yet to bring to a node.
@@ -33,9 +35,13 @@ impl Assessment<'_> {
             let message = format!("service {name} on {id}: {why}");
             Finding::risk(Code::ServiceNotReady, message, advice).about(topic).of(name).on(id)
         };
+        let choose = format!(
+            "to keep that file, run quorate service set {name} --force on {id}; to discard it, {pull}"
+        );
         if service.removed && node.problem != Some(ServiceProblem::FailedStop) {
             let why = "it was removed from the cluster, and its file is left";
-            return self.add(finding(DEFINITION, why, &pull).because(self.silence_of(node)));
+            let (why, advice) = if node.conflicts { (CONFLICT, &choose) } else { (why, &pull) };
+            return self.add(finding(DEFINITION, why, advice).because(self.silence_of(node)));
         }
         let why = node.obstacle.as_deref().unwrap_or_default();
         let obstacle = node.problem.and_then(|problem| match problem {
@@ -69,7 +75,8 @@ impl Assessment<'_> {
             finding("file", why, &format!("correct that file, then reload quorate on {id}"))
         });
         let differs = node.differs.then(|| {
-            let (why, advice) = difference(service, id);
+            let (why, advice) =
+                if node.conflicts { (CONFLICT, choose) } else { difference(service, id) };
             finding(DEFINITION, why, &advice).because(self.silence_of(node))
         });
         let limit = node.probe_limit.as_ref().map(|why| {

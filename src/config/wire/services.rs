@@ -16,7 +16,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::wire::run_session::MomentReport;
 pub use quorate_protocol::runner::messages::{
-    HAS_MISTAKE, LocalService, RunnerPhase, RunnerReport, RunnerUndo, ServiceState, Situation,
+    HAS_MISTAKE, Holdings, LocalService, RunnerPhase, RunnerReport, RunnerUndo, ServiceState,
+    Situation,
 };
 
 /// How many addresses of a service the record keeps for each node.
@@ -41,7 +42,18 @@ pub enum ServiceRequest {
     Restart(String),
     /// The steps of this definition have worked on this node, in `service test`. Answered by
     /// `Response::Taken` once the runner holds no failure against it.
-    Proven { name: String, digest: String },
+    Proven {
+        name: String,
+        digest: String,
+        /// For how long they have worked.
+        #[serde(default)]
+        worked_ms: u64,
+    },
+    /// A `stop` of this definition has failed on this node, in `service test`. Answered by
+    /// `Response::Taken` once the runner is told to repeat it (R253).
+    StopFailed { name: String, digest: String },
+    /// The supervisor of one of [`Holdings::runs`] has stopped its step. Answered by `Response::Taken`.
+    Stopped { run: u64 },
     /// Ask `node` about its service files. Answered by `Response::ServiceFiles`.
     Fetch { node: String, query: FileQuery },
 }
@@ -94,6 +106,8 @@ pub enum RunnerOrder {
         name: String,
         digest: String,
     },
+    /// The same holds for this order, which goes only to a runner that reports its [`Holdings`].
+    StopSteps(String),
     /// Answered by `RunnerMessage::Text` with the same number.
     SendText {
         number: u64,
@@ -119,9 +133,9 @@ pub struct NodeServices {
     pub services: BTreeMap<String, LocalService>,
     /// Whether it has a `fence` hook or a hardware watchdog.
     pub is_fenced: bool,
-    /// Only in a report, and not in one of 0.10.
+    /// Only in a report, and not in one of 0.10: its `term` when it last had its files read.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub reading: Option<FileReading>,
+    pub read_in: Option<u64>,
     /// Only in a report: the service of a [`ServiceRequest::Choose`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub chosen: Option<String>,
@@ -131,15 +145,6 @@ impl NodeServices {
     pub fn has(&self, name: &str) -> bool {
         self.services.get(name).is_some_and(LocalService::counts)
     }
-}
-
-/// What a node knew when it last had its service files read.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
-pub struct FileReading {
-    /// The term in which it acted as master, or zero.
-    pub term: u64,
-    pub wanted: WantedDigests,
 }
 
 /// The replicated record. It contains no text of a service: nothing is run from it.
@@ -163,7 +168,8 @@ pub struct WantedService {
     /// The digests that were wanted before, the latest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub replaced: Vec<String>,
-    /// By disk, the last valid definition of each voter that has had one; none after a deletion.
+    /// By disk, the last valid definition of each voter that has had one; none once the service is
+    /// removed and the file is deleted.
     pub seen: BTreeMap<String, Option<String>>,
 }
 
@@ -180,6 +186,13 @@ impl ServiceRecord {
     pub fn is_outdated(&self, name: &str, service: &LocalService) -> bool {
         let wanted = self.wanted.get(name).and_then(|it| it.digest.as_ref());
         wanted.zip(service.digest.as_ref()).is_some_and(|(wanted, own)| wanted != own)
+    }
+
+    /// Whether `service` has a definition that was never wanted, so that a pull would lose it (R251).
+    pub fn conflicts(&self, name: &str, service: &LocalService) -> bool {
+        self.wanted.get(name).zip(service.digest.as_ref()).is_some_and(|(wanted, own)| {
+            wanted.digest.as_ref() != Some(own) && !wanted.replaced.contains(own)
+        })
     }
 }
 
@@ -223,6 +236,11 @@ pub struct ServiceNodeReport {
     pub digest: Option<String>,
     /// Whether its definition is not the wanted one; without `wanted`, not the master's.
     pub differs: bool,
+    /// Whether its definition was never the wanted one: the file was changed without the last change.
+    #[serde(default)]
+    pub conflicts: bool,
+    /// How long the service has to work there to outlive its last failure; none if a start is enough.
+    pub trial_ms: Option<u64>,
     /// Whether the service could move there.
     #[serde(default)]
     pub ready: bool,

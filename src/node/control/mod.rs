@@ -294,6 +294,9 @@ impl Control {
                 Ok(Request::Service { request: ServiceRequest::Fetch { node, query } }) => {
                     send(stream, &self.fetch_service_files(stream, &node, query))?;
                 }
+                Ok(Request::Service { request: ServiceRequest::Stopped { run } }) => {
+                    send(stream, &self.note_stopped_step(stream, run))?;
+                }
                 Ok(Request::ConfirmFenced { node }) => {
                     send(stream, &self.confirm_fenced(self.byline(stream, remote), &node))?;
                 }
@@ -398,8 +401,13 @@ impl Control {
                 let outcome = self.services().and_then(|services| services.restart(&name));
                 outcome.map_or_else(|why| refusal(&why), |()| Response::Taken)
             }
-            Request::Service { request: ServiceRequest::Proven { name, digest } } => {
-                let outcome = self.services().and_then(|it| it.clear_failure(&name, digest));
+            Request::Service { request: ServiceRequest::StopFailed { name, digest } } => {
+                let outcome = self.services().and_then(|it| it.repeat_stop(name, &digest));
+                outcome.map_or_else(|why| refusal(&why), |()| Response::Taken)
+            }
+            Request::Service { request: ServiceRequest::Proven { name, digest, worked_ms } } => {
+                let outcome =
+                    self.services().and_then(|it| it.clear_failure(&name, digest, worked_ms));
                 outcome.map_or_else(|why| refusal(&why), |()| Response::Taken)
             }
             Request::Locate { node, address } => self.locate(&node, &address),
@@ -415,6 +423,7 @@ impl Control {
             | Request::Monitor { .. }
             | Request::Web {}
             | Request::Service { request: ServiceRequest::Attach | ServiceRequest::Fetch { .. } }
+            | Request::Service { request: ServiceRequest::Stopped { .. } }
             | Request::ConfirmFenced { .. }
             | Request::Edit { .. } => {
                 unreachable!("this request needs a streaming connection")
@@ -441,6 +450,14 @@ impl Control {
         }
         let files = self.services().and_then(|services| services.fetch(node, query));
         files.map_or_else(|why| refusal(&why), |files| Response::ServiceFiles { files })
+    }
+
+    fn note_stopped_step(&self, stream: &UnixStream, run: u64) -> Response {
+        if !Credentials::of_peer(stream).is_ok_and(is_privileged) {
+            return refusal("only root and the daemon's user may run services");
+        }
+        let outcome = self.services().map(|services| services.note_stopped(run));
+        outcome.map_or_else(|why| refusal(&why), |()| Response::Taken)
     }
 
     fn forget_programs(&self) -> Response {

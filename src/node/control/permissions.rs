@@ -55,7 +55,10 @@ pub fn needed(
         // own programs know how fresh its data is.
         Request::Hold { .. }
         | Request::Service { request: ServiceRequest::Attach | ServiceRequest::Reload }
-        | Request::Service { request: ServiceRequest::Choose(_) }
+        | Request::Service {
+            request: ServiceRequest::Choose(_) | ServiceRequest::Stopped { .. },
+        }
+        | Request::Service { request: ServiceRequest::StopFailed { .. } }
         | Request::Kept(_)
         | Request::Job { .. }
         | Request::ChangeJobs { change: JobChange::Missed(_) }

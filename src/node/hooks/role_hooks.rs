@@ -236,6 +236,8 @@ impl RoleHooks {
         match lease_update {
             LeaseUpdate::Granted(span) => {
                 self.span = Some(span);
+                // Until it has run in this term, it counts as not having succeeded yet.
+                self.driver.hook_results().note(HookName::Master, None);
                 self.scheduler.on_input(now, SchedulerInput::Granted { term: span.term });
             }
             LeaseUpdate::Extended(span) => {

@@ -5,7 +5,6 @@ use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::io;
 use std::os::fd::BorrowedFd;
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use quorate_config::settings::service::{OnServiceFailure, Service};
@@ -19,7 +18,7 @@ use quorate_supervisor::process_tree::{Left, ProcessTree};
 
 use crate::runner::addresses::Addresses;
 use crate::runner::probes::{self, ProbeHost, ProbeThread};
-use crate::runner::step::{StepHost, StepRun};
+use crate::runner::step::{RunnerPlace, StepHost, StepRun};
 
 pub(super) struct Host {
     pub(super) addresses: Addresses,
@@ -43,12 +42,11 @@ struct HostedService {
 }
 
 impl Host {
-    /// `directory` is for the lock files of steps.
-    pub(super) fn open(directory: Option<PathBuf>, probes: ProbeHost) -> io::Result<Self> {
+    pub(super) fn open(runner: Option<RunnerPlace>, probes: ProbeHost) -> io::Result<Self> {
         let (orphans, launcher) = (ProcessTree::of_strangers()?, probes.launcher.clone());
         Ok(Self {
             addresses: Addresses::open()?,
-            steps: StepHost { directory, orphans, is_terminating: false, launcher },
+            steps: StepHost { runner, orphans, is_terminating: false, launcher },
             probes,
             has_new_supervisor: false,
             runs: BTreeMap::new(),
@@ -119,7 +117,7 @@ impl Host {
         for (id, order) in steps {
             match (order, self.runs.get_mut(&id)) {
                 (StepOrder::Start(step, limits), _) => {
-                    self.runs.insert(id, StepRun::start(step, limits, &self.steps, now));
+                    self.runs.insert(id, StepRun::start(id, step, limits, &self.steps, now));
                 }
                 (StepOrder::CleanUp(step), _) => {
                     self.runs.insert(id, StepRun::clean_up(step, &self.steps, now));
@@ -131,8 +129,12 @@ impl Host {
             }
         }
         for run in self.runs.values_mut() {
-            self.has_new_supervisor |= run.await_supervisor(now);
-            run.advance(now, &self.steps);
+            // A step starts in a later round than its order, by when a lost daemon is known (R250).
+            if run.await_supervisor(now) {
+                self.has_new_supervisor = true;
+            } else {
+                run.advance(now, &self.steps);
+            }
         }
         self.sweep(now);
         let configures = services.iter().any(|it| it.1 == ServiceOrder::ConfigureAddresses);

@@ -12,7 +12,9 @@ use quorate_config::wire::control::{Request, Response};
 use quorate_config::wire::control_frame::{self, ControlFrameError};
 use quorate_config::wire::json::milliseconds;
 use quorate_config::wire::run_session::{KeptRun, RunWhile, SpanReport};
-use quorate_config::wire::services::{RunnerMessage, RunnerOrder, ServiceRequest};
+use quorate_config::wire::services::{
+    Holdings, RunnerMessage, RunnerOrder, RunnerReport, ServiceRequest,
+};
 use quorate_protocol::runner::effects::{DaemonOrder, Input};
 use quorate_protocol::runner::lease::Limits;
 use quorate_protocol::types::Moment;
@@ -39,6 +41,9 @@ pub(super) struct DaemonLink {
     lost_at: Moment,
     /// What was last announced on `hold`.
     announcement: Option<KeptRun>,
+    /// The last report to the present daemon.
+    report: Option<RunnerReport>,
+    holdings: Option<Holdings>,
     pub(super) next_attempt: Option<Moment>,
 }
 
@@ -46,7 +51,18 @@ impl DaemonLink {
     pub(super) fn new(socket: PathBuf) -> Self {
         let now = clock::now();
         let (orders, hold, announcement, next_attempt) = (None, None, None, Some(now));
-        Self { socket, orders, hold, is_lost: false, lost_at: now, announcement, next_attempt }
+        let (report, holdings, is_lost, lost_at) = (None, None, false, now);
+        Self {
+            socket,
+            orders,
+            hold,
+            is_lost,
+            lost_at,
+            announcement,
+            report,
+            holdings,
+            next_attempt,
+        }
     }
 
     /// Connects if it is time. The caller waits until the last lease is over: the next daemon takes
@@ -88,7 +104,26 @@ impl DaemonLink {
                 self.announcement = Some(kept);
                 self.announce();
             }
-            DaemonOrder::Report(report) => self.send(&RunnerMessage::Report(report)),
+            DaemonOrder::Report(report) => {
+                self.report = self.orders.is_some().then_some(report);
+                self.send_report();
+            }
+        }
+    }
+
+    /// Sends a change at once. It is part of the report, because a daemon of 0.10 disconnects at any
+    /// other kind of message.
+    pub(super) fn set_holdings(&mut self, holdings: Holdings) {
+        if self.holdings.as_ref() != Some(&holdings) {
+            self.holdings = Some(holdings);
+            self.send_report();
+        }
+    }
+
+    fn send_report(&mut self) {
+        if let Some(report) = self.report.clone() {
+            let holdings = self.holdings.clone();
+            self.send(&RunnerMessage::Report(RunnerReport { holdings, ..report }));
         }
     }
 
@@ -159,7 +194,7 @@ impl DaemonLink {
     fn disconnect(&mut self, why: &dyn std::fmt::Display) {
         repeated(Level::Warn, format!("the service runner has lost the daemon: {why}"));
         let now = clock::now();
-        (self.orders, self.hold, self.is_lost) = (None, None, true);
+        (self.orders, self.hold, self.report, self.is_lost) = (None, None, None, true);
         if now.waited_since(self.lost_at) > RETRY_MAX * 20 {
             self.lost_at = now;
         }

@@ -50,7 +50,9 @@ use quorate_config::settings::paths::Paths;
 use quorate_config::settings::service::{self as service_file, ServicePosition};
 use quorate_config::wire::environment;
 use quorate_config::wire::services::{RunnerMessage, RunnerOrder, Situation};
-use quorate_protocol::runner::effects::{Effects, FileOrder, Input, Observations, ServiceFiles};
+use quorate_protocol::runner::effects::{
+    Effects, FileOrder, Input, Observations, RunId, ServiceFiles,
+};
 use quorate_protocol::runner::machine::{Duty, EnvironmentOf, Machine};
 use quorate_protocol::runner::record::{Environment, FoundRecord};
 use quorate_protocol::types::Moment;
@@ -67,6 +69,7 @@ use rustix::event::{PollFd, PollFlags, poll};
 use rustix::fs::{FlockOperation, flock};
 use rustix::process::{Pid, getppid, setpgid};
 use signal_hook::consts::{SIGCHLD, SIGHUP, SIGINT, SIGTERM};
+use step::RunnerPlace;
 
 use crate::events::logger::{self, repeated};
 use crate::storage::config_files;
@@ -223,7 +226,8 @@ impl Runner {
         };
         let probes = ProbeHost::new(settings)?;
         let waker = Arc::clone(&probes.waker);
-        let mut host = Host::open(Some(directory), probes)?;
+        let (socket, started) = (paths.socket.path.clone(), clock::now());
+        let mut host = Host::open(Some(RunnerPlace { directory, socket, started }), probes)?;
         host.addresses.remove_recorded(&recorded.addresses)?;
         Ok(Self {
             machine: Machine::new(found, step_environment(&paths.socket.path)),
@@ -271,6 +275,7 @@ impl Runner {
             let now = clock::now();
             let effects = self.machine.advance(&observed, now, wall_ms());
             let is_quiet = effects.is_empty();
+            self.report_holdings(&observed);
             self.execute(effects, now);
             if std::mem::replace(&mut observed, self.observe()) == observed && is_quiet {
                 return;
@@ -310,6 +315,13 @@ impl Runner {
                 .filter(|_| self.machine.has_loaded()),
             ..Applied::default()
         }
+    }
+
+    fn report_holdings(&mut self, observed: &Observations) {
+        let runner = self.host.steps.runner.as_ref().expect("only a trial has no place");
+        let mut holdings = self.machine.holdings(observed);
+        holdings.runs = holdings.runs.into_iter().map(|run| runner.number(RunId(run))).collect();
+        self.link.set_holdings(holdings);
     }
 
     fn execute(&mut self, effects: Effects, now: Moment) {
@@ -447,6 +459,7 @@ impl Runner {
             RunnerOrder::Sample => self.position.iter().for_each(|it| it.2.request()),
             RunnerOrder::Restart(name) => self.handle(Input::Restart(name)),
             RunnerOrder::Proven { name, digest } => self.handle(Input::Proven { name, digest }),
+            RunnerOrder::StopSteps(name) => self.handle(Input::StopSteps(name)),
             RunnerOrder::SendText { number, name } => {
                 let text = match self.texts.get(&name) {
                     Some(text) if text.len() <= TEXT_KIB_MAX * 1024 => Ok(text.clone()),

@@ -19,7 +19,7 @@ use quorate_config::wire::environment;
 use quorate_config::wire::json::milliseconds;
 use quorate_config::wire::run_session::SpanReport;
 use quorate_protocol::runner::definition::{Role, START_TIMEOUT, Step};
-use quorate_protocol::runner::effects::{FailureCause, StepFailure, StepProgress};
+use quorate_protocol::runner::effects::{FailureCause, RunId, StepFailure, StepProgress};
 use quorate_protocol::runner::lease::Limits;
 use quorate_protocol::runner::record::AppliedStep;
 use quorate_protocol::types::Moment;
@@ -28,7 +28,9 @@ use quorate_supervisor::child_limits::ChildLimits;
 use quorate_supervisor::exec;
 use quorate_supervisor::handle::{ReadySupervisor, RunSpec, RunSupervisorHandle, SupervisorEvent};
 use quorate_supervisor::hooks::handle::HookSupervisorHandle;
-use quorate_supervisor::hooks::messages::{HookCommand, HookExit, HookReport, HookSpec};
+use quorate_supervisor::hooks::messages::{
+    HookCommand, HookExit, HookReport, HookSpec, StopNotice,
+};
 use quorate_supervisor::kill_backoff::KillBackoff;
 use quorate_supervisor::process_tree::{Left, ProcessTree};
 use rustix::process::{Pid, WaitOptions, waitpid};
@@ -49,12 +51,30 @@ const UNIT_KILL_TIME: Duration = Duration::from_secs(3);
 /// What all steps need from the runner.
 #[derive(Debug)]
 pub(super) struct StepHost {
-    /// The runner's directory, with the lock files. A trial has none.
-    pub(super) directory: Option<PathBuf>,
+    /// A trial has none.
+    pub(super) runner: Option<RunnerPlace>,
     /// Processes that a killed supervisor has left to the runner.
     pub(super) orphans: ProcessTree,
     pub(super) is_terminating: bool,
     pub(super) launcher: Launcher,
+}
+
+/// What supervisors need to outlast their runner.
+#[derive(Debug)]
+pub(super) struct RunnerPlace {
+    /// The runner's directory, with the lock files.
+    pub(super) directory: PathBuf,
+    /// The daemon's control socket.
+    pub(super) socket: PathBuf,
+    pub(super) started: Moment,
+}
+
+impl RunnerPlace {
+    /// The number by which the daemon knows a run. No runner begins a run in each nanosecond, so
+    /// the numbers of a later runner are higher.
+    pub(super) fn number(&self, RunId(run): RunId) -> u64 {
+        self.started.boot_ns + run
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -93,6 +113,8 @@ enum Supervisor {
 pub(super) struct StepRun {
     applied: AppliedStep,
     supervisor: Supervisor,
+    /// What its supervisor is given when it is armed.
+    notice: Option<StopNotice>,
     /// The supervisor's process, until it is reaped.
     pid: Option<Pid>,
     /// A supervisor that was given up, until the host kills it.
@@ -112,8 +134,7 @@ pub(super) struct StepRun {
     failure: Option<StepFailure>,
     next_check: Option<Moment>,
     failed_checks: u32,
-    /// Whether its check has passed, or it has none. A command has to run for as long as the wait
-    /// for a check lasts.
+    /// Whether its check has passed, or it has none.
     is_verified: bool,
     backoff: KillBackoff,
     next_sweep: Option<Moment>,
@@ -121,6 +142,7 @@ pub(super) struct StepRun {
 
 impl StepRun {
     pub(super) fn start(
+        id: RunId,
         applied: AppliedStep,
         limits: Limits,
         host: &StepHost,
@@ -134,7 +156,12 @@ impl StepRun {
             }
             None => launch_hooks(&applied, host),
         };
-        Self::new(applied, Some(limits), launch, now)
+        let notice = host.runner.as_ref().map(|runner| StopNotice {
+            socket: runner.socket.clone(),
+            run: runner.number(id),
+            undo: Task::Undo as u64,
+        });
+        Self { notice, ..Self::new(applied, Some(limits), launch, now) }
     }
 
     /// Runs `stop` of a step that has no supervisor any more.
@@ -147,6 +174,7 @@ impl StepRun {
         Self {
             applied,
             supervisor: Supervisor::Launching(launch, now.after(START_TIMEOUT)),
+            notice: None,
             pid: None,
             abandoned: None,
             stage: Stage::Preparing,
@@ -178,7 +206,7 @@ impl StepRun {
         let is_late = now.may_have_reached(*by);
         let result =
             launch.result().or_else(|| is_late.then(|| Err(io::ErrorKind::TimedOut.into())));
-        match result.map(|started| self.begin(started?, now)) {
+        match result.map(|started| self.begin(started?)) {
             Some(Ok(())) => return true,
             Some(Err(error)) => self.close(&format!("cannot start its supervisor: {error}")),
             None => {}
@@ -186,7 +214,7 @@ impl StepRun {
         false
     }
 
-    fn begin(&mut self, idle: IdleSupervisor, now: Moment) -> io::Result<()> {
+    fn begin(&mut self, idle: IdleSupervisor) -> io::Result<()> {
         self.pid = idle.pid();
         self.supervisor = match idle {
             IdleSupervisor::Hooks(handle) => Supervisor::Hooks(handle),
@@ -196,7 +224,7 @@ impl StepRun {
                 // It joins our process group, since the leader of one cannot begin a session.
                 let (environment, group) = (self.environment(Task::Start), exec::foreground());
                 let spec = RunSpec { cmd, environment, grace: None, group, needs_cgroup: false };
-                (self.stage, self.next_check) = (Stage::Started, Some(now.after(CHECK_EVERY)));
+                (self.stage, self.is_verified) = (Stage::Started, true);
                 Supervisor::Command(ready.begin(&spec, &self.span(limits))?)
             }
         };
@@ -384,7 +412,6 @@ impl StepRun {
     fn drive_command(&mut self, now: Moment, limits: Limits) {
         let (span, is_changed) = (self.span(limits), self.limits.replace(limits) != Some(limits));
         let Supervisor::Command(handle) = &mut self.supervisor else { return };
-        self.is_verified |= self.next_check.take_if(|at| now.may_have_reached(*at)).is_some();
         self.wants_stop |= now.may_have_reached(limits.until);
         if self.wants_stop && self.stage == Stage::Started {
             self.stage = Stage::Stopping;
@@ -413,6 +440,7 @@ impl StepRun {
             Stage::Preparing if self.is_ready => {
                 let undo = self.spec(Task::Undo, stop_time, host);
                 (self.needs_undo, self.stage) = (undo.is_some(), Stage::Starting);
+                self.send(&HookCommand::Notice(self.notice.clone()));
                 self.send(&HookCommand::Arm { until, kill, undo });
                 if !self.run(Task::Start, self.applied.step.timeout(), host) {
                     self.begin_checks(now);
@@ -547,6 +575,7 @@ impl StepRun {
         if (!self.wants_stop || self.needs_undo) && !why.is_empty() {
             self.fail(why);
         }
+        self.send(&HookCommand::Notice(None));
         if let Supervisor::Launching(launch, _) = &self.supervisor
             && let Some(Ok(idle)) = launch.cancel()
         {
@@ -608,7 +637,8 @@ fn command_line(step: &Step) -> Option<Vec<OsString>> {
 fn launch_hooks(AppliedStep { context, index, .. }: &AppliedStep, host: &StepHost) -> Launch {
     let list = if context.role == Role::Master { "run" } else { "backup" };
     let service = context.service.clone();
-    let lock = host.directory.as_ref().map(|it| it.join(format!("{service}.{list}.{index}.lock")));
+    let name = format!("{service}.{list}.{index}.lock");
+    let lock = host.runner.as_ref().map(|it| it.directory.join(name));
     host.launcher.launch(move || {
         HookSupervisorHandle::start(lock.as_deref(), ChildLimits::default(), Some(&service))
             .map(IdleSupervisor::Hooks)

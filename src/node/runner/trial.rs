@@ -45,6 +45,13 @@ pub enum TrialResult {
     Error(String),
 }
 
+/// What has become of the steps of a trial.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct StepResults {
+    pub start: TrialResult,
+    pub stop: TrialResult,
+}
+
 /// This node, as far as a trial needs to know it.
 #[derive(Debug)]
 pub struct Trial {
@@ -158,9 +165,9 @@ impl Trial {
         Ok(targets::foreign_checks(service, &foreign))
     }
 
-    /// Starts the steps of `run`, waits for the checks, and stops the steps. It adds no address
-    /// and no route.
-    pub fn run_steps(&self, service: &Service) -> io::Result<Vec<TrialResult>> {
+    /// Starts the steps of `run`, waits until the service has worked for `span`, and stops the steps.
+    /// It adds no address and no route.
+    pub fn run_steps(&self, service: &Service, span: Duration) -> io::Result<StepResults> {
         let signals = SignalFlags::signals(&[SIGCHLD, SIGINT, SIGTERM])?;
         logger::start(&self.settings.id, log::LevelFilter::Info, false)
             .map(|it| spawn("log", move || it.run()))
@@ -173,7 +180,8 @@ impl Trial {
             ..service.clone()
         };
         let (mut machine, mut host) = self.begin(bare)?;
-        let (mut found, mut observed, mut reported) = (Vec::new(), host.observe(), None);
+        let (mut start, mut observed, mut reported) = (None, host.observe(), None);
+        let mut end = None;
         loop {
             let now = clock::now();
             let effects = machine.advance(&observed, now, wall_ms());
@@ -189,19 +197,23 @@ impl Trial {
                 machine.handle(Input::Situation(situation), now);
                 reported = report.services.into_values().find_map(result_of_start);
             }
-            let is_early = matches!(reported, Some(TrialResult::Fine(_))) && !host.has_verified();
+            let is_early = matches!(reported, Some(TrialResult::Fine(_)))
+                && !(now.has_surely_reached(*end.get_or_insert(now.after(span)))
+                    && host.has_verified());
             let result = reported.clone().filter(|_| !is_early);
             let is_interrupted = signals.take().iter().any(|it| *it != SIGCHLD);
             let result =
                 result.or(is_interrupted.then(|| TrialResult::Error("interrupted".into())));
-            if found.is_empty() && result.is_some() {
-                found.extend(result);
+            if start.is_none() && result.is_some() {
+                start = result;
                 machine.handle(Input::Exit, now);
-            } else if let Some(outcome) = machine.outcome() {
+            } else if let Some((start, outcome)) = start.clone().zip(machine.outcome()) {
                 let stopped = |()| TrialResult::Fine("all steps stop".into());
-                found.push(outcome.map_or_else(TrialResult::Error, stopped));
                 logger::flush(FLUSH_WITHIN);
-                return Ok(found);
+                return Ok(StepResults {
+                    start,
+                    stop: outcome.map_or_else(TrialResult::Error, stopped),
+                });
             } else if is_quiet {
                 let wakes = [machine.next_wake(now), host.next_wake()].into_iter().flatten();
                 let pause = wakes.map(|at| at.held_since(now)).fold(ROUND_MAX, Duration::min);

@@ -3,6 +3,7 @@
 //! services of all nodes.
 
 pub(crate) mod session;
+mod orphans;
 mod fitness;
 mod findings;
 mod comparison;
@@ -21,14 +22,15 @@ use std::time::Duration;
 
 use child::RunnerChild;
 use marker::CleanupMarker;
+use orphans::Orphans;
 use quorate_config::settings::cluster::ClusterDocument;
 use quorate_config::settings::node::NodeSettings;
 use quorate_config::settings::paths::Paths;
 use quorate_config::settings::service;
 use quorate_config::wire::peer_link::{PeerAnswer, PeerServiceRequest};
 use quorate_config::wire::services::{
-    FileReading, LocalService, NodeServices, RunnerOrder, RunnerReport, SERVICE_RECORD,
-    ServiceRecord, ServiceReport,
+    LocalService, NodeServices, RunnerOrder, RunnerReport, SERVICE_RECORD, ServiceRecord,
+    ServiceReport, ServiceState,
 };
 use quorate_protocol::durable::Document;
 use quorate_protocol::runner::knowledge;
@@ -50,6 +52,7 @@ const RUNNER_WITHIN: Duration = Duration::from_secs(10);
 const ORDERS_MAX: usize = 64;
 /// Other nodes recognize an unread file by this text, so it is the same in all releases.
 pub const NO_RUNNER: &str = "the service runner is not running";
+const OLDER_RUNNER: &str = "the service runner is of an earlier release: restart quorate-services";
 
 #[derive(Debug)]
 pub struct Services {
@@ -80,8 +83,10 @@ struct State {
     files: BTreeSet<String>,
     is_attached: bool,
     runner: Option<RunnerReport>,
+    orphans: Orphans,
     reloads: u64,
-    reading: FileReading,
+    /// The term in which this node acted as master when it last had its files read, or zero.
+    read_in: u64,
     /// The services whose definition on this node is not the wanted one.
     outdated: BTreeSet<String>,
     /// The number of the last request for a sign of life, and when the answer is overdue.
@@ -95,6 +100,18 @@ struct State {
     /// Set while the node has had steps with a `stop`, its service files are gone, and no runner has
     /// reported since the start: the number of the last confirmation at that start.
     abandoned: Option<u64>,
+}
+
+impl State {
+    /// The service whose definition `digest` a trial has run.
+    fn tried(&self, name: &str, digest: &str) -> Result<&LocalService, &'static str> {
+        let service = self.runner.as_ref().and_then(|it| it.services.get(name));
+        let service = service.ok_or("the service runner does not report that service")?;
+        let is_in_force = service.digest.as_deref() == Some(digest);
+        is_in_force
+            .then_some(service)
+            .ok_or("the file that was tried is not in effect: reload quorate")
+    }
 }
 
 impl Services {
@@ -113,8 +130,7 @@ impl Services {
         }
     }
 
-    /// Objects to this node as master if it has services, until their runner has reported. `stored` is
-    /// the document from before the start: files that were changed meanwhile know no later one.
+    /// Objects to this node as master if it has services, until their runner has reported.
     pub(crate) fn start(
         driver: &Arc<Driver>,
         health: &Arc<NodeHealth>,
@@ -122,7 +138,6 @@ impl Services {
         extensions: &[Arc<dyn Extension>],
         settings: &NodeSettings,
         paths: &Paths,
-        stored: &Document,
     ) -> io::Result<Arc<Self>> {
         let wakers = [Arc::new(Waker::new()?), Arc::new(Waker::new()?)];
         let [session_waker, comparison_waker] = wakers.clone();
@@ -159,9 +174,7 @@ impl Services {
         });
         services.list_files();
         let child = RunnerChild::new(paths);
-        let wanted = services.record_in(stored).wanted_digests();
         let mut state = services.lock();
-        state.reading.wanted = wanted;
         state.abandoned =
             (services.marker.is_set() && state.files.is_empty()).then(|| driver.confirmation());
         drop(state);
@@ -217,24 +230,36 @@ impl Services {
         self.ask_master(&PeerServiceRequest::RestartService(name.to_owned()))
     }
 
+    /// Has the runner stop the steps of that definition, which a trial could not stop (R253).
+    pub(crate) fn repeat_stop(&self, name: String, digest: &str) -> Result<(), String> {
+        let mut state = self.lock();
+        if state.tried(&name, digest)?.state == ServiceState::Running {
+            return Err("this node runs the service".into());
+        }
+        if state.runner.as_ref().is_none_or(|it| it.holdings.is_none()) {
+            return Err(OLDER_RUNNER.into());
+        }
+        self.order(&mut state, RunnerOrder::StopSteps(name))
+    }
+
     /// Tells the runner that the steps of that definition have worked on this node, and waits until
     /// it holds no failure against the service.
-    pub(crate) fn clear_failure(&self, name: &str, digest: String) -> Result<(), String> {
+    pub(crate) fn clear_failure(
+        &self,
+        name: &str,
+        digest: String,
+        worked_ms: u64,
+    ) -> Result<(), String> {
         let reported = |state: &State| state.runner.as_ref()?.services.get(name).cloned();
         let mut state = self.lock();
-        let service = reported(&state).ok_or("the service runner does not report that service")?;
-        if service.digest.as_ref() != Some(&digest) {
-            return Err("the file that was tried is not in effect: reload quorate".into());
-        }
+        let service = state.tried(name, &digest)?;
         if service.last_failure.is_none() {
-            let why = "the service runner is of an earlier release: restart quorate-services";
-            return if service.has_failed_run { Err(why.into()) } else { Ok(()) };
+            return if service.has_failed_run { Err(OLDER_RUNNER.into()) } else { Ok(()) };
         }
-        if state.orders.len() >= ORDERS_MAX {
-            return Err("the service runner is busy: try again".into());
+        if service.trial_ms.is_some_and(|needed| worked_ms < needed) {
+            return Err("the trial was too short to outlive it: repeat the command".into());
         }
-        state.orders.push(RunnerOrder::Proven { name: name.to_owned(), digest });
-        self.session_waker.wake();
+        self.order(&mut state, RunnerOrder::Proven { name: name.to_owned(), digest })?;
         let is_pending = |it: &mut State| reported(it).is_none_or(|it| it.last_failure.is_some());
         let waited = self.reported.wait_timeout_while(state, RUNNER_WITHIN, is_pending);
         if waited.unwrap_or_else(PoisonError::into_inner).1.timed_out() {
@@ -253,6 +278,15 @@ impl Services {
         record.nodes.insert(self.driver.name().to_string(), own);
         let (stopped, older) = (self.stopped(&committed), older_nodes::find(&self.driver));
         report::services(&record, &self.driver.view(), &stopped, &older)
+    }
+
+    fn order(&self, state: &mut State, order: RunnerOrder) -> Result<(), String> {
+        if state.orders.len() >= ORDERS_MAX {
+            return Err("the service runner is busy: try again".into());
+        }
+        state.orders.push(order);
+        self.session_waker.wake();
+        Ok(())
     }
 
     fn ask_master(&self, request: &PeerServiceRequest) -> Result<(), String> {
@@ -318,8 +352,8 @@ impl Services {
                 state.files.iter().map(|name| (name.clone(), unknown.clone())).collect()
             }
         };
-        let reading = Some(state.reading.clone());
-        NodeServices { term, services, is_fenced: self.is_fenced, reading, chosen: None }
+        let read_in = Some(state.read_in);
+        NodeServices { term, services, is_fenced: self.is_fenced, read_in, chosen: None }
     }
 
     /// Zero unless this node acts as master.
@@ -329,9 +363,8 @@ impl Services {
 
     /// Called before a runner reads the files.
     fn note_reading(&self) {
-        let wanted = self.record_in(&self.driver.committed()).wanted_digests();
-        let reading = FileReading { term: self.acting_term(), wanted };
-        self.lock().reading = reading;
+        let term = self.acting_term();
+        self.lock().read_in = term;
     }
 
     fn record_in(&self, document: &Document) -> ServiceRecord {

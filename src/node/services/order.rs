@@ -1,14 +1,10 @@
 //! The order of service definitions: which one the cluster wants, and which services are removed
 //! (R230 to R233).
 //!
-//! The last change is wanted, on whichever voter it was made. A change is a difference between two
-//! reports from one disk, so a node that returns or joins changes nothing by having an old file.
-//!
-//! | the node had | its next definition is wanted |
-//! |---|---|
-//! | the wanted definition | always; this is also how a change is taken back |
-//! | another definition | if that was never wanted, and the node knew the wanted one when it read the file |
-//! | no file | only if the service is removed, and then under the conditions of the rows above |
+//! A changed file is wanted if it replaces the wanted definition, on whichever voter that happens. A
+//! change is a difference between two reports from one disk, so a node that returns or joins changes
+//! nothing by having an old file. Any other change was made without the last one, and nothing shows
+//! which of the two is newer. That is a conflict, which `status` reports.
 //!
 //! A deleted file removes the service only on the master. `service add`, `set` and `remove` state
 //! the operator's intention, and need no such evidence.
@@ -19,7 +15,7 @@ use quorate_protocol::membership::{Member, MemberRole, Membership};
 
 use super::NO_RUNNER;
 
-/// How many replaced definitions of a service are remembered.
+/// How many replaced definitions of a service are remembered, apart from those that a voter has.
 const REPLACED_MAX: usize = 8;
 /// How many digits of a storage id identify a disk in the record.
 const DISK_DIGITS: usize = 8;
@@ -32,7 +28,7 @@ pub fn merged(
     members: &Membership,
 ) -> ServiceRecord {
     let old = record.nodes.remove(node).unwrap_or_default();
-    let entry = NodeServices { reading: None, chosen: None, ..new.clone() };
+    let entry = NodeServices { read_in: None, chosen: None, ..new.clone() };
     record.nodes.extend((!new.services.is_empty()).then(|| (node.to_owned(), entry)));
     record.nodes.retain(|node, _| members.all().any(|it| it.id.as_str() == node));
     if let Some(voter) = candidates(members).find(|it| it.id.as_str() == node) {
@@ -67,34 +63,34 @@ fn begin_order(record: &mut ServiceRecord, new: &NodeServices, members: &Members
     }
 }
 
-/// Applies the table above to one service.
+/// Takes what a voter reports of one service.
 fn note_file(wanted: &mut WantedService, name: &str, disk: String, [old, new]: [&NodeServices; 2]) {
     let is_unknown = |it: &LocalService| is_unread(it) || it.mistake.is_some();
     let digest = digest_of(new, name).cloned();
     if digest.is_none() && new.services.get(name).is_some_and(is_unknown) {
         return;
     }
-    let (before, reading) = (wanted.seen.get(&disk), new.reading.as_ref());
+    let (before, had_file) = (wanted.seen.get(&disk), old.services.contains_key(name));
     let is_chosen = new.chosen.as_deref() == Some(name);
-    let had_file = before.is_some_and(Option::is_some);
     let is_wanted = if let Some(digest) = &digest {
-        let is_informed = reading.is_some_and(|it| it.wanted.get(name) == Some(&wanted.digest));
-        let is_new = before.and_then(Option::as_ref) != Some(digest)
-            && !wanted.replaced.contains(digest)
-            && (had_file || wanted.digest.is_none());
-        is_chosen || before == Some(&wanted.digest) || is_informed && is_new
+        // A lost file may be restored from a backup, or pulled from an outdated node.
+        let is_restored = !had_file && wanted.digest.is_some() && wanted.replaced.contains(digest);
+        is_chosen || before == Some(&wanted.digest) && !is_restored
     } else {
         // A node that was elected without the file has not removed it.
-        let was_master = old.term == new.term || reading.is_some_and(|it| it.term == new.term);
-        new.term != 0 && (is_chosen || had_file && was_master)
+        let was_master = old.term == new.term || new.read_in == Some(new.term);
+        new.term != 0 && (is_chosen || had_file && before.is_some() && was_master)
     };
-    if before.is_some() || digest.is_some() {
-        wanted.seen.insert(disk, digest.clone());
-    }
     if is_wanted && digest != wanted.digest {
         wanted.replaced.retain(|it| Some(it) != digest.as_ref());
-        wanted.replaced.splice(..0, std::mem::replace(&mut wanted.digest, digest));
-        wanted.replaced.truncate(REPLACED_MAX);
+        wanted.replaced.splice(..0, std::mem::replace(&mut wanted.digest, digest.clone()));
+        let mut older = wanted.replaced.split_off(REPLACED_MAX.min(wanted.replaced.len()));
+        older.retain(|old| wanted.seen.values().flatten().any(|it| it == old));
+        wanted.replaced.append(&mut older);
+    }
+    // Unless the service is removed, the next file of the node replaces its last one.
+    if digest.is_some() || wanted.digest.is_none() && wanted.seen.contains_key(&disk) {
+        wanted.seen.insert(disk, digest);
     }
 }
 

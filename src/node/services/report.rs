@@ -20,6 +20,7 @@ use crate::core::driver::View;
 
 const NEVER_LEADS: &str = "its role cannot be master";
 const OUTDATED: &str = "its definition is outdated";
+const CONFLICT: &str = "its definition conflicts with the wanted one";
 const LEFT_OVER: &str = "it still has the file of the removed service";
 const AWAITS_BACKUP: &str = "its `backup` steps have not finished starting";
 const SHORT_LEASE: &str = "the lifetime of its addresses does not fit into a lease of this \
@@ -142,6 +143,8 @@ impl RecordView<'_> {
         let wanted = self.record.wanted.get(name).map(|it| &it.digest);
         let wanted = wanted.or(on_master.map(|it| &it.digest)).and_then(Option::as_ref);
         let is_outdated = service.is_some_and(|it| self.record.is_outdated(name, it));
+        let conflicts = member.role == MemberRole::Voter
+            && service.is_some_and(|it| self.record.conflicts(name, it));
         let is_down = self.status.peers.iter().any(|peer| peer.id == member.id && !peer.is_heard)
             && member.votes();
         let (problem, obstacle) = match service {
@@ -157,7 +160,7 @@ impl RecordView<'_> {
             Some(it)
                 if member.role == MemberRole::Voter && is_outdated && it.obstacle.is_none() =>
             {
-                (Outdated, Some(OUTDATED.to_owned()))
+                (Outdated, Some(if conflicts { CONFLICT } else { OUTDATED }.to_owned()))
             }
             Some(it) if member.role == MemberRole::Voter => (CannotRun, obstacle_of(it)),
             Some(it) => (NeverLeads, obstacle_of(it).or(Some(NEVER_LEADS.to_owned()))),
@@ -166,6 +169,8 @@ impl RecordView<'_> {
             node: member.id.to_string(),
             state: service.map(|it| if is_down { ServiceState::Idle } else { it.state }),
             differs: digest.as_ref().zip(wanted).is_some_and(|(own, wanted)| own != wanted),
+            conflicts,
+            trial_ms: service.and_then(|it| it.trial_ms),
             digest,
             ready: obstacle.is_none() && self.would_run(member, name, service),
             problem: obstacle.as_ref().map(|_| problem),

@@ -1,6 +1,7 @@
 //! The connection of the service runner: sends it the situation, and acts on its reports.
 
 use std::io;
+use std::net::Shutdown;
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +12,8 @@ use quorate_config::wire::control::Response;
 use quorate_config::wire::control_frame::{self, ControlFrameError};
 use quorate_config::wire::json::milliseconds;
 use quorate_config::wire::services::{
-    LocalService, RunnerMessage, RunnerOrder, RunnerReport, RunnerUndo, ServiceState, Situation,
+    Holdings, LocalService, RunnerMessage, RunnerOrder, RunnerReport, RunnerUndo, ServiceState,
+    Situation,
 };
 use quorate_protocol::effects::Input;
 use quorate_protocol::fitness::Unfitness;
@@ -67,8 +69,10 @@ impl Services {
         }
         let mut sampler = None;
         let awaited = self.await_handover(stream).map_err(ControlFrameError::Stream);
+        let mut left = None;
         if let Err(error) = awaited.and_then(|()| self.serve(stream, &mut sampler)) {
             log::info!("the service runner has disconnected: {error}");
+            left = self.last_holdings(stream, error);
         }
         self.follow_position(None, &mut sampler);
         self.list_files();
@@ -76,10 +80,31 @@ impl Services {
         let mut state = self.lock();
         (state.is_attached, state.runner, state.lenient_until) = (false, None, None);
         state.orders.clear();
+        state.orphans.left = left.or(state.orphans.left.take());
+        self.settle_orphans(&mut state);
         drop(state);
         self.object();
         self.comparison_waker.wake();
         Ok(())
+    }
+
+    /// What the runner has listed in its very last report, if that is known. The connection may have
+    /// failed with `error` before all that the runner had sent was read.
+    fn last_holdings(&self, stream: &UnixStream, mut error: ControlFrameError) -> Option<Holdings> {
+        use io::ErrorKind::{BrokenPipe, ConnectionReset};
+        stream.shutdown(Shutdown::Both).ok()?;
+        while matches!(&error, ControlFrameError::Stream(it) if matches!(it.kind(), BrokenPipe | ConnectionReset))
+        {
+            error = loop {
+                match control_frame::read(&mut Limited::new(stream)) {
+                    Ok(RunnerMessage::Report(report)) => self.take_report(&report),
+                    Ok(RunnerMessage::Position { .. } | RunnerMessage::Text { .. }) => {}
+                    Err(error) => break error,
+                }
+            };
+        }
+        let holdings = self.lock().runner.as_ref()?.holdings.clone();
+        holdings.filter(|_| matches!(error, ControlFrameError::Closed))
     }
 
     /// Delays a new runner until the handover that the last runner has caused is decided (R139).
@@ -183,7 +208,9 @@ impl Services {
     }
 
     fn take_report(&self, report: &RunnerReport) {
-        self.lock().abandoned = None;
+        let mut state = self.lock();
+        (state.abandoned, state.orphans.left) = (None, None);
+        drop(state);
         self.driver.set_service_undo(report.undo.into());
         if report.reloads.is_some() {
             // A runner of 0.9 reports only what it has begun to set up.

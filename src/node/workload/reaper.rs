@@ -14,7 +14,8 @@
 //! The client is a subreaper, so its descendants stay below it while it lives; when it has died,
 //! the same holds for its supervisor. When both are dead, only this daemon can end the rest in
 //! time. It does so at once: by control group, if there is one, and by what identifies the
-//! processes of the run (`process_search`).
+//! processes of the run (`process_search`). Only the supervisors of a service runner's other steps
+//! delay that, until the kill deadline at most.
 //!
 //! A client with nothing below it is left alone, even if it is stopped: it starts nothing in a term
 //! that is over. A supervisor that is still waiting for its program is harmless too, but counts as
@@ -171,6 +172,14 @@ impl TrackedRun {
         self.supervisor.is_some() && self.root().is_none()
     }
 
+    /// Whether a step of a service runner still has its supervisor, which runs its `stop` (R250).
+    fn has_step_supervisor(&self) -> bool {
+        self.processes.seen().into_iter().any(|id| {
+            Process::read(id.0).ok().flatten().is_some_and(|one| one.id() == id && !one.is_dead())
+                && procfs::command_of(id.0).starts_with("quorate guard")
+        })
+    }
+
     /// A process that could not be read and may belong to the run, since it is not older.
     fn first_unread(&self, found: &Found) -> Option<Process> {
         found.unread.iter().copied().find(|one| one.started >= self.client.started)
@@ -236,7 +245,8 @@ impl<'a> Reaper<'a> {
     /// Checks once, and acts on the result; true when nothing is alive any more.
     pub fn kill_and_check(&mut self) -> bool {
         let now = clock::now();
-        let is_abandoned = self.tracked_run.is_abandoned();
+        let is_abandoned = self.tracked_run.is_abandoned()
+            && (now.may_have_reached(self.due.kill) || !self.tracked_run.has_step_supervisor());
         if !is_abandoned && !now.has_surely_reached(self.due.kill.after(self.due.kill_time)) {
             return false;
         }

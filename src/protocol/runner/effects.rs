@@ -35,6 +35,8 @@ pub enum Input {
         name: String,
         digest: String,
     },
+    /// A trial could not stop the steps of this service (R253).
+    StopSteps(String),
     /// SIGHUP.
     Reload,
     /// SIGTERM, or another reason to exit.

@@ -20,10 +20,11 @@ use crate::runner::effects::{
 };
 use crate::runner::lease::Lease;
 use crate::runner::leftovers;
-use crate::runner::messages::{RunnerPhase, RunnerReport, RunnerUndo, Situation};
+use crate::runner::messages::{Holdings, RunnerPhase, RunnerReport, RunnerUndo, Situation};
 use crate::runner::mutant::{RunnerRule, keeps};
 use crate::runner::record::{Environment, FoundRecord, StepRecord};
 use crate::runner::round::Round;
+use crate::runner::sequence::Sequence;
 use crate::runner::service::ServiceRun;
 use crate::types::Moment;
 
@@ -144,6 +145,11 @@ impl Machine {
             (Input::Proven { name, digest }, _) => {
                 self.services.get_mut(&name).into_iter().for_each(|it| it.note_trial(&digest));
             }
+            (Input::StopSteps(name), _) => {
+                self.with_round(&Observations::default(), now, |services, round| {
+                    services.get_mut(&name).into_iter().for_each(|it| it.stop_trial(round));
+                });
+            }
             (Input::Reload, _) => self.files.must_load |= self.session.is_some(),
             (Input::Exit, _) => {
                 let wait = Duration::from_millis(self.situation.job_wait_ms.unwrap_or(0));
@@ -192,6 +198,18 @@ impl Machine {
     pub fn lease_deadline(&self, now: Moment) -> Option<Moment> {
         let limits = self.lease?.limits;
         [limits.until, limits.kill].into_iter().find(|at| !now.may_have_reached(*at))
+    }
+
+    /// What this node holds once the effects of the last round are executed. The daemon has to be
+    /// told before that (R250).
+    pub fn holdings(&self, observed: &Observations) -> Holdings {
+        let sequences = self.services.values().filter_map(ServiceRun::master_sequence);
+        Holdings {
+            runs: sequences.flat_map(Sequence::unstopped_runs).map(|id| id.0).collect(),
+            needs_runner: !self.has_loaded()
+                || observed.has_permanent_addresses
+                || self.services.values().any(ServiceRun::needs_runner),
+        }
     }
 
     pub fn lease(&self) -> Option<Lease> {
@@ -477,6 +495,7 @@ impl Machine {
             position,
             reloads: self.files.loaded,
             ping: Some(self.situation.ping),
+            holdings: None,
         }
     }
 

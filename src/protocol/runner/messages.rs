@@ -89,6 +89,18 @@ pub struct RunnerReport {
     pub reloads: Option<u64>,
     /// The last [`Situation::ping`]. A runner of 0.9 repeats none.
     pub ping: Option<u64>,
+    /// Filled in when the report is sent. A runner of 0.10 sends none.
+    pub holdings: Option<Holdings>,
+}
+
+/// What has to be stopped if the runner dies (R250).
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Holdings {
+    /// The runs of steps whose supervisors would run their `stop`.
+    pub runs: BTreeSet<u64>,
+    /// Whether there may be more, which only a runner can remove.
+    pub needs_runner: bool,
 }
 
 /// One service on one node.
@@ -118,6 +130,9 @@ pub struct LocalService {
     /// Why it failed when this node last ran it, unless it has worked here since (R177).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_failure: Option<String>,
+    /// How long it has to work to outlive that failure; none if it never worked before it (R252).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trial_ms: Option<u64>,
     /// Whether the obstacle is that it was started here and did not work (R177).
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub has_failed_run: bool,

@@ -30,6 +30,9 @@ pub struct FailedRun {
     /// The definition that failed.
     pub digest: String,
     pub reason: String,
+    /// How long the service had worked before it failed.
+    #[serde(default)]
+    pub worked_ms: u64,
 }
 
 /// What a runner finds at its start.

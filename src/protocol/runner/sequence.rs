@@ -60,6 +60,21 @@ impl Sequence {
         self.steps.iter().filter(|it| it.step.has_stop())
     }
 
+    /// The runs whose `stop` has yet to succeed, or that are about to start.
+    pub(super) fn unstopped_runs(&self) -> impl Iterator<Item = RunId> {
+        let is_open = |it: &StepProgress| it.needs_stop || !(it.has_run_stop || it.has_ended);
+        let runs = self.steps.iter().zip(&self.runs);
+        runs.filter(move |(it, run)| it.step.has_stop() && is_open(&run.progress)).map(|it| it.1.id)
+    }
+
+    /// The inherited steps that have not been started again.
+    pub(super) fn unrestarted(&self) -> impl Iterator<Item = &AppliedStep> {
+        self.inherited.steps.iter().filter(|old| {
+            let mut runs = self.steps.iter().zip(&self.runs);
+            !runs.any(|(new, run)| new.step == old.step && run.progress.has_begun)
+        })
+    }
+
     /// Whether any step was ordered to start.
     pub(super) fn has_runs(&self) -> bool {
         !self.runs.is_empty()
@@ -142,15 +157,9 @@ impl Sequence {
     /// Hands the steps that are not stopped to `cleanup`.
     pub(super) fn finish(self, cleanup: &mut Cleanup, round: &mut Round<'_>) {
         let was_planned = self.limits.is_none_or(|it| !round.now.may_have_reached(it.until));
-        let runs = || self.steps.iter().zip(self.runs.iter().map(|run| &run.progress));
-        let has_begun =
-            |old: &AppliedStep| runs().any(|(new, run)| new.step == old.step && run.has_begun);
-        self.inherited
-            .steps
-            .iter()
-            .filter(|old| !has_begun(old))
-            .for_each(|it| cleanup.add(it.clone()));
-        for (applied, run) in runs().filter(|(_, run)| run.needs_stop) {
+        self.unrestarted().for_each(|it| cleanup.add(it.clone()));
+        let runs = self.steps.iter().zip(self.runs.iter().map(|run| &run.progress));
+        for (applied, run) in runs.filter(|(_, run)| run.needs_stop) {
             if was_planned && run.has_run_stop {
                 cleanup.add_failed(applied.clone(), run.failure.clone(), round);
             } else {

@@ -65,6 +65,10 @@ pub(super) struct ServiceRun {
     ineligible_until: Option<Moment>,
     /// It keeps this node ineligible whenever another one is master (R177).
     pub(super) failed_run: Option<FailedRun>,
+    /// Whether that failure is from before the present role and term.
+    is_on_trial: bool,
+    /// Since when the steps that run now have worked on this node as master.
+    works_since: Option<Moment>,
     /// Whether its steps were started although an address or an interface was of no use.
     was_started_offline: bool,
     state: ServiceState,
@@ -126,7 +130,7 @@ impl ServiceRun {
         self.order_addresses(round);
         self.start_wanted(round);
         self.order_checks(round);
-        self.note_recovery();
+        self.note_recovery(round.now);
     }
 
     fn follow_duty(&mut self, round: &Round<'_>) {
@@ -134,6 +138,7 @@ impl ServiceRun {
         let duty = round.duty.filter(|_| self.definition.is_some() && !self.is_stopped);
         let wanted = duty.map(|duty| (duty.role, duty.term));
         if core::mem::replace(&mut self.wanted, wanted) != wanted {
+            self.is_on_trial = self.failed_run.is_some();
             for failures in [&mut self.of_master, &mut self.of_backup] {
                 (failures.reason, failures.restart_at) = (None, None);
             }
@@ -160,7 +165,7 @@ impl ServiceRun {
             && !self.is_master()
             && !self.is_stopped
         {
-            self.note_failed_run(&why);
+            self.note_failed_run(&why, now);
         }
         if !sequence.is_stopping() {
             self.judge(&mut sequence, round);
@@ -211,7 +216,7 @@ impl ServiceRun {
         // A fault of the network makes the node ineligible by itself, and only while it lasts.
         let is_own_fault = role == Role::Master && self.observed.network_fault.is_none();
         if is_own_fault {
-            self.note_failed_run(&why);
+            self.note_failed_run(&why, now);
         }
         // The first failure may be over after the restart.
         let is_repeated = count > 1 || is_known || !has_steps;
@@ -221,10 +226,24 @@ impl ServiceRun {
         }
     }
 
-    fn note_failed_run(&mut self, why: &str) {
+    fn note_failed_run(&mut self, why: &str, now: Moment) {
+        let worked = self.works_since.take().map(|since| now.held_since(since)).unwrap_or_default();
+        let worked_ms = u64::try_from(worked.as_millis()).unwrap_or(u64::MAX);
         let reason = one_line(why, REASON_BYTES_MAX);
         let digest = self.definition.as_ref().map(|it| it.digest.clone());
-        self.failed_run = digest.map(|digest| FailedRun { digest, reason });
+        self.failed_run = digest.map(|digest| FailedRun { digest, reason, worked_ms });
+    }
+
+    /// How long it has to work to outlive its failed run (R252). Failures that are further apart
+    /// than a row allows are single ones, which a restart mends.
+    fn trial_time(&self) -> Option<Duration> {
+        let worked_ms = self.failed_run.as_ref().map(|run| run.worked_ms).filter(|it| *it > 0)?;
+        Some(Duration::from_millis(worked_ms.saturating_mul(2)).min(ROW_WITHIN))
+    }
+
+    /// When this master has outlived the failure of an earlier term.
+    fn trial_end(&self) -> Option<Moment> {
+        Some(self.works_since?.after(self.trial_time().filter(|_| self.is_on_trial)?))
     }
 
     /// Stops the units of `run` that somebody has started on a node without the lease (R142). An
@@ -335,14 +354,21 @@ impl ServiceRun {
         self.order(order, round);
     }
 
-    fn note_recovery(&mut self) {
+    fn note_recovery(&mut self, now: Moment) {
+        if self.master_sequence().is_none() {
+            self.works_since = None;
+        }
         let has_steps = self.sequence.as_ref().is_some_and(Sequence::has_runs);
         if self.works() && self.is_master() {
             if self.of_master.reason.take().is_some() && !has_steps {
                 self.ineligible_until = None;
             }
             // A service that keeps crashing also works for a moment after each start.
-            self.failed_run.take_if(|_| self.ineligible_until.is_none());
+            self.works_since.get_or_insert(now);
+            let has_outlived = self.trial_end().is_none_or(|end| now.may_have_reached(end));
+            if self.ineligible_until.is_none() && has_outlived {
+                (self.failed_run, self.is_on_trial) = (None, false);
+            }
         }
         if self.is_started() {
             self.of_backup.reason = None;
@@ -357,6 +383,20 @@ impl ServiceRun {
     pub(super) fn note_trial(&mut self, digest: &str) {
         if self.failed_run.take_if(|run| run.digest == digest).is_some() {
             (self.of_master.last, self.ineligible_until) = (None, None);
+        }
+    }
+
+    /// Takes over the steps that a trial could not stop (R253). A master stops its own in their time.
+    pub(super) fn stop_trial(&mut self, round: &Round<'_>) {
+        let Some(definition) =
+            self.definition.as_ref().filter(|_| self.master_sequence().is_none())
+        else {
+            return;
+        };
+        for applied in round.foreign_steps(&self.name, definition, (Role::Master, 0)) {
+            if applied.step.has_stop() && self.cleanup.steps().all(|it| it.step != applied.step) {
+                self.cleanup.add(applied);
+            }
         }
     }
 
@@ -422,9 +462,23 @@ impl ServiceRun {
     /// The term of which it may hold something that the end of a lease does not remove; zero if
     /// that is not known.
     pub(super) fn open_term(&self) -> Option<u64> {
+        master_term(self.to_record())
+            .max(self.permanent_term())
+            .max(self.has_lost_record.then_some(0))
+    }
+
+    /// The term in which it has addresses or routes without a lifetime.
+    fn permanent_term(&self) -> Option<u64> {
         let is_permanent = self.definition.as_ref().is_some_and(|it| it.is_permanent);
-        let permanent = self.wanted.filter(|_| is_permanent && self.is_master()).map(|it| it.1);
-        master_term(self.to_record()).max(permanent).max(self.has_lost_record.then_some(0))
+        self.wanted.filter(|_| is_permanent && self.is_master()).map(|it| it.1)
+    }
+
+    /// Whether it may hold something that no supervisor would stop.
+    pub(super) fn needs_runner(&self) -> bool {
+        !self.cleanup.is_empty()
+            || self.has_lost_record
+            || self.permanent_term().is_some()
+            || self.sequence.as_ref().is_some_and(|it| it.unrestarted().next().is_some())
     }
 
     /// How long a planned stop of its steps may take; none without steps.
@@ -441,6 +495,7 @@ impl ServiceRun {
             self.of_master.restart_at,
             self.of_backup.restart_at,
             self.ineligible_until,
+            self.trial_end().filter(|end| !now.may_have_reached(*end)),
         ];
         all.into_iter().flatten().reduce(Moment::earliest)
     }
@@ -483,6 +538,7 @@ impl ServiceRun {
             since_ms: self.since_ms,
             failure: failure.or_else(|| self.last_failed_stop()),
             last_failure,
+            trial_ms: self.trial_time().and_then(|it| it.as_millis().try_into().ok()),
             has_failed_run: hindrance.is_none() && ineligible.is_some(),
             has_failed_stop: self.cleanup.failed().next().is_some(),
             awaits_stop: master_term(self.cleanup.steps()).is_some(),

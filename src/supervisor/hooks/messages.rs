@@ -13,6 +13,8 @@
 //!   │◄────────────── ended {undo}, gone  │  nothing is alive any more
 //! ```
 
+use std::path::PathBuf;
+
 use quorate_config::wire::run_session::MomentReport;
 use serde::{Deserialize, Serialize};
 
@@ -30,6 +32,17 @@ pub struct HookSpec {
     pub timeout_ms: u64,
     /// Whether processes that earlier runs left behind survive this run, however it ends.
     pub spares_others: bool,
+}
+
+/// How the supervisor of a step tells the daemon of a successful stop, in place of a dead runner.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct StopNotice {
+    /// The daemon's control socket.
+    pub socket: PathBuf,
+    /// The number by which the daemon knows this run of the step.
+    pub run: u64,
+    /// The id of the program that stops the step.
+    pub undo: u64,
 }
 
 /// A command for the supervisor.
@@ -69,6 +82,8 @@ pub enum HookCommand {
     /// Run this program. What it leaves behind is killed when it ends, unless it succeeded while
     /// armed, or spares others.
     Run(HookSpec),
+    /// What to send at the exit, if the last program was a successful `undo` (R250).
+    Notice(Option<StopNotice>),
     /// The daemon is alive.
     Beat,
 }

@@ -19,6 +19,7 @@ pub mod messages;
 pub mod handle;
 mod lock_holder;
 mod run;
+mod stop_notice;
 
 use std::collections::VecDeque;
 use std::ffi::OsString;
@@ -32,7 +33,7 @@ use rustix::fs::{FlockOperation, flock};
 
 use crate::base::SupervisorBase;
 use crate::channel::{Channel, ChannelMessage};
-use crate::hooks::messages::{HookCommand, HookExit, HookReport, HookSpec};
+use crate::hooks::messages::{HookCommand, HookExit, HookReport, HookSpec, StopNotice};
 use crate::hooks::output::Output;
 use crate::hooks::run::{Run, not_begun};
 use crate::inherited_fds;
@@ -63,10 +64,14 @@ pub fn run(words: &[OsString]) -> u8 {
                 if !guard.has_locked(&lock) {
                     return Ok(());
                 }
-                // The lock is released when the process ends, after the last hook.
+                // The lock is held until the last hook has ended.
                 guard.lock = Some(lock);
             }
             guard.guard();
+            let notice = guard.notice.take().filter(|it| guard.last_success == Some(it.undo));
+            // The next supervisor of the step does not have to wait for the daemon's answer.
+            guard.lock = None;
+            notice.iter().for_each(StopNotice::send);
             Ok(())
         },
     );
@@ -136,6 +141,9 @@ struct HookSupervisor<'a> {
     next_beat: Moment,
     missed: u32,
     daemon_is_gone: bool,
+    notice: Option<StopNotice>,
+    /// The last run, if that has succeeded.
+    last_success: Option<u64>,
 }
 
 impl<'a> HookSupervisor<'a> {
@@ -152,6 +160,8 @@ impl<'a> HookSupervisor<'a> {
             next_beat: crate::now(),
             missed: 0,
             daemon_is_gone: false,
+            notice: None,
+            last_success: None,
         })
     }
 
@@ -333,6 +343,7 @@ impl<'a> HookSupervisor<'a> {
     fn conclude(&mut self, end: HookExit) {
         let may_stay = self.may_leave_behind(end);
         let Some(run) = self.run.take() else { return };
+        self.last_success = end.is_success().then_some(run.id());
         let (line, is_free) = (self.line, self.waiting.is_empty());
         let (report, output) = run.conclude(|line_of| is_free && line.send(line_of));
         if may_stay {
@@ -434,6 +445,7 @@ impl<'a> HookSupervisor<'a> {
                 grant.schedule.postpone(grant.kill);
             }
             (HookCommand::Run(spec), _) => self.run_if_permitted(&spec, now),
+            (HookCommand::Notice(notice), _) => self.notice = notice,
             // These commands came too late and have no effect any more.
             (
                 HookCommand::Arm { .. }

@@ -86,6 +86,8 @@ impl Scene {
             state: Some(ServiceState::Idle),
             digest: Some("1".into()),
             differs: false,
+            conflicts: false,
+            trial_ms: None,
             ready: true,
             obstacle: None,
             problem: None,

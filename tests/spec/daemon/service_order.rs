@@ -1,7 +1,7 @@
 //! Which definition of a service the record wants, after the reports of the nodes.
 
 use quorate_config::settings::service::SERVICES_MAX;
-use quorate_config::wire::services::{FileReading, LocalService, NodeServices, ServiceRecord};
+use quorate_config::wire::services::{LocalService, NodeServices, ServiceRecord};
 use quorate_node::services::NO_RUNNER;
 use quorate_node::services::order::merged;
 use quorate_protocol::membership::Membership;
@@ -42,7 +42,7 @@ impl World {
         NodeServices {
             term,
             services: digest.map(|it| ("web".to_owned(), service(it))).into_iter().collect(),
-            reading: Some(FileReading { term, wanted: self.record.wanted_digests() }),
+            read_in: Some(term),
             ..NodeServices::default()
         }
     }
@@ -68,6 +68,11 @@ impl World {
             .map_or("unknown", |it| it.digest.as_deref().unwrap_or("removed"))
     }
 
+    fn conflicts(&self) -> Vec<&str> {
+        let conflicts = |it: &NodeServices| self.record.conflicts("web", &it.services["web"]);
+        self.record.nodes.iter().filter(|it| conflicts(it.1)).map(|it| it.0.as_str()).collect()
+    }
+
     fn is_required(&self) -> bool {
         self.record.required.contains("web")
     }
@@ -79,11 +84,47 @@ fn members(document: &str) -> Membership {
 
 /// R230
 #[test]
-fn the_last_change_is_wanted_on_whichever_node_it_is_made() {
+fn a_change_of_the_wanted_definition_is_wanted_on_whichever_node_it_is_made() {
     let mut world = World::new();
     for (node, digest) in [("alpha", "2"), ("bravo", "3"), ("charlie", "4"), ("charlie", "1")] {
+        let pulled = world.wanted().to_owned();
+        world.reload(node, Some(&pulled));
         world.reload(node, Some(digest));
-        assert_eq!(world.wanted(), digest);
+        assert_eq!((world.wanted(), world.conflicts()), (digest, vec![]));
+    }
+}
+
+/// R230, R251
+#[test]
+fn a_change_on_a_node_that_has_missed_a_change_or_a_removal_is_a_conflict() {
+    for (chosen, wanted) in [(Some("2"), "2"), (None, "removed")] {
+        let mut world = World::new();
+        world.choose("alpha", chosen);
+        world.reload("bravo", Some("3"));
+        assert_eq!((world.wanted(), world.conflicts()), (wanted, vec!["bravo"]));
+        world.choose("bravo", Some("3"));
+        assert_eq!((world.wanted(), world.conflicts()), ("3", vec![]));
+    }
+}
+
+/// R251
+#[test]
+fn a_rollout_ends_its_conflicts_and_a_node_that_has_missed_many_changes_has_none() {
+    let mut world = World::new();
+    (2..20).for_each(|number| world.reload("alpha", Some(&number.to_string())));
+    ["bravo", "alpha"].iter().for_each(|node| world.reload(node, Some("20")));
+    assert_eq!((world.wanted(), world.conflicts()), ("20", vec![]));
+}
+
+/// R230
+#[test]
+fn a_file_that_follows_a_deleted_one_replaces_that_unless_it_is_an_earlier_one() {
+    for (placed, wanted) in [("3", "3"), ("1", "2")] {
+        let mut world = World::new();
+        world.reload("bravo", Some("2"));
+        world.reload("bravo", None);
+        world.reload("bravo", Some(placed));
+        assert_eq!(world.wanted(), wanted);
     }
 }
 
@@ -207,7 +248,7 @@ fn the_order_begins_anew_with_the_first_master_after_one_that_has_dropped_it() {
     world.reload("bravo", Some("2"));
     assert_eq!(world.wanted(), "2");
     // A node of 0.10 does not report what it knew.
-    world.report("charlie", &NodeServices { reading: None, ..world.read("charlie", Some("2")) });
-    world.report("charlie", &NodeServices { reading: None, ..world.read("charlie", Some("3")) });
+    world.report("charlie", &NodeServices { read_in: None, ..world.read("charlie", Some("2")) });
+    world.report("charlie", &NodeServices { read_in: None, ..world.read("charlie", Some("3")) });
     assert_eq!(world.wanted(), "3");
 }

@@ -3,6 +3,9 @@
 use std::fs::{self, OpenOptions};
 use std::io::Write;
 
+use rustix::fs::{FlockOperation, flock};
+use rustix::process::{Signal, kill_process};
+
 use super::ServiceCluster;
 use crate::support::polling::eventually;
 
@@ -101,6 +104,46 @@ fn without_a_fence_a_holder_whose_stop_fails_runs_the_service_again() {
     scene.order(&format!("fail-{}-a-stop", scene.name(old)));
     let name = crash_and_restart(&mut scene, old);
     assert_eq!(starters(&scene), [name]);
+}
+
+/// Kills the runner of a master with two steps and a command. The next runner does nothing while
+/// the returned lock on its directory is held.
+fn kill_runner_for_good(scene: &mut ServiceCluster, orders: &[&str]) -> (String, fs::File) {
+    let old = scene.start(
+        "run: [{start: [STEP, a], stop: [STEP, a]}, {start: [STEP, b], stop: [STEP, b]},\n  \
+         {command: [STEP, c, stay]}]\n",
+    );
+    scene.take_steps(old, 3);
+    let (name, runner) = (scene.name(old).to_owned(), scene.runner(old));
+    orders.iter().for_each(|it| scene.order(&it.replace("NODE", &name)));
+    let directory = scene.node(old).state().join("services");
+    fs::rename(&directory, scene.file("moved")).unwrap();
+    fs::create_dir(&directory).unwrap();
+    let lock = fs::File::open(directory).unwrap();
+    flock(&lock, FlockOperation::LockExclusive).unwrap();
+    kill_process(runner, Signal::KILL).unwrap();
+    (name, lock)
+}
+
+/// R250
+#[test]
+fn a_service_moves_on_when_the_supervisors_of_a_dead_runner_have_stopped_it() {
+    let mut scene = ServiceCluster::new();
+    let (old, _lock) = kill_runner_for_good(&mut scene, &[]);
+    assert_ne!(starters(&scene), [old]);
+    assert_eq!(scene.status(0).unwrap().not_undone, [""; 0]);
+}
+
+/// R250
+#[test]
+fn a_winner_waits_if_one_stop_after_the_death_of_a_runner_fails_or_is_cut_short() {
+    for order in ["fail-NODE-b-stop", "slow-b-lost"] {
+        let mut scene = ServiceCluster::new();
+        let (old, _lock) = kill_runner_for_good(&mut scene, &[order]);
+        eventually("the winner waits", || scene.status(0).filter(|it| it.awaited == [old.clone()]));
+        let steps = fs::read_to_string(scene.file("steps")).unwrap();
+        assert!(steps.contains("a stop lost") && !steps.contains("start"), "{steps}");
+    }
 }
 
 /// R225

@@ -10,6 +10,7 @@ use quorate_system::poll::Deadline;
 use super::ServiceCluster;
 use crate::lab::support::findings::await_cause;
 use crate::support::command::Outcome;
+use crate::support::polling::eventually;
 
 const CHECKED: &str = "run: {start: [STEP, a], stop: [STEP, a]}\n\
                        check: {command: [STEP, c], every: 100ms}\ngrace: 1s\n";
@@ -89,10 +90,10 @@ fn a_check_that_another_node_may_answer_clears_no_failure() {
 }
 
 #[test]
-fn a_trial_lets_a_command_run_for_two_seconds_and_waits_for_the_check_of_a_step() {
+fn a_trial_lets_a_command_run_for_five_seconds_and_waits_for_the_check_of_a_step() {
     let scene = ServiceCluster::new();
     scene.define(0, "web", "run: {command: [STEP, a, stay]}");
-    let earliest = Deadline::after(Duration::from_secs(2));
+    let earliest = Deadline::after(Duration::from_secs(5));
     shows(&scene.node(0).ask(&TRIAL), 0, "all steps start");
     assert!(earliest.has_passed());
     scene.define(0, "web", super::ONE);
@@ -126,4 +127,68 @@ fn a_transfer_after_which_a_service_fails_has_handed_over_and_exits_with_1() {
     assert_eq!((outcome.code, &*report.outcome), (1, "handed-over"));
     assert_eq!(report.services[0].state, ServiceState::Failed);
     assert!(report.message.contains(&format!("it has failed on {next}: check")), "{report:?}");
+}
+
+/// A program that exits after as many seconds as the file `crash-NODE` says.
+fn crashing(scene: &ServiceCluster) -> String {
+    let script = format!("cat {}-$QUORATE_NODE || echo 1000", scene.file("crash").display());
+    format!("run: {{command: [/bin/sh, -c, 'sleep $({script}); exit 1']}}\n")
+}
+
+/// R252
+#[test]
+fn a_transfer_reports_a_late_crash_and_a_trial_has_to_outlive_it() {
+    let mut scene = ServiceCluster::new();
+    let master = scene.start(&crashing(&scene));
+    let broken = (master + 1) % 3;
+    let (node, name) = (scene.node(broken), scene.name(broken));
+    let crash = scene.file(&format!("crash-{name}"));
+    fs::write(&crash, "4").unwrap();
+    scene.node(master).ask(&["transfer", name]).refused(1, &["service web: it has"]);
+    await_cause(node, &format!("start-failed of web on {name}"));
+    scene.until(broken, "web runs elsewhere", |it| it.state == ServiceState::Running);
+    fs::write(&crash, "6").unwrap();
+    shows(&node.ask(&TRIAL), 1, "error    /bin/sh");
+    shows(&node.ask(&TEST), 1, "last ran it");
+    fs::remove_file(crash).unwrap();
+    let earliest = Deadline::after(Duration::from_secs(7));
+    node.ask(&["transfer", name]).printed();
+    assert!(earliest.has_passed());
+    scene
+        .until(broken, "it has outlived the failure", |it| it.on(name).unwrap().trial_ms.is_none());
+}
+
+/// R253
+#[test]
+fn a_stop_that_fails_in_a_trial_is_reported_and_repeated_until_it_succeeds() {
+    let mut scene = ServiceCluster::new();
+    let tried = (scene.start(CHECKED) + 1) % 3;
+    let (node, name) = (scene.node(tried), scene.name(tried));
+    let order = format!("fail-{name}-a-stop");
+    scene.order(&order);
+    shows(&node.ask(&TRIAL), 1, "the service runner repeats the stop");
+    await_cause(node, &format!("cleanup-failed of web on {name}"));
+    fs::remove_file(scene.file(&order)).unwrap();
+    scene.await_ready();
+}
+
+#[test]
+fn a_transfer_exits_with_1_if_the_master_hook_fails_and_with_0_after_its_repair() {
+    let mut scene = ServiceCluster::new();
+    for node in &scene.cluster.nodes {
+        let file = node.home.join("node.yaml");
+        let hooks = format!("hooks: {{master: [{}, h]}}\n", scene.file("step").display());
+        fs::write(&file, fs::read_to_string(&file).unwrap() + &hooks).unwrap();
+    }
+    scene.cluster.start();
+    scene.cluster.settles();
+    let master = scene.node(0).ask(&["master"]).printed();
+    let name = (0..3).map(|it| scene.name(it)).find(|it| *it != master.trim()).unwrap();
+    let order = format!("fail-{name}-h-master");
+    scene.order(&order);
+    scene.node(0).ask(&["transfer", name]).refused(1, &["hook master failed", "as ordered"]);
+    fs::remove_file(scene.file(&order)).unwrap();
+    eventually("the transfer succeeds", || {
+        (scene.node(0).ask(&["transfer", name]).code == 0).then_some(())
+    });
 }

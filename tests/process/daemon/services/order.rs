@@ -117,6 +117,25 @@ fn a_file_that_is_changed_while_its_daemon_is_stopped_is_wanted_unless_there_was
     await_outdated(&scene, master, &[master, second]);
 }
 
+/// R251
+#[test]
+fn an_edit_that_is_reloaded_after_a_later_change_is_reported_as_a_conflict() {
+    let (scene, [master, edited, third]) = started();
+    scene.define(edited, "web", &format!("{ONE}grace: 1m\n"));
+    ask(&scene, master, "service set web grace=2m").printed();
+    scene.node(edited).signal(Signal::HUP);
+    let name = scene.name(edited);
+    for index in [master, edited] {
+        scene.until(index, "there is a conflict", |it| it.on(name).is_some_and(|it| it.conflicts));
+    }
+    await_outdated(&scene, master, &[edited, third]);
+    let advice = ask(&scene, master, "service list").printed();
+    assert!(advice.contains(&format!("service set web --force on {name}")), "{advice}");
+    ask(&scene, edited, "service pull --dry-run").refused(0, &["a pull discards it"]);
+    ask(&scene, edited, "service set web --force").printed();
+    await_outdated(&scene, master, &[master, third]);
+}
+
 /// R232
 #[test]
 fn a_removed_service_starts_on_no_later_master_until_it_is_added_again() {
