@@ -167,7 +167,10 @@ fn a_stop_that_fails_in_a_trial_is_reported_and_repeated_until_it_succeeds() {
     let order = format!("fail-{name}-a-stop");
     scene.order(&order);
     shows(&node.ask(&TRIAL), 1, "the service runner repeats the stop");
-    await_cause(node, &format!("cleanup-failed of web on {name}"));
+    let id = format!("cleanup-failed of web on {name}");
+    eventually("the status reports the stop", || {
+        scene.status(tried)?.findings.into_iter().find(|it| it.id == id)
+    });
     fs::remove_file(scene.file(&order)).unwrap();
     scene.await_ready();
 }
@@ -189,6 +192,7 @@ fn a_transfer_exits_with_1_if_the_master_hook_fails_and_with_0_after_its_repair(
     scene.node(0).ask(&["transfer", name]).refused(1, &["hook master failed", "as ordered"]);
     fs::remove_file(scene.file(&order)).unwrap();
     eventually("the transfer succeeds", || {
+        scene.node(0).ask(&["online", name]);
         (scene.node(0).ask(&["transfer", name]).code == 0).then_some(())
     });
 }
