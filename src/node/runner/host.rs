@@ -69,8 +69,7 @@ impl Host {
         (hosted.has_new_addresses, hosted.units) = (true, None);
         let Some(new) = &hosted.service else { return hosted.health.clear() };
         if old.as_ref().is_none_or(|old| old.health != new.health) {
-            let start = |probe| ProbeThread::health(name, probe, &self.probes);
-            hosted.health = new.health.iter().map(start).collect();
+            hosted.health = start_health(new, &self.probes);
         }
         if old.is_none_or(|old| old.checks != new.checks) {
             hosted.checks = None;
@@ -175,6 +174,10 @@ impl Host {
                 hosted.checks = Some(checks.map(start).collect());
             }
             ServiceOrder::StopChecks => hosted.checks = None,
+            ServiceOrder::RestartHealth => {
+                let services = hosted.service.iter();
+                hosted.health = services.flat_map(|it| start_health(it, &self.probes)).collect();
+            }
             ServiceOrder::WatchUnits(units) => {
                 hosted.units = Some(ProbeThread::running_units(units, &self.probes));
             }
@@ -216,4 +219,8 @@ pub(super) fn definition(service: &Service, addresses: &Addresses) -> Definition
         moves_on_failure: service.on_fail == OnServiceFailure::Move,
         has_position: service.position.is_some(),
     }
+}
+
+fn start_health(service: &Service, host: &ProbeHost) -> Vec<ProbeThread<ProbeState>> {
+    service.health.iter().map(|probe| ProbeThread::health(&service.name, probe, host)).collect()
 }

@@ -167,6 +167,8 @@ pub enum ServiceOrder {
         grace: Duration,
     },
     StopChecks,
+    /// Forget the verdict of its `health` probes, and run them at once.
+    RestartHealth,
     WatchUnits(Vec<String>),
     StopWatchingUnits,
 }

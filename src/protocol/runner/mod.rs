@@ -25,6 +25,7 @@ pub mod lease;
 mod round;
 mod service;
 mod sequence;
+mod rerun;
 mod cleanup;
 mod leftovers;
 // in the daemon

@@ -13,6 +13,7 @@ use crate::runner::leftovers::Leftover;
 use crate::runner::messages::{HAS_MISTAKE, LocalService, MaintenanceKind, ServiceState};
 use crate::runner::mutant::{RunnerRule, keeps};
 use crate::runner::record::{AppliedStep, FailedRun};
+use crate::runner::rerun::{BackupProgress, Rerun, RerunAction};
 use crate::runner::round::Round;
 use crate::runner::sequence::Sequence;
 use crate::text::{REASON_BYTES_MAX, one_line};
@@ -71,6 +72,7 @@ pub(super) struct ServiceRun {
     works_since: Option<Moment>,
     /// Whether its steps were started although an address or an interface was of no use.
     was_started_offline: bool,
+    rerun: Rerun,
     state: ServiceState,
     since_ms: u64,
 }
@@ -125,6 +127,7 @@ impl ServiceRun {
         if let Some(sequence) = self.sequence.take() {
             self.advance_sequence(sequence, round);
         }
+        self.rerun_backup(round);
         self.watch_units(round);
         self.cleanup.advance(self.definition.as_deref(), round);
         self.order_addresses(round);
@@ -139,6 +142,7 @@ impl ServiceRun {
         let wanted = duty.map(|duty| (duty.role, duty.term));
         if core::mem::replace(&mut self.wanted, wanted) != wanted {
             self.is_on_trial = self.failed_run.is_some();
+            self.rerun = Rerun::NotNeeded;
             for failures in [&mut self.of_master, &mut self.of_backup] {
                 (failures.reason, failures.restart_at) = (None, None);
             }
@@ -244,6 +248,36 @@ impl ServiceRun {
     /// When this master has outlived the failure of an earlier term.
     fn trial_end(&self) -> Option<Moment> {
         Some(self.works_since?.after(self.trial_time().filter(|_| self.is_on_trial)?))
+    }
+
+    /// Runs the `backup` steps again when `health` passes again (R275).
+    fn rerun_backup(&mut self, round: &mut Round<'_>) {
+        if !self.wants_backup_steps() {
+            self.rerun = Rerun::NotNeeded;
+            return;
+        }
+        let progress = match self.sequence.as_ref().filter(|it| it.has_runs() && !it.is_stopping())
+        {
+            None => BackupProgress::Absent,
+            Some(it) if !it.is_started() => BackupProgress::Starting,
+            Some(_) if round.situation.maintenance.is_some() => BackupProgress::LeftAlone,
+            Some(_) => BackupProgress::Started,
+        };
+        let action;
+        (self.rerun, action) = self.rerun.next(&self.observed.health, progress);
+        match action {
+            Some(RerunAction::RestartSteps) => {
+                // The failures so far may have had the same cause as that of `health`.
+                (self.of_backup.in_a_row, self.of_backup.restart_at) = (0, None);
+                self.sequence.iter_mut().for_each(|it| it.stop_in_order(round.now));
+                round.effects.warnings.push(format!(
+                    "service {}: health passes again; restarting the `backup` steps",
+                    self.name
+                ));
+            }
+            Some(RerunAction::RestartHealth) => self.order(ServiceOrder::RestartHealth, round),
+            None => {}
+        }
     }
 
     /// Stops the units of `run` that somebody has started on a node without the lease (R142). An
@@ -419,6 +453,11 @@ impl ServiceRun {
         self.wanted.is_some_and(|(role, _)| role == Role::Master)
     }
 
+    fn wants_backup_steps(&self) -> bool {
+        self.wanted.is_some_and(|(role, _)| role == Role::Backup)
+            && self.definition.as_ref().is_some_and(|it| !it.backup.is_empty())
+    }
+
     fn is_started(&self) -> bool {
         self.sequence.as_ref().is_some_and(Sequence::is_started)
     }
@@ -544,9 +583,8 @@ impl ServiceRun {
             awaits_stop: master_term(self.cleanup.steps()).is_some(),
             runs_after_failed_stop: self.last_failed_stop().is_some()
                 && keeps(RunnerRule::FailedStopLasts),
-            awaits_backup: role == Some(Role::Backup)
-                && !self.is_started()
-                && definition.is_some_and(|it| !it.backup.is_empty()),
+            awaits_backup: self.wants_backup_steps()
+                && (!self.is_started() || self.rerun.is_pending()),
             obstacle: hindrance.or(ineligible),
             mistake: self.mistake.clone(),
             probe_limit: match (&self.observed.health, &self.observed.checks) {

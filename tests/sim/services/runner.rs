@@ -168,6 +168,8 @@ impl Runner {
             ServiceOrder::ReleaseAddresses => service.holds_addresses = false,
             ServiceOrder::StartChecks { .. } => service.checks = Some(ProbeState::Passes),
             ServiceOrder::StopChecks => service.checks = None,
+            // Its verdict here is never out of date.
+            ServiceOrder::RestartHealth => {}
             ServiceOrder::WatchUnits(units) => service.running_units = Some(units.clone()),
             ServiceOrder::StopWatchingUnits => service.running_units = None,
         }

@@ -6,6 +6,7 @@ use quorate_config::wire::services::{ServiceReport, ServiceState};
 use rustix::process::Signal;
 
 use super::{ONE, ServiceCluster, problems};
+use crate::support::command::make_executable;
 use crate::support::polling::eventually;
 
 const THREE: &str = "run:\n  - {start: [STEP, a], stop: [STEP, a]}\n  - {start: [STEP, b], stop: \
@@ -95,4 +96,50 @@ fn health_makes_a_node_unfit_and_position_is_that_of_the_node() {
         problems(it).iter().any(|why| why.contains("exit code 3"))
     });
     assert!(scene.status(other).unwrap().objections[0].starts_with("services: web: health"));
+}
+
+/// R275
+#[test]
+fn a_follower_whose_health_passes_again_is_ready_only_after_its_backup_steps_have_run_again() {
+    let mut scene = ServiceCluster::new();
+    let master = scene.start(
+        "run: {start: [STEP, a]}\nbackup: {start: [STEP, b]}\nhealth: {command: [STEP, h], every: \
+         100ms}",
+    );
+    let follower = (master + 1) % 3;
+    scene.take_steps(follower, 3);
+    let failure = format!("fail-{}-h-health", scene.name(follower));
+    scene.order(&failure);
+    scene.until(master, "it is unfit", |it| problems(it).iter().any(|it| it.contains("health")));
+    scene.order("slow-b-");
+    fs::remove_file(scene.file(&failure)).unwrap();
+    assert_eq!(scene.take_steps(follower, 1), ["A b start"]);
+    scene.until(master, "it awaits its steps", |it| {
+        problems(it) == ["its `backup` steps have not finished starting"]
+    });
+    fs::remove_file(scene.file("slow-b-")).unwrap();
+    assert_eq!(scene.await_ready(), master);
+}
+
+/// R275
+#[test]
+fn health_that_tests_what_the_backup_steps_start_does_not_restart_them_for_ever() {
+    let mut scene = ServiceCluster::new();
+    // The server answers only some time after its `start` has returned.
+    let server = scene.file("server");
+    let script = r#"#!/bin/sh
+up="$0-$QUORATE_NODE"
+case $1 in
+start) echo >> "$up.starts"; (sleep 0.5; touch "$up") > /dev/null 2>&1 & ;;
+stop) rm -f "$up" ;;
+*) test -e "$up" ;;
+esac
+"#;
+    fs::write(&server, script).unwrap();
+    make_executable(&server);
+    let text = "run: {start: [S, start], stop: [S, stop]}\nbackup: {start: [S, start], stop: [S, \
+        stop]}\nhealth: {command: [S, test], every: 100ms, fails: 1, rises: 1}";
+    scene.start(&text.replace("[S", &format!("[{}", server.display())));
+    let starts = |index| fs::read(scene.file(&format!("server-{}.starts", scene.name(index))));
+    assert!((0..3).any(|index| starts(index).unwrap().len() > 1), "no steps ran again");
 }
