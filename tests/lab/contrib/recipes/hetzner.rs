@@ -12,6 +12,7 @@ fn a_floating_ip_follows_the_master_despite_errors_and_a_late_request() {
         return;
     }
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/contrib/lab/hetzner");
-    let printed = run(&[], [script, QUORATE, "errors", "late_request"]).printed();
-    assert!(printed.contains("ok: 2 cases"), "{printed}");
+    let printed =
+        run(&[], [script, QUORATE, "id_of_another_server", "errors", "late_request"]).printed();
+    assert!(printed.contains("ok: 3 cases"), "{printed}");
 }
