@@ -11,6 +11,8 @@ from .machines import network
 from .process import ROOT, fail, until
 
 NAMES = ["alpha", "bravo", "charlie"]
+# The address of the services in the guides.
+ADDRESS = "192.0.2.10"
 DEBIAN = ROOT / "target/debian"
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
@@ -103,6 +105,31 @@ class Host(Installation):
         """Copies a file to this machine; gives its path there."""
         shutil.copy(file, self.root / "tmp")
         return f"/tmp/{Path(file).name}"
+
+
+def form_cluster(hosts: list[Host], servers: list[Host], program: str) -> None:
+    """Installs quorate on hosts with systemd, at 192.0.2.1 and so on. Those that are not `servers` are witnesses."""
+    for number, host in enumerate(hosts, 1):
+        host.do(f"{ROOT}/contrib/install --binary {program}")
+        own = f"--name {host.name} --advertise 192.0.2.{number}:9901"
+        if host is hosts[0]:
+            host.do(f"quorate init --cluster shop {own} | quorate init --from -")
+        else:
+            token = hosts[0].ask("invite" if host in servers else "invite --role witness").strip()
+            host.do(f"echo {token} | quorate join - {own}")
+        host.do("systemctl enable --now quorate")
+    settled(hosts)
+
+
+def switch_off(host: Host) -> None:
+    host.machine.plug("nomaster")
+    host.power_off()
+    host.machine.do("ip", "address", "flush", "to", ADDRESS)
+
+
+def switch_on(host: Host) -> None:
+    host.machine.plug("master", "bridge")
+    host.boot()
 
 
 def write(host: Host, path: str, text: str, mode: int = 0o644) -> None:

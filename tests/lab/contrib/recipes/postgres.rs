@@ -6,14 +6,15 @@ use crate::lab::support::network::require;
 use crate::support::command::{QUORATE, run};
 
 #[test]
-fn postgresql_keeps_every_commit_through_a_crowded_transfer_and_a_lost_primary() {
+fn postgresql_keeps_every_commit_through_a_crowded_transfer_a_lost_primary_and_mistakes() {
     if require(&["pg_createcluster", "pgbouncer", "python3", "nft"]).is_none()
         || Machine::alone("systemd").is_none()
     {
         return;
     }
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/contrib/lab/postgres");
-    let printed =
-        run(&[], [script, QUORATE, "three", "full_connections", "lagging_standby"]).printed();
-    assert!(printed.contains("ok: 2 faults, 0 of "), "{printed}");
+    let faults =
+        ["full_connections", "lagging_standby", "promoted_by_hand", "files_beside_tablespace"];
+    let printed = run(&[], [script, QUORATE, "three"].into_iter().chain(faults)).printed();
+    assert!(printed.contains("ok: 4 faults, 0 of "), "{printed}");
 }
