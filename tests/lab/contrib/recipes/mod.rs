@@ -11,6 +11,7 @@ pub(crate) mod inits;
 mod installed;
 mod notify;
 mod postgres;
+mod redis;
 mod vip_failover;
 mod sd_notify;
 mod service_hook_inits;

@@ -1,0 +1,13 @@
+# Redis or Valkey with replicas: /usr/local/share/doc/quorate/redis.md
+run:
+  start: [/usr/local/bin/quorate-redis, promote, /etc/quorate/redis.conf]
+  stop: [/usr/local/bin/quorate-redis, demote, /etc/quorate/redis.conf]
+  timeout: 15m  # includes loading the data
+backup:
+  start: [/usr/local/bin/quorate-redis, follow, /etc/quorate/redis.conf]
+  check: [/usr/local/bin/quorate-redis, check-replica, /etc/quorate/redis.conf]
+  timeout: 15m  # includes a full copy
+# Slower than `health`, so that a restarted primary hands over before its service counts as failed.
+check: {command: [/usr/local/bin/quorate-redis, check-primary, /etc/quorate/redis.conf], timeout: 5s, fails: 4}
+health: {command: [/usr/local/bin/quorate-redis, health, /etc/quorate/redis.conf], every: 1s, timeout: 15s}
+position: {command: [/usr/local/bin/quorate-redis, position, /etc/quorate/redis.conf]}

@@ -1,0 +1,18 @@
+//! The recipe of contrib/redis, typed from its page on machines with systemd.
+//! contrib/lab/redis does the work, and has more faults.
+
+use super::inits::Machine;
+use crate::lab::support::network::require;
+use crate::support::command::{QUORATE, run};
+
+#[test]
+fn redis_keeps_its_keys_when_a_replica_or_the_primary_restarts_empty() {
+    if require(&["redis-server", "python3", "nft"]).is_none() || Machine::alone("systemd").is_none()
+    {
+        return;
+    }
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/contrib/lab/redis");
+    let printed =
+        run(&[], [script, QUORATE, "two", "restarted_replica", "empty_primary"]).printed();
+    assert!(printed.contains("ok: 2 faults"), "{printed}");
+}
