@@ -43,3 +43,12 @@ pub fn shortened(mut text: String, limit: usize) -> String {
     }
     text
 }
+
+/// The first word of a command, as reports show it. In a list without commas, that word also has
+/// the arguments, which may be secret (N16).
+pub fn program_name(word: &str) -> String {
+    match word.split_once(' ') {
+        Some((program, _)) => format!("{} …", program.escape_debug()),
+        None => word.escape_debug().to_string(),
+    }
+}

@@ -8,6 +8,7 @@
 //! The declaration of a key determines which parts of its value are secret (N16), for masks, for
 //! the redaction of responses and for the errors of the parser.
 
+use std::cmp::Reverse;
 use std::ops::Range;
 
 use super::cluster::{self, hash};
@@ -19,6 +20,10 @@ use super::yaml::{self, YamlNode};
 
 const PREFIX: &str = "REDACTED-";
 const DIGITS: usize = 12;
+/// Stands for a secret in a message.
+const HIDDEN: &str = "<secret>";
+/// A shorter beginning of a secret would match ordinary words.
+const PART_BYTES_MIN: usize = 4;
 const UNREADABLE: &str =
     "# This text is not shown: it may contain secrets, and cannot be parsed.\n";
 /// Headers whose value is not secret.
@@ -252,7 +257,7 @@ fn service_scalars(text: &str) -> Option<Vec<Scalar>> {
         let ranges = match is_in_secret_section(top, path) {
             true => SecretFinder { top, tree: &tree }.secrets_in(path, value),
             // Outside of probes, only the arguments of programs can be secret.
-            false => secrets_from(argument_start(&previous_items(&tree, path), value), value),
+            false => in_argument(&previous_items(&tree, path), value),
         };
         let secrets = with_masks(ranges, &tree, path);
         if !secrets.is_empty() || find_mask(value).is_some() {
@@ -306,7 +311,7 @@ impl SecretFinder<'_> {
             Secrecy::IfSensitive => is_sensitive(value).then_some(0),
             Secrecy::UrlPath => path_start(value),
             Secrecy::UnguessableUrlPath => path_start(value).filter(|at| !is_word(&value[*at..])),
-            Secrecy::Arguments => argument_start(&previous_items(self.tree, path), value),
+            Secrecy::Arguments => return in_argument(&previous_items(self.tree, path), value),
         };
         secrets_from(start, value)
     }
@@ -329,7 +334,6 @@ impl SecretFinder<'_> {
     /// `value`, which is at `path`, as an error may quote it. It is invalid, so it may be a whole
     /// command line, or a login before a host.
     pub(super) fn quotable(self, path: &[Step], value: &str) -> String {
-        const HIDDEN: &str = "<secret>";
         // It is usually a secret that was written in place of its path.
         if path.last().and_then(key_of) == Some("file") && !value.contains('/') {
             return HIDDEN.to_owned();
@@ -393,10 +397,47 @@ fn secrets_from(start: Option<usize>, value: &str) -> Vec<Range<usize>> {
 /// The secrets in the words of a command, or in a URL, for redaction.
 pub fn in_words(words: &[String]) -> Vec<String> {
     let words: Vec<_> = words.iter().map(String::as_str).collect();
-    let secrets = |(index, word): (usize, &&str)| {
-        texts_of(word, secrets_from(argument_start(&words[..index], word), word))
-    };
+    let secrets =
+        |(index, word): (usize, &&str)| texts_of(word, in_argument(&words[..index], word));
     words.iter().enumerate().flat_map(secrets).collect()
+}
+
+/// The `output` of a program without the secrets in its `arguments`. It may have been shortened in
+/// the middle of one.
+pub fn without_arguments(output: &str, arguments: &[String]) -> String {
+    let mut secrets = in_words(arguments);
+    secrets.retain(|secret| !secret.is_empty());
+    secrets.sort_by_key(|secret| Reverse(secret.len()));
+    let mut text = secrets.iter().fold(output.to_owned(), |text, it| text.replace(it, HIDDEN));
+    let starts =
+        secrets.iter().flat_map(|it| (PART_BYTES_MIN..it.len()).filter_map(|n| it.get(..n)));
+    if let Some(length) = starts.filter(|start| text.ends_with(start)).map(str::len).max() {
+        text.replace_range(text.len() - length.., HIDDEN);
+    }
+    text
+}
+
+/// The secrets in a `word` of a command, which follows the words `before`. It may be a command line
+/// itself: the script of `sh -c`, or a list without its commas.
+fn in_argument(before: &[&str], word: &str) -> Vec<Range<usize>> {
+    if let start @ Some(_) = argument_start(before, word) {
+        return secrets_from(start, word);
+    }
+    if !word.contains(' ') {
+        return secrets_from(None, word);
+    }
+    let (mut secrets, mut earlier, mut at) = (Vec::new(), Vec::new(), 0);
+    for part in word.split(' ') {
+        let bare = part.trim_matches(['"', '\'']);
+        let start = at + part.len() - part.trim_start_matches(['"', '\'']).len();
+        if !bare.is_empty() {
+            let found = secrets_from(argument_start(&earlier, bare), bare);
+            secrets.extend(found.into_iter().map(|it| start + it.start..start + it.end));
+            earlier.push(bare);
+        }
+        at += part.len() + 1;
+    }
+    secrets
 }
 
 /// A program may print only the password of `user:password`, or the token of `Bearer token`.
@@ -412,7 +453,8 @@ fn texts_of(value: &str, secrets: Vec<Range<usize>>) -> Vec<String> {
     texts
 }
 
-fn is_sensitive(text: &str) -> bool {
+/// Whether a name or a request is taken to carry a credential.
+pub fn is_sensitive(text: &str) -> bool {
     let text = text.to_ascii_lowercase();
     WORDS.iter().any(|word| text.contains(word)) || text.contains("redacted-")
 }

@@ -10,6 +10,7 @@
 //! empty value removes the key.
 
 use super::assignment;
+use super::destination::refuse_moved_secrets;
 use super::keys::{Mapping, Shape, ValueType};
 use super::spelling::{self, Entries, index};
 use super::yaml::YamlNode;
@@ -21,6 +22,7 @@ pub(super) fn merge(
     entries: &mut Entries,
     pairs: &[(String, String)],
 ) -> Result<(), String> {
+    let (before, mut given) = (entries.clone(), Vec::new());
     let present = spelling::kind(mapping, entries);
     let kind = pairs.iter().find_map(|(key, text)| assignment::kind_of(mapping, key, text));
     if let Some(kind) = kind.filter(|_| kind != present) {
@@ -40,9 +42,14 @@ pub(super) fn merge(
             true => vec!["dns", "expect"],
             false => path,
         };
+        // A short form such as `ntfy=URL` leaves the other keys of its mapping as they are.
+        let declared = path.iter().try_fold(mapping, |it, name| it.get(name)?.mapping);
+        if declared.is_none() || value.as_ref().is_some_and(is_long) {
+            given.push(path.strip_suffix(&["file"]).unwrap_or(&path).join("."));
+        }
         assign(Some(mapping), entries, &path, value)?;
     }
-    Ok(())
+    refuse_moved_secrets(mapping, [&before, entries], &given, "")
 }
 
 /// The value of `name`, unless it is missing or null.

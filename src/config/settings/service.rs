@@ -8,7 +8,7 @@ use std::time::Duration;
 use quorate_protocol::runner::definition::START_TIMEOUT;
 use ring::digest::{SHA256, digest};
 
-use super::error::ConfigError;
+use super::error::{ConfigError, Location};
 use super::keys::{
     COMMAND, File, Key, Mapping, SWITCH, Shape, Type, choice, duration, hours, is_same, keys,
     mapping, millis, seconds, text,
@@ -16,6 +16,7 @@ use super::keys::{
 use super::reader::{Field, Source, Strictness, Table};
 use super::route::{self, ServiceRoute};
 use super::service_probe::{self, OnProbeFailure, ServiceProbe, ServiceTest};
+use super::spans::Spans;
 use super::yaml::{self, YamlNode};
 use super::{extension, probe_kinds, spelling};
 
@@ -304,6 +305,27 @@ pub fn parse(name: &str, text: &str, file: &str) -> Result<Service, ConfigError>
         stop: keys.stop,
         on_fail: keys.on_fail,
     })
+}
+
+/// What readers without access to the file learn of a `problem` in its `text`: the place, and the
+/// declared key that it is in. The message could quote any part of the file (R276).
+pub fn public_error(name: &str, text: &str, problem: &ConfigError) -> String {
+    let tree = yaml::read(text, "").ok();
+    let spans = tree.as_ref().and_then(|tree| Spans::scan(text, tree));
+    let keys = spans.zip(problem.line.zip(problem.column)).map(|(spans, (line, column))| {
+        let path = spans.path_at(Location { line, column });
+        let mut mapping = Some(file().top);
+        let declared = path.iter().map_while(|name| {
+            let key = mapping?.get(name)?;
+            mapping = key.mapping;
+            Some(key.name)
+        });
+        declared.collect::<Vec<_>>().join(".")
+    });
+    let place =
+        keys.filter(|it| !it.is_empty()).map(|it| format!(" in `{it}`")).unwrap_or_default();
+    let message = format!("there is an error{place}, which quorate service test {name} shows");
+    ConfigError { message, hint: None, ..problem.clone() }.to_string()
 }
 
 /// Whether `text` is meant as a service file: it has no `id`, as the other files do, and most of its

@@ -7,6 +7,8 @@ use std::fmt;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use quorate_protocol::text::program_name;
+
 use super::error::ConfigError;
 use super::extension::{self, NEEDS_FULL_BUILD};
 use super::host_port::HostPort;
@@ -166,7 +168,7 @@ impl From<CommandProbe> for ServiceTest {
 impl fmt::Display for ServiceTest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Command { command, .. } => command[0].escape_debug().fmt(f),
+            Self::Command { command, .. } => f.write_str(&program_name(&command[0])),
             Self::Tcp(address) => write!(f, "tcp {address}"),
             Self::Process(process) => write!(f, "process {process}"),
             Self::Unit(name) => write!(f, "unit {name}"),

@@ -92,6 +92,34 @@ impl<'a> Spans<'a> {
         Some(Location::of(self.text, range?.start))
     }
 
+    /// The keys whose entries contain `place`, from the top down.
+    pub(super) fn path_at(&self, place: Location) -> Vec<&'a str> {
+        let is_before = |offset| {
+            let other = Location::of(self.text, offset);
+            (other.line, other.column) <= (place.line, place.column)
+        };
+        let (mut tree, mut span, mut keys) = (self.tree, &self.root, Vec::new());
+        let start = |span: &Span| span.key.as_ref().unwrap_or(&span.value).start;
+        while let Some(index) =
+            span.children.partition_point(|it| is_before(start(it))).checked_sub(1)
+        {
+            tree = match tree {
+                YamlNode::Table(entries) => {
+                    keys.push(entries[index].0.as_str());
+                    &entries[index].1
+                }
+                YamlNode::List(items) => &items[index],
+                YamlNode::Nothing
+                | YamlNode::Switch(_)
+                | YamlNode::Whole(_)
+                | YamlNode::Number
+                | YamlNode::Text(_) => break,
+            };
+            span = &span.children[index];
+        }
+        keys
+    }
+
     pub(super) fn visit_texts(&self, each: &mut Visitor<'_>) {
         visit(self.tree, &self.root, &mut Vec::new(), each);
     }

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use quorate_config::settings::service::{Service, Step};
 use quorate_config::settings::service_probe::ServiceTest;
 use quorate_config::settings::users;
+use quorate_protocol::text::program_name;
 use quorate_system::init::Init;
 
 use crate::runner::addresses::Addresses;
@@ -237,7 +238,7 @@ fn examine_program(program: &str, user: Option<&str>) -> TrialResult {
     let account = user.map(|user| helper::account(&users::read("/etc/passwd"), user)).transpose();
     let outcome = account.and_then(|account| match account {
         Some(account) if !account.is_available() => {
-            Err(format!("only root can run {program} as another user"))
+            Err(format!("only root can run {} as another user", program_name(program)))
         }
         Some(account) => helper::trusted(program, account.uid),
         None => helper::trusted(program, rustix::process::geteuid().as_raw()),

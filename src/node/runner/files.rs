@@ -180,7 +180,7 @@ fn read(name: &str, path: &Path, texts: &mut Texts) -> Result<Service, String> {
     trusted_path::check_owners(path).map_err(|why| format!("{file} is not used: {why}"))?;
     let text = config_files::read_if_there(path).map_err(|failure| failure.message)?;
     let text = texts.entry(name.to_owned()).or_insert(text.unwrap_or_default());
-    service::parse(name, text, &file).map_err(|problem| problem.to_string().replace("\n  ", "; "))
+    service::parse(name, text, &file).map_err(|problem| service::public_error(name, text, &problem))
 }
 
 /// Orders the unit `own` after the units that services control, so that systemd leaves them to the

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use quorate_config::settings::users;
 use quorate_config::wire::environment;
+use quorate_protocol::text::program_name;
 use quorate_supervisor::{child_limits, exec};
 use quorate_system::account::Account;
 use quorate_system::init::Init;
@@ -186,6 +187,10 @@ pub(super) fn account(passwd: &str, user: &str) -> Result<Account, String> {
 }
 
 pub(super) fn trusted(program: &str, user: u32) -> Result<(), String> {
+    if program.contains(' ') && !Path::new(program).exists() {
+        let name = program_name(program);
+        return Err(format!("{name} does not exist: put a comma before each of its arguments"));
+    }
     trusted_path::check_for(Path::new(program), user)
         .map_err(|why| why.to_string().replace("node.yaml", "the service file"))
 }

@@ -7,12 +7,12 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use crossbeam_channel::{Sender, bounded};
-use quorate_config::settings::duration;
 use quorate_config::settings::node::NodeSettings;
 use quorate_config::settings::service::ServicePosition;
 use quorate_config::settings::service_probe::{
     OnProbeFailure, ProbeResources, ServiceProbe, ServiceProbeError, ServiceTest,
 };
+use quorate_config::settings::{duration, masks};
 use quorate_config::wire::environment;
 use quorate_protocol::runner::effects::ProbeState;
 use quorate_protocol::types::Moment;
@@ -263,6 +263,7 @@ impl ProbeExecutor {
         let printed =
             self.run_command(&position.command, position.user.as_deref(), position.timeout, 0)?;
         freshness::parse_position(&printed)
+            .map_err(|why| masks::without_arguments(&why, &position.command))
     }
 
     /// Exit codes up to `code_max` pass.
@@ -273,13 +274,13 @@ impl ProbeExecutor {
         timeout: Duration,
         code_max: i32,
     ) -> Result<Vec<u8>, String> {
-        let argv = &helper::as_user(user, argv);
+        let line = &helper::as_user(user, argv);
         let environment = &self.host.environment;
-        let command = ProbeCommand { argv, environment, ..ProbeCommand::default() };
+        let command = ProbeCommand { argv: line, environment, ..ProbeCommand::default() };
         let ran = self.commands.run_for(command, timeout);
         let ran =
             ran.map_err(|EarlierRunHangs| "an earlier run was killed, and hangs in the kernel")?;
-        let stderr = stderr_suffix(&ran);
+        let stderr = masks::without_arguments(&stderr_suffix(&ran), argv);
         match ran.end {
             ExitStatus::Code(code) if code <= code_max => Ok(ran.stdout),
             ExitStatus::Code(code) => Err(format!("exit code {code}{stderr}")),

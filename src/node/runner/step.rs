@@ -15,6 +15,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use quorate_config::settings::duration;
+use quorate_config::settings::masks;
 use quorate_config::wire::environment;
 use quorate_config::wire::json::milliseconds;
 use quorate_config::wire::run_session::SpanReport;
@@ -329,14 +330,16 @@ impl StepRun {
 
     fn on_report(&mut self, report: HookReport, now: Moment) {
         let service = &self.applied.context.service;
+        let shown = |line: &str| without_secrets(line, &self.applied.step);
         match report {
             HookReport::Ready { .. } => self.is_ready = true,
             HookReport::Waits { words } => log::warn!("service {service}: {words}"),
             HookReport::Line { id, text } if id == Task::Check as u64 => {
-                log::debug!("service {service}: {text}")
+                log::debug!("service {service}: {}", shown(&text))
             }
-            HookReport::Line { text, .. } => log::info!("service {service}: {text}"),
+            HookReport::Line { text, .. } => log::info!("service {service}: {}", shown(&text)),
             HookReport::Ended { id, end, last, .. } => {
+                let last = last.as_deref().map(shown);
                 let task = self.task.take_if(|task| *task as u64 == id).unwrap_or(Task::Undo);
                 self.on_end(task, end, last, now);
             }
@@ -625,6 +628,13 @@ impl StepRun {
         self.failure
             .get_or_insert_with(|| StepFailure { cause, message: format!("{step}: {why}") });
     }
+}
+
+/// A `line` of output without the secrets in the arguments of `step` (N16).
+fn without_secrets(line: &str, step: &Step) -> String {
+    let Step::Script(script) = step else { return line.to_owned() };
+    let commands = [&script.start, &script.stop, &script.check].into_iter().flatten();
+    commands.fold(line.to_owned(), |line, argv| masks::without_arguments(&line, argv))
 }
 
 /// What the supervisor of a `command` runs; none for other steps.

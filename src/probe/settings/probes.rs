@@ -16,6 +16,7 @@ use quorate_config::settings::keys::{
 use quorate_config::settings::probe_kinds::{self, CommandProbe, ProcessProbe, WARNING, WarningIs};
 use quorate_config::settings::reader::{Field, Table};
 use quorate_config::settings::spelling::targets::RECORD_TYPES;
+use quorate_protocol::text::program_name;
 
 use super::expect::{self, Expectation};
 use super::headers::{HEADERS, is_token};
@@ -457,7 +458,7 @@ impl fmt::Display for ProbeTarget {
             Self::Tcp(tcp) | Self::Tls(tcp) => tcp.address.fmt(f),
             Self::Ping(host) => f.write_str(host),
             Self::Dns(dns) => write!(f, "{} {}", dns.name, dns.record.0),
-            Self::Command(plugin) => plugin.argv[0].escape_debug().fmt(f),
+            Self::Command(plugin) => f.write_str(&program_name(&plugin.argv[0])),
             Self::Process(process) => process.fmt(f),
             Self::Unit(name) | Self::Domain(DomainProbe { name, .. }) => f.write_str(name),
             Self::Udp(udp) => udp.address.fmt(f),

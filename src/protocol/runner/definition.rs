@@ -5,6 +5,8 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::text::program_name;
+
 /// How long the start of a step may take, unless it has a `timeout`.
 pub const START_TIMEOUT: Duration = Duration::from_secs(90);
 
@@ -120,6 +122,6 @@ impl fmt::Display for Step {
             Self::Command { command, .. } => Some(command),
             Self::Script(script) => script.start.as_ref().or(script.stop.as_ref()),
         };
-        command.map_or(Ok(()), |command| command[0].escape_debug().fmt(f))
+        command.map_or(Ok(()), |command| f.write_str(&program_name(&command[0])))
     }
 }

@@ -71,10 +71,13 @@ fn setting_or_removing_any_declared_key_changes_no_other_key() {
             {
                 let mut others = before.clone();
                 take(&mut others, &meant).unwrap();
-                let mut changed = set(&before, &format!("{typed}=new"));
+                let mut changed = set(&before, &format!("{typed}=old/new"));
                 let value = take(&mut changed, &meant).expect(&typed);
-                assert!([json!("new"), json!(["new"])].contains(&value), "{typed}: {value}");
-                assert_eq!(changed, others, "{typed}=new");
+                assert!(
+                    [json!("old/new"), json!(["old/new"])].contains(&value),
+                    "{typed}: {value}"
+                );
+                assert_eq!(changed, others, "{typed}=old/new");
                 assert_eq!(set(&before, &format!("{meant}=")), others, "{meant}=");
             }
         }
@@ -146,7 +149,11 @@ const CHANGES: &str = r#"
 
 #[test]
 fn a_short_form_changes_only_its_key_and_an_ambiguous_change_is_refused() {
-    for (row, expected) in rows(CHANGES) {
+    assert_changes(CHANGES);
+}
+
+fn assert_changes(table: &str) {
+    for (row, expected) in rows(table) {
         let (noun, rest) = row.split_once(' ').unwrap();
         let (before, line) = rest.split_once(" | ").unwrap();
         let text = |keys| match noun {
@@ -166,6 +173,38 @@ fn a_short_form_changes_only_its_key_and_an_ambiguous_change_is_refused() {
             assert_eq!(tree(&result.expect(row)), tree(&text(expected)), "{row}");
         }
     }
+}
+
+const MOVES: &str = r#"
+    check http: "http://a", user: u, password: hunter2 | http=http://b/ => !`password` has a secret that was not meant for b
+    check http: "http://a", user: u, password: hunter2 | http=http://A:81/x => http: "http://A:81/x", user: u, password: hunter2
+    check http: "http://a", user: u, password: hunter2 | http=http://b user= password= => http: "http://b"
+    check http: "http://a", bearer: {file: /s} | url=b.test => !`bearer`
+    check http: "http://a", bearer: {file: /s} | http=http://b bearer.file=/s => http: "http://b", bearer: {file: /s}
+    check http: "http://a", headers: {X-Key: hunter2} | http=http://b header=Accept:~x => !`headers.X-Key`
+    check http: "http://a", headers: {X-Key: hunter2} | http=http://b header=x-key:~c => http: "http://b", headers: {X-Key: c}
+    check http: "http://a", headers: {Accept: x}, body: y | http=http://b => http: "http://b", headers: {Accept: x}, body: y
+    check http: "http://a", body: "password=hunter2" | http=http://b => !`body`
+    check tcp: "a:1", send: "AUTH hunter2" | tcp=b:1 => !`send`
+    check tcp: "a:1", send: "AUTH hunter2" | tls=true => tcp: "a:1", send: "AUTH hunter2", tls: true
+    contact ntfy: {url: "http://a/t", token: hunter2} | ntfy=http://b/t => !`ntfy.token`
+    contact ntfy: {url: "http://a/t", token: hunter2} | ntfy.file=/u => !`ntfy.token`
+    contact ntfy: {url: "http://a/t", token: hunter2} | ntfy=http://b/t token=c => ntfy: {url: "http://b/t", token: c}
+    contact email: {to: a@a.test, server: "a:25", user: u, password: hunter2} | server=b:25 => !`email.password`
+    contact telegram: {token: "1:hunter2", chat: "1"} | server=http://b => !`telegram.token`
+    contact webhook: {url: "http://a", token: hunter2} | webhook.recovery.url=http://b => !`webhook.token`
+    contact alertmanager: {url: "http://a", token: hunter2} | alertmanager.url=["http://a","http://b"] => !`alertmanager.token`
+    service health: {http: "http://a", bearer: hunter2} | health.http=http://b => !`bearer`
+"#;
+
+/// R277
+#[test]
+fn a_secret_goes_to_another_host_only_if_the_command_names_it() {
+    assert_changes(MOVES);
+    let pairs = assignment::usual_pairs(cluster::file().top, &words("heartbeat=http://b"), None);
+    let edit = YamlEdit::Merge(Vec::new(), pairs.unwrap());
+    let refusal = yaml_edit::apply_edit("heartbeat: {url: 'http://a', token: t}\n", &edit);
+    assert!(refusal.unwrap_err().to_string().contains("`heartbeat.token`"));
 }
 
 #[test]

@@ -171,7 +171,7 @@ fn unwrapped(text: &str) -> &str {
 }
 
 /// The scheme or nothing, the authority, and the rest.
-fn parts(text: &str) -> (&str, &str, &str) {
+pub(in crate::settings) fn parts(text: &str) -> (&str, &str, &str) {
     let split = text.split_once("://").filter(|(scheme, _)| !scheme.contains(['/', '?', '.']));
     let (scheme, rest) = split.unwrap_or(("", text));
     let (authority, rest) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));

@@ -57,7 +57,10 @@ fn a_file_with_a_mistake_leaves_the_running_service_alone() {
     scene.node(master).signal(Signal::HUP);
     let report =
         scene.until((master + 1) % 3, "the mistake is known", |it| !problems(it).is_empty());
-    assert!(problems(&report)[0].contains("web.yaml:2:7: unknown key `comand`"), "{report:?}");
+    assert!(
+        problems(&report)[0].contains("web.yaml:2:7: there is an error in `run`"),
+        "{report:?}"
+    );
     assert_eq!(report.state, ServiceState::Running);
     assert_eq!(scene.take_steps(master, 1), ["A a start"]);
 }

@@ -31,6 +31,8 @@ const SECRETS: &str = r#"checks:
     expect: {json: {/a: null, /b: , /c: true}}
   - {name: job, beat: 1h, token: c4n4ry-07}
   - {name: sql, command: [/bin/true, --password, c4n4ry-08, --token=c4n4ry-09], paused: true}
+  - {name: sh, command: [/bin/sh, -c, "true -p 'c4n4ry-26' URL/?key=c4n4ry-27"], every: 1s}
+  - {name: commas, command: [/bin/true --password=c4n4ry-28], every: 1s}
 contacts:
 - {name: hook, webhook: {url: "URL/c4n4ry-10", secret: c4n4ry-11, headers: {X-A: c4n4ry-12}}}
 - {name: chat, slack: "URL/services/c4n4ry-13", combine: 0s}
@@ -271,6 +273,7 @@ fn no_command_page_or_log_shows_a_secret_although_servers_quote_them() {
     }
     let lines = "show, show --revision 2, status, doctor, events, history, history --documents -p, \
                  checks, checks shop, checks api, checks job, checks sql, check api --now, \
+                 checks sh, checks commas, check sh --now, check commas --now, \
                  incidents";
     for line in lines.split(", ") {
         let words: Vec<_> = line.split(' ').collect();
@@ -289,4 +292,20 @@ fn no_command_page_or_log_shows_a_secret_although_servers_quote_them() {
     assert_private(&node.state());
     scene.cluster.stop("alpha");
     assert_has(&scene.ask(&["history", "--documents", "-p"]).printed(), &["REDACTED-"]);
+}
+
+/// R277
+#[test]
+fn a_check_that_gets_another_host_sends_its_secrets_there_only_if_the_command_names_them() {
+    let (scene, other) = (CanaryCluster::new(), StubServer::accepting());
+    let url = other.at("http=URL/moved").replace("127.0.0.1", "localhost");
+    scene.ask(&["check", "set", "shop", &url]).refused(65, &["`password`", "localhost"]);
+    scene.stores(&scene.text);
+    let shown = scene.ask(&["show"]).printed();
+    let mask = shown.split("password: \"").nth(1).unwrap().split('"').next().unwrap();
+    scene.ask(&["check", "set", "shop", &url, &format!("password={mask}"), "--no-probe"]).printed();
+    eventually("the password is kept", || {
+        let text = fs::read_to_string(scene.cluster.nodes[0].state().join("cluster.yaml")).ok()?;
+        (text.contains("/moved") && text.replace("''", "'").contains("c4n4ry-'02")).then_some(())
+    });
 }
