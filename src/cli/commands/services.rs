@@ -106,8 +106,8 @@ pub(super) const SET: CommandSpec = CommandSpec {
     flags: &[DRY_RUN, FORCE],
     about: "Takes the keys of `service add`, and leaves the rest of the file as it is.\n\
             KEY= without a value removes a key. Steps restart only if they have changed.\n\
-            If it is unclear which step, probe or address is meant, the command changes\n\
-            nothing, and prints the whole list to type.\n\n\
+            address=IP replaces all addresses. If it is unclear which step or probe is\n\
+            meant, the command changes nothing, and prints the whole list to type.\n\n\
             The result becomes the wanted definition, which the other nodes pull. With\n\
             --force and no key, this node's file becomes the wanted one as it is.",
     exits: WRITING,

@@ -33,8 +33,8 @@ pub fn changed(text: &str, pairs: &[(String, String)]) -> Result<String, String>
     })
 }
 
-/// Changes the only item of a list, or replaces the list if `pairs` clearly give all of it. `typed`
-/// is the value that `pairs` have in a new file.
+/// Changes the only item of a list, or replaces the list. Steps and probes are replaced only if
+/// `pairs` clearly give all of them. `typed` is the value that `pairs` have in a new file.
 fn change_list(
     key: &Key,
     stored: &mut Entries,
@@ -53,7 +53,7 @@ fn change_list(
         ([YamlNode::Text(old)], [YamlNode::Text(new)], None) if key.name == "address" => {
             changed_address(old, new).map(|it| vec![YamlNode::Text(it)])
         }
-        ([_], _, None) => Some(new.to_vec()),
+        (.., None) => Some(new.to_vec()),
         _ => None,
     };
     let mut all = all.ok_or_else(|| ambiguity(key.name, old, new))?;

@@ -135,7 +135,8 @@ const CHANGES: &str = r#"
     service address: 192.0.2.1/24 dev a | vip=192.0.2.2 => address: 192.0.2.2/24 dev a
     service address: 192.0.2.1/24 dev a | address= address=192.0.2.2 => address: 192.0.2.2
     service address: 192.0.2.1 | address=fd00::1 => !address='[192.0.2.1, "fd00::1"]'
-    service address: [192.0.2.1, 192.0.2.2] | address=192.0.2.3 => !address='[192.0.2.3]'
+    service address: [192.0.2.1, 192.0.2.2] | address=192.0.2.3 => address: [192.0.2.3]
+    service interface: [a, b] | interface=c => interface: [c]
     service run: {unit: a, timeout: 5s} | run=b => run: {unit: b, timeout: 5s}
     service run: {start: [/a]} | run.unit=b => !run='[{start: ["/a"]}, {unit: b}]'
     service run: {start: [/a]} | run=[{start:~["/a"]},~{unit:~b}] => run: [{start: [/a]}, {unit: b}]
