@@ -16,6 +16,7 @@ use quorate_protocol::durable::Durable;
 use quorate_protocol::effects::{ClientRequest, Input, StepDownReason};
 use quorate_protocol::membership::Member;
 use quorate_protocol::node::Node;
+use quorate_protocol::status::CurrentRole;
 use quorate_protocol::types::Moment;
 use quorate_protocol::undo::UndoState;
 use quorate_supervisor::child_limits::{self, ChildLimits};
@@ -56,7 +57,7 @@ use crate::setup::first_start::{self, StateOrigin};
 use crate::setup::{identity, load_state, used_terms};
 use crate::storage::disk_metadata::DiskMetadata;
 use crate::storage::state_dir::StateDir;
-use crate::storage::state_file::{StateFile, StateWriter};
+use crate::storage::state_file::{DiskDuty, StateFile, StateWriter};
 use crate::storage::write_timeout;
 use crate::workload::crashed_master::CrashedMaster;
 use crate::workload::hardware_watchdog::{HardwareWatchdog, WatchdogThread};
@@ -311,7 +312,7 @@ fn start_threads(parts: &Parts, store: StateFile, records: Receiver<Durable>) ->
         store.run(
             &records,
             driver.as_ref(),
-            || votes(&driver),
+            || disk_duty(&driver),
             |daemon_event| driver.report_event(daemon_event),
         );
     })?;
@@ -373,6 +374,14 @@ fn notify_ready(parts: &Parts) -> Result<(), Failure> {
 
 fn is_acting(driver: &Driver) -> bool {
     driver.acting().term_at(clock::now()).is_some()
+}
+
+fn disk_duty(driver: &Driver) -> DiskDuty {
+    match driver.snapshot().summary.current_role {
+        CurrentRole::Master | CurrentRole::Winner | CurrentRole::Stopping => DiskDuty::Master,
+        CurrentRole::Candidate | CurrentRole::Follower if votes(driver) => DiskDuty::Voter,
+        CurrentRole::Candidate | CurrentRole::Follower => DiskDuty::Observer,
+    }
 }
 
 fn votes(driver: &Driver) -> bool {

@@ -16,7 +16,7 @@ use quorate_protocol::durable::Durable;
 use quorate_protocol::effects::Input;
 use quorate_protocol::membership::ClusterConfig;
 use quorate_protocol::types::Hash;
-use quorate_system::clock;
+use quorate_system::clock::{self, Stopwatch};
 use quorate_system::failure::{Exit, Failure};
 
 use crate::events::DaemonEvent;
@@ -33,9 +33,12 @@ pub const STATE_FILE: &str = "state";
 /// The largest accepted state file.
 pub const STATE_FILE_MAX: u64 = 4 << 20;
 
-/// A voter that had nothing to write for this long writes one block. Otherwise a dead disk would
-/// go unnoticed until an election needs it, while heartbeats keep its node in power (F57).
-pub const PROBE_EVERY: Duration = Duration::from_secs(10);
+/// A master that had nothing to write for this long writes one block. Otherwise a dead disk would
+/// go unnoticed until an edit needs it, while heartbeats keep its node in power (F57).
+const PROBE_EVERY: Duration = Duration::from_secs(10);
+/// The same for another voter, whose dead disk only has to be reported. With the journal of ext4, a
+/// probe writes 17 KB, which wears an SD card (R91).
+const FOLLOWER_PROBE_EVERY: Duration = Duration::from_secs(120);
 
 /// How soon a record that the disk refused is retried.
 const RETRY_EVERY: Duration = Duration::from_secs(1);
@@ -45,6 +48,25 @@ const READ_ATTEMPTS: u32 = 3;
 
 /// Parses the body of a document; provided by `settings`.
 pub type ParseConfig = fn(&str) -> Result<ClusterConfig, String>;
+
+/// What depends on the disk of a node, and so how often it is probed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum DiskDuty {
+    Master,
+    Voter,
+    Observer,
+}
+
+impl DiskDuty {
+    /// Asked after each [`PROBE_EVERY`] without a write; `idle` is the time since the last one.
+    fn needs_probe(self, idle: Duration) -> bool {
+        match self {
+            Self::Master => true,
+            Self::Voter => idle >= FOLLOWER_PROBE_EVERY,
+            Self::Observer => false,
+        }
+    }
+}
 
 /// The state file in its directory. After a permanent failure, every write only repeats the error
 /// (R4).
@@ -287,16 +309,17 @@ impl StateFile {
         }
     }
 
-    /// The store thread: writes the latest record, and reports the result to `node`. It probes the
-    /// disk of a node that `votes` and has nothing to write, writes changed metadata, and retries
+    /// The store thread: writes the latest record, and reports the result to `node`. It probes an
+    /// idle disk as its `duty` requires, writes changed metadata, and retries
     /// what the disk refused. Ends when the queue closes.
     pub fn run(
         mut self,
         records: &Receiver<Durable>,
         node: &dyn InputSink,
-        votes: impl Fn() -> bool,
+        duty: impl Fn() -> DiskDuty,
         report: impl Fn(DaemonEvent),
     ) {
+        let mut idle = Stopwatch::start();
         loop {
             let was_refused = self.owed.is_some();
             let (is_record, written) = select! {
@@ -308,7 +331,7 @@ impl StateFile {
                 default(if was_refused { RETRY_EVERY } else { PROBE_EVERY }) => {
                     self.look_at_room(&report);
                     let is_due = was_refused
-                        || votes()
+                        || duty().needs_probe(idle.elapsed())
                         || self.disk_metadata.has_changed();
                     if self.failed.is_some() || !is_due {
                         continue;
@@ -316,10 +339,9 @@ impl StateFile {
                     (false, self.probe_block())
                 }
             };
-            // A refusal is explained by the space that is left now.
-            if written.is_err() {
-                self.look_at_room(&report);
-            }
+            idle = Stopwatch::start();
+            // A disk that is written all the time fills up too, and this explains a refusal.
+            self.look_at_room(&report);
             self.report_refusal(&written, &report);
             let sequence = self.last.sequence;
             match written {

@@ -21,7 +21,8 @@ fn the_dead_disk_of_an_idle_follower_is_named_by_the_others_and_is_a_lost_voter(
     let follower = frail.others(&master).remove(0);
     let shop = Shop::told_by(frail.cluster.node(&master), |_| "watch: {nodes: 5s}\n".to_owned());
     await_all_is_well(frail.cluster.node(&master));
-    frail.order_disk(&follower, "disk fsync 1+ fail 5");
+    // The two minutes until its next probe pass at once.
+    frail.order_disk(&follower, "disk fsync 1+ fail 5\nclock boot 0 120000");
     await_cause(frail.cluster.node(&master), &format!("disk-bad on {follower}"));
     shop.await_message(&format!("node {follower}"), "down");
     frail.restart_sound(&follower);

@@ -33,6 +33,23 @@ fn a_master_whose_disk_dies_while_nothing_is_to_be_written_hands_over() {
     frail.cluster.settles();
 }
 
+/// R91
+#[test]
+fn an_idle_follower_does_not_flush_as_often_as_the_master() {
+    let Some((frail, master, _)) = Frail::settled(3) else { return };
+    let follower = frail.others(&master).remove(0);
+    let flushes = |name: &str| frail.faults(name).diary().matches("did fsync").count();
+    let await_flushes = |count| {
+        frail.cluster.until("the master probes", |_| (flushes(&master) >= count).then_some(()));
+    };
+    // Changed metadata is written within ten seconds of the election.
+    frail.cluster.outlives(&follower, 15_000);
+    frail.order_disk(&master, "trace");
+    frail.order_disk(&follower, "trace");
+    await_flushes(3);
+    assert_eq!(flushes(&follower), 0);
+}
+
 /// R76, F56
 #[test]
 fn a_master_whose_disk_stands_still_hands_over_and_its_core_does_not_wait() {

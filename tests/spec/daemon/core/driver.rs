@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_config::wire::control::EventReport;
 use quorate_node::core::driver::Driver;
 use quorate_node::input_sink::InputSink;
-use quorate_node::storage::state_file::StateWriter;
+use quorate_node::storage::state_file::{DiskDuty, StateWriter};
 use quorate_protocol::effects::{ClientReply, ClientRequest, Input};
 use quorate_protocol::node::Node;
 use quorate_protocol::status::CurrentRole;
@@ -32,7 +32,9 @@ pub(crate) fn running_with(test_dir: &TestDir, prepare: impl FnOnce(&Driver)) ->
     prepare(&driver);
     let [disk, alarm] = [Arc::clone(&driver), Arc::clone(&driver)];
     let builder = |name: &str| std::thread::Builder::new().name(name.to_owned());
-    builder("store").spawn(move || store.run(&records, disk.as_ref(), || true, |_| {})).unwrap();
+    builder("store")
+        .spawn(move || store.run(&records, disk.as_ref(), || DiskDuty::Voter, |_| {}))
+        .unwrap();
     builder("election").spawn(move || alarm.run_alarm()).unwrap();
     driver
 }

@@ -2,14 +2,14 @@
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 
 use quorate_config::wire::record;
 use quorate_config::wire::state_metadata::StateMetadata;
 use quorate_node::input_sink::InputSink;
 use quorate_node::setup::identity;
 use quorate_node::storage::state_dir::StateDir;
-use quorate_node::storage::state_file::{STATE_FILE_MAX, StateFile, StateWriter};
+use quorate_node::storage::state_file::{DiskDuty, STATE_FILE_MAX, StateFile, StateWriter};
 use quorate_node::storage::volume::{News, Space, Volume};
 use quorate_node::storage::write_error::{DiskVerdict, Step, verdict};
 use quorate_protocol::effects::Input;
@@ -273,10 +273,23 @@ fn a_newer_record_replaces_one_that_was_not_written_yet() {
     queue.put(third.clone());
     drop(queue);
     let listener = Listener::default();
-    store.run(&records, &listener, || true, |_| {});
+    store.run(&records, &listener, || DiskDuty::Voter, |_| {});
     let sequence = third.sequence;
     assert_eq!(*listener.0.lock().unwrap(), [Input::Persisted { sequence }]);
     assert_eq!(*load(&test_dir).unwrap().last(), third);
+}
+
+#[test]
+fn free_space_is_measured_after_each_write() {
+    let test_dir = TestDir::new();
+    let store = test_dir.store(alone());
+    let writing = Arc::clone(store.writing());
+    let (queue, records) = StateWriter::new();
+    queue.put(later(&alone()));
+    drop(queue);
+    assert!(writing.volume().report().is_none());
+    store.run(&records, &Listener::default(), || DiskDuty::Voter, |_| {});
+    assert!(writing.volume().report().is_some());
 }
 
 #[test]
@@ -288,7 +301,7 @@ fn a_failed_write_is_told_to_the_node_in_words() {
     queue.put(later(&alone()));
     drop(queue);
     let listener = Listener::default();
-    store.run(&records, &listener, || true, |_| {});
+    store.run(&records, &listener, || DiskDuty::Voter, |_| {});
     let told = listener.0.lock().unwrap();
     assert!(matches!(&told[..], [Input::PersistFailed { error }] if error.contains("is gone")));
 }
