@@ -17,8 +17,11 @@ use quorate_cli::terminal::width::sanitized;
 use quorate_config::settings::cluster::{ClusterDocument, PRIORITY_DEFAULT};
 use quorate_config::settings::names::{abridged, count};
 use quorate_config::settings::paths::{Paths, ResolvedPath};
+use quorate_config::settings::service::ServiceAddress;
 use quorate_config::settings::yaml_edit::{self, YamlEdit, YamlValue, changes};
 use quorate_config::settings::{duration, service};
+use quorate_config::wire::control::StatusReport;
+use quorate_config::wire::services::ServiceNodeReport;
 use quorate_monitor::commands::probe::{probe_all, proposal_of_nodes};
 use quorate_monitor::settings::FullSections;
 use quorate_monitor::settings::Monitoring;
@@ -168,8 +171,11 @@ impl ApplyFlags {
                 Vec::new()
             }
             status => {
+                status?;
                 self.await_master(&paths.socket)?;
-                election(&paths.socket, &status?.node, imported, &mut differences, console)?
+                let status = client::status(&paths.socket, ANSWER_LIMIT)?;
+                new.iter().try_for_each(|(name, text)| refuse_difference(name, text, &status))?;
+                election(&paths.socket, &status.node, imported, &mut differences, console)?
             }
         };
         if new.is_empty() && edits.is_empty() {
@@ -310,6 +316,41 @@ impl ApplyFlags {
             .then_some(true)
             .ok_or_else(|| unchanged(Exit::No, "declined"))
     }
+}
+
+/// Each machine has its own keepalived.conf, but all nodes need the same service. Otherwise one
+/// node would be told to pull the other's file, and with it arguments that were not meant for it.
+fn refuse_difference(name: &str, text: &str, status: &StatusReport) -> Result<(), Failure> {
+    let own = service::parse(name, text, "").map_err(invalid)?;
+    let master = status.master.as_ref().map(|it| it.id.as_str());
+    for theirs in status.services.iter().filter(|it| !it.removed) {
+        let others = theirs.nodes.iter().filter(|it| it.node != status.node && it.digest.is_some());
+        let best = others.max_by_key(|it| (!it.differs, Some(it.node.as_str()) == master));
+        let Some(ServiceNodeReport { node, digest, .. }) = best else { continue };
+        let (other, is_same) = (&theirs.name, digest.as_ref() == Some(&own.digest));
+        let is_shared = |it: &ServiceAddress| {
+            it.link().is_none() && theirs.addresses.contains(&it.ip.to_string())
+        };
+        let why = if other == name && !is_same {
+            format!(
+                "the service {name} differs from that of {node}, and all nodes need the same one; \
+                 quorate service pull {name} --dry-run shows that one\n  \
+                 If a script gets the address of the other machine, let it read \
+                 QUORATE_MASTER_ADDRESS instead, and remove that argument here and in the service \
+                 file on {node}. Then repeat the command"
+            )
+        } else if other != name && (is_same || own.addresses.iter().any(is_shared)) {
+            format!(
+                "{node} has the service {name} under the name {other}, and all nodes need the same \
+                 one: give the instance the same name as in keepalived.conf on {node}, and repeat \
+                 the command"
+            )
+        } else {
+            continue;
+        };
+        return Err(unchanged(Exit::No, &why));
+    }
+    Ok(())
 }
 
 /// Shows and returns the edits for those election settings that cluster.yaml does not have yet.

@@ -102,6 +102,15 @@ impl ServiceDraft {
             if !lost.is_empty() {
                 self.note(line, &format!("not converted: `{}` of {address}", lost.join(" ")));
             }
+            // keepalived deprecates only a /128, unless `preferred_lft` says otherwise.
+            if address.contains(':') && address.contains('/') && !address.ends_with("/128") {
+                let note = format!(
+                    "{address} is added as deprecated, so outgoing connections do not use it. \
+                     dnsmasq derives no prefix from such an address: write the prefix in \
+                     `dhcp-range`, in place of `constructor:`"
+                );
+                self.note(line, &note);
+            }
             has_address |= device == interface;
             let mut text = address.to_owned();
             text.extend(device.map(|device| format!(" dev {device}")));
@@ -184,7 +193,7 @@ impl ServiceDraft {
         }
     }
 
-    /// `follow` runs whenever the node begins to follow a master, also after a boot.
+    /// `follow` runs whenever the node begins to follow a master, and when it recovers (R275).
     fn add_step(&mut self, line: &Directive, [start, stop, follow]: [Vec<String>; 3], user: &str) {
         let mut step = EntryDraft::default();
         add(
@@ -252,8 +261,19 @@ impl ServiceDraft {
                     let why = "because it is defined after its use; here its failure counts";
                     self.note(line, &format!("keepalived ignored {name}, {why}"));
                 }
-                if self.is_plain(line, definition.used().last("weight"), weight_effect) {
+                let (default, probes) = (definition.used().last("weight"), self.health.len());
+                if self.is_plain(line, default, weight_effect) {
                     self.add_probe(definition, file);
+                }
+                // Without a weight, keepalived too needed it to pass before any `notify_master`.
+                let is_weighted = weight(line, default).get(1).is_some_and(|it| it != "0");
+                if is_weighted && self.health.len() > probes && !self.run.is_empty() {
+                    let note = format!(
+                        "warning: {name} has to pass on every node. If it tests what a notify \
+                         script starts on the master, no other node is ever ready: then move it \
+                         from `health` to `check` in the service file"
+                    );
+                    self.note(line, &note);
                 }
             }
         }
@@ -266,10 +286,7 @@ impl ServiceDraft {
         default: Option<&Directive>,
         weight_effect: &str,
     ) -> bool {
-        let has_own = line.word(1) == "weight";
-        let weight =
-            if has_own { &line.words[1..] } else { default.map_or(&[][..], |it| &it.words) };
-        let name = line.keyword();
+        let (name, weight) = (line.keyword(), weight(line, default));
         if line.words.iter().chain(weight).any(|word| word == "reverse") {
             self.note(line, &format!("not converted: {name}, because it is tracked in reverse"));
             return false;
@@ -348,6 +365,11 @@ impl ServiceDraft {
         }
         value
     }
+}
+
+/// The words from `weight` on: those of the tracking `line`, or else of its `default`.
+fn weight<'a>(line: &'a Directive, default: Option<&'a Directive>) -> &'a [String] {
+    if line.word(1) == "weight" { &line.words[1..] } else { default.map_or(&[], |it| &it.words) }
 }
 
 /// What a weight in `block`, which is one of `blocks`, did under keepalived (`vrrp_complete_instance`

@@ -397,3 +397,30 @@ fn the_recipients_are_named_only_if_keepalived_mailed_them() {
         assert_eq!(outcome.stderr.contains("ops@example.org"), is_named);
     }
 }
+
+#[test]
+fn a_weighted_track_script_beside_a_notify_script_gets_a_warning() {
+    for (weight, notify, is_warned) in [
+        ("weight 2", "notify /bin/true", true),
+        ("weight -2", "notify_master /bin/true", true),
+        ("weight 0", "notify /bin/true", false),
+        ("", "notify /bin/true", false),
+        ("weight 2", "", false),
+    ] {
+        let script = format!("vrrp_script up {{\nscript \"pidof haproxy\"\n{weight}\n}}\n");
+        let outcome = import(&(script + &instance(&format!("track_script {{ up }}\n{notify}"))));
+        assert_imported(&outcome, &["health:"], &[]);
+        assert_eq!(outcome.stderr.contains("from `health` to `check`"), is_warned, "{outcome:?}");
+    }
+}
+
+#[test]
+fn an_ipv6_address_with_a_prefix_gets_a_note_that_it_is_deprecated() {
+    for (address, is_noted) in
+        [("fd00::1/64", true), ("fd00::1/128", false), ("fd00::1", false), ("10.0.0.1/8", false)]
+    {
+        let outcome = import(&instance("").replace("192.0.2.10", address));
+        assert_imported(&outcome, &[address], &[]);
+        assert_eq!(outcome.stderr.contains("deprecated"), is_noted, "{address}");
+    }
+}

@@ -104,6 +104,28 @@ fn a_keepalived_conf_becomes_a_service_of_this_node_and_election_settings() {
 }
 
 #[test]
+fn an_import_that_differs_from_the_service_of_the_master_is_refused() {
+    let mut scene = ServiceCluster::new();
+    scene.cluster.start();
+    let (name, _) = scene.cluster.settles();
+    let master = (0..3).find(|index| scene.name(*index) == name).unwrap();
+    let import = |index: usize, instance: &str, peer: &str| {
+        let (node, script) = (scene.node(index), format!("notify_backup \"/bin/true {peer}\""));
+        let conf = node.home.join("keepalived.conf");
+        std::fs::write(&conf, format!("vrrp_instance {instance} {{\n{script}\n}}\n")).unwrap();
+        node.ask(&["import", conf.to_str().unwrap(), "--apply", "--force"])
+    };
+    let other = (master + 1) % 3;
+    import(master, "web", "192.0.2.2");
+    scene.until(other, "the service is known", |it| it.state == ServiceState::Running);
+    import(other, "web", "192.0.2.1").refused(1, &["differs", &name, "QUORATE_MASTER_ADDRESS"]);
+    import(other, "web2", "192.0.2.2").refused(1, &["under the name web"]);
+    assert!(!scene.node(other).home.join("services/web.yaml").exists());
+    import(other, "web", "192.0.2.2");
+    assert!(scene.node(other).home.join("services/web.yaml").exists());
+}
+
+#[test]
 fn a_service_is_stopped_started_and_restarted_from_any_node() {
     let mut scene = ServiceCluster::new();
     let master = scene.start("run: {start: [STEP, a], stop: [STEP, a]}");
