@@ -29,6 +29,7 @@ mod healthchecks;
 mod blackbox;
 mod urls;
 mod table;
+mod check_types;
 mod keepalived;
 mod apply;
 

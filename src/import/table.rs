@@ -4,6 +4,9 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_config::settings::masks;
+
+use super::check_types::{self, CheckType};
 use super::conversion::Conversion;
 use super::draft::EntryDraft;
 use super::foreign::is_among;
@@ -21,6 +24,8 @@ const NAME_WORDS: &str = "friendly display name title label service monitor site
 /// A check without the content of such a column could be up while the sheet means down.
 const CONDITION_WORDS: &str =
     "keyword keywords expect expected must contain contains match code port";
+const SECRET_WORDS: &str = "password pass token secret key";
+const TYPE_WORDS: &str = "type kind protocol";
 
 struct Row {
     line: u64,
@@ -59,6 +64,8 @@ pub(super) struct UrlTable<'a> {
     header: Option<Row>,
     url_column: usize,
     name_column: Option<usize>,
+    /// It has the kinds of the checks, such as `Ping`.
+    type_column: Option<usize>,
     /// How many rows of the sample have a URL in its column.
     entries: usize,
 }
@@ -100,33 +107,82 @@ impl<'a> UrlTable<'a> {
                 && !row.cells.iter().any(|cell| cell.contains(' '))
         };
         let is_split = |row: &&Row| row.filled().count() > 1 && !continues_query(row);
+        // Only some rows may have a name. Then the others end in a separator, or it has a space.
+        let is_named = |row: &Row| row.cells.len() > 1 && urls::is_words(row.cell(1));
+        let is_regular = all > 1 && sample.iter().all(|row| row.cells.len() > 1);
+        let has_clear_name = |row: &Row| {
+            is_named(row) && is_split(&row) && (is_regular || row.cell(1).contains(' '))
+        };
         let is_table = match &header {
             Some(_) => named.is_some() || 2 * sample.len() >= all,
-            None => 2 * sample.iter().filter(is_split).count() > all,
+            None => {
+                2 * sample.iter().filter(is_split).count() > all
+                    || 2 * sample.len() > all && sample.iter().any(has_clear_name)
+            }
         };
         let is_plain = header.as_ref().is_some_and(|it| is_among(it.cell(url_column), URL_WORDS));
         if !is_table || (!is_plain && urls::has_settings(text)) {
             return None;
         }
-        let named = header.as_ref().and_then(|header| {
-            header.column_named(NAME_WORDS, header.filled().filter(|it| *it != url_column))
+        let (name_column, type_column, entries) = (None, None, sample.len());
+        let mut table =
+            Self { text, separator, header, url_column, name_column, type_column, entries };
+        table.type_column = table.find_types(&sample);
+        table.name_column = table.find_names(&sample);
+        Some(table)
+    }
+
+    /// The column of types, by its heading or else by its content.
+    fn find_types(&self, entries: &[Row]) -> Option<usize> {
+        let width = entries.iter().map(|row| row.cells.len()).max()?.min(COLUMNS_MAX);
+        let columns = (0..width).filter(|column| {
+            let heading = self.heading(*column);
+            *column != self.url_column
+                && !is_condition(heading)
+                && !["name", "content", "group", "description"]
+                    .iter()
+                    .any(|it| has_word(heading, it))
         });
-        let is_free = |column: usize| {
-            let heading = header.as_ref().map_or("", |header| header.cell(column));
-            column != url_column
+        let has_types = |column: &usize| {
+            let cells = entries.iter().map(|row| row.cell(*column)).filter(|it| !it.is_empty());
+            2 * cells.clone().filter(|it| check_types::is_type(it)).count() > cells.count()
+        };
+        let named =
+            self.header.as_ref().and_then(|it| it.column_named(TYPE_WORDS, columns.clone()));
+        columns.clone().find(has_types).or(named)
+    }
+
+    /// Names are public, so a column of passwords never has them.
+    fn find_names(&self, entries: &[Row]) -> Option<usize> {
+        let is_usable = |column: &usize| {
+            ![Some(self.url_column), self.type_column].contains(&Some(*column))
+                && !SECRET_WORDS.split(' ').any(|word| has_word(self.heading(*column), word))
+        };
+        if let Some(header) = &self.header
+            && let Some(named) = header.column_named(NAME_WORDS, header.filled().filter(is_usable))
+        {
+            return Some(named);
+        }
+        let counts = text_counts(entries, |column| {
+            let heading = self.heading(column);
+            is_usable(&column)
                 && !is_among(heading, "group description")
                 && !is_condition(heading)
-        };
-        let name_column = named.or_else(|| first_text_column(&sample, is_free));
-        Some(Self { text, separator, header, url_column, name_column, entries: sample.len() })
+                && !masks::is_sensitive(heading)
+        });
+        let full = counts.iter().find(|(_, count)| 2 * **count >= entries.len());
+        full.or(counts.first_key_value().filter(|_| self.header.is_none()))
+            .map(|(column, _)| *column)
     }
 
     pub(super) fn convert(&self, conversion: &mut Conversion) {
         let names = self.name_column.map(|it| format!(", and the names in {}", self.title(it)));
+        let types = self.type_column.map(|it| format!(", the types in {}", self.title(it)));
         conversion.notes.add_general(&format!(
-            "the file is a table with {} between its columns: the URLs are in {}{}",
+            "the file is a table with {} between its columns: the URLs are in {}{}{}",
             self.separator.1,
             self.title(self.url_column),
+            types.unwrap_or_default(),
             names.unwrap_or_default()
         ));
         let (mut unread, header_line) = (BTreeSet::new(), self.header.as_ref().map(|it| it.line));
@@ -170,9 +226,26 @@ impl<'a> UrlTable<'a> {
     fn convert_row(&self, row: &Row, conversion: &mut Conversion) -> Vec<usize> {
         let (mut options, mut unread) = (EntryDraft::default(), Vec::new());
         let (mut targets, mut name) = (Vec::new(), String::new());
-        for column in row.filled() {
+        let kind = CheckType::of(self.type_column.map_or("", |it| row.cell(it)));
+        let is_port = |column: &usize| is_among(self.heading(*column), "port") && kind.has_port();
+        let port = row.filled().find(is_port);
+        let typed = match kind.url(row.cell(self.url_column), port.map(|it| row.cell(it))) {
+            Ok(url) => url,
+            Err(why) => {
+                conversion.leave_out("line", &row.line.to_string(), why);
+                return unread;
+            }
+        };
+        if kind == CheckType::Keyword {
+            options.lose_evidence("its keyword");
+        }
+        for column in row.filled().filter(|it| Some(*it) != port) {
             let (cell, heading) = (row.cell(column), self.heading(column));
-            if column == self.url_column || (self.header.is_none() && cell.contains("://")) {
+            if column == self.url_column {
+                targets.push(typed.as_str());
+            } else if Some(column) == self.type_column {
+                unread.extend((kind == CheckType::Unknown).then_some(column));
+            } else if self.header.is_none() && cell.contains("://") {
                 targets.push(cell);
             } else if Some(column) == self.name_column {
                 name = Vec::from_iter(cell.split_whitespace()).join(" ");
@@ -236,8 +309,8 @@ fn url_columns(sample: &[Row]) -> Vec<usize> {
     columns.into_iter().take(COLUMNS_MAX).map(|(column, _)| column).collect()
 }
 
-/// The first free column that has words in at least half of the `entries`.
-fn first_text_column(entries: &[Row], is_free: impl Fn(usize) -> bool) -> Option<usize> {
+/// How many of the `entries` have words in each free column.
+fn text_counts(entries: &[Row], is_free: impl Fn(usize) -> bool) -> BTreeMap<usize, usize> {
     let is_text = |cell: &str| {
         cell.chars().filter(|c| c.is_alphabetic()).count() >= cell.chars().count().min(2)
             && !cell.contains("://")
@@ -249,7 +322,7 @@ fn first_text_column(entries: &[Row], is_free: impl Fn(usize) -> bool) -> Option
             *counts.entry(column).or_default() += 1;
         }
     }
-    counts.into_iter().find(|(_, count)| 2 * count >= entries.len()).map(|(column, _)| column)
+    counts
 }
 
 fn is_condition(heading: &str) -> bool {

@@ -27,8 +27,28 @@ pub(super) fn has_settings(text: &str) -> bool {
 
 pub(super) fn convert(text: &str, conversion: &mut Conversion) {
     for (number, line) in (1..).zip(text.lines()) {
-        convert_line(number, line, conversion);
+        if split(content(line)).0.iter().any(|url| may_end_in_name(url, line)) {
+            let why = "a comma or semicolon in its URL may begin a name: put the URL in quotes, \
+                       or give the file a header such as `URL;Name`";
+            conversion.leave_out("line", &number.to_string(), why);
+        } else {
+            convert_line(number, line, conversion);
+        }
     }
+}
+
+/// Whether `url`, which is in `line`, could be a URL and the next cell of a table. A query often has
+/// commas.
+fn may_end_in_name(url: &str, line: &str) -> bool {
+    let separators: &[char] = if url.contains('?') { &[';'] } else { &[',', ';'] };
+    let is_enclosed =
+        ['"', '\'', '`', '”', '>', ')'].iter().any(|it| line.contains(&format!("{url}{it}")));
+    !is_enclosed && url.rsplit_once(separators).is_some_and(|(_, end)| is_words(end))
+}
+
+/// Whether `text` is more like a name than like the end of a URL.
+pub(super) fn is_words(text: &str) -> bool {
+    text.starts_with(char::is_alphabetic) && !text.contains(['=', '/', '%', '@'])
 }
 
 pub(super) fn convert_line(number: u64, line: &str, conversion: &mut Conversion) {

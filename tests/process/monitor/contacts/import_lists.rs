@@ -40,6 +40,60 @@ fn a_separator_stays_in_a_url_that_is_quoted_or_in_no_table() {
 }
 
 #[test]
+fn a_list_in_which_only_some_rows_have_a_name_is_read_or_the_doubtful_row_is_named() {
+    let list = |first: &str, end: &str| {
+        import(format!(
+            "https://a.example/up{first}\nhttps://b.example{end}\nhttps://c.example{end}"
+        ))
+    };
+    for (first, end, name) in [
+        (";Shop front", "", " Shop front"),
+        (",Shop front", "", " Shop front"),
+        (";Shop", ";", " Shop"),
+        (", Shop", "", " Shop"),
+    ] {
+        assert_eq!(list(first, end).printed(), list(name, "").printed(), "{first}");
+    }
+    let doubtful = list(";Shop", "");
+    assert_has(&doubtful.stderr, &["line `1`", "may begin a name"]);
+    assert!(!doubtful.stdout.contains("a.example"), "{doubtful:?}");
+    for end in [";jsessionid=1", "/1,2", "?fields=a,b"] {
+        assert_has(&list(end, "").printed(), &[&format!("https://a.example/up{end}\"")]);
+    }
+    let quoted = import("\"https://a.example/Paris,Texas\"\nhttps://b.example\nhttps://c.example");
+    assert_has(&quoted.printed(), &["Paris,Texas\""]);
+}
+
+#[test]
+fn a_column_of_types_selects_the_kind_of_each_check() {
+    let expected =
+        import("Shop https://a.example\nNas ping://192.0.2.1\nDb tcp://db:5432").printed();
+    for table in [
+        "Name,Type,URL\nShop,HTTP(s),https://a.example\nNas,Ping,192.0.2.1\nDb,Port,db:5432",
+        "Monitor Type;Monitor;Host;Port\nhttps;Shop;a.example;\nICMP;Nas;192.0.2.1;\nTCP Port;Db;db;5432",
+        "Art,Name,Adresse\n,Shop,https://a.example\nPING,Nas,http://192.0.2.1/\nTCP,Db,db:5432",
+        "HTTP,Shop,https://a.example\nPing,Nas,192.0.2.1\nPort,Db,db:5432",
+    ] {
+        assert_eq!(import(table).printed(), expected, "{table}");
+    }
+    let imported = import(
+        "Type,URL\nPort,a.example\nDNS,b.example\nSMTP,c.example\nKeyword,d.example\nAPI,https://e.example",
+    );
+    assert_has(&imported.stderr, &["needs a port", "more settings", "is not HTTP", "`Type`"]);
+    let checks = parsed(&imported.stdout).config.checks;
+    let checks = checks.iter().map(|(name, it)| (&**name, it.is_paused));
+    assert_eq!(Vec::from_iter(checks), [("d.example", true), ("e.example", false)]);
+}
+
+#[test]
+fn a_column_of_passwords_does_not_become_the_public_names() {
+    for heading in ["Password", "Site password", "API key", "Credentials"] {
+        let imported = import(format!("URL,{heading}\nhttps://a.example,hunter2"));
+        assert!(imported.code == 0 && !format!("{imported:?}").contains("hunter2"), "{imported:?}");
+    }
+}
+
+#[test]
 fn a_column_with_a_meaning_is_not_taken_for_the_name() {
     for heading in ["Keyword", "Must contain", "Status code"] {
         let lines = import(format!("URL,Group,{heading}\nhttps://a.example,web,OK")).printed();
