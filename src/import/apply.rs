@@ -174,7 +174,9 @@ impl ApplyFlags {
                 status?;
                 self.await_master(&paths.socket)?;
                 let status = client::status(&paths.socket, ANSWER_LIMIT)?;
-                new.iter().try_for_each(|(name, text)| refuse_difference(name, text, &status))?;
+                for (name, text) in &new {
+                    refuse_difference(name, text, imported, &status)?;
+                }
                 election(&paths.socket, &status.node, imported, &mut differences, console)?
             }
         };
@@ -320,7 +322,12 @@ impl ApplyFlags {
 
 /// Each machine has its own keepalived.conf, but all nodes need the same service. Otherwise one
 /// node would be told to pull the other's file, and with it arguments that were not meant for it.
-fn refuse_difference(name: &str, text: &str, status: &StatusReport) -> Result<(), Failure> {
+fn refuse_difference(
+    name: &str,
+    text: &str,
+    imported: &Imported,
+    status: &StatusReport,
+) -> Result<(), Failure> {
     let own = service::parse(name, text, "").map_err(invalid)?;
     let master = status.master.as_ref().map(|it| it.id.as_str());
     for theirs in status.services.iter().filter(|it| !it.removed) {
@@ -339,7 +346,9 @@ fn refuse_difference(name: &str, text: &str, status: &StatusReport) -> Result<()
                  QUORATE_MASTER_ADDRESS instead, and remove that argument here and in the service \
                  file on {node}. Then repeat the command"
             )
-        } else if other != name && (is_same || own.addresses.iter().any(is_shared)) {
+        } else if imported.services.iter().all(|it| it.0 != *other)
+            && (is_same || own.addresses.iter().any(is_shared))
+        {
             format!(
                 "{node} has the service {name} under the name {other}, and all nodes need the same \
                  one: give the instance the same name as in keepalived.conf on {node}, and repeat \

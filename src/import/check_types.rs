@@ -60,7 +60,7 @@ impl CheckType {
         let (host, port) = split.map_or((address, port), |(host, own)| (host, port.or(Some(own))));
         let has_scheme = target.contains("://");
         match (self, port) {
-            _ if target.is_empty() => Err("it has no URL"),
+            _ if target.is_empty() => Ok(String::new()),
             (Self::Http, _) if !has_scheme && !target.contains(' ') => {
                 Ok(format!("http://{target}"))
             }

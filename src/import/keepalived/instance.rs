@@ -369,7 +369,11 @@ impl ServiceDraft {
 
 /// The words from `weight` on: those of the tracking `line`, or else of its `default`.
 fn weight<'a>(line: &'a Directive, default: Option<&'a Directive>) -> &'a [String] {
-    if line.word(1) == "weight" { &line.words[1..] } else { default.map_or(&[], |it| &it.words) }
+    if line.word(1) == "weight" {
+        &line.words[1..]
+    } else {
+        default.map_or(&[][..], |it| &it.words[..])
+    }
 }
 
 /// What a weight in `block`, which is one of `blocks`, did under keepalived (`vrrp_complete_instance`

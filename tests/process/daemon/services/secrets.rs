@@ -5,7 +5,7 @@ use std::path::Path;
 
 use rustix::process::Signal;
 
-use super::{ONE, ServiceCluster, problems};
+use super::{ONE, ServiceCluster};
 use crate::support::command::make_executable;
 use crate::support::polling::eventually;
 
@@ -85,7 +85,9 @@ fn the_output_of_a_step_or_probe_is_reported_without_its_secret_arguments() {
     eventually("all have failed", || {
         let all = scene.status(0)?.services;
         let is_explained = |why: &String| why.contains("<secret>") || why.contains("put a comma");
-        let failed = all.iter().filter(|it| problems(it).iter().any(is_explained));
+        let failed = all.iter().filter(|service| {
+            service.nodes.iter().any(|it| it.failure.iter().chain(&it.obstacle).any(is_explained))
+        });
         (failed.count() == names.len()).then_some(())
     });
     assert_nowhere(&scene);

@@ -118,7 +118,9 @@ fn a_follower_whose_health_passes_again_is_ready_only_after_its_backup_steps_hav
     fs::remove_file(scene.file(&failure)).unwrap();
     assert_eq!(scene.take_steps(follower, 1), ["A b start"]);
     scene.until(master, "it awaits its steps", |it| {
-        problems(it) == ["its `backup` steps have not finished starting"]
+        it.on(scene.name(follower)).is_some_and(|it| {
+            !it.ready && it.obstacle.as_ref().is_some_and(|it| it.contains("not finished starting"))
+        })
     });
     fs::remove_file(scene.file("slow-b-")).unwrap();
     assert_eq!(scene.await_ready(), master);

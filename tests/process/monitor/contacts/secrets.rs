@@ -298,7 +298,8 @@ fn no_command_page_or_log_shows_a_secret_although_servers_quote_them() {
 #[test]
 fn a_check_that_gets_another_host_sends_its_secrets_there_only_if_the_command_names_them() {
     let (scene, other) = (CanaryCluster::new(), StubServer::accepting());
-    let url = other.at("http=URL/moved").replace("127.0.0.1", "localhost");
+    let port = other.at("URL").rsplit(':').next().unwrap().to_owned();
+    let url = format!("http=http://localhost:{port}/moved");
     scene.ask(&["check", "set", "shop", &url]).refused(65, &["`password`", "localhost"]);
     scene.stores(&scene.text);
     let shown = scene.ask(&["show"]).printed();
