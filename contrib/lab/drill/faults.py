@@ -92,6 +92,11 @@ def fill_disk(cluster: Cluster, server: Server) -> None:
     cluster.damages.append(Damage("space", server, filler.unlink))
 
 
+def await_disk_probe(cluster: Cluster, _server: Server) -> None:
+    """An idle follower writes only every two minutes (R91)."""
+    cluster.wait(lambda: not cluster.saying_all_is_well(), 130)
+
+
 def make_disk_read_only(cluster: Cluster, server: Server) -> None:
     """As ext4 does after an error."""
     subprocess.run(["mount", "-o", "remount,errors=remount-ro,abort", server.disk], check=True)
@@ -257,8 +262,8 @@ FAULTS = [
     Fault("dead-run", kill("shop", "run"), CANDIDATES, "run"),
     Fault("frozen-web-server", signal_web_server(signal.SIGSTOP), ("master",), "probe"),
     Fault("full-disk", fill_disk),
-    Fault("read-only-disk", make_disk_read_only),
-    Fault("failing-disk", fail_disk),
+    Fault("read-only-disk", make_disk_read_only, exercise=await_disk_probe),
+    Fault("failing-disk", fail_disk, exercise=await_disk_probe),
     Fault("lost-carrier", unplug),
     Fault("closed-inbound", drop_packets("tcp dport 9901")),
     Fault("closed-outbound", drop_packets("tcp sport 9901")),
