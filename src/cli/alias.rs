@@ -135,7 +135,7 @@ fn first_word(name: &str) -> &str {
     name.split_once(' ').map_or(name, |(first, _)| first)
 }
 
-fn singular(word: &str) -> &str {
+pub(crate) fn singular(word: &str) -> &str {
     word.strip_suffix('s').filter(|noun| NOUNS.contains(noun)).unwrap_or(word)
 }
 
@@ -147,14 +147,14 @@ fn subcommand(group: &str, verb: &str) -> Option<String> {
 
 /// A command line without the values of its flags. The parser reports any errors in it.
 #[derive(Default)]
-struct Outline {
-    words: Vec<String>,
+pub(crate) struct Outline {
+    pub(crate) words: Vec<String>,
     /// Each as `--NAME`.
     flags: Vec<String>,
 }
 
 impl Outline {
-    fn of(arguments: &[OsString]) -> Self {
+    pub(crate) fn of(arguments: &[OsString]) -> Self {
         let (mut line, mut parser) = (Self::default(), lexopt::Parser::from_args(arguments));
         while let Ok(Some(argument)) = parser.next() {
             let flag = match argument {

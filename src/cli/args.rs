@@ -158,6 +158,12 @@ impl UsageError {
         Self { suggestion: suggestion.map(Into::into), ..self }
     }
 
+    /// Adds what to type instead, which is worth more than a similar word.
+    pub(crate) fn advising(self, advice: Option<String>) -> Self {
+        let Some(advice) = advice else { return self };
+        Self { message: format!("{}\n{advice}", self.message), suggestion: None, ..self }
+    }
+
     /// Whether the command line was empty: then the overview is the best answer.
     pub fn is_empty(&self) -> bool {
         self.command.is_none() && self.lacks_command

@@ -37,28 +37,6 @@ pub(super) fn full_build_refusal(name: &str) -> Option<String> {
     Some(format!("`quorate {own}` {NEEDS_FULL_BUILD}"))
 }
 
-/// What to type in place of `name`, which is no command, but which people expect to be one.
-pub(super) fn advice(name: &str) -> Option<String> {
-    let of_daemon = format!("To {name} the daemon, use the init system: systemctl {name} quorate");
-    let advice = match name {
-        "start" | "stop" | "restart" => {
-            format!("To {name} a service: quorate service {name} NAME\n{of_daemon}")
-        }
-        "reload" => of_daemon,
-        "node test" => "To examine a node, run this on that node: quorate doctor".to_owned(),
-        "log" | "logs" => "For recent events: quorate events\n\
-                           For the daemon's log under systemd: journalctl -u quorate"
-            .to_owned(),
-        "failover" | "switchover" => "To move mastership: quorate transfer [NODE]".to_owned(),
-        verb => {
-            let has_verb = |name: &&str| name.split_once(' ').is_some_and(|it| it.1 == verb);
-            let names: Vec<&str> = shown_names().filter(has_verb).collect();
-            (!names.is_empty()).then(|| format!("Name what it applies to: {}", names.join(", ")))?
-        }
-    };
-    Some(format!("unknown command {name}\n{advice}"))
-}
-
 /// The command or group that the unknown `name` was probably meant to be.
 pub(super) fn nearest_name(name: &str) -> Option<&'static str> {
     nearest(name, shown_names()).or_else(|| {

@@ -22,6 +22,7 @@ pub mod command;
 pub mod commands;
 pub mod args;
 pub mod alias;
+pub mod guesses;
 pub mod parse;
 pub mod help;
 mod man;
@@ -63,6 +64,7 @@ pub fn run(words: impl IntoIterator<Item = OsString>) -> u8 {
         Ok(call) => paths(call.paths, call.access, &mut console).and_then(|paths| {
             (call.action)(&paths, &mut console)
                 .map_err(|it| with_first_steps(it, call.access, &paths))
+                .map_err(|it| with_advice(it, call.advice))
         }),
         Err(error) if error.is_empty() => {
             console.note(with_paths(&help::overview()).trim_end());
@@ -77,6 +79,13 @@ pub fn run(words: impl IntoIterator<Item = OsString>) -> u8 {
         }
         failure.exit.code()
     })
+}
+
+fn with_advice(mut failure: Failure, advice: Option<String>) -> Failure {
+    if let Some(advice) = advice.filter(|_| !failure.message.is_empty()) {
+        failure.message = format!("{}\n{advice}", failure.message);
+    }
+    failure
 }
 
 /// Tells the user of a machine without a node why no daemon answers.

@@ -14,6 +14,7 @@ use crate::command::{
     Access, Action, CommandGroup, CommandSpec, Flag, GLOBAL_FLAGS, Operand, print,
 };
 use crate::commands::Group;
+use crate::guesses;
 use crate::help;
 
 /// Longest path of a socket, in bytes.
@@ -27,10 +28,21 @@ pub struct Invocation {
     /// Paths from the command line.
     pub paths: Flags,
     pub action: Action,
+    /// What to add if the action fails, because the words may have been a guess.
+    pub advice: Option<String>,
 }
 
 /// Parses the words after the program's name.
 pub fn parse(words: impl IntoIterator<Item = OsString>) -> Result<Invocation, UsageError> {
+    let words: Vec<OsString> = words.into_iter().collect();
+    let advice = guesses::advice(&words);
+    match invocation(words) {
+        Ok(call) => Ok(Invocation { advice, ..call }),
+        Err(error) => Err(error.advising(advice)),
+    }
+}
+
+fn invocation(words: Vec<OsString>) -> Result<Invocation, UsageError> {
     let CommandLine { spec, group, mut args } = sort(words)?;
     let paths = Flags {
         host: host(spec, &mut args)?,
@@ -55,7 +67,7 @@ pub fn parse(words: impl IntoIterator<Item = OsString>) -> Result<Invocation, Us
         let spec = spec.ok_or_else(|| args.missing_command())?;
         (spec.name, access_of(spec, &args), (spec.parse)(&mut args)?)
     };
-    Ok(Invocation { command, access, paths, action })
+    Ok(Invocation { command, access, paths, action, advice: None })
 }
 
 /// The words of a command line, sorted into command, flags and operands.
@@ -159,7 +171,7 @@ impl CommandLine {
         if self.spec.is_some() || self.group.is_some() {
             return Ok(());
         }
-        if let Some(answer) = help::full_build_refusal(name).or_else(|| help::advice(name)) {
+        if let Some(answer) = help::full_build_refusal(name) {
             return Err(self.args.error(answer));
         }
         Err(self.args.error(format!("unknown command {name}")).suggesting(help::nearest_name(name)))

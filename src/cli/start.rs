@@ -53,7 +53,7 @@ pub(super) fn daemon_service(paths: &Paths, by_hand: &str) -> Result<InitService
         let (init, program) = (init.word(), std::env::current_exe().unwrap_or("PROGRAM".into()));
         let why = format!(
             "{init} has no service {DAEMON}. Install it, then repeat this command:\n  quorate \
-             service {init} --root / --binary {}",
+             init-files {init} --root / --binary {}",
             program.display()
         );
         refuse(Exit::Unreachable, why)

@@ -25,7 +25,9 @@ use super::services::{self, file_of, unchanged};
 use crate::args::Args;
 use crate::client::{self, ANSWER_LIMIT, Answer, ClientError};
 use crate::command::CommandGroup::Services;
-use crate::command::{CommandSpec, DRY_RUN, Operand, Parsed, UNREACHABLE, action, spec, switch};
+use crate::command::{
+    CommandSpec, DRY_RUN, Flag, Operand, Parsed, UNREACHABLE, action, spec, switch,
+};
 use crate::edit::rebase::answers_yes;
 use crate::input;
 use crate::terminal::console::{Console, Outcome};
@@ -38,7 +40,10 @@ const BY_HAND: &str = "You can also copy the service files by hand, and then rel
 pub(super) const PULL: CommandSpec = CommandSpec {
     operand: Operand::Many("SERVICE"),
     flags: &[
-        switch("yes", "proceed without asking; mask secrets in the output"),
+        Flag {
+            short: Some('y'),
+            ..switch("yes", "proceed without asking; mask secrets in the output")
+        },
         DRY_RUN,
         switch("force", "ignore failed checks and local interface names"),
     ],

@@ -2,7 +2,8 @@
 
 use std::ffi::OsString;
 
-use quorate_cli::alias::{ALIASES, NOUNS};
+use quorate_cli::alias::{self, ALIASES, NOUNS};
+use quorate_cli::guesses::{self, GUESSES};
 use quorate_cli::{help, parse};
 use quorate_config::settings::masks;
 
@@ -71,8 +72,54 @@ fn a_command_that_people_expect_is_answered_with_what_to_type() {
         "node show",
         "node remvoe a",
         "notify",
+        "service edit web",
+        "job add backup",
+        "cron",
+        "drain alpha",
+        "mute shop",
+        "leave",
+        "config set timing=lan",
+        "silence shop 1h",
+        "pull -y",
+        "invite --witness",
     ];
     assert_usage_errors("usage/expected", &lines);
+}
+
+#[test]
+fn a_noun_and_a_guessed_verb_show_that_entry_and_advise_if_that_fails() {
+    let call = |line: &str| parse::parse(line.split(' ').map(Into::into)).unwrap();
+    let guess = call("service push");
+    assert_eq!(guess.command, "service show");
+    assert!(guess.advice.unwrap().ends_with("quorate service pull"));
+    assert_eq!(call("service web").advice, None);
+    assert_eq!(call("service pull -y").advice, None);
+}
+
+#[test]
+fn no_guess_is_a_command_and_all_advice_names_commands_that_exist() {
+    for guess in GUESSES {
+        for line in guess.typed.split(',') {
+            let mut typed = vec![String::new()];
+            for part in line.split_whitespace() {
+                let longer = |start: &String| {
+                    Vec::from_iter(part.split('|').map(|word| format!("{start} {word}")))
+                };
+                typed = typed.iter().flat_map(longer).collect();
+            }
+            for line in typed {
+                let words = Vec::from_iter(line.split_whitespace().map(Into::into));
+                let advice = guesses::advice(&words).unwrap();
+                let command = parse::parse(words).ok().map(|it| it.command);
+                assert!(command.is_none_or(|it| it.ends_with(" show")), "{line} is {command:?}");
+                for (_, named) in advice.lines().filter_map(|it| it.split_once(": quorate ")) {
+                    let named = named.split('|').next().unwrap();
+                    let named = alias::resolve(&Vec::from_iter(named.split(' ').map(Into::into)));
+                    assert!(help::find(&named.unwrap().name).is_some(), "{line}: {advice}");
+                }
+            }
+        }
+    }
 }
 
 #[test]

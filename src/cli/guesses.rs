@@ -1,0 +1,202 @@
+//! Commands that people expect, mostly from other tools, and what to type instead.
+//!
+//! The advice is added only to an error, so a row cannot change what a command line does. A noun
+//! and a word, such as `service push`, stays the command that shows the entry of that name.
+
+use std::ffi::OsString;
+
+use crate::alias::{self, Outline};
+use crate::help;
+
+/// Command lines that mean the same, and the answer to them.
+pub struct Guess {
+    /// How each line begins, separated by commas. `a|b` is either word, `*` is any word, and a flag
+    /// may stand anywhere.
+    pub typed: &'static str,
+    /// `{}` stands for the first word.
+    pub advice: &'static str,
+}
+
+const fn guess(typed: &'static str, advice: &'static str) -> Guess {
+    Guess { typed, advice }
+}
+
+/// The first row that matches applies.
+pub static GUESSES: &[Guess] = &[
+    // The daemon
+    guess(
+        "start|stop|restart",
+        "To {} a service: quorate service {} NAME\n\
+         To {} the daemon, use the init system: systemctl {} quorate",
+    ),
+    guess(
+        "reload, service|config reload",
+        "To reload the daemon, use the init system: systemctl reload quorate",
+    ),
+    guess("daemon|agent|server", "To run the daemon: quorate serve"),
+    guess(
+        "log|logs|tail|journal|audit, service|node log|logs",
+        "For recent events: quorate events\n\
+         For the daemon's log under systemd: journalctl -u quorate",
+    ),
+    guess(
+        "upgrade|update|self-update|uninstall",
+        "Use the package manager, or contrib/install of the archive: see upgrade.md and install.md",
+    ),
+    // The cluster
+    guess(
+        "setup|bootstrap|create|install, cluster init|create|setup",
+        "To create a cluster: quorate init --cluster NAME --start",
+    ),
+    guess(
+        "token, node|cluster invite|join|token",
+        "For a token: quorate invite\nThen, on the new machine: quorate join TOKEN --start",
+    ),
+    guess("invite --witness|--observer|--voter", "To name the role: quorate invite --role ROLE"),
+    guess("witness", "To add a witness: quorate invite --role witness"),
+    guess(
+        "leave|evict|kick|decommission|force-leave, node|cluster leave",
+        "To take a machine out of the cluster for good: quorate node remove NAME",
+    ),
+    guess("member|members|peer|peers|hosts", "To list the machines: quorate node list"),
+    guess("leader|primary|who|whoami", "For the master's name: quorate master"),
+    guess(
+        "cluster|info|state|health|ps|top|watch|quorum|overview",
+        "For the state of the cluster: quorate status",
+    ),
+    guess(
+        "diagnose|debug|ping, node test|ping|check",
+        "To examine a node, run this on that node: quorate doctor",
+    ),
+    guess(
+        "failover|switchover|failback|handover|takeover|move|migrate|switch|elect, \
+         service move|migrate|failover|relocate, node master",
+        "To move mastership, and all services with it: quorate transfer [NODE]",
+    ),
+    guess("stepdown|resign", "To give up mastership: quorate step-down"),
+    guess(
+        "drain|cordon|offline|reboot, node drain|cordon|standby|offline|disable|maintenance",
+        "To keep a node from being master: quorate standby NODE",
+    ),
+    guess(
+        "undrain|uncordon|unstandby, node undrain|uncordon|unstandby|online|enable",
+        "To end a standby: quorate online NODE",
+    ),
+    guess("freeze|unfreeze|pin|lock", "To keep mastership where it is: quorate maintenance on|off"),
+    guess(
+        "fence|stonith, node fence",
+        "A new master runs the hook `fence` by itself: see fencing.md\n\
+         To confirm that a former master is off: quorate fence-confirm NODE",
+    ),
+    // Settings
+    guess(
+        "config set|edit|unset|apply, configure|settings",
+        "To change a key of cluster.yaml: quorate set KEY=VALUE\nTo use an editor: quorate edit",
+    ),
+    guess(
+        "get|export|dump, config get|show|list|view|dump|export",
+        "To print cluster.yaml: quorate show",
+    ),
+    guess(
+        "validate|lint|verify, config validate|test|lint",
+        "To check a file: quorate config check FILE",
+    ),
+    guess(
+        "diff|undo|rollback|revert|revisions, config diff|history|undo|rollback",
+        "For the changes of cluster.yaml: quorate history --documents --patch\n\
+         To go back: quorate apply --revision N",
+    ),
+    guess("priority|prefer", "To prefer a node, see policies.md: quorate node set NAME priority=N"),
+    guess("snapshot", "To save the state of the cluster: quorate backup FILE"),
+    // Services and jobs
+    guess(
+        "service|check|contact|node|page edit|update|modify|change|rename",
+        "To change keys: quorate {} set NAME KEY=VALUE",
+    ),
+    guess("service|check|contact|page|operator create|new", "To add one: quorate {} add NAME"),
+    guess(
+        "push|sync|deploy, service push|sync|deploy|copy|distribute|apply",
+        "Root confirms service files on each node. Run this on the others: quorate service pull",
+    ),
+    guess(
+        "service enable|disable|pause|resume",
+        "For the whole cluster: quorate service stop|start NAME",
+    ),
+    guess(
+        "vip|ip|address|resource|resources",
+        "A floating address is a service: quorate service add NAME address=IP",
+    ),
+    guess(
+        "cron|crontab|schedule|exec, job add|create|new|run|start|set|edit",
+        "A job is a line in the crontab of every node, see jobs.md: quorate run --once NAME -- CMD",
+    ),
+    guess("job log|logs|history|output", "For the runs of a job: quorate job show NAME"),
+    // Monitoring
+    guess(
+        "monitor|monitors|probe|probes",
+        "To watch something: quorate check add NAME http=URL\nFor the results: quorate check list",
+    ),
+    guess("check run|now|probe", "To probe at once: quorate check test NAME"),
+    guess(
+        "check disable|enable|stop|start",
+        "To stop and start probing: quorate check pause|resume NAME",
+    ),
+    guess(
+        "mute|snooze|downtime, check|alert|alerts mute|silence|snooze, silence * *",
+        "To send no alerts for a while: quorate silence NAME --for 1h",
+    ),
+    guess(
+        "unmute|unsilence, check unmute|unsilence",
+        "To end a silence: quorate silence NAME --end",
+    ),
+    guess(
+        "acknowledge|resolve, incident|alert|alerts|check ack|acknowledge",
+        "To stop the reminders of an outage: quorate ack NAME",
+    ),
+    guess("test-alert, alert|alerts test", "To send a test message: quorate contact test NAME"),
+    guess(
+        "alert|alerts|incident|outages|notification|notifications|channel|channels, notify add",
+        "For outages: quorate incidents\nTo receive alerts: quorate contact add NAME ntfy=URL --default",
+    ),
+    guess("heartbeat", "To report that a job has run: quorate beat NAME"),
+    guess("uptime|sla|stats, check uptime|history", "For the uptime of each check: quorate report"),
+    guess("metrics|prometheus", "Prometheus reads /metrics on port 9902: see load-balancers.md"),
+    guess("ui|gui|dashboard, web start|on|open", "To open the web interface: quorate web enable"),
+    guess("web stop|off", "To close the web interface: quorate web disable"),
+    guess("status-page|statuspage", "To publish a status page, see web.md: quorate page add GROUP"),
+    guess(
+        "user|users|login|passwd|password|auth",
+        "To add a person: quorate operator add NAME\nFor a web login: quorate operator password NAME",
+    ),
+];
+
+/// What to type in place of these arguments of the program, if they are a known guess.
+pub fn advice(arguments: &[OsString]) -> Option<String> {
+    let mut words = Outline::of(arguments).words;
+    let first = words.first_mut()?;
+    *first = alias::singular(first).to_owned();
+    let is_meant = |it: &&Guess| it.typed.split(',').any(|line| begins(line, &words, arguments));
+    let known = GUESSES.iter().find(is_meant).map(|it| it.advice.replace("{}", &words[0]));
+    known.or_else(|| commands_with_verb(&words[0]))
+}
+
+fn begins(pattern: &str, words: &[String], arguments: &[OsString]) -> bool {
+    let mut words = words.iter();
+    pattern.split_whitespace().all(|part| {
+        let mut choices = part.split('|');
+        if part.starts_with("--") {
+            choices.any(|flag| arguments.iter().any(|it| it == flag))
+        } else {
+            words.next().is_some_and(|word| part == "*" || choices.any(|it| it == word))
+        }
+    })
+}
+
+/// The answer to a subcommand that was typed without its group.
+fn commands_with_verb(verb: &str) -> Option<String> {
+    let has_verb = |name: &&str| name.split_once(' ').is_some_and(|it| it.1 == verb);
+    let names: Vec<&str> = help::shown_names().filter(has_verb).collect();
+    let is_unknown = help::shown_names().all(|name| name != verb);
+    (is_unknown && !names.is_empty())
+        .then(|| format!("Name what it applies to: {}", names.join(", ")))
+}
