@@ -224,6 +224,7 @@ fn start(
             has_guard: settings.hooks.is_some(),
         },
     );
+    let control = control.with_config(paths.config.path.clone());
     let control = control.with_key(&rotation).with_services(&services).with_extensions(extensions);
     peers.listen();
     let parts = Parts {

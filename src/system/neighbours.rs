@@ -1,8 +1,9 @@
 //! Announces an address to the neighbours on its link: gratuitous ARP (RFC 5227, section 3) and
 //! unsolicited neighbour advertisements (RFC 4861, section 7.2.6), through a packet(7) socket. Also
 //! asks them whether one has an address: ARP probes (RFC 5227, section 2.1.1) and duplicate address
-//! detection (RFC 4862, section 5.4).
+//! detection (RFC 4862, section 5.4), or ordinary requests (RFC 826; RFC 4861, section 7.2.2).
 
+use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::os::fd::{AsRawFd, OwnedFd};
@@ -25,6 +26,23 @@ const ADVERTISEMENT: u8 = 136;
 /// for machines that all boot at once.
 const PROBES: usize = 3;
 const PROBE_WAIT: Duration = Duration::from_millis(300);
+/// How many questions are open at a time. Their answers fit into the default buffer of a socket.
+const QUERIES_MAX: usize = 100;
+
+/// The question which neighbours have `ip`.
+#[derive(Clone, Copy, Debug)]
+pub struct NeighbourQuery<'a> {
+    pub interface: &'a Interface,
+    pub ip: IpAddr,
+    /// An address of this machine in that network. Without one the question is a probe, which a
+    /// machine that is just taking `ip` into use counts as a conflict (RFC 4862, section 5.4.3).
+    pub source: Option<IpAddr>,
+}
+
+/// An Ethernet address as ip(8) prints it.
+pub fn hardware_text(hardware: [u8; 6]) -> String {
+    hardware.map(|byte| format!("{byte:02x}")).join(":")
+}
 
 /// A packet socket that receives nothing. Closing one takes the kernel some milliseconds.
 #[derive(Debug)]
@@ -56,25 +74,57 @@ impl Announcer {
     /// anything from the question. It takes most of a second, unless all addresses are in use.
     pub fn holders(&mut self, wanted: &[(&Interface, IpAddr)]) -> io::Result<Vec<Option<[u8; 6]>>> {
         let sockets = [packet_socket(Some(eth::ARP))?, packet_socket(Some(eth::IPV6))?];
-        let (mut found, mut frame) = (vec![None; wanted.len()], [0; 128]);
+        let mut found = vec![None; wanted.len()];
         for _ in 0..PROBES {
             for &(interface, ip) in wanted {
                 let Some(hardware) = interface.ethernet_address() else { continue };
-                self.send(interface, &probe_frame(hardware, ip))?;
+                self.send(interface, &question_frame(hardware, None, ip))?;
             }
             let deadline = Deadline::after(PROBE_WAIT);
             while found.contains(&None) {
-                let Some(ready) = wait_for_first(&sockets, Interest::Reading, deadline)? else {
+                let Some(Claim { ip, hardware, link }) = next_claim(&sockets, deadline)? else {
                     break;
                 };
-                let (count, link) = recvfrom::<LinkAddr>(sockets[ready].as_raw_fd(), &mut frame)?;
-                let link = link.and_then(|it| u32::try_from(it.ifindex()).ok());
-                let Some((ip, hardware)) = claim(&frame[..count]) else { continue };
                 let is_meant = |it: &(&Interface, IpAddr)| {
                     it.1 == ip && (!is_link_local(ip) || link == Some(it.0.index))
                 };
                 if let Some(index) = wanted.iter().position(is_meant) {
                     found[index] = Some(hardware);
+                }
+            }
+        }
+        Ok(found)
+    }
+
+    /// For each query, the Ethernet addresses of all neighbours that answer it. A query is repeated
+    /// until one does.
+    pub fn resolve(
+        &mut self,
+        queries: &[NeighbourQuery<'_>],
+    ) -> io::Result<Vec<BTreeSet<[u8; 6]>>> {
+        // The socket for IPv6 gets a copy of all IPv6 traffic, so it is opened only if needed.
+        let protocols = [(eth::ARP, true), (eth::IPV6, false)].into_iter();
+        let protocols =
+            protocols.filter(|it| queries.iter().any(|query| query.ip.is_ipv4() == it.1));
+        let sockets =
+            protocols.map(|it| packet_socket(Some(it.0))).collect::<io::Result<Vec<_>>>()?;
+        let mut found = vec![BTreeSet::new(); queries.len()];
+        for (queries, found) in queries.chunks(QUERIES_MAX).zip(found.chunks_mut(QUERIES_MAX)) {
+            for _ in 0..PROBES {
+                for (query, _) in queries.iter().zip(&*found).filter(|it| it.1.is_empty()) {
+                    let Some(hardware) = query.interface.ethernet_address() else { continue };
+                    self.send(query.interface, &question_frame(hardware, query.source, query.ip))?;
+                }
+                let deadline = Deadline::after(PROBE_WAIT);
+                while let Some(Claim { ip, hardware, link }) = next_claim(&sockets, deadline)? {
+                    for (query, machines) in queries.iter().zip(&mut *found) {
+                        if query.ip == ip && link == Some(query.interface.index) {
+                            machines.insert(hardware);
+                        }
+                    }
+                }
+                if !found.iter().any(BTreeSet::is_empty) {
+                    break;
                 }
             }
         }
@@ -105,6 +155,27 @@ fn packet_socket(protocol: Option<Protocol>) -> io::Result<OwnedFd> {
     Ok(socket_with(AddressFamily::PACKET, SocketType::RAW, flags, protocol)?)
 }
 
+/// A neighbour's statement that it has `ip`.
+struct Claim {
+    ip: IpAddr,
+    hardware: [u8; 6],
+    /// The index of the interface on which it has arrived.
+    link: Option<u32>,
+}
+
+/// None once `deadline` has passed.
+fn next_claim(sockets: &[OwnedFd], deadline: Deadline) -> io::Result<Option<Claim>> {
+    let mut frame = [0; 128];
+    while let Some(ready) = wait_for_first(sockets, Interest::Reading, deadline)? {
+        let (count, link) = recvfrom::<LinkAddr>(sockets[ready].as_raw_fd(), &mut frame)?;
+        if let Some((ip, hardware)) = claim(&frame[..count]) {
+            let link = link.and_then(|it| u32::try_from(it.ifindex()).ok());
+            return Ok(Some(Claim { ip, hardware, link }));
+        }
+    }
+    Ok(None)
+}
+
 /// The address that the sender of an ARP packet or an advertisement has, and its Ethernet address.
 fn claim(frame: &[u8]) -> Option<(IpAddr, [u8; 6])> {
     let from = |at: usize| frame.get(at..).unwrap_or_default();
@@ -121,16 +192,21 @@ fn claim(frame: &[u8]) -> Option<(IpAddr, [u8; 6])> {
     }
 }
 
-/// A question for `ip` whose sender has no address.
-fn probe_frame(hardware: [u8; 6], ip: IpAddr) -> Vec<u8> {
-    match ip {
-        IpAddr::V4(ip) => arp_frame(hardware, Ipv4Addr::UNSPECIFIED, ip),
-        IpAddr::V6(ip) => {
+/// A question for `ip`, whose sender has the address `source`, or none.
+fn question_frame(hardware: [u8; 6], source: Option<IpAddr>, ip: IpAddr) -> Vec<u8> {
+    match (ip, source) {
+        (IpAddr::V4(ip), Some(IpAddr::V4(source))) => arp_frame(hardware, source, ip),
+        (IpAddr::V4(ip), _) => arp_frame(hardware, Ipv4Addr::UNSPECIFIED, ip),
+        (IpAddr::V6(ip), _) => {
             // The solicited-node address (RFC 4291, section 2.7.1).
             let [.., high, low] = ip.segments();
             let group = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 1, 0xff00 | high, low);
             let icmp = [&[SOLICITATION, 0, 0, 0, 0, 0, 0, 0][..], &ip.octets()].concat();
-            multicast_frame(hardware, Ipv6Addr::UNSPECIFIED, group, icmp)
+            let Some(IpAddr::V6(source)) = source else {
+                return multicast_frame(hardware, Ipv6Addr::UNSPECIFIED, group, icmp);
+            };
+            // The option "source link-layer address".
+            multicast_frame(hardware, source, group, [&icmp[..], &[1, 1], &hardware].concat())
         }
     }
 }

@@ -57,6 +57,14 @@ impl Netlink {
         self.exchange(message, flags | NLM_F_ACK, &mut |_| Ok(()))
     }
 
+    /// Calls `take` with the payload of the one object that `message` asks for.
+    pub(super) fn get(&mut self, message: Message, take: &mut dyn FnMut(&[u8])) -> io::Result<()> {
+        self.exchange(message, NLM_F_ACK, &mut |payload| {
+            take(payload);
+            Ok(())
+        })
+    }
+
     /// Calls `each` with the payload of every object that `message` asks for.
     pub(super) fn dump(&mut self, message: Message, each: &mut dyn FnMut(&[u8])) -> io::Result<()> {
         self.exchange(message, NLM_F_DUMP, &mut |payload| {

@@ -21,6 +21,11 @@ const HEADER: usize = 12;
 const PROTOCOL_AT: usize = 5;
 const FLAGS_AT: usize = 8;
 
+/// Of linux/neighbour.h. `ndmsg` is as long as `rtmsg`, and has the index of the interface at 4.
+const RTM_GETNEIGH: u16 = 30;
+const NDA_DST: u16 = 1;
+const NDA_LLADDR: u16 = 2;
+
 const RTA_DST: u16 = 1;
 const RTA_OIF: u16 = 4;
 const RTA_GATEWAY: u16 = 5;
@@ -231,6 +236,40 @@ pub fn gateways() -> io::Result<Vec<Gateway>> {
         }
     })?;
     Ok(all)
+}
+
+/// For each of `targets`, the Ethernet address of the gateway through which this machine sends to it.
+/// None if there is no route, the route has no gateway, or the gateway has not answered.
+pub fn next_hops(targets: &[IpAddr]) -> io::Result<Vec<Option<[u8; 6]>>> {
+    let (mut socket, mut gateways) = (Netlink::route(0)?, Vec::new());
+    for &ip in targets {
+        let header = [&[family(ip), if ip.is_ipv4() { 32 } else { 128 }][..], &[0; HEADER - 2]];
+        let request = message(RTM_GETROUTE, &header.concat(), vec![(RTA_DST, octets(ip))]);
+        let mut route = None;
+        match socket.get(request, &mut |payload| route = Route::parse(payload)) {
+            // The errors of missing and rejecting routes (`fib_props` in net/ipv4/fib_semantics.c).
+            Err(error)
+                if Errno::from_io_error(&error).is_some_and(|it| {
+                    [Errno::NETUNREACH, Errno::HOSTUNREACH, Errno::ACCESS, Errno::INVAL]
+                        .contains(&it)
+                }) => {}
+            outcome => outcome?,
+        }
+        gateways.push(route.and_then(|it| it.gateway.zip(it.index)));
+    }
+    let mut found = vec![None; targets.len()];
+    if gateways.iter().any(Option::is_some) {
+        socket.dump(message(RTM_GETNEIGH, &[0; HEADER], Vec::new()), &mut |payload| {
+            let value = |kind| attribute(payload, HEADER, kind);
+            let neighbour = value(NDA_DST).and_then(|it| parse_ip(it).ok()).zip(number(payload, 4));
+            for (gateway, hardware) in gateways.iter().zip(&mut found) {
+                if gateway.is_some() && *gateway == neighbour {
+                    *hardware = value(NDA_LLADDR).and_then(|it| it.try_into().ok());
+                }
+            }
+        })?;
+    }
+    Ok(found)
 }
 
 fn dump_request() -> Message {

@@ -30,7 +30,8 @@ class Case:
 
     def has_meaning(self) -> bool:
         has_role = self.role != "witness" or self.setup.has_witness
-        return has_role and self.fault.needs in (None, *self.setup.parts)
+        is_general = self.fault.needs is None and not self.setup.is_variant
+        return has_role and (is_general or self.fault.needs in self.setup.parts)
 
     def play(self, program: Path, place: Path) -> int:
         """Needs namespaces of its own. Prints what happens, and returns the exit code."""
@@ -47,7 +48,7 @@ class Case:
             self.fault.strike(cluster, server)
             self.fault.exercise(cluster, server)
             try:
-                Judge(cluster, self.fault.excuses_alerts).judge()
+                Judge(cluster, self.fault.excuses_alerts, self.fault.grace_s).judge()
             except Violation as violation:
                 print(violation)
                 return 1

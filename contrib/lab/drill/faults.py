@@ -14,8 +14,9 @@ from pathlib import Path
 from ..hosts import processes, send, with_word, write
 from ..process import ROOT, fail, until
 from .cluster import CONTACT, SECRET_FILE, Cluster, Damage
+from .rules import EXAMINED_WITHIN_S, GRACE_S
 from .server import Server
-from .setups import PROGRAMS, SERVICE_FILE, write_program
+from .setups import ADDRESS, PROGRAMS, SERVICE_FILE, add_unit, write_program
 
 Action = Callable[[Cluster, Server], None]
 
@@ -44,6 +45,8 @@ class Fault:
     exercise: Action = nothing
     # Whether the contact is dead, or an operator has asked for the state.
     excuses_alerts: bool = False
+    # For how long a node may still say that all is well.
+    grace_s: float = GRACE_S
 
 
 # Machines and processes
@@ -135,6 +138,42 @@ def change_address(cluster: Cluster, server: Server) -> None:
         cluster.add_client(new)
 
 
+def leave_vlan(cluster: Cluster, server: Server) -> None:
+    """As if the service had an interface of its own, in the wrong VLAN. Nobody knows at which end that is."""
+    rules = f"arp saddr ip {ADDRESS} drop; arp daddr ip {ADDRESS} drop; ip daddr {ADDRESS} drop;"
+    chain = f"chain input {{ type filter hook ingress device wire priority 0; {rules} }};"
+    server.machine.do("nft", f"table netdev apart {{ {chain} }}")
+    cluster.damages.append(Damage("vlan", None, lambda: server.machine.do("nft", "delete table netdev apart")))
+
+
+def take_address(cluster: Cluster, _server: Server) -> None:
+    def change(verb: str) -> None:
+        cluster.outside.do("ip", "address", verb, f"{ADDRESS}/32", "dev", "bridge")
+
+    change("add")
+    cluster.damages.append(Damage("intruder", None, lambda: change("del")))
+
+
+def copy_address(cluster: Cluster, server: Server) -> None:
+    server.do(f"ip address add {ADDRESS}/32 dev wire")
+    cluster.damages.append(Damage("stray address", server, lambda: server.do(f"ip address flush to {ADDRESS}")))
+
+
+def close_service_port(cluster: Cluster, server: Server) -> None:
+    """The operator has added the check that `service add` recommends."""
+    server.ask(f"check add shop-address tcp={ADDRESS}:80 every=2s timeout=1s")
+    server.machine.do("nft", "add rule inet cut input iifname wire tcp dport 80 drop")
+    cluster.damages.append(Damage("closed port", None, server.machine.heal))
+
+
+def route_through_master(cluster: Cluster, server: Server) -> None:
+    master, witness = cluster.servers[0], cluster.servers[2]
+    settings = ("ip_forward=1", "conf.all.send_redirects=0", "conf.wire.send_redirects=0")
+    master.machine.do("sysctl", "-qw", *(f"net.ipv4.{it}" for it in settings))
+    server.do(f"ip route add {witness.address} via {master.address}")
+    cluster.damages.append(Damage("route", server, lambda: server.do(f"ip route del {witness.address}")))
+
+
 # Clocks
 
 
@@ -166,10 +205,17 @@ def set_clock_ahead(cluster: Cluster, server: Server) -> None:
 
 def change_file(path: str, kind: str, change: Callable[[Path], object]) -> Action:
     def strike(cluster: Cluster, server: Server) -> None:
+        change_without_reload(path, kind, change)(cluster, server)
+        server.do("sv hup quorate")
+
+    return strike
+
+
+def change_without_reload(path: str, kind: str, change: Callable[[Path], object]) -> Action:
+    def strike(cluster: Cluster, server: Server) -> None:
         file = server.root / path.lstrip("/")
         text, mode = file.read_text(), file.stat().st_mode
         change(file)
-        server.do("sv hup quorate")
         cluster.damages.append(Damage(kind, server, lambda: write(server, path, text, mode)))
 
     return strike
@@ -190,6 +236,17 @@ def break_program(name: str, text: str) -> Action:
         cluster.damages.append(Damage(name, server, lambda: write_program(server, name, PROGRAMS[name])))
 
     return strike
+
+
+def remove_unit(cluster: Cluster, server: Server) -> None:
+    server.do("rm /etc/service/httpd")
+    cluster.damages.append(Damage("installation", server, lambda: server.do("ln -s /etc/sv/httpd /etc/service/httpd")))
+
+
+def take_port(cluster: Cluster, server: Server) -> None:
+    add_unit(server, "other", "busybox httpd -f -p 80 -h /opt")
+    until("the port is taken", lambda: ":80 " in server.do("ss -Hltn"), pause=0.2)
+    cluster.damages.append(Damage("start", server, lambda: server.kill("other")))
 
 
 # The contact
@@ -235,6 +292,11 @@ def transfer(cluster: Cluster, target: Server) -> None:
     cluster.wait(lambda: cluster.serving(since), MOVE_WITHIN_S)
 
 
+def transfer_and_reload(cluster: Cluster, server: Server) -> None:
+    transfer_there_and_back(cluster, server)
+    server.do("sv hup quorate")
+
+
 def switch_master_off(cluster: Cluster, _server: Server) -> None:
     """No transfer runs the fence."""
     power_off(cluster, cluster.servers[0])
@@ -253,6 +315,15 @@ def of_service_file(name: str, change: Callable[[Path], object]) -> Fault:
     return Fault(name, change_file(SERVICE_FILE, "service file", change), CANDIDATES, "service")
 
 
+def unannounced(name: str, strike: Action, roles: tuple[str, ...], needs: str | None) -> Fault:
+    """No event and no reload tells the node of it."""
+    return Fault(name, strike, roles, needs, grace_s=EXAMINED_WITHIN_S)
+
+
+def of_program(name: str, path: str, change: Callable[[Path], object], needs: str) -> Fault:
+    return unannounced(name, change_without_reload(path, "installation", change), CANDIDATES, needs)
+
+
 FAULTS = [
     Fault("power-off", power_off),
     Fault("dead-daemon", kill("quorate", "daemon")),
@@ -268,12 +339,35 @@ FAULTS = [
     Fault("closed-inbound", drop_packets("tcp dport 9901")),
     Fault("closed-outbound", drop_packets("tcp sport 9901")),
     Fault("changed-address", change_address),
+    Fault("no-new-connections", drop_packets("tcp dport 9901 tcp flags == syn"), ("follower",), "address"),
+    unannounced("wrong-vlan", leave_vlan, CANDIDATES, "address"),
+    unannounced("taken-address", take_address, ("master",), "address"),
+    unannounced("stray-address", copy_address, ("follower",), "address"),
+    unannounced("closed-service-port", close_service_port, ("master",), "address"),
+    unannounced("relayed-witness", route_through_master, ("follower",), "address"),
     # A child would inherit the shim's system call filter without its handler.
     Fault("wrong-clock", set_clock_ahead, needs="childless daemon", prepare=preload_shim),
     # On the master, this removes the service. A follower has ten minutes to pull before there is an alert.
     replace(of_service_file("missing-file", Path.unlink), roles=("follower",), excuses_alerts=True),
     of_service_file("different-file", replace_text("timeout: 5s", "timeout: 6s")),
     of_service_file("invalid-file", replace_text("run:", "rum:")),
+    unannounced(
+        "unloaded-typo",
+        change_without_reload(SERVICE_FILE, "service file", replace_text("run:", "rum:")),
+        ("follower",),
+        "service",
+    ),
+    unannounced(
+        "unloaded-node-typo",
+        change_without_reload("/etc/quorate/node.yaml", "node file", replace_text("advertise:", "advertize:")),
+        ("follower",),
+        "address",
+    ),
+    of_program("missing-program", "/opt/shop/serve", Path.unlink, "service"),
+    of_program("unexecutable-unit", "/etc/sv/httpd/run", lambda file: file.chmod(0o644), "unit"),
+    unannounced("missing-unit", remove_unit, ("follower",), "unit"),
+    Fault("taken-port", take_port, ("follower",), "address", exercise=transfer_there_and_back),
+    Fault("reloaded-failure", break_program("start", "exit 1"), ("follower",), "service", exercise=transfer_and_reload),
     Fault("failing-health", break_program("health", "exit 2"), CANDIDATES, "health"),
     latent("failing-start", "start", "exit 1", None),
     # Under `quorate run` a program that hangs cannot be told from one that works.
@@ -286,6 +380,8 @@ FAULTS = [
     Fault("missing-secret", change_file(SECRET_FILE, "secret", Path.unlink)),
     Fault("dead-contact", remove_contact_server, ("master",), excuses_alerts=True),
     Fault("rejecting-contact", reject_messages, ("master",), exercise=send_test_message, excuses_alerts=True),
+    Fault("paused-contact", order(f"contact set {CONTACT} paused=true"), ("master",), "address", excuses_alerts=True),
+    Fault("silence", order("silence --all --for 30d"), ("master",), "address", excuses_alerts=True),
     Fault("standby", order("standby {node}"), CANDIDATES, excuses_alerts=True),
     Fault("maintenance", order("maintenance on"), ("master",), excuses_alerts=True),
     Fault("stopped-service", order("service stop shop"), ("master",), "service", excuses_alerts=True),

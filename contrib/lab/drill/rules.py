@@ -14,6 +14,8 @@ from .server import Server
 
 # For this long after a fault, and into an outage, a node may still say that all is well.
 GRACE_S = 15
+# The same for a fault that only the repeated examination finds: its interval, its repetition, and a margin.
+EXAMINED_WITHIN_S = 25
 # A minute is 30 s more than the default of `watch.nodes`.
 MINUTE_S = WATCH_NODES_S + 30
 # After this time the default timing has ended a mastership that has no majority.
@@ -34,15 +36,15 @@ class Violation(Exception):
 class Judge:
     """Judges a cluster from the moment after its fault."""
 
-    def __init__(self, cluster: Cluster, excuses_alerts: bool) -> None:
-        self.cluster, self.excuses_alerts = cluster, excuses_alerts
+    def __init__(self, cluster: Cluster, excuses_alerts: bool, grace_s: float) -> None:
+        self.cluster, self.excuses_alerts, self.grace_s = cluster, excuses_alerts, grace_s
         # When no node last said that all is well.
         self.last_doubt = time.monotonic()
 
     def judge(self) -> None:
         """Raises a `Violation` at the first rule that is broken."""
         cluster = self.cluster
-        self.wait(lambda: False, GRACE_S)
+        self.wait(lambda: False, self.grace_s)
         self.wait(lambda: self.is_told() or cluster.saying_all_is_well(), MINUTE_S - GRACE_S)
         self.wait(lambda: self.is_told() or cluster.outage_s() < LEASE_OVER_S, MINUTE_S)
         cluster.note(f"the contact knows of {cluster.open_incidents()}")
@@ -62,7 +64,8 @@ class Judge:
             if not content:
                 self.last_doubt = time.monotonic()
             # A node knows of a recovery before the client has asked again.
-            if content and outage_s > GRACE_S and time.monotonic() - self.last_doubt > ASK_EVERY_S + ANSWER_WITHIN_S:
+            has_asked = time.monotonic() - self.last_doubt > ASK_EVERY_S + ANSWER_WITHIN_S
+            if content and outage_s > self.grace_s and has_asked:
                 raise Violation(1, f"{content} say that all is well, {outage_s:.0f} s into an outage")
             if outage_s > MINUTE_S and not self.is_told():
                 raise Violation(2, f"the contact knows nothing, {outage_s:.0f} s into an outage")

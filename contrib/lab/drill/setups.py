@@ -1,9 +1,10 @@
-"""The set-ups: four ways to run one web server, which serves a page from shared storage."""
+"""The set-ups: the ways to run one web server, which serves a page from shared storage."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
 
 from ..hosts import write
+from ..process import until
 from .server import STORAGE, Server
 
 ADDRESS = "10.99.1.200"
@@ -45,6 +46,8 @@ class Setup:
     has_witness: bool = False
     # Without one, the client tries every machine.
     address: str | None = None
+    # Whether it is a variant of another set-up, and has only the faults that need one of its parts.
+    is_variant: bool = False
 
 
 def write_program(server: Server, name: str, text: str) -> None:
@@ -68,6 +71,14 @@ def install_service_with_address(server: Server) -> None:
     server.start("quorate-services")
 
 
+def install_service_with_unit(server: Server) -> None:
+    write(server, "/etc/sv/httpd/run", "#!/bin/sh\nexec /opt/shop/serve\n", 0o755)
+    server.do("touch /etc/sv/httpd/down; ln -s /etc/sv/httpd /etc/service/httpd")
+    until("runit supervises httpd", lambda: server.attempt("sv status httpd").returncode == 0, pause=0.2)
+    write(server, SERVICE_FILE, SERVICE.replace("{command: [/opt/shop/serve]}", "{unit: httpd}"))
+    server.start("quorate-services")
+
+
 def install_hooks(server: Server) -> None:
     with open(server.root / "etc/quorate/node.yaml", "a") as file:
         file.write(HOOKS)
@@ -82,7 +93,8 @@ def install_program(server: Server) -> None:
 SERVICE_PARTS = frozenset({"service", "stop", "health", "probe", "childless daemon"})
 SETUPS = [
     Setup("voters", install_service, SERVICE_PARTS),
-    Setup("witness", install_service_with_address, SERVICE_PARTS, has_witness=True, address=ADDRESS),
+    Setup("witness", install_service_with_address, SERVICE_PARTS | {"address"}, has_witness=True, address=ADDRESS),
+    Setup("unit", install_service_with_unit, frozenset({"unit"}), is_variant=True),
     Setup("hooks", install_hooks, frozenset({"stop", "health", "fence"})),
     Setup("program", install_program, frozenset({"run", "childless daemon"})),
 ]

@@ -14,7 +14,9 @@ use quorate_config::settings::paths::{Paths, ResolvedPath, SYSTEM_CONFIG};
 use quorate_config::settings::service::{self, NAME_RULE, STOPPED_KEY, Service, ServiceAddress};
 use quorate_config::settings::suggest::did_you_mean;
 use quorate_config::settings::yaml_edit::{YamlEdit, YamlValue};
-use quorate_config::settings::{ConfigError, assignment, cluster, masks, names, service_edit};
+use quorate_config::settings::{
+    ConfigError, assignment, cluster, extension, masks, names, service_edit,
+};
 use quorate_config::wire::control::{Request, SCHEMA, StatusReport};
 use quorate_config::wire::findings::Finding;
 use quorate_config::wire::services::{
@@ -30,6 +32,7 @@ use quorate_system::init::Init;
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use super::service_watch;
 use crate::args::{Args, UsageError};
 use crate::client::{self, ANSWER_LIMIT, ClientError};
 use crate::command::CommandGroup::{Internal, Services};
@@ -332,8 +335,25 @@ fn write(args: &mut Args) -> Parsed {
                 "this node could not run the service; --force writes the file anyway",
             ));
         }
-        if is_dry_run { Ok(Exit::Done) } else { install(paths, &name, [&old, &text], console) }
+        if is_dry_run {
+            return Ok(Exit::Done);
+        }
+        let exit = install(paths, &name, [&old, &text], console)?;
+        advise_check(paths, &name, [if is_new { "" } else { &old }, &text], console);
+        Ok(exit)
     })
+}
+
+/// Recommends a check of addresses that the file `old` did not have. The small build has no checks.
+fn advise_check(paths: &Paths, name: &str, [old, text]: [&str; 2], console: &mut Console<'_>) {
+    let [old, new] = [old, text].map(|it| service::parse(name, it, "").ok());
+    let is_changed = |new: &Service| old.is_none_or(|old| old.addresses != new.addresses);
+    let Some(new) = new.filter(is_changed).filter(|_| extension::is_full()) else { return };
+    // A daemon that does not answer was reported before.
+    let document = client::committed(&paths.socket).ok();
+    if let Some(advice) = document.and_then(|it| service_watch::check_advice(&new, &it.body)) {
+        console.note(&format!("note: {advice}"));
+    }
 }
 
 /// Shows how the file of a service would change. Returns whether this node could run it.

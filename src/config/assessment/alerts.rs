@@ -51,8 +51,8 @@ pub fn finding(obstacle: &ObstacleReport) -> Finding {
     };
     let weight = if matches!(code, Code::NoAlerts | Code::ContactBroken | Code::SecretMissing) {
         Weight::Problem
-    } else if code == Code::NoticesLost {
-        // The count never decreases, so nothing could clear a warning.
+    } else if matches!(code, Code::NoticesLost | Code::AlertsSilenced) {
+        // The count never decreases, so nothing could clear a warning. A silence is intended.
         Weight::Notice
     } else {
         Weight::Warning

@@ -50,6 +50,7 @@ pub type SelfReports = BTreeMap<String, SelfReport>;
 /// Adds the findings to `status`, and everything that follows from them.
 pub fn assess(status: &mut StatusReport, reports: &SelfReports, obstacles: &[ObstacleReport]) {
     status.machines = redundancy::shared_machines(reports);
+    status.relays = redundancy::relays(status, reports);
     let mut assessment = Assessment { status, reports, found: Vec::new(), about_observers: 0 };
     assessment.collect_self_reports();
     assessment.check_addresses();

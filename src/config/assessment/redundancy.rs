@@ -7,6 +7,7 @@ use super::mastership::AGAINST_MAJORITY;
 use super::{Assessment, SelfReports, services, what_if};
 use crate::settings::names::listed;
 use crate::wire::codes::Code;
+use crate::wire::control::{RelayReport, StatusReport};
 use crate::wire::findings::{Finding, Weight};
 
 /// The groups of voters that run on one machine.
@@ -19,6 +20,25 @@ pub(super) fn shared_machines(reports: &SelfReports) -> Vec<Vec<String>> {
         groups.push(group);
     }
     groups.into_iter().map(Vec::from_iter).collect()
+}
+
+/// The links between voters whose gateway is the machine of a third voter (R267).
+pub(super) fn relays(status: &StatusReport, reports: &SelfReports) -> Vec<RelayReport> {
+    let votes = |id: &String| {
+        *id == status.node && status.votes()
+            || status.peers.iter().any(|it| it.id == *id && it.votes())
+    };
+    let voters = reports.iter().filter(|(id, _)| votes(id));
+    let mut relays = Vec::new();
+    for (from, report) in voters.clone() {
+        for (to, hop) in &report.next_hops {
+            let mut third = voters.clone().filter(|(id, _)| *id != from && *id != to);
+            relays.extend(third.find(|(_, it)| it.hardware.contains(hop)).map(|(through, _)| {
+                RelayReport { from: from.clone(), to: to.clone(), through: through.clone() }
+            }));
+        }
+    }
+    relays
 }
 
 pub(super) fn blocks_failover(finding: &Finding) -> bool {
@@ -88,14 +108,45 @@ impl Assessment<'_> {
                 false => Finding::new(Weight::Notice, Code::SharedMachine, message, advice),
             });
         }
+        self.check_relays(voters);
         let outlook = what_if::consequences(status, &Connectivity::of(status), 0);
         let fatal: Vec<_> = outlook.iter().filter(|it| it.is_fatal).map(|it| &*it.event).collect();
         if !fatal.is_empty() {
             let message = format!("there would be no master if {}", fatal.join(", or if "));
             let advice = "quorate explain who shows what keeps each node from taking over";
             let cause = self.find(&[&AGAINST_MAJORITY[..], &[Code::SharedMachine]].concat());
-            let cause = cause.or(self.find(&[Code::NewerWords]));
+            let cause = cause.or(self.find(&[Code::VoteRelayed, Code::NewerWords]));
             self.add(Finding::risk(Code::OneFailure, message, advice).because(cause));
+        }
+    }
+
+    /// A relay is a risk if no node that may be master has a majority without its gateway.
+    fn check_relays(&mut self, voters: usize) {
+        let status = self.status;
+        let own = (status.member.as_deref() == Some("voter")).then_some(&status.node);
+        let heirs = self.voters().filter(|it| it.role == "voter").map(|it| &it.id).chain(own);
+        for (index, RelayReport { from, to, through }) in status.relays.iter().enumerate() {
+            if status.relays[..index].iter().any(|it| it.through == *through) {
+                continue;
+            }
+            let has_majority = |heir: &String| {
+                let links = status.relays.iter().filter(|it| it.through == *through);
+                let ends = links.flat_map(|it| [(&it.from, &it.to), (&it.to, &it.from)]);
+                let lost: BTreeSet<_> = ends.filter(|it| it.0 == heir).collect();
+                voters.saturating_sub(1 + lost.len()) >= status.quorum.need
+            };
+            let cause = format!("{from} reaches the voter {to} only through {through}");
+            let advice = format!(
+                "give {from} a route to {to} that does not need {through}, or put a witness into \
+                 the network of {from}: see two-machines.md"
+            );
+            let finding = if heirs.clone().any(|id| id != through && has_majority(id)) {
+                Finding::new(Weight::Notice, Code::VoteRelayed, cause, advice)
+            } else {
+                let message = format!("no node could take over if {through} failed: {cause}");
+                Finding::risk(Code::VoteRelayed, message, advice)
+            };
+            self.add(finding);
         }
     }
 }

@@ -57,14 +57,19 @@ impl Assessment<'_> {
                      on the master"
                 );
                 let message = format!("service {name} on {id}: {why}");
-                Some(Finding::fault(Code::CleanupFailed, message, advice).of(name).on(id))
+                // A unit or a program that is gone cannot be stopped either.
+                let cause = self.find_of(name, id, &[Code::StartWouldFail]);
+                Some(
+                    Finding::fault(Code::CleanupFailed, message, advice)
+                        .of(name)
+                        .on(id)
+                        .because(cause),
+                )
             }
             ServiceProblem::Unreachable | ServiceProblem::CannotRun => {
                 let causes = AGAINST_SERVICES.iter().filter_map(|it| self.find_on(id, &[*it]));
-                let is_failed_start = |it: &&Finding| {
-                    it.is(Code::StartFailed) && it.is_on(id) && it.service.as_ref() == Some(name)
-                };
-                let mut causes = causes.chain(self.found.iter().find(is_failed_start));
+                let own = self.find_of(name, id, &[Code::StartWouldFail, Code::StartFailed]);
+                let mut causes = causes.chain(own);
                 let cause = causes.next().or(self.find_on(id, &[Code::CleanupFailed]));
                 let link = self.find_on(&self.status.node, &[Code::LinkDead]);
                 let link = link.filter(|_| problem == ServiceProblem::Unreachable);
@@ -103,6 +108,13 @@ impl Assessment<'_> {
                 .because(cause.or(self.find_on(id, &[Code::CleanupFailed])))
         });
         failure.into_iter().for_each(|it| self.add(it));
+    }
+
+    /// The finding about the service `name` on `node` that has the first of `codes`.
+    fn find_of(&self, name: &str, node: &str, codes: &[Code]) -> Option<&Finding> {
+        let own =
+            self.found.iter().filter(|it| it.is_on(node) && it.service.as_deref() == Some(name));
+        codes.iter().find_map(|code| own.clone().find(|it| it.is(*code)))
     }
 
     fn silence_of(&self, node: &ServiceNodeReport) -> Option<&Finding> {
@@ -207,6 +219,7 @@ pub fn bars(finding: &Finding, service: Option<&str>) -> bool {
         Code::NewerWords,
     ];
     finding.is_trouble()
+        && !finding.is(Code::AddressTaken)
         && match &finding.service {
             Some(own) => service.is_none_or(|it| it == own),
             // Unfitness that follows from one service says nothing about the others.

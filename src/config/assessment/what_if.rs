@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::connectivity::Connectivity;
 use crate::settings::names;
-use crate::wire::control::{RankingReport, StatusReport};
+use crate::wire::control::{RankingReport, RelayReport, StatusReport};
 
 /// The consequence of one failure.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, JsonSchema)]
@@ -29,6 +29,7 @@ pub struct Consequence {
 /// The cluster, as the doctor sees it.
 struct Model<'a> {
     connectivity: &'a Connectivity,
+    relays: &'a [RelayReport],
     voters: Vec<(&'a str, Succession)>,
     /// The voters that are connected but could not vote, such as those with a full disk.
     unready: Vec<&'a str>,
@@ -89,6 +90,7 @@ pub fn consequences(
     voters.sort_unstable();
     let model = Model {
         connectivity,
+        relays: &status.relays,
         voters: voters.iter().map(|(id, role)| (*id, succession(ranking, id, role))).collect(),
         unready: unready(status),
         need: quorum.need,
@@ -145,9 +147,18 @@ impl Model<'_> {
         let can_help = |id: &&str| node == self.master || !self.unready.contains(id);
         let others =
             self.voters.iter().map(|(id, _)| *id).filter(|id| *id != node).filter(can_help);
-        let heard = others
-            .filter(|other| !loss.cuts(node, other) && self.connectivity.is_both_ways(node, other));
+        let heard = others.filter(|other| {
+            !self.is_cut(node, other, loss) && self.connectivity.is_both_ways(node, other)
+        });
         1 + heard.count()
+    }
+
+    /// A link also ends with the machine that forwards it.
+    fn is_cut(&self, one: &str, other: &str, loss: Loss<'_>) -> bool {
+        let is_lost = |it: &RelayReport| {
+            Loss::Link(&it.from, &it.to).cuts(one, other) && loss.takes(&it.through)
+        };
+        loss.cuts(one, other) || self.relays.iter().any(is_lost)
     }
 
     fn after(&self, loss: Loss<'_>) -> Consequence {

@@ -170,6 +170,10 @@ pub struct SelfReport {
     pub dials: BTreeMap<String, Option<String>>,
     /// An address of its machine, if that lacks the one in cluster.yaml.
     pub moved_to: Option<String>,
+    /// The Ethernet addresses of its machine. A node of 0.10 sends none.
+    pub hardware: BTreeSet<String>,
+    /// The voters that it reaches through a gateway, each with the Ethernet address of that.
+    pub next_hops: BTreeMap<String, String>,
 }
 
 impl SelfReport {

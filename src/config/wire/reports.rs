@@ -13,6 +13,17 @@ use crate::wire::services::ServiceReport;
 /// Schema version of every JSON object that programs read.
 pub const SCHEMA: u32 = 1;
 
+/// A link between two voters that ends when a third one fails.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct RelayReport {
+    /// The voter that has the route.
+    pub from: String,
+    /// The voter to which the route leads.
+    pub to: String,
+    /// The voter whose machine is the gateway.
+    pub through: String,
+}
+
 /// `quorate status --json`. Durations are whole milliseconds, instants are ages.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct StatusReport {
@@ -37,6 +48,9 @@ pub struct StatusReport {
     /// The groups of voters that run on one machine.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub machines: Vec<Vec<String>>,
+    /// The links between voters that lead through the machine of a third one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub relays: Vec<RelayReport>,
     /// The cluster's name.
     pub cluster: String,
     /// The cluster's id, hexadecimal.

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use quorate_alerting::config::MonitorConfig;
 use quorate_alerting::observation::ProbeOutcome;
-use quorate_alerting::record::{CheckState, FailureStreak, Subject};
+use quorate_alerting::record::{CheckState, FailureStreak, Subject, WHOLE_CLUSTER};
 use quorate_config::settings::names;
 use quorate_config::wire::codes::Code;
 use quorate_config::wire::findings::Effect::{self, Expected, Risk};
@@ -98,6 +98,9 @@ pub fn of_cluster(view: &MonitorView) -> Vec<ObstacleReport> {
     if let Some(message) = without_verdict(view) {
         add(&mut found, Code::NoVerdict, Risk, message);
     }
+    for message in silences(view) {
+        add(&mut found, Code::AlertsSilenced, Expected, message);
+    }
     if let Some((effect, message)) = unwatched_nodes(view) {
         add(&mut found, Code::NodesUnwatched, effect, message);
     }
@@ -172,6 +175,24 @@ fn without_verdict(view: &MonitorView) -> Option<String> {
     let unknown: Vec<_> = unknown.iter().map(String::as_str).collect();
     let listed = || names::abridged(&unknown, unknown.len());
     (!unknown.is_empty()).then(|| format!("no node can judge {}", listed()))
+}
+
+/// What holds back alerts about the cluster, its nodes or its services (R268). A check shows its own
+/// silence.
+fn silences(view: &MonitorView) -> Vec<String> {
+    let now = view.now.wall;
+    let window = view.windows.next(WHOLE_CLUSTER, now).filter(|(from, _)| *from <= now);
+    let window = window.map(|(_, end)| {
+        format!("no alerts are sent until {}: a maintenance window covers everything", time(end))
+    });
+    let is_check = |name: &Name| view.settings.config.checks.contains_key(name);
+    let silences = view.record.silences.iter();
+    let silences = silences.filter(|it| now < it.until && !it.check.as_ref().is_some_and(is_check));
+    let silences = silences.map(|it| match (&it.check, time(it.until)) {
+        (Some(name), end) => format!("no alerts about {name} are sent until {end}: it is silenced"),
+        (None, end) => format!("no alerts are sent until {end}: everything is silenced"),
+    });
+    window.into_iter().chain(silences).collect()
 }
 
 /// Why a lost voter would go unreported, unless cluster.yaml asks for that.

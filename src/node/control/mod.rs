@@ -79,6 +79,8 @@ pub struct Control {
     extensions: Vec<Arc<dyn Extension>>,
     started: Moment,
     state_dir: PathBuf,
+    /// The path of node.yaml.
+    config: Option<PathBuf>,
     doctor_facts: DoctorFacts,
     rotation: Option<Arc<KeyRotation>>,
     services: Option<Arc<Services>>,
@@ -113,6 +115,7 @@ impl Control {
             doctor_facts,
             rotation,
             services: None,
+            config: None,
             client_limit,
             newcomers,
             lines,
@@ -124,6 +127,11 @@ impl Control {
     /// The same, with a key rotation that clients can ask about.
     pub fn with_key(self, rotation: &Arc<KeyRotation>) -> Self {
         Self { rotation: Some(Arc::clone(rotation)), ..self }
+    }
+
+    /// The same, with a node.yaml that is examined for mistakes.
+    pub fn with_config(self, path: PathBuf) -> Self {
+        Self { config: Some(path), ..self }
     }
 
     /// The same, with the services of this node.

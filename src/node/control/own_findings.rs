@@ -1,6 +1,6 @@
 //! The findings of this node about itself, which it shares with its peers (R191).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::time::Duration;
@@ -9,26 +9,30 @@ use log::Level;
 use quorate_config::assessment;
 use quorate_config::settings::extension;
 use quorate_config::settings::hooks::HookName;
-use quorate_config::settings::names;
+use quorate_config::settings::{names, node};
 use quorate_config::wire::codes::Code;
 use quorate_config::wire::control::StatusReport;
 use quorate_config::wire::findings::{Finding, SelfReport, Weight};
 use quorate_protocol::durable::Document;
 use quorate_protocol::status::{CurrentRole, Status};
 use quorate_system::interfaces::{Interface, Interfaces, NetworkView, is_link_local};
+use quorate_system::neighbours::hardware_text;
 use quorate_system::poll::Deadline;
 use quorate_system::thread::lock;
-use quorate_system::{clock, trusted_path};
+use quorate_system::{clock, routes, trusted_path};
 
 use super::Control;
 use crate::core::objections::ObjectionSource;
 use crate::events::logger::repeated;
+use crate::storage::config_files;
 use crate::workload::usual_programs;
 
 /// For how long an examination of the machine counts as current.
 const EXAMINE_EVERY: Duration = Duration::from_secs(10);
 /// The same while the machine may be the cause of a problem.
 const EXAMINE_SOONER: Duration = Duration::from_secs(1);
+/// How many Ethernet addresses a node reports. A host of containers has one for each.
+const HARDWARE_MAX: usize = 32;
 
 /// What takes system calls to find out.
 #[derive(Clone, Debug, Default)]
@@ -37,8 +41,10 @@ pub(super) struct Examination {
     revision: u64,
     /// None if the interfaces cannot be read.
     network: Option<NetworkView>,
-    /// About the programs of hooks and the secret files.
+    /// About node.yaml, the programs of hooks and the secret files.
     files: Vec<Finding>,
+    hardware: BTreeSet<String>,
+    next_hops: BTreeMap<String, String>,
 }
 
 impl Control {
@@ -63,15 +69,49 @@ impl Control {
             Some(of_hook(it.0, message, &format!("repair {} on {node}", it.1)))
         });
         let of_extensions = self.extensions.iter().flat_map(|it| it.examine_files());
-        let files = refused.chain(of_extensions).collect();
+        let files = refused.chain(self.broken_settings()).chain(of_extensions).collect();
+        let (network, next_hops) = (network.ok(), self.next_hops());
+        let hardware = network.as_ref().map(hardware).unwrap_or_default();
         let at = Some(Deadline::now());
-        *lock(&self.examination) = Examination { at, revision, network: network.ok(), files };
+        *lock(&self.examination) =
+            Examination { at, revision, network, files, hardware, next_hops };
+    }
+
+    /// The message omits the mistake, which may quote a secret.
+    fn broken_settings(&self) -> Option<Finding> {
+        // A daemon that has changed its user may be unable to read what the next one can.
+        let text = config_files::read_if_there(self.config.as_ref()?).ok()??;
+        node::parse(&text, "node.yaml").err()?;
+        let node = self.driver.name();
+        let message = format!(
+            "quorate would not start on {node} after its next reboot: node.yaml has a mistake"
+        );
+        let advice = format!("correct that file; quorate doctor on {node} shows the line");
+        Some(Finding::risk(Code::NotReloaded, message, advice).about("node"))
+    }
+
+    /// The gateways through which this node reaches the other voters (R267).
+    fn next_hops(&self) -> BTreeMap<String, String> {
+        let (document, connections) = (self.driver.committed(), self.driver.connections());
+        let others = document.config.members.voters().filter(|it| it.id != *self.driver.name());
+        let targets = others.filter_map(|voter| {
+            let listed = || voter.address.parse().ok().map(|it: SocketAddr| it.ip());
+            let ip = connections.get(&voter.id).and_then(|it| it.reached_ip).or_else(listed)?;
+            (!ip.is_loopback()).then(|| (voter.id.to_string(), ip))
+        });
+        let (voters, targets): (Vec<_>, Vec<_>) = targets.unzip();
+        let hops = routes::next_hops(&targets).inspect_err(|error| {
+            repeated(Level::Warn, format!("cannot look up the routes to the voters: {error}"));
+        });
+        let hops = voters.into_iter().zip(hops.unwrap_or_default());
+        hops.filter_map(|(voter, hop)| Some((voter, hardware_text(hop?)))).collect()
     }
 
     /// `status` has no findings yet.
     pub(super) fn self_report(&self, status: &StatusReport) -> SelfReport {
         let (node, document) = (&status.node, self.driver.committed());
-        let Examination { network, files, .. } = lock(&self.examination).clone();
+        let Examination { network, files, hardware, next_hops, .. } =
+            lock(&self.examination).clone();
         let listed = document.config.members.find(self.driver.name());
         let listed = listed.and_then(|it| it.address.parse::<SocketAddr>().ok());
         let writing_ms = self.doctor_facts.writing_ms(clock::now());
@@ -89,6 +129,7 @@ impl Control {
             objections,
             past,
             services,
+            self.services.iter().flat_map(|it| it.examination_findings(status)).collect(),
             self.election_findings(status, &document),
             self.extensions.iter().flat_map(|it| it.findings()).collect(),
         ];
@@ -102,6 +143,8 @@ impl Control {
             findings,
             hooks_term: self.driver.hook_results().read().applied_term,
             moved_to: network.as_ref().zip(listed).and_then(|(view, it)| moved_to(view, it)),
+            hardware,
+            next_hops,
             ..SelfReport::default()
         };
         // Without the interfaces, only the listed address is known to be this machine's.
@@ -250,6 +293,18 @@ fn of_hook(hook: HookName, message: String, advice: &str) -> Finding {
         }
     };
     finding.about(hook.word())
+}
+
+/// The Ethernet addresses of the machine, first those of interfaces with an address.
+fn hardware(view: &NetworkView) -> BTreeSet<String> {
+    let all = outward(view).map(|(_, interface)| interface).chain(&view.interfaces);
+    let mut found = BTreeSet::new();
+    for hardware in all.filter(|it| it.is_up()).filter_map(Interface::ethernet_address) {
+        if found.len() < HARDWARE_MAX {
+            found.insert(hardware_text(hardware));
+        }
+    }
+    found
 }
 
 /// The addresses at which other machines could reach this one, with their interfaces.

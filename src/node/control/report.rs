@@ -81,6 +81,7 @@ pub fn status(status: &Status, around: &StatusInputs) -> StatusReport {
         summary: None,
         findings: Vec::new(),
         machines: Vec::new(),
+        relays: Vec::new(),
         member: around.member.map(|role| names::of_role(role).to_owned()),
         vote_ready: Some(!is_unready && !refuses && !status.is_storage_failed),
         watchdog_armed: around.fitness.is_watchdog_armed,

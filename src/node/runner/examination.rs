@@ -1,5 +1,6 @@
 //! What would keep a service from running on this machine, found without running its programs.
-//! `service add` and `service test` print it, and the runner holds back a change that has it.
+//! `service add` and `service test` print it, and the runner holds back a change that has it. The
+//! examiner repeats the part that can change without an event.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -8,10 +9,11 @@ use std::path::Path;
 use std::sync::Arc;
 
 use quorate_config::settings::service::{Service, Step};
-use quorate_config::settings::service_probe::ServiceTest;
+use quorate_config::settings::service_probe::{OnProbeFailure, ServiceTest};
 use quorate_config::settings::users;
 use quorate_protocol::text::program_name;
 use quorate_system::init::Init;
+use rustix::fs::{Access, access};
 
 use crate::runner::addresses::Addresses;
 use crate::runner::files::{self, Definitions};
@@ -24,7 +26,7 @@ use crate::storage::config_files;
 type Examined = (String, TrialResult);
 
 /// What a reload replaces.
-#[derive(Debug)]
+#[derive(Clone, PartialEq, Debug, Default)]
 pub(super) struct InForce {
     pub(super) services: Vec<Arc<Service>>,
     /// The address of each node.
@@ -62,6 +64,62 @@ pub(super) fn hold_back(definitions: &mut Definitions, in_force: &InForce, direc
     for (name, mistake) in mistakes {
         definitions.insert(name, Err(mistake));
     }
+}
+
+/// The first unit, program or user that a start of `service` needs, and this machine lacks (R265).
+pub(super) fn defect(service: &Service) -> Option<String> {
+    let attached = service.run.iter().position(may_attach);
+    let is_after_attachment = |index: usize| attached.is_some_and(|at| at <= index);
+    let is_excused = |index: usize, it: &str| is_after_attachment(index) && may_be_on_volume(it);
+    let of_program = |command: &[String], user: &Option<String>| {
+        let TrialResult::Error(why) = examine_program(&command[0], user.as_deref()) else {
+            return None;
+        };
+        Some(why)
+    };
+    let of_step = |step: &Step, is_excused: &dyn Fn(&str) -> bool| match step {
+        Step::Unit { name, .. } => defect_of_unit(name, is_excused),
+        Step::Command { command, user } => {
+            of_program(command, user).filter(|_| !is_excused(&command[0]))
+        }
+        Step::Script(it) => {
+            let mut programs = [&it.start, &it.stop, &it.check].into_iter().flatten();
+            programs.find_map(|argv| of_program(argv, &it.user).filter(|_| !is_excused(&argv[0])))
+        }
+    };
+    let of_run = service.run.iter().enumerate().filter_map(|(index, step)| {
+        // The program that attaches the volume is not on it.
+        let first = if let Step::Script(it) = step { it.start.as_ref() } else { None };
+        let first = first.filter(|_| attached == Some(index));
+        of_step(step, &|it| first.is_none_or(|argv| argv[0] != it) && is_excused(index, it))
+    });
+    let of_backup = service.backup.iter().filter_map(|step| of_step(step, &may_be_on_volume));
+    let checks = service.checks.iter().filter(|it| it.on_fail == OnProbeFailure::Count);
+    let of_checks = checks.filter_map(|probe| {
+        let ServiceTest::Command { command, user, .. } = &probe.test else { return None };
+        of_program(command, user).filter(|_| !is_excused(service.run.len(), &command[0]))
+    });
+    of_run.chain(of_backup).chain(of_checks).next()
+}
+
+fn defect_of_unit(name: &str, is_excused: &dyn Fn(&str) -> bool) -> Option<String> {
+    let init = Init::running().ok_or_else(|| format!("unit {name}: {}", helper::NO_INIT));
+    let programs = match init.and_then(|init| Unit { init, name }.programs()) {
+        Ok(programs) => programs,
+        Err(why) => return Some(why),
+    };
+    programs.iter().filter(|it| !is_excused(it)).find_map(|program| {
+        let error = io::Error::from(access(program, Access::EXEC_OK).err()?);
+        Some(format!("the unit {name} cannot run {program}: {error}"))
+    })
+}
+
+/// Whether `program` is missing as it would be on a volume that is not mounted: its directory is
+/// missing or empty, or it is a link to such a place.
+pub(super) fn may_be_on_volume(program: &str) -> bool {
+    let path = Path::new(program);
+    let has_files = |it: &Path| it.read_dir().is_ok_and(|mut files| files.next().is_some());
+    !path.exists() && (path.is_symlink() || !path.parent().is_some_and(has_files))
 }
 
 fn may_attach(step: &Step) -> bool {

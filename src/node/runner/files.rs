@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crossbeam_channel::{Receiver, Sender, bounded};
+use log::Level;
 use quorate_config::settings::service::{self, NAME_RULE, SERVICES_MAX, Service, Step};
 use quorate_system::init::Init;
 use quorate_system::poll::Waker;
@@ -15,6 +16,7 @@ use quorate_system::routes::{self, Gateway};
 use quorate_system::thread::spawn;
 use quorate_system::{atomic_file, trusted_path};
 
+use crate::events::logger::repeated;
 use crate::runner::examination::{self, InForce};
 use crate::runner::record_file::{Applied, RecordFile};
 use crate::runner::unit::{self, Unit};
@@ -120,11 +122,12 @@ pub fn names(directory: &Path) -> io::Result<BTreeSet<String>> {
         let path = directory.join(&file);
         match file.strip_suffix(".yaml").or(file.strip_suffix(".yml")) {
             Some(name) if service::is_name(name) && path_of(directory, name) != path => {
-                log::warn!("{} is ignored, since there is {name}.yaml", path.display());
+                let path = path.display();
+                repeated(Level::Warn, format!("{path} is ignored, since there is {name}.yaml"));
             }
             Some(name) if service::is_name(name) => drop(names.insert(name.to_owned())),
             Some(_) if !file.starts_with('.') => {
-                log::warn!("{} is ignored: {NAME_RULE}", path.display());
+                repeated(Level::Warn, format!("{} is ignored: {NAME_RULE}", path.display()));
             }
             Some(_) | None => {}
         }

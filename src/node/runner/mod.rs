@@ -16,6 +16,8 @@ mod link;
 pub mod files;
 pub mod record_file;
 mod examination;
+mod examiner;
+mod outside_view;
 mod host;
 mod addresses;
 mod launcher;
@@ -40,6 +42,7 @@ use std::time::Duration;
 
 use addresses::{Lifetime, Reserved};
 use examination::InForce;
+use examiner::Examiner;
 use files::{Definitions, FileJob, FilePlaces, FileResult, FileThread, Texts};
 use host::Host;
 use link::DaemonLink;
@@ -49,9 +52,9 @@ use quorate_config::settings::node::{self, LogFormat, NodeSettings};
 use quorate_config::settings::paths::Paths;
 use quorate_config::settings::service::{self as service_file, ServicePosition};
 use quorate_config::wire::environment;
-use quorate_config::wire::services::{RunnerMessage, RunnerOrder, Situation};
+use quorate_config::wire::services::{RunnerMessage, RunnerOrder, RunnerReport, Situation};
 use quorate_protocol::runner::effects::{
-    Effects, FileOrder, Input, Observations, RunId, ServiceFiles,
+    DaemonOrder, Effects, FileOrder, Input, Observations, RunId, ServiceFiles,
 };
 use quorate_protocol::runner::machine::{Duty, EnvironmentOf, Machine};
 use quorate_protocol::runner::record::{Environment, FoundRecord};
@@ -185,6 +188,9 @@ struct Runner {
     host: Host,
     link: DaemonLink,
     files: FileThread,
+    examiner: Examiner,
+    /// The state machine's last report to the present daemon, with the examination that went with it.
+    reported: Option<RunnerReport>,
     /// The texts of the definitions in force.
     texts: Texts,
     /// What is surely in the record on disk, apart from the steps.
@@ -233,6 +239,8 @@ impl Runner {
             machine: Machine::new(found, step_environment(&paths.socket.path)),
             host,
             link: DaemonLink::new(paths.socket.path.clone()),
+            examiner: Examiner::start(places.clone(), Arc::clone(&waker))?,
+            reported: None,
             files: FileThread::start(places, waker)?,
             texts: Texts::new(),
             recorded,
@@ -257,6 +265,7 @@ impl Runner {
                 self.link.connect(clock::now());
             }
             self.report_position();
+            self.report_examination();
             if !self.note_disconnection() {
                 self.wait();
             }
@@ -339,9 +348,32 @@ impl Runner {
             }
             None => {}
         }
-        effects.daemon.into_iter().for_each(|order| self.link.execute(order));
+        for order in effects.daemon {
+            if let DaemonOrder::Report(report) = order {
+                self.report(report);
+            } else {
+                self.link.execute(order);
+            }
+        }
         if std::mem::take(&mut self.host.has_new_supervisor) && self.machine.lease().is_some() {
             self.link.announce();
+        }
+    }
+
+    /// Sends a report of the state machine, with the results of the examiner.
+    fn report(&mut self, report: RunnerReport) {
+        let mut report = RunnerReport { examination: self.examiner.results(), ..report };
+        self.reported = Some(report.clone());
+        if self.machine.lease().is_none() {
+            examiner::object_to_defects(&mut report);
+        }
+        self.link.execute(DaemonOrder::Report(report));
+    }
+
+    fn report_examination(&mut self) {
+        let results = self.examiner.results();
+        if let Some(report) = self.reported.take_if(|it| it.examination != results) {
+            self.report(report);
         }
     }
 
@@ -371,6 +403,7 @@ impl Runner {
             && !self.machine.is_leaving()
             && self.parent.is_some_and(is_orphan);
         if is_lost {
+            self.reported = None;
             self.handle(Input::Disconnected);
         }
         if must_exit {
@@ -449,6 +482,7 @@ impl Runner {
                 self.host.probes.environment =
                     base_environment(&new.node, &new.cluster, &self.socket);
                 self.host.addresses.set_reserved(reserved(&new.members, &self.gateways));
+                self.examiner.follow(&new);
                 self.handle(Input::Situation(*new));
                 self.position.iter().filter(|_| is_first).for_each(|it| it.2.request());
                 // After an upgrade, the init starts the new runner beside the new daemon.
@@ -496,6 +530,7 @@ impl Runner {
                 self.gateways = gateways;
                 let definitions = definitions.map(|it| self.define(it, texts));
                 self.handle(Input::Loaded(definitions));
+                self.examiner.define(self.host.services().cloned().collect());
             }
         }
     }

@@ -93,6 +93,9 @@ impl Trial {
         let all: Vec<_> = others.values().flatten().collect();
         let found = examination::examine(service, &all, &self.situation.members, held);
         let mut found: Vec<_> = found.into_iter().map(|(_, result)| result).collect();
+        if !found.iter().any(|it| matches!(it, TrialResult::Error(_))) {
+            found.extend(examination::defect(service).map(TrialResult::Error));
+        }
         let rival =
             others.values().flatten().find(|it| it.name != service.name && it.position.is_some());
         let rival = rival.map(|it| format!("{}.yaml", it.name)).or(self

@@ -6,6 +6,7 @@ pub(crate) mod session;
 mod orphans;
 mod fitness;
 mod findings;
+mod evidence;
 mod comparison;
 pub mod order;
 mod sharing;
@@ -91,6 +92,7 @@ struct State {
     outdated: BTreeSet<String>,
     /// The number of the last request for a sign of life, and when the answer is overdue.
     ping: (u64, Option<Deadline>),
+    answers_current: evidence::AnswersCurrent,
     orders: Vec<RunnerOrder>,
     /// The runner's answer to the request for a text with this number.
     text: Option<(u64, Result<String, String>)>,

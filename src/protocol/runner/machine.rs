@@ -495,7 +495,7 @@ impl Machine {
             position,
             reloads: self.files.loaded,
             ping: Some(self.situation.ping),
-            holdings: None,
+            ..RunnerReport::default()
         }
     }
 

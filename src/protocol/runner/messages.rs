@@ -91,6 +91,8 @@ pub struct RunnerReport {
     pub ping: Option<u64>,
     /// Filled in when the report is sent. A runner of 0.10 sends none.
     pub holdings: Option<Holdings>,
+    /// The state machine leaves it empty, and so does a runner of 0.10.
+    pub examination: RunnerExamination,
 }
 
 /// What has to be stopped if the runner dies (R250).
@@ -101,6 +103,44 @@ pub struct Holdings {
     pub runs: BTreeSet<u64>,
     /// Whether there may be more, which only a runner can remove.
     pub needs_runner: bool,
+}
+
+/// What the runner's last two examinations of the services have both found (R265, R266).
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RunnerExamination {
+    /// By service, why this machine could not start it.
+    pub defects: BTreeMap<String, String>,
+    /// The services whose file is not what is in force, each with its mistake if it has one.
+    pub unloaded: BTreeMap<String, Option<String>>,
+    /// Of the addresses of a service with the same answers, only the first is listed.
+    pub answers: Vec<AddressAnswers>,
+    /// Why the network could not be asked.
+    pub network_error: Option<String>,
+    /// Whether the present examination hangs.
+    pub is_overdue: bool,
+}
+
+/// The machines that answer a follower for an address of a service.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct AddressAnswers {
+    /// The term of the master that should have it.
+    pub term: u64,
+    pub service: String,
+    pub address: String,
+    pub interface: String,
+    /// How many Ethernet addresses have answered.
+    pub count: usize,
+    /// Those of them that do not answer for the master's own address.
+    pub others: BTreeSet<String>,
+}
+
+impl AddressAnswers {
+    /// Whether they look wrong even without knowing the interfaces of the master.
+    pub fn is_suspect(&self) -> bool {
+        self.count == 0 || self.count > 1 && !self.others.is_empty()
+    }
 }
 
 /// One service on one node.

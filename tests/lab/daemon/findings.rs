@@ -129,3 +129,37 @@ fn a_test_message_that_has_failed_is_a_finding() {
     assert_eq!(node.ask(&["notify", "test", "ops"]).code, 1);
     await_cause(node, "contact-broken on alpha");
 }
+
+/// R267
+#[test]
+fn a_voter_whose_gateway_is_another_voter_is_found() {
+    let Some(network) = Network::of(3) else { return };
+    let prefixes = network.prefixes();
+    let quiet = "net.ipv4.conf.all.send_redirects=0 net.ipv4.conf.wire.send_redirects=0";
+    must(&prefixes[0], &format!("sysctl -qw net.ipv4.ip_forward=1 {quiet}"));
+    must(&prefixes[1], "ip route add 10.99.0.3 via 10.99.0.1");
+    let mut cluster = ClusterBuilder::at(&network.addresses()).prefixes(&prefixes).start();
+    let finding = await_cause(cluster.node("charlie"), "vote-relayed");
+    assert!(finding.message.ends_with("bravo reaches the voter charlie only through alpha"));
+    must(&prefixes[1], "ip route del 10.99.0.3");
+    await_all_is_well(cluster.node("charlie"));
+}
+
+/// R268
+#[test]
+fn a_silence_of_everything_or_of_a_node_is_a_notice() {
+    let mut cluster = Cluster::founded(3);
+    cluster.start();
+    cluster.settles();
+    let node = cluster.node("alpha");
+    let _shop = Shop::told_by(node, |_| String::new());
+    for (subject, text) in [("--all", "no alerts are sent"), ("bravo", "no alerts about bravo")] {
+        await_all_is_well(node);
+        node.ask(&["silence", subject, "--for", "30d"]).printed();
+        eventually(text, || {
+            node.ask(&["status"]).stdout.lines().next()?.contains(text).then_some(())
+        });
+        node.ask(&["doctor"]).printed();
+        node.ask(&["silence", "--all", "--end"]).printed();
+    }
+}

@@ -1,7 +1,9 @@
 //! The assessment: what "all is well" needs, which cause comes first, and what becomes an incident.
 
 use quorate_alerting::record::Subject;
+use quorate_cli::commands::service_watch::check_advice;
 use quorate_config::assessment::{self, SelfReports, older};
+use quorate_config::settings::service;
 use quorate_config::wire::codes::Code;
 use quorate_config::wire::control::{
     LinkState, OverrideReport, PeerReport, QuorumReport, RankReport, RankingReport, SaidReport,
@@ -557,4 +559,41 @@ fn the_sentences_of_an_older_daemon_become_states() {
         assert_eq!(scene.charlie().link_state, state);
         assert_eq!(scene.status.summary.unwrap().level, "warning");
     }
+}
+
+/// R267
+#[test]
+fn a_link_through_a_voter_is_lost_with_that_voter() {
+    fn relay(scene: &mut Scene, [from, to, through]: [&str; 3]) {
+        scene.report(through).hardware.insert(through.into());
+        scene.report(from).next_hops.insert(to.into(), through.into());
+    }
+    has_verdicts(&[
+        (|it| relay(it, ["bravo", "charlie", "alpha"]), "warning", &["vote-relayed"]),
+        (|it| relay(it, ["alpha", "charlie", "bravo"]), "warning", &["vote-relayed"]),
+        // A voter that is the gateway to its own address takes no other voter with it.
+        (|it| relay(it, ["bravo", "charlie", "charlie"]), "good", &[]),
+    ]);
+    let status = Scene::changed(|it| relay(it, ["bravo", "charlie", "alpha"])).assessed();
+    assert_eq!(status.blockers, ["there would be no master if alpha fails"]);
+    let mut five = Scene::of(of(&["alpha", "bravo", "charlie", "delta", "echo"]));
+    relay(&mut five, ["bravo", "charlie", "alpha"]);
+    assert_eq!(five.verdict(), ("good".to_owned(), vec!["vote-relayed".to_owned()]));
+}
+
+/// R269
+#[test]
+fn the_advised_check_uses_the_port_of_the_service_unless_a_check_names_its_address() {
+    let advice = |text: &str, document: &str| {
+        let advice = check_advice(&service::parse("web", text, "").unwrap(), document);
+        advice.map(|it| it.rsplit(' ').next().unwrap().to_owned())
+    };
+    let (plain, other) = ("address: 10.0.0.10", "checks: [{name: a, tcp: '10.0.0.100:80'}]");
+    let with = |check: &str| advice(&format!("{plain}\ncheck: {check}"), other).unwrap();
+    assert_eq!(with("{http: 'https://localhost/up'}"), "tcp=10.0.0.10:443");
+    assert_eq!(with("{tcp: '[::1]:5432'}"), "tcp=10.0.0.10:5432");
+    assert_eq!(with("{tcp: '10.0.0.7:5432'}"), "ping=10.0.0.10");
+    assert_eq!(advice(plain, "checks: [{name: a, http: 'http://10.0.0.10:81/x'}]"), None);
+    assert_eq!(advice("address: 'fd00::1'", "checks: [{name: a, tcp: '[fd00::1]:1'}]"), None);
+    assert_eq!(advice("run: nginx", other), None);
 }

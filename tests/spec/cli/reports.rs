@@ -21,6 +21,7 @@ pub(super) fn follower() -> StatusReport {
         member: Some("voter".into()),
         vote_ready: Some(true),
         machines: Vec::new(),
+        relays: Vec::new(),
         watchdog_armed: false,
         cluster: "shop".into(),
         cluster_id: "7d".repeat(16),

@@ -714,6 +714,10 @@ codes! {
         SharedMachine = "shared-machine":
             "Several voters run on one machine, and are lost together.",
             "Move one of them to another machine: see two-machines.md.";
+        VoteRelayed = "vote-relayed":
+            "One voter reaches another only through the machine of a third, and loses both \
+             when that machine fails.",
+            "Give it a route of its own, or put a witness into its network: see two-machines.md.";
         NodeJoining = "node-joining":
             "A new node is still an observer.",
             "Nothing, unless the finding names an approval or a connection that is missing.";
@@ -740,6 +744,25 @@ codes! {
             "A service failed when a node last ran it, and has not worked there since.",
             "Repair it, then transfer mastership to that node, or run quorate service test --steps \
              there.";
+        StartWouldFail = "start-would-fail":
+            "A node lacks a unit, a program or a user that the start of a service needs.",
+            "Repair that on the node. The finding ends within seconds, without a reload.";
+        NotReloaded = "not-reloaded":
+            "A service file differs from what is in effect, or node.yaml has a mistake. The next \
+             start on that node would use the file as it is.",
+            "Correct the file if it has a mistake, then reload the daemon on that node.";
+        AddressTaken = "address-taken":
+            "Another machine than the master answers for the address of a service.",
+            "Find the machine by the MAC address in the finding, and remove the address from it.";
+        AddressUnanswered = "address-unanswered":
+            "A follower gets no answer for the address of a running service, so either it or the \
+             master is not in the network of the clients.",
+            "Check the cables, switch ports and VLANs of both. `announce: off` in the service \
+             file turns this test off.";
+        AlertsSilenced = "alerts-silenced":
+            "A silence or a maintenance window holds back the alerts about the cluster, a node or \
+             a service.",
+            "quorate silence --all --end ends all silences; a window ends by itself.";
         TargetsDown = "targets-down":
             "Checks are down, or other incidents are open.",
             "See quorate incidents.";
@@ -866,7 +889,8 @@ codes! {
             "Set `notify` in cluster.yaml, or use quorate contact add with --default.";
         NodesUnwatched = "nodes-unwatched":
             "There are contacts, but none would be notified if a voter went down.",
-            "Set `notify` in cluster.yaml and upgrade all voters, or set `watch: {nodes: off}`.";
+            "If the default contact is paused, run quorate contact set CONTACT paused=false. \
+             Otherwise set `notify` and upgrade all voters, or set `watch: {nodes: off}`.";
         NoVerdict = "no-verdict":
             "No node can evaluate a check, so an outage of its target would go unnoticed.",
             "quorate check test NAME shows the result of each node.";

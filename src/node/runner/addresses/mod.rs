@@ -26,7 +26,7 @@ use quorate_protocol::types::Moment;
 use quorate_system::interfaces::{
     AssignedAddress, Interface, InterfaceEvents, Interfaces, NetworkView, Subscription,
 };
-use quorate_system::neighbours::Announcer;
+use quorate_system::neighbours::{Announcer, hardware_text};
 use quorate_system::routes::{Gateway, MachineRoute, RoutingTables};
 use quorate_system::{clock, tcp_reset};
 use routes::RouteEntry;
@@ -351,7 +351,7 @@ impl Addresses {
         }
         let holders = Announcer::open()?.holders(&wanted)?;
         let found = wanted.iter().zip(holders).filter_map(|((interface, ip), holder)| {
-            let hardware = holder?.map(|byte| format!("{byte:02x}")).join(":");
+            let hardware = hardware_text(holder?);
             Some((*ip, format!("{hardware} on {}", interface.name)))
         });
         Ok(found.collect())

@@ -134,6 +134,16 @@ impl Unit<'_> {
         }
     }
 
+    /// The programs that its start runs, as far as the init knows them. An error says why the init
+    /// would not start it.
+    pub(super) fn programs(self) -> Result<Vec<String>, String> {
+        match self.init {
+            Init::Systemd => systemd::programs(self.name),
+            Init::OpenRc => openrc::expect_installed(self.name).map(|()| Vec::new()),
+            Init::Runit => runit::program(self.name).map(|it| vec![it]),
+        }
+    }
+
     /// Returns warnings. An error says why it cannot be a step on this machine (R151).
     pub(super) fn examine(self) -> Result<Vec<String>, String> {
         match self.init {

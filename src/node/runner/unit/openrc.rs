@@ -88,10 +88,13 @@ pub(super) fn parts(name: &str) -> Result<Vec<String>, String> {
     Ok(parts)
 }
 
+pub(super) fn expect_installed(name: &str) -> Result<(), String> {
+    let exists = capture(&["rc-service", "--exists", name])?.status.success();
+    exists.then_some(()).ok_or_else(|| missing(Init::OpenRc, name))
+}
+
 pub(super) fn examine(name: &str) -> Result<Vec<String>, String> {
-    if !capture(&["rc-service", "--exists", name])?.status.success() {
-        return Err(missing(Init::OpenRc, name));
-    }
+    expect_installed(name)?;
     let needed = related(name, &["ineed"])?;
     if needed.iter().any(|it| OWN_UNITS.contains(&&it[..])) {
         return Err(depends_on_quorate(name));

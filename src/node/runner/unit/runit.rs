@@ -46,6 +46,12 @@ pub(super) fn is_stopped(name: &str) -> Result<bool, String> {
     Ok(is_down(name)? && orphans(name)?.is_empty())
 }
 
+/// The file that runsv(8) starts.
+pub(super) fn program(name: &str) -> Result<String, String> {
+    let directory = directory(name).ok_or_else(|| missing(Init::Runit, name))?;
+    Ok(directory.join("run").display().to_string())
+}
+
 pub(super) fn examine(name: &str) -> Result<Vec<String>, String> {
     let shown = status(name).map_err(|_| missing(Init::Runit, name))?;
     let at_boot = shown.contains("normally up")

@@ -20,6 +20,7 @@ use super::{
     JobOrder, OWN_UNITS, UnitState, UnitStop, capture, complaint, depends_on_quorate, has_no_parts,
     missing, outlives, processes_in, signal_all, starts_at_boot, stdout, succeeds,
 };
+use crate::runner::examination::may_be_on_volume;
 
 /// The units that stop with a unit, those that it activates, and those that activate it.
 const TIED: [&str; 4] = ["ConsistsOf", "PropagatesStopTo", "Triggers", "TriggeredBy"];
@@ -31,6 +32,15 @@ const RESTARTS_WITH: [&str; 4] = ["Requires", "Requisite", "BindsTo", "PartOf"];
 const OTHER_PROPERTIES: &str = "Id,LoadState,ActiveState,UnitFileState,FragmentPath,Job,After,\
     CanStop,Type,RemainAfterExit,ExecStart,ExecStop,ControlPID,ControlGroup,Slice,\
     ConditionResult,ConditionTimestampMonotonic";
+/// With any of these, a unit sees other files than the machine (systemd.exec(5)).
+const OWN_FILES: [&str; 6] = [
+    "RootDirectory",
+    "RootImage",
+    "BindPaths",
+    "BindReadOnlyPaths",
+    "MountImages",
+    "ExtensionImages",
+];
 /// systemd's own hierarchy on a machine without control groups of version 2.
 const LEGACY_HIERARCHY: &str = "/sys/fs/cgroup/systemd";
 const START_POLL: Duration = Duration::from_millis(50);
@@ -68,6 +78,19 @@ pub(super) fn is_stopped(name: &str) -> Result<bool, String> {
 
 pub(super) fn parts(name: &str) -> Result<Vec<String>, String> {
     Ok(Family::of(name)?.parts().iter().map(|it| it.name.clone()).collect())
+}
+
+pub(super) fn programs(name: &str) -> Result<Vec<String>, String> {
+    let family = Family::of(name)?;
+    let unit = family.unit();
+    // systemd keeps a unit whose file was deleted, until its next reload.
+    let file = Some(unit.get("FragmentPath")).filter(|it| !it.is_empty());
+    if unit.get("LoadState") == "masked" {
+        return Err(format!("the unit {name} is masked: run `systemctl unmask {name}`"));
+    } else if !unit.is_loaded() || file.is_some_and(|it| !Path::new(it).exists()) {
+        return Err(missing(Init::Systemd, name));
+    }
+    Ok([unit].into_iter().chain(family.lasting_parts()).flat_map(Member::programs).collect())
 }
 
 pub(super) fn examine(name: &str) -> Result<Vec<String>, String> {
@@ -312,7 +335,7 @@ fn show(names: impl IntoIterator<Item = String>) -> Result<Vec<Member>, String> 
         return Ok(Vec::new());
     }
     let lists = [TIED, STARTS, STARTED_BY, RESTARTS_WITH].concat().join(",");
-    let wanted = format!("--property={OTHER_PROPERTIES},{lists}");
+    let wanted = format!("--property={OTHER_PROPERTIES},{lists},{}", OWN_FILES.join(","));
     let mut argv = vec!["systemctl", "show", &wanted, "--"];
     argv.extend(names.iter().map(String::as_str));
     let output = capture(&argv)?;
@@ -394,6 +417,18 @@ impl Member {
             || self.get("Type") == "oneshot"
                 && self.get("ExecStop").is_empty()
                 && self.get("ExecStart").lines().all(does_nothing)
+    }
+
+    /// The files that its start cannot do without. A command is shown as `{ path=/bin/x ; … }`.
+    fn programs(&self) -> impl Iterator<Item = String> {
+        let sees_machine = OWN_FILES.iter().all(|key| self.get(key).is_empty());
+        let mounts = self.list(&STARTS).any(|it| it.ends_with(".mount") && it != "-.mount");
+        let needed = self.get("ExecStart").lines().filter(|it| it.contains("ignore_errors=no"));
+        let paths = needed.filter_map(|it| Some(it.strip_prefix("{ path=")?.split_once(" ; ")?.0));
+        let is_known = move |it: &&str| {
+            sees_machine && it.starts_with('/') && !(mounts && may_be_on_volume(it))
+        };
+        paths.filter(is_known).map(str::to_owned)
     }
 
     /// Slices, devices and the targets of the distribution belong to the machine.

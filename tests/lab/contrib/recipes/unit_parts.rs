@@ -234,3 +234,15 @@ fn a_service_of_runit_may_take_longer_to_start_than_sv_waits() {
     start(&machine, "shop");
     assert!(machine.file("run/ready").exists());
 }
+
+/// R265
+#[test]
+fn a_unit_that_lacks_its_program_is_refused() {
+    let Some(machine) = Machine::alone("systemd") else { return };
+    unit(&machine, "shop.service", "[Service]\nExecStart=/usr/bin/shop-server --foreground\n");
+    is_refused(&machine, "shop", "the unit shop cannot run /usr/bin/shop-server");
+    machine.install("usr/bin/shop-server", std::path::Path::new("/bin/sleep"));
+    add(&machine, "shop").printed();
+    unit(&machine, "jail.service", "[Service]\nRootDirectory=/srv\nExecStart=/usr/bin/jailed\n");
+    add(&machine, "jail").printed();
+}

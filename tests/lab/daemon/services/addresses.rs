@@ -4,6 +4,7 @@
 use std::fs::{self, File};
 
 use super::{ServiceCluster, TIMING};
+use crate::lab::support::findings::await_all_is_well;
 use crate::lab::support::host::python;
 use crate::lab::support::network::Network;
 use crate::support::cluster_builder::ClusterBuilder;
@@ -82,6 +83,16 @@ impl AddressCluster {
                 || self.run(CLIENT, &format!("ip neigh show to {address}")).contains(hardware);
             eventually("the client learns of it", || is_known().then_some(()));
         }
+    }
+
+    /// Waits until the causes that need action are `count` findings with that code.
+    fn await_causes(&self, index: usize, code: &str, count: usize) -> Vec<String> {
+        eventually(code, || {
+            let mut found = self.services.status(index)?.findings;
+            found.retain(|it| it.cause.is_none() && it.is_trouble());
+            let is_so = found.len() == count && found.iter().all(|it| it.code == code);
+            is_so.then(|| found.into_iter().map(|it| it.message).collect())
+        })
     }
 
     /// By the times at which the kernels have reported their changes.
@@ -253,4 +264,51 @@ fn a_client_that_waits_is_reset_when_the_address_moves() {
     assert!(
         fs::read_to_string(scene.services.file("client")).unwrap().contains("ConnectionResetError")
     );
+}
+
+/// R266
+#[test]
+fn another_machine_that_answers_for_an_address_is_found() {
+    let Some((scene, holder)) = AddressCluster::start(BOTH) else { return };
+    let link = scene.run(CLIENT, "ip -o link show dev wire");
+    let hardware = link.split_whitespace().skip_while(|it| *it != "link/ether").nth(1).unwrap();
+    for (address, flag) in ADDRESSES.into_iter().zip(["", "nodad"]) {
+        scene.run(CLIENT, &format!("ip address add {address} dev wire {flag}"));
+        let messages = scene.await_causes(holder, "address-taken", 2);
+        assert!(
+            messages[0].contains(&format!("{hardware} answers for {address},")),
+            "{messages:?}"
+        );
+        scene.run(CLIENT, &format!("ip address del {address} dev wire"));
+        await_all_is_well(scene.services.node(holder));
+    }
+}
+
+/// R266
+#[test]
+fn a_follower_that_gets_no_answer_for_an_address_is_found() {
+    let Some((scene, holder)) = AddressCluster::start(BOTH) else { return };
+    let follower = (holder + 1) % 3;
+    let own = format!("10.99.0.{}", follower + 1);
+    scene.run(holder, "nft add table arp apart");
+    scene.run(holder, "nft add chain arp apart in { type filter hook input priority 0 ; }");
+    let rule = format!("arp saddr ip {own} arp daddr ip {} drop", ADDRESSES[0]);
+    scene.run(holder, &format!("nft add rule arp apart in {rule}"));
+    let messages = scene.await_causes(holder, "address-unanswered", 1);
+    assert!(messages[0].contains(&format!("but {} gets no", scene.services.name(follower))));
+    scene.run(holder, "nft delete table arp apart");
+    await_all_is_well(scene.services.node(holder));
+}
+
+/// R269
+#[test]
+fn a_new_address_that_no_check_watches_gets_a_command_that_adds_one() {
+    let Some((scene, holder)) = AddressCluster::start(BOTH) else { return };
+    let node = scene.services.node(holder);
+    let add = || node.ask(&["service", "add", "mail", "address=10.99.0.101"]).stderr;
+    let advice = add();
+    let command = advice.lines().find_map(|it| it.split_once("run: quorate ")).expect(&advice).1;
+    assert_eq!(command, "check add mail-address ping=10.99.0.101");
+    node.ask(&Vec::from_iter(command.split(' '))).printed();
+    assert!(!add().contains("check add"));
 }

@@ -6,6 +6,8 @@ use rustix::process::{Signal, kill_process};
 
 use super::ServiceCluster;
 use crate::lab::support::findings::{await_all_is_well, await_cause};
+use crate::support::command::make_executable;
+use crate::support::polling::eventually;
 use crate::support::shop::Shop;
 
 /// R192, M25
@@ -40,4 +42,50 @@ fn a_runner_that_hangs_on_a_follower_is_found() {
     await_cause(scene.node(master), &format!("runner-down on {}", scene.name(follower)));
     kill_process(runner, Signal::CONT).unwrap();
     await_all_is_well(scene.node(master));
+}
+
+/// R265
+#[test]
+fn a_deleted_program_is_found_without_a_reload_and_does_not_interrupt_the_master() {
+    let mut scene = ServiceCluster::new();
+    let program = scene.file("program");
+    let install = || {
+        fs::write(&program, "#!/bin/sh\nexec sleep 600\n").unwrap();
+        make_executable(&program);
+    };
+    install();
+    let steps = format!("[{{start: [STEP, a]}}, {{command: [{}]}}]", program.display());
+    let master = scene.start(&format!("run: {steps}\n"));
+    await_all_is_well(scene.node(master));
+    let since = scene.until(master, "web runs", |it| it.since.is_some()).since;
+    fs::remove_file(&program).unwrap();
+    eventually("every node has found it", || {
+        let findings = scene.status(master)?.findings;
+        let causes = findings.iter().filter(|it| it.cause.is_none() && it.is_trouble());
+        let codes: Vec<_> = causes.map(|it| &it.code).collect();
+        (codes == ["start-would-fail"; 3]).then_some(())
+    });
+    let follower = (master + 1) % 3;
+    assert!(scene.status(follower).unwrap().objections[0].contains("does not exist"));
+    assert!(scene.status(master).unwrap().objections.is_empty());
+    install();
+    await_all_is_well(scene.node(master));
+    assert_eq!(scene.until(master, "web runs", |it| it.since.is_some()).since, since);
+}
+
+/// R265
+#[test]
+fn files_that_the_next_start_could_not_use_are_found_without_a_reload() {
+    let mut scene = ServiceCluster::new();
+    let text = "run: {command: [STEP, a, stay]}\n";
+    let master = scene.start(text);
+    let (follower, third) = ((master + 1) % 3, (master + 2) % 3);
+    await_all_is_well(scene.node(master));
+    scene.define(follower, "web", &text.replace("run", "rum"));
+    let id = format!("not-reloaded/services/web on {}", scene.name(follower));
+    assert!(await_cause(scene.node(master), &id).message.contains("web.yaml:1"));
+    scene.define(follower, "web", text);
+    let settings = scene.node(third).home.join("node.yaml");
+    fs::write(&settings, fs::read_to_string(&settings).unwrap() + "lisen: x\n").unwrap();
+    await_cause(scene.node(master), &format!("not-reloaded/node on {}", scene.name(third)));
 }

@@ -19,6 +19,8 @@ const ELSEWHERE: &[(&str, &str)] = &[
     ("Finding.service", "with services"),
     ("Handover.services", "with services"),
     ("Status.machines", "while voters share a machine"),
+    ("Status.relays", "while one voter is the gateway of another"),
+    ("Relay", "while one voter is the gateway of another"),
     ("Invite.address", "with `invite --address`"),
     ("Peer.dial_failure", "while a peer is reached by its callback"),
     ("Rank.lagging", "with `max_lag`"),
