@@ -41,6 +41,7 @@ class Incident:
 
     since: float
     told: float
+    is_flapping: bool
     ended: float = float("inf")
 
 
@@ -54,9 +55,12 @@ def incidents_of(messages: list[Message], name: str) -> list[Incident]:
     for one in (one for one in messages if first_name(one["check"]) == name):
         since = datetime.datetime.fromisoformat(one["since"]).timestamp()
         if one["state"] == "down":
-            found.setdefault(one["incident"], Incident(since, one["time"]))
+            is_flapping = one["reason"].startswith("flapping:")
+            found.setdefault(one["incident"], Incident(since, one["time"], is_flapping))
         elif one["state"] == "up" and one["incident"] in found:
-            found[one["incident"]].ended = since
+            # The end of flapping is sent only after the outage that has followed it.
+            incident = found[one["incident"]]
+            incident.ended = one["time"] if incident.is_flapping else since
     return sorted(found.values(), key=lambda incident: incident.since)
 
 
@@ -345,9 +349,10 @@ class Chaos:
                     yield self.explain(name, (start, stop), delays[-1])
             unused = iter(spans)
             for incident in incidents if name in self.outages else []:
+                # The outage with which flapping begins gets another incident if it lasts.
                 if not any(
                     start - 2 < incident.since < stop + 2 * LONG
-                    for start, stop in unused
+                    for start, stop in (spans if incident.is_flapping else unused)
                 ):
                     yield f"{name}: an incident without an outage of its own"
         term = self.cluster.node(self.cluster.settle()).status()["term"]

@@ -10,9 +10,9 @@
 //! that moves this time beyond those ten minutes is always recorded, or a new master could not tell
 //! a nightly job that has run from one that has not (M23).
 //!
-//! A job may also report its start. It is then not late while it runs, and fails if it runs for too
-//! long. The record gets ten starts and log lines of a check in ten minutes, and then the
-//! latest (M24).
+//! A job may also report its start. It then fails if it runs for too long. Only a stated `max_run`
+//! lets it run beyond the time of its next beat. The record gets ten starts and log lines of a check
+//! in ten minutes, and then the latest (M24).
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -46,13 +46,14 @@ pub struct BeatPolicy {
     pub schedule: Option<Box<BeatSchedule>>,
     /// The longest time from a start to its result.
     pub run_max: Duration,
-    /// Whether that also applies to the runs of `quorate run --once`.
-    pub limits_runs_once: bool,
+    /// Whether cluster.yaml states that time. It then suspends the wait for a beat, and also applies
+    /// to the runs of `quorate run --once`.
+    pub is_run_max_stated: bool,
 }
 
 impl Default for BeatPolicy {
     fn default() -> Self {
-        Self { schedule: None, run_max: Duration::from_secs(3600), limits_runs_once: false }
+        Self { schedule: None, run_max: Duration::from_secs(3600), is_run_max_stated: false }
     }
 }
 
@@ -296,6 +297,7 @@ impl Beats {
         let is_running = self.runs.get_mut(name).is_some_and(|run| {
             run.is_late = is_late;
             run.started.is_some()
+                && (check.beat.is_run_max_stated || !keeps(MonitorRule::StartIsNoBeat))
         });
         let is_assumed = is_assumed && keeps(MonitorRule::AssumedBeatIsUnknown);
         let is_unwitnessed = self.follows_vacancy || state.state == CheckState::Unknown;

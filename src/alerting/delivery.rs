@@ -85,9 +85,7 @@ impl Waiting<'_> {
     }
 
     fn is_new_reminder(&self) -> bool {
-        self.kinds[0] == NoticeKind::StillDown
-            && self.recipient.settled.is_none()
-            && self.retry.is_none()
+        self.kinds[0] == NoticeKind::StillDown && self.retry.is_none()
     }
 
     fn is_repetition(&self) -> bool {
@@ -204,6 +202,7 @@ impl<'a> Outbox<'a> {
         !(is_calming && self.contact.keeps_alerts)
             && notify::is_silenced(self.record, incident, self.windows, self.now)
             || kind == NoticeKind::StillDown && notify::is_dormant(self.record, incident)
+            || kind == NoticeKind::Up && notify::awaits_success(self.record, incident)
     }
 
     fn due(&self, incident: &'a Incident) -> Option<Waiting<'a>> {

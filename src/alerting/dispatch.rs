@@ -114,7 +114,8 @@ impl Dispatcher {
         (config, windows): (&MonitorConfig, &BTreeSet<Name>),
         now: Now,
     ) {
-        let uplink_outage = uplink::outage(record, config);
+        let uplink_outage = uplink::last_outage(record, config);
+        let uplink_outage = uplink_outage.filter(|it| it.ended.is_none()).map(|it| it.number);
         for (index, contact) in config.contacts.values().enumerate() {
             record.contacts[index].unable.retain(|it| now.wall.since(it.at) < UNABLE_FOR);
             self.end_lost(record, (index, contact), now);

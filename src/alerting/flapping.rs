@@ -1,8 +1,9 @@
 //! Flapping: a check that keeps failing and recovering is one incident (M5).
 //!
-//! The third outage within half an hour is flapping. Its incident lasts until the check has kept
-//! one state for clearly longer than it did while it was changing, so that a device which fails
-//! every ten minutes is reported as rarely as one which fails every ten seconds.
+//! The third short outage within half an hour is flapping. Its incident lasts until the check has
+//! kept one state for clearly longer than it did while it was changing, so that a device which fails
+//! every ten minutes is reported as rarely as one which fails every ten seconds. An outage that
+//! lasts is not part of it, and gets an incident of its own (R255).
 
 use std::time::Duration;
 
@@ -10,11 +11,15 @@ use quorate_protocol::time::WallTime;
 
 use crate::config::CheckPolicy;
 use crate::mutant::{MonitorRule, keeps};
+use crate::noise::HOLD_MAX;
+use crate::record::SubjectState;
 
 /// More changes than this within the window are flapping.
 const CHANGES_MAX: usize = 4;
-/// A check has to keep its state for at least this many intervals to stop flapping.
+/// A check has to stay up, or keep its warning, for this many intervals to stop flapping.
 const INTERVALS: u32 = 10;
+/// A shorter outage does not end the flapping, however short the others were.
+const HOLD_MIN: Duration = Duration::from_secs(30);
 const WINDOW_MIN: Duration = Duration::from_secs(1800);
 /// A nightly job that fails twice a week does not flap.
 const WINDOW_MAX: Duration = Duration::from_secs(3600);
@@ -26,36 +31,46 @@ pub(super) fn note_change(changes: &mut Vec<WallTime>, check: &CheckPolicy, now:
     changes.push(now);
 }
 
-/// Whether an incident that begins with the last of these changes is flapping.
-pub(super) fn is_flapping(changes: &[WallTime]) -> bool {
-    changes.len() > CHANGES_MAX && keeps(MonitorRule::Flapping)
+/// Keeps only the last changes of `state`, which is under planned work: they are no flapping (M22).
+pub(super) fn forget_changes(state: &mut SubjectState) {
+    for changes in [&mut state.changes, &mut state.warning.changes] {
+        changes.drain(..changes.len().saturating_sub(1));
+    }
 }
 
-/// Whether a check has stayed up for twice as long as its latest changes took together.
-pub(super) fn has_settled_up(changes: &[WallTime], check: &CheckPolicy, now: WallTime) -> bool {
-    has_outlasted(durations(changes).sum(), changes, check, now)
+/// Whether the outage or warning that has just begun is flapping.
+pub(super) fn is_flapping(state: &SubjectState, is_warning: bool) -> bool {
+    let (_, changes) = state.course(is_warning);
+    changes.len() > CHANGES_MAX
+        && (is_warning || longest_failure(changes) < HOLD_MAX)
+        && keeps(MonitorRule::Flapping)
 }
 
-/// Whether a check has stayed down for twice as long as in any of its latest outages. The times
-/// between the outages do not count, because an outage that lasts is urgent.
-pub(super) fn has_settled_down(changes: &[WallTime], check: &CheckPolicy, now: WallTime) -> bool {
-    let outages = durations(changes).skip(1).step_by(2);
-    has_outlasted(outages.max().unwrap_or_default(), changes, check, now)
+/// Whether a flapping outage or warning has stayed away for twice as long as its latest changes took
+/// together, or has lasted twice as long as it did before.
+pub(super) fn has_settled(
+    (state, check): (&SubjectState, &CheckPolicy),
+    is_warning: bool,
+    now: WallTime,
+) -> bool {
+    let (goes_on, changes) = state.course(is_warning);
+    let usual = if goes_on { longest_failure(changes) } else { durations(changes).sum() };
+    let (least, most) = match goes_on && !is_warning && keeps(MonitorRule::FlappingIsBounded) {
+        true => (HOLD_MIN, HOLD_MAX),
+        false => (check.every * INTERVALS, window(check)),
+    };
+    let needed = usual.saturating_mul(2).max(least).min(most);
+    changes.last().is_none_or(|last| now.since(*last) >= needed)
+}
+
+/// The longest of the earlier outages or warnings, while another one goes on.
+fn longest_failure(changes: &[WallTime]) -> Duration {
+    durations(changes).skip(1).step_by(2).max().unwrap_or_default()
 }
 
 /// The durations of the earlier states, the latest first.
 fn durations(changes: &[WallTime]) -> impl Iterator<Item = Duration> {
     changes.windows(2).rev().map(|pair| pair[1].since(pair[0]))
-}
-
-fn has_outlasted(
-    usual: Duration,
-    changes: &[WallTime],
-    check: &CheckPolicy,
-    now: WallTime,
-) -> bool {
-    let needed = usual.saturating_mul(2).max(check.every * INTERVALS).min(window(check));
-    changes.last().is_none_or(|last| now.since(*last) >= needed)
 }
 
 /// The time within which changes are counted.

@@ -70,7 +70,7 @@ pub struct FirstNames {
     /// By the present name of each recipient.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     contacts: BTreeMap<Name, Name>,
-    /// In the history: the name under which that has the check.
+    /// In the history, or once its check is removed: the name under which the history has that.
     #[serde(skip_serializing_if = "Option::is_none")]
     history: Option<Name>,
 }
@@ -135,6 +135,16 @@ impl Record {
             checks: find_renames(&known.checks, &wanted.checks),
             contacts: find_renames(&known.contacts, &wanted.contacts),
         };
+        // The incidents of a removed check are not those of the next check with its name.
+        for incident in &mut self.incidents {
+            let Some(name) = incident.subject.check() else { continue };
+            let is_kept = wanted.checks.contains_key(name) || renames.checks.contains_key(name);
+            let before = known.checks.get(name);
+            if before.is_none() || !is_kept {
+                let history = before.and_then(|it| it.history.as_ref()).unwrap_or(name);
+                incident.first_names.history.get_or_insert_with(|| history.clone());
+            }
+        }
         self.rename(&renames);
         self.identities.contacts =
             wanted.contacts.iter().map(|(name, it)| (name.clone(), identity(it))).collect();
@@ -186,32 +196,42 @@ impl Record {
     pub fn archived(&self, incident: &Incident) -> Incident {
         let mut kept = Incident { recipients: Vec::new(), ..incident.clone() };
         kept.first_names.contacts.clear();
-        kept.first_names.history =
-            kept.subject.check().and_then(|it| self.history_name(it)).cloned();
+        let present = incident.subject.check().and_then(|it| self.history_name(it)).cloned();
+        kept.first_names.history = kept.first_names.history.take().or(present);
         kept
     }
 
-    /// Gives incidents from the history the present names of their checks.
-    pub fn rename_archived(&self, incidents: &mut [Incident]) {
-        let checks = self.identities.checks.iter();
+    /// The incidents of this record and the `archived` ones, each once, oldest first, and with the
+    /// present names of their checks. Those of a removed check are left out once its name is taken.
+    pub fn with_archived(&self, mut archived: Vec<Incident>) -> Vec<Incident> {
+        let checks = &self.identities.checks;
         let present: BTreeMap<&Name, &Name> =
-            checks.map(|(name, it)| (it.history.as_ref().unwrap_or(name), name)).collect();
-        for incident in incidents {
+            checks.iter().map(|(name, it)| (it.history.as_ref().unwrap_or(name), name)).collect();
+        let follow = |incident: &mut Incident| {
             let mut subject = incident.subject.clone();
-            if let Subject::Check(name, _) | Subject::Unwatched(name, _) = &mut subject
-                && let Some(&new) =
-                    present.get(incident.first_names.history.as_ref().unwrap_or(name))
-            {
-                name.clone_from(new);
-                incident.rename(subject);
-            }
-        }
+            let (Subject::Check(name, _) | Subject::Unwatched(name, _)) = &mut subject else {
+                return true;
+            };
+            let Some(&new) = present.get(incident.first_names.history.as_ref().unwrap_or(name))
+            else {
+                return !checks.contains_key(name);
+            };
+            name.clone_from(new);
+            incident.rename(subject);
+            true
+        };
+        archived.retain_mut(|it| self.incident(it.number).is_none() && follow(it));
+        let mut own = self.incidents.clone();
+        own.retain_mut(|it| it.first_names.history.is_none() || follow(it));
+        archived.append(&mut own);
+        archived.sort_by_key(|incident| incident.number);
+        archived
     }
 
     /// The present name of the check that was called `old`: at first, before its last stated
     /// rename, or when one of these `incidents` began.
     pub fn renamed<'a>(&'a self, old: &str, incidents: &'a [Incident]) -> Option<&'a Name> {
-        let is_old = |name: Option<&Name>| name.is_some_and(|it| **it == *old);
+        let is_old = |name: Option<&Name>| name.is_some_and(|it| it.lines().next() == Some(old));
         let latest = incidents.iter().rev().find(|it| is_old(it.first_subject().check()));
         let checks = &self.identities.checks;
         latest.and_then(|it| it.subject.check()).filter(|it| checks.contains_key(*it)).or_else(
@@ -270,18 +290,13 @@ impl Record {
         }
     }
 
-    /// A new check continues the history of its `was`, or else that of its own name, unless a
-    /// renamed check has that.
+    /// A new check begins a history of its own: an earlier check may have had its name. No name
+    /// contains a line feed. One that has a state is only new to a record of release 0.6.
     fn give_histories(&mut self, new: &[&Name], now: WallTime) {
-        let checks = &mut self.identities.checks;
-        let renamed: BTreeSet<Name> = checks.values().filter_map(|it| it.history.clone()).collect();
-        for &name in new {
-            let is_free = |it: &Name| !renamed.contains(it) && !checks.contains_key(it);
-            let history = checks[name].was.clone().filter(is_free).or_else(|| {
-                // No name contains a line feed.
-                renamed.contains(name).then(|| format!("{name}\n{}", now.0).into())
-            });
-            checks.entry(name.clone()).and_modify(|identity| identity.history = history);
+        let judged: BTreeSet<&Name> = self.states.keys().filter_map(Subject::check).collect();
+        for &name in new.iter().filter(|it| !judged.contains(**it)) {
+            let history = Some(format!("{name}\n{}", now.0).into());
+            self.identities.checks.entry(name.clone()).and_modify(|it| it.history = history);
         }
     }
 }

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use quorate_protocol::text::Name;
 use quorate_protocol::time::{LocalTime, WallTime};
@@ -17,10 +18,12 @@ use crate::reports::{NodeReport, ReportTable};
 use crate::roster::Roster;
 use crate::time::Now;
 use crate::unwatched::{self, UnseenTargets};
-use crate::uplink::{self, UplinkTracker};
 use crate::verdict::{CheckVerdict, Evidence, Tally};
 use crate::warnings::{WarningContext, WarningTracker};
 use crate::{flapping, notify, reach};
+
+/// The time for the alert about a dependency to reach one of its contacts.
+const DEPENDENCY_TOLD_WITHIN: Duration = Duration::from_secs(60);
 
 /// What a master knows beyond the record in order to judge.
 #[derive(Clone, Debug)]
@@ -32,7 +35,6 @@ pub(super) struct IncidentTracker {
     postponed: BTreeSet<Name>,
     unseen: UnseenTargets,
     warnings: WarningTracker,
-    uplink: UplinkTracker,
     pub(super) beats: Beats,
 }
 
@@ -51,7 +53,6 @@ impl IncidentTracker {
             unseen: UnseenTargets::default(),
             postponed: BTreeSet::new(),
             warnings: WarningTracker::default(),
-            uplink: UplinkTracker::default(),
             beats: Beats::new(now),
         }
     }
@@ -83,7 +84,6 @@ impl IncidentTracker {
             config,
             reports,
             isolated: &[],
-            uplink: config.uplink.as_ref(),
             outsiders,
             warning_is,
             took_over: self.took_over,
@@ -110,8 +110,10 @@ impl IncidentTracker {
                 };
                 let incidents = [false, true].map(|is_warning| find(&subject, is_warning));
                 let before = record.state_of(&subject);
-                let ballots = self.decide(record, &evidence, (&subject, check, incidents), now);
                 let node = subject.node().cloned();
+                let is_blocked = is_blocked((record, config), (check, &node), windows, now.wall);
+                let judged = (&subject, check, incidents);
+                let ballots = self.decide(record, &evidence, judged, is_blocked, now);
                 let monitoring = Subject::Unwatched(name.clone(), node.clone());
                 match (find(&monitoring, false), unwatched::is_unwatched(record, &subject)) {
                     (Some(index), false) => record.incidents[index].ended = Some(now.wall),
@@ -119,8 +121,7 @@ impl IncidentTracker {
                         let is_silenced =
                             |node: &Name| notify::is_name_silenced(record, node, windows, now.wall);
                         let (known, judged) = ((&*record, &evidence, roster), (&subject, check));
-                        let is_explained = is_blocked(record, check, &node)
-                            || uplink::explains((record, config), judged, now.wall)
+                        let is_explained = is_blocked
                             || unwatched::are_nodes_away(known, judged, is_silenced, now);
                         let reason =
                             self.unseen.overdue((record, &evidence), judged, is_explained, now);
@@ -133,24 +134,21 @@ impl IncidentTracker {
                     }
                     (Some(_), true) | (None, _) => {}
                 }
-                let is_planned =
-                    |record: &Record| notify::is_name_silenced(record, name, windows, now.wall);
+                let is_planned = notify::is_name_silenced(record, name, windows, now.wall);
+                if is_planned && keeps(MonitorRule::PlannedChanges) {
+                    record.states.get_mut(&subject).into_iter().for_each(flapping::forget_changes);
+                }
                 for (is_warning, room) in [(false, &mut room), (true, &mut room_for_warnings)] {
-                    let (place, state) = (usize::from(is_warning), &record.states[&subject]);
+                    let (what, place) = ((&subject, check, is_warning), usize::from(is_warning));
+                    let (ballot, state) = (&ballots[place], &record.states[&subject]);
                     if let Some(index) = incidents[place] {
-                        let is_overrun = record.incidents[index].is_planned && !is_planned(record);
-                        let incident = &mut record.incidents[index];
-                        continue_incident(incident, (state, check), is_overrun, now.wall);
-                        if incident.ended.is_some() {
-                            incident.closing = ballots[place].tally.counts();
-                        }
+                        continue_incident(record, index, (what, ballot), is_planned, now.wall);
                     } else if state.course(is_warning).0 && *room > 0 {
                         *room -= 1;
-                        let is_planned = is_planned(record) && keeps(MonitorRule::PlannedIncident);
-                        let what = (subject.clone(), check, is_warning);
-                        let incident = open_incident(record, what, &ballots[place], now.wall);
-                        incident.state_before = unless_up(before);
-                        incident.is_planned = is_planned;
+                        let is_flapping = flapping::is_flapping(state, is_warning);
+                        let incident = open_incident(record, (what, ballot), is_planned, now.wall);
+                        (incident.is_flapping, incident.state_before) =
+                            (is_flapping, unless_up(before));
                     }
                 }
             }
@@ -165,23 +163,18 @@ impl IncidentTracker {
         record: &mut Record,
         evidence: &Evidence<'a>,
         (subject, check, incidents): (&Subject, &CheckPolicy, [Option<usize>; 2]),
+        is_blocked: bool,
         now: Now,
     ) -> [Ballot<'a>; 2] {
-        let Subject::Check(name, node) = subject else { return Default::default() };
-        self.uplink.follow_reports((record, evidence), (subject, check), now);
+        let Subject::Check(name, _) = subject else { return Default::default() };
         let [witnesses, warned_by] =
             incidents.map(|it| it.map_or(&[][..], |index| &record.incidents[index].seen_by));
-        let is_cut_off = uplink::explains((record, evidence.config), (subject, check), now.wall);
-        let is_blocked =
-            is_cut_off || is_blocked(record, check, node) && keeps(MonitorRule::Dependencies);
         let new = |state| SubjectState { state, since: now.wall, ..SubjectState::default() };
         let first = if check.is_paused { CheckState::Paused } else { CheckState::Unknown };
         let state = record.states.entry(subject.clone()).or_insert_with(|| new(first));
         if check.is_paused != (state.state == CheckState::Paused) {
             *state = SubjectState { reach: state.reach.take(), ..new(first) };
         }
-        let uplink = evidence.uplink.filter(|_| !state.is_beside_uplink);
-        let evidence = &Evidence { uplink, ..*evidence };
         let mut is_unseen = false;
         let (verdict, outage, is_seen_down) = match check.mode {
             _ if check.is_paused => return Default::default(),
@@ -204,12 +197,7 @@ impl IncidentTracker {
             }
         };
         let (shown, is_failing) = match verdict {
-            CheckVerdict::Down | CheckVerdict::PartlyDown | CheckVerdict::Undecided
-                if is_cut_off && is_seen_down =>
-            {
-                (CheckState::Unknown, state.is_failing)
-            }
-            _ if is_blocked && !is_cut_off && is_seen_down && !state.is_failing => {
+            _ if is_blocked && is_seen_down && !state.is_failing => {
                 (CheckState::Unreachable, false)
             }
             CheckVerdict::Up => (CheckState::Up, false),
@@ -250,10 +238,6 @@ impl IncidentTracker {
         if shown != state.state {
             (state.state, state.since) = (shown, now.wall);
         }
-        // After the uplink has returned, the check stays unknown until the nodes have probed again.
-        state.is_behind_uplink = shown == CheckState::Unknown
-            && (is_cut_off && (is_seen_down || !check.nodes.is_empty())
-                || state.is_behind_uplink && now.local.since(outage_decided) < check.validity());
         [outage, warning]
     }
 
@@ -271,8 +255,7 @@ impl IncidentTracker {
         let waits = reach::awaits_first_probe((state, check), ballot, evidence.now)
             || ballot.tally.fresh_down == 1
                 && reach::awaits_outsider(evidence, (name, check), decided)
-            || is_outage
-                && check.dependencies(evidence.uplink).any(|it| self.postponed.contains(it));
+            || is_outage && evidence.dependencies(check).any(|it| self.postponed.contains(it));
         if waits && is_outage {
             self.postponed.insert(name.clone());
         }
@@ -314,12 +297,36 @@ impl IncidentTracker {
     }
 }
 
-/// Whether something that `check` needs is down: for all nodes, or on `node` (M5).
-fn is_blocked(record: &Record, check: &CheckPolicy, node: &Option<Name>) -> bool {
-    let is_down = |name: &Name, node: &Option<Name>| {
-        record.state_of(&Subject::Check(name.clone(), node.clone())) == CheckState::Down
+/// Whether something that `check` needs is down, for all nodes or on `node`, and that outage is
+/// reported in its place: to the same contacts, or to any that has got it (M5, R255).
+fn is_blocked(
+    (record, config): (&Record, &MonitorConfig),
+    (check, node): (&CheckPolicy, &Option<Name>),
+    windows: &BTreeSet<Name>,
+    now: WallTime,
+) -> bool {
+    let is_known = |outage: &Incident| {
+        let contacts = outage.subject.contacts(config).unwrap_or_default();
+        check.notify.iter().all(|it| contacts.contains(it))
+            || outage.recipients.iter().any(|it| it.told.is_some() && !it.is_given_up)
+            || outage.acknowledged.is_some()
+            || notify::is_silenced(record, outage, windows, now)
+            || now.since(outage.since) < DEPENDENCY_TOLD_WITHIN
+            || !keeps(MonitorRule::DependencyIsTold)
     };
-    check.needs.iter().any(|name| is_down(name, &None) || node.is_some() && is_down(name, node))
+    let explains = |name: &Name, node: &Option<Name>| {
+        let subject = Subject::Check(name.clone(), node.clone());
+        let Some(state) = record.states.get(&subject).filter(|it| it.state == CheckState::Down)
+        else {
+            return false;
+        };
+        // The flapping that this outage has ended counts too.
+        let is_present = |it: &&Incident| it.ended.is_none_or(|ended| ended > state.since);
+        let own = record.incidents.iter().filter(|it| it.subject == subject && !it.is_warning);
+        own.filter(is_present).any(is_known)
+    };
+    check.needs.iter().any(|name| explains(name, &None) || node.is_some() && explains(name, node))
+        && keeps(MonitorRule::Dependencies)
 }
 
 /// Most outages begin and end by way of `partly`, because the nodes probe in turn.
@@ -327,15 +334,16 @@ fn unless_up(state: CheckState) -> Option<CheckState> {
     Some(state).filter(|it| !matches!(it, CheckState::Up | CheckState::Partly))
 }
 
+/// The outage or the warning of a subject, and the votes on it.
+type Judgement<'a> = ((&'a Subject, &'a CheckPolicy, bool), &'a Ballot<'a>);
+
 fn open_incident<'a>(
     record: &'a mut Record,
-    (subject, check, is_warning): (Subject, &CheckPolicy, bool),
-    Ballot { tally, reports }: &Ballot<'_>,
+    ((subject, check, is_warning), Ballot { tally, reports }): Judgement<'_>,
+    is_planned: bool,
     now: WallTime,
 ) -> &'a mut Incident {
-    let state = &record.states[&subject];
-    let (_, changes) = state.course(is_warning);
-    let is_flapping = flapping::is_flapping(changes);
+    let state = &record.states[subject];
     // While warnings count as outages, the reason of a real failure goes first.
     let worst = reports.iter().min_by_key(|report| report.outcome().is_up());
     let reason = match (worst, &state.beat_failure, check.mode) {
@@ -344,9 +352,10 @@ fn open_incident<'a>(
         (None, None, CheckMode::Beat(_)) => beats::reason(check).into(),
         (None, None, CheckMode::Majority | CheckMode::EachNode) => "its probes failed".into(),
     };
-    let incident = begin(record, subject, reason, now);
+    let incident = begin(record, subject.clone(), reason, now);
     incident.classify(check, is_warning);
-    (incident.is_flapping, incident.opening) = (is_flapping, tally.counts());
+    incident.is_planned = is_planned && keeps(MonitorRule::PlannedIncident);
+    incident.opening = tally.counts();
     incident.seen_by = reports.iter().map(|report| report.node.clone()).collect();
     incident
 }
@@ -363,31 +372,44 @@ pub(super) fn begin(
     record.incidents.last_mut().expect("it was just added")
 }
 
-/// Ends an incident whose subject is up. One that flaps lasts until the subject has settled (M5).
-/// `is_overrun` means that the planned work is over during which it began.
+/// Ends the incident at `index` if its subject is up. One that flaps lasts until the subject has
+/// settled, and is followed by an ordinary one if the subject stays down (M5).
 fn continue_incident(
-    incident: &mut Incident,
-    (state, check): (&SubjectState, &CheckPolicy),
-    is_overrun: bool,
+    record: &mut Record,
+    index: usize,
+    judgement @ ((subject, check, is_warning), ballot): Judgement<'_>,
+    is_planned: bool,
     now: WallTime,
 ) {
-    let (goes_on, changes) = state.course(incident.is_warning);
-    if goes_on && is_overrun && keeps(MonitorRule::Overrun) {
+    let (state, incident) = (&record.states[subject], &mut record.incidents[index]);
+    let (goes_on, changes) = state.course(is_warning);
+    if goes_on && incident.is_planned && !is_planned && keeps(MonitorRule::Overrun) {
         (incident.is_planned, incident.overran) = (false, Some(now));
     }
-    if incident.is_warning && state.is_failing && keeps(MonitorRule::WarningWaitsForOutage) {
+    if is_warning && state.is_failing && keeps(MonitorRule::WarningWaitsForOutage) {
         return;
     }
-    let has_settled = if goes_on { flapping::has_settled_down } else { flapping::has_settled_up };
-    if incident.is_flapping && !has_settled(changes, check, now) {
+    let changed = changes.last().copied().unwrap_or(now);
+    // Time alone shows neither that a failure goes on, nor that a target works (R255).
+    let is_known = match goes_on {
+        true => check.nodes.is_empty() || !ballot.reports.is_empty(),
+        false => !matches!(state.state, CheckState::Unknown | CheckState::Unreachable),
+    };
+    let has_settled = || is_known && flapping::has_settled((state, check), is_warning, now);
+    incident.recovered = (incident.is_flapping && !goes_on).then_some(changed);
+    let is_over = if incident.is_flapping { has_settled() } else { !goes_on };
+    if !is_over {
         return;
     }
-    if !goes_on {
-        incident.ended = Some(now);
-        incident.state_after = unless_up(state.state);
-    } else if incident.is_flapping {
-        incident.is_flapping = false;
-        let told = incident.recipients.iter_mut().filter(|recipient| recipient.told.is_some());
-        told.for_each(|recipient| recipient.settled = Some(now));
+    (incident.ended, incident.closing) = (Some(now), ballot.tally.counts());
+    incident.state_after = unless_up(state.state).filter(|_| !goes_on);
+    if goes_on {
+        incident.recovered = changes.iter().rev().nth(1).copied().max(Some(incident.since));
+        // An acknowledgement covers the outage during which it was given (N5).
+        let acknowledged = incident.acknowledged.clone();
+        let acknowledged =
+            acknowledged.filter(|(_, at)| *at >= changed || !keeps(MonitorRule::OneOutage));
+        let lasting = open_incident(record, judgement, is_planned, now);
+        (lasting.since, lasting.acknowledged) = (changed, acknowledged);
     }
 }

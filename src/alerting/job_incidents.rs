@@ -71,7 +71,7 @@ fn beat(
     let failure =
         if is_running { state.beat_failure.clone() } else { run.failure().map(Into::into) };
     beats.arrive((name, state), check, failure, now);
-    if is_running && check.beat.limits_runs_once {
+    if is_running && check.beat.is_run_max_stated {
         beats.start((name, state), now);
     }
 }

@@ -32,6 +32,20 @@ pub enum MonitorRule {
     SlowFlapping,
     /// M5: a flapping check is neither repeated nor escalated while it is up.
     QuietFlapping,
+    /// R255: flapping holds an outage back for minutes at most.
+    FlappingIsBounded,
+    /// R255: so does the hourly limit.
+    LimitIsBounded,
+    /// R255: and so does a dependency whose probes have no result.
+    DependenciesAreBounded,
+    /// R255: a dependency of which no contact is told explains nothing.
+    DependencyIsTold,
+    /// R255: the end of flapping is not reported while the check is down.
+    RecoveryNeedsSuccess,
+    /// N5: an acknowledgement covers one outage.
+    OneOutage,
+    /// M22: changes during planned work are no flapping.
+    PlannedChanges,
     /// M5: a dependency that has failed even once was not up all the time.
     BriefFailure,
     /// M6: a probe that could not run is no failure.
@@ -124,16 +138,22 @@ pub enum MonitorRule {
     AssumedBeatIsUnknown,
     /// M24: the start of a job is recorded.
     StartRecorded,
+    /// M24: without `max_run`, a start does not postpone the next beat.
+    StartIsNoBeat,
     /// M24: once a result is late, another start does not extend the wait.
     LateStartsGainNothing,
     /// M27: a node that has never reached a target has no vote on it.
     NeverReached,
+    /// M27: an error page earns a vote too.
+    AnyAnswer,
+    /// M27: no edit takes a vote away.
+    VotesLast,
     /// M27: a new target is not down while a first probe may still reach it.
     FirstProbes,
-    /// M28: what fails while the uplink is down is unknown.
+    /// M28: what fails while the uplink is down is held back.
     Uplink,
-    /// M28: a target that is reached while the uplink is down is not behind it.
-    BesideUplink,
+    /// M28: only until the alert about the uplink has reached a contact.
+    WayOut,
     /// N1: nothing is sent before a majority has stored its attempt.
     CommitFirst,
     /// N2: what may not have been delivered is sent again.

@@ -2,6 +2,7 @@
 //!
 //! Only the incidents of a subject count against it, so no other subject can delay its first alert.
 //! A check rarely reaches the limit, because it flaps first. Nodes, services and jobs do not flap.
+//! An outage that lasts waits for no summary (R255).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,6 +13,9 @@ use quorate_protocol::time::WallTime;
 use crate::mutant::{MonitorRule, keeps};
 use crate::record::{Incident, Record, Subject};
 
+/// Flapping and the hourly limit together hold an outage back for at most this long. The rest of the
+/// five minutes of R255 is for dependencies and the uplink.
+pub(super) const HOLD_MAX: Duration = Duration::from_secs(180);
 /// Most outages of one subject that a contact is told of one by one in an hour, and most warnings.
 pub const HOURLY_INCIDENTS_MAX: usize = 5;
 /// The time between the summaries that follow them.
@@ -23,10 +27,14 @@ type Source<'a> = (Option<&'a Subject>, bool);
 
 /// The incidents that one contact was told of in the last hour: their numbers, and the time of the
 /// last notice of each.
-pub(super) struct RecentIncidents<'a>(BTreeMap<Source<'a>, Vec<(u64, WallTime)>>);
+pub(super) struct RecentIncidents<'a> {
+    told: BTreeMap<Source<'a>, Vec<(u64, WallTime)>>,
+    contact: &'a Name,
+    now: WallTime,
+}
 
 impl<'a> RecentIncidents<'a> {
-    pub(super) fn of(record: &'a Record, contact: &Name, now: WallTime) -> Self {
+    pub(super) fn of(record: &'a Record, contact: &'a Name, now: WallTime) -> Self {
         let mut recent: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for incident in &record.incidents {
             let told =
@@ -35,17 +43,30 @@ impl<'a> RecentIncidents<'a> {
                 recent.entry(source(incident)).or_default().push((incident.number, recipient.at));
             }
         }
-        Self(recent)
+        Self { told: recent, contact, now }
     }
 
     /// The time of the summary for which the notices of `incident` wait; none within the limit.
     pub(super) fn next_summary(&self, incident: &'a Incident) -> Option<WallTime> {
-        let told = self.0.get(&source(incident))?;
+        let told = self.told.get(&source(incident))?;
         let earlier = told.partition_point(|(number, _)| *number < incident.number);
-        if earlier < HOURLY_INCIDENTS_MAX || !keeps(MonitorRule::HourlyLimit) {
+        if earlier < HOURLY_INCIDENTS_MAX
+            || self.is_overdue(incident)
+            || !keeps(MonitorRule::HourlyLimit)
+        {
             return None;
         }
         told.iter().map(|(_, time)| time.after(SUMMARY_INTERVAL)).max()
+    }
+
+    fn is_overdue(&self, incident: &Incident) -> bool {
+        incident.ended.is_none()
+            && !incident.is_warning
+            && self.now.since(incident.since) >= HOLD_MAX
+            && incident
+                .recipient(self.contact)
+                .is_some_and(|it| it.told.is_none() || it.is_given_up)
+            && keeps(MonitorRule::LimitIsBounded)
     }
 }
 

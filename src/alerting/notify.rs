@@ -36,15 +36,21 @@ pub(super) fn is_name_silenced(
 }
 
 /// Whether an open `incident` does not describe its check at present, and so is neither repeated nor
-/// escalated: a warning during an outage (M20), a flapping check that is up (M5), or a check that is
-/// unknown behind the uplink (M28).
+/// escalated: a warning during an outage (M20), or a flapping check that is up (M5).
 pub(super) fn is_dormant(record: &Record, incident: &Incident) -> bool {
     record.states.get(&incident.subject).is_some_and(|state| {
         let (goes_on, _) = state.course(incident.is_warning);
         incident.is_warning && state.is_failing && keeps(MonitorRule::QuietWarning)
             || incident.is_flapping && !goes_on && keeps(MonitorRule::QuietFlapping)
-            || state.is_behind_uplink
     })
+}
+
+/// Whether `incident` was flapping, and its check has not recovered from the failure that followed.
+/// Its end would be taken for a recovery (R255).
+pub(super) fn awaits_success(record: &Record, incident: &Incident) -> bool {
+    incident.is_flapping
+        && record.states.get(&incident.subject).is_some_and(|it| it.course(incident.is_warning).0)
+        && keeps(MonitorRule::RecoveryNeedsSuccess)
 }
 
 /// Adds the contacts whose time has come to each open incident. From then on they get its beginning
@@ -55,6 +61,10 @@ pub(super) fn add_recipients(
     windows: &BTreeSet<Name>,
     now: WallTime,
 ) {
+    // While it is silenced, no attempt finds out whether a contact can be reached.
+    let uplink = uplink::last_outage(record, config);
+    let uplink = uplink.filter(|it| !is_silenced(record, it, windows, now)).map(|it| it.number);
+    let uplink = uplink.and_then(|number| record.index_of(number));
     for index in 0..record.incidents.len() {
         let incident = &record.incidents[index];
         if incident.ended.is_some()
@@ -65,18 +75,23 @@ pub(super) fn add_recipients(
             continue;
         }
         let failing = config.contacts.keys().find(|name| incident.subject.is_contact(name));
-        if failing.is_some_and(|name| uplink::explains_contact(record, config, name, now)) {
-            continue;
-        }
         let told = failing.map(|name| told_of_contact(record, config, name));
-        let incident = &mut record.incidents[index];
         let named = incident.subject.contacts(config);
         for (name, contact) in &config.contacts {
+            let incident = &record.incidents[index];
             let is_concerned = told.as_deref().or(named).is_some_and(|it| it.contains(name));
             let is_time =
                 now.since(incident.since) >= contact.after || !keeps(MonitorRule::Escalation);
-            if is_concerned && is_time && !contact.is_paused {
-                add_recipient(incident, name, now);
+            let is_held = |outage: usize| {
+                uplink::holds_back(
+                    (record, config),
+                    &record.incidents[outage],
+                    (incident, name),
+                    now,
+                )
+            };
+            if is_concerned && is_time && !contact.is_paused && !uplink.is_some_and(is_held) {
+                add_recipient(&mut record.incidents[index], name, now);
             }
         }
     }
@@ -129,10 +144,7 @@ pub(super) fn pending(
             let is_wanted = contact.wants_acknowledgement && !recipient.knows_acknowledgement;
             (None, is_wanted.then_some((NoticeKind::Acknowledged, at)))
         }
-        (None, Some(_)) => {
-            let time = recipient.settled.or(contact.repeat.map(|span| at.after(span)));
-            (None, time.map(|time| (NoticeKind::StillDown, time)))
-        }
+        (None, Some(_)) => (None, contact.repeat.map(|it| (NoticeKind::StillDown, at.after(it)))),
     };
     first.into_iter().chain(next)
 }
@@ -161,6 +173,8 @@ fn is_acknowledged(incident: &Incident) -> bool {
 /// Keeps the record within its limits (N1): drops incidents that all recipients have received (M18), and
 /// undelivered ones if there are too many. Those are counted as given up.
 pub(super) fn prune(record: &mut Record, config: &MonitorConfig) {
+    // It may hold other incidents back, so a crowd of their ends must not displace it (M28).
+    let uplink = uplink::last_outage(record, config).map(|it| it.number);
     let Record { incidents, contacts, .. } = record;
     let kept_max = if config.keeps_record() { ENDED_KEPT } else { 0 };
     if incidents.len() <= kept_max {
@@ -182,7 +196,10 @@ pub(super) fn prune(record: &mut Record, config: &MonitorConfig) {
             undelivered > UNDELIVERED_MAX
         };
         let mut sending = contacts.iter().flat_map(|contact| &contact.sending);
-        if is_beyond && !sending.any(|(number, _)| *number == incident.number) {
+        if is_beyond
+            && uplink != Some(incident.number)
+            && !sending.any(|(number, _)| *number == incident.number)
+        {
             is_kept[index] = false;
             contacts.iter_mut().for_each(|it| it.given_up += owed(incident, &it.name));
         }

@@ -47,6 +47,8 @@ pub struct ProbeResult {
     pub detail: String,
     /// When the accepted chain of certificates expires, if the target has TLS.
     pub certificate_expiry: Option<WallTime>,
+    /// Whether the target has answered a probe that failed, if only with an error (M27).
+    pub has_answer: bool,
     /// Figures for Prometheus. Each node exports its own, so they are not sent to others.
     pub measurements: Vec<Measurement>,
 }
@@ -64,6 +66,8 @@ struct EncodedResult<'a> {
     is_warning: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     certificate_expiry: Option<WallTime>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    has_answer: bool,
 }
 
 impl Serialize for ProbeResult {
@@ -76,6 +80,7 @@ impl Serialize for ProbeResult {
             detail: Cow::Borrowed(&self.detail),
             is_warning,
             certificate_expiry: self.certificate_expiry,
+            has_answer: self.has_answer,
         }
         .serialize(serializer)
     }
@@ -88,6 +93,7 @@ impl From<EncodedResult<'_>> for ProbeResult {
             latency_us: it.latency_us,
             detail: it.detail.into(),
             certificate_expiry: it.certificate_expiry,
+            has_answer: it.has_answer,
             ..Self::new(outcome, it.reason)
         }
     }
@@ -113,6 +119,7 @@ impl ProbeResult {
             latency_us: 0,
             detail,
             certificate_expiry,
+            has_answer: false,
             measurements,
         }
     }

@@ -339,7 +339,7 @@ fn mark_sent(recipient: &mut Recipient, kind: NoticeKind, now: WallTime) {
         if recipient.told == Some(NoticeKind::Down) && !recipient.is_given_up {
             recipient.alerted.get_or_insert(recipient.at);
         }
-        (recipient.told, recipient.at, recipient.settled) = (Some(kind), now, None);
+        (recipient.told, recipient.at) = (Some(kind), now);
         recipient.reminders += u32::from(kind == NoticeKind::StillDown);
     }
 }

@@ -2,9 +2,11 @@
 //!
 //! A witness outside the LAN sees every target in the LAN down, and so does a node outside the
 //! Docker network that has a name. Their failures say nothing about the target. As long as no node
-//! has reached a target, all nodes vote, and the target is down.
+//! has reached a target, all nodes vote, and the target is down. Any answer counts, even an error
+//! page, and no edit takes a vote away: a node that bypasses a broken proxy must not decide alone.
 
 use std::collections::BTreeMap;
+use std::mem;
 
 use quorate_protocol::text::Name;
 use quorate_protocol::time::LocalTime;
@@ -32,12 +34,13 @@ pub(super) fn follow_reports(
         if state.reach.is_none() && state.is_failing {
             continue;
         }
-        state.reach.take_if(|reach| reach.target != target);
-        let known =
-            &mut state.reach.get_or_insert_with(|| Reach { target, nodes: [].into() }).nodes;
+        let reach = state.reach.get_or_insert_with(|| Reach { target, nodes: [].into() });
+        if mem::replace(&mut reach.target, target) != target && !keeps(MonitorRule::VotesLast) {
+            reach.nodes = [].into();
+        }
+        let known = &mut reach.nodes;
         let reached = check.nodes.iter().filter(|node| {
-            known.contains(node)
-                || reports.iter().any(|it| it.node == **node && it.outcome().is_up())
+            known.contains(node) || reports.iter().any(|it| it.node == **node && has_reached(it))
         });
         if !reached.clone().eq(known.iter()) {
             *known = reached.cloned().collect();
@@ -88,7 +91,12 @@ pub(super) fn awaits_outsider(
 }
 
 fn reached_by<'a>(state: &'a SubjectState, check: &CheckPolicy) -> Option<&'a [Name]> {
-    state.reach.as_ref().filter(|it| Some(it.target) == target_of(check)).map(|it| &*it.nodes)
+    target_of(check).and(state.reach.as_ref()).map(|it| &*it.nodes)
+}
+
+fn has_reached(report: &NodeReport) -> bool {
+    report.outcome().is_up()
+        || report.observation.result.has_answer && keeps(MonitorRule::AnyAnswer)
 }
 
 /// None if the rule does not apply to `check`.

@@ -305,12 +305,6 @@ pub struct SubjectState {
     /// The nodes that have ever reached its target; none if no master has recorded that (M27).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reach: Option<Reach>,
-    /// Whether it is unknown because of an outage of the uplink (M28).
-    #[serde(skip_serializing_if = "is_default")]
-    pub is_behind_uplink: bool,
-    /// Whether the nodes have reached its target during the present outage of the uplink (M28).
-    #[serde(skip_serializing_if = "is_default")]
-    pub is_beside_uplink: bool,
 }
 
 impl SubjectState {
@@ -332,10 +326,10 @@ impl SubjectState {
     }
 }
 
-/// The nodes that have ever reached one target.
+/// The nodes that have ever reached the target of a check.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Reach {
-    /// See [`CheckPolicy::target`].
+    /// See [`CheckPolicy::target`]. Release 0.10 forgets the nodes if it differs.
     pub target: u32,
     pub nodes: Arc<[Name]>,
 }
@@ -398,6 +392,9 @@ pub struct Incident {
     /// When the planned work ended that it has outlasted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overran: Option<WallTime>,
+    /// When the last failure ended, if it is flapping and no further one is part of it (M5).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recovered: Option<WallTime>,
 }
 
 /// How many nodes saw the problem of an incident, and how many did not.
@@ -430,6 +427,7 @@ impl Incident {
             closing: ReportCounts::default(),
             is_planned: false,
             overran: None,
+            recovered: None,
         }
     }
 
@@ -449,9 +447,12 @@ impl Incident {
         if self.is_warning { CheckState::Warning } else { CheckState::Down }
     }
 
-    /// Since when it is no planned work; none if all of it is (M22).
-    pub fn unplanned_since(&self) -> Option<WallTime> {
-        (!self.is_planned).then(|| self.overran.unwrap_or(self.since))
+    /// When its subject began to fail outside planned work (M22), and when it stopped. None if all of
+    /// it was planned, or if its only failure has got an incident of its own (M5).
+    pub fn unplanned_span(&self) -> Option<(WallTime, Option<WallTime>)> {
+        let since = self.overran.unwrap_or(self.since);
+        (!self.is_planned && self.recovered.is_none_or(|it| it > since))
+            .then_some((since, self.recovered.or(self.ended)))
     }
 
     /// What `contact` knows of it.
@@ -500,8 +501,6 @@ pub struct Recipient {
     pub alerted: Option<WallTime>,
     /// How many reminders it got.
     pub reminders: u32,
-    /// Since when it has to be told that the subject has stopped flapping and is down (M5).
-    pub settled: Option<WallTime>,
     /// Whether that last notice was given up (N3).
     pub is_given_up: bool,
     /// The failures of the next notice, or of the one that was given up.
@@ -521,7 +520,7 @@ impl Recipient {
     /// Its times, all of which are past.
     fn times_mut(&mut self) -> impl Iterator<Item = &mut WallTime> {
         let retry = self.retry.iter_mut().flat_map(|it| [&mut it.since, &mut it.last]);
-        retry.chain([&mut self.at]).chain(&mut self.settled).chain(&mut self.alerted)
+        retry.chain([&mut self.at]).chain(&mut self.alerted)
     }
 }
 
@@ -878,6 +877,7 @@ impl Record {
         for incident in &mut self.incidents {
             visit(&mut incident.since);
             incident.ended.iter_mut().chain(&mut incident.overran).for_each(&mut visit);
+            incident.recovered.iter_mut().for_each(&mut visit);
             incident.recipients.iter_mut().flat_map(Recipient::times_mut).for_each(&mut visit);
         }
         self.contacts.iter_mut().flat_map(ContactState::times_mut).for_each(&mut visit);

@@ -81,7 +81,7 @@ impl UnseenTargets {
         }
         let first_probes = if unseen.is_awaited { check.validity() } else { Duration::ZERO };
         // A failure waits for the verdicts on the dependencies, whose probes may be much slower (M5).
-        let needed = check.dependencies(evidence.uplink).filter(|_| unseen.is_pending);
+        let needed = evidence.dependencies(check).filter(|_| unseen.is_pending);
         let needed = needed.filter_map(|name| evidence.config.checks.get(name));
         let probes = needed.map(CheckPolicy::validity).fold(first_probes, Duration::max);
         let is_due = record.watch.is_active

@@ -18,6 +18,9 @@ const ISOLATION_CHECKS_MIN: usize = 2;
 /// How long a node that cannot judge may hold up a recovery: the time of a reboot.
 pub const MISSING_FOR: Duration = Duration::from_secs(600);
 
+/// How long a failure waits at most for the probes of its dependencies (R255).
+const DEPENDENCIES_WITHIN: Duration = Duration::from_secs(120);
+
 /// The verdict of the reports on a subject.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum CheckVerdict {
@@ -120,8 +123,6 @@ pub(super) struct Evidence<'a> {
     pub(super) config: &'a MonitorConfig,
     pub(super) reports: &'a ReportTable,
     pub(super) isolated: &'a [Name],
-    /// The uplink, unless the target is known not to be behind it (M28).
-    pub(super) uplink: Option<&'a Name>,
     /// By check, the nodes that have never reached its target (M27).
     pub(super) outsiders: &'a BTreeMap<Name, Vec<Name>>,
     /// What a warning counts as in this vote: up or down (M19, M21).
@@ -135,6 +136,14 @@ impl<'a> Evidence<'a> {
     /// The vote of `report`. It is never a warning.
     fn vote(&self, report: &NodeReport) -> ProbeOutcome {
         Some(report.outcome()).filter(|it| *it != ProbeOutcome::Warning).unwrap_or(self.warning_is)
+    }
+
+    /// The checks whose outage would explain a failure of `check`.
+    pub(super) fn dependencies<'b>(
+        &'b self,
+        check: &'b CheckPolicy,
+    ) -> impl Iterator<Item = &'b Name> {
+        check.dependencies(self.config.uplink.as_ref())
     }
 
     /// Whether `node` counts as assigned to the check `name` (M27).
@@ -236,7 +245,10 @@ impl<'a> Evidence<'a> {
                 }),
             }
         };
-        check.dependencies(self.uplink).all(is_known) || !keeps(MonitorRule::DependenciesFirst)
+        self.dependencies(check).all(is_known)
+            || self.now.since(since) >= DEPENDENCIES_WITHIN
+                && keeps(MonitorRule::DependenciesAreBounded)
+            || !keeps(MonitorRule::DependenciesFirst)
     }
 
     /// The nodes whose own network is down: all of their checks fail, although most of the other

@@ -74,7 +74,7 @@ fn uplink(checker: &Foreign) -> EntryDraft {
     check.text("tcp", checker.text("target")).span("every", checker.text_or("interval", "1m"));
     check.text("timeout", "5s").note(
         "it is the `uplink` of all checks; unlike gatus, quorate reports its outage, and goes on \
-         judging the targets that still answer",
+         judging the other targets",
     );
     check
 }

@@ -34,7 +34,7 @@ const REST_BYTES: usize = 60;
 /// How much of a description stands in the line of one notice among several.
 const EXCERPT_BYTES_MAX: usize = 120;
 
-const UPLINK_NOTE: &str = "checks that fail during this outage are unknown, and do not alert";
+const UPLINK_NOTE: &str = "other checks that fail are reported once a contact can be reached";
 
 /// The words for one message, which has at least one notice.
 pub(super) struct Wording<'a> {

@@ -157,6 +157,7 @@ fn beginning(incident: &Incident) -> String {
 fn ending(incident: &Incident) -> String {
     let seconds = incident.ended.unwrap_or(incident.since).since(incident.since).as_secs();
     let over = if incident.is_warning { "no longer has a warning" } else { "is up again" };
+    let over = if incident.is_flapping { "has stopped flapping" } else { over };
     let state = if incident.is_withdrawn { "is no longer checked" } else { over };
     let span = duration::show(Duration::from_secs(seconds.max(1)));
     format!("{} {state} after {span}", incident.subject)

@@ -165,7 +165,7 @@ fn without_verdict(view: &MonitorView) -> Option<String> {
             };
             let known =
                 view.record.states.get(subject).filter(|it| it.state == CheckState::Unknown);
-            known.filter(|it| !it.is_behind_uplink).is_some_and(|known| {
+            known.is_some_and(|known| {
                 view.now.wall.since(known.since) > policy.validity()
                     || !policy.nodes.iter().any(is_awaited)
             })

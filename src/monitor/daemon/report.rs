@@ -155,8 +155,8 @@ pub fn uptimes(
 ) -> UptimesReport {
     let mut incidents = view.all_incidents(history);
     incidents.retain(|it| {
-        it.unplanned_since().is_some_and(|since| since < until)
-            && it.ended.is_none_or(|ended| ended > from)
+        let span = it.unplanned_span();
+        span.is_some_and(|(since, ended)| since < until && ended.is_none_or(|ended| ended > from))
     });
     let rows = subjects(view).map(|(check, subject)| {
         let uptime = history.uptime(&view.history_of(&subject), from, until);
@@ -312,10 +312,7 @@ fn row(
         ..CheckReport::default()
     };
     add_results(view, &check.name, &mut row);
-    let is_behind_uplink = view.master.is_some() && recorded.is_some_and(|it| it.is_behind_uplink);
-    if let Some(uplink) = view.settings.config.uplink.as_ref().filter(|_| is_behind_uplink) {
-        row.reason = Some(format!("not judged because of the outage of the uplink ({uplink})"));
-    } else if row.reason.is_none() && state == CheckState::Warning {
+    if row.reason.is_none() && state == CheckState::Warning {
         row.reason = text(open.map(|incident| &incident.reason));
     } else if row.down_at.is_empty() && state == CheckState::Down {
         let failure = recorded.and_then(|known| known.beat_failure.as_ref());

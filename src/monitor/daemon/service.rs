@@ -102,12 +102,7 @@ impl MonitorView {
 
     /// The incidents of the history and of the record, each once, oldest first.
     pub fn all_incidents(&self, history: &UptimeHistory) -> Vec<Incident> {
-        let mut all = history.incidents(WallTime(0), WallTime(u64::MAX));
-        all.retain(|incident| self.record.incident(incident.number).is_none());
-        self.record.rename_archived(&mut all);
-        all.extend(self.record.incidents.iter().cloned());
-        all.sort_by_key(|incident| incident.number);
-        all
+        self.record.with_archived(history.incidents(WallTime(0), WallTime(u64::MAX)))
     }
 }
 

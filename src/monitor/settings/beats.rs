@@ -46,7 +46,8 @@ keys! {
             "a tenth of the period, between 1s and 5m; with a schedule, half of its shortest \
              interval, at most 1h",
         ),
-        /// The longest time from the reported start of a job to its result.
+        /// The longest time from the reported start of a job to its result. If it is set, a job that
+        /// is still running is not late.
         #[label = "Longest run time"]
         max_run: Option<Duration> = PERIOD.since(Release::V0_9).without("the grace if that is set, or 1h"),
         /// What starts a job with a schedule. Schedulers differ on the days when the clocks change.
@@ -82,7 +83,7 @@ pub(super) fn read(
     };
     // As in healthchecks.io, the grace also limits a run.
     let run_max = max_run.or(grace.filter(|it| !it.is_zero())).unwrap_or(hours(1));
-    let beat = BeatPolicy { schedule, run_max, limits_runs_once: max_run.is_some() };
+    let beat = BeatPolicy { schedule, run_max, is_run_max_stated: max_run.is_some() };
     let plain = CheckPolicy::new([].into());
     Ok((CheckPolicy { mode: CheckMode::Beat(limit), every, beat, ..plain }, token))
 }

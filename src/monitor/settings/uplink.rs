@@ -14,8 +14,8 @@ pub(super) const KEY: Key = ENTRY_NAME
     .since(Release::V0_10)
     .key(
         "uplink",
-        "The check that tests the nodes' own network connection. While it is down, the checks that \
-     fail behind it are unknown, and do not alert.",
+        "The check that tests the nodes' own network connection. While it is down and no contact can \
+         be reached, the alerts of other checks are held back.",
     )
     .label("Uplink");
 

@@ -11,7 +11,7 @@ use super::{Client, ClientError, resolver};
 const GROUP_MAX: usize = 6;
 
 /// The addresses of `host`; at least one. Other programs may find `NAME.local` by multicast (RFC
-/// 6762), so a failure of the machine's name servers says nothing about that target.
+/// 6762), so a failure of the machine's name servers gets a hint.
 pub(crate) fn of(
     client: Client<'_>,
     host: &str,
@@ -24,7 +24,9 @@ pub(crate) fn of(
         if error.is_local || !is_multicast {
             return error;
         }
-        ClientError::local(format!("{error}; quorate has no mDNS: use the address, or /etc/hosts"))
+        let message =
+            format!("{error}; quorate has no mDNS: if the name needs it, use the address");
+        ClientError { message, ..error }
     })
 }
 

@@ -43,6 +43,8 @@ pub(super) fn probe(
         _ => "",
     };
     let response = response.map_err(|it| ClientError { message: it.message + hosts, ..it })?;
+    // The name server of a node outside the LAN is not the one that should know the name.
+    evidence.has_answer = query.server.is_some();
     for (metric, count) in COUNTS.into_iter().zip(response.counts) {
         evidence.measure(metric, count.into());
     }
@@ -64,7 +66,7 @@ pub(super) fn probe(
     if let ("SOA", Some(Ok(serial))) = (kind, first.split(' ').nth(2).map(str::parse::<u32>)) {
         evidence.measure("probe_dns_serial", serial.into());
     }
-    evidence.answer = records.join("\n").into();
+    (evidence.answer, evidence.has_answer) = (records.join("\n").into(), true);
     let found = evidence.quote(records.join(", ").as_bytes());
     for wanted in &query.answers {
         if !records.iter().any(|record| is_same(kind, record, wanted)) {

@@ -41,6 +41,8 @@ pub(super) struct Evidence<'a> {
     pub(super) unread: Option<ClientError>,
     /// Whether the probe fails because of what it has found out about the target.
     pub(super) is_refuted: bool,
+    /// Whether the target has sent a status, a certificate or a reply (M27).
+    pub(super) has_answer: bool,
     secrets: Vec<String>,
 }
 
@@ -54,6 +56,7 @@ impl<'a> Evidence<'a> {
             queued: Duration::ZERO,
             certificate_expiry: None,
             is_refuted: false,
+            has_answer: false,
             unread: None,
             transcript,
             answer,
@@ -125,6 +128,7 @@ impl<'a> Evidence<'a> {
     }
 
     pub(super) fn connection(&mut self, trace: &ConnectionTrace) {
+        self.has_answer |= trace.fingerprint.is_some();
         if let Some(address) = trace.address {
             self.address(address, trace.resolve);
             self.transcript.push(format!("* connected to {address}"));

@@ -160,6 +160,8 @@ fn begin<'a>(
     evidence.phase(PHASES, "tls", trace.tls);
     let exchange = exchange?;
     let response = &exchange.response;
+    // A proxy without a route to the target sends a status of its own.
+    evidence.has_answer |= client.transport.proxy.is_none() || response.status < 500;
     evidence.phase(PHASES, "processing", response.processing);
     let length = response.header("content-length").and_then(|text| text.parse::<u64>().ok());
     evidence.measure("probe_http_content_length", length.map_or(-1.0, |length| length as f64));

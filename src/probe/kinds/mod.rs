@@ -35,6 +35,7 @@ pub use super::client::ProbeContext;
 /// Probes the target once, for at most `timeout`.
 pub fn run(probe: &Probe, timeout: Duration, context: &ProbeContext) -> ProbeResult {
     let (finding, evidence, latency) = examine(probe, timeout, context);
+    let has_answer = evidence.has_answer || finding.is_ok();
     let (outcome, reason) = match finding {
         Ok(reason) if evidence.warnings.is_empty() => (ProbeOutcome::Up, reason),
         Ok(_) if probe.warning == Some(WarningIs::Down) => {
@@ -47,7 +48,17 @@ pub fn run(probe: &Probe, timeout: Duration, context: &ProbeContext) -> ProbeRes
     let detail = if outcome == ProbeOutcome::Up { String::new() } else { evidence.detail() };
     let latency_us = u64::try_from(latency.as_micros()).unwrap_or(u64::MAX);
     let Evidence { certificate_expiry, measurements, .. } = evidence;
-    ProbeResult { outcome, reason, latency_us, detail, certificate_expiry, measurements }.bounded()
+    let has_answer = has_answer && outcome == ProbeOutcome::Down;
+    ProbeResult {
+        outcome,
+        reason,
+        latency_us,
+        detail,
+        certificate_expiry,
+        has_answer,
+        measurements,
+    }
+    .bounded()
 }
 
 /// The finding of one probe, its evidence, and its latency.

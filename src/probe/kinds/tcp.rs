@@ -29,6 +29,7 @@ pub(super) fn probe(
     let secured = ask_for_tls(&mut stream, to, evidence)
         .and_then(|()| if to.has_tls { stream.start_tls(host) } else { Ok(()) });
     evidence.connection(&stream.trace);
+    evidence.has_answer = true;
     if let Err(error) = secured {
         drop(stream);
         return Err(tls_offer::attribute(error, client, host, &|client| {

@@ -50,6 +50,7 @@ pub(super) fn probe(
     };
     evidence.round_trip = Some(watch.elapsed());
     evidence.address(address, lookup);
+    evidence.has_answer = true;
     let reason = format!("reply of {} bytes from {address}", answer.len());
     evidence.answer = if to.is_hex { udp::to_hex(&answer).into_bytes() } else { answer };
     evidence.judge_answer().map(|()| reason)

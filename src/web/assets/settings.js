@@ -48,7 +48,7 @@ function contactEntry(contact) {
 }
 
 const uplinkPanel = ({ uplink }) => panel('Uplink', uplink
-  ? h('p', h('a', { href: checkPath(uplink) }, uplink), ' tests the nodes’ own connection. While it is down, the checks behind it send no alerts of their own.')
+  ? h('p', h('a', { href: checkPath(uplink) }, uplink), ' tests the nodes’ own connection. While it is down and no contact can be reached, the alerts of other checks are held back.')
   : h('p.soft', 'None. Choose a check that tests the nodes’ own connection, and its outage causes one alert in all.'),
 may('admin') && action('Edit', editUplink, { about: 'uplink' }));
 

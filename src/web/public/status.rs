@@ -120,18 +120,18 @@ impl PublicStatus {
         let is_public = |name: &Name| names.contains(name);
         let (view, from, all) = (facts.view, facts.from, &facts.incidents);
         let those = |is_wanted: fn(&&Incident) -> bool| all.iter().rev().filter(is_wanted);
-        let ordered = those(|it| it.ended.is_none() && !it.is_warning)
-            .chain(those(|it| it.ended.is_none() && it.is_warning))
-            .chain(those(|it| it.ended.is_some()));
+        let ordered = those(|it| it.recovered.or(it.ended).is_none() && !it.is_warning)
+            .chain(those(|it| it.recovered.or(it.ended).is_none() && it.is_warning))
+            .chain(those(|it| it.recovered.or(it.ended).is_some()));
         let mut warnings = 0;
         let incidents = ordered.filter_map(|it| {
             let Subject::Check(check, _) = &it.subject else { return None };
             let check = Some(check).filter(|name| is_public(name))?.clone();
-            let (number, since, ended) = (it.number, it.unplanned_since()?, it.ended);
+            let (number, (since, ended)) = (it.number, it.unplanned_span()?);
             let state = if it.is_warning { PublicState::Degraded } else { PublicState::Down };
             let is_limited = it.is_warning && ended.is_some();
             warnings += usize::from(is_limited);
-            let is_withdrawn = it.is_withdrawn;
+            let is_withdrawn = it.is_withdrawn && it.recovered.is_none();
             (!is_limited || warnings <= WARNINGS_MAX).then_some(PublicIncident {
                 number,
                 check,

@@ -7,7 +7,7 @@ use quorate_protocol::types::Rng;
 
 use super::world::{self, Provider, World, check_name};
 use crate::message::Notice;
-use crate::record::{CheckState, NoticeKind};
+use crate::record::NoticeKind;
 
 const ROUTER: usize = 0;
 const SHOP: usize = 1;
@@ -143,33 +143,24 @@ impl Run {
         }
     }
 
-    /// The uplink is down, for a moment or for minutes. The NAS may fail meanwhile.
+    /// The uplink is down, for a moment or for minutes. The phone is behind it, or in the LAN.
     fn lose_uplink(&mut self) {
         self.world.set_uplink();
         self.live(10);
-        let longest = [10, 100][self.below(2) as usize];
+        let (longest, is_in_lan) = ([10, 200][self.below(2) as usize], self.below(2) == 0);
         let seconds = 1 + self.below(longest);
         self.world.targets[ROUTER].is_down = true;
-        for _ in 0..seconds {
-            self.live(1);
-            let state = self.world.state(SHOP);
-            assert!(
-                ![CheckState::Down, CheckState::Unreachable].contains(&state),
-                "no uptime is lost"
-            );
-        }
-        if seconds >= SETTLING {
-            self.world.run_for(10);
-            assert_eq!(self.world.state(SHOP), CheckState::Unknown);
-            self.world.targets[NAS].is_down = true;
-            self.live(SETTLING);
-            assert_eq!(self.kinds(NAS), [NoticeKind::Down], "the LAN stays monitored");
-            assert_eq!(self.kinds(ROUTER), [NoticeKind::Down]);
+        self.world.providers[0] = if is_in_lan { Provider::Accepts } else { Provider::Unreachable };
+        self.live(seconds);
+        if is_in_lan && seconds >= 3 * SETTLING {
+            assert_eq!(self.kinds(SHOP), [NoticeKind::Down], "a way out ends the wait");
         }
         (self.world.targets[ROUTER].is_down, self.world.targets[SHOP].is_down) = (false, true);
-        self.live(2 * SETTLING);
-        assert!(DEVICES.iter().all(|it| self.notices(*it).is_empty()), "only the uplink alerts");
-        assert_eq!(self.kinds(SHOP), [NoticeKind::Down], "what stays down is reported afterwards");
+        self.world.providers[0] = Provider::Accepts;
+        self.live(3 * SETTLING);
+        let is_quiet = DEVICES.iter().all(|it| self.notices(*it).is_empty());
+        assert!(is_quiet || is_in_lan && seconds > SETTLING, "only the uplink alerts");
+        assert_eq!(self.kinds(SHOP).last(), Some(&NoticeKind::Down), "what stays down is reported");
     }
 
     /// One node in the LAN loses the NAS, and later all do.

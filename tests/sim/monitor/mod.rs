@@ -9,6 +9,7 @@ pub(crate) mod edits;
 mod faults;
 mod guarantee;
 mod household;
+mod law;
 mod oracles;
 mod replica;
 mod sending;
@@ -200,10 +201,39 @@ fn random_faults_alone_show_that_the_rules_against_noise_are_needed() {
         MonitorRule::WholeBacklog,
         MonitorRule::ConnectFirst,
         MonitorRule::Uplink,
-        MonitorRule::BesideUplink,
+        MonitorRule::WayOut,
         MonitorRule::NeverReached,
     ];
     let sweep = || SEEDS.for_each(|seed| _ = household::run_seed(seed));
+    let survivors: Vec<_> = rules.into_iter().filter(|rule| !misses(*rule, sweep)).collect();
+    assert_eq!(survivors, []);
+}
+
+/// R255: seeds in which flapping once ended while the check was unreachable.
+#[test]
+fn flapping_does_not_end_behind_a_failed_dependency() {
+    law::run_seed(55);
+    law::run_seed(190);
+}
+
+/// R255
+#[test]
+fn every_seed_tells_each_lasting_outage_whatever_suppresses_it() {
+    sweep(law::run_seed, ["long outages", "acknowledgements", "edits", "dead uplink targets"]);
+}
+
+#[test]
+fn random_faults_alone_show_that_the_bounds_of_suppressions_are_needed() {
+    let rules = [
+        MonitorRule::OneOutage,
+        MonitorRule::RecoveryNeedsSuccess,
+        MonitorRule::DependencyIsTold,
+        MonitorRule::WayOut,
+        MonitorRule::AnyAnswer,
+        MonitorRule::VotesLast,
+        MonitorRule::StartIsNoBeat,
+    ];
+    let sweep = || SEEDS.for_each(|seed| _ = law::run_seed(seed));
     let survivors: Vec<_> = rules.into_iter().filter(|rule| !misses(*rule, sweep)).collect();
     assert_eq!(survivors, []);
 }

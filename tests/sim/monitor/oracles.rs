@@ -145,8 +145,10 @@ impl Oracles {
             }
             let (began, ended) = known.unwrap_or((now, None));
             let has_ended = incident.ended.is_some();
+            // The law's oracle shows that this end is not reported before a recovery.
+            let is_replaced = incident.recovered == Some(incident.since);
             assert!(
-                !has_ended || history.reachable >= Some(began),
+                !has_ended || is_replaced || history.reachable >= Some(began),
                 "only what is up has recovered"
             );
             self.decisions.insert(incident.number, (began, ended.or(has_ended.then_some(now))));

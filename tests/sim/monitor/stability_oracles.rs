@@ -8,7 +8,7 @@ use quorate_protocol::text::Name;
 use quorate_protocol::time::WallTime;
 
 use super::stability::BEAT_LIMIT;
-use super::world::{World, check_name, index_of, true_time};
+use super::world::{World, index_of, true_time};
 use crate::config::CheckMode;
 use crate::record::{CheckState, Incident, NoticeKind, Record, Silence, Subject};
 
@@ -43,6 +43,8 @@ pub(super) struct StabilityOracles {
     /// Each committed incident as it was last seen.
     incidents: BTreeMap<u64, Incident>,
     silences: Vec<Silence>,
+    /// By check and node, the name under which the uptime history has it.
+    histories: BTreeMap<(usize, Option<Name>), Subject>,
     /// The last second in which the master could not commit, or there was none.
     stalled: u64,
     /// By contact and incident: the keys of the first notice, and the last notice.
@@ -118,7 +120,7 @@ impl StabilityOracles {
             assert_eq!(before.key("c"), incident.key("c"), "an incident keeps its key");
             let is_kept = before.acknowledged.is_none() || incident.acknowledged.is_some();
             assert!(is_kept, "an acknowledgement stays");
-        } else {
+        } else if !follows_flapping(&world.committed, incident) {
             self.check_time(world, incident.since);
         }
         let ended = incident.ended.filter(|_| before.as_ref().is_none_or(|it| it.ended.is_none()));
@@ -126,11 +128,17 @@ impl StabilityOracles {
         let Subject::Check(name, _) = &incident.subject else { return };
         let (truth, began) = (&self.targets[index_of(name)], second_of(incident.since));
         if before.is_none() && incident.seen_by.is_empty() && !incident.is_flapping {
+            // Its check has become a beat in the second in which its probes failed (M17).
+            let was_probed = truth.beat == began && follows_flapping(&world.committed, incident);
             let waited = began + TIME_ERROR_MAX.as_secs() - truth.beat.min(began);
-            assert!(waited > BEAT_LIMIT || truth.beat > began, "a beat in time is not late");
+            assert!(
+                waited > BEAT_LIMIT || truth.beat > began || was_probed,
+                "a beat in time is not late: {incident:?}, beat in second {}",
+                truth.beat
+            );
         }
         let is_probed = !world.config.checks[&world.check(index_of(name))].nodes.is_empty();
-        if ended.is_some() && is_probed {
+        if ended.is_some() && is_probed && incident.recovered != Some(incident.since) {
             let is_since = |it: Option<u64>| it.is_some_and(|it| it + FORGOTTEN_AFTER >= began);
             let check = &world.config.checks[&world.check(index_of(name))];
             let is_shared = check.mode == CheckMode::Majority;
@@ -157,8 +165,10 @@ impl StabilityOracles {
         let record = &world.committed;
         for (subject, state) in &record.states {
             let Subject::Check(name, node) = subject else { continue };
-            let first = Subject::Check(check_name(index_of(name)), node.clone());
-            assert_eq!(record.history_of(subject), first, "a check keeps its history");
+            let history = record.history_of(subject);
+            let first =
+                self.histories.entry((index_of(name), node.clone())).or_insert(history.clone());
+            assert_eq!(history, *first, "a check keeps its history");
             let is_true = state.beat <= Some(true_time(world.second).after(TIME_ERROR_MAX))
                 && state.beat.is_none_or(|beat| beat >= true_time(0));
             assert!(is_true, "the time of a beat is true");
@@ -238,4 +248,14 @@ impl StabilityOracles {
 
 fn second_of(time: WallTime) -> u64 {
     time.since(true_time(0)).as_secs()
+}
+
+/// Whether `incident` is for an outage that began while its check was flapping, and has lasted.
+fn follows_flapping(record: &Record, incident: &Incident) -> bool {
+    record.incidents.iter().any(|it| {
+        (&it.subject, it.is_warning) == (&incident.subject, incident.is_warning)
+            && it.is_flapping
+            && it.number < incident.number
+            && it.ended > Some(incident.since)
+    })
 }

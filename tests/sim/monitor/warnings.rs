@@ -310,7 +310,7 @@ impl Run {
             if incident.is_warning && (known.is_none() || has_just_ended) && !self.is_recent() {
                 assert!(!is_failing(&new), "no warning begins or ends during an outage");
             }
-            if incident.is_warning && has_just_ended {
+            if incident.is_warning && has_just_ended && incident.recovered != Some(incident.since) {
                 let well = self.targets[index].last_of(&[Condition::Well]);
                 assert!(
                     well >= Some(second_of(incident.since.0)),

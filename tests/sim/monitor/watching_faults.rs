@@ -45,8 +45,6 @@ struct Run {
     told_seen: usize,
     /// How often the target has gone down.
     outages: u32,
-    /// The incident that the contact knows as flapping.
-    flapping: Option<u64>,
 }
 
 /// Panics if the invariant breaks. Returns the alerts about voters, quorums and unwatched checks.
@@ -97,7 +95,6 @@ impl Run {
             known: BTreeMap::new(),
             told_seen: 0,
             outages: 0,
-            flapping: None,
         }
     }
 
@@ -212,13 +209,8 @@ impl Run {
     }
 
     fn check_notice(&mut self, Told { by, kind, is_repetition, incident, .. }: &Told) {
-        // M5: an outage that was reported as flapping is confirmed once, when it lasts.
-        if *kind == NoticeKind::StillDown && self.flapping.take() == Some(incident.number) {
-            return;
-        }
         if *kind == NoticeKind::Down && incident.is_flapping && !is_repetition {
             assert!(self.outages >= 3, "only the third outage is flapping");
-            self.flapping = Some(incident.number);
         }
         let has_ended = *kind == NoticeKind::Up;
         let before = self.known.insert(incident.number, (incident.subject.clone(), has_ended));

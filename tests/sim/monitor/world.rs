@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::replica::Replica;
 pub(crate) use super::sending::{Arrival, Provider, RETRY_AFTER, Route, Sender};
 use crate::clock::ClusterClock;
-use crate::command::MonitorCommand;
+use crate::command::{CommandRefusal, MonitorCommand};
 use crate::config::{CheckPolicy, ContactPolicy, MonitorConfig};
 use crate::coordinator::Coordinator;
 use crate::identity::Definition;
@@ -72,6 +72,8 @@ pub(crate) struct Target {
     pub(crate) is_in_lan: bool,
     /// The nodes that do not reach it although it is up.
     pub(crate) hidden_from: Vec<usize>,
+    /// Its failures are answers, and no timeouts.
+    pub(crate) has_error_page: bool,
     /// How many probes fail from now on although it is up, by node.
     pub(crate) glitches: [u8; 5],
     /// It warns unless it is down.
@@ -82,6 +84,13 @@ pub(crate) struct Target {
     pub(crate) fails_by_turns: bool,
     /// When it was probed.
     pub(crate) probes: Vec<u64>,
+}
+
+impl Target {
+    fn fails_for(&self, node: usize, check: &CheckPolicy, is_gateway_down: bool) -> bool {
+        let is_behind = !check.needs.is_empty() || check.may_need_uplink && !self.is_in_lan;
+        self.is_down || is_gateway_down && is_behind || self.hidden_from.contains(&node)
+    }
 }
 
 pub(crate) struct Master {
@@ -262,8 +271,18 @@ impl World {
     }
 
     pub(crate) fn command(&mut self, command: MonitorCommand) {
+        self.try_command(command).unwrap();
+    }
+
+    pub(super) fn try_command(&mut self, command: MonitorCommand) -> Result<(), CommandRefusal> {
         let now = self.now(self.master.as_ref().unwrap().node);
-        self.master.as_mut().unwrap().coordinator.command(&self.config, command, now).unwrap();
+        self.master.as_mut().unwrap().coordinator.command(&self.config, command, now)
+    }
+
+    /// Whether the target at `index` fails for `node`, apart from glitches.
+    pub(super) fn fails_for(&self, index: usize, node: usize) -> bool {
+        let check = self.config.checks.values().nth(index).unwrap();
+        self.targets[index].fails_for(node, check, self.targets[0].is_down)
     }
 
     pub(crate) fn state(&self, check: usize) -> CheckState {
@@ -324,11 +343,8 @@ impl World {
             let Some(schedule) = schedule.as_mut().filter(|it| it.due() <= Some(now.local)) else {
                 continue;
             };
-            let fails = target.is_down
-                || is_gateway_down && !check.needs.is_empty()
-                || is_gateway_down && check.may_need_uplink && !target.is_in_lan
+            let fails = target.fails_for(node, check, is_gateway_down)
                 || machine.has_no_uplink
-                || target.hidden_from.contains(&node)
                 || target.glitches[node] > 0;
             let is_next_to_fail = target.warns && target.fails_by_turns && !fails;
             target.glitches[node] = target.glitches[node].saturating_sub(1);
@@ -336,7 +352,10 @@ impl World {
             target.probes.push(self.second);
             let result = match (machine.cannot_probe, fails) {
                 (true, _) => ProbeResult::new(ProbeOutcome::Error, "no socket"),
-                (false, true) => ProbeResult::new(ProbeOutcome::Down, "500\r\nTo: \u{1b}[2J"),
+                (false, true) => ProbeResult {
+                    has_answer: target.has_error_page,
+                    ..ProbeResult::new(ProbeOutcome::Down, "500\r\nTo: \u{1b}[2J")
+                },
                 (false, false) if target.warns || target.slow_for.contains(&node) => {
                     ProbeResult::new(ProbeOutcome::Warning, "slow")
                 }

@@ -45,7 +45,7 @@ fn scheduled(every_s: u64) -> World {
             scheduler: JobScheduler::Cron,
             calendar,
         }));
-        job.beat.run_max = Duration::from_secs(300);
+        (job.beat.run_max, job.beat.is_run_max_stated) = (Duration::from_secs(300), true);
     })
 }
 
@@ -53,7 +53,7 @@ fn scheduled(every_s: u64) -> World {
 fn periodic(period_s: u64) -> World {
     let mut world = with_job(|job| {
         job.mode = CheckMode::Beat(Duration::from_secs(period_s));
-        job.beat.run_max = Duration::from_secs(100);
+        (job.beat.run_max, job.beat.is_run_max_stated) = (Duration::from_secs(100), true);
     });
     world.beat();
     world
@@ -196,6 +196,18 @@ fn a_running_job_is_not_late_but_starts_and_log_lines_replace_no_result() {
             world.run_for(9);
         }
         assert_eq!(world.told(0), ["t0000 down"]);
+    });
+}
+
+/// M24
+#[test]
+fn a_job_that_dies_after_its_start_is_late_when_its_next_beat_is_due() {
+    shows(&[MonitorRule::StartIsNoBeat], || {
+        let mut world = with_job(|job| job.mode = CheckMode::Beat(Duration::from_secs(60)));
+        world.beat();
+        world.is_at(65, CheckState::Up);
+        world.start();
+        world.is_at(75, CheckState::Down);
     });
 }
 

@@ -1,7 +1,9 @@
 //! What checks and contacts keep through edits, and which incidents are kept (M16-M18).
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
+use quorate_protocol::text::Name;
 use quorate_protocol::time::WallTime;
 
 use super::{NOTHING, check, settled, shows};
@@ -73,24 +75,58 @@ fn a_renamed_job_keeps_its_last_beat() {
     assert_eq!(world.told(0), NOTHING);
 }
 
-/// Follows revisions whose checks are written `NAME FINGERPRINT [WAS]`. Returns the names under
-/// which the history has the last ones, with `new` for a history that no name had before.
+/// Follows revisions whose checks are written `NAME FINGERPRINT [WAS]`. Returns, for the last ones,
+/// the check of the first revision whose history each has, or `new`.
 fn histories(revisions: &[&str]) -> Vec<String> {
     let (mut record, mut config) = (Record::default(), MonitorConfig::default());
-    for revision in revisions {
-        let entries = revision.split(", ").map(|entry| {
-            let words: Vec<_> = entry.split(' ').collect();
-            let (fingerprint, was) =
-                (words[1].parse().unwrap(), words.get(2).map(|it| (*it).into()));
-            (words[0].into(), Definition { fingerprint, was })
-        });
-        config.definitions.checks = entries.collect();
-        record.follow_edits(&config, WallTime(1));
-        assert_eq!(record.follow_edits(&config, WallTime(2)), None);
+    for (time, revision) in (0..).zip(revisions) {
+        config.definitions.checks = definitions(revision);
+        record.follow_edits(&config, WallTime(time));
+        assert_eq!(record.follow_edits(&config, WallTime(time)), None);
     }
     let subjects = config.definitions.checks.into_keys().map(|name| Subject::Check(name, None));
     let names = subjects.map(|subject| record.history_of(&subject).to_string());
-    names.map(|name| if name.contains('\n') { "new".to_owned() } else { name }).collect()
+    names.map(|name| name.strip_suffix("\n0").unwrap_or("new").to_owned()).collect()
+}
+
+fn definitions(revision: &str) -> BTreeMap<Name, Definition> {
+    let entries = revision.split(", ").map(|entry| {
+        let words: Vec<_> = entry.split(' ').collect();
+        let (fingerprint, was) = (words[1].parse().unwrap(), words.get(2).map(|it| (*it).into()));
+        (words[0].into(), Definition { fingerprint, was })
+    });
+    entries.collect()
+}
+
+/// M16
+#[test]
+fn a_check_that_takes_the_name_of_a_removed_one_has_none_of_its_incidents() {
+    for later in [["b 2", "a 3, b 2"], ["b 2", "a 2"]] {
+        let (mut record, mut config) = (Record::default(), MonitorConfig::default());
+        config.definitions.checks = definitions("a 1, b 2");
+        record.follow_edits(&config, WallTime(0));
+        let subject = Subject::Check("a".into(), None);
+        let [first, second] =
+            [1, 2].map(|it| Incident::new(it, subject.clone(), "".into(), WallTime(it)));
+        let archived = vec![record.archived(&first)];
+        record.incidents.push(second);
+        assert_eq!(record.with_archived(archived.clone()).len(), 2);
+        for revision in later {
+            config.definitions.checks = definitions(revision);
+            record.follow_edits(&config, WallTime(3));
+        }
+        assert_eq!(record.with_archived(archived), [], "{later:?}");
+    }
+}
+
+#[test]
+fn a_check_in_a_record_without_identities_keeps_its_history_and_incidents() {
+    let mut world = settled(3, config(3, 1, 1));
+    world.down_for(0, 20);
+    let mut record = Record { identities: Default::default(), ..Record::clone(&world.committed) };
+    record.follow_edits(&world.config, WallTime(1));
+    let subject = Subject::Check(check_name(0), None);
+    assert_eq!((record.history_of(&subject), record.with_archived(Vec::new()).len()), (subject, 1));
 }
 
 #[test]
@@ -98,16 +134,17 @@ fn a_rename_is_recognized_only_where_it_is_certain_or_stated() {
     for (revisions, wanted) in [
         (&["a 1, b 2", "c 2, d 1"][..], &["b", "a"][..]),
         (&["a 1", "b 1", "c 1", "a 1"], &["a"]),
-        (&["a 1", "b 2"], &["b"]),
-        (&["a 1", "a 1, b 1"], &["a", "b"]),
-        (&["a 1, b 1", "c 1, d 1"], &["c", "d"]),
+        (&["a 1", "b 2"], &["new"]),
+        (&["a 1", "a 1, b 1"], &["a", "new"]),
+        (&["a 1, b 1", "c 1, d 1"], &["new", "new"]),
         (&["a 1, b 1", "c 1 b, d 1"], &["b", "a"]),
         (&["a 1", "b 1", "a 2, b 1"], &["new", "a"]),
         (&["a 1", "a 2, b 3 a"], &["new", "a"]),
         (&["a 1, b 2", "a 2 b, b 1 a", "a 3 b, b 1 a"], &["b", "a"]),
         (&["a 1", "b 2 a", "a 3, b 2 a", "a 3, c 2 a"], &["new", "a"]),
         (&["a 1, b 2", "a 1, b 2 a"], &["a", "b"]),
-        (&["a 1", "x 9", "b 2 a"], &["a"]),
+        (&["a 1", "x 9", "b 2 a"], &["new"]),
+        (&["a 1", "x 9", "a 1"], &["new"]),
     ] {
         assert_eq!(histories(revisions), wanted, "{revisions:?}");
     }

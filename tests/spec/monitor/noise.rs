@@ -5,6 +5,7 @@ use std::time::Duration;
 use quorate_protocol::time::LocalTime;
 
 use super::{NOTHING, check, contact, settled, shows};
+use crate::command::MonitorCommand;
 use crate::common_cause::CommonCause;
 use crate::mutant::MonitorRule;
 use crate::noise::{HOURLY_INCIDENTS_MAX, SUMMARY_INTERVAL};
@@ -38,10 +39,24 @@ fn a_noisy_subject_gets_summaries_and_delays_no_other() {
         world.down_for(1, 15);
         assert_eq!(world.told(0)[2 * HOURLY_INCIDENTS_MAX..], ["t0001 down"]);
         assert!(world.arrivals.drain(..).all(|it| !it.message.is_summary));
-        world.run_for(SUMMARY_INTERVAL.as_secs());
+        world.up_for(0, SUMMARY_INTERVAL.as_secs());
         let messages = world.arrivals.iter().map(|it| &it.message);
         let sizes: Vec<_> = messages.map(|it| (it.notices.len(), it.is_summary)).collect();
-        assert_eq!(sizes, [(9, true)]);
+        assert_eq!(sizes, [(10, true)]);
+    });
+}
+
+/// R255
+#[test]
+fn an_outage_that_lasts_waits_for_no_summary() {
+    shows(&[MonitorRule::LimitIsBounded], || {
+        let mut world = with_phone(1);
+        world.down_for(0, 15);
+        (0..HOURLY_INCIDENTS_MAX).for_each(|_| pause_briefly(&mut world));
+        world.arrivals.clear();
+        world.run_for(180);
+        assert_eq!(world.told(0), ["t0000 down"]);
+        assert!(!world.arrivals[0].message.is_summary);
     });
 }
 
@@ -82,24 +97,86 @@ fn a_check_that_fails_every_few_minutes_flaps_and_is_reported_when_it_stays_down
             }
             assert_eq!(world.told(0)[4..], ["t0000 down"]);
             world.down_for(0, 140);
-            assert_eq!(world.told(0)[5..], ["t0000 still-down"]);
+            assert_eq!(world.told(0)[5..], ["t0000 down"]);
         }
     });
 }
 
+/// A check that was restarted three times, and is up.
+fn restarted(mut world: World) -> World {
+    for _ in 0..3 {
+        world.down_for(0, 20);
+        world.up_for(0, 20);
+    }
+    world
+}
+
 /// M5
 #[test]
-fn a_check_that_has_flapped_only_during_planned_work_alerts_nobody() {
+fn a_flapping_check_is_not_escalated_while_it_is_up_and_its_outage_ends_with_its_last_failure() {
     shows(&[MonitorRule::QuietFlapping], || {
         let mut world = with_phone(1);
-        world.windows.insert(check_name(0));
-        for _ in 0..3 {
-            world.down_for(0, 60);
-            world.up_for(0, 60);
+        contact(&mut world.config, 0).after = Duration::from_secs(60);
+        let mut world = restarted(world);
+        for is_open in [true, false] {
+            let incident = &world.committed.incidents[2];
+            let (since, ended) = incident.unplanned_span().unwrap();
+            assert_eq!(incident.ended.is_none(), is_open);
+            assert!((15..25).contains(&ended.unwrap().since(since).as_secs()));
+            world.run_for(1800);
         }
-        world.windows.clear();
-        world.run_for(1800);
         assert_eq!(world.told(0), NOTHING);
+    });
+}
+
+/// M22
+#[test]
+fn restarts_during_planned_work_do_not_make_the_next_outage_flapping() {
+    shows(&[MonitorRule::PlannedChanges], || {
+        let mut world = with_phone(1);
+        world.windows.insert(check_name(0));
+        let mut world = restarted(world);
+        world.windows.clear();
+        world.down_for(0, 15);
+        assert_eq!(world.told(0), ["t0000 down"]);
+        assert!(!world.arrivals[0].message.notices[0].incident.is_flapping);
+    });
+}
+
+/// N5, R255
+#[test]
+fn the_acknowledgement_of_flapping_covers_only_the_outage_during_which_it_was_given() {
+    shows(&[MonitorRule::OneOutage, MonitorRule::RecoveryNeedsSuccess], || {
+        for (is_down, told) in [(false, &["t0000 down"][..]), (true, &[])] {
+            let mut world = restarted(with_phone(1));
+            world.targets[0].is_down = is_down;
+            world.run_for(15);
+            world.command(MonitorCommand::Acknowledge { name: check_name(0), by: "anna".into() });
+            world.down_for(0, 600);
+            assert_eq!(world.told(0)[5..], *told);
+            world.up_for(0, 20);
+            assert_eq!(world.told(0)[5 + told.len()..], vec!["t0000 up"; 1 + told.len()]);
+        }
+    });
+}
+
+/// R255
+#[test]
+fn flapping_holds_an_outage_back_for_three_minutes_at_most_whatever_the_interval() {
+    shows(&[MonitorRule::FlappingIsBounded], || {
+        let mut config = config(1, 1, 1);
+        check(&mut config, 0).every = Duration::from_secs(60);
+        let mut world = settled(1, config);
+        for _ in 0..2 {
+            world.down_for(0, 120);
+            world.up_for(0, 120);
+        }
+        world.down_for(0, 60 + 180 + 10);
+        let notices = world.arrivals.iter().flat_map(|it| &it.message.notices).skip(4);
+        let flapping: Vec<_> = notices.map(|it| it.incident.is_flapping).collect();
+        assert_eq!(flapping, [true, false]);
+        let spans = world.committed.incidents.iter().filter_map(|it| it.unplanned_span());
+        assert_eq!(spans.count(), 3, "the public page shows each outage once");
     });
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{NOTHING, check, settled, shows};
+use super::{check, settled, shows};
 use crate::mutant::MonitorRule;
 use crate::record::CheckState;
 use crate::sim::monitor::world::{World, config};
@@ -68,12 +68,26 @@ fn a_target_is_unknown_without_the_only_node_that_reaches_it() {
 
 /// M27
 #[test]
-fn an_edited_check_may_have_a_target_that_other_nodes_reach() {
-    let mut world = settled(3, config(3, 1, 1));
-    world.edit(|config| check(config, 0).target = Some(1));
-    world.targets[0].hidden_from = vec![1, 2];
-    world.run_for(30);
-    assert_eq!(world.told(0), NOTHING);
+fn nodes_keep_their_votes_when_the_target_is_edited() {
+    shows(&[MonitorRule::VotesLast], || {
+        let mut world = settled(3, config(3, 1, 1));
+        world.targets[0].hidden_from = vec![1, 2];
+        world.run_for(30);
+        world.edit(|config| check(config, 0).target = Some(1));
+        world.run_for(30);
+        assert_eq!(world.told(0), ["t0000 down"]);
+    });
+}
+
+/// M27
+#[test]
+fn an_error_page_earns_a_vote() {
+    shows(&[MonitorRule::AnyAnswer], || {
+        let mut world = World::new(3, config(3, 1, 1));
+        (world.targets[0].hidden_from, world.targets[0].has_error_page) = (vec![1, 2], true);
+        world.run_for(30);
+        assert_eq!(world.told(0), ["t0000 down"]);
+    });
 }
 
 /// M27

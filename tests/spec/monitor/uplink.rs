@@ -8,7 +8,7 @@ use crate::command::MonitorCommand;
 use crate::config::{CheckMode, MonitorConfig, WatchPolicy};
 use crate::mutant::MonitorRule;
 use crate::record::CheckState;
-use crate::sim::monitor::world::{Provider, World, check_name, config};
+use crate::sim::monitor::world::{Provider, World, check_name, config, contact_name};
 
 /// Three nodes, whose uplink is the first check.
 fn with_uplink(config: MonitorConfig) -> World {
@@ -27,7 +27,7 @@ fn a_lost_uplink_is_one_message_for_each_contact_behind_it() {
         let mut world = with_uplink(config);
         world.providers.fill(Provider::Unreachable);
         world.down_for(0, 3600);
-        assert_eq!(world.state(7), CheckState::Unknown);
+        assert_eq!(world.state(7), CheckState::Down);
         world.providers.fill(Provider::Accepts);
         world.up_for(0, 60);
         assert_eq!([world.told(0), world.told(1)], [["t0000 down", "t0000 up"]; 2]);
@@ -37,14 +37,30 @@ fn a_lost_uplink_is_one_message_for_each_contact_behind_it() {
 
 /// M28
 #[test]
-fn an_earlier_outage_is_unknown_without_the_uplink_and_goes_on_afterwards() {
-    let mut world = with_uplink(config(3, 2, 1));
-    world.down_for(1, 30);
-    world.down_for(0, 30);
-    assert_eq!(world.state(1), CheckState::Unknown);
+fn a_program_that_is_reached_just_before_the_targets_gets_only_the_uplink() {
+    let mut world = with_uplink(config(3, 80, 1));
+    world.providers[0] = Provider::Unreachable;
+    world.down_for(0, 100);
+    world.providers[0] = Provider::Accepts;
+    world.run_until(|world| !world.told(0).is_empty());
+    world.targets[79].is_down = true;
     world.up_for(0, 30);
-    assert_eq!(world.state(1), CheckState::Down);
-    assert_eq!(world.told(0), ["t0001 down", "t0000 down", "t0000 up"]);
+    world.up_for(79, 90);
+    assert_eq!(world.told(0), ["t0000 down", "t0000 up"]);
+}
+
+/// M28, R255
+#[test]
+fn the_fallback_of_an_unreachable_contact_ends_the_wait() {
+    shows(&[MonitorRule::WayOut], || {
+        let mut config = config(3, 2, 2);
+        config.checks.values_mut().for_each(|it| it.notify.truncate(1));
+        contact(&mut config, 0).otherwise = Some(contact_name(1));
+        let mut world = with_uplink(config);
+        world.providers[0] = Provider::Unreachable;
+        world.down_for(0, 240);
+        assert!(world.told(1).contains(&"t0001 down".to_owned()), "{:?}", world.told(1));
+    });
 }
 
 /// M5
@@ -62,22 +78,20 @@ fn an_uplink_that_fails_too_briefly_to_be_down_alerts_nobody() {
 
 /// M28
 #[test]
-fn a_job_gets_one_more_period_after_the_uplink_and_its_own_failure_counts_at_once() {
-    let mut config = config(3, 3, 1);
-    for job in [1, 2] {
-        let job = check(&mut config, job);
-        (job.mode, job.nodes) = (CheckMode::Beat(Duration::from_secs(60)), [].into());
-    }
+fn a_failure_that_a_job_reports_is_not_held_back() {
+    let mut config = config(3, 2, 1);
+    let job = check(&mut config, 1);
+    (job.mode, job.nodes) = (CheckMode::Beat(Duration::from_secs(600)), [].into());
     let mut world = with_uplink(config);
-    world.command(MonitorCommand::Beat { check: check_name(1), failure: None });
-    world.down_for(0, 200);
-    world.command(MonitorCommand::Beat { check: check_name(2), failure: Some("full".into()) });
-    world.run_for(10);
-    world.up_for(0, 50);
-    assert_eq!(world.state(1), CheckState::Unknown);
-    assert_eq!(world.told(0), ["t0000 down", "t0002 down", "t0000 up"]);
-    world.run_for(30);
-    assert_eq!(world.told(0)[3..], ["t0001 down"]);
+    world.providers[0] = Provider::Unreachable;
+    world.down_for(0, 30);
+    for failure in [Some("full".into()), None] {
+        world.command(MonitorCommand::Beat { check: check_name(1), failure });
+        world.run_for(30);
+    }
+    world.providers[0] = Provider::Accepts;
+    world.up_for(0, 60);
+    assert!(world.told(0).contains(&"t0001 down".to_owned()), "{:?}", world.told(0));
 }
 
 /// M28
@@ -100,12 +114,10 @@ fn a_contact_that_returns_with_the_uplink_is_never_told_that_it_is_down() {
 
 /// M28
 #[test]
-fn the_next_master_knows_which_targets_are_not_behind_the_uplink() {
-    let mut config = config(3, 2, 1);
-    check(&mut config, 0).every = Duration::from_secs(120);
-    let mut world = with_uplink(config);
+fn a_dead_target_of_the_uplink_check_delays_no_later_outage() {
+    let mut world = with_uplink(config(3, 2, 1));
     world.targets[1].is_in_lan = true;
-    world.down_for(0, 130);
+    world.down_for(0, 20);
     world.fail_over();
     world.down_for(1, 20);
     assert_eq!(world.told(0), ["t0000 down", "t0001 down"]);

@@ -206,11 +206,38 @@ fn only_the_dependency_is_reported_although_it_is_probed_less_often() {
     });
 }
 
+/// R255
+#[test]
+fn a_dependency_hides_an_outage_only_if_some_contact_is_told_of_it() {
+    shows(&[MonitorRule::DependencyIsTold], || {
+        for (notify, told) in [(1, &[][..]), (0, &["t0001 down"])] {
+            let mut config = config(3, 2, 2);
+            check(&mut config, 0).notify.truncate(notify);
+            check(&mut config, 1).needs = vec![check_name(0)];
+            let mut world = settled(3, config);
+            world.down_for(0, 90);
+            assert_eq!(world.told(1), told);
+        }
+    });
+}
+
+/// R255
+#[test]
+fn a_failure_waits_two_minutes_at_most_for_the_verdict_on_a_dependency() {
+    shows(&[MonitorRule::DependenciesAreBounded], || {
+        let mut config = config(3, 2, 1);
+        (check(&mut config, 0).fails, check(&mut config, 1).needs) = (1000, vec![check_name(0)]);
+        let mut world = settled(3, config);
+        world.down_for(0, 140);
+        assert_eq!(world.told(0), ["t0001 down"]);
+    });
+}
+
 /// M5
 #[test]
 fn flapping_is_one_message_and_one_when_it_stops() {
     shows(&[MonitorRule::Flapping], || {
-        for (is_down, last) in [(false, "t0000 up"), (true, "t0000 still-down")] {
+        for (is_down, last) in [(false, "t0000 up"), (true, "t0000 down")] {
             let mut world = settled(3, config(3, 1, 1));
             for _ in 0..20 {
                 world.down_for(0, 6);

@@ -266,7 +266,7 @@ fn an_outage_within_a_window_is_planned_until_it_outlasts_it() {
         world.windows.clear();
         let end = true_time(world.second + 1);
         world.run_for(10);
-        let since = world.committed.incidents.iter().map(|it| it.unplanned_since());
+        let since = world.committed.incidents.iter().map(|it| Some(it.unplanned_span()?.0));
         assert_eq!(since.collect::<Vec<_>>(), [None, Some(end)]);
         assert_eq!(world.told(0), ["t0001 down"]);
     });

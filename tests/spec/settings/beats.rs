@@ -121,7 +121,7 @@ fn a_wrong_schedule_is_refused_with_the_field_that_is_wrong() {
 
 #[test]
 fn the_grace_follows_the_interval_and_limits_a_run_unless_that_has_its_own_limit() {
-    for (keys, limit_s, run_s, limits_runs_once) in [
+    for (keys, limit_s, run_s, is_run_max_stated) in [
         ("beat: 1 day 2h", 93_900, 3600, false),
         ("beat: 1h, grace: 20m", 4800, 1200, false),
         ("beat: '0 2 * * 1-5'", 3600, 3600, false),
@@ -129,7 +129,7 @@ fn the_grace_follows_the_interval_and_limits_a_run_unless_that_has_its_own_limit
     ] {
         let CheckPolicy { mode, beat, .. } = policy(keys);
         assert_eq!(mode, CheckMode::Beat(Duration::from_secs(limit_s)), "{keys}");
-        assert_eq!((beat.run_max.as_secs(), beat.limits_runs_once), (run_s, limits_runs_once));
+        assert_eq!((beat.run_max.as_secs(), beat.is_run_max_stated), (run_s, is_run_max_stated));
     }
 }
 

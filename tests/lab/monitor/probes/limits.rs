@@ -150,7 +150,7 @@ fn a_node_without_multicast_dns_or_a_free_port_blames_no_target() {
     if !is_isolated() {
         return;
     }
-    probe("ping: printer.local").error("mDNS");
+    probe("ping: printer.local").down("mDNS");
     probe("ping: shop.svc.cluster.local").down("cannot resolve");
     let home = tempfile::tempdir().unwrap();
     let (file, context) = (home.path().join("a"), node(&format!("secrets: [{:?}]", home.path())));

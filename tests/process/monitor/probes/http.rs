@@ -100,3 +100,16 @@ fn nothing_is_written_once_the_guard_says_no() {
     listener.accept().unwrap().0.read_to_string(&mut received).unwrap();
     assert_eq!(received, "first");
 }
+
+/// M27
+#[test]
+fn an_error_page_is_an_answer_and_a_timeout_is_none() {
+    let broken = server(|mut stream| {
+        request(&stream);
+        stream.write_all(b"HTTP/1.1 502 Bad Gateway\r\nContent-Length: 0\r\n\r\n")
+    });
+    assert!(probe(&format!("http: http://{broken}")).down("502").0.has_answer);
+    let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+    let at = silent.local_addr().unwrap();
+    assert!(!probe(&format!("http: http://{at}, timeout: 100ms")).down("timed out").0.has_answer);
+}
