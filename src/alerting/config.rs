@@ -91,7 +91,7 @@ impl WatchPolicy {
 
     /// The default settings.
     pub fn new(notify: Vec<Name>) -> Self {
-        let [nodes, quorum] = [30, 120].map(|seconds| Some(Duration::from_secs(seconds)));
+        let [nodes, quorum] = [Some(Duration::from_secs(30)); 2];
         Self { notify, nodes, quorum, checks: Some(3), ..Self::OFF }
     }
 

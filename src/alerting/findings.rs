@@ -36,7 +36,9 @@ pub struct FindingSample {
     pub subject: Subject,
     /// The node that it is about.
     pub node: Option<Name>,
+    pub title: Arc<str>,
     pub reason: Arc<str>,
+    pub advice: Arc<str>,
     /// Whether it may open an incident. Any other finding only keeps its incident open.
     pub is_cause: bool,
     pub is_outage: bool,
@@ -137,6 +139,8 @@ pub(super) fn judge(record: &mut Record, config: &MonitorConfig, roster: &Roster
         let incident =
             incidents::begin(record, sample.subject.clone(), sample.reason.clone(), now.wall);
         (incident.since, incident.seen_by) = (now.wall_at(*since), vec![roster.node.clone()]);
+        incident.title = (!is_lost).then(|| sample.title.clone());
+        incident.advice = Some(sample.advice.clone());
         if !sample.is_outage && !is_lost {
             incident.severity = Severity::Warning;
         }

@@ -68,8 +68,11 @@ fn beat(
 ) {
     let (_, state) = beats::job(record, name, now.wall);
     let is_running = run.outcome == JobOutcome::Running;
-    let failure =
-        if is_running { state.beat_failure.clone() } else { run.failure().map(Into::into) };
+    let failure = if is_running {
+        state.beat_failure.clone()
+    } else {
+        run.failure_with_output().map(Into::into)
+    };
     beats.arrive((name, state), check, failure, now);
     if is_running && check.beat.is_run_max_stated {
         beats.start((name, state), now);
@@ -81,7 +84,7 @@ fn report(record: &mut Record, name: &Name, run: &JobRun, now: Now) {
     let subject = Subject::Job(name.clone());
     let has_room = record.room_for_outages() > 0;
     let open = record.incidents.iter_mut().find(|it| it.ended.is_none() && it.subject == subject);
-    match (open, run.failure()) {
+    match (open, run.failure_with_output()) {
         (Some(open), None) if run.outcome == JobOutcome::Succeeded => open.ended = Some(now.wall),
         (None, Some(reason)) if has_room => {
             incidents::begin(record, subject, reason.into(), now.wall);

@@ -59,6 +59,7 @@ mod flapping;
 mod warnings;
 mod unwatched;
 pub mod voters;
+pub mod blackout;
 pub mod beats;
 mod job_incidents;
 mod notify;

@@ -97,6 +97,20 @@ pub(super) fn add_recipients(
     }
 }
 
+/// Adds the default contacts to an incident that has ended before it became known.
+pub(super) fn add_recipients_of_ended(
+    incident: &mut Incident,
+    config: &MonitorConfig,
+    now: WallTime,
+) {
+    let lasted = incident.ended.unwrap_or(now).since(incident.since);
+    for name in &config.watch.notify {
+        if config.contacts.get(name).is_some_and(|it| !it.is_paused && it.after <= lasted) {
+            add_recipient(incident, name, now);
+        }
+    }
+}
+
 /// Makes `contact` a recipient of `incident`, unless it is one.
 pub(super) fn add_recipient(incident: &mut Incident, contact: &Name, now: WallTime) {
     if incident.recipient(contact).is_none() {

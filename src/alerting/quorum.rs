@@ -11,6 +11,7 @@
 //! a master and have the recovery sent, so a side that has lost one of them needs a new alert.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_protocol::text::Name;
@@ -160,12 +161,9 @@ impl QuorumWatch {
             let earlier = config.watch.voters.iter().filter(|it| **it <= roster.node).count();
             let number = now.wall.0.saturating_sub(earlier as u64);
             let subject = Subject::Quorum(roster.node.clone());
-            let mut incident = Incident::new(
-                number,
-                subject,
-                format!("unconfirmed: {}", reason(roster)).into(),
-                since,
-            );
+            let [title, reason, advice] = words(roster).map(Arc::from);
+            let mut incident = Incident::new(number, subject, reason, since);
+            (incident.title, incident.advice) = (Some(title), Some(advice));
             incident.seen_by = side(roster).cloned().collect();
             incident.seen_by.sort();
             let (uncertain, holders) = (BTreeSet::new(), [roster.node.clone()].into());
@@ -406,10 +404,17 @@ pub(super) fn adopt(record: &mut Record, mut incident: Incident, now: WallTime) 
     let ended = incident.ended.unwrap_or(now).min(now);
     (incident.since, incident.ended) = (incident.since.min(ended), Some(ended));
     let unwatched = record.watch.vacant_within(incident.since, ended);
-    incident.reason = match unwatched {
-        Duration::ZERO => "the other nodes kept a quorum; monitoring continued".into(),
-        span => format!("monitoring was interrupted for {}", in_words(span)).into(),
+    let (title, reason) = match unwatched {
+        Duration::ZERO => (None, "the other nodes kept a quorum; monitoring continued".to_owned()),
+        span => (
+            Some(format!("the cluster was down for {}", in_words(span))),
+            format!(
+                "no node was master, so services and monitoring were interrupted for {}",
+                in_words(span)
+            ),
+        ),
     };
+    (incident.title, incident.reason) = (title.map(Arc::from), reason.into());
     let others = record.incidents.iter().filter(|other| {
         matches!(other.subject, Subject::Quorum(_)) && other.ended > Some(incident.since)
     });
@@ -437,9 +442,11 @@ fn side(roster: &Roster) -> impl Iterator<Item = &Name> {
 }
 
 /// Whether this side has no quorum only because voters have stopped cleanly, less than `reboot` ago.
+/// That excuses no outage of a service.
 fn is_waiting_for_reboot(roster: &Roster, reboot: Duration, now: Now) -> bool {
     let mut missing = roster.voters.iter().filter(|voter| voter.is_silent());
-    missing.clone().count() * 2 > roster.voters.len()
+    !roster.misses_a_service()
+        && missing.clone().count() * 2 > roster.voters.len()
         && missing.all(|voter| voter.stopped().is_some_and(|at| now.local.since(at) < reboot))
 }
 
@@ -457,19 +464,30 @@ fn is_silenced(&QuorumInputs { record, windows, roster, now, .. }: &QuorumInputs
         || missing.peek().is_some() && missing.all(|voter| covers(&voter.name))
 }
 
-fn reason(roster: &Roster) -> String {
-    let (all, here) = (roster.voters.len() + 1, side(roster).count());
+/// The title, the reason and the advice of the alert of this side.
+fn words(roster: &Roster) -> [String; 3] {
+    let (node, all, here) = (&roster.node, roster.voters.len() + 1, side(roster).count());
+    if here * 2 > all {
+        return [
+            "no node has been elected".to_owned(),
+            format!(
+                "{here} of {all} voters are connected, but none is master, so services and monitoring have stopped"
+            ),
+            format!("run quorate status on {node}"),
+        ];
+    }
     let missing = roster.voters.iter().filter(|it| roster.peers().all(|peer| *peer != it.name));
     let missing: Vec<_> = missing.map(|voter| &*voter.name).collect();
-    let missing = missing.join(", ");
-    if here * 2 > all {
-        format!("{here} of {all} voters are connected, but none is master: monitoring has stopped")
-    } else if here * 2 == all {
+    let names = match missing.split_last() {
+        Some((last, first @ [_, ..])) => format!("{} and {last}", first.join(", ")),
+        Some(_) | None => missing.concat(),
+    };
+    let doubt = if here * 2 == all { "" } else { ", unless the missing nodes still have one" };
+    [
+        format!("{node} cannot reach {names}"),
         format!(
-            "no response from {missing}; {here} of {all} voters do not make a quorum: monitoring \
-             has stopped"
-        )
-    } else {
-        format!("no response from {missing}; unless they have a quorum, monitoring has stopped")
-    }
+            "no response from {names}; without a majority, services and monitoring have stopped{doubt}"
+        ),
+        format!("check the network between the nodes, and that quorate runs on {names}"),
+    ]
 }

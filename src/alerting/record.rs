@@ -357,6 +357,12 @@ pub struct Incident {
     pub since: WallTime,
     /// Why, in one line.
     pub reason: Arc<str>,
+    /// What happened in a few words, if its subject does not say that. Releases up to 0.10 drop it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub title: Option<Arc<str>>,
+    /// The next step for an operator. Releases up to 0.10 have it in the reason.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub advice: Option<Arc<str>>,
     /// The nodes that saw it begin.
     pub seen_by: Vec<Name>,
     /// When it ended.
@@ -413,6 +419,8 @@ impl Incident {
             first_names: FirstNames::default(),
             since,
             reason,
+            title: None,
+            advice: None,
             seen_by: Vec::new(),
             ended: None,
             is_withdrawn: false,
@@ -429,6 +437,16 @@ impl Incident {
             overran: None,
             recovered: None,
         }
+    }
+
+    /// The next step, for as long as it is open (R271).
+    pub fn next_step(&self) -> Option<&str> {
+        self.advice.as_deref().filter(|_| self.ended.is_none())
+    }
+
+    /// Its reason and its next step, where there is one place for both.
+    pub fn explanation(&self) -> String {
+        self.next_step().iter().fold(self.reason.to_string(), |why, step| format!("{why}; {step}"))
     }
 
     /// Its key, which stays the same through failovers, recoveries and renames (N2, M16).

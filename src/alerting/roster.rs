@@ -6,8 +6,9 @@ use std::time::Duration;
 use quorate_protocol::text::Name;
 use quorate_protocol::time::LocalTime;
 
+use crate::blackout::Downtime;
 use crate::findings::FindingTimes;
-use crate::services::ServiceSample;
+use crate::services::{ServiceCondition, ServiceSample};
 
 /// A shorter mastership has judged nothing.
 const TENURE_MIN: Duration = Duration::from_secs(2);
@@ -111,6 +112,10 @@ pub struct Roster {
     pub(super) services: Vec<(ServiceSample, LocalTime)>,
     /// The findings of the assessment.
     pub findings: FindingTimes,
+    /// Those of this node and of the voters that it hears.
+    pub downtimes: Vec<Downtime>,
+    /// Whether an operator has asked for maintenance of the whole cluster.
+    pub is_in_maintenance: bool,
     observed: Option<LocalTime>,
     current: Option<Tenure>,
     /// The last one that counts, before the current one.
@@ -166,6 +171,11 @@ impl Roster {
         self.services.iter().any(|(service, _)| service.name == *name)
     }
 
+    /// Whether a service is down that no operator has stopped or is working on.
+    pub(super) fn misses_a_service(&self) -> bool {
+        self.services.iter().any(|(it, _)| matches!(it.condition, ServiceCondition::Down(_)))
+    }
+
     /// The daemon of `voter` is about to exit, on request.
     pub fn note_stop(&mut self, voter: &str, now: LocalTime) {
         let named = self.voters.iter_mut().filter(|it| *it.name == *voter);
@@ -194,6 +204,11 @@ impl Roster {
     /// Since when the present judge has held the lease, once that is long enough to count.
     pub(super) fn judged_since(&self) -> Option<LocalTime> {
         self.current.as_ref().filter(|it| it.counts()).map(|it| it.from)
+    }
+
+    /// Whether this process has seen a judge before the present one.
+    pub(super) fn has_previous_judge(&self) -> bool {
+        self.previous.is_some()
     }
 
     /// When this process last knew of a judge.

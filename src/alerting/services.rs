@@ -5,10 +5,10 @@ use std::time::Duration;
 use quorate_protocol::text::Name;
 
 use crate::config::MonitorConfig;
-use crate::incidents;
 use crate::record::{Record, Subject};
 use crate::roster::Roster;
 use crate::time::Now;
+use crate::{blackout, incidents};
 
 /// A shorter time without a service is a failover or a restart.
 const ABSENCE_MIN: Duration = Duration::from_secs(10);
@@ -30,6 +30,8 @@ pub enum ServiceCondition {
     /// a slow stop would be an incident.
     Stopping,
     Down(String),
+    /// It is not running during maintenance, which neither opens nor ends an incident (R273).
+    Maintained,
     /// An operator has stopped it.
     Stopped,
 }
@@ -41,7 +43,9 @@ impl ServiceSample {
             && match self.condition {
                 ServiceCondition::Starting | ServiceCondition::Down(_) => true,
                 ServiceCondition::Stopping => next.condition == ServiceCondition::Stopping,
-                ServiceCondition::Running | ServiceCondition::Stopped => false,
+                ServiceCondition::Running
+                | ServiceCondition::Maintained
+                | ServiceCondition::Stopped => false,
             }
     }
 }
@@ -53,7 +57,10 @@ pub(super) fn judge(record: &mut Record, config: &MonitorConfig, roster: &Roster
         match roster.services.iter().find(|(it, _)| it.name == *name).map(|(it, _)| &it.condition) {
             Some(ServiceCondition::Running) => open.ended = Some(now.wall),
             Some(
-                ServiceCondition::Starting | ServiceCondition::Stopping | ServiceCondition::Down(_),
+                ServiceCondition::Starting
+                | ServiceCondition::Stopping
+                | ServiceCondition::Down(_)
+                | ServiceCondition::Maintained,
             ) => {}
             Some(ServiceCondition::Stopped) | None => {
                 (open.ended, open.is_withdrawn) = (Some(now.wall), true)
@@ -65,15 +72,37 @@ pub(super) fn judge(record: &mut Record, config: &MonitorConfig, roster: &Roster
             ServiceCondition::Down(reason) => (reason.as_str(), ABSENCE_MIN),
             ServiceCondition::Starting => ("its start has not finished", TRANSITION_MAX),
             ServiceCondition::Stopping => ("its stop has not finished", TRANSITION_MAX),
-            ServiceCondition::Running | ServiceCondition::Stopped => continue,
+            ServiceCondition::Running
+            | ServiceCondition::Maintained
+            | ServiceCondition::Stopped => continue,
         };
         let subject = Subject::Service(service.name.clone());
         if now.local.since(*since) >= delay
             && record.open_incidents().all(|it| it.subject != subject)
             && record.room_for_outages() > 0
         {
+            let (name, node, since) = (&service.name, &roster.node, now.wall_at(*since));
+            // A new master starts the service, which has then been down for as long as there was none.
+            let had_no_master =
+                record.watch.vacant_within(since, now.wall) * 2 > now.wall.since(since);
+            let off_since = blackout::began(roster).filter(|_| had_no_master);
+            let reason = if had_no_master { "no node was master" } else { reason };
+            let advice = match service.condition {
+                ServiceCondition::Down(_) => format!(
+                    "run quorate service test {name} on {node}; after the repair, run quorate \
+                     service restart {name}"
+                ),
+                ServiceCondition::Running
+                | ServiceCondition::Starting
+                | ServiceCondition::Stopping
+                | ServiceCondition::Maintained
+                | ServiceCondition::Stopped => {
+                    format!("if that lasts, read the log of the service runner on {node}")
+                }
+            };
             let incident = incidents::begin(record, subject, reason.into(), now.wall);
-            (incident.since, incident.seen_by) = (now.wall_at(*since), vec![roster.node.clone()]);
+            incident.since = off_since.map_or(since, |it| it.min(since));
+            (incident.advice, incident.seen_by) = (Some(advice.into()), vec![node.clone()]);
         }
     }
 }

@@ -14,7 +14,7 @@ use crate::record::{Record, Subject, WHOLE_CLUSTER};
 use crate::reports::SILENT_AFTER;
 use crate::roster::{KnownVoter, Roster};
 use crate::time::{Now, in_words};
-use crate::{incidents, notify};
+use crate::{blackout, incidents, notify};
 
 /// A shorter time without a master is a failover, and is not recorded.
 pub(super) const VACANCY_MIN: Duration = Duration::from_secs(10);
@@ -57,11 +57,18 @@ pub(super) struct VoterTracker {
     pub(super) roster: Roster,
     took_over: LocalTime,
     has_noted_vacancy: bool,
+    /// Whether a blackout is still to be reported; none before the first step.
+    awaits_blackout: Option<bool>,
 }
 
 impl VoterTracker {
     pub(super) fn new(now: Now) -> Self {
-        Self { roster: Roster::default(), took_over: now.local, has_noted_vacancy: false }
+        Self {
+            roster: Roster::default(),
+            took_over: now.local,
+            has_noted_vacancy: false,
+            awaits_blackout: None,
+        }
     }
 
     /// Opens and ends the incidents about voters and failovers.
@@ -73,6 +80,8 @@ impl VoterTracker {
         now: Now,
     ) {
         let watch = &mut record.watch;
+        // The first master of a cluster ends no outage.
+        self.awaits_blackout.get_or_insert(watch.is_active);
         let was_active = watch.is_active && keeps(MonitorRule::UpgradeIsRecorded);
         let is_upgraded = self.roster.is_upgraded.unwrap_or(was_active);
         watch.is_active = (is_upgraded || !keeps(MonitorRule::UpgradeFirst))
@@ -92,6 +101,13 @@ impl VoterTracker {
             self.judge_voter(record, config, voter, now);
         }
         self.report_failover(record, config, windows, now);
+        if self.awaits_blackout == Some(true)
+            && now.local.since(self.took_over) >= blackout::REPORT_AFTER
+        {
+            self.awaits_blackout = Some(false);
+            let ended = now.wall_at(self.roster.vacancy(self.took_over).1);
+            blackout::report(record, (config, windows), (&self.roster, ended), now);
+        }
     }
 
     /// Records for how long nothing was judged before this mastership.
@@ -139,16 +155,23 @@ impl VoterTracker {
         if let Some(master) = self.roster.master.as_ref().filter(|_| holds) {
             // This is the one case in which a resource may be on two nodes, so nothing delays it.
             let name = &voter.name;
-            let state = if voter.is_silent() {
-                format!("no response; {}", self.consequence())
+            let confirm = format!("run quorate fence-confirm {name} on {master}");
+            let (reason, advice) = if voter.is_silent() {
+                let left = self.consequence();
+                (
+                    format!("it was master, and went silent without confirming its stop; {left}"),
+                    format!("bring {name} back; or make sure that it is off, then {confirm}"),
+                )
             } else {
-                "its cleanup is unfinished".to_owned()
+                (
+                    format!(
+                        "it was master, and has not finished its cleanup although {master} has taken over"
+                    ),
+                    format!("read the log of {name}; or clean up by hand, then {confirm}"),
+                )
             };
-            let reason = format!(
-                "{state}; it may still hold what it set up as master while {master} acts; once it \
-                 holds nothing, run quorate fence-confirm {name} on {master}"
-            );
             let incident = incidents::begin(record, subject, reason.into(), now.wall);
+            incident.advice = Some(advice.into());
             incident.seen_by = vec![self.roster.node.clone()];
             return;
         }
@@ -175,6 +198,14 @@ impl VoterTracker {
             let reason = format!("{what}{vacancy}; {}", self.consequence());
             let incident = incidents::begin(record, subject, reason.into(), now.wall);
             (incident.since, incident.seen_by) = (since, vec![self.roster.node.clone()]);
+            let name = &voter.name;
+            let advice = match stopped {
+                Some(_) => format!("start quorate on {name}"),
+                None => format!(
+                    "check the power and the network of {name}, and that quorate runs there"
+                ),
+            };
+            incident.advice = Some(advice.into());
         }
     }
 
@@ -217,11 +248,8 @@ impl VoterTracker {
         incident.since =
             self.roster.vacancy(self.took_over).0.map_or(now.wall, |it| now.wall_at(it));
         incident.ended = Some(now.wall);
-        for name in config.watch.notify.iter().filter(|_| !is_silenced) {
-            let lasted = now.wall.since(incident.since);
-            if config.contacts.get(name).is_some_and(|it| !it.is_paused && it.after <= lasted) {
-                notify::add_recipient(incident, name, now.wall);
-            }
+        if !is_silenced && !self.roster.is_in_maintenance {
+            notify::add_recipients_of_ended(incident, config, now.wall);
         }
     }
 }

@@ -222,6 +222,7 @@ fn start(
             listens: network.listens().to_owned(),
             writing: Arc::clone(store.writing()),
             has_guard: settings.hooks.is_some(),
+            downtime: store.downtime(),
         },
     );
     let control = control.with_config(paths.config.path.clone());

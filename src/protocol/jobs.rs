@@ -18,7 +18,7 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::job_mutant::{JobRule, keeps};
-use crate::text::Name;
+use crate::text::{Name, one_line};
 use crate::time::{WallTime, as_ms};
 
 /// Its name among the named records (R94).
@@ -28,6 +28,9 @@ pub const JOB_NAME_BYTES_MAX: usize = 40;
 /// How many runs are kept of one job, and of all together.
 pub const RUNS_PER_JOB_MAX: usize = 10;
 pub const RUNS_MAX: usize = 2 * JOBS_MAX;
+/// How much output is kept of the last failed run of each job.
+pub const OUTPUT_LINES_MAX: usize = 5;
+pub const OUTPUT_BYTES_MAX: usize = 300;
 /// How often one slot starts with `--again`. A job may itself be what brings its machine down.
 pub const ATTEMPTS_MAX: u8 = 3;
 /// A job makes room for a new one when its last slot ended this long ago.
@@ -127,7 +130,7 @@ impl JobRun {
     pub fn failure(&self) -> Option<String> {
         let node = &self.node;
         let slot = self.slot.from.rfc3339();
-        let what = match (self.outcome, self.end.map(|end| end.code)) {
+        let what = match (self.outcome, self.end.as_ref().map(|end| end.code)) {
             (JobOutcome::Running | JobOutcome::Succeeded, _) => return None,
             (JobOutcome::Failed, Some(Some(code))) => format!("failed on {node}: exit code {code}"),
             (JobOutcome::Failed, _) => format!("failed on {node}"),
@@ -142,14 +145,39 @@ impl JobRun {
         };
         Some(format!("the run of {slot} {what}"))
     }
+
+    /// The same with the end of its output, for an alert.
+    pub fn failure_with_output(&self) -> Option<String> {
+        let failure = self.failure()?;
+        Some(match self.end.as_ref().filter(|end| !end.output.is_empty()) {
+            Some(end) => format!("{failure}; last output: {}", end.output.join(" | ")),
+            None => failure,
+        })
+    }
 }
 
 /// How a run ended, as its own node saw it.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct RunEnd {
     /// None if it was stopped.
     pub code: Option<u8>,
     pub took_ms: u64,
+    /// The last lines of its output, if it has failed (R274). Releases up to 0.10 drop them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub output: Vec<String>,
+}
+
+impl RunEnd {
+    /// The same within the limits for output, whatever a client has sent.
+    pub fn bounded(mut self) -> Self {
+        let bytes = |lines: &[String]| lines.iter().map(String::len).sum::<usize>();
+        self.output.drain(..self.output.len().saturating_sub(OUTPUT_LINES_MAX));
+        self.output.iter_mut().for_each(|line| *line = one_line(line, OUTPUT_BYTES_MAX));
+        while bytes(&self.output) > OUTPUT_BYTES_MAX {
+            self.output.remove(0);
+        }
+        self
+    }
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -311,16 +339,20 @@ impl JobRecord {
             run.end = match run.id.and_then(|id| local.get(&id)) {
                 Some(None) => continue,
                 None if !keeps(JobRule::InterruptedRuns) => continue,
-                Some(end) => *end,
+                Some(end) => end.clone(),
                 None => None,
             };
-            run.outcome = match run.end.and_then(|end| end.code) {
+            run.outcome = match run.end.as_ref().and_then(|end| end.code) {
                 Some(0) => JobOutcome::Succeeded,
                 Some(_) => JobOutcome::Failed,
                 None => JobOutcome::Interrupted,
             };
             self.changes += 1;
             run.change = self.changes;
+        }
+        for job in self.jobs.values_mut() {
+            let ends = job.runs.iter_mut().rev().filter_map(|run| run.end.as_mut());
+            ends.filter(|end| !end.output.is_empty()).skip(1).for_each(|end| end.output.clear());
         }
     }
 

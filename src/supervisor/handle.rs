@@ -2,7 +2,7 @@
 //! after one that was killed or stopped. It is never waited for beyond the kill deadline.
 
 use std::ffi::OsString;
-use std::io;
+use std::io::{self, PipeWriter};
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
@@ -38,6 +38,14 @@ pub struct RunSpec {
     pub group: Option<i32>,
     /// Whether it runs only in a control group of its own.
     pub needs_cgroup: bool,
+}
+
+/// A pipe in place of the standard error that CMD would inherit.
+#[derive(Debug)]
+pub struct RunOutput {
+    pub pipe: PipeWriter,
+    /// Whether it replaces standard output too.
+    pub has_stdout: bool,
 }
 
 /// Whether programs that are started from here get a control group of their own.
@@ -79,8 +87,17 @@ pub struct ReadySupervisor {
 impl ReadySupervisor {
     /// Starts a supervisor for `cmd`, which may be a step of a `service`.
     pub fn start(cmd: &[OsString], service: Option<&str>) -> io::Result<Self> {
+        Self::start_into(cmd, service, None)
+    }
+
+    /// The same with another destination for its output, and for that of CMD.
+    pub fn start_into(
+        cmd: &[OsString],
+        service: Option<&str>,
+        output: Option<&RunOutput>,
+    ) -> io::Result<Self> {
         let (line, theirs) = Channel::to_child()?;
-        let pid = start(cmd, service, theirs)?;
+        let pid = start(cmd, service, theirs, output)?;
         Ok(Self { line, pid, cgroup: group_of(pid) })
     }
 
@@ -245,13 +262,24 @@ impl Leftovers {
 }
 
 #[expect(clippy::disallowed_methods, reason = "the run supervisor is started here only")]
-fn start(cmd: &[OsString], service: Option<&str>, line: OwnedFd) -> io::Result<Pid> {
+fn start(
+    cmd: &[OsString],
+    service: Option<&str>,
+    line: OwnedFd,
+    output: Option<&RunOutput>,
+) -> io::Result<Pid> {
+    let stream = |output: Option<&RunOutput>| match output {
+        Some(output) => output.pipe.try_clone().map(Stdio::from),
+        None => Ok(Stdio::inherit()),
+    };
     let child = Command::new("/proc/self/exe")
         .arg0("quorate")
         .arg(run_supervisor::NAME)
         .args(cmd)
         .envs(service.map(|name| (environment::SERVICE, name)))
         .stdin(Stdio::from(line))
+        .stdout(stream(output.filter(|it| it.has_stdout))?)
+        .stderr(stream(output)?)
         // Keys typed at a terminal are for CMD.
         .process_group(0)
         .spawn()?;

@@ -163,7 +163,7 @@ impl JobWorld {
                 return Some(client);
             }
             let code = Some(u8::from(self.draw.one_in(10)));
-            self.local.insert(id, Some(RunEnd { code, took_ms: 0 }));
+            self.local.insert(id, Some(RunEnd { code, ..RunEnd::default() }));
             return None;
         }
         if !self.is_up(client.node) {

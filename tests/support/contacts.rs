@@ -9,6 +9,7 @@ use std::time::Duration;
 use quorate_alerting::config::Severity;
 use quorate_alerting::message::{ContactMessage, Notice, SendFailure, SendOutcome};
 use quorate_alerting::record::{Incident, NoticeKind, ReportCounts, Subject};
+use quorate_config::assessment::Impact;
 use quorate_config::settings::{cluster, node};
 use quorate_monitor::contact::{self, SendContext, SendPurpose};
 use quorate_monitor::settings::{self, Monitoring};
@@ -38,6 +39,7 @@ pub(crate) struct Sender {
     /// How often the lease is still found to hold.
     pub(crate) lease: Cell<usize>,
     pub(crate) reach_within: Option<Duration>,
+    pub(crate) impact: Option<Impact>,
     pub(crate) home: TempDir,
 }
 
@@ -65,6 +67,7 @@ impl Sender {
             purpose: SendPurpose::Alert,
             lease: Cell::new(usize::MAX),
             reach_within: None,
+            impact: None,
             home,
         }
     }
@@ -79,6 +82,7 @@ impl Sender {
             may_send,
             reach_within: self.reach_within,
             purpose: *purpose,
+            impact: self.impact.as_ref(),
         })
     }
 

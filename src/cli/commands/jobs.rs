@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use quorate_config::wire::control::{Request, Response};
 use quorate_config::wire::jobs::{JobChange, JobRunReport, JobsReport};
+use quorate_protocol::text::one_line;
 use quorate_system::failure::Exit;
 
 use crate::args::Args;
@@ -40,7 +41,8 @@ pub(super) const SHOW: CommandSpec = CommandSpec {
     name: "job show",
     operand: Operand::One("JOB"),
     summary: "show all recorded runs of a job",
-    about: "With --json, the output is that of `quorate job list JOB`.",
+    about: "Also shows the last lines that the last failed run wrote. With --json, the\n\
+            output is that of `quorate job list JOB`.",
     examples: "quorate job show backup",
     ..LIST
 };
@@ -106,6 +108,12 @@ fn text(report: &JobsReport, runs_max: usize, style: Style) -> String {
         true => "no job has run yet; see quorate help run\n".to_owned(),
         false => table.text().trim_start().to_owned(),
     };
+    let runs = report.jobs.iter().flat_map(|job| &job.runs);
+    for run in runs.filter(|run| runs_max == usize::MAX && !run.output.is_empty()) {
+        let slot = run.slot.replace('T', " ").replace('Z', "");
+        text += &format!("\nLast output of the run of {slot} on {}:\n", run.node);
+        text.extend(run.output.iter().map(|line| format!("  {}\n", one_line(line, usize::MAX))));
+    }
     if report.master.is_none() {
         text.push_str("this node has no master: the list may be out of date\n");
     }

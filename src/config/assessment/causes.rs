@@ -44,20 +44,34 @@ impl<'a> Causes<'a> {
         self.family(root).iter().map(|it| it.effect).fold(root.effect, Effect::max)
     }
 
-    /// A cause, its gravest consequence, and its remedy.
-    pub fn sentence(&self, root: &Finding) -> String {
-        let consequences = self.family(root).iter().filter(|it| it.id != root.id);
-        let find = |code| consequences.clone().find(|it| it.is(code) && it.is_trouble());
-        let is_isolated = find(Code::NoQuorum).is_some_and(|it| it.node.is_some());
+    /// Whether a service is down because of `root`.
+    pub(super) fn stops_a_service(&self, root: &Finding) -> bool {
+        self.family(root).iter().any(|it| it.is(Code::ServiceDown) && it.effect == Effect::Outage)
+    }
+
+    /// Whether the cluster has no master because of `root`, whose message does not say so.
+    pub(super) fn costs_the_master(&self, root: &Finding) -> bool {
+        let quorum = self.consequence(root, Code::NoQuorum);
         // The others may well have a master while this node is cut off.
-        let has_no_master =
-            find(Code::NoMaster).is_some() && !is_isolated && !root.is(Code::NoQuorum);
-        let prefix = if has_no_master { "No master: " } else { "" };
+        let is_isolated = quorum.is_some_and(|it| it.node.is_some());
+        self.consequence(root, Code::NoMaster).is_some() && !is_isolated && !root.is(Code::NoQuorum)
+    }
+
+    /// A cause and its gravest consequence.
+    pub fn explanation(&self, root: &Finding) -> String {
+        let find = |code| self.consequence(root, code);
         let consequence = match (find(Code::NotUndone), find(Code::OneFailure)) {
             (Some(holder), _) if holder.node == root.node => format!("; {}", holder.message),
-            (_, Some(_)) if !has_no_master => ": one more failure stops the cluster".to_owned(),
+            (_, Some(_)) if !self.costs_the_master(root) => {
+                ": one more failure stops the cluster".to_owned()
+            }
             _ => String::new(),
         };
-        format!("{prefix}{}{consequence}; {}", root.message, root.advice)
+        format!("{}{consequence}", root.message)
+    }
+
+    fn consequence(&self, root: &Finding, code: Code) -> Option<&'a Finding> {
+        let mut family = self.family(root).iter().copied();
+        family.find(|it| it.id != root.id && it.is(code) && it.is_trouble())
     }
 }

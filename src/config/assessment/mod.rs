@@ -19,11 +19,13 @@
 pub mod alerts;
 mod causes;
 pub mod connectivity;
+mod impact;
 mod links;
 mod mastership;
 pub mod older;
 mod redundancy;
 mod services;
+mod summary;
 mod voters;
 pub mod what_if;
 
@@ -33,11 +35,12 @@ use std::collections::BTreeMap;
 use quorate_system::installation::with_paths;
 
 use crate::wire::codes::Code;
-use crate::wire::control::{PeerReport, StatusReport, SummaryReport};
+use crate::wire::control::{PeerReport, StatusReport};
 use crate::wire::findings::{Effect, Finding, SelfReport, Weight};
 use crate::wire::monitoring::ObstacleReport;
 
 pub use causes::Causes;
+pub use impact::Impact;
 pub use services::{awaits_pull, bars};
 pub use voters::disk;
 
@@ -77,7 +80,7 @@ pub fn assess(status: &mut StatusReport, reports: &SelfReports, obstacles: &[Obs
     if let Some(risk) = risk.filter(|_| status.blockers.is_empty()) {
         status.blockers.push(risk.message.clone());
     }
-    status.summary = Some(summary(&status.findings));
+    status.summary = Some(summary::of(status));
 }
 
 /// Why this node is cut off. What it then sees of the others says nothing about them.
@@ -86,29 +89,18 @@ fn isolation(status: &StatusReport) -> Option<&Finding> {
     status.findings.iter().find(is_isolated).map(|it| Causes::of(&status.findings).root_of(it))
 }
 
-/// Puts the causes first, the gravest at the top. A cause is as grave as its consequences (R193).
+/// Puts the causes first, the gravest at the top. A cause is as grave as its consequences (R193),
+/// and nothing is graver than a service that is down.
 pub fn sort(findings: &mut [Finding]) {
     let all = findings.to_vec();
     let causes = Causes::of(&all);
     findings.sort_by_cached_key(|it| {
         let is_trouble = it.is_trouble() || it.weight > Weight::Notice;
-        (it.cause.is_some(), Reverse((is_trouble, causes.gravity(it), it.weight)))
+        (
+            it.cause.is_some(),
+            Reverse((is_trouble, causes.stops_a_service(it), causes.gravity(it), it.weight)),
+        )
     });
-}
-
-/// The first of the sorted `findings` that has an effect, with its gravest consequence and its
-/// remedy.
-pub fn summary(findings: &[Finding]) -> SummaryReport {
-    let Some(first) = findings.iter().find(|it| it.effect != Effect::None) else {
-        return SummaryReport { level: "good".into(), text: "All is well".into() };
-    };
-    let causes = Causes::of(findings);
-    let level = match causes.gravity(first) {
-        Effect::Outage => "alarm",
-        Effect::Risk => "warning",
-        Effect::Expected | Effect::None => "notice",
-    };
-    SummaryReport { level: level.into(), text: causes.sentence(first) }
 }
 
 struct Assessment<'a> {

@@ -139,6 +139,10 @@ impl Assessment<'_> {
                     message("it is stopped in the whole cluster"),
                     format!("quorate service start {name} ends that"),
                 )),
+                (_, Some(why)) if status.has_maintenance() && service.node.is_some() => {
+                    let advice = "quorate maintenance off starts it again";
+                    Some(Finding::expected(Code::ServiceDown, message(&why), advice))
+                }
                 (_, Some(why)) => {
                     let advice = format!(
                         "run quorate service test {name} on {place}; after the repair, run quorate \

@@ -29,6 +29,7 @@ mod destination;
 pub mod service_edit;
 pub mod spans;
 pub mod masks;
+pub mod redact;
 pub mod node;
 mod node_keys;
 pub mod operators;

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_protocol::text::one_line;
+use quorate_protocol::time::WallTime;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -150,6 +151,22 @@ impl Finding {
         self.node.as_deref() == Some(node)
     }
 
+    /// Its message without the details, for a subject or a headline.
+    pub fn title(&self) -> String {
+        match (&self.service, &self.node) {
+            (Some(service), Some(node)) if self.is(Code::ServiceNotReady) => {
+                format!("{node} is not ready to run {service}")
+            }
+            (Some(service), Some(node)) if self.is(Code::CleanupFailed) => {
+                format!("{service} has failed to stop on {node}")
+            }
+            _ => {
+                let ends = [": ", "; ", ", so "].into_iter().filter_map(|it| self.message.find(it));
+                self.message[..ends.min().unwrap_or(self.message.len())].to_owned()
+            }
+        }
+    }
+
     /// Whether somebody has to act.
     pub fn is_trouble(&self) -> bool {
         self.effect >= Effect::Risk
@@ -174,6 +191,8 @@ pub struct SelfReport {
     pub hardware: BTreeSet<String>,
     /// The voters that it reaches through a gateway, each with the Ethernet address of that.
     pub next_hops: BTreeMap<String, String>,
+    /// When the previous daemon last wrote to the disk, and when this one started (R272).
+    pub downtime: Option<(WallTime, WallTime)>,
 }
 
 impl SelfReport {

@@ -108,4 +108,7 @@ pub struct JobRunReport {
     pub took_ms: Option<u64>,
     /// Its exit code, if it ended by itself.
     pub exit_code: Option<u8>,
+    /// The last lines of its output, with secrets masked, for the last failed run that had any.
+    #[serde(default)]
+    pub output: Vec<String>,
 }

@@ -425,9 +425,12 @@ pub struct RankReport {
 pub struct SummaryReport {
     /// `good`, `notice`, `warning` or `alarm`.
     pub level: String,
-    /// The gravest problem that the node knows of, and the first thing to do about it; without one,
-    /// that all is well.
+    /// The state of the services, the gravest problem that the node knows of, and the first thing
+    /// to do about it; without a problem, that all is well.
     pub text: String,
+    /// The same in a few words, without details and advice. Releases up to 0.10 send none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub headline: Option<String>,
 }
 
 /// A temporary override in the document.

@@ -46,6 +46,7 @@ pub(super) fn pagerduty(
             .map(|it| wording.value_of(notice, it));
         let summary = match wording.contact.subject {
             Some(_) => subject,
+            None if phrases::is_about_cluster(notice) => subject,
             None => format!("{subject}: {}", phrases::reason(notice)),
         };
         let limits = [*severity, phrases::severity(notice).word()];

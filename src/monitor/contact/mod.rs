@@ -4,6 +4,7 @@
 //! | file | subject |
 //! |---|---|
 //! | `wording` | the ids, subject and text of a message (N4) |
+//! | `titles` | the built-in subject, which begins with the state of the services (R270) |
 //! | `phrases`, `values` | what is said about one notice; the values of variables |
 //! | `attempt` | secrets, the lease, HTTP requests and their answers (N2, N3, N15) |
 //! | `chat`, `mail`, `smtp` | providers for people, which get one combined text |
@@ -12,6 +13,7 @@
 //! | `routes`, `dependence` | the servers that a contact needs, and the outages that it would miss |
 
 mod wording;
+mod titles;
 pub(crate) mod phrases;
 mod values;
 mod attempt;
@@ -28,6 +30,7 @@ pub mod dependence;
 use std::time::Duration;
 
 use quorate_alerting::message::{ContactMessage, Notice, SendFailure, SendOutcome};
+use quorate_config::assessment::Impact;
 use quorate_probe::client::ProbeContext;
 use quorate_system::poll::Deadline;
 
@@ -58,6 +61,8 @@ pub struct SendContext<'a> {
     pub reach_within: Option<Duration>,
     /// Why the message is sent.
     pub purpose: SendPurpose,
+    /// The present state of the services, for notices about the cluster.
+    pub impact: Option<&'a Impact>,
 }
 
 /// Why a message is sent.

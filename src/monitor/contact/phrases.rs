@@ -49,6 +49,39 @@ fn is_about_contact(notice: &Notice) -> bool {
     matches!(notice.incident.subject, Subject::Contact(_))
 }
 
+/// Whether it is about the nodes or services of this cluster.
+pub(crate) fn is_about_cluster(notice: &Notice) -> bool {
+    match notice.incident.subject {
+        Subject::Node(_)
+        | Subject::Service(_)
+        | Subject::Finding(_)
+        | Subject::Failover
+        | Subject::Quorum(_) => true,
+        Subject::Check(..) | Subject::Contact(_) | Subject::Job(_) | Subject::Unwatched(..) => {
+            false
+        }
+    }
+}
+
+/// `notices` with one for each time without a master. Each side of a split has its own incident.
+pub(super) fn without_repeated_vacancies<'a>(notices: &[&'a Notice]) -> Vec<&'a Notice> {
+    let is_vacancy = |it: &Notice| {
+        let incident = &it.incident;
+        matches!(incident.subject, Subject::Quorum(_)) && incident.title.is_some()
+    };
+    let overlap = |one: &Notice, other: &Notice| {
+        let ends = [one, other].map(|it| it.incident.ended.filter(|_| is_vacancy(it)));
+        ends[0] > Some(other.incident.since) && ends[1] > Some(one.incident.since)
+    };
+    let mut kept: Vec<&Notice> = Vec::new();
+    for notice in notices {
+        if !is_vacancy(notice) || kept.iter().all(|it| !overlap(it, notice)) {
+            kept.push(notice);
+        }
+    }
+    kept
+}
+
 /// Green only if nothing is left: an outage may end in a warning.
 pub(super) fn color(notice: &Notice) -> MessageColor {
     let incident = &notice.incident;
@@ -80,29 +113,40 @@ pub(super) fn urgency(notice: &Notice) -> Urgency {
 pub(super) fn sentence(notice: &Notice, now: WallTime, limit: usize) -> String {
     let (name, incident) = (shortened(name(notice), limit), &notice.incident);
     let lasted = duration(notice, now);
+    let title = incident.title.as_ref().map(|it| one_line(it, limit.min(VALUE_BYTES_MAX)));
     match &incident.subject {
         Subject::Failover => return "the master has changed".into(),
-        Subject::Quorum(node) if notice.kind == NoticeKind::Up && incident.is_withdrawn => {
-            return format!("{node} was removed after {lasted} without a quorum");
+        Subject::Quorum(node) if incident.is_withdrawn => {
+            return format!("{node} was removed after {lasted} without a master");
         }
-        Subject::Quorum(node) if notice.kind == NoticeKind::Up => {
-            return format!("{node} has a quorum again after {lasted}");
+        Subject::Quorum(node) => {
+            return title.unwrap_or_else(|| match incident.ended {
+                Some(_) => format!("{node} is connected again after {lasted}"),
+                None => format!("{node} has no master"),
+            });
         }
-        Subject::Quorum(node) => return format!("{node} has no quorum (unconfirmed)"),
         Subject::Job(_) if notice.kind == NoticeKind::Down => {
             return format!("{name} did not succeed");
         }
-        Subject::Finding(id) if notice.kind != NoticeKind::Acknowledged => {
-            let id = shortened(id.to_string(), limit);
+        Subject::Service(service) if notice.kind == NoticeKind::Up && !incident.is_withdrawn => {
+            return format!("{} was down for {lasted}", shortened(service.to_string(), limit));
+        }
+        Subject::Finding(_) => {
+            let about = incident.subject.silence_name().filter(|it| !it.is_empty());
+            let about = shortened(about.unwrap_or("the cluster").to_owned(), limit);
+            let title = title.unwrap_or_else(|| format!("{about} has a problem"));
             return match notice.kind {
-                NoticeKind::Up => format!("{id} is over after {lasted}"),
-                NoticeKind::StillDown => format!("{id} still needs attention after {lasted}"),
-                NoticeKind::Down | NoticeKind::Acknowledged => format!("{id} needs attention"),
+                NoticeKind::Down => title,
+                NoticeKind::StillDown => format!("{title} (for {lasted})"),
+                NoticeKind::Up => format!("the problem with {about} is over after {lasted}"),
+                NoticeKind::Acknowledged => {
+                    let by = shortened(acknowledged_by(notice), limit);
+                    format!("the problem with {about} was acknowledged by {by}")
+                }
             };
         }
         Subject::Check(..)
         | Subject::Contact(_)
-        | Subject::Finding(_)
         | Subject::Job(_)
         | Subject::Node(_)
         | Subject::Service(_)
@@ -158,8 +202,20 @@ pub(super) fn check_name(subject: &Subject) -> String {
     }
 }
 
-pub(super) fn reason(notice: &Notice) -> String {
+pub(super) fn cause(notice: &Notice) -> String {
     one_line(&notice.incident.reason, VALUE_BYTES_MAX)
+}
+
+/// Empty if there is none.
+pub(super) fn next_step(notice: &Notice) -> String {
+    one_line(notice.incident.next_step().unwrap_or_default(), VALUE_BYTES_MAX)
+}
+
+/// Its cause and its next step.
+pub(super) fn reason(notice: &Notice) -> String {
+    let limit =
+        if notice.incident.next_step().is_some() { 2 * VALUE_BYTES_MAX } else { VALUE_BYTES_MAX };
+    one_line(&notice.incident.explanation(), limit)
 }
 
 /// Empty if nobody has.

@@ -61,7 +61,7 @@ impl Wording<'_> {
             Variable::Id => self.id(notice),
             Variable::Repetition => self.message.is_repetition.to_string(),
             Variable::Purpose => self.context.purpose.word().to_owned(),
-            Variable::Subject => self.headline(notice, limit),
+            Variable::Subject => self.title(&[notice], limit),
             Variable::Text => self.details(notice) + &self.advice(&[notice]),
             Variable::Severity => phrases::severity(notice).word().to_owned(),
             Variable::Previous => notice.previous_state().word().to_owned(),

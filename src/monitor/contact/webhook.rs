@@ -130,6 +130,9 @@ struct FixedFormat<'a> {
     seen_by: &'a [Name],
     cluster: &'a str,
     repetition: bool,
+    /// What the users of the services notice.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    services: Option<&'a str>,
     /// Those that have a value.
     #[serde(flatten)]
     optional: Map<String, Value>,
@@ -140,10 +143,10 @@ pub(super) fn fixed_format(wording: &Wording<'_>, notice: &Notice) -> String {
     let reason = match notice.kind {
         NoticeKind::Up if incident.is_withdrawn => "paused or removed".to_owned(),
         NoticeKind::Down | NoticeKind::StillDown if incident.is_flapping => {
-            format!("flapping: {}", incident.reason)
+            format!("flapping: {}", incident.explanation())
         }
         NoticeKind::Down | NoticeKind::StillDown | NoticeKind::Acknowledged | NoticeKind::Up => {
-            incident.reason.to_string()
+            incident.explanation()
         }
     };
     let since = incident.ended.filter(|_| notice.kind == NoticeKind::Up).unwrap_or(incident.since);
@@ -173,6 +176,7 @@ pub(super) fn fixed_format(wording: &Wording<'_>, notice: &Notice) -> String {
         seen_by: &incident.seen_by,
         cluster,
         repetition: wording.message.is_repetition,
+        services: wording.impact(&[notice]).map(|it| it.text.as_str()),
         optional: optional.collect(),
     };
     serde_json::to_string(&fields).expect("all keys are strings")

@@ -150,7 +150,7 @@ impl<'a> Wording<'a> {
         room: usize,
     ) -> String {
         let with_values_of = |limit: usize| {
-            let [only] = notices else { return syntax.escape(&self.counts(notices, limit)) };
+            let [only] = notices else { return syntax.escape(&self.title(notices, limit)) };
             let values = |variable, _| match self.built_in(only, variable, limit) {
                 subject if variable == Variable::Subject => subject,
                 value => shortened(value, limit),
@@ -159,7 +159,7 @@ impl<'a> Wording<'a> {
                 own(self.contact.subject.as_ref(), only).map(|it| it.fill(&values, syntax));
             // A template whose conditions leave nothing does not apply.
             let filled = filled.filter(|subject| !subject.trim().is_empty());
-            filled.unwrap_or_else(|| syntax.escape(&self.headline(only, limit)))
+            filled.unwrap_or_else(|| syntax.escape(&self.title(notices, limit)))
         };
         let mut subject = String::new();
         for limit in SUBJECT_VALUE_BYTES {
@@ -171,25 +171,10 @@ impl<'a> Wording<'a> {
         one_line(&subject, room)
     }
 
-    fn counts(&self, notices: &[&Notice], limit: usize) -> String {
-        let groups = notices.chunk_by(|a, b| verb(a) == verb(b)).map(|group| {
-            let mut names: Vec<_> = group.iter().take(3).map(|notice| name(notice)).collect();
-            // One `quorate ack` covers the warning and the outage of a check.
-            names.dedup();
-            let names = names.join(", ");
-            let is_short = group.len() <= 3 && names.len() <= limit.min(50);
-            let who = if is_short { names } else { group.len().to_string() };
-            match verb(group[0]) {
-                "warning" => format!("{who} with a warning"),
-                verb => format!("{who} {verb}"),
-            }
-        });
-        format!("[{}] {}", self.context.settings.cluster, groups.collect::<Vec<_>>().join("; "))
-    }
-
     /// The text of `notices` in at most `limit` bytes. If they do not fit, the first are in full,
     /// and of the others there are as many names as fit. The remarks at its end are never cut.
     pub(super) fn text(&self, notices: &[&Notice], syntax: Syntax, limit: usize) -> String {
+        let notices = &phrases::without_repeated_vacancies(notices)[..];
         let mut remarks = self.remarks();
         if notices.iter().all(|notice| self.own_text(notice, syntax, true).is_none()) {
             let advice = syntax.escape(&self.advice(notices));
@@ -268,21 +253,18 @@ impl<'a> Wording<'a> {
         remarks
     }
 
-    /// The built-in subject, with names of at most `limit` bytes.
-    pub(super) fn headline(&self, notice: &Notice, limit: usize) -> String {
-        let sentence = phrases::sentence(notice, self.now, limit);
-        format!("[{}] {sentence}", self.context.settings.cluster)
-    }
-
     /// One notice among several.
     fn line(&self, notice: &Notice) -> String {
         let value = |variable| self.built_in(notice, variable, usize::MAX);
         let sentence = phrases::sentence(notice, self.now, usize::MAX);
-        let mut line = format!("{sentence}: {}", value(Variable::Reason));
+        let mut line = format!("{sentence}: {}", phrases::cause(notice));
         if !notice.incident.seen_by.is_empty() {
             line += &format!(" (seen by {})", value(Variable::SeenBy));
         }
         if matches!(notice.kind, NoticeKind::Down | NoticeKind::StillDown) {
+            if notice.incident.next_step().is_some() {
+                line += &format!(". Next step: {}", phrases::next_step(notice));
+            }
             let description = shortened(value(Variable::Description), EXCERPT_BYTES_MAX);
             for help in [description, self.runbook_in_text(notice)] {
                 line += &if help.is_empty() { help } else { format!(" - {help}") };
@@ -316,7 +298,8 @@ impl<'a> Wording<'a> {
         let is_uplink = !incident.is_warning
             && uplink.is_some_and(|name| incident.subject == Subject::Check(name, None));
         let facts = [
-            (if is_over { of_end } else { "Reason" }, value(Variable::Reason)),
+            (if is_over { of_end } else { "Reason" }, phrases::cause(notice)),
+            ("Next step", phrases::next_step(notice)),
             (noun, unless(is_in_subject, name(notice))),
             ("Severity", unless(is_over, value(Variable::Severity))),
             ("Uplink", unless(!is_uplink, UPLINK_NOTE.to_owned())),

@@ -1,5 +1,6 @@
 //! Monitoring as an extension of the node.
 
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,6 +13,7 @@ use quorate_config::wire::control::{Request, StatusReport};
 use quorate_config::wire::findings::Finding;
 use quorate_config::wire::monitoring::ObstacleReport;
 use quorate_config::wire::services::ServiceReport;
+use quorate_node::control::Control;
 use quorate_node::extension::{Extension, ExtensionCall, ExtensionSpec, HttpRoutes};
 use quorate_probe::kinds::ProbeContext;
 use quorate_protocol::membership::ClusterConfig;
@@ -30,6 +32,11 @@ pub const EXTENSION: ExtensionSpec =
 const PAUSES_MAX: usize = 16;
 
 impl Extension for Monitor {
+    fn listen(self: Arc<Self>, control: &Arc<Control>) -> io::Result<()> {
+        self.control.get_or_init(|| Arc::downgrade(control));
+        Ok(())
+    }
+
     fn decode(self: Arc<Self>, request: &Request) -> Option<serde_json::Result<ExtensionCall>> {
         let Request::Monitor { request } = request else { return None };
         Some(MonitorRequest::deserialize(request).map(|request| self.call(request)))
@@ -76,7 +83,10 @@ impl Extension for Monitor {
 
     fn observe_cluster(&self, status: &StatusReport, reports: &SelfReports) {
         let (sample, now) = (samples::sample(status, reports), self.now().local);
-        self.watch.roster().findings.observe(sample, now);
+        let mut roster = self.watch.roster();
+        roster.findings.observe(sample, now);
+        roster.downtimes = samples::downtimes(status, reports);
+        roster.is_in_maintenance = status.has_maintenance();
     }
 
     fn observe_services(&self, services: &[ServiceReport], config: &ClusterConfig) {

@@ -134,7 +134,7 @@ pub fn incident(view: &MonitorView, incident: &Incident) -> IncidentReport {
         since: time(incident.since),
         ended: incident.ended.map(time),
         lasted_ms: as_ms(incident.ended.unwrap_or(view.now.wall).since(incident.since)),
-        reason: incident.reason.to_string(),
+        reason: incident.explanation(),
         seen_by: texts(&incident.seen_by),
         withdrawn: incident.is_withdrawn,
         flapping: incident.is_flapping,

@@ -170,7 +170,7 @@ impl Monitor {
         self.driver.committed().config.is_monitoring && {
             let committed = self.committed();
             let watch = &committed.config().watch;
-            watch.nodes.is_some() && watch.covers_cluster()
+            watch.nodes.or(watch.quorum).is_some() && watch.covers_cluster()
         }
     }
 

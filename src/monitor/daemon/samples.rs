@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use quorate_alerting::blackout::Downtime;
 use quorate_alerting::findings::{FindingSample, FindingsSample};
 use quorate_alerting::record::Subject;
 use quorate_alerting::services::{ServiceCondition, ServiceSample};
@@ -15,6 +16,9 @@ use quorate_protocol::text::{REASON_BYTES_MAX, one_line};
 
 /// How long a node may take to pull a service before that is an incident (R233).
 const PULL_WITHIN: Duration = Duration::from_secs(600);
+
+/// A command that is cut short is of no use, so advice has more room than a reason.
+const ADVICE_BYTES_MAX: usize = 2 * REASON_BYTES_MAX;
 
 /// The findings that can become incidents, and the voters whose findings are known (M25).
 pub fn sample(status: &StatusReport, reports: &SelfReports) -> FindingsSample {
@@ -49,7 +53,9 @@ pub fn sample(status: &StatusReport, reports: &SelfReports) -> FindingsSample {
         Some(FindingSample {
             subject,
             node: finding.node.as_deref().map(Into::into),
-            reason: one_line(&causes.sentence(finding), REASON_BYTES_MAX).into(),
+            title: one_line(&finding.title(), REASON_BYTES_MAX).into(),
+            reason: one_line(&causes.explanation(finding), REASON_BYTES_MAX).into(),
+            advice: one_line(&finding.advice, ADVICE_BYTES_MAX).into(),
             is_cause: root.id == finding.id && is_reported && !is_excused,
             is_outage: family.any(|it| it.effect == Effect::Outage),
             delay_min: if awaits_pull(finding) { PULL_WITHIN } else { Duration::ZERO },
@@ -69,6 +75,18 @@ fn has_own_incident(finding: &Finding) -> bool {
     codes.iter().any(|code| finding.is(*code))
 }
 
+/// When this node and the voters that it hears were last off (R272).
+pub(super) fn downtimes(status: &StatusReport, reports: &SelfReports) -> Vec<Downtime> {
+    let is_known = |id: &String| {
+        *id == status.node || status.peers.iter().any(|it| it.id == *id && it.votes() && it.heard)
+    };
+    let known = reports.iter().filter(|(id, _)| is_known(id)).filter_map(|(id, report)| {
+        let (from, until) = report.downtime?;
+        Some(Downtime { node: id.as_str().into(), from, until })
+    });
+    known.collect()
+}
+
 pub(super) fn service_samples(
     services: &[ServiceReport],
     config: &ClusterConfig,
@@ -79,8 +97,9 @@ pub(super) fn service_samples(
             _ if is_suspended || service.pending || service.state == ServiceState::Stopped => {
                 ServiceCondition::Stopped
             }
-            Some(why) => ServiceCondition::Down(one_line(&why, REASON_BYTES_MAX)),
             None if service.state == ServiceState::Running => ServiceCondition::Running,
+            _ if config.maintenance.is_some() => ServiceCondition::Maintained,
+            Some(why) => ServiceCondition::Down(one_line(&why, REASON_BYTES_MAX)),
             None if service.state == ServiceState::Stopping => ServiceCondition::Stopping,
             None => ServiceCondition::Starting,
         };

@@ -27,7 +27,7 @@ use quorate_system::clock::pause;
 use quorate_system::poll::Deadline;
 use quorate_system::thread::{lock, spawn};
 
-use crate::contact::{self, SendPurpose};
+use crate::contact::{self, SendContext, SendPurpose};
 use crate::daemon::link::{LinkAnswer, LinkRequest};
 use crate::daemon::service::Monitor;
 use crate::daemon::{CommandError, events};
@@ -180,7 +180,9 @@ impl Monitor {
         let Some((settings, contact)) = found else {
             return Some(SendFailure::temporary("it was removed".into()));
         };
-        let context = self.send_context(settings, SendPurpose::Alert);
+        let (impact, context) =
+            (self.impact_for(message), self.send_context(settings, SendPurpose::Alert));
+        let context = SendContext { impact: impact.as_ref(), ..context };
         let outcome = contact::send(contact, message, &context);
         outcome.failure().filter(|_| outcome.delivered(1) == 0).cloned()
     }

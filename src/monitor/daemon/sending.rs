@@ -12,6 +12,7 @@ use quorate_alerting::delivery;
 use quorate_alerting::dispatch::{PERMIT_INTERVAL, PERMIT_MAX, PermitRequest};
 use quorate_alerting::message::{ContactMessage, Receipt, SendFailure, SendOutcome};
 use quorate_alerting::record::{AttemptId, NoticeKind, SendAttempt};
+use quorate_config::assessment::Impact;
 use quorate_config::wire::peer_link;
 use quorate_node::events::logger::repeated;
 use quorate_protocol::text::Name;
@@ -21,7 +22,7 @@ use quorate_system::clock;
 use quorate_system::poll::Deadline;
 use quorate_system::thread::{lock, spawn};
 
-use crate::contact::{self, SendContext, SendPurpose};
+use crate::contact::{self, SendContext, SendPurpose, phrases};
 use crate::daemon::committed::ShownState;
 use crate::daemon::event_loop::LoopInput;
 use crate::daemon::events;
@@ -254,7 +255,10 @@ impl Sending<'_> {
         };
         let mut contact = Contact::clone(contact);
         contact.timeout = contact.timeout.min(answer_within.unwrap_or(Duration::MAX));
-        self.with_context(|context| contact::send(&contact, message, context))
+        let impact = self.monitor.impact_for(message);
+        self.with_context(|context| {
+            contact::send(&contact, message, &SendContext { impact: impact.as_ref(), ..*context })
+        })
     }
 }
 
@@ -266,7 +270,21 @@ impl Monitor {
         purpose: SendPurpose,
     ) -> SendContext<'a> {
         let (node, probes) = (&*self.node, &self.delivery_context);
-        SendContext { settings, node, probes, may_send: &|| true, reach_within: None, purpose }
+        SendContext {
+            settings,
+            node,
+            probes,
+            may_send: &|| true,
+            reach_within: None,
+            purpose,
+            impact: None,
+        }
+    }
+
+    /// The state of the services at this moment, if `message` is about the cluster (R270).
+    pub(super) fn impact_for(&self, message: &ContactMessage) -> Option<Impact> {
+        message.notices.iter().find(|it| phrases::is_about_cluster(it))?;
+        Impact::of(&self.control.get()?.upgrade()?.status())
     }
 
     /// The master's answer to a voter that asks whether it may write.

@@ -1,7 +1,7 @@
 //! The state of monitoring that all threads share, and the start of its own thread.
 
 use std::fmt;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, Weak};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, unbounded};
@@ -11,6 +11,7 @@ use quorate_alerting::record::{Incident, Record, Subject};
 use quorate_alerting::reports::ReportTable;
 use quorate_alerting::time::Now;
 use quorate_config::wire::attachment::has_incident_record;
+use quorate_node::control::Control;
 use quorate_node::core::driver::{Driver, Notice};
 use quorate_node::extension::ExtensionContext;
 use quorate_node::peer_requests::PeerRequests;
@@ -45,6 +46,8 @@ pub(super) const STACK: usize = 1 << 20;
 pub struct Monitor {
     pub(super) driver: Arc<Driver>,
     pub(super) peers: Arc<PeerRequests>,
+    /// The source of this node's status, once it can answer clients.
+    pub(super) control: OnceLock<Weak<Control>>,
     pub(super) node: Name,
     probe_context: Arc<ProbeContext>,
     /// The same for contacts, with `fallbacks`.
@@ -127,6 +130,7 @@ impl Monitor {
             preparation: Mutex::new(DeliveryPreparation::load(state_dir, &fallbacks)),
             fallbacks,
             peers: Arc::clone(peers),
+            control: OnceLock::new(),
             history: UptimeHistory::new(state_dir),
             watch: WatchState::load(driver.name().as_str().into(), state_dir),
             latest: Mutex::new(LatestDocument {

@@ -24,7 +24,7 @@ keys! {
         /// How long a voter may be unreachable before an alert is sent.
         nodes: Option<Duration> = duration(seconds(1), hours(24)).or_off().or("30s"),
         /// How long a voter may be without a master before an alert is sent.
-        quorum: Option<Duration> = duration(seconds(1), hours(24)).or_off().or("2m"),
+        quorum: Option<Duration> = duration(seconds(1), hours(24)).or_off().or("30s"),
         /// The time allowed for a reboot. Alerts wait at least this long if a voter was stopped
         /// cleanly, or if this machine has just booted.
         reboot: Duration = duration(seconds(1), hours(24)).or("10m"),

@@ -10,6 +10,7 @@ use quorate_config::wire::control::{
 };
 use quorate_config::wire::hello::SPOKEN;
 use quorate_protocol::durable::Document;
+use quorate_protocol::time::WallTime;
 use quorate_protocol::types::{Moment, NodeId};
 use quorate_supervisor::oom;
 use rustix::process::{Resource, getrlimit};
@@ -26,6 +27,8 @@ pub struct DoctorFacts {
     pub writing: Arc<WriteInProgress>,
     /// Whether a supervisor runs its hooks.
     pub has_guard: bool,
+    /// When the previous daemon last wrote to the disk, and when this one started.
+    pub downtime: Option<(WallTime, WallTime)>,
 }
 
 impl DoctorFacts {

@@ -128,8 +128,9 @@ fn run_report(run: &JobRun) -> JobRunReport {
         term: run.id.map(|(term, _)| term),
         attempt: run.attempt,
         at: time(run.at),
-        took_ms: run.end.map(|end| end.took_ms),
-        exit_code: run.end.and_then(|end| end.code),
+        took_ms: run.end.as_ref().map(|end| end.took_ms),
+        exit_code: run.end.as_ref().and_then(|end| end.code),
+        output: run.end.as_ref().map(|end| end.output.clone()).unwrap_or_default(),
     }
 }
 

@@ -145,6 +145,7 @@ impl Control {
             moved_to: network.as_ref().zip(listed).and_then(|(view, it)| moved_to(view, it)),
             hardware,
             next_hops,
+            downtime: self.doctor_facts.downtime,
             ..SelfReport::default()
         };
         // Without the interfaces, only the listed address is known to be this machine's.

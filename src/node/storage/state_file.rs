@@ -15,6 +15,7 @@ use quorate_config::wire::state_metadata::StateMetadata;
 use quorate_protocol::durable::Durable;
 use quorate_protocol::effects::Input;
 use quorate_protocol::membership::ClusterConfig;
+use quorate_protocol::time::{WallTime, as_ms};
 use quorate_protocol::types::Hash;
 use quorate_system::clock::{self, Stopwatch};
 use quorate_system::failure::{Exit, Failure};
@@ -104,6 +105,13 @@ impl StateFile {
         let (last, marks, hash) = Self::read_whole(&directory, parse_config)?;
         let previous_write = last_write(directory.path());
         Ok(Self { previous_write, ..Self::new(directory, last, marks, hash) })
+    }
+
+    /// From the [`last_write`] of an earlier process until now.
+    pub fn downtime(&self) -> Option<(WallTime, WallTime)> {
+        let from = humantime::parse_rfc3339(self.previous_write.as_deref()?).ok()?;
+        let from = as_ms(from.duration_since(std::time::UNIX_EPOCH).ok()?);
+        Some((WallTime(from), WallTime(clock::wall_ms())))
     }
 
     /// The [`last_write`] of an earlier process.

@@ -76,7 +76,8 @@ impl LocalJobs {
         let entries = &mut lock(&self.table).entries;
         // Read under the lock, so that a claim which came after a planned end began is not started.
         let (acting, node) = (driver.acting().term_at(clock::now()), driver.name().as_str().into());
-        let end = |entry: &Entry| if let Entry::Ended(end) = entry { Some(*end) } else { None };
+        let end =
+            |entry: &Entry| if let Entry::Ended(end) = entry { Some(end.clone()) } else { None };
         record.settle(&entries.iter().map(|(id, entry)| (*id, end(entry))).collect());
         for (id, entry) in entries {
             if let Entry::Wanted(claim) | Entry::Proposed(claim) = entry {
@@ -171,7 +172,7 @@ impl JobSession {
         let Some(id) = self.id else { return JobVerdict::Done };
         self.local.change(|table| {
             if let Some(entry @ Entry::Started) = table.entries.get_mut(&id) {
-                *entry = Entry::Ended(end);
+                *entry = Entry::Ended(end.bounded());
             }
         });
         match is_running(self.record.read(&driver.committed(), JOB_RECORD), id) {

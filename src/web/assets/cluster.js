@@ -80,7 +80,10 @@ function overrideText({ what, node, by, since, until }) {
   return `${parts.filter(Boolean).join(' ')}, until ${until ? moment(until) : 'an operator ends it'}`;
 }
 
-const findingEntry = ({ id, state, message, advice, consequences = [] }) => h('li.finding', { key: id, 'data-state': state ?? 'paused' },
+/** Targets that are down do not affect the cluster, but are no planned work either. */
+const toneOf = (code, state) => code === 'targets-down' ? 'down' : state ?? 'paused';
+
+const findingEntry = ({ id, code, state, message, advice, consequences = [] }) => h('li.finding', { key: id, 'data-state': toneOf(code, state) },
   h('p', message),
   adviceLine(advice),
   consequences.length > 0 && h('details', h('summary', count(consequences.length, 'consequence')), h('ul', consequences.map(findingEntry))));
@@ -89,13 +92,14 @@ function serviceEntry(service) {
   const { name, state, node, since, addresses = [], reason, nodes } = service;
   const tone = { running: 'up', failed: 'down', idle: 'down', stopped: 'paused' }[state] ?? 'partly';
   const where = state === 'idle' ? 'runs nowhere' : state + (node && state !== 'stopped' ? ` on ${node}` : '');
-  const names = (label, some) => some.length > 0 && `${label}: ${some.map(one => one.node).join(', ')}`;
-  return h('li.ends', { key: name }, h('div',
+  // As in `quorate service list`: the daemon's verdict on each node to which it could move.
+  const others = nodes.filter(one => one.node !== node), ready = others.filter(one => one.ready).map(one => one.node);
+  return h('li.ends.wrap', { key: name }, h('div',
     h('p', h('b', name), ' ', pill(tone, where), ' ', h('small', addresses.join(', '), since && ` since ${moment(since)}`)),
     reason && h('p.warning', reason),
-    h('p.soft', names('Ready', nodes.filter(one => one.ready))),
-    h('p.warning', names('Not ready', nodes.filter(one => one.ready === false)))),
-  serviceControls(service));
+    h('p.soft', `Ready to take over: ${ready.join(', ') || 'none'}`),
+    others.filter(one => one.obstacle).map(one => h('p.warning', `${one.node} is not ready: ${one.obstacle}`))),
+  h('div.controls', serviceControls(service)));
 }
 
 /** The status page of a peer, unless it only listens on the loopback address of another machine. */
@@ -123,7 +127,8 @@ function connection(node) {
 }
 
 function troubles(node) {
-  const { length } = findings().filter(finding => finding.node === node.id && isTrouble(finding));
+  const placeOf = finding => finding.node ?? store.status.services?.find(service => service.name === finding.service)?.node;
+  const { length } = findings().filter(finding => placeOf(finding) === node.id && isTrouble(finding));
   return length ? h('span.alarm', `${length}`) : node.heard ? 'none' : 'unknown';
 }
 

@@ -98,8 +98,11 @@ export function serviceControls(service) {
   const { name } = service, isStopped = status => status.services.some(one => one.name === name && one.state === 'stopped');
   const start = () => override({ path: ['stopped_services', name] }, `${name} is starting`, status => !isStopped(status));
   const stop = () => override({ path: ['stopped_services'], add: name }, `${name} is stopping`, isStopped);
-  return isStopped(store.status) ? action('Start', start, { about: name })
-    : confirmed('Stop', name, ['It then runs on no node until it is started again.', stopWarning(service)], stop);
+  const restart = () => ask('service', { request: { restart: name } }).then(() => `${name} is restarting.`);
+  return isStopped(store.status) ? action('Start', start, { about: name }) : [
+    service.node && confirmed('Restart', name, `${service.node} stops it and starts it again, and keeps its addresses meanwhile.`, restart),
+    confirmed('Stop', name, ['It then runs on no node until it is started again.', stopWarning(service)], stop),
+  ];
 }
 
 function invite() {

@@ -18,12 +18,16 @@ const linesOf = findings => [...grouped(findings, finding => finding.code).value
 
 /** The lines of the form [state, text], of which the first is the headline. */
 export function headline() {
-  const { level, text } = store.status.summary, all = causes().filter(finding => finding.state);
-  if (!store.checks?.checks.length) {
-    return [[{ good: 'up', notice: 'maintenance', warning: 'partly', alarm: 'down' }[level] ?? 'unknown', text], ...linesOf(all.slice(1))];
-  }
-  // The checks name the targets that are down.
-  const found = state => linesOf(all.filter(finding => finding.state === state && finding.code !== 'targets-down'));
+  const { level, text, headline: brief } = store.status.summary, all = causes().filter(finding => finding.state);
+  const tone = { good: 'up', notice: 'maintenance', warning: 'partly', alarm: 'down' }[level] ?? 'unknown';
+  // The node's own headline says what the users of the services notice. The details follow it.
+  const led = lines => [[tone, brief], ...lines.filter(([, words]) => words !== brief)];
+  if (!store.checks?.checks.length) return brief ? led(linesOf(all)) : [[tone, text], ...linesOf(all.slice(1))];
+  const found = state => {
+    // The checks name the targets that are down.
+    const lines = linesOf(all.filter(finding => finding.state === state && finding.code !== 'targets-down'));
+    return brief && state === tone && lines.length > 0 ? led(lines) : lines;
+  };
   const up = having('up'), planned = store.checks.checks.filter(check => check.planned && !['up', 'paused'].includes(check.state));
   const problems = [
     ...found('down'),

@@ -47,7 +47,7 @@ export const noteText = note => h('div', h('p', note.text), h('small', joined(no
 /** Sets the headline, and gives the icon of the tab its colour. */
 export function announce(state, text) {
   const summary = byId('summary');
-  show(summary, text);
+  show(summary, text && h('span', text));
   if (summary.dataset.state === state) return;
   summary.dataset.state = state;
   const circle = `<circle r="7" fill="${getComputedStyle(summary).color}"/>`;

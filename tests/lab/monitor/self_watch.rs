@@ -72,7 +72,7 @@ fn one_of_two_reports_the_lost_quorum_once_across_its_restart() {
     let down = shop.is_told(&["down"]).remove(0);
     assert_eq!(text(&down, "check"), "quorum at alpha");
     let reason = text(&down, "reason");
-    assert!(reason.starts_with("unconfirmed") && reason.contains("from bravo"), "{down:?}");
+    assert!(reason.contains("from bravo") && reason.contains("have stopped"), "{down:?}");
     let file = cluster.node("alpha").state().join("quorum-alert.json");
     let is_stored = || fs::read_to_string(&file).ok()?.contains("\"told\":\"down\"").then_some(());
     eventually("the delivery is on disk", is_stored);
@@ -101,7 +101,10 @@ fn a_voter_that_was_removed_while_it_was_away_withdraws_its_alert() {
     cluster.node("alpha").ask(&["node", "remove", "charlie"]).printed();
     cluster.node("charlie").start();
     eventually("the file is removed", || (!file.exists()).then_some(()));
-    shop.is_told(&["down", "up"]);
+    // The others may report the time in which both of them were off.
+    let all = shop.state.lock().unwrap().messages.clone();
+    let own = all.iter().filter(|it| it.1["incident"] == down.1["incident"]);
+    assert_eq!(own.map(|it| text(it, "state")).collect::<Vec<_>>(), ["down", "up"]);
 }
 
 #[test]

@@ -141,7 +141,9 @@ impl Scene {
         status.quorum.ok = status.quorum.have >= status.quorum.need;
         status.master.take_if(|it| it.id == id);
         let web = &mut status.services[0];
-        web.state = if status.master.is_some() { web.state } else { ServiceState::Idle };
+        if status.master.is_none() {
+            (web.state, web.node) = (ServiceState::Idle, None);
+        }
         let node = web.nodes.iter_mut().find(|it| it.node == id).unwrap();
         (node.problem, node.obstacle) = (Some(ServiceProblem::Unreachable), Some("gone".into()));
     }
@@ -362,6 +364,54 @@ fn the_summary_is_the_first_cause_with_its_consequence_and_its_remedy() {
     let cases =
         [("healthy", text(|_| {})), ("one lost", one), ("two lost", two), ("three causes", both)];
     assert_snapshot_of_cases("status/summaries", cases);
+}
+
+fn fail_web(scene: &mut Scene) {
+    let web = &mut scene.status.services[0];
+    (web.state, web.reason) = (ServiceState::Failed, Some("check: exit code 1".into()));
+}
+
+/// R270, R273
+#[test]
+fn the_summary_begins_with_what_users_notice_and_unknown_is_never_running() {
+    let changes: [(&str, Change); 9] = [
+        ("another machine has the address", |it| {
+            let taken = Finding::outage(Code::AddressTaken, "it is taken", "free it").of("web");
+            it.report("charlie").findings.push(taken.on("charlie"));
+        }),
+        ("a former master is lost", |it| {
+            it.lose("charlie", LinkState::Unanswered);
+            it.status.not_undone = vec!["charlie".into()];
+        }),
+        ("a failover has failed", |it| {
+            it.lose("charlie", LinkState::Unanswered);
+            it.status.not_undone = vec!["charlie".into()];
+            fail_web(it);
+        }),
+        ("cut off", |it| {
+            ["alpha", "charlie"].iter().for_each(|id| it.lose(id, LinkState::Unanswered))
+        }),
+        ("the runner of the master hangs", |it| {
+            let hangs = Finding::fault(Code::RunnerDown, "its runner hangs", "restart it");
+            it.report("alpha").findings.push(hangs.on("alpha"));
+        }),
+        ("starting", |it| it.status.services[0].state = ServiceState::Starting),
+        ("one of two is down", |it| {
+            let db = ServiceReport { name: "db".into(), ..it.status.services[0].clone() };
+            it.status.services.push(db);
+            fail_web(it);
+        }),
+        ("a successor is not ready", |it| it.web_on(2).mistake = Some("line 1: no".into())),
+        ("stopped by hand during maintenance", |it| {
+            it.status.overrides = standby(None);
+            fail_web(it);
+        }),
+    ];
+    let cases = changes.map(|(label, change)| {
+        let summary = Scene::changed(change).assessed().summary.unwrap();
+        (label, format!("{}: {}\n{}", summary.level, summary.headline.unwrap(), summary.text))
+    });
+    assert_snapshot_of_cases("status/impact", cases);
 }
 
 /// R193

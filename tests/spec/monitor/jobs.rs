@@ -31,7 +31,7 @@ fn run(record: &mut JobRecord, claim: &Claim, code: Option<u8>) {
     let id = (1, record.changes);
     record.claim(claim, id, &"n0".into(), claim.slot.from);
     assert_eq!(record.run(id).map(|run| run.outcome), Some(JobOutcome::Running), "{claim:?}");
-    record.settle(&BTreeMap::from([(id, Some(RunEnd { code, took_ms: 1 }))]));
+    record.settle(&BTreeMap::from([(id, Some(RunEnd { code, ..RunEnd::default() }))]));
 }
 
 /// R125
@@ -99,6 +99,22 @@ fn the_record_is_bounded_and_only_a_job_that_is_long_unused_makes_room() {
     assert_eq!(record.state_of(&claim("new", 6 * DAY), minute(6 * DAY)), SlotState::NoRoom);
     run(&mut record, &claim("new", 8 * DAY), Some(0));
     assert_eq!(record.jobs.len(), JOBS_MAX);
+}
+
+/// R274
+#[test]
+fn only_the_last_failure_of_a_job_keeps_its_output_and_that_is_bounded() {
+    let mut record = JobRecord::default();
+    for at in 1..=3 {
+        let claim = claim("a", at);
+        record.claim(&claim, (1, at), &"n0".into(), claim.slot.from);
+        let output = vec![format!("{at}\x1b{}", "x".repeat(98)); 9];
+        let end = RunEnd { code: Some(1), took_ms: 1, output }.bounded();
+        record.settle(&BTreeMap::from([((1, at), Some(end))]));
+    }
+    let ends = record.jobs["a"].runs.iter().flat_map(|run| &run.end);
+    let kept: Vec<_> = ends.flat_map(|end| &end.output).map(|line| &line[..3]).collect();
+    assert_eq!(kept, ["3 x"; 3]);
 }
 
 /// R128

@@ -3,14 +3,22 @@
 use std::time::Duration;
 
 use super::{NOTHING, check, contact, shows};
+use crate::blackout::Downtime;
 use crate::command::MonitorCommand;
 use crate::config::{CheckMode, MonitorConfig, WatchPolicy};
 use crate::findings::FindingSample;
 use crate::mutant::MonitorRule;
 use crate::record::{CheckState, Subject};
 use crate::services::{ServiceCondition, ServiceSample};
-use crate::sim::monitor::watching::{WatchedWorld, config, node_name};
+use crate::sim::monitor::watching::{self, WatchedWorld, node_name};
 use crate::sim::monitor::world::check_name;
+
+/// The alert about the quorum comes well after that about a voter.
+fn config(nodes: usize, checks: usize) -> MonitorConfig {
+    let mut config = watching::config(nodes, checks);
+    config.watch.quorum = Some(Duration::from_secs(120));
+    config
+}
 
 fn settled(config: MonitorConfig) -> WatchedWorld {
     let mut world = WatchedWorld::new(config);
@@ -62,7 +70,17 @@ fn a_voter_that_is_silent_for_30_seconds_is_an_incident_even_without_checks() {
 fn finding(subject: Subject) -> Vec<FindingSample> {
     let (node, reason) = (Some(node_name(2)), "its hook is broken".into());
     let delay_min = std::time::Duration::ZERO;
-    vec![FindingSample { subject, node, reason, is_cause: true, is_outage: false, delay_min }]
+    let (title, advice) = ("n2 has a broken hook".into(), "repair it".into());
+    vec![FindingSample {
+        subject,
+        node,
+        title,
+        reason,
+        advice,
+        is_cause: true,
+        is_outage: false,
+        delay_min,
+    }]
 }
 
 /// M25
@@ -136,12 +154,86 @@ fn a_former_master_that_may_hold_something_is_one_incident_at_once_and_until_it_
     world.crash(0);
     world.watchers[0].is_holder = true;
     assert_eq!(world.news(15), ["node n0 down"]);
-    assert!(world.last_reason().contains("quorate fence-confirm n0"));
+    assert!(world.told[0].incident.explanation().contains("quorate fence-confirm n0"));
     assert_eq!(world.news(600), NOTHING);
     world.start(0);
     assert_eq!(world.news(30), NOTHING);
     world.watchers[0].is_holder = false;
     assert_eq!(world.news(10), ["node n0 up"]);
+    assert!(!world.told[1].incident.explanation().contains("fence-confirm"));
+}
+
+fn observe_web(world: &mut WatchedWorld, condition: &ServiceCondition) {
+    for node in 0..world.watchers.len() {
+        let web = ServiceSample { name: "web".into(), condition: condition.clone() };
+        let now = world.now(node).local;
+        world.watchers[node].roster.observe_services(vec![web], now);
+    }
+}
+
+/// R273
+#[test]
+fn a_service_that_is_down_during_maintenance_opens_no_incident_and_ends_none() {
+    let mut world = settled(config(3, 0));
+    observe_web(&mut world, &ServiceCondition::Maintained);
+    assert_eq!(world.news(600), NOTHING);
+    observe_web(&mut world, &ServiceCondition::Down("it has failed".into()));
+    assert_eq!(world.news(5), NOTHING);
+    assert_eq!(world.news(15), ["service web down"]);
+    observe_web(&mut world, &ServiceCondition::Maintained);
+    assert_eq!(world.news(600), NOTHING);
+}
+
+/// M10
+#[test]
+fn a_lost_quorum_that_stops_a_service_is_told_within_a_minute_even_after_clean_stops() {
+    let mut world = settled(watching::config(3, 0));
+    (1..3).for_each(|node| world.stop(node));
+    observe_web(&mut world, &ServiceCondition::Down("there is no master".into()));
+    assert_eq!(world.news(45), ["quorum at n0 down"]);
+}
+
+/// All three voters start. Each was off from and until so many seconds ago.
+fn news_after_downtimes(
+    spans: [(u64, u64); 3],
+    is_in_maintenance: bool,
+) -> (Vec<String>, WatchedWorld) {
+    let mut world = settled(watching::config(3, 0));
+    world.run_for(600);
+    (0..3).for_each(|node| world.crash(node));
+    world.run_for(1);
+    (0..3).for_each(|node| world.start(node));
+    let ago = |seconds| world.now(0).wall.before(Duration::from_secs(seconds));
+    let downtimes = (0..3).zip(spans).map(|(node, (from, until))| Downtime {
+        node: node_name(node),
+        from: ago(from),
+        until: ago(until),
+    });
+    let downtimes: Vec<_> = downtimes.collect();
+    for watcher in &mut world.watchers {
+        watcher.roster.downtimes.clone_from(&downtimes);
+        watcher.roster.is_in_maintenance = is_in_maintenance;
+    }
+    (world.news(300), world)
+}
+
+/// R272
+#[test]
+fn a_time_in_which_all_voters_were_off_is_told_once_from_when_the_last_went_off() {
+    let (news, mut world) = news_after_downtimes([(500, 0), (120, 0), (125, 60)], false);
+    assert_eq!(news, ["quorum at n0 down", "quorum at n0 up"]);
+    let Some(title) = &world.told[1].incident.title else { panic!() };
+    assert!(title.starts_with("the cluster was down for about 2m"), "{title}");
+    world.stop(0);
+    assert_eq!(world.news(100), NOTHING);
+}
+
+/// R272, R273
+#[test]
+fn downtimes_in_turn_short_ones_and_those_of_maintenance_page_nobody() {
+    assert_eq!(news_after_downtimes([(100, 0), (300, 200), (500, 400)], false).0, NOTHING);
+    assert_eq!(news_after_downtimes([(500, 0), (500, 0), (15, 0)], false).0, NOTHING);
+    assert_eq!(news_after_downtimes([(500, 0); 3], true).0, NOTHING);
 }
 
 /// M8
@@ -288,12 +380,12 @@ fn one_of_two_reports_the_lost_quorum_once_and_then_how_long_nothing_was_watched
         world.crash(0);
         assert_eq!(world.news(115), NOTHING);
         assert_eq!(world.news(85), ["quorum at n1 down"]);
-        assert!(world.last_reason().starts_with("unconfirmed: no response from n0"));
+        assert!(world.last_reason().starts_with("no response from n0; without a majority"));
         world.start(1);
         assert_eq!(world.news(399), NOTHING);
         world.start(0);
         assert_eq!(world.news(20), ["quorum at n1 up"]);
-        assert_eq!(world.last_reason(), "monitoring was interrupted for 10m");
+        assert!(world.last_reason().ends_with("monitoring were interrupted for 10m"));
         assert_eq!(world.told[0].incident.key("c"), world.told[1].incident.key("c"));
     });
 }
@@ -344,7 +436,7 @@ fn a_restart_of_the_survivor_neither_delays_the_alert_nor_shortens_the_blind_tim
         world.run_for(54);
         world.start(0);
         assert_eq!(world.news(20), ["quorum at n1 up"]);
-        assert_eq!(world.last_reason(), "monitoring was interrupted for 3m");
+        assert!(world.last_reason().ends_with("monitoring were interrupted for 3m"));
     });
 }
 
@@ -387,7 +479,7 @@ fn a_time_without_a_master_that_nobody_could_report_is_reported_once_afterwards(
     assert_eq!(world.news(299), NOTHING);
     (0..3).for_each(|node| world.move_to(node, 0));
     assert_eq!(world.news(20), ["quorum at n2 down", "quorum at n2 up"]);
-    assert_eq!(world.last_reason(), "monitoring was interrupted for 5m");
+    assert!(world.last_reason().ends_with("monitoring were interrupted for 5m"));
 }
 
 /// M10

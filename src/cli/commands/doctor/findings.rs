@@ -92,10 +92,12 @@ impl Diagnosis {
             Some(Finding { weight, message, advice, .. }) => SummaryReport {
                 level: if *weight == Weight::Problem { "alarm" } else { "warning" }.to_owned(),
                 text: format!("{message}; {advice}"),
+                headline: None,
             },
             None => summary.cloned().unwrap_or_else(|| SummaryReport {
                 level: "good".to_owned(),
                 text: "All is well".to_owned(),
+                headline: None,
             }),
         }
     }

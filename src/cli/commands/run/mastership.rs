@@ -15,7 +15,7 @@ use quorate_protocol::jobs::RunEnd;
 use quorate_protocol::types::Moment;
 use quorate_supervisor::exec;
 use quorate_supervisor::handle::{
-    Leftovers, ReadySupervisor, RunSpec, RunSupervisorHandle, SupervisorEvent,
+    Leftovers, ReadySupervisor, RunOutput, RunSpec, RunSupervisorHandle, SupervisorEvent,
 };
 use quorate_supervisor::kill_backoff::KillBackoff;
 use quorate_supervisor::process_tree::Left;
@@ -24,6 +24,7 @@ use quorate_system::installation::with_paths;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGWINCH};
 
 use super::job::{ASK_AGAIN, COMMIT_WITHIN};
+use super::output::OutputTail;
 use crate::client::Client;
 use crate::commands::run::events::{self, EventSource, RunEvent};
 use crate::commands::run::restarts::{After, Restarts};
@@ -33,6 +34,9 @@ use crate::commands::run::{Ending, print, refuse};
 const START_WITHIN: Duration = Duration::from_secs(10);
 /// The interval between checks whether mastership lasts.
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
+
+/// How long the result of a job waits for the end of its output, if the reader of that is slow.
+const OUTPUT_WITHIN: Duration = Duration::from_secs(1);
 
 /// How CMD ended.
 enum CommandEnd {
@@ -79,6 +83,8 @@ pub(super) struct MasterRun<'a> {
     may_warn: bool,
     /// A supervisor that is ready for the first start.
     waiting: Option<ReadySupervisor>,
+    /// Where the output of a job goes.
+    output: Option<RunOutput>,
     /// Whether mastership is over, or has to be treated as over.
     is_lost: bool,
     /// The signal by which this run was asked to end.
@@ -100,6 +106,7 @@ impl<'a> MasterRun<'a> {
             span,
             may_warn,
             waiting,
+            output: None,
             is_lost: false,
             asked: None,
             terms: 0,
@@ -165,6 +172,12 @@ impl<'a> MasterRun<'a> {
     /// Runs CMD as a job whose start is committed, and has its result recorded.
     pub(super) fn run_job(&mut self, client: &mut Option<Client>) -> JobExit {
         let started = quorate_supervisor::now();
+        let capture = OutputTail::start().unwrap_or_else(|error| {
+            print(Level::Warn, &format!("the output of this run is not recorded: {error}"));
+            None
+        });
+        let mut tail;
+        (tail, self.output) = capture.unzip();
         let end = loop {
             let end = self.once(client, Ending::Leave);
             let may_try =
@@ -185,18 +198,41 @@ impl<'a> MasterRun<'a> {
             CommandEnd::Late | CommandEnd::NotBegun | CommandEnd::Failed(_) => None,
         };
         let took_ms = milliseconds(quorate_supervisor::now().waited_since(started));
-        if !self.record_end(client, RunEnd { code: own_code, took_ms }) && own_code.is_some() {
+        let mut output = Vec::new();
+        tail.iter_mut().for_each(OutputTail::close);
+        if let Some(tail) = tail.as_ref().filter(|_| own_code.is_some_and(|code| code != 0)) {
+            self.drain(client, tail, Some(quorate_supervisor::now().after(OUTPUT_WITHIN)));
+            output = tail.last_lines(&self.run_spec.cmd);
+        }
+        let is_recorded = self.record_end(client, RunEnd { code: own_code, took_ms, output });
+        self.report_gone(client);
+        let was_asked = self.asked.is_some();
+        if let Some(tail) = &tail {
+            let limit = was_asked.then(|| quorate_supervisor::now().after(OUTPUT_WITHIN));
+            self.drain(&mut None, tail, limit);
+        }
+        if !is_recorded && own_code.is_some() {
             print(
                 Level::Warn,
                 "the result could not be recorded: the run may count as interrupted",
             );
         }
-        self.report_gone(client);
         let code = match end {
             CommandEnd::Own { .. } | CommandEnd::Failed(_) => self.judge(end),
             CommandEnd::Late | CommandEnd::NotBegun => Exit::TryAgain.code(),
         };
-        JobExit { code, is_interrupted: own_code.is_none(), was_asked: self.asked.is_some() }
+        JobExit { code, is_interrupted: own_code.is_none(), was_asked }
+    }
+
+    /// Waits until the output of the job is passed on: until `limit`, or else until a signal.
+    fn drain(&mut self, client: &mut Option<Client>, tail: &OutputTail, limit: Option<Moment>) {
+        while !tail.is_drained() {
+            let now = quorate_supervisor::now();
+            if limit.map_or(self.asked.is_some(), |limit| now.may_have_reached(limit)) {
+                return;
+            }
+            self.listen(client, now.after(ASK_AGAIN));
+        }
     }
 
     /// Returns whether `end` was committed. The daemon goes on trying afterwards, but an end of
@@ -311,7 +347,8 @@ impl<'a> MasterRun<'a> {
         if let Some(Ok(supervisor)) = ready.map(|ready| ready.begin(&self.run_spec, &self.span)) {
             return Ok(supervisor);
         }
-        ReadySupervisor::start(&self.run_spec.cmd, None)?.begin(&self.run_spec, &self.span)
+        ReadySupervisor::start_into(&self.run_spec.cmd, None, self.output.as_ref())?
+            .begin(&self.run_spec, &self.span)
     }
 
     /// Handles events until the supervisor has ended.

@@ -36,6 +36,7 @@ use restarts::Restarts;
 mod events;
 mod job;
 mod mastership;
+mod output;
 mod restarts;
 mod prestart;
 

@@ -96,7 +96,7 @@ fn a_recovery_is_in_the_thread_of_its_outage_even_if_that_was_combined() {
     sender.delivers(&many(3000));
     assert_has(
         &mock.only().replace("=\r\n", ""),
-        &["Subject: =?UTF-8?B?8J+UtA==?= [prod] 3000 down", "<3000>"],
+        &["Subject: =?UTF-8?B?8J+UtA==?= [prod] 3000 checks down", "<3000>"],
     );
 }
 

@@ -1,12 +1,13 @@
 //! What messages say, and what the settings of contacts refuse.
 
 use quorate_alerting::message::{ContactMessage, Notice};
-use quorate_alerting::record::NoticeKind;
+use quorate_alerting::record::{Incident, NoticeKind, Subject};
+use quorate_config::assessment::Impact;
 use quorate_config::settings::cluster;
 use quorate_monitor::contact::SendPurpose;
 
 use super::{Sender, about, assert_has, document, down, many, message, up};
-use crate::support::generated::assert_snapshot;
+use crate::support::generated::{assert_snapshot, assert_snapshot_of_cases};
 use crate::support::stub_server::StubServer;
 
 /// Title and text of `message` for a contact with `more` keys.
@@ -35,6 +36,46 @@ fn a_combined_text_has_a_line_for_each_incident_and_the_urgent_ones_first() {
     (withdrawn.incident.is_withdrawn, flapping.incident.is_flapping) = (true, true);
     let combined = alert(&[withdrawn, flapping, about(3, "db", "refused")]);
     assert_snapshot("alerts/combined", &(combined + "\n"));
+}
+
+/// R270, R271
+#[test]
+fn a_message_about_the_cluster_begins_with_the_services_and_has_no_code_in_its_title() {
+    let of = |notice: Notice, subject: Subject, title: Option<&str>| {
+        let (title, advice) = (title.map(Into::into), Some("repair it".into()));
+        let reason = "the cause".into();
+        Notice {
+            incident: Incident { subject, title, advice, reason, ..notice.incident },
+            ..notice
+        }
+    };
+    let unready = |notice| {
+        let id = Subject::Finding("service-not-ready of web".into());
+        of(notice, id, Some("bravo is not ready to run web"))
+    };
+    let older = of(down(2), Subject::Finding("held-back on bravo".into()), None);
+    let quorum = |number, node: &str| {
+        of(up(number), Subject::Quorum(node.into()), Some("the cluster was down for 5m"))
+    };
+    let service = of(up(3), Subject::Service("web".into()), None);
+    let cases = [
+        ("a finding", vec![unready(down(1))]),
+        ("its end", vec![unready(up(1))]),
+        ("from an older master", vec![older.clone()]),
+        ("two findings", vec![unready(down(1)), older]),
+        ("a service is back", vec![service.clone()]),
+        ("a quorum is back", vec![quorum(1, "alpha"), quorum(2, "bravo"), service]),
+        ("only a check", vec![down(1)]),
+    ];
+    let texts = cases.map(|(label, notices)| {
+        let mock = StubServer::accepting();
+        let impact = Some(Impact { text: "web is running on alpha".into(), down: Vec::new() });
+        let sender = Sender::to(&mock.at("gotify: {server: \"URL\", token: t}"));
+        Sender { impact, ..sender }.delivers(&notices);
+        let request = mock.only();
+        (label, format!("{}\n{}", request.text("/title"), request.text("/message")))
+    });
+    assert_snapshot_of_cases("alerts/cluster", texts);
 }
 
 #[test]

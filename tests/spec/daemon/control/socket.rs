@@ -43,6 +43,7 @@ pub(crate) fn serve(test_dir: &TestDir, driver: Arc<Driver>) -> Arc<ControlSocke
     let teller = Arc::clone(&driver);
     let fitness = NodeHealth::new(&settings, move |said| teller.deliver(Input::Condition(said)));
     let doctor_facts = DoctorFacts {
+        downtime: None,
         listens: "127.0.0.1:9901".to_owned(),
         writing: Arc::default(),
         has_guard: false,

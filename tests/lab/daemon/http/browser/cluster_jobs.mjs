@@ -65,6 +65,11 @@ await play({
     for (const node of nodes) await quorate(node, 'service', 'add', 'web', 'run.command=/bin/sleep 600');
     for (const operator of [anna, boris]) await operator.follow('Cluster');
     await sees(page, 'running on alpha');
+    await sees(page, 'Ready to take over: bravo, charlie');
+    const since = async () => JSON.parse(await quorate(nodes[0], 'status', '--json')).services.find(it => it.state === 'running').since;
+    const before = await eventually(since);
+    await confirm(anna, 'Restart', 'web');
+    await eventually(async () => assert.notEqual(await since(), before));
     await confirm(boris, 'Stop', 'web');
     await anna.finish('Start: web', 'web is starting.');
     await sees(page, 'running on alpha');

@@ -109,6 +109,25 @@ await play({
     await page.unrouteAll({ behavior: 'ignoreErrors' });
   },
 
+  async 'the headline is that of the node, and has at most two lines on a phone'() {
+    const message = 'service cache: it has failed on alpha: check tcp 10.0.0.101:6379: cannot connect to 10.0.0.101:6379: connection refused';
+    const headline = 'cache is DOWN on all nodes', summary = page.locator('#summary[data-state=down]');
+    await amend('/status', status => Object.assign(status, {
+      findings: [{ id: 'down', code: 'service-down', effect: 'outage', message, advice: 'repair it' }],
+      summary: { level: 'alarm', headline, text: `${headline}; ${message}` },
+    }));
+    await sees(summary, headline);
+    await sees(also, message);
+    await page.unrouteAll({ behavior: 'ignoreErrors' });
+    await amend('/status', status => Object.assign(status, { findings: undefined, summary: { level: 'alarm', text: message } }));
+    await sees(summary, message);
+    await page.setViewportSize({ width: 360, height: 740 });
+    const lines = await summary.locator('span').evaluate(text => text.clientHeight / parseFloat(getComputedStyle(text).lineHeight));
+    assert.equal(Math.round(lines), 2);
+    await page.setViewportSize(DESKTOP.viewport);
+    await page.unrouteAll({ behavior: 'ignoreErrors' });
+  },
+
   async 'a node of an older release has only its summary'() {
     await amend('/status', status => Object.assign(status, { findings: undefined, summary: { level: 'alarm', text: 'An old alarm' } }));
     await sees(page.locator('#summary[data-state=down]'), 'An old alarm');

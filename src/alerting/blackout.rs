@@ -1,0 +1,66 @@
+//! The outage of a cluster whose voters were all off, as after a power cut (R272).
+//!
+//! No process has seen it, but each daemon knows when its predecessor last wrote to the disk. If
+//! those times show a moment at which a majority was off, there has been no master since then.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use quorate_protocol::text::Name;
+use quorate_protocol::time::WallTime;
+
+use crate::config::MonitorConfig;
+use crate::record::{Record, Subject, WHOLE_CLUSTER};
+use crate::roster::Roster;
+use crate::time::{Now, in_words};
+use crate::{incidents, notify};
+
+/// How long a new master waits for the reports of the voters, and for an alert about the quorum
+/// that one of them has sent during the same outage.
+pub(super) const REPORT_AFTER: Duration = Duration::from_secs(6);
+
+/// The time before the start of a voter's daemon in which none ran there.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Downtime {
+    pub node: Name,
+    pub from: WallTime,
+    pub until: WallTime,
+}
+
+/// When the last of the connected voters went off, if they are a majority, were all off then, and
+/// this process has seen no master but itself.
+pub(super) fn began(roster: &Roster) -> Option<WallTime> {
+    let all = &roster.downtimes;
+    let began = all.iter().map(|it| it.from).max()?;
+    let is_majority = all.len() * 2 > roster.voters.len() + 1;
+    (is_majority && all.iter().all(|it| began <= it.until) && !roster.has_previous_judge())
+        .then_some(began)
+}
+
+/// Adds the incident, which has `ended` with the start of this mastership.
+pub(super) fn report(
+    record: &mut Record,
+    (config, windows): (&MonitorConfig, &BTreeSet<Name>),
+    (roster, ended): (&Roster, WallTime),
+    now: Now,
+) {
+    let Some((since, delay)) = began(roster).zip(config.watch.quorum) else { return };
+    let is_reported = (record.incidents.iter())
+        .any(|it| matches!(it.subject, Subject::Quorum(_)) && it.ended > Some(since));
+    let lasted = ended.since(since);
+    if lasted < delay || is_reported || !config.watch.covers_cluster() {
+        return;
+    }
+    let is_planned = notify::is_name_silenced(record, WHOLE_CLUSTER, windows, now.wall)
+        || roster.is_in_maintenance;
+    let reason = "quorate was off on the nodes, as after a power cut, so services and monitoring \
+                  were interrupted";
+    let subject = Subject::Quorum(roster.node.clone());
+    let incident = incidents::begin(record, subject, reason.into(), now.wall);
+    (incident.since, incident.ended) = (since, Some(ended));
+    incident.title = Some(format!("the cluster was down for about {}", in_words(lasted)).into());
+    incident.seen_by = roster.downtimes.iter().map(|it| it.node.clone()).collect();
+    if !is_planned {
+        notify::add_recipients_of_ended(incident, config, now.wall);
+    }
+}

@@ -1,0 +1,55 @@
+//! Removes secrets from what a server or a program has written.
+
+use base64ct::{Base64Unpadded, Encoding};
+
+/// So many consecutive bytes of a secret are removed wherever they appear, since a server may
+/// quote only a part, or escape some characters.
+const FRAGMENT_BYTES: usize = 8;
+
+/// `text` with `<secret>` in place of each of `secrets`: as it is, in Base64, or escaped for a
+/// URL, JSON or HTML. The time grows with the product of their lengths: pass an excerpt.
+pub fn redact(text: &str, secrets: &[String]) -> String {
+    let mut is_secret = vec![false; text.len()];
+    for form in secrets.iter().map(|it| it.trim()).filter(|it| !it.is_empty()).flat_map(forms) {
+        let length = form.len().min(FRAGMENT_BYTES);
+        for (at, part) in text.as_bytes().windows(length).enumerate() {
+            if form.as_bytes().windows(length).any(|it| it.eq_ignore_ascii_case(part)) {
+                is_secret[at..at + length].fill(true);
+            }
+        }
+    }
+    let (mut shown, mut was_secret) = (String::new(), false);
+    for (at, character) in text.char_indices() {
+        match (is_secret[at], was_secret) {
+            (false, _) => shown.push(character),
+            (true, false) => shown.push_str("<secret>"),
+            (true, true) => {}
+        }
+        was_secret = is_secret[at];
+    }
+    shown
+}
+
+fn forms(secret: &str) -> Vec<String> {
+    let (mut url, mut json) = (String::new(), String::new());
+    for byte in secret.bytes() {
+        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
+            url.push(byte.into());
+        } else {
+            url += &format!("%{byte:02X}");
+        }
+    }
+    for unit in secret.encode_utf16() {
+        match u8::try_from(unit) {
+            Ok(byte @ (b'"' | b'\\')) => json.extend(['\\', byte.into()]),
+            Ok(byte @ ..0x80) => json.push(byte.into()),
+            Ok(_) | Err(_) => json += &format!("\\u{unit:04x}"),
+        }
+    }
+    let entities = [("&", "&amp;"), ("<", "&lt;"), (">", "&gt;"), ("\"", "&quot;")];
+    let html = entities.iter().fold(secret.to_owned(), |text, (from, to)| text.replace(from, to));
+    let mut forms =
+        vec![secret.to_owned(), html, json, url, Base64Unpadded::encode_string(secret.as_bytes())];
+    forms.dedup();
+    forms
+}

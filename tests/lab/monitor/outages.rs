@@ -1,0 +1,155 @@
+//! The messages that a person gets about five outages, from real daemons with the default `watch`.
+//! Each has to say whether the service works, and what to do.
+
+use std::cell::RefCell;
+use std::fs::File;
+use std::time::Duration;
+
+use quorate_monitor::daemon::stored_record::decode_record;
+
+use crate::lab::support::findings::await_all_is_well;
+use crate::lab::support::network::Network;
+use crate::lab::support::stub_site::StubSite;
+use crate::support::cluster_builder::ClusterBuilder;
+use crate::support::generated::assert_snapshot;
+use crate::support::polling::eventually;
+use crate::support::rejoining::stored;
+use crate::support::services::{ONE, ServiceCluster, TIMING};
+use crate::support::shop::edit;
+use crate::support::stub_server::{Request, StubServer, response};
+use crate::support::time_scale::now;
+
+const NODES: [&str; 3] = ["alpha", "bravo", "charlie"];
+
+/// `web` runs on alpha. A fourth machine has the server of the contact.
+struct Scene {
+    web: ServiceCluster,
+    network: Network,
+    phone: StubServer<Request>,
+    received: RefCell<Vec<Request>>,
+}
+
+impl Scene {
+    fn new() -> Option<Self> {
+        let network = Network::of(4)?;
+        let builder = ClusterBuilder::at(&network.addresses()[..3]).timing(TIMING);
+        let mut web = ServiceCluster::of(builder.prefixes(&network.prefixes()[..3]).found());
+        web.start(ONE);
+        web.cluster.make_master("alpha");
+        let phone = StubServer::http_on(network.listener(3), |_| response(200, "", r#"{"id":1}"#));
+        let contact = phone.at("contacts: [{name: phone, gotify: {server: \"URL\", token: t}}]");
+        edit(web.node(0), |text| format!("{text}{contact}\nnotify: [phone]\ntime_zone: UTC\n"));
+        for node in &web.cluster.nodes {
+            await_all_is_well(node);
+            eventually("the cluster watches itself", || {
+                let record = decode_record(stored(node)?.committed.attached()).unwrap();
+                record.watch.is_active.then_some(())
+            });
+        }
+        Some(Self { web, network, phone, received: RefCell::default() })
+    }
+
+    /// The first message whose title contains `words`, without what differs between two runs.
+    fn message(&self, words: &str) -> String {
+        let found = eventually(&format!("a title has `{words}`"), || {
+            self.all().into_iter().find(|it| it.text("/title").contains(words))
+        });
+        let text = format!("{}\n{}\n", found.text("/title"), found.text("/message"));
+        let text = text.replace(self.web.cluster.place().to_str().unwrap(), "…");
+        text.lines().map(|line| without_times(line) + "\n").collect()
+    }
+
+    fn all(&self) -> Vec<Request> {
+        self.received.borrow_mut().extend(self.phone.all());
+        self.received.borrow().clone()
+    }
+}
+
+fn without_times(line: &str) -> String {
+    if let Some((label @ ("Began" | "Ended" | "Target" | "Seen by"), _)) = line.split_once(": ") {
+        return format!("{label}: …");
+    }
+    let word = |word: &str| {
+        let rest = word.trim_start_matches(|c: char| c.is_ascii_digit());
+        let after = rest.strip_prefix(['m', 's']).filter(|_| rest.len() < word.len());
+        after.map_or(word.to_owned(), |after| format!("TIME{after}"))
+    };
+    let line = line.split(' ').map(word).collect::<Vec<_>>().join(" ").replace("TIME TIME", "TIME");
+    line.split(" (seen by ").next().unwrap().to_owned()
+}
+
+/// For an outage in which the election decides which node is named.
+fn without_nodes(text: &str) -> String {
+    NODES.iter().fold(text.to_owned(), |text, node| text.replace(node, "NODE"))
+}
+
+/// R270, R271
+#[test]
+fn after_a_power_cut_of_the_master_the_alert_says_where_the_service_runs() {
+    let Some(mut scene) = Scene::new() else { return };
+    scene.web.kill_everything(0);
+    let alert = scene.message("node alpha is down");
+    scene.web.cluster.node("alpha").start();
+    let recovery = scene.message("node alpha has recovered");
+    let text = format!("{alert}\n{recovery}").replace("charlie", "bravo");
+    assert_snapshot("outages/master_power_cut", &text);
+    assert_eq!(scene.all().len(), 2);
+}
+
+/// R270, M10
+#[test]
+fn when_the_switch_fails_each_node_says_within_a_minute_that_the_service_has_stopped() {
+    let Some(scene) = Scene::new() else { return };
+    [(0, 1), (0, 2), (1, 2)].into_iter().for_each(|(one, other)| scene.network.cut(one, other));
+    let began = now();
+    let alerts = NODES.map(|node| scene.message(&format!("{node} cannot reach")));
+    assert!(now() - began < Duration::from_secs(60));
+    scene.network.heal();
+    let recovery = without_nodes(scene.message("the cluster was down").lines().next().unwrap());
+    assert_snapshot("outages/switch_down", &format!("{}\n{recovery}\n", alerts.join("\n")));
+}
+
+/// R272
+#[test]
+fn after_a_power_cut_of_all_nodes_one_message_has_the_length_of_the_outage() {
+    let Some(mut scene) = Scene::new() else { return };
+    (0..3).rev().for_each(|index| scene.web.kill_everything(index));
+    for node in &scene.web.cluster.nodes {
+        for file in ["state", "unfinished"].map(|name| File::open(node.state().join(name)).unwrap())
+        {
+            let written = file.metadata().unwrap().modified().unwrap();
+            file.set_modified(written - Duration::from_secs(3600)).unwrap();
+        }
+    }
+    scene.web.cluster.start();
+    let message = scene.message("the cluster was down for about 1h");
+    let title = message.lines().next().unwrap();
+    let title = without_nodes(title.split(" TIME").next().unwrap());
+    assert!(message.contains("as after a power cut"), "{message}");
+    assert_snapshot("outages/all_off", &format!("{title}\n"));
+    await_all_is_well(scene.web.node(0));
+    assert_eq!(scene.all().len(), 1);
+}
+
+/// R270
+#[test]
+fn when_no_node_can_start_the_service_the_alert_says_that_it_is_down() {
+    let Some(scene) = Scene::new() else { return };
+    NODES.iter().for_each(|node| scene.web.order(&format!("fail-{node}-a-start")));
+    assert_ne!(scene.web.node(0).ask(&["service", "restart", "web"]).code, 0);
+    assert_snapshot("outages/failed_start", &without_nodes(&scene.message("web is DOWN")));
+}
+
+#[test]
+fn the_alert_about_a_site_begins_with_its_check() {
+    let Some(scene) = Scene::new() else { return };
+    let site = StubSite::on(scene.network.listener(3));
+    let check = format!("{{name: site, http: \"http://{}/\", every: 1s}}", site.address);
+    edit(scene.web.node(0), |text| format!("{text}checks: [{check}]\n"));
+    let is_up = || scene.web.node(0).ask(&["check", "list"]).stdout.contains("3/3 up");
+    eventually("all nodes see the site", || is_up().then_some(()));
+    site.fail();
+    let alert = scene.message("site is down");
+    site.recover();
+    assert_snapshot("outages/site_down", &format!("{alert}\n{}", scene.message("has recovered")));
+}
