@@ -129,7 +129,8 @@ impl Assessment<'_> {
         for (id, why) in own.into_iter().chain(peers.map(|it| (&it.id, String::new()))) {
             let message = format!("{id} is not eligible to be master{why}");
             let advice = format!("quorate status on {id} shows all objections");
-            let causes = [Code::RunnerDown, Code::HeldBack, Code::ServiceNotReady];
+            let causes =
+                [Code::RunnerDown, Code::HeldBack, Code::ServiceNotReady, Code::CleanupFailed];
             let cause = self.find_on(id, &causes);
             self.add(Finding::risk(Code::HeldBack, message, advice).on(id).because(cause));
         }

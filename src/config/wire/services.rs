@@ -16,8 +16,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::wire::run_session::MomentReport;
 pub use quorate_protocol::runner::messages::{
-    AddressAnswers, HAS_MISTAKE, Holdings, LocalService, RunnerExamination, RunnerPhase, RunnerReport,
-    RunnerUndo, ServiceState, Situation,
+    AddressAnswers, HAS_MISTAKE, Holdings, LocalService, RunnerExamination, RunnerPhase,
+    RunnerReport, RunnerUndo, ServiceState, Situation,
 };
 
 /// How many addresses of a service the record keeps for each node.

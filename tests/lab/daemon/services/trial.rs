@@ -167,10 +167,7 @@ fn a_stop_that_fails_in_a_trial_is_reported_and_repeated_until_it_succeeds() {
     let order = format!("fail-{name}-a-stop");
     scene.order(&order);
     shows(&node.ask(&TRIAL), 1, "the service runner repeats the stop");
-    let id = format!("cleanup-failed of web on {name}");
-    eventually("the status reports the stop", || {
-        scene.status(tried)?.findings.into_iter().find(|it| it.id == id)
-    });
+    await_cause(node, &format!("cleanup-failed of web on {name}"));
     fs::remove_file(scene.file(&order)).unwrap();
     scene.await_ready();
 }
