@@ -45,13 +45,18 @@ impl Wording<'_> {
                 | Subject::Finding(_) => false,
             }
         };
-        let news: Vec<_> = notices.iter().copied().filter(|it| !adds_nothing(it)).collect();
-        let groups = news.chunk_by(|a, b| verb(a) == verb(b)).map(|group| match group {
-            [only] if notices.len() == 1 || phrases::is_about_cluster(only) => {
-                phrases::sentence(only, self.now, limit)
-            }
-            _ => enumeration(group, limit),
-        });
+        let news = notices.iter().copied().filter(|it| !adds_nothing(it));
+        // The length of an outage of everything is never lost in a count.
+        let (quorums, others): (Vec<_>, Vec<_>) = news.partition(|it| is_about_quorum(it));
+        let groups =
+            others.chunk_by(|a, b| verb(a) == verb(b)).chain(quorums.chunks(1)).map(|group| {
+                match group {
+                    [only] if notices.len() == 1 || phrases::is_about_cluster(only) => {
+                        phrases::sentence(only, self.now, limit)
+                    }
+                    _ => enumeration(group, limit),
+                }
+            });
         let parts: Vec<_> = lead.into_iter().chain(groups).collect();
         format!("[{}] {}", self.context.settings.cluster, parts.join("; "))
     }

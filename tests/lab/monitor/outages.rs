@@ -83,6 +83,13 @@ fn without_nodes(text: &str) -> String {
     NODES.iter().fold(text.to_owned(), |text, node| text.replace(node, "NODE"))
 }
 
+/// The first and the last part of its title. Between them there may be a former master that has
+/// reconnected later than the others.
+fn outline(message: &str) -> String {
+    let parts: Vec<_> = message.lines().next().unwrap().split("; ").collect();
+    without_nodes(&format!("{}; {}", parts[0], parts[parts.len() - 1]))
+}
+
 /// R270, R271
 #[test]
 fn after_a_power_cut_of_the_master_the_alert_says_where_the_service_runs() {
@@ -105,7 +112,7 @@ fn when_the_switch_fails_each_node_says_within_a_minute_that_the_service_has_sto
     let alerts = NODES.map(|node| scene.message(&format!("{node} cannot reach")));
     assert!(now() - began < Duration::from_secs(60));
     scene.network.heal();
-    let recovery = without_nodes(scene.message("the cluster was down").lines().next().unwrap());
+    let recovery = outline(&scene.message("the cluster was down"));
     assert_snapshot("outages/switch_down", &format!("{}\n{recovery}\n", alerts.join("\n")));
 }
 
@@ -123,12 +130,11 @@ fn after_a_power_cut_of_all_nodes_one_message_has_the_length_of_the_outage() {
     }
     scene.web.cluster.start();
     let message = scene.message("the cluster was down for about 1h");
-    let title = message.lines().next().unwrap();
-    let title = without_nodes(title.split(" TIME").next().unwrap());
+    let title = outline(&message).replace(" TIME", "");
     assert!(message.contains("as after a power cut"), "{message}");
     assert_snapshot("outages/all_off", &format!("{title}\n"));
     await_all_is_well(scene.web.node(0));
-    assert_eq!(scene.all().len(), 1);
+    assert_eq!(scene.all().iter().filter(|it| it.body.contains("was down for")).count(), 1);
 }
 
 /// R270

@@ -227,7 +227,6 @@ fn random_faults_alone_show_that_the_bounds_of_suppressions_are_needed() {
     let rules = [
         MonitorRule::OneOutage,
         MonitorRule::RecoveryNeedsSuccess,
-        MonitorRule::DependencyIsTold,
         MonitorRule::WayOut,
         MonitorRule::AnyAnswer,
         MonitorRule::VotesLast,

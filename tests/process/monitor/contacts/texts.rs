@@ -65,6 +65,7 @@ fn a_message_about_the_cluster_begins_with_the_services_and_has_no_code_in_its_t
         ("two findings", vec![unready(down(1)), older]),
         ("a service is back", vec![service.clone()]),
         ("a quorum is back", vec![quorum(1, "alpha"), quorum(2, "bravo"), service]),
+        ("with a node", vec![quorum(1, "alpha"), of(up(2), Subject::Node("bravo".into()), None)]),
         ("only a check", vec![down(1)]),
     ];
     let texts = cases.map(|(label, notices)| {
