@@ -229,7 +229,9 @@ impl<'a> UrlTable<'a> {
         let kind = CheckType::of(self.type_column.map_or("", |it| row.cell(it)));
         let is_port = |column: &usize| is_among(self.heading(*column), "port") && kind.has_port();
         let port = row.filled().find(is_port);
-        let typed = match kind.url(row.cell(self.url_column), port.map(|it| row.cell(it))) {
+        // A program that took the column for numbers may have written 5432.0.
+        let number = port.map(|it| row.cell(it).trim_end_matches(".0"));
+        let typed = match kind.url(row.cell(self.url_column), number) {
             Ok(url) => url,
             Err(why) => {
                 conversion.leave_out("line", &row.line.to_string(), why);

@@ -43,9 +43,10 @@ pub(super) fn merge(
             false => path,
         };
         // A short form such as `ntfy=URL` leaves the other keys of its mapping as they are.
-        let declared = path.iter().try_fold(mapping, |it, name| it.get(name)?.mapping);
+        let named = path.strip_suffix(&["file"]).unwrap_or(&path);
+        let declared = named.iter().try_fold(mapping, |it, name| it.get(name)?.mapping);
         if declared.is_none() || value.as_ref().is_some_and(is_long) {
-            given.push(path.strip_suffix(&["file"]).unwrap_or(&path).join("."));
+            given.push(named.join("."));
         }
         assign(Some(mapping), entries, &path, value)?;
     }

@@ -9,6 +9,7 @@ use quorate_config::settings::users;
 use quorate_config::wire::environment::PATH;
 use quorate_node::probes::command::ProbeCommand;
 use quorate_node::probes::files::system_file;
+use quorate_protocol::text::program_name;
 use quorate_supervisor::oneshot::Ran;
 use quorate_system::account::Account;
 use quorate_system::installation::with_paths;
@@ -50,18 +51,18 @@ pub fn is_permitted(context: &ProbeContext, argv: &[String]) -> Result<(), Strin
 /// Whether `policy` allows this command now.
 pub fn permit(policy: &CommandPolicy, argv: &[String]) -> Result<(), String> {
     let (program, arguments) = argv.split_first().ok_or("the command is empty")?;
-    let path = Path::new(program);
+    let (path, name) = (Path::new(program), program_name(program));
     let allowed: Vec<_> = policy.commands.iter().map(PathBuf::from).collect();
     let real = within(path, &allowed).ok_or_else(|| {
-        format!("{program} is not allowed on this node; add it to `checks.commands` in node.yaml")
+        format!("{name} is not allowed on this node; add it to `checks.commands` in node.yaml")
     })?;
-    let real = real.map_err(|error| format!("{program}: {error}; install it on this node"))?;
+    let real = real.map_err(|error| format!("{name}: {error}; install it on this node"))?;
     let is_unsafe = |name| path.ends_with(name) || real.ends_with(name);
     let is_dangerous = (!arguments.is_empty() && UNSAFE_PLUGINS.split(' ').any(is_unsafe))
         || arguments.iter().any(|argument| is_unsafe_argument(argument));
     if is_dangerous && !policy.commands.contains(program) {
         return Err(format!(
-            "{program} could run code or read files with such arguments; call it from a script, \
+            "{name} could run code or read files with such arguments; call it from a script, \
              or add its full path to `checks.commands` in node.yaml"
         ));
     }

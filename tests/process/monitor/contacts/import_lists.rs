@@ -70,7 +70,7 @@ fn a_column_of_types_selects_the_kind_of_each_check() {
         import("Shop https://a.example\nNas ping://192.0.2.1\nDb tcp://db:5432").printed();
     for table in [
         "Name,Type,URL\nShop,HTTP(s),https://a.example\nNas,Ping,192.0.2.1\nDb,Port,db:5432",
-        "Monitor Type;Monitor;Host;Port\nhttps;Shop;a.example;\nICMP;Nas;192.0.2.1;\nTCP Port;Db;db;5432",
+        "Monitor Type;Monitor;Host;Port\nhttps;Shop;a.example;\nICMP;Nas;192.0.2.1;\nTCP Port;Db;db;5432.0",
         "Art,Name,Adresse\n,Shop,https://a.example\nPING,Nas,http://192.0.2.1/\nTCP,Db,db:5432",
         "HTTP,Shop,https://a.example\nPing,Nas,192.0.2.1\nPort,Db,db:5432",
     ] {
