@@ -68,10 +68,12 @@ pub(super) fn is_down(record: &Record, config: &MonitorConfig) -> bool {
         .is_some_and(|it| matches!(it.state, CheckState::Down | CheckState::Unreachable))
 }
 
-/// Whether no voter has reached the server of `contact`. One that refuses a message was reached.
+/// Whether no voter has reached the server of `contact`, in the last round or so far in this one. A
+/// server that refuses a message was reached.
 fn is_away(record: &Record, contact: &Name) -> bool {
-    record.contacts.iter().any(|it| {
-        it.name == *contact && matches!(it.plan(), BacklogPlan::Connect | BacklogPlan::Whole)
+    record.contacts.iter().filter(|it| it.name == *contact).any(|state| {
+        matches!(state.plan(), BacklogPlan::Connect | BacklogPlan::Whole)
+            || state.messages.iter().flat_map(|it| &it.failure).any(|it| it.is_unread)
     })
 }
 

@@ -209,6 +209,12 @@ fn random_faults_alone_show_that_the_rules_against_noise_are_needed() {
     assert_eq!(survivors, []);
 }
 
+/// M28: seeds in which the first round of attempts takes more than a minute.
+#[test]
+fn the_uplink_holds_alerts_back_while_further_voters_try_the_contact() {
+    [562, 970, 1154].into_iter().for_each(|seed| _ = household::run_seed(seed));
+}
+
 /// R255: seeds in which flapping once ended while the check was unreachable.
 #[test]
 fn flapping_does_not_end_behind_a_failed_dependency() {
