@@ -362,7 +362,7 @@ impl Runner {
 
     /// Sends a report of the state machine, with the results of the examiner.
     fn report(&mut self, report: RunnerReport) {
-        let mut report = RunnerReport { examination: self.examiner.results(), ..report };
+        let mut report = RunnerReport { examination: Box::new(self.examiner.results()), ..report };
         self.reported = Some(report.clone());
         if self.machine.lease().is_none() {
             examiner::object_to_defects(&mut report);
@@ -372,7 +372,7 @@ impl Runner {
 
     fn report_examination(&mut self) {
         let results = self.examiner.results();
-        if let Some(report) = self.reported.take_if(|it| it.examination != results) {
+        if let Some(report) = self.reported.take_if(|it| *it.examination != results) {
             self.report(report);
         }
     }

@@ -24,7 +24,7 @@ impl Services {
         let (node, mut state) = (&status.node, self.lock());
         let runner = state.runner.as_ref().filter(|_| status.member.as_deref() == Some("voter"));
         let Some(runner) = runner else { return Vec::new() };
-        let mut examination = runner.examination.clone();
+        let mut examination = (*runner.examination).clone();
         // A reload has found that mistake too, so it is a finding already.
         let is_known =
             |name: &String| runner.services.get(name).is_some_and(|it| it.mistake.is_some());

@@ -92,7 +92,7 @@ pub struct RunnerReport {
     /// Filled in when the report is sent. A runner of 0.10 sends none.
     pub holdings: Option<Holdings>,
     /// The state machine leaves it empty, and so does a runner of 0.10.
-    pub examination: RunnerExamination,
+    pub examination: Box<RunnerExamination>,
 }
 
 /// What has to be stopped if the runner dies (R250).
