@@ -7,6 +7,7 @@ use core::time::Duration;
 
 use crate::activity::Activity;
 use crate::durable::{Document, Durable};
+use crate::fitness::Doubt;
 use crate::membership::Member;
 use crate::mutant::Rule;
 use crate::node_state::NodeState;
@@ -99,6 +100,12 @@ impl NodeState {
                 && (is_behind(mine, theirs) || is_preferred(rival))
         };
         u32::try_from(self.rivals(now).filter(goes_before).count()).unwrap_or(u32::MAX)
+    }
+
+    /// Whether this node has an outdated definition, and a rival has nothing as grave against it.
+    pub(crate) fn is_behind_a_rival(&self, now: Moment) -> bool {
+        self.doubt() == Some(Doubt::Outdated)
+            && self.rivals(now).any(|it| self.severity_of(&it.id) < self.severity_of(&self.me))
     }
 
     /// The acting master that binds this node, or itself while it acts.

@@ -137,6 +137,10 @@ impl Follower {
             let voters = voter.members().voters().count();
             rank = rank.saturating_add(u32::try_from(voters).unwrap_or(u32::MAX));
             base = base.after(timing.dead_after());
+        } else if rank > 0 && self.stand_delay.failed_elections == 0 && voter.is_behind_a_rival(now)
+        {
+            // After a restart of all nodes, the quiet period of that rival may end later (R230).
+            base = base.after(timing.dead_after());
         }
         if awaits_better(voter, now) {
             let settling = self.quorum_since.unwrap_or(now).after(settle_time(voter));

@@ -11,6 +11,7 @@ use crate::fitness::{Fitness, ServiceFitness};
 use crate::membership::Failback;
 use crate::message::HandoverRefusal;
 use crate::sim::configs::name;
+use crate::timing::Timing;
 
 const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);
@@ -197,5 +198,19 @@ fn a_failing_service_does_not_move_to_an_outdated_node_and_a_failover_prefers_a_
     cluster.run_for(SECOND);
     cluster.crash(A);
     cluster.await_that("another acts", |it| it.acting().is_some_and(|node| node != A));
+    assert_eq!(cluster.acting(), Some(C));
+}
+
+/// R230
+#[test]
+fn after_a_restart_of_all_nodes_the_outdated_ones_wait_for_a_current_one_that_starts_later() {
+    let mut cluster = TestCluster::led_by_a(3);
+    [A, B, C].into_iter().for_each(|node| cluster.crash(node));
+    for (node, fitness) in [(A, outdated()), (B, outdated()), (C, failing(&[]))] {
+        cluster.restart(node);
+        cluster.report_fitness(node, fitness);
+        cluster.run_for(Timing::LAN.dead_after() / 4);
+    }
+    cluster.await_that("a node acts", |it| it.acting().is_some());
     assert_eq!(cluster.acting(), Some(C));
 }
