@@ -17,6 +17,9 @@ const DESTINATIONS: [&str; 6] = ["http", "url", "server", "tcp", "tls", "udp"];
 struct Outgoing {
     hosts: Vec<String>,
     secrets: Vec<String>,
+    /// A proxy can read a request unless that uses HTTPS.
+    proxy: Option<String>,
+    uses_https: bool,
 }
 
 /// Fails if the entry has a new host `after` a change, and a secret that is not `given` anew. Each
@@ -39,6 +42,7 @@ pub(super) fn refuse_moved_secrets(
     let [old, new] = [before, after].map(|entries| {
         let mut found = Outgoing::default();
         found.add(mapping, entries, prefix);
+        found.hosts.extend(found.proxy.take().filter(|_| !found.uses_https));
         found
     });
     let is_given = |key: &String| {
@@ -69,7 +73,10 @@ impl Outgoing {
             match (key.secrecy, value) {
                 // Beside `tcp`, `tls` is a switch.
                 (_, YamlNode::Nothing | YamlNode::Switch(_)) => {}
+                _ if key.name == "proxy" => self.proxy = Some(host_of(value)),
                 _ if DESTINATIONS.contains(&key.name) => {
+                    let is_https = |it: &YamlNode| spelling::scalar(it).starts_with("https://");
+                    self.uses_https = items(value).iter().all(is_https);
                     self.hosts.extend(items(value).iter().map(host_of));
                 }
                 (Secrecy::Headers, YamlNode::Table(headers)) => {

@@ -468,6 +468,17 @@ fn authority(url: &str) -> Option<Range<usize>> {
     Some(start..url[start..].find(['/', '?']).map_or(url.len(), |length| start + length))
 }
 
+/// The `@` in the path of `url` that may end a login. A password with a slash makes the user look
+/// like the host, as in `http://admin:12/34@db/`. A path such as `/@name` or `/react@18` on a host
+/// with a dot and without a port is no such case.
+pub fn misread_login_end(url: &str) -> Option<usize> {
+    let Range { start, end } = authority(url)?;
+    let host = url[start..end].rsplit('@').next()?;
+    let path = url[end..].split('?').next()?;
+    let at = path.rfind('@').filter(|at| !path[..*at].ends_with('/'))?;
+    (host.contains(':') || !host.contains('.')).then_some(end + at)
+}
+
 fn path_start(url: &str) -> Option<usize> {
     Some(url.len().min(authority(url)?.end + 1))
 }
@@ -541,7 +552,8 @@ fn login_start(previous: &str, word: &str) -> Option<usize> {
 /// The user and password of a URL, and the tokens in its query.
 fn in_url(url: &str) -> Vec<Range<usize>> {
     let Some(Range { start, end }) = authority(url) else { return Vec::new() };
-    let mut secrets = Vec::from_iter(url[start..end].rfind('@').map(|at| start..start + at));
+    let login_end = misread_login_end(url).or_else(|| Some(start + url[start..end].rfind('@')?));
+    let mut secrets = Vec::from_iter(login_end.map(|at| start..at));
     let Some((_, query)) = url[end..].split_once('?') else { return secrets };
     let mut next = url.len() - query.len();
     for pair in query.split('&') {

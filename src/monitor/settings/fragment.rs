@@ -56,8 +56,16 @@ pub fn is_fragment(text: &str) -> bool {
 
 /// `committed` with what only the fragment `text` has, in its usual spelling.
 pub fn merge(committed: &str, text: &str, file: &str) -> Result<Merged, ConfigError> {
-    let merged = combined(committed, &masks::restored(&with_key(text), committed));
-    let mut merged = merged.map_err(|error| ConfigError::new(file, error.to_string()))?;
+    let (typed, error) =
+        (with_key(text), |error: YamlEditError| ConfigError::new(file, error.to_string()));
+    let restored = masks::restored(&typed, committed);
+    let mut merged = combined(committed, &restored).map_err(error)?;
+    // The file may come from a stranger, and its checks are probed before anybody has agreed.
+    let adds_mask = || combined(committed, &typed).map(|it| masks::has_masks(&it.text));
+    if restored != typed && merged.text != committed && adds_mask().map_err(error)? {
+        let problem = "a new entry has the mask of a secret that belongs to another entry";
+        return Err(ConfigError::new(file, problem).hint("write the secret itself"));
+    }
     // Alerts would go to the wrong recipient, and windows would silence the wrong check.
     if let Some(entry) = merged.taken.iter().find(|it| merged.used.contains(it)) {
         let problem = format!("new entries refer to its {entry}, but the cluster has another one");

@@ -80,7 +80,8 @@ pub fn registration(
     server: Option<&Url>,
     is_settled: &dyn Fn(&Registration) -> bool,
 ) -> Result<Option<Registration>, String> {
-    let base = server.map_or_else(|| server_of(client, name), |url| Ok(url.without_query()))?;
+    let base =
+        server.map_or_else(|| server_of(client, name), |url| Ok(url.origin() + url.path_only()))?;
     let url = Url::parse(&format!("{}/domain/{name}", base.trim_end_matches('/')));
     let url = url.map_err(|why| format!("the URL of the RDAP server is not valid: {why}"))?;
     let kept = |answer: &RdapAnswer| match answer {

@@ -7,6 +7,7 @@ use quorate_config::settings::address::Address;
 use quorate_config::settings::error::ConfigError;
 use quorate_config::settings::host_port::HostPort;
 use quorate_config::settings::keys::Release;
+use quorate_config::settings::masks;
 use quorate_config::settings::reader::Field;
 use url::Host;
 
@@ -84,9 +85,13 @@ impl Url {
         format!("{}://{}", self.scheme(), self.authority())
     }
 
-    /// All but the query, which may contain a token.
+    /// For messages: all but the query, which may contain a token, and a misread password.
     pub fn without_query(&self) -> String {
-        self.origin() + self.path_only()
+        let url = self.origin() + self.path_only();
+        match masks::misread_login_end(&url) {
+            Some(at) => format!("{}://…{}", self.scheme(), &url[at..]),
+            None => url,
+        }
     }
 
     /// The path without the query.

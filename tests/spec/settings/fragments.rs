@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use quorate_config::settings::masks;
 use quorate_config::settings::yaml_edit::changes::as_json;
 use quorate_monitor::settings;
 use quorate_monitor::settings::fragment::{self, is_fragment};
@@ -138,4 +139,16 @@ fn the_checks_of_other_tools_and_whole_files_are_no_fragment() {
         "",
     ];
     others.into_iter().for_each(|text| assert!(!is_fragment(text), "{text}"));
+}
+
+#[test]
+fn a_new_entry_gets_no_secret_of_another_entry() {
+    let own = "checks:\n- {name: old, http: 'http://a', bearer: hunter2}\n";
+    let (committed, shown) = (format!("{SHOP}{own}"), masks::masked(own));
+    assert_eq!(fragment::merge(&committed, &shown, "f").unwrap().text, committed);
+    let with_more = format!("{shown}- {{name: new, ping: b}}\n");
+    assert_eq!(fragment::merge(&committed, &with_more, "f").unwrap().checks, ["new"]);
+    let stolen = shown.replace("old", "new").replace("//a", "//b");
+    let why = fragment::merge(&committed, &stolen, "f").unwrap_err().to_string();
+    assert!(why.contains("belongs to another entry"), "{why}");
 }

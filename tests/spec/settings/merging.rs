@@ -186,6 +186,8 @@ const MOVES: &str = r#"
     check http: "http://a", headers: {X-Key: hunter2} | http=http://b header=x-key:~c => http: "http://b", headers: {X-Key: c}
     check http: "http://a", headers: {Accept: x}, body: y | http=http://b => http: "http://b", headers: {Accept: x}, body: y
     check http: "http://a", body: "password=hunter2" | http=http://b => !`body`
+    check http: "http://a", bearer: hunter2 | proxy=http://b:1 => !`bearer` has a secret that was not meant for b
+    check http: "https://a", bearer: hunter2 | proxy=http://b:1 => http: "https://a", bearer: hunter2, proxy: "http://b:1"
     check tcp: "a:1", send: "AUTH hunter2" | tcp=b:1 => !`send`
     check tcp: "a:1", send: "AUTH hunter2" | tls=true => tcp: "a:1", send: "AUTH hunter2", tls: true
     contact ntfy: {url: "http://a/t", token: hunter2} | ntfy=http://b/t => !`ntfy.token`

@@ -310,3 +310,18 @@ fn a_check_that_gets_another_host_sends_its_secrets_there_only_if_the_command_na
         (text.contains("/moved") && text.replace("''", "'").contains("c4n4ry-'02")).then_some(())
     });
 }
+
+#[test]
+fn a_password_with_a_slash_is_hidden_although_it_reads_as_a_path() {
+    use quorate_probe::settings::url::Url;
+    for url in
+        ["http://admin:12/c4n4ry@db/", "http://admin:/c4n4ry@db/", "http://cd/c4n4ry@db.test"]
+    {
+        let shown = masked(&format!("checks: [{{name: a, http: '{url}'}}]"));
+        let target = Url::parse(url).unwrap().without_query();
+        assert!(!shown.contains("c4n4ry") && !target.contains("c4n4ry"), "{shown} {target}");
+    }
+    for url in ["https://a.test/react@18/x", "http://a.test:8080/@name"] {
+        assert_eq!(Url::parse(url).unwrap().without_query(), url);
+    }
+}
