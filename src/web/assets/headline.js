@@ -23,11 +23,9 @@ export function headline() {
   // The node's own headline says what the users of the services notice. The details follow it.
   const led = lines => [[tone, brief], ...lines.filter(([, words]) => words !== brief)];
   if (!store.checks?.checks.length) return brief ? led(linesOf(all)) : [[tone, text], ...linesOf(all.slice(1))];
-  const found = state => {
-    // The checks name the targets that are down.
-    const lines = linesOf(all.filter(finding => finding.state === state && finding.code !== 'targets-down'));
-    return brief && state === tone && lines.length > 0 ? led(lines) : lines;
-  };
+  // The checks name the targets that are down.
+  const found = state => linesOf(all.filter(finding => finding.state === state && finding.code !== 'targets-down'));
+  const withBrief = lines => (brief && found(tone).some(([, words]) => words === lines[0][1]) ? led(lines) : lines);
   const up = having('up'), planned = store.checks.checks.filter(check => check.planned && !['up', 'paused'].includes(check.state));
   const problems = [
     ...found('down'),
@@ -40,5 +38,5 @@ export function headline() {
   const lesser = [['warning', named(having('warning'), 'up, with a warning')], ['maintenance', named(planned, 'under planned maintenance')]];
   if (!problems.length) return [lesser.find(([, words]) => words) ?? fine, ...found('maintenance')];
   // The size of the cluster is no news during an outage.
-  return [...problems, ...linesOf(all.filter(({ state, code }) => state === 'maintenance' && !['targets-down', 'one-failure'].includes(code)))];
+  return [...withBrief(problems), ...linesOf(all.filter(({ state, code }) => state === 'maintenance' && !['targets-down', 'one-failure'].includes(code)))];
 }
