@@ -205,6 +205,8 @@ fn a_failing_service_does_not_move_to_an_outdated_node_and_a_failover_prefers_a_
 #[test]
 fn after_a_restart_of_all_nodes_the_outdated_ones_wait_for_a_current_one_that_starts_later() {
     let mut cluster = TestCluster::led_by_a(3);
+    // Every node has given a promise by then, and so has a quiet period.
+    cluster.run_for(SECOND * 3);
     [A, B, C].into_iter().for_each(|node| cluster.crash(node));
     for (node, fitness) in [(A, outdated()), (B, outdated()), (C, failing(&[]))] {
         cluster.restart(node);

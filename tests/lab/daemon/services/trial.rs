@@ -143,15 +143,16 @@ fn a_transfer_reports_a_late_crash_and_a_trial_has_to_outlive_it() {
     let broken = (master + 1) % 3;
     let (node, name) = (scene.node(broken), scene.name(broken));
     let crash = scene.file(&format!("crash-{name}"));
-    fs::write(&crash, "4").unwrap();
+    fs::write(&crash, "3").unwrap();
     scene.node(master).ask(&["transfer", name]).refused(1, &["service web: it has"]);
     await_cause(node, &format!("start-failed of web on {name}"));
     scene.until(broken, "web runs elsewhere", |it| it.state == ServiceState::Running);
-    fs::write(&crash, "6").unwrap();
-    shows(&node.ask(&TRIAL), 1, "error    /bin/sh");
+    let trial = node.ask(&TRIAL);
+    shows(&trial, 1, "error    /bin/sh");
+    assert!(trial.stderr.contains("to outlive their last failure"), "{}", trial.stderr);
     shows(&node.ask(&TEST), 1, "last ran it");
     fs::remove_file(crash).unwrap();
-    let earliest = Deadline::after(Duration::from_secs(7));
+    let earliest = Deadline::after(Duration::from_millis(5_500));
     node.ask(&["transfer", name]).printed();
     assert!(earliest.has_passed());
     scene
