@@ -60,11 +60,12 @@ pub fn run(words: impl IntoIterator<Item = OsString>) -> u8 {
         style: terminal::console::style_of_stdout(),
         outlet: Some(outlet.as_fd()),
     };
-    let outcome = match parse::parse(words) {
+    let words: Vec<OsString> = words.into_iter().collect();
+    let outcome = match parse::parse(words.clone()) {
         Ok(call) => paths(call.paths, call.access, &mut console).and_then(|paths| {
             (call.action)(&paths, &mut console)
                 .map_err(|it| with_first_steps(it, call.access, &paths))
-                .map_err(|it| with_advice(it, call.advice))
+                .map_err(|it| with_advice(it, &words))
         }),
         Err(error) if error.is_empty() => {
             console.note(with_paths(&help::overview()).trim_end());
@@ -81,8 +82,11 @@ pub fn run(words: impl IntoIterator<Item = OsString>) -> u8 {
     })
 }
 
-fn with_advice(mut failure: Failure, advice: Option<String>) -> Failure {
-    if let Some(advice) = advice.filter(|_| !failure.message.is_empty()) {
+/// A command that has failed may have been a guess, as `service push` is.
+fn with_advice(mut failure: Failure, words: &[OsString]) -> Failure {
+    if !failure.message.is_empty()
+        && let Some(advice) = guesses::advice(words)
+    {
         failure.message = format!("{}\n{advice}", failure.message);
     }
     failure

@@ -28,18 +28,12 @@ pub struct Invocation {
     /// Paths from the command line.
     pub paths: Flags,
     pub action: Action,
-    /// What to add if the action fails, because the words may have been a guess.
-    pub advice: Option<String>,
 }
 
 /// Parses the words after the program's name.
 pub fn parse(words: impl IntoIterator<Item = OsString>) -> Result<Invocation, UsageError> {
     let words: Vec<OsString> = words.into_iter().collect();
-    let advice = guesses::advice(&words);
-    match invocation(words) {
-        Ok(call) => Ok(Invocation { advice, ..call }),
-        Err(error) => Err(error.advising(advice)),
-    }
+    invocation(words.clone()).map_err(|error| error.advising(guesses::advice(&words)))
 }
 
 fn invocation(words: Vec<OsString>) -> Result<Invocation, UsageError> {
@@ -67,7 +61,7 @@ fn invocation(words: Vec<OsString>) -> Result<Invocation, UsageError> {
         let spec = spec.ok_or_else(|| args.missing_command())?;
         (spec.name, access_of(spec, &args), (spec.parse)(&mut args)?)
     };
-    Ok(Invocation { command, access, paths, action, advice: None })
+    Ok(Invocation { command, access, paths, action })
 }
 
 /// The words of a command line, sorted into command, flags and operands.

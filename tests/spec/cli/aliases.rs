@@ -88,12 +88,15 @@ fn a_command_that_people_expect_is_answered_with_what_to_type() {
 
 #[test]
 fn a_noun_and_a_guessed_verb_show_that_entry_and_advise_if_that_fails() {
-    let call = |line: &str| parse::parse(line.split(' ').map(Into::into)).unwrap();
-    let guess = call("service push");
-    assert_eq!(guess.command, "service show");
-    assert!(guess.advice.unwrap().ends_with("quorate service pull"));
-    assert_eq!(call("service web").advice, None);
-    assert_eq!(call("service pull -y").advice, None);
+    let words = |line: &str| Vec::from_iter(line.split(' ').map(OsString::from));
+    let advice = |line| {
+        parse::parse(words(line)).expect(line);
+        guesses::advice(&words(line))
+    };
+    assert_eq!(parse::parse(words("service push")).unwrap().command, "service show");
+    assert!(advice("service push").unwrap().ends_with("quorate service pull"));
+    assert_eq!(advice("service web"), None);
+    assert_eq!(advice("service pull -y"), None);
 }
 
 #[test]
