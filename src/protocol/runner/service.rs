@@ -17,6 +17,7 @@ use crate::runner::rerun::{BackupProgress, Rerun, RerunAction};
 use crate::runner::round::Round;
 use crate::runner::sequence::Sequence;
 use crate::text::{REASON_BYTES_MAX, one_line};
+use crate::time::as_ms;
 use crate::types::Moment;
 
 /// Failures within this time of each other count as a row.
@@ -232,7 +233,7 @@ impl ServiceRun {
 
     fn note_failed_run(&mut self, why: &str, now: Moment) {
         let worked = self.works_since.take().map(|since| now.held_since(since)).unwrap_or_default();
-        let worked_ms = u64::try_from(worked.as_millis()).unwrap_or(u64::MAX);
+        let worked_ms = as_ms(worked);
         let reason = one_line(why, REASON_BYTES_MAX);
         let digest = self.definition.as_ref().map(|it| it.digest.clone());
         self.failed_run = digest.map(|digest| FailedRun { digest, reason, worked_ms });
@@ -577,7 +578,7 @@ impl ServiceRun {
             since_ms: self.since_ms,
             failure: failure.or_else(|| self.last_failed_stop()),
             last_failure,
-            trial_ms: self.trial_time().and_then(|it| it.as_millis().try_into().ok()),
+            trial_ms: self.trial_time().map(as_ms),
             has_failed_run: hindrance.is_none() && ineligible.is_some(),
             has_failed_stop: self.cleanup.failed().next().is_some(),
             awaits_stop: master_term(self.cleanup.steps()).is_some(),
