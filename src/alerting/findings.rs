@@ -10,10 +10,10 @@ use quorate_protocol::text::Name;
 use quorate_protocol::time::LocalTime;
 
 use crate::config::{MonitorConfig, Severity};
-use crate::incidents;
 use crate::record::{Record, Subject};
 use crate::roster::Roster;
 use crate::time::Now;
+use crate::{incidents, services};
 
 /// For how long a finding has to be absent before its incident ends.
 const ABSENCE_MIN: Duration = Duration::from_secs(6);
@@ -112,7 +112,11 @@ pub(super) fn judge(record: &mut Record, config: &MonitorConfig, roster: &Roster
         if !config.watch.voters.iter().any(|it| **it == *node) {
             (open.ended, open.is_withdrawn) = (Some(now.wall), true);
         } else if times.knows(node) && !times.has(&open.subject) {
-            open.ended = Some(now.wall);
+            match service_of(&open.subject) {
+                // Only a running service shows most of its faults.
+                Some(service) => services::end_if_settled(open, &service, roster, now),
+                None => open.ended = Some(now.wall),
+            }
         }
     }
     let is_reported = record.watch.is_active && config.watch.covers_cluster();
@@ -123,10 +127,13 @@ pub(super) fn judge(record: &mut Record, config: &MonitorConfig, roster: &Roster
     for Tracked { sample, since, .. } in
         present.filter(|it| it.sample.is_cause && it.lasted >= delay.max(it.sample.delay_min))
     {
-        // The incident about a lost voter covers whatever else is wrong with it.
-        let of_node = sample.node.clone().map(Subject::Node);
-        let is_covered =
-            |subject: &Subject| *subject == sample.subject || Some(subject) == of_node.as_ref();
+        // The incident about a lost voter or a service covers whatever else is wrong with it.
+        let covering = [
+            Some(sample.subject.clone()),
+            sample.node.clone().map(Subject::Node),
+            service_of(&sample.subject).map(Subject::Service),
+        ];
+        let is_covered = |subject: &Subject| covering.iter().flatten().any(|it| it == subject);
         let is_silent =
             sample.node.as_ref().and_then(|it| roster.voter(it)).is_some_and(|it| it.is_silent());
         let is_lost = matches!(sample.subject, Subject::Node(_));
@@ -145,4 +152,10 @@ pub(super) fn judge(record: &mut Record, config: &MonitorConfig, roster: &Roster
             incident.severity = Severity::Warning;
         }
     }
+}
+
+/// The service that a finding is about, if its subject has the form `start-failed of web`.
+fn service_of(subject: &Subject) -> Option<Name> {
+    let Subject::Finding(id) = subject else { return None };
+    id.rsplit_once(" of ").map(|(_, service)| service.into())
 }

@@ -108,7 +108,7 @@ pub struct Roster {
     pub(super) small: Vec<Name>,
     /// For how long this process has run without a judge.
     pub(super) unjudged_for: Duration,
-    /// The services, each with the time since which it has not been running.
+    /// The services, each with the time since which it has been running, or has not.
     pub(super) services: Vec<(ServiceSample, LocalTime)>,
     /// The findings of the assessment.
     pub findings: FindingTimes,
@@ -160,9 +160,10 @@ impl Roster {
 
     /// Takes the states of all services. It expects them at each change.
     pub fn observe_services(&mut self, samples: Vec<ServiceSample>, now: LocalTime) {
-        let known = |sample: ServiceSample| {
-            let old = self.services.iter().find(|(old, _)| old.continues_in(&sample));
-            (sample, old.map_or(now, |(_, since)| *since))
+        let known = |new: ServiceSample| match self.services.iter().find(|it| it.0.name == new.name)
+        {
+            Some((old, since)) => old.followed_by(*since, new, now),
+            None => (new, now),
         };
         self.services = samples.into_iter().map(known).collect();
     }
@@ -174,6 +175,13 @@ impl Roster {
     /// Whether a service is down that no operator has stopped or is working on.
     pub(super) fn misses_a_service(&self) -> bool {
         self.services.iter().any(|(it, _)| matches!(it.condition, ServiceCondition::Down(_)))
+    }
+
+    /// Whether `voter` has taken services with it, which no node takes over because of maintenance.
+    pub(super) fn has_lost_services_with(&self, voter: &KnownVoter) -> bool {
+        self.master.is_none()
+            && self.previous.as_ref().is_some_and(|it| it.judge == voter.name)
+            && self.services.iter().any(|(it, _)| it.condition == ServiceCondition::Maintained)
     }
 
     /// The daemon of `voter` is about to exit, on request.

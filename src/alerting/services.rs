@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use quorate_protocol::text::Name;
+use quorate_protocol::time::LocalTime;
 
 use crate::config::MonitorConfig;
-use crate::record::{Record, Subject};
+use crate::record::{Incident, Record, Subject};
 use crate::roster::Roster;
 use crate::time::Now;
 use crate::{blackout, incidents};
@@ -14,6 +15,9 @@ use crate::{blackout, incidents};
 const ABSENCE_MIN: Duration = Duration::from_secs(10);
 /// A start or a stop that takes longer is an outage for the users of the service.
 const TRANSITION_MAX: Duration = Duration::from_secs(40);
+/// For how long a service has to run before its incidents end (R278). A program that keeps crashing
+/// runs for a moment after each start, and the followers test its addresses only some seconds later.
+const STEADY_AFTER: Duration = Duration::from_secs(15);
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ServiceSample {
@@ -37,34 +41,47 @@ pub enum ServiceCondition {
 }
 
 impl ServiceSample {
-    /// Whether the time since which the service has not been running goes on in `next`.
-    pub(super) fn continues_in(&self, next: &Self) -> bool {
-        self.name == next.name
-            && match self.condition {
-                ServiceCondition::Starting | ServiceCondition::Down(_) => true,
-                ServiceCondition::Stopping => next.condition == ServiceCondition::Stopping,
-                ServiceCondition::Running
-                | ServiceCondition::Maintained
-                | ServiceCondition::Stopped => false,
-            }
+    /// What follows from the `next` sample of this service, and since when that has been so.
+    pub(super) fn followed_by(
+        &self,
+        since: LocalTime,
+        next: Self,
+        now: LocalTime,
+    ) -> (Self, LocalTime) {
+        use ServiceCondition::{Down, Running, Starting, Stopping};
+        match (&self.condition, &next.condition) {
+            // A failed service stays down while it is stopped for a move.
+            (Down(_), Stopping) => (self.clone(), since),
+            (Starting | Down(_), Starting | Down(_) | Stopping)
+            | (Stopping, Stopping)
+            | (Running, Running) => (next, since),
+            _ => (next, now),
+        }
+    }
+}
+
+/// Ends an incident about the service `name` if that runs steadily, and withdraws the incident if
+/// the service was stopped or removed.
+pub(super) fn end_if_settled(open: &mut Incident, name: &str, roster: &Roster, now: Now) {
+    let service = roster.services.iter().find(|(it, _)| *it.name == *name);
+    match service.map(|(it, since)| (&it.condition, *since)) {
+        Some((ServiceCondition::Running, since)) if now.local.since(since) >= STEADY_AFTER => {
+            let is_outage = matches!(open.subject, Subject::Service(_));
+            open.ended =
+                Some(if is_outage { now.wall_at(since).max(open.since) } else { now.wall });
+        }
+        Some((ServiceCondition::Stopped, _)) | None => {
+            (open.ended, open.is_withdrawn) = (Some(now.wall), true)
+        }
+        Some(_) => {}
     }
 }
 
 /// Opens and ends the incidents about services.
 pub(super) fn judge(record: &mut Record, config: &MonitorConfig, roster: &Roster, now: Now) {
     for open in record.incidents.iter_mut().filter(|it| it.ended.is_none()) {
-        let Subject::Service(name) = &open.subject else { continue };
-        match roster.services.iter().find(|(it, _)| it.name == *name).map(|(it, _)| &it.condition) {
-            Some(ServiceCondition::Running) => open.ended = Some(now.wall),
-            Some(
-                ServiceCondition::Starting
-                | ServiceCondition::Stopping
-                | ServiceCondition::Down(_)
-                | ServiceCondition::Maintained,
-            ) => {}
-            Some(ServiceCondition::Stopped) | None => {
-                (open.ended, open.is_withdrawn) = (Some(now.wall), true)
-            }
+        if let Subject::Service(name) = open.subject.clone() {
+            end_if_settled(open, &name, roster, now);
         }
     }
     for (service, since) in roster.services.iter().filter(|_| !config.watch.notify.is_empty()) {

@@ -177,6 +177,8 @@ impl VoterTracker {
         }
         let stopped = record.watch.stopped.get(&voter.name).copied();
         let last_heard = voter.last_heard.unwrap_or(voter.listed);
+        // An operator stops a daemon cleanly, so this is no part of the maintenance (R273).
+        let is_outage = stopped.is_none() && self.roster.has_lost_services_with(voter);
         let is_due = is_reported
             && voter.is_silent()
             // A finding that explains the silence gives the better reason (M25).
@@ -184,7 +186,7 @@ impl VoterTracker {
             && now.local.since(last_heard) >= delay
             // A node that was cut off until its election has yet to reach the others.
             && now.local.since(self.took_over) >= SILENT_AFTER.min(delay)
-            && !(voter.is_excused && keeps(MonitorRule::Standby))
+            && (is_outage || !(voter.is_excused && keeps(MonitorRule::Standby)))
             && !is_rebooting(&record.watch, config, voter, now)
             && keeps(MonitorRule::SilentVoter);
         if is_due {
@@ -194,13 +196,21 @@ impl VoterTracker {
                 Some(_) => format!("its daemon was stopped {span} ago"),
                 None => format!("no response for {span}"),
             };
-            let vacancy = if self.roster.master.is_none() { "; no node is master" } else { "" };
+            let vacancy = match self.roster.master {
+                None if is_outage => "; it was master, and no node takes over during maintenance",
+                // With services, the message begins with their state at the time of sending.
+                None if self.roster.services.is_empty() => "; no node is master",
+                Some(_) | None => "",
+            };
             let reason = format!("{what}{vacancy}; {}", self.consequence());
             let incident = incidents::begin(record, subject, reason.into(), now.wall);
             (incident.since, incident.seen_by) = (since, vec![self.roster.node.clone()]);
             let name = &voter.name;
             let advice = match stopped {
                 Some(_) => format!("start quorate on {name}"),
+                None if is_outage => {
+                    format!("bring {name} back, or run quorate transfer {}", self.roster.node)
+                }
                 None => format!(
                     "check the power and the network of {name}, and that quorate runs there"
                 ),

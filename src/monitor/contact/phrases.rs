@@ -138,6 +138,9 @@ pub(super) fn sentence(notice: &Notice, now: WallTime, limit: usize) -> String {
             return match notice.kind {
                 NoticeKind::Down => title,
                 NoticeKind::StillDown => format!("{title} (for {lasted})"),
+                NoticeKind::Up if incident.is_withdrawn => {
+                    format!("{about} was stopped or removed after having a problem for {lasted}")
+                }
                 NoticeKind::Up => format!("the problem with {about} is over after {lasted}"),
                 NoticeKind::Acknowledged => {
                     let by = shortened(acknowledged_by(notice), limit);

@@ -56,6 +56,8 @@ pub(crate) struct WatchedWorld {
     pub(crate) told: Vec<Told>,
     /// No election succeeds before this second.
     pub(crate) elects_from: u64,
+    /// Whether the holder of the lease is a caretaker, which runs nothing.
+    pub(crate) has_caretaker: bool,
     arrivals_seen: usize,
 }
 
@@ -85,7 +87,14 @@ impl WatchedWorld {
         let nodes = config.watch.voters.len();
         let watcher = |node| Watcher { roster: Roster::new(node_name(node)), ..Watcher::default() };
         let (world, watchers) = (World::new(nodes, config), (0..nodes).map(watcher).collect());
-        Self { world, watchers, told: Vec::new(), elects_from: 0, arrivals_seen: 0 }
+        Self {
+            world,
+            watchers,
+            told: Vec::new(),
+            elects_from: 0,
+            has_caretaker: false,
+            arrivals_seen: 0,
+        }
     }
 
     pub(crate) fn master_node(&self) -> Option<usize> {
@@ -179,7 +188,7 @@ impl WatchedWorld {
         let sample = ClusterSample {
             voters: nodes.filter(|other| *other != node).map(voter).collect(),
             judge: master.clone(),
-            master,
+            master: master.filter(|_| !self.has_caretaker),
             is_upgraded: knows_all.then(|| self.watchers.iter().all(|it| !it.is_outdated)),
             knows_warnings: knows_all.then(|| self.watchers.iter().all(|it| !it.is_outdated)),
             knows_beat_bounds: knows_all.then(|| self.watchers.iter().all(|it| !it.is_outdated)),

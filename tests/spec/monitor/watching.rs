@@ -184,6 +184,93 @@ fn a_service_that_is_down_during_maintenance_opens_no_incident_and_ends_none() {
     assert_eq!(world.news(600), NOTHING);
 }
 
+/// R273
+#[test]
+fn during_maintenance_a_master_that_vanishes_with_its_services_is_told_and_a_clean_stop_is_not() {
+    let news_after = |leave: fn(&mut WatchedWorld, usize), node, web| {
+        let mut world = settled(config(3, 0));
+        world.watchers.iter_mut().for_each(|it| it.is_standby = true);
+        leave(&mut world, node);
+        world.has_caretaker = node == 0;
+        observe_web(&mut world, &web);
+        (world.news(3600), world)
+    };
+    let (news, world) = news_after(WatchedWorld::crash, 0, ServiceCondition::Maintained);
+    assert_eq!(news, ["node n0 down"]);
+    assert!(world.told[0].incident.explanation().ends_with("or run quorate transfer n1"));
+    assert_eq!(news_after(WatchedWorld::stop, 0, ServiceCondition::Maintained).0, NOTHING);
+    assert_eq!(news_after(WatchedWorld::crash, 0, ServiceCondition::Stopped).0, NOTHING);
+    assert_eq!(news_after(WatchedWorld::crash, 2, ServiceCondition::Maintained).0, NOTHING);
+}
+
+/// R278
+#[test]
+fn a_service_that_keeps_crashing_recovers_only_when_it_has_run_for_a_while() {
+    let (mut world, mut news) = (settled(config(3, 0)), Vec::new());
+    for _ in 0..5 {
+        observe_web(&mut world, &ServiceCondition::Down("it has exited".into()));
+        news.extend(world.news(20));
+        observe_web(&mut world, &ServiceCondition::Running);
+        news.extend(world.news(5));
+    }
+    assert_eq!(news, ["service web down"]);
+    assert_eq!(world.news(15), ["service web up"]);
+    let incident = &world.told[1].incident;
+    assert_eq!(incident.ended.unwrap().since(incident.since), Duration::from_secs(120));
+}
+
+/// M25
+#[test]
+fn the_time_of_a_failed_service_goes_on_while_it_moves() {
+    let mut world = settled(config(3, 0));
+    let failed = ServiceCondition::Down("it has failed".into());
+    let mut news = Vec::new();
+    for condition in [&failed, &ServiceCondition::Stopping, &ServiceCondition::Starting, &failed] {
+        observe_web(&mut world, condition);
+        news.extend(world.news(4));
+    }
+    assert_eq!(news, ["service web down"]);
+}
+
+/// R278
+#[test]
+fn a_finding_about_a_service_is_over_only_while_that_service_runs() {
+    let mut world = settled(config(3, 0));
+    let taken = finding(Subject::Finding("address-taken of web".into()));
+    observe_web(&mut world, &ServiceCondition::Running);
+    world.watchers[2].findings = taken.clone();
+    assert_eq!(world.news(40), ["finding address-taken of web down"]);
+    // After a move, the followers need some seconds to find it again.
+    world.watchers[2].findings.clear();
+    observe_web(&mut world, &ServiceCondition::Starting);
+    assert_eq!(world.news(20), NOTHING);
+    observe_web(&mut world, &ServiceCondition::Running);
+    assert_eq!(world.news(11), NOTHING);
+    world.watchers[2].findings = taken.clone();
+    assert_eq!(world.news(60), NOTHING);
+    world.watchers[2].findings.clear();
+    assert_eq!(world.news(15), ["finding address-taken of web up"]);
+    assert!(!world.told[1].incident.is_withdrawn);
+
+    world.watchers[2].findings = taken;
+    assert_eq!(world.news(40), ["finding address-taken of web down"]);
+    world.watchers[2].findings.clear();
+    observe_web(&mut world, &ServiceCondition::Stopped);
+    assert_eq!(world.news(15), ["finding address-taken of web up"]);
+    assert!(world.told[3].incident.is_withdrawn);
+}
+
+/// M25
+#[test]
+fn a_finding_about_a_service_that_is_down_waits_for_the_end_of_that_outage() {
+    let mut world = settled(config(3, 0));
+    world.watchers[2].findings = finding(Subject::Finding("start-failed of web".into()));
+    observe_web(&mut world, &ServiceCondition::Down("it has failed".into()));
+    assert_eq!(world.news(120), ["service web down"]);
+    observe_web(&mut world, &ServiceCondition::Running);
+    assert_eq!(world.news(25), ["service web up", "finding start-failed of web down"]);
+}
+
 /// M10
 #[test]
 fn a_lost_quorum_that_stops_a_service_is_told_within_a_minute_even_after_clean_stops() {
