@@ -19,6 +19,8 @@ use crate::types::Term;
 const NEGLECT: Duration = seconds(420);
 /// Waits that double allow this many moves in that time, there and back.
 const DOUBLING_MOVES_MAX: usize = 12;
+/// For how long a new master may keep a service that fails there.
+const FAILED_MASTER_MAX: Duration = seconds(30);
 const SERVICES: [&str; 2] = ["disk", "web"];
 
 /// What is wrong with one service on one machine.
@@ -209,8 +211,11 @@ impl Neglect {
         if self.is_elusive { DOUBLING_MOVES_MAX } else { failbacks + self.repairs_max }
     }
 
-    pub(super) fn is_over(&self, bus: &Bus) -> bool {
-        self.end <= bus.now
+    /// A master that was elected just before the end gets the time to fail and to hand over.
+    pub(super) fn is_over(&self, hosts: &[Host], bus: &Bus) -> bool {
+        let is_new = bus.now.since(self.changed_at) < FAILED_MASTER_MAX
+            && bus.now < self.end.after(FAILED_MASTER_MAX);
+        self.end <= bus.now && !(is_new && is_stuck(hosts))
     }
 
     /// Does what repairs nothing: reloads, and restarts or reboots a follower.
@@ -283,16 +288,21 @@ impl Neglect {
                 "never the cause: no fault explains {seconds:.2} s of outage in {moves} moves"
             ));
         }
-        let has_sound_node = hosts.iter().any(|it| it.runner_files.defect.is_none());
-        let is_on_broken_node = master_of(hosts).is_some_and(|(_, master)| {
-            SERVICES.iter().any(|it| hosts[master].is_broken_for(it) && !hosts[master].runs(it))
-        });
-        if has_sound_node && is_on_broken_node {
+        if is_stuck(hosts) {
             return Err("never stuck: a service stays down beside a node without a defect".into());
         }
         hosts.iter_mut().for_each(|it| it.set_defect(None, bus));
         Ok(())
     }
+}
+
+/// Whether a service is down on a master with a defect, beside a node without one.
+fn is_stuck(hosts: &[Host]) -> bool {
+    let has_sound_node = hosts.iter().any(|it| it.runner_files.defect.is_none());
+    let is_on_broken_node = master_of(hosts).is_some_and(|(_, master)| {
+        SERVICES.iter().any(|it| hosts[master].is_broken_for(it) && !hosts[master].runs(it))
+    });
+    has_sound_node && is_on_broken_node
 }
 
 /// Whether a service is broken on the last of `masters`, and either nobody could know that, or the

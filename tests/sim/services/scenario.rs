@@ -141,7 +141,8 @@ impl Scenario {
         };
         neglect.take_turn(hosts, bus);
         self.last_fault = bus.now;
-        self.neglect.take_if(|it| it.is_over(bus)).map_or(Ok(()), |it| it.finish(hosts, bus))
+        let over = self.neglect.take_if(|it| it.is_over(hosts, bus));
+        over.map_or(Ok(()), |it| it.finish(hosts, bus))
     }
 
     fn take_attended_turn(&mut self, hosts: &mut [Host], bus: &mut Bus) {
