@@ -31,6 +31,10 @@ const NODES: [(&str, &str); 3] = [
     ("charlie", "--config /opt/charlie/node.yaml --state-dir /opt/charlie/state"),
 ];
 
+/// The options of a command that asks bravo.
+const ON_BRAVO: &str =
+    "--config /opt/bravo/node.yaml --state-dir /opt/bravo/state --socket /opt/bravo/sock";
+
 /// A machine with the folder of a release, and the two other nodes as services.
 struct Host {
     init: &'static str,
@@ -166,9 +170,7 @@ impl Host {
 
     /// Why alpha's masterships ended, as another node saw it.
     fn endings(&self) -> String {
-        let socket =
-            "--config /opt/bravo/node.yaml --state-dir /opt/bravo/state --socket /opt/bravo/sock";
-        self.machine.must(&format!("/opt/quorate history {socket}"))
+        self.machine.must(&format!("/opt/quorate history {ON_BRAVO}"))
     }
 
     /// A release that differs by a byte that nobody reads.
@@ -251,27 +253,29 @@ fn a_restart_of_the_last_voter_of_a_majority_does_not_make_the_master_stop_and_a
         host.machine.write("opt/bravo/services/web.yaml", service);
         host.start_other(NODES[1]);
         host.start();
-        let has_stopped_master = |action: &dyn Fn()| {
+        let end_alpha = |action: &dyn Fn()| {
+            // A slow restart costs bravo its lease, which alpha learns only later.
             eventually("bravo runs the service, and needs alpha", || {
                 host.ask("transfer bravo");
                 let status = host.ask("status --json").stdout;
                 status.contains(r#""state":"running","node":"bravo""#)
                     && status.contains(r#""have":2"#)
+                    && status.contains(r#""promised_to":"bravo""#)
+                    && host.machine.run(&format!("/opt/quorate is-master {ON_BRAVO}")).code == 0
             });
             let process = host.process();
             action();
             assert!(!host.machine.file("proc").join(process).exists(), "{}", host.init);
-            host.endings().contains("ended-voters-leaving")
         };
-        let restart = || drop(host.machine.order("restart", "quorate"));
-        assert!(!has_stopped_master(&restart), "{}", host.init);
+        let has_stopped_master = || host.endings().contains("ended-voters-leaving");
+        end_alpha(&|| drop(host.machine.order("restart", "quorate")));
         host.release_anew();
-        assert!(!has_stopped_master(&|| drop(host.install("--force").printed())), "{}", host.init);
-        assert!(
-            has_stopped_master(&|| drop(host.machine.order("stop", "quorate"))),
-            "{}",
-            host.init
-        );
+        end_alpha(&|| drop(host.install("--force").printed()));
+        end_alpha(&|| {
+            assert!(!has_stopped_master(), "{}: {}", host.init, host.endings());
+            host.machine.order("stop", "quorate");
+        });
+        eventually(&format!("under {}, bravo stops first", host.init), has_stopped_master);
     }
 }
 
