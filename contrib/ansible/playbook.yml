@@ -4,6 +4,8 @@
 #   ansible-playbook -i INVENTORY playbook.yml -e quorate_package=$PWD/quorate_VERSION_amd64.deb
 #
 # Optional: quorate_cluster (default: shop); for each host quorate_address (default: its address for Ansible).
+# quorate_services names a directory on the control machine, whose files NAME.yaml are deployed as services.
+# quorate_removed_services lists the names of services to remove. `--tags services` does only these two things.
 - name: Find the members and the master
   hosts: quorate
   become: true
@@ -77,3 +79,47 @@
     - name: Wait for a master
       ansible.builtin.command: quorate wait --for master --timeout 60s
       changed_when: false
+
+- name: Deploy the services
+  hosts: quorate
+  become: true
+  gather_facts: false
+  tags: [services]
+  # A later run would find the files unchanged, so the reload has to follow even a failed task.
+  force_handlers: true
+  vars:
+    directory: /etc/quorate/services
+    sources: "{{ query('fileglob', quorate_services ~ '/*.yaml') if quorate_services is defined else [] }}"
+  tasks:
+    - name: Make sure that there are service files
+      ansible.builtin.assert:
+        that: sources | length > 0
+        fail_msg: "{{ quorate_services }} has no file NAME.yaml."
+      when: quorate_services is defined
+    - name: Delete the files of removed services
+      ansible.builtin.file: {path: "{{ directory }}/{{ item }}.yaml", state: absent}
+      loop: "{{ quorate_removed_services | default([]) }}"
+      notify: Reload quorate
+    - name: Ask for the role of this node
+      ansible.builtin.command: quorate status --json
+      register: quorate_status
+      when: quorate_services is defined
+      check_mode: false
+      changed_when: false
+    - name: Deploy the files, except on a witness
+      when: quorate_services is defined and (quorate_status.stdout | from_json).member != 'witness'
+      block:
+        - name: Create the directory
+          ansible.builtin.file: {path: "{{ directory }}", state: directory, owner: root, mode: "0755"}
+        - name: Copy the files
+          ansible.builtin.copy:
+            src: "{{ item }}"
+            dest: "{{ directory }}/{{ item | basename }}"
+            owner: root
+            mode: "0600"
+            validate: quorate config check %s
+          loop: "{{ sources }}"
+          notify: Reload quorate
+  handlers:
+    - name: Reload quorate
+      ansible.builtin.systemd: {name: quorate, state: reloaded}
