@@ -11,6 +11,7 @@ use super::{founded, start_monitoring};
 use crate::lab::support::network::require;
 use crate::support::cluster::Cluster;
 use crate::support::command::run;
+use crate::support::shop::Shop;
 use crate::support::skipping::skip;
 
 const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/lab/daemon/http/browser");
@@ -82,14 +83,13 @@ fn two_operators_edit_at_once_and_run_the_cluster_across_a_failover() {
 }
 
 #[test]
-fn many_checks_fit_on_a_screen_as_in_the_picture() {
-    let mut cluster = founded(1);
-    let contacts = "contacts: [{name: ops, webhook: 'http://127.0.0.1:9/'}]\nnotify: [ops]";
-    // No server listens for that contact.
-    let lines = format!("checks: [{{name: job, beat: 1h}}]\n{contacts}\nwatch: {{nodes: off}}");
-    start_monitoring(&mut cluster, &lines);
+fn many_checks_fit_on_a_screen_and_a_failover_looks_as_in_the_picture() {
+    let cluster = started(3, |_| String::new());
+    cluster.make_master("alpha");
+    let checks = "checks: [{name: job, beat: 1h}]\n";
+    let _contact = Shop::told_by(&cluster.nodes[0], |_| checks.to_owned());
     let is_updated = std::env::var_os("UPDATE_DOCUMENTS").is_some();
-    let picture = concat!(env!("CARGO_MANIFEST_DIR"), "/contrib/doc/status-page.png");
+    let picture = concat!(env!("CARGO_MANIFEST_DIR"), "/contrib/doc/failover.png");
     play_signed_in("picture.mjs", &cluster, if is_updated { picture } else { "" });
 }
 

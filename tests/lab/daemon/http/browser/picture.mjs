@@ -1,13 +1,14 @@
-// The page with many checks, and the picture of the README, which is saved at the path in the
-// second parameter if there is one.
+// The page with many checks, and the Cluster page after a failover. The latter is the picture of
+// the README, which is saved at the path in the second parameter if there is one.
 
 import assert from 'node:assert/strict';
 import { showExample } from './example.mjs';
-import { DESKTOP, audit, parameters, play, sees } from './harness.mjs';
+import { DESKTOP, audit, crash, nodes, parameters, play, quorate, sees } from './harness.mjs';
 import { Operator, enableWeb } from './operator.mjs';
 
 const [, path] = parameters;
-const anna = await Operator.at((await enableWeb()).link, DESKTOP), { page } = anna;
+const [alpha] = nodes, { urls, link } = await enableWeb();
+const anna = await Operator.at(link.replace(urls.alpha, urls.charlie), DESKTOP), { page } = anna;
 const rows = page.locator('.checks a');
 
 await play({
@@ -18,10 +19,6 @@ await play({
     const tone = name => page.locator('tr', { hasText: name }).locator('.pill').getAttribute('data-state');
     assert.deepEqual([await tone('Certificate'), await tone('Mail')], ['warning', 'maintenance']);
     await audit(page);
-    if (!path) return;
-    await page.setViewportSize({ width: 1100, height: 740 });
-    await page.screenshot({ path });
-    await page.setViewportSize(DESKTOP.viewport);
   },
 
   async 'of 500 checks, a dozen are on the first screen, and all can be listed and found'() {
@@ -32,5 +29,20 @@ await play({
     assert.equal(await rows.count(), 500);
     await page.getByRole('searchbox').fill('redis 47');
     assert.deepEqual(await rows.allTextContents(), ['Redis 47']);
+  },
+
+  async 'the master dies, and another node takes over its service'() {
+    await page.unrouteAll({ behavior: 'ignoreErrors' });
+    for (const node of nodes) await quorate(node, 'service', 'add', 'web', 'run.command=/bin/sleep 600');
+    await page.reload();
+    await anna.follow('Cluster');
+    await sees(page, 'running on alpha', 'Ready to take over: bravo, charlie');
+    await crash(alpha);
+    await sees(page, 'web is running on bravo; alpha is down', /Ready to take over: charlie$/, /silent for/, /Failover from alpha to bravo/);
+    await audit(page);
+    if (!path) return;
+    await page.setViewportSize({ width: 1100, height: 830 });
+    await page.locator(':focus').blur();
+    await page.screenshot({ path });
   },
 });
