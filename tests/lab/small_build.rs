@@ -24,7 +24,7 @@ const CHECK: &str = "checks:\n  - {name: db, tcp: \"127.0.0.1:9\"}\n";
 
 /// The small build: that of `QUORATE_SMALL_BINARY`, or one that is built now.
 #[expect(clippy::disallowed_methods, reason = "cargo needs the whole environment")]
-static SMALL: LazyLock<PathBuf> = LazyLock::new(|| {
+pub(crate) static SMALL: LazyLock<PathBuf> = LazyLock::new(|| {
     env::var_os("QUORATE_SMALL_BINARY").map(PathBuf::from).unwrap_or_else(|| {
         let root = env!("CARGO_MANIFEST_DIR");
         let arguments = "build --package quorate --no-default-features --target-dir target/small";
@@ -212,7 +212,7 @@ fn one_full_node_beside_two_small_witnesses_reports_an_outage_and_its_end() {
 /// R195
 #[test]
 fn a_small_master_rejects_checks_from_a_release_that_knows_no_small_build() {
-    let Some(older) = previous_release::program() else { return };
+    let Some(older) = previous_release::program("0.9.0") else { return };
     let mut cluster = ClusterBuilder::of(3).found_after(|nodes| {
         (nodes[0].program, nodes[1].program) = (SMALL.clone(), older);
     });

@@ -1,10 +1,14 @@
 //! Rolling upgrades, node by node, as contrib/doc/upgrade.md says.
 //!
-//! The older build is the previous release, or the revision given to `contrib/lab/upgrade`. The
-//! state files of the first published build are kept here, and must always open.
+//! The older build is each of the two previous minor releases, or the revision given to
+//! `contrib/lab/upgrade`. The state files of the first published build are kept here, and must
+//! always open.
+
+mod in_use;
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::thread;
 
 use quorate_config::wire::control::StatusReport;
 use quorate_config::wire::services::ServiceState;
@@ -19,22 +23,42 @@ use crate::support::polling::eventually;
 use crate::support::shop::{Shop, has_recorded_delivery};
 use crate::support::skipping::tell_skipped;
 
-/// Three nodes, of which those are set up and run by the older build; nothing is started yet.
-fn founded_with_older(names: &[&str], failback: &str) -> Option<Cluster> {
-    let older = previous_release::program()?;
-    Some(ClusterBuilder::of(3).failback(failback).found_after(|nodes| {
-        for node in nodes.iter_mut().filter(|node| names.contains(&node.name.as_str())) {
-            node.program.clone_from(&older);
+/// The program of the revision that was given to `contrib/lab/upgrade`.
+fn chosen_build() -> Option<PathBuf> {
+    std::env::var_os("QUORATE_OTHER_BINARY").map(PathBuf::from)
+}
+
+/// Plays a test with the program of each older build, side by side. A failure names the release.
+fn with_each_older(play: impl Fn(&Path) + Sync) {
+    if let Some(older) = chosen_build() {
+        return play(&older);
+    }
+    let test = thread::current();
+    thread::scope(|threads| {
+        for version in previous_release::SUPPORTED {
+            let Some(older) = previous_release::program(version) else { continue };
+            let name = format!("{} from {version}", test.name().unwrap_or_default());
+            let play = &play;
+            thread::Builder::new().name(name).spawn_scoped(threads, move || play(&older)).unwrap();
         }
-    }))
+    });
+}
+
+/// Three nodes, of which those are set up and run by the older build; nothing is started yet.
+fn founded_with_older(older: &Path, names: &[&str], failback: &str) -> Cluster {
+    ClusterBuilder::of(3).failback(failback).found_after(|nodes| {
+        for node in nodes.iter_mut().filter(|node| names.contains(&node.name.as_str())) {
+            node.program = older.into();
+        }
+    })
 }
 
 /// Three nodes of the older build, their master and its term.
-fn started_before() -> Option<(Cluster, String, u64)> {
-    let mut cluster = founded_with_older(&["alpha", "bravo", "charlie"], "never")?;
+fn started_before(older: &Path) -> (Cluster, String, u64) {
+    let mut cluster = founded_with_older(older, &["alpha", "bravo", "charlie"], "never");
     cluster.start();
     let (master, term) = cluster.settles();
-    Some((cluster, master, term))
+    (cluster, master, term)
 }
 
 /// Stops that node, as its service manager does, and starts it in that build; then waits until
@@ -71,87 +95,96 @@ fn order(cluster: &Cluster, master: &str) -> Vec<String> {
 /// G25
 #[test]
 fn a_rolling_upgrade_of_three_nodes_costs_exactly_one_handover() {
-    let Some((mut cluster, master, term)) = started_before() else { return };
-    for name in order(&cluster, &master) {
-        assert_eq!(masterships(&cluster), 1);
-        let (now, _) = becomes(&mut cluster, &name, QUORATE);
-        assert_eq!(now == master, name != master, "{now} after {name}");
-    }
-    let (successor, later) = cluster.settles();
-    assert!(successor != master && later > term, "{successor} in {later}");
-    assert_eq!(masterships(&cluster), 2);
+    with_each_older(|older| {
+        let (mut cluster, master, term) = started_before(older);
+        for name in order(&cluster, &master) {
+            assert_eq!(masterships(&cluster), 1);
+            let (now, _) = becomes(&mut cluster, &name, QUORATE);
+            assert_eq!(now == master, name != master, "{now} after {name}");
+        }
+        let (successor, later) = cluster.settles();
+        assert!(successor != master && later > term, "{successor} in {later}");
+        assert_eq!(masterships(&cluster), 2);
+    });
 }
 
 #[test]
 fn edits_are_taken_while_two_builds_run_side_by_side() {
-    let Some((mut cluster, master, _)) = started_before() else { return };
-    if cluster.node(&master).ask(&["apply", "--help"]).code != 0 {
-        return tell_skipped("the older build has no edits");
-    }
-    let follower = order(&cluster, &master).remove(0);
-    becomes(&mut cluster, &follower, QUORATE);
-    for (at, failback) in [(&master, "failback: 7m"), (&follower, "failback: 8m")] {
-        let body = cluster.node(at).ask(&["show"]).printed();
-        let start = body.find("failback: ").unwrap();
-        let end = start + body[start..].find('}').unwrap();
-        let next = format!("{}{failback}{}", &body[..start], &body[end..]);
-        let file = cluster.place().join("next.yaml");
-        fs::write(&file, &next).unwrap();
-        cluster.node(at).ask(&["apply", file.to_str().unwrap(), "--wait", "60s"]).printed();
-        for name in order(&cluster, &master) {
-            eventually("every build shows the same bytes", || {
-                (cluster.node(&name).ask(&["show"]).stdout == next).then_some(())
-            });
+    with_each_older(|older| {
+        let (mut cluster, master, _) = started_before(older);
+        if cluster.node(&master).ask(&["apply", "--help"]).code != 0 {
+            return tell_skipped("the older build has no edits");
         }
-    }
+        let follower = order(&cluster, &master).remove(0);
+        becomes(&mut cluster, &follower, QUORATE);
+        for (at, failback) in [(&master, "failback: 7m"), (&follower, "failback: 8m")] {
+            let body = cluster.node(at).ask(&["show"]).printed();
+            let start = body.find("failback: ").unwrap();
+            let end = start + body[start..].find('}').unwrap();
+            let next = format!("{}{failback}{}", &body[..start], &body[end..]);
+            let file = cluster.place().join("next.yaml");
+            fs::write(&file, &next).unwrap();
+            cluster.node(at).ask(&["apply", file.to_str().unwrap(), "--wait", "60s"]).printed();
+            for name in order(&cluster, &master) {
+                eventually("every build shows the same bytes", || {
+                    (cluster.node(&name).ask(&["show"]).stdout == next).then_some(())
+                });
+            }
+        }
+    });
 }
 
 #[test]
 fn a_node_goes_back_to_the_build_before_and_takes_part_again() {
-    let Some((mut cluster, master, term)) = started_before() else { return };
-    let follower = order(&cluster, &master).remove(0);
-    let program = cluster.node(&follower).program.clone();
-    becomes(&mut cluster, &follower, QUORATE);
-    let (now, later) = becomes(&mut cluster, &follower, program.to_str().unwrap());
-    assert_eq!((now, later), (master, term));
+    with_each_older(|older| {
+        let (mut cluster, master, term) = started_before(older);
+        let follower = order(&cluster, &master).remove(0);
+        let program = cluster.node(&follower).program.clone();
+        becomes(&mut cluster, &follower, QUORATE);
+        let (now, later) = becomes(&mut cluster, &follower, program.to_str().unwrap());
+        assert_eq!((now, later), (master, term));
+    });
 }
 
 /// R78: charlie may know nothing of checks, and is the only one left who has the incident record.
 /// G81
 #[test]
 fn a_voter_of_the_build_before_carries_an_incident_to_the_next_master() {
-    let Some(mut cluster) = founded_with_older(&["charlie"], "never") else { return };
-    cluster.start_without(&["bravo"]);
-    cluster.settles();
-    cluster.hand_to("alpha");
-    let shop = Shop::watched_by(cluster.node("alpha"));
-    let text = cluster.node("alpha").ask(&["show"]).printed();
-    let file = cluster.place().join("next.yaml");
-    fs::write(&file, text.replace("every: 1s", "every: 1s, on: [alpha, bravo]")).unwrap();
-    cluster.node("alpha").ask(&["apply", file.to_str().unwrap(), "--wait", "60s"]).printed();
-    shop.set_down(true);
-    has_recorded_delivery(cluster.node("charlie"));
-    cluster.crash("alpha");
-    cluster.node("bravo").start();
-    has_recorded_delivery(cluster.node("bravo"));
-    cluster.stop("charlie");
-    cluster.node("charlie").program = QUORATE.into();
-    cluster.node("charlie").start();
-    shop.set_down(false);
-    // Only alpha saw the outage begin, and its absence would delay the recovery (M3).
-    cluster.node("alpha").start();
-    shop.is_told(&["down", "up"]);
-    eventually("bravo has sent the end", || cluster.node("bravo").log().find("läden up"));
+    with_each_older(|older| {
+        let mut cluster = founded_with_older(older, &["charlie"], "never");
+        cluster.start_without(&["bravo"]);
+        cluster.settles();
+        cluster.hand_to("alpha");
+        let shop = Shop::watched_by(cluster.node("alpha"));
+        let text = cluster.node("alpha").ask(&["show"]).printed();
+        let file = cluster.place().join("next.yaml");
+        fs::write(&file, text.replace("every: 1s", "every: 1s, on: [alpha, bravo]")).unwrap();
+        cluster.node("alpha").ask(&["apply", file.to_str().unwrap(), "--wait", "60s"]).printed();
+        shop.set_down(true);
+        has_recorded_delivery(cluster.node("charlie"));
+        cluster.crash("alpha");
+        cluster.node("bravo").start();
+        has_recorded_delivery(cluster.node("bravo"));
+        cluster.stop("charlie");
+        cluster.node("charlie").program = QUORATE.into();
+        cluster.node("charlie").start();
+        shop.set_down(false);
+        // Only alpha saw the outage begin, and its absence would delay the recovery (M3).
+        cluster.node("alpha").start();
+        shop.is_told(&["down", "up"]);
+        eventually("bravo has sent the end", || cluster.node("bravo").log().find("läden up"));
+    });
 }
 
 /// alpha, which is preferred, runs a build without services and jobs; none if there is no such build.
 fn with_an_alpha_before_services(failback: &str) -> Option<Cluster> {
-    let mut cluster = founded_with_older(&["alpha"], failback)?;
-    if cluster.node("alpha").ask(&["services", "--help"]).code == 0 {
+    let has_services =
+        |older: &PathBuf| run(&[], [older.to_str().unwrap(), "services", "--help"]).code == 0;
+    let Some(older) = chosen_build().filter(|older| !has_services(older)) else {
         tell_skipped("it needs a release before 0.8.0: run contrib/lab/upgrade REVISION");
         return None;
-    }
-    Some(cluster)
+    };
+    Some(founded_with_older(&older, &["alpha"], failback))
 }
 
 /// Waits until that node runs the service, and returns the obstacle of alpha.

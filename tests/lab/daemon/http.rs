@@ -10,7 +10,7 @@ mod metrics;
 mod nginx;
 mod prometheus;
 mod traefik;
-mod web;
+pub(crate) mod web;
 
 use serde_json::Value;
 

@@ -1,32 +1,34 @@
-//! The program of the previous release, built from its commit by `contrib/lab/previous-release`.
+//! The programs of earlier releases, built from their commits by `contrib/lab/previous-release`.
 
 use std::path::PathBuf;
 use std::process::Command;
-use std::sync::LazyLock;
+use std::sync::{Mutex, PoisonError};
 
-use crate::support::skipping::tell_skipped;
+use crate::support::skipping::skip;
 
-/// Names another build to use in its place. `contrib/lab/upgrade` sets it.
-const OTHER: &str = "QUORATE_OTHER_BINARY";
+/// The releases from which contrib/doc/upgrade.md promises a rolling upgrade.
+pub(crate) const SUPPORTED: [&str; 2] = ["0.10.0", "0.9.0"];
+
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/contrib/lab/previous-release");
 /// The script's exit code if git does not have the commit.
 const UNAVAILABLE: i32 = 69;
 
-/// Its path. Skips the test if the commit is not available.
-pub(crate) fn program() -> Option<PathBuf> {
-    static PROGRAM: LazyLock<Result<PathBuf, String>> =
-        LazyLock::new(|| std::env::var_os(OTHER).map_or_else(build, |path| Ok(path.into())));
-    let skip = |why: &String| tell_skipped(&format!("there is no previous release: {why}"));
-    PROGRAM.clone().inspect_err(skip).ok()
+/// The path of the full build of that release. Skips the test if the commit is not available.
+#[expect(clippy::disallowed_methods, reason = "cargo needs the whole environment")]
+pub(crate) fn program(version: &str) -> Option<PathBuf> {
+    static BUILDING: Mutex<()> = Mutex::new(());
+    let _turn = BUILDING.lock().unwrap_or_else(PoisonError::into_inner);
+    let output = Command::new(SCRIPT).arg(version).output().expect("the script can be started");
+    let errors = String::from_utf8_lossy(&output.stderr);
+    if output.status.code() == Some(UNAVAILABLE) {
+        skip(&format!("release {version} is missing: {errors}"));
+        return None;
+    }
+    assert!(output.status.success(), "cannot build release {version}: {errors}");
+    Some(String::from_utf8(output.stdout).unwrap().trim_end().into())
 }
 
-#[expect(clippy::disallowed_methods, reason = "cargo needs the whole environment")]
-fn build() -> Result<PathBuf, String> {
-    let output = Command::new(SCRIPT).output().expect("the script can be started");
-    let errors = String::from_utf8_lossy(&output.stderr).into_owned();
-    if output.status.code() == Some(UNAVAILABLE) {
-        return Err(errors);
-    }
-    assert!(output.status.success(), "cannot build the previous release: {errors}");
-    Ok(String::from_utf8(output.stdout).unwrap().trim_end().into())
+/// The same for the small build, which exists since 0.10.0.
+pub(crate) fn small_program(version: &str) -> Option<PathBuf> {
+    Some(program(version)?.with_file_name("quorate-small"))
 }

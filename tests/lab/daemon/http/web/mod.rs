@@ -20,7 +20,7 @@ use crate::support::cluster::Cluster;
 use crate::support::node::Node;
 use crate::support::polling::eventually;
 
-const PASSWORD: &str = "correct horse battery staple";
+pub(crate) const PASSWORD: &str = "correct horse battery staple";
 
 /// The address of the node's web listener, once [`enable`] has run.
 pub(super) fn address_of(node: &Node) -> String {
@@ -37,13 +37,13 @@ pub(super) fn started(count: usize, more: impl Fn(&str) -> String) -> Cluster {
 }
 
 /// Runs `web enable` on the first node, and returns what it prints.
-fn enable(cluster: &Cluster) -> String {
+pub(crate) fn enable(cluster: &Cluster) -> String {
     let address = address_of(&cluster.nodes[0]);
     let port = address.rsplit_once(':').unwrap().1;
     cluster.nodes[0].ask(&["web", "enable", "--port", port]).printed()
 }
 
-fn token_in(printed: &str) -> &str {
+pub(crate) fn token_in(printed: &str) -> &str {
     printed.trim_end().rsplit_once("/setup#").unwrap_or_else(|| panic!("no link: {printed}")).1
 }
 
@@ -66,7 +66,7 @@ fn colleague(cluster: &Cluster, name: &str, permission: &str) -> Browser {
 }
 
 #[derive(Clone, Default)]
-struct Browser {
+pub(crate) struct Browser {
     address: String,
     /// The only certificate that it trusts, and the name that it expects; none for plain HTTP.
     trust: Option<(PathBuf, String)>,
@@ -76,12 +76,12 @@ struct Browser {
 }
 
 impl Browser {
-    fn at(node: &Node) -> Self {
+    pub(crate) fn at(node: &Node) -> Self {
         Self::default().with("X-Quorate-Csrf", "none").moved_to(node)
     }
 
     /// The same cookies at another node, as after the move of a service's address.
-    fn moved_to(&self, node: &Node) -> Self {
+    pub(crate) fn moved_to(&self, node: &Node) -> Self {
         let trust = Some((node.state().join("web.pem"), node.name.clone()));
         Self { address: address_of(node), trust, ..self.clone() }
     }
@@ -100,16 +100,16 @@ impl Browser {
         self.send("POST", path, &body.to_string())
     }
 
-    fn set_up(&mut self, token: &str) -> Reply {
+    pub(crate) fn set_up(&mut self, token: &str) -> Reply {
         self.post("/api/setup", &json!({"token": token, "password": PASSWORD}))
     }
 
-    fn log_in(&mut self, name: &str, password: &str) -> Reply {
+    pub(crate) fn log_in(&mut self, name: &str, password: &str) -> Reply {
         self.post("/api/login", &json!({"name": name, "password": password, "remember": true}))
     }
 
     /// Waits until its session gets that status.
-    fn until(&self, status: u16) {
+    pub(crate) fn until(&self, status: u16) {
         eventually(&format!("{} answers {status}", self.address), || {
             (self.clone().get("/api/session").status == status).then_some(())
         });
@@ -160,7 +160,7 @@ impl Browser {
 impl Reply {
     /// Its JSON, if it is a success.
     #[track_caller]
-    fn ok(&self) -> Value {
+    pub(crate) fn ok(&self) -> Value {
         assert_eq!(self.status, 200, "{self:?}");
         self.json()
     }
@@ -173,6 +173,6 @@ impl Reply {
     }
 }
 
-fn is_open(node: &Node) -> bool {
+pub(crate) fn is_open(node: &Node) -> bool {
     TcpStream::connect(address_of(node)).is_ok()
 }

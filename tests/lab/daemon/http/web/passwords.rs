@@ -62,9 +62,10 @@ fn a_hash_is_upgraded_once_every_node_is_known_to_read_it_and_sessions_stay_as_t
     assert_eq!(phone.clone().get("/api/session").status, 401, "a reset ends it all the same");
 }
 
+/// 0.9.0 cannot verify an Argon2id hash.
 #[test]
-fn a_password_works_on_the_previous_release_and_its_session_outlasts_the_upgrade() {
-    let Some(older) = previous_release::program() else { return };
+fn a_password_works_on_release_0_9_0_and_its_session_outlasts_the_upgrade() {
+    let Some(older) = previous_release::program("0.9.0") else { return };
     let mut cluster =
         ClusterBuilder::of(3).found_after(|nodes| nodes[2].program.clone_from(&older));
     cluster.start();
