@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_config::assessment::SelfReports;
+use quorate_config::settings::cluster::ClusterDocument;
 use quorate_config::settings::http::HttpSettings;
 use quorate_config::settings::node::NodeSettings;
 use quorate_config::settings::operators::Permission;
@@ -73,7 +74,7 @@ pub trait Extension: Any + Debug + Send + Sync {
 
     /// The edits that remove from two texts of cluster.yaml those of their differences that the
     /// permission `operate` allows.
-    fn override_removals(&self, _old: &str, _new: &str) -> Vec<YamlEdit> {
+    fn override_removals(&self, _old: &ClusterDocument, _new: &ClusterDocument) -> Vec<YamlEdit> {
         Vec::new()
     }
 

@@ -9,7 +9,7 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::membership::ClusterConfig;
+use crate::membership::{ClusterConfig, OpaqueDocument};
 use crate::types::{self, ClusterId, Label, NodeId, Position, StorageId, Term};
 
 /// The maximum length of an author, in bytes.
@@ -87,6 +87,13 @@ impl Document {
     /// The text alone.
     pub fn without_attachment(&self) -> Self {
         Self { hash: self.body_hash(), attachment: None, ..self.clone() }
+    }
+
+    /// A copy to keep as the base of patches (R92). It may outlive its revision, so it does not keep
+    /// [`ClusterConfig::whole`] in memory.
+    pub fn to_patch_base(&self) -> Self {
+        let config = ClusterConfig { whole: OpaqueDocument(None), ..(*self.config).clone() };
+        Self { config: Arc::new(config), ..self.clone() }
     }
 
     /// The same content at another position (R18).

@@ -3,7 +3,9 @@
 //! Whether a member is alive is the subject of `liveness`.
 
 use alloc::collections::BTreeSet;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::any::Any;
 use core::fmt;
 use core::time::Duration;
 
@@ -85,7 +87,7 @@ impl Member {
 /// least one may lead.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Membership {
-    members: Vec<Member>,
+    members: Arc<[Member]>,
     majority: usize,
 }
 
@@ -127,7 +129,7 @@ impl Membership {
             return Err(MembershipError::TooManyVoters);
         }
         members.sort_by(|one, other| one.id.cmp(&other.id));
-        Ok(Self { members, majority: quorum::majority(voters) })
+        Ok(Self { members: members.into(), majority: quorum::majority(voters) })
     }
 
     /// All members, ordered by name.
@@ -307,7 +309,22 @@ pub struct ClusterConfig {
     /// Whether this release knows every key of the document. If not, the node stores it, votes and
     /// acknowledges, but does not lead (R44).
     pub is_understood: bool,
+    /// All sections of the same text, for the rest of the daemon. The protocol does not use this.
+    pub whole: OpaqueDocument,
 }
+
+/// A parsed cluster.yaml in a type that this crate does not know. It goes wherever its revision
+/// goes, so no reader parses the text again. The text determines it, so comparisons ignore it.
+#[derive(Clone, Debug, Default)]
+pub struct OpaqueDocument(pub Option<Arc<dyn Any + Send + Sync>>);
+
+impl PartialEq for OpaqueDocument {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+impl Eq for OpaqueDocument {}
 
 impl ClusterConfig {
     /// Whether mastership moves automatically. If not, only the last master stands by itself; other

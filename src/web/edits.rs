@@ -4,8 +4,9 @@
 use std::cell::Cell;
 use std::time::Duration;
 
+use quorate_config::settings::cluster::ClusterDocument;
 use quorate_config::settings::operators::Permission;
-use quorate_config::settings::pending_members::{INVITE_TTL, Invite, parse_pending_members};
+use quorate_config::settings::pending_members::{INVITE_TTL, Invite};
 use quorate_config::settings::yaml_edit::changes::{self, ChangeError};
 use quorate_config::settings::yaml_edit::{self, EditedText, YamlEdit, YamlEditError};
 use quorate_config::settings::{masks, names};
@@ -99,7 +100,7 @@ impl WebRouter {
             is_manual: false,
         };
         self.propose(call, Permission::Admin, &|_, now| {
-            let pending = parse_pending_members(&now.body).map_err(YamlEditError::Wrong)?;
+            let pending = &ClusterDocument::of(now).pending;
             let mut edits: Vec<YamlEdit> =
                 pending.removals("", &clock::wall_seconds(Duration::ZERO));
             edits.push(invite.addition());
@@ -158,7 +159,8 @@ impl WebRouter {
             let is_admin = visitor.operator.permission == Permission::Admin;
             if is_admin
                 && !is_confirmed
-                && let Some(what) = first_grant(&now.body, &body).map_err(ChangeError::from)?
+                && let Some(what) =
+                    first_grant(ClusterDocument::of(now), &body).map_err(ChangeError::from)?
             {
                 self.reauthenticate(call, &visitor, &what)?;
                 is_confirmed = true;

@@ -16,8 +16,8 @@ use quorate_config::wire::monitoring::ObstacleReport;
 use quorate_config::wire::peer_link::PeerAnswer;
 use quorate_config::wire::web::{NodeWebReport, SIGN_OUT_RECORD, SessionName, SignOuts, WebReport};
 use quorate_monitor::daemon::Monitor;
-use quorate_monitor::settings::web::WebSettings;
-use quorate_node::control::{Control, refusal};
+use quorate_monitor::settings::FullSections;
+use quorate_node::control::Control;
 use quorate_node::core::driver::Driver;
 use quorate_node::extension::{
     Extension, ExtensionCall, ExtensionContext, ExtensionSpec, HttpRoutes,
@@ -141,15 +141,13 @@ impl WebInterface {
 
     /// The answer to `quorate web status`.
     fn status(&self) -> Response {
-        match WebSettings::of(&self.driver.committed().body) {
-            Ok(web) => Response::Web(WebReport {
-                schema: SCHEMA,
-                enabled: web.is_some(),
-                nodes: web.iter().flat_map(|_| self.reports()).collect(),
-                url: web.and_then(|it| Some(it.url?.origin())),
-            }),
-            Err(problem) => refusal(&problem.to_string()),
-        }
+        let web = FullSections::of_revision(&self.driver.committed()).web.clone();
+        Response::Web(WebReport {
+            schema: SCHEMA,
+            enabled: web.is_some(),
+            nodes: web.iter().flat_map(|_| self.reports()).collect(),
+            url: web.and_then(|it| Some(it.url?.origin())),
+        })
     }
 
     /// Sets what this node reports about its web listener.

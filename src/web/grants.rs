@@ -7,9 +7,9 @@ use quorate_config::settings::operators::Operator;
 use quorate_monitor::settings::FullSections;
 use quorate_protocol::membership::Member;
 
-/// The first grant of the edit from `before` to `after`, in words that follow "to".
-pub fn first_grant(before: &str, after: &str) -> Result<Option<String>, ConfigError> {
-    let (old, new) = (ClusterDocument::committed(before)?, ClusterDocument::committed(after)?);
+/// The first grant of the edit from `old` to the text `after`, in words that follow "to".
+pub fn first_grant(old: &ClusterDocument, after: &str) -> Result<Option<String>, ConfigError> {
+    let new = ClusterDocument::committed(after)?;
     let is_new_member = |member: &&Member| {
         let mut promotions = new.pending.newcomers.iter().filter(|it| it.id == member.id);
         promotions.any(|it| !old.pending.newcomers.contains(it))
@@ -18,7 +18,7 @@ pub fn first_grant(before: &str, after: &str) -> Result<Option<String>, ConfigEr
             })
     };
     let is_new_operator = |it: &&Operator| !old.operators.iter().any(|was| includes(was, it));
-    let [old_url, new_url] = [&old, &new].map(|it| FullSections::of(it).web.as_ref()?.url.as_ref());
+    let [old_url, new_url] = [old, &new].map(|it| FullSections::of(it).web.as_ref()?.url.as_ref());
     let member = new.config.members.all().find(is_new_member);
     Ok(if new.pending.invites.iter().any(|it| !old.pending.invites.contains(it)) {
         Some("invite a node".to_owned())

@@ -9,7 +9,7 @@ use quorate_config::settings::address::Address;
 use quorate_config::settings::node::NodeSettings;
 use quorate_config::settings::web::WebListener;
 use quorate_config::wire::web::NodeWebReport;
-use quorate_monitor::settings::web::WebSettings;
+use quorate_monitor::settings::FullSections;
 use quorate_node::control::Control;
 use quorate_node::core::driver::Notice;
 use quorate_node::events::logger::repeated;
@@ -187,7 +187,7 @@ fn reporter(
 fn plan(document: &Document, settings: &NodeSettings) -> Result<ListenerPlan, String> {
     let member = document.config.members.find(&settings.id).ok_or("it is not a member")?;
     let listener = settings.http.web.listener(member.role)?;
-    let web = WebSettings::of(&document.body).map_err(|problem| problem.to_string())?;
+    let web = FullSections::of_revision(document).web.clone();
     let web = web.ok_or("its cluster.yaml does not enable the web interface")?;
     let address = listener.listen.clone().unwrap_or_else(|| web.beside(&settings.listen));
     Ok(ListenerPlan { listener, address, member_address: member.address.to_string(), url: web.url })

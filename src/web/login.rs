@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use log::Level;
+use quorate_config::settings::cluster::ClusterDocument;
 use quorate_config::settings::cluster::hash;
 use quorate_config::settings::operators::Operator;
 use quorate_config::settings::password::{HashScheme, PasswordHash};
@@ -71,7 +72,7 @@ impl WebRouter {
         let visitor = match call.request.headers(header).collect::<Vec<_>>()[..] {
             [] | [""] => self.signed_in(call, document)?,
             [name] => {
-                let operator = self.operators.named(document, name).ok_or_else(|| {
+                let operator = named_operator(document, name).ok_or_else(|| {
                     let reason = format!(
                         "the proxy has named the operator `{}`, whom cluster.yaml does not list",
                         quoted(&name)
@@ -105,7 +106,7 @@ impl WebRouter {
         if is_unrecorded || record.is_some_and(|all| all.has(&session.name())) {
             return Err(refusal());
         }
-        let operator = self.operators.named(document, &session.operator).ok_or_else(refusal)?;
+        let operator = named_operator(document, &session.operator).ok_or_else(refusal)?;
         Ok(Visitor { operator, session: Some(session) })
     }
 
@@ -119,11 +120,10 @@ impl WebRouter {
         let name = kind.name(&document.config) + "=";
         let mut cookies = call.request.headers("cookie").flat_map(|it| it.split(';'));
         let value = cookies.find_map(|it| it.trim().strip_prefix(name.as_str()))?;
-        let password_of = |name: &str| self.operators.named(document, name)?.password;
+        let password_of = |name: &str| named_operator(document, name)?.password;
         let now_ms = self.now_ms();
-        let former_of = |name: &str| {
-            upgrade::former_hash(document, &self.operators.named(document, name)?, now_ms)
-        };
+        let former_of =
+            |name: &str| upgrade::former_hash(document, &named_operator(document, name)?, now_ms);
         WebSession::verified(value, &document.config, &password_of, now_ms)
             .or_else(|| WebSession::verified(value, &document.config, &former_of, now_ms))
     }
@@ -146,7 +146,7 @@ impl WebRouter {
     /// `POST /api/login`.
     pub(super) fn login(&self, call: &ApiCall<'_>) -> ApiResult {
         let document = self.pages.driver.committed();
-        let operator = self.operators.named(&document, call.body.name.trim());
+        let operator = named_operator(&document, call.body.name.trim());
         let device = self.cookie(call, &document, CookieKind::Device);
         let device = device.filter(|it| it.operator == call.body.name.trim());
         let client = device.as_ref().map_or(Guesser::at(call.client), |it| Guesser::Known(it.id));
@@ -165,7 +165,7 @@ impl WebRouter {
         let owner = |document: &Document| {
             let name = token.split_once('~').unwrap_or_default().0;
             let now = clock::wall_text_of_seconds(self.now_ms());
-            let operator = self.operators.named(document, name);
+            let operator = named_operator(document, name);
             operator.filter(|it| it.accepts_link(token, &now)).ok_or_else(|| {
                 repeated(Level::Warn, format!("web: refused a link from {}", call.client));
                 if !self.web.monitor.knows_latest_document() {
@@ -243,9 +243,9 @@ impl WebRouter {
         stored: Option<&PasswordHash>,
         password: &str,
     ) -> Result<bool, ApiError> {
-        let (body, mut verdict) = (self.pages.driver.committed().body, Ok(false));
+        let (document, mut verdict) = (self.pages.driver.committed(), Ok(false));
         let mut verify = || {
-            verdict = password::verify(stored, password, &body);
+            verdict = password::verify(stored, password, &ClusterDocument::of(&document).operators);
             matches!(verdict, Ok(true))
         };
         self.sign_in.throttle.attempt(client, &mut verify).map_err(throttled)?;
@@ -359,4 +359,9 @@ fn throttled(wait: Duration) -> ApiError {
     let seconds = wait.as_secs() + 1;
     let reason = format!("too many attempts: try again in {seconds} s");
     ApiError { retry_after_s: Some(seconds), ..ApiError::new(429, &reason) }
+}
+
+/// The operator of that name in `document`.
+pub(crate) fn named_operator(document: &Document, name: &str) -> Option<Operator> {
+    ClusterDocument::of(document).operators.iter().find(|it| it.name.as_str() == name).cloned()
 }

@@ -12,7 +12,7 @@ use quorate_config::wire::codes::Code;
 use quorate_config::wire::control::StatusReport;
 use quorate_config::wire::findings::Effect;
 use quorate_config::wire::monitoring::ObstacleReport;
-use quorate_monitor::settings::web::WebSettings;
+use quorate_monitor::settings::FullSections;
 use quorate_node::setup::inspect::resolved_soon;
 
 use crate::extension::WebInterface;
@@ -22,8 +22,7 @@ const CONNECTED_WITHIN: Duration = Duration::from_millis(500);
 pub(super) fn obstacle(web: &WebInterface, status: &StatusReport) -> Option<ObstacleReport> {
     let (document, node) = (web.driver.committed(), web.driver.name());
     let member = document.config.members.find(node)?;
-    // An invalid document has a finding of its own.
-    let settings = WebSettings::of(&document.body).ok()??;
+    let settings = FullSections::of_revision(&document).web.as_ref()?;
     let url = settings.url.as_ref()?;
     let listener = web.settings.http.web.listener(member.role);
     if listener.as_ref().is_ok_and(|it| !it.proxy.is_empty()) {

@@ -270,6 +270,7 @@ pub(crate) fn seated(seats: &[Seat], settings: Settings, number: u64) -> Option<
             .then(|| Override { stops: true, ..Override::default() }),
         is_monitoring: false,
         is_understood: true,
+        whole: Default::default(),
     };
     Some(Document {
         position: Position { term: Term(0), version: 1 },

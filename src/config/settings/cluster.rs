@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use quorate_protocol::durable::{ATTACHMENT_MARK, Document};
 use quorate_protocol::membership::{
-    ClusterConfig, Election, Failback, Member, MemberRole, Membership, MembershipError, Override,
-    Policy, VOTERS_MAX,
+    ClusterConfig, Election, Failback, Member, MemberRole, Membership, MembershipError,
+    OpaqueDocument, Override, Policy, VOTERS_MAX,
 };
 use quorate_protocol::timing::Timing;
 use quorate_protocol::types::{ClusterId, Hash, NodeId, Pin, Position, StorageId, Term};
@@ -225,16 +225,28 @@ impl ClusterDocument {
     pub fn committed(text: &str) -> Result<Self, ConfigError> {
         read(text, FILE_NAME, Strictness::Lenient).map(|(document, _)| document)
     }
+
+    /// What the body of `document` was parsed into when this process got it.
+    pub fn of(document: &Document) -> &Self {
+        let whole = document.config.whole.0.as_ref().and_then(|whole| whole.downcast_ref());
+        whole.expect("only the base of a patch lacks its sections")
+    }
+
+    /// The protocol's part, which carries all the rest for [`Self::of`].
+    fn into_config(self) -> ClusterConfig {
+        let config = self.config.clone();
+        ClusterConfig { whole: OpaqueDocument(Some(Arc::new(self))), ..config }
+    }
 }
 
 /// The `config` of [`ClusterDocument::parse`].
 pub fn parse(text: &str, file: &str) -> Result<ClusterConfig, ConfigError> {
-    ClusterDocument::parse(text, file).map(|document| document.config)
+    ClusterDocument::parse(text, file).map(ClusterDocument::into_config)
 }
 
 /// The `config` of [`ClusterDocument::committed`].
 pub fn parse_agreed(text: &str, file: &str) -> Result<ClusterConfig, ConfigError> {
-    read(text, file, Strictness::Lenient).map(|(document, _)| document.config)
+    read(text, file, Strictness::Lenient).map(|(document, _)| document.into_config())
 }
 
 /// The document, and its source with what earlier releases reject as it is written.
@@ -272,6 +284,7 @@ fn read<'a>(
         maintenance: top.maintenance,
         is_monitoring: sections.is_monitoring(),
         is_understood: is_supported && source.is_understood(),
+        whole: OpaqueDocument(None),
     };
     let (pending, forced) = (PendingMembers { invites, newcomers }, top.forced.flatten());
     let document = ClusterDocument {
@@ -345,15 +358,11 @@ pub fn document_and_zones(
     position: Position,
     revision: u64,
 ) -> Result<(Document, NamedZones), ConfigError> {
-    let (text, ClusterDocument { config, zones, .. }) = spelled(text, file)?;
+    let (text, ClusterDocument { zones, .. }) = spelled(text, file)?;
+    // The stored text is read as every other node reads it, not as it was typed.
+    let config = parse_agreed(&text, file)?;
     let (hash, body, config) = (hash(&text), text.into(), Arc::new(config));
     Ok((Document { position, revision, hash, body, config, byline: None, attachment: None }, zones))
-}
-
-/// The `forced` of [`ClusterDocument::committed`].
-pub fn forced(body: &str) -> Option<String> {
-    // Spares most documents the parse.
-    body.contains("forced").then(|| ClusterDocument::committed(body).ok()?.forced)?
 }
 
 fn note(field: &Field<'_>) -> Result<Option<String>, ConfigError> {

@@ -46,8 +46,12 @@ pub struct Readmission {
 impl Credentials {
     /// Reads them from a cluster.yaml.
     pub fn parse(text: &str) -> Result<Self, ConfigError> {
-        let ClusterDocument { config, operators, pending, .. } = ClusterDocument::committed(text)?;
-        Ok(Self { members: config.members, operators, invites: pending.invites })
+        ClusterDocument::committed(text).map(|document| Self::of(&document))
+    }
+
+    pub fn of(ClusterDocument { config, operators, pending, .. }: &ClusterDocument) -> Self {
+        let (members, invites) = (config.members.clone(), pending.invites.clone());
+        Self { members, operators: operators.clone(), invites }
     }
 
     /// One id for each key of a node, and one for each permission that an operator's key has.

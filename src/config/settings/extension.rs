@@ -12,6 +12,7 @@ use std::sync::OnceLock;
 
 use quorate_protocol::membership::Membership;
 
+use super::cluster::ClusterDocument;
 use super::error::ConfigError;
 use super::keys::{File, Key, Secrecy, TEXT};
 use super::masks;
@@ -155,6 +156,8 @@ const fn unread(name: &'static str) -> Key {
 struct UnreadSections {
     is_monitoring: bool,
     has_web: bool,
+    /// Whether the document has any of the keys, even an empty one.
+    has_any: bool,
 }
 
 impl Sections for UnreadSections {
@@ -201,18 +204,16 @@ pub(super) fn read_sections(
     };
     // The other sections only say how these are carried out.
     let is_monitoring = ["checks", "contacts", "heartbeat", "pages"].into_iter().any(is_set);
-    // Only the full build can tell what its value means.
-    let has_web = table.entries().iter().any(|(key, _)| key == "web");
-    Ok(Box::new(UnreadSections { is_monitoring, has_web }))
+    let has = |name: &str| table.entries().iter().any(|(key, _)| key == name);
+    let has_any = UNREAD_KEYS.iter().any(|key| has(key.name));
+    // Only the full build can tell what the value of `web` means.
+    Ok(Box::new(UnreadSections { is_monitoring, has_web: has("web"), has_any }))
 }
 
-/// Whether this is the small build, and the committed cluster.yaml `body` has a section that it
-/// does not read.
-pub fn has_unread_sections(body: &str) -> bool {
-    let has = |tree: YamlNode| {
-        UNREAD_KEYS.iter().any(|it| tree.at(&[Step::Key(it.name.into())]).is_some())
-    };
-    !is_full() && yaml::read(body, "").is_ok_and(has)
+/// Whether this is the small build, and `document` has a section that it does not read.
+pub fn has_unread_sections(document: &ClusterDocument) -> bool {
+    let unread = (&*document.sections as &dyn Any).downcast_ref::<UnreadSections>();
+    unread.is_some_and(|sections| sections.has_any)
 }
 
 /// In the small build, refuses a `text` whose unread sections are not those of the document

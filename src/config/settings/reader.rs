@@ -732,6 +732,11 @@ impl<'a> Table<'a> {
             .hint(format!("valid keys: {}", self.known.names().join(", ")))
     }
 
+    /// The whole mapping as YAML.
+    pub fn tree(&self) -> &'a YamlNode {
+        self.field.tree
+    }
+
     pub fn entries(&self) -> &'a [(String, YamlNode)] {
         self.entries
     }

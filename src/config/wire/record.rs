@@ -271,7 +271,14 @@ impl Content {
 
     fn durable(self, parse_config: ConfigParser<'_>) -> Result<Durable, RecordError> {
         let accepted = self.accepted.document(None, parse_config)?;
-        let committed = self.committed.document(Some(&replicated_text(&accepted)), parse_config)?;
+        let config_of = |body: &str| {
+            if *body == *accepted.body {
+                Ok((*accepted.config).clone())
+            } else {
+                parse_config(body)
+            }
+        };
+        let committed = self.committed.document(Some(&replicated_text(&accepted)), &config_of)?;
         if accepted.position < committed.position || accepted.position.term > self.term {
             let why = format!(
                 "term {}, accepted document {}, committed document {} contradict each other",

@@ -17,7 +17,7 @@ use crate::daemon::events;
 use crate::daemon::link::RecordCopy;
 use crate::daemon::stored_record::decode_record;
 use crate::daemon::windows::Windows;
-use crate::settings::{self, Monitoring, cron};
+use crate::settings::{self, FullSections, Monitoring, cron};
 
 /// A committed document, decoded.
 pub(super) struct CommittedState {
@@ -69,7 +69,7 @@ impl ShownState {
         } else {
             settings::parse(body)
                 .map_err(|problem| problem.to_string())?
-                .map(|it| in_effect(it, small))
+                .map(|it| in_effect(Arc::new(it), small))
         };
         let attached = (!attached.is_empty()).then(|| attached.into());
         let record = Arc::new(decode_record(attached.as_ref())?);
@@ -87,8 +87,9 @@ impl CommittedState {
     ) -> Self {
         let same_text = before
             .filter(|it| it.document.body_hash() == document.body_hash() && it.small == small);
-        let settings =
-            same_text.map_or_else(|| parse(&document, &small, driver), |it| it.settings.clone());
+        let parsed = &FullSections::of_revision(&document).monitoring;
+        let anew = || parsed.clone().map(|it| in_effect(it, &small));
+        let settings = same_text.map_or_else(anew, |it| it.settings.clone());
         let same_record = before.filter(|it| it.document.attached() == document.attached());
         let record = same_record.map_or_else(|| decode(&document, driver), |it| it.record.clone());
         let place = (document.position, document.revision);
@@ -119,25 +120,16 @@ impl CommittedState {
     }
 }
 
-fn parse(
-    document: &Document,
-    small: &[Name],
-    driver: &Driver,
-) -> Option<(Arc<Monitoring>, Arc<Windows>)> {
-    document.config.is_monitoring.then_some(())?;
-    let settings = settings::parse(&document.body).unwrap_or_else(|problem| {
-        driver.report_event(events::failure(format!("this node cannot run any check: {problem}")));
-        None
-    })?;
-    Some(in_effect(settings, small))
-}
-
-/// Adds what depends on the time zones of this machine, and on the builds of the other nodes.
-fn in_effect(mut settings: Monitoring, small: &[Name]) -> (Arc<Monitoring>, Arc<Windows>) {
-    settings.config.exclude(small);
-    cron::set_zones(&mut settings.config, time_zone::named);
-    let windows = Windows::new(&settings);
-    (Arc::new(settings), Arc::new(windows))
+/// Adds what depends on the time zones of this machine, and on the builds of the other nodes. The
+/// settings are copied only if there is any such thing.
+fn in_effect(mut settings: Arc<Monitoring>, small: &[Name]) -> (Arc<Monitoring>, Arc<Windows>) {
+    if !small.is_empty() || settings.config.checks.values().any(|it| it.beat.schedule.is_some()) {
+        let config = &mut Arc::make_mut(&mut settings).config;
+        config.exclude(small);
+        cron::set_zones(config, time_zone::named);
+    }
+    let windows = Arc::new(Windows::new(&settings));
+    (settings, windows)
 }
 
 fn decode(document: &Document, driver: &Driver) -> Arc<Record> {

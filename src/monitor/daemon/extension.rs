@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_config::assessment::{self, SelfReports};
+use quorate_config::settings::cluster::ClusterDocument;
 use quorate_config::settings::http::HttpSettings;
 use quorate_config::settings::node::NodeSettings;
 use quorate_config::settings::yaml_edit::YamlEdit;
@@ -22,7 +23,7 @@ use serde::Deserialize;
 use crate::daemon::control::MonitorRequest;
 use crate::daemon::http::MonitoringRoutes;
 use crate::daemon::{Monitor, obstacles, report, samples};
-use crate::settings;
+use crate::settings::FullSections;
 
 /// Starts monitoring.
 pub const EXTENSION: ExtensionSpec =
@@ -42,7 +43,7 @@ impl Extension for Monitor {
         Some(MonitorRequest::deserialize(request).map(|request| self.call(request)))
     }
 
-    fn override_removals(&self, old: &str, new: &str) -> Vec<YamlEdit> {
+    fn override_removals(&self, old: &ClusterDocument, new: &ClusterDocument) -> Vec<YamlEdit> {
         pauses(old, new)
     }
 
@@ -58,7 +59,7 @@ impl Extension for Monitor {
         let Some(view) = self.view() else { return Vec::new() };
         let (document, context) = (self.driver.committed(), &self.delivery_context);
         let mut found =
-            obstacles::of_machine((&document.body, &view.settings), &view.node, context);
+            obstacles::of_machine(&view.settings, &document.config.members, &view.node, context);
         found.extend(self.delivery_risks(&view.settings, &status.services));
         let of_peers = status.findings.iter().filter(|it| !it.is_on(&status.node));
         let secrets = of_peers.filter(|it| it.is(Code::SecretMissing));
@@ -122,15 +123,17 @@ impl Extension for Monitor {
 
 /// The secret files and time zones that the valid cluster.yaml `body` needs, and `node` lacks.
 fn inspect(node: &NodeSettings, body: &str) -> Vec<String> {
-    let Ok(Some(settings)) = settings::parse(body) else { return Vec::new() };
+    let Ok(document) = ClusterDocument::committed(body) else { return Vec::new() };
+    let Some(settings) = &FullSections::of(&document).monitoring else { return Vec::new() };
     let context = ProbeContext::new(node, Default::default());
-    let found = obstacles::of_machine((body, &settings), node.id.as_str(), &context);
+    let found =
+        obstacles::of_machine(settings, &document.config.members, node.id.as_str(), &context);
     found.into_iter().map(|obstacle| obstacle.message).collect()
 }
 
 /// The edits that remove `paused` from the checks in which it differs.
-fn pauses(old: &str, new: &str) -> Vec<YamlEdit> {
-    let (Ok(Some(old)), Ok(Some(new))) = (settings::parse(old), settings::parse(new)) else {
+fn pauses(old: &ClusterDocument, new: &ClusterDocument) -> Vec<YamlEdit> {
+    let [Some(old), Some(new)] = [old, new].map(|it| &FullSections::of(it).monitoring) else {
         return Vec::new();
     };
     let changed = old.config.checks.iter().filter(|(name, check)| {

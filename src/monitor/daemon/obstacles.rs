@@ -1,7 +1,6 @@
 //! What keeps a node from probing or the cluster from alerting, for the assessment and `config check`.
 
 use std::cmp::Reverse;
-use std::path::PathBuf;
 
 use quorate_alerting::config::MonitorConfig;
 use quorate_alerting::observation::ProbeOutcome;
@@ -12,6 +11,7 @@ use quorate_config::wire::findings::Effect::{self, Expected, Risk};
 use quorate_config::wire::monitoring::ObstacleReport;
 use quorate_probe::kinds::ProbeContext;
 use quorate_probe::settings::secret::Secret;
+use quorate_protocol::membership::Membership;
 use quorate_protocol::text::Name;
 use quorate_system::time_zone;
 
@@ -19,21 +19,20 @@ use crate::daemon::MonitorView;
 use crate::daemon::report::{current, time};
 use crate::daemon::windows::Windows;
 use crate::settings::cron;
+use crate::settings::secret_files::SecretFile;
 use crate::settings::{Monitoring, review};
 
 /// Most obstacles with one code. The rest is reported once those are removed.
 const PER_CODE_MAX: usize = 10;
 
-/// Secret files, each with the entry that names it.
-pub(super) type SecretFiles = Vec<(String, PathBuf)>;
-
-/// What the machine of `node` lacks for `settings`, which were read from `body`.
+/// What the machine of `node` lacks for `settings`.
 pub fn of_machine(
-    (body, settings): (&str, &Monitoring),
+    settings: &Monitoring,
+    members: &Membership,
     node: &str,
     context: &ProbeContext,
 ) -> Vec<ObstacleReport> {
-    let mut found = of_secrets(&review::secret_files(body, settings, node), node, context);
+    let mut found = of_secrets(&settings.files_needed_by(node, members), node, context);
     for problem in Windows::new(settings).problems() {
         add(&mut found, Code::ZoneMissing, Effect::None, problem);
     }
@@ -57,12 +56,12 @@ pub fn of_machine(
 
 /// Those of `files` that `node` cannot read.
 pub(super) fn of_secrets(
-    files: &SecretFiles,
+    files: &[&SecretFile],
     node: &str,
     context: &ProbeContext,
 ) -> Vec<ObstacleReport> {
     let mut found = Vec::new();
-    for (owner, path) in files {
+    for SecretFile { owner, path } in files {
         if let Err(why) = context.reveal(&Secret::File(path.clone())) {
             add(
                 &mut found,

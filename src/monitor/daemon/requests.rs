@@ -25,7 +25,8 @@ use crate::daemon::event_loop::LoopInput;
 use crate::daemon::link::{LinkAnswer, LinkRequest};
 use crate::daemon::service::Monitor;
 use crate::daemon::{check, errands, obstacles, relay};
-use crate::settings::{self, Check, Monitoring, review};
+use crate::settings::secret_files::SecretOwner;
+use crate::settings::{self, Check, Monitoring};
 
 /// How long a command is tried: longer than a failover takes.
 const COMMAND_LIMIT: Duration = Duration::from_secs(15);
@@ -109,7 +110,7 @@ impl Monitor {
         let body = body.map(|body| masks::restored(body, &known).into()).unwrap_or(known);
         let settings = self.settings_with(&body, check)?;
         let found = settings.check(check).expect("these settings have the check");
-        log_secret_files(&body, found, author);
+        log_secret_files(&settings, found, author);
         let mut config = settings.config.clone();
         config.exclude(&small_nodes(&self.driver));
         let policy = &config.checks[check];
@@ -139,12 +140,8 @@ impl Monitor {
         let (Some(settings), document) = (committed.monitoring(), &committed.document) else {
             return Vec::new();
         };
-        let known = lock(&self.secret_files).take().filter(|it| it.0 == document.revision);
-        let list = || review::secret_files(&document.body, settings, &self.node);
-        let files = known.map_or_else(list, |it| it.1);
-        let found = obstacles::of_secrets(&files, &self.node, &self.delivery_context);
-        *lock(&self.secret_files) = Some((document.revision, files));
-        found
+        let files = settings.files_needed_by(&self.node, &document.config.members);
+        obstacles::of_secrets(&files, &self.node, &self.delivery_context)
     }
 
     /// Asks the uptime history of another node.
@@ -266,7 +263,7 @@ impl Monitor {
                 settings.map_or_else(LinkAnswer::Refused, |settings| {
                     let check = settings.check(&name).expect("these settings have the check");
                     if peer != self.driver.name() {
-                        log_secret_files(&body, check, &format!("a client of {peer}"));
+                        log_secret_files(&settings, check, &format!("a client of {peer}"));
                     }
                     LinkAnswer::Probed(check::run(check, &self.probe_context()).bounded())
                 })
@@ -340,8 +337,8 @@ impl Monitor {
 }
 
 /// A probe on request leaves no revision, and its client may have chosen target and files (N16).
-fn log_secret_files(body: &str, check: &Check, author: &str) {
-    let files = review::secret_files_of_entry(body, "checks", &check.name);
+fn log_secret_files(settings: &Monitoring, check: &Check, author: &str) {
+    let files = settings.files_named_by(&SecretOwner::Check(check.name.clone()));
     if !files.is_empty() {
         let (name, target) = (&check.name, check.target());
         log::warn!("{author} requests a probe of {name} at {target}, which reads {files:?}");

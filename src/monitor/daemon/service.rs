@@ -28,7 +28,6 @@ use quorate_system::thread::spawn_with_stack;
 use crate::daemon::committed::{CommittedState, ShownState};
 use crate::daemon::contact_watch::ContactEvidence;
 use crate::daemon::event_loop::{self, LoopInput};
-use crate::daemon::obstacles::SecretFiles;
 use crate::daemon::preparation::DeliveryPreparation;
 use crate::daemon::relay::RelayedState;
 use crate::daemon::self_watch::WatchState;
@@ -66,8 +65,6 @@ pub struct Monitor {
     reports: Mutex<Arc<ReportTable>>,
     pub(super) rehearsals: Mutex<Rehearsals>,
     pub(super) contact_evidence: Mutex<ContactEvidence>,
-    /// The secret files that this node needs under one revision.
-    pub(super) secret_files: Mutex<Option<(u64, SecretFiles)>>,
     pub(super) inputs: (Sender<LoopInput>, Receiver<LoopInput>),
 }
 
@@ -145,7 +142,6 @@ impl Monitor {
             reports: Mutex::default(),
             rehearsals: Mutex::default(),
             contact_evidence: Mutex::default(),
-            secret_files: Mutex::default(),
             inputs: unbounded(),
         });
         let theirs = Arc::clone(&monitor);

@@ -13,6 +13,7 @@ use quorate_system::thread::lock;
 use crate::contact::rehearsal::Rehearsal;
 use crate::contact::{self, SendPurpose};
 use crate::daemon::service::Monitor;
+use crate::settings::secret_files::SecretOwner;
 use crate::settings::{self, Contact, Monitoring, review};
 
 const REHEARSALS_KEPT: usize = 128;
@@ -61,7 +62,7 @@ impl Monitor {
         let settings = settings::parse(&body).map_err(|problem| problem.to_string())?;
         let found = find(settings.as_ref(), name)?;
         // It leaves no revision, and its client has chosen server and files (N16).
-        let files = review::secret_files_of_entry(&body, "contacts", name);
+        let files = found.0.files_named_by(&SecretOwner::Contact(name.into()));
         if !files.is_empty() {
             log::warn!("{author} tests the unsaved contact {name}, which reads {files:?}");
         }

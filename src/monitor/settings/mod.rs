@@ -14,6 +14,7 @@ mod public;
 pub mod pages;
 pub mod web;
 pub mod review;
+pub(crate) mod secret_files;
 mod renames;
 pub mod fragment;
 pub mod contacts;
@@ -36,6 +37,7 @@ use quorate_config::settings::keys::{File, Key, Mapping, Secrecy, Type, text};
 use quorate_config::settings::reader::{Field, Table};
 use quorate_probe::settings::service_probes;
 use quorate_probe::settings::transport;
+use quorate_protocol::durable::Document;
 use quorate_protocol::text::{Name, one_line};
 
 pub use checks::{CHECK, Check};
@@ -111,7 +113,7 @@ pub struct FullSections {
     /// None while the web interface is off.
     pub web: Option<WebSettings>,
     /// None without checks, contacts, pages and heartbeat.
-    pub monitoring: Option<Monitoring>,
+    pub monitoring: Option<Arc<Monitoring>>,
 }
 
 impl FullSections {
@@ -120,7 +122,12 @@ impl FullSections {
         (&*document.sections as &dyn Any).downcast_ref().expect(INSTALLED)
     }
 
-    /// Those of a committed cluster.yaml.
+    /// Those of a revision that this node has.
+    pub fn of_revision(document: &Document) -> &Self {
+        Self::of(ClusterDocument::of(document))
+    }
+
+    /// Parses those of a committed cluster.yaml.
     fn committed(body: &str) -> Result<Self, ConfigError> {
         let sections: Box<dyn Any> = ClusterDocument::committed(body)?.sections;
         Ok(*sections.downcast().expect(INSTALLED))
@@ -135,7 +142,7 @@ impl FullSections {
         if let (Some(monitoring), Some(web)) = (&mut monitoring, &web) {
             monitoring.web_urls = web.base_urls(context.members);
         }
-        Ok(Box::new(Self { web, monitoring }))
+        Ok(Box::new(Self { web, monitoring: monitoring.map(Arc::new) }))
     }
 }
 
@@ -157,19 +164,19 @@ impl Sections for FullSections {
             NameKind::Contact => review::contact_names,
             NameKind::Page => pages::names,
         };
-        names(self.monitoring.as_ref())
+        names(self.monitoring.as_deref())
     }
 
     fn note(&self) -> Option<String> {
-        self.monitoring.as_ref().map(review::note)
+        self.monitoring.as_deref().map(review::note)
     }
 
     fn warning(&self) -> Option<String> {
-        self.monitoring.as_ref().and_then(review::warning)
+        self.monitoring.as_deref().and_then(review::warning)
     }
 
     fn warnings_at(&self, now_ms: u64) -> Vec<String> {
-        review::doubts(self.monitoring.as_ref(), now_ms)
+        review::doubts(self.monitoring.as_deref(), now_ms)
     }
 }
 
@@ -193,6 +200,7 @@ pub struct Monitoring {
     pub heartbeat: Option<Heartbeat>,
     pub public: PublicPage,
     pub pages: Vec<pages::GroupPage>,
+    secret_files: Vec<secret_files::SecretFile>,
 }
 
 impl Monitoring {
@@ -220,11 +228,7 @@ impl Monitoring {
 /// Parses a committed cluster.yaml; `None` without checks, contacts, pages and heartbeat. A check or
 /// silence with something that only a later release knows is left out (R44).
 pub fn parse(body: &str) -> Result<Option<Monitoring>, ConfigError> {
-    // Spares most documents the parse. A key in quotes may be written with escapes.
-    if !["checks", "contacts", "heartbeat", "pages", "\\"].iter().any(|word| body.contains(word)) {
-        return Ok(None);
-    }
-    FullSections::committed(body).map(|sections| sections.monitoring)
+    FullSections::committed(body).map(|sections| sections.monitoring.map(Arc::unwrap_or_clone))
 }
 
 pub(crate) fn is_section(name: &str) -> bool {
@@ -267,6 +271,7 @@ fn read(
         heartbeat,
         public,
         pages,
+        secret_files: secret_files::read(table.tree()),
     }))
 }
 

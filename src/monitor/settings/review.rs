@@ -1,12 +1,9 @@
-//! Queries on valid checks and contacts, for commands: their names, their recipients, and the files
-//! that they need.
+//! Queries on valid checks and contacts, for commands: their names and their recipients.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::time::{Duration, UNIX_EPOCH};
 
 use quorate_alerting::config::NAME_BYTES_MAX;
-use quorate_config::settings::spans::Step;
 use quorate_config::settings::yaml::{self, YamlNode};
 use quorate_config::settings::yaml_edit::entries;
 use quorate_config::settings::{names, suggest, time};
@@ -133,56 +130,4 @@ pub fn without_contacts(settings: &Monitoring) -> Option<String> {
     });
     let listed = || names::abridged(&checks, checks.len());
     (!checks.is_empty()).then(|| format!("no contact is alerted about {}", listed()))
-}
-
-/// Each `{file: PATH}` that `node` needs, once, with the first entry that names it. `settings` were
-/// read from `body`.
-pub fn secret_files(body: &str, settings: &Monitoring, node: &str) -> Vec<(String, PathBuf)> {
-    let mut found = Vec::new();
-    let (Ok(tree), Ok(cluster)) =
-        (yaml::read(body, ""), quorate_config::settings::cluster::parse_agreed(body, ""))
-    else {
-        return found;
-    };
-    let config = &settings.config;
-    for (name, entry) in entries::named(&tree, "checks") {
-        // Any node may receive a beat, and has to compare its token.
-        let is_own = |nodes: &[Name]| nodes.is_empty() || nodes.iter().any(|it| **it == *node);
-        if config.checks.get(name).is_some_and(|it| !it.is_paused && is_own(&it.nodes)) {
-            add_files(entry, &format!("check {name}"), &mut found);
-        }
-    }
-    // Any voter may have to send.
-    if cluster.members.voters().any(|member| member.id.as_str() == node) {
-        for (name, entry) in entries::named(&tree, "contacts") {
-            if config.contacts.get(name).is_some_and(|it| !it.is_paused) {
-                add_files(entry, &format!("contact {name}"), &mut found);
-            }
-        }
-        if let Some(entry) = tree.at(&[Step::Key("heartbeat".into())]) {
-            add_files(entry, "the heartbeat", &mut found);
-        }
-    }
-    found
-}
-
-/// Each `{file: PATH}` of the entry `name` in that `list` of `body`.
-pub fn secret_files_of_entry(body: &str, list: &str, name: &str) -> Vec<PathBuf> {
-    let (Ok(tree), mut found) = (yaml::read(body, ""), Vec::new()) else { return Vec::new() };
-    for (_, entry) in entries::named(&tree, list).iter().filter(|(own, _)| *own == name) {
-        add_files(entry, name, &mut found);
-    }
-    found.into_iter().map(|(_, path)| path).collect()
-}
-
-fn add_files(value: &YamlNode, owner: &str, found: &mut Vec<(String, PathBuf)>) {
-    let YamlNode::Table(entries) = value else { return };
-    match entries.as_slice() {
-        [(key, YamlNode::Text(path))] if key == "file" && path.starts_with('/') => {
-            if found.iter().all(|(_, known)| known.as_os_str() != path.as_str()) {
-                found.push((owner.to_owned(), path.into()));
-            }
-        }
-        _ => entries.iter().for_each(|(_, value)| add_files(value, owner, found)),
-    }
 }

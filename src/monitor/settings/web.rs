@@ -32,11 +32,6 @@ keys! {
 impl WebSettings {
     /// Those of a committed cluster.yaml; none while the web interface is off.
     pub fn of(body: &str) -> Result<Option<Self>, ConfigError> {
-        // Spares most documents the parse. A key in quotes may be written with escapes.
-        let has_word = body.split(|c: char| !c.is_ascii_alphanumeric()).any(|word| word == "web");
-        if !has_word && !body.contains('\\') {
-            return Ok(None);
-        }
         FullSections::committed(body).map(|sections| sections.web)
     }
 

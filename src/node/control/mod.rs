@@ -51,7 +51,7 @@ use crate::events::logger::repeated;
 use crate::extension::Extension;
 use crate::health::fitness::NodeHealth;
 use crate::membership::author;
-use crate::membership::joining_members::{self, JoiningMembers};
+use crate::membership::joining_members;
 use crate::membership::key_rotation::KeyRotation;
 use crate::network::keys::KeyError;
 use crate::peer_requests::PeerRequests;
@@ -85,7 +85,6 @@ pub struct Control {
     rotation: Option<Arc<KeyRotation>>,
     services: Option<Arc<Services>>,
     client_limit: Arc<ClientLimit>,
-    newcomers: JoiningMembers,
     lines: LogThrottle<IpAddr>,
     needs_restart: Mutex<Vec<&'static str>>,
     examination: Mutex<Examination>,
@@ -104,7 +103,7 @@ impl Control {
     ) -> Self {
         jobs::register(&driver, &peers);
         let lines = LogThrottle::about_strangers();
-        let (client_limit, newcomers, rotation) = (Arc::default(), JoiningMembers::default(), None);
+        let (client_limit, rotation) = (Arc::default(), None);
         Self {
             driver,
             fitness,
@@ -117,7 +116,6 @@ impl Control {
             services: None,
             config: None,
             client_limit,
-            newcomers,
             lines,
             needs_restart: Mutex::default(),
             examination: Mutex::default(),
@@ -208,10 +206,10 @@ impl Control {
             ranking,
             held: report::holder(&committed.config),
             overrides: report::overrides(&committed.config),
-            newcomers: self.newcomers.of(&committed, &status, &connections),
+            newcomers: joining_members::reports(&committed, &status, &connections),
             doubts: removal.into_iter().chain(self.driver.doubts()).collect(),
             connections,
-            forced: cluster::forced(&committed.body),
+            forced: cluster::ClusterDocument::of(&committed).forced.clone(),
             room: self.doctor_facts.writing.volume().report(),
             needs_restart: needs_restart.clone(),
             waits_for: self.driver.waits_for(),
@@ -543,7 +541,7 @@ impl Control {
             Ok(document) => document,
             Err(problem) => return refusal(&problem.to_string()),
         };
-        if let Err(why) = voter_support::check_edit(&self.driver, &committed.body, &document.body) {
+        if let Err(why) = voter_support::check_edit(&self.driver, &committed, &document) {
             return refusal(&why);
         }
         document.byline = byline;

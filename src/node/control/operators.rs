@@ -7,14 +7,15 @@ use std::os::unix::net::UnixStream;
 use std::sync::{Arc, Mutex};
 
 use log::Level;
-use quorate_config::settings::operators::{Operator, Permission, parse_operators};
+use quorate_config::settings::cluster::ClusterDocument;
+use quorate_config::settings::operators::{Operator, Permission};
 use quorate_config::wire::codec::quoted;
 use quorate_config::wire::control::{ErrorReport, Request, Response};
 use quorate_config::wire::control_frame::{self, ControlFrameError};
 use quorate_protocol::durable::Document;
 use quorate_protocol::edit::{EditOutcome, Rejection};
 use quorate_protocol::effects::ClientReply;
-use quorate_protocol::types::{Hash, NodeId, Pin};
+use quorate_protocol::types::{NodeId, Pin};
 use quorate_system::thread::lock;
 use quorate_system::thread::spawn;
 
@@ -31,7 +32,6 @@ pub const SESSIONS_PER_KEY_MAX: usize = 8;
 /// Serves the sessions of operators on this node.
 pub struct OperatorService {
     control: Arc<Control>,
-    listed: Arc<ListedOperators>,
     limit: Arc<ClientLimit>,
     /// The key of each open session.
     sessions: Mutex<Vec<Pin>>,
@@ -39,16 +39,11 @@ pub struct OperatorService {
 
 impl OperatorService {
     pub fn new(control: Arc<Control>) -> Self {
-        Self { control, listed: Arc::default(), limit: Arc::default(), sessions: Mutex::default() }
+        Self { control, limit: Arc::default(), sessions: Mutex::default() }
     }
 
     fn find(&self, pin: Pin) -> Option<Operator> {
-        self.listed.find(&self.control.driver.committed(), pin)
-    }
-
-    /// The operator of that name in `document`.
-    pub fn named(&self, document: &Document, name: &str) -> Option<Operator> {
-        self.listed.first(document, &|operator| operator.name.as_str() == name)
+        with_key(&self.control.driver.committed(), pin).cloned()
     }
 
     /// All answers to one request of an operator who is signed in at a browser.
@@ -58,10 +53,10 @@ impl OperatorService {
         source: IpAddr,
         request: &Request,
     ) -> io::Result<Vec<Response>> {
-        let (name, pin, listed) = (operator.name.clone(), operator.pin, Arc::clone(&self.listed));
+        let (name, pin) = (operator.name.clone(), operator.pin);
         let (source, credential) = (source.to_string(), Credential::Login);
         let mut answers = Ok(Vec::new());
-        self.run(RemoteCaller { name, pin, credential, source, listed }, &mut |stream| {
+        self.run(RemoteCaller { name, pin, credential, source }, &mut |stream| {
             answers = exchange(stream, request);
         })?;
         answers.map_err(io::Error::other)
@@ -101,9 +96,8 @@ impl OperatorHandler for OperatorService {
         }
         sessions.push(pin);
         drop(sessions);
-        let listed = Arc::clone(&self.listed);
         let (source, credential) = (source.to_string(), Credential::Key);
-        let caller = RemoteCaller { name: name.clone(), pin, credential, source, listed };
+        let caller = RemoteCaller { name: name.clone(), pin, credential, source };
         let outcome = self.run(caller, relay);
         let mut sessions = lock(&self.sessions);
         let index = sessions.iter().position(|key| *key == pin).expect("it was added above");
@@ -141,12 +135,11 @@ pub(super) struct RemoteCaller {
     pin: Pin,
     credential: Credential,
     source: String,
-    listed: Arc<ListedOperators>,
 }
 
 impl RemoteCaller {
     pub(super) fn gets_secrets(&self, committed: &Document) -> bool {
-        let operator = self.listed.find(committed, self.pin);
+        let operator = with_key(committed, self.pin);
         self.credential == Credential::Key
             && operator.is_some_and(|it| it.permission == Permission::Admin)
     }
@@ -158,7 +151,7 @@ impl RemoteCaller {
         committed: &Document,
         extensions: &[Arc<dyn Extension>],
     ) -> Option<Response> {
-        let Some(operator) = self.listed.find(committed, self.pin) else {
+        let Some(operator) = with_key(committed, self.pin) else {
             return Some(self.revoked());
         };
         // The master accepts an edit only for its own revision. So an edit is permitted by the very
@@ -179,7 +172,7 @@ impl RemoteCaller {
         call: &ExtensionCall,
         committed: &Document,
     ) -> Option<Response> {
-        match self.listed.find(committed, self.pin) {
+        match with_key(committed, self.pin) {
             Some(operator) => self.check(call.permission, operator.permission, &call.summary),
             None => Some(self.revoked()),
         }
@@ -221,25 +214,6 @@ fn summary(request: &Request) -> String {
     quoted(&serde_json::to_string(request).expect("requests always serialize").replace('"', ""))
 }
 
-/// The operators of the last document, with its hash: callers must not make the node parse it.
-#[derive(Default)]
-struct ListedOperators(Mutex<Option<(Hash, Vec<Operator>)>>);
-
-impl ListedOperators {
-    fn find(&self, document: &Document, pin: Pin) -> Option<Operator> {
-        self.first(document, &|operator| operator.pin == pin)
-    }
-
-    fn first(&self, document: &Document, is_it: &dyn Fn(&Operator) -> bool) -> Option<Operator> {
-        let mut last = lock(&self.0);
-        last.take_if(|(hash, _)| *hash != document.body_hash());
-        let (_, operators) = last.get_or_insert_with(|| {
-            let operators = parse_operators(&document.body).unwrap_or_else(|problem| {
-                log::error!("rejecting all operators: {problem}");
-                Vec::new()
-            });
-            (document.body_hash(), operators)
-        });
-        operators.iter().find(|operator| is_it(operator)).cloned()
-    }
+fn with_key(document: &Document, pin: Pin) -> Option<&Operator> {
+    ClusterDocument::of(document).operators.iter().find(|operator| operator.pin == pin)
 }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use quorate_config::settings::cluster::ClusterDocument;
 use quorate_config::settings::operators::Permission;
 use quorate_config::settings::service::STOPPED_KEY;
 use quorate_config::settings::yaml_edit::{self, YamlEdit};
@@ -79,14 +80,16 @@ fn changes_only_overrides(old: &Document, body: &str, extensions: &[Arc<dyn Exte
     // The text as it would be stored.
     let restored = masks::restored(body, &old.body);
     let Ok(body) = &cluster::usual_spelling(&restored, "cluster.yaml") else { return false };
-    let Ok(new) = cluster::parse(body, "cluster.yaml") else { return false };
+    let Ok(new) = ClusterDocument::parse(body, "cluster.yaml") else { return false };
     let changed = old.config.members.all().filter(|member| {
-        new.members.find(&member.id).is_some_and(|it| it.standby != member.standby)
+        new.config.members.find(&member.id).is_some_and(|it| it.standby != member.standby)
     });
     let removals: Vec<YamlEdit> = changed
         .map(|member| YamlEdit::of_node(&member.id, "standby", None))
         .chain(["maintenance", "silences", STOPPED_KEY].map(|key| YamlEdit::at(&[key], None)))
-        .chain(extensions.iter().flat_map(|it| it.override_removals(&old.body, body)))
+        .chain(
+            extensions.iter().flat_map(|it| it.override_removals(ClusterDocument::of(old), &new)),
+        )
         .collect();
     let [before, after] = [&*old.body, body].map(|text| yaml_edit::write(text, &removals));
     matches!((before, after), (Ok(before), Ok(after)) if before.trim_end() == after.trim_end())

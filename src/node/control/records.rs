@@ -4,6 +4,7 @@ use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
 use crossbeam_channel::RecvTimeoutError;
+use quorate_config::settings::cluster::ClusterDocument;
 use quorate_config::settings::extension::has_unread_sections;
 use quorate_config::settings::masks;
 use quorate_config::wire::control::{EventReport, HistoryEnd, Request, Response};
@@ -46,7 +47,7 @@ impl Control {
     pub(super) fn committed_document_for(&self, remote: Option<&RemoteCaller>) -> Response {
         let committed = self.driver.committed();
         if remote.is_some_and(|it| !it.gets_secrets(&committed))
-            && has_unread_sections(&committed.body)
+            && has_unread_sections(ClusterDocument::of(&committed))
         {
             let node = self.driver.name();
             return refusal(&format!(

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_config::settings::cluster::ClusterDocument;
 use quorate_config::settings::credentials::{self, Credentials};
 use quorate_config::settings::{self, cluster, masks};
 use quorate_config::wire::codec::hash_of;
@@ -204,8 +205,7 @@ impl ManualEdits {
             Ok(document)
         });
         let document = checked.map_err(|problem| problem.to_string()).and_then(|document| {
-            voter_support::check_edit(&self.driver, &self.committed.body, &document.body)
-                .map(|()| document)
+            voter_support::check_edit(&self.driver, &self.committed, &document).map(|()| document)
         });
         match document {
             Ok(mut document) => {
@@ -233,7 +233,7 @@ impl ManualEdits {
     /// Proposes `document` to the master.
     fn propose(&mut self, mut document: Document, hash: Hash) -> io::Result<()> {
         if !self.is_pending(Some(hash)) {
-            if let Some(why) = self.readmission(&document.body)? {
+            if let Some(why) = self.readmission(&document)? {
                 return self.set_aside_rejected(&why, Code::RejectedRevoked);
             }
             self.pending = Some(Pending { hash, since: Deadline::now() });
@@ -257,12 +257,11 @@ impl ManualEdits {
         Ok(())
     }
 
-    /// Why `text` is refused, if it has revoked credentials. An editor that was open during a
+    /// Why `edited` is refused, if it has revoked credentials. An editor that was open during a
     /// revocation saves them without its user's knowledge.
-    fn readmission(&self, text: &str) -> io::Result<Option<String>> {
+    fn readmission(&self, edited: &Document) -> io::Result<Option<String>> {
         let present = self.driver.committed();
-        let [new, old] = [text, &present.body].map(Credentials::parse);
-        let (new, old) = (new.map_err(io::Error::other)?, old.map_err(io::Error::other)?);
+        let [new, old] = [edited, &present].map(ClusterDocument::of).map(Credentials::of);
         let state_dir = self.path.parent().filter(|_| !new.ids().is_subset(&old.ids()));
         let archive = state_dir.map(Archive::read).transpose()?.unwrap_or_default();
         let earlier = archive.documents.iter().map(|document| document.body.as_str());

@@ -6,9 +6,9 @@ use std::iter;
 use std::net::IpAddr;
 
 use quorate_config::settings::address::Address;
-use quorate_config::settings::cluster::PRIORITY_DEFAULT;
+use quorate_config::settings::cluster::{ClusterDocument, PRIORITY_DEFAULT};
 use quorate_config::settings::names;
-use quorate_config::settings::pending_members::{self, Invite, PendingMembers};
+use quorate_config::settings::pending_members::{Invite, PendingMembers};
 use quorate_config::settings::yaml_edit::{self, YamlEdit, YamlValue};
 use quorate_protocol::durable::Document;
 use quorate_protocol::membership::{Member, MemberRole};
@@ -39,10 +39,7 @@ pub fn judge(
     if let Some(member) = config.members.all().find(|member| member.pins().any(|one| one == *pin)) {
         return already(member, attempt);
     }
-    let pending_members =
-        pending_members::parse_pending_members(&document.body).map_err(|problem| {
-            JoinRefusal::Later(format!("this node cannot check the invitation: {problem}"))
-        })?;
+    let pending_members = &ClusterDocument::of(document).pending;
     let name = request.invite().map(|id| id.to_string()).unwrap_or_default();
     let index = pending_members.invites.iter().position(|invite| invite.id == name);
     let invite = index.and_then(|index| pending_members.invites.get(index));
@@ -63,7 +60,7 @@ pub fn judge(
         return untold(format!("invitation {name} ended at {}", invite.until));
     }
     check(document, attempt, invite)?;
-    let body = admitted(document, attempt, &pending_members, (index, now));
+    let body = admitted(document, attempt, pending_members, (index, now));
     body.map(Admission::By).map_err(|error| JoinRefusal::Told(error.to_string()))
 }
 

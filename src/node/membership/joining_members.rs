@@ -1,53 +1,35 @@
-//! Members that are waiting for their vote, and which connection is missing. Each document is
-//! parsed once, since every status asks for this while a node joins.
+//! Members that are waiting for their vote, and which connection is missing.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 
+use quorate_config::settings::cluster::ClusterDocument;
 use quorate_config::settings::names;
 use quorate_config::settings::pending_members::PendingMember;
-use quorate_config::settings::pending_members::parse_pending_members;
 use quorate_config::wire::control::NewcomerReport;
 use quorate_protocol::durable::Document;
 use quorate_protocol::membership::{Member, MemberRole};
 use quorate_protocol::status::{PeerStatus, Status};
-use quorate_protocol::types::{Hash, NodeId};
+use quorate_protocol::types::NodeId;
 
 use crate::network::ConnectionStatus;
 
-/// The last result, and the hash of its document.
-#[derive(Debug, Default)]
-pub(crate) struct JoiningMembers(Mutex<Option<(Hash, Vec<NewcomerReport>)>>);
-
-impl JoiningMembers {
-    /// The members that are waiting for their vote according to `committed`, and what prevents it.
-    pub(crate) fn of(
-        &self,
-        committed: &Document,
-        status: &Status,
-        connections: &BTreeMap<NodeId, ConnectionStatus>,
-    ) -> Vec<NewcomerReport> {
-        let mut newcomers = self.named_in(committed);
-        for newcomer in &mut newcomers {
-            let id = NodeId::new(&newcomer.id);
-            let member = id.and_then(|id| committed.config.members.find(&id));
-            newcomer.obstacle = member.and_then(|member| obstacle(member, status, connections));
-        }
-        newcomers
-    }
-
-    fn named_in(&self, committed: &Document) -> Vec<NewcomerReport> {
-        // The value is replaced as a whole, so no half-changed state is ever seen.
-        let mut kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        match &*kept {
-            Some((hash, newcomers)) if *hash == committed.body_hash() => newcomers.clone(),
-            Some(_) | None => {
-                let newcomers = newcomer_reports(committed);
-                *kept = Some((committed.body_hash(), newcomers.clone()));
-                newcomers
-            }
-        }
-    }
+/// The members that are waiting for their vote according to `committed`, and what prevents it.
+pub(crate) fn reports(
+    committed: &Document,
+    status: &Status,
+    connections: &BTreeMap<NodeId, ConnectionStatus>,
+) -> Vec<NewcomerReport> {
+    let report = |newcomer: &PendingMember| {
+        let member = committed.config.members.find(&newcomer.id)?;
+        Some(NewcomerReport {
+            id: newcomer.id.to_string(),
+            becomes: names::of_role(newcomer.becomes).to_owned(),
+            approved: newcomer.is_approved,
+            key: format!("SHA256:{}", member.pin),
+            obstacle: obstacle(member, status, connections),
+        })
+    };
+    ClusterDocument::of(committed).pending.newcomers.iter().filter_map(report).collect()
 }
 
 /// Which link keeps `newcomer` from its vote, as far as this node can tell, and what to do. A node
@@ -113,25 +95,4 @@ pub(crate) fn removal(accepted: &Document, node: &NodeId) -> Option<String> {
             config.name
         )
     })
-}
-
-/// The members that are waiting for their vote according to the committed document.
-pub(crate) fn newcomer_reports(committed: &Document) -> Vec<NewcomerReport> {
-    // Nearly always there are none, and this is called often.
-    if !committed.body.contains("becomes") {
-        return Vec::new();
-    }
-    let report = |newcomer: PendingMember| {
-        let member = committed.config.members.find(&newcomer.id)?;
-        Some(NewcomerReport {
-            id: newcomer.id.to_string(),
-            becomes: names::of_role(newcomer.becomes).to_owned(),
-            approved: newcomer.is_approved,
-            key: format!("SHA256:{}", member.pin),
-            obstacle: None,
-        })
-    };
-    // An invalid list names no member; the next person who edits it is told what is wrong.
-    let found = parse_pending_members(&committed.body).unwrap_or_default().newcomers;
-    found.into_iter().filter_map(report).collect()
 }

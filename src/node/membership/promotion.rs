@@ -5,13 +5,14 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use quorate_config::settings::cluster::ClusterDocument;
 use quorate_config::settings::names;
-use quorate_config::settings::pending_members::{PendingMember, parse_pending_members};
+use quorate_config::settings::pending_members::PendingMember;
 use quorate_config::settings::yaml_edit::{YamlEdit, YamlValue};
 use quorate_config::wire::codes::Code;
 use quorate_protocol::durable::Document;
 use quorate_protocol::edit::Rejection;
-use quorate_protocol::types::{Hash, NodeId};
+use quorate_protocol::types::NodeId;
 use quorate_system::poll::Deadline;
 
 use crate::core::driver::Driver;
@@ -24,11 +25,10 @@ const TRY_EVERY: Duration = Duration::from_millis(500);
 /// The interval between checks if there is nobody to promote and no event.
 const LOOK_EVERY: Duration = Duration::from_secs(60);
 
-/// The members to promote, and their document.
 #[derive(Default)]
 pub(crate) struct Promotions {
-    document: Option<Hash>,
-    ready: Vec<PendingMember>,
+    /// The committed revision at the last attempt.
+    revision: Option<u64>,
     /// What was reported about whom: each reason once, even if two of them alternate.
     reported: BTreeSet<(NodeId, String)>,
     /// Since when something has kept this node itself from its vote.
@@ -38,8 +38,8 @@ pub(crate) struct Promotions {
 impl Promotions {
     /// Tries to promote one member. Returns the time until the next attempt.
     pub(crate) fn look(&mut self, driver: &Driver, committed: &Document, acts: bool) -> Duration {
-        if self.document != Some(committed.body_hash()) {
-            self.read(committed);
+        if self.revision.replace(committed.revision) != Some(committed.revision) {
+            self.reported.retain(|(id, _)| approved(committed).any(|newcomer| newcomer.id == *id));
         }
         if self.try_all(driver, committed, acts) { TRY_EVERY } else { LOOK_EVERY }
     }
@@ -55,7 +55,7 @@ impl Promotions {
         if !acts {
             return self.look_at_own_links(driver, committed);
         }
-        for newcomer in &self.ready {
+        for newcomer in approved(committed) {
             match promote(driver, committed, newcomer) {
                 Ok(()) => return true,
                 Err(why) => {
@@ -66,22 +66,14 @@ impl Promotions {
                 }
             }
         }
-        !self.ready.is_empty()
-    }
-
-    fn read(&mut self, committed: &Document) {
-        self.document = Some(committed.body_hash());
-        // An invalid list names no member; the next person who edits it is told what is wrong.
-        let found = parse_pending_members(&committed.body).unwrap_or_default().newcomers;
-        self.ready = found.into_iter().filter(|newcomer| newcomer.is_approved).collect();
-        self.reported.retain(|(id, _)| self.ready.iter().any(|newcomer| newcomer.id == *id));
+        approved(committed).next().is_some()
     }
 
     /// If this node itself is waiting for its vote, its log also says why: the person who set it up
     /// looks there. Returns whether it is waiting.
     fn look_at_own_links(&mut self, driver: &Driver, committed: &Document) -> bool {
         let own = driver.name();
-        if !self.ready.iter().any(|newcomer| newcomer.id == *own) {
+        if !approved(committed).any(|newcomer| newcomer.id == *own) {
             return false;
         }
         let member = committed.config.members.find(own);
@@ -98,6 +90,11 @@ impl Promotions {
         }
         true
     }
+}
+
+/// The members to promote.
+fn approved(committed: &Document) -> impl Iterator<Item = &PendingMember> {
+    ClusterDocument::of(committed).pending.newcomers.iter().filter(|newcomer| newcomer.is_approved)
 }
 
 /// Promotes one observer; the error says why it is not possible yet.

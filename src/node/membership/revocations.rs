@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use log::Level;
+use quorate_config::settings::cluster::ClusterDocument;
 use quorate_config::settings::credentials::Credentials;
 use quorate_config::wire::attachment;
 use quorate_protocol::durable::Document;
@@ -67,13 +68,9 @@ impl Revocations {
     }
 
     fn compare(&mut self, document: &Document) {
-        match Credentials::parse(&document.body).map(|credentials| credentials.ids()) {
-            Ok(ids) => {
-                self.unrecorded.extend(self.accepted.take().into_iter().flat_map(|(_, old)| old));
-                self.unrecorded.retain(|id| !ids.contains(id));
-                self.accepted = Some((document.revision, ids));
-            }
-            Err(why) => repeated(Level::Warn, format!("revoked keys are not recorded: {why}")),
-        }
+        let ids = Credentials::of(ClusterDocument::of(document)).ids();
+        self.unrecorded.extend(self.accepted.take().into_iter().flat_map(|(_, old)| old));
+        self.unrecorded.retain(|id| !ids.contains(id));
+        self.accepted = Some((document.revision, ids));
     }
 }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crossbeam_channel::unbounded;
-use quorate_config::settings::cluster;
+use quorate_config::settings::cluster::ClusterDocument;
 use quorate_config::wire::cluster_query::{
     ClusterAnswer, ClusterQuery, SameCluster, Successor, disk_named, named, tag_of,
 };
@@ -106,7 +106,7 @@ impl OwnCluster {
     /// By the documents alone, before any peer has sent its hello.
     pub(crate) fn of(accepted: &Document, committed: &Document) -> Self {
         let recovery = Recovery::of(accepted);
-        let is_complete = !recovery.is_unled() && cluster::forced(&committed.body).is_none();
+        let is_complete = !recovery.is_unled() && ClusterDocument::of(&committed).forced.is_none();
         Self {
             cluster: accepted.config.cluster,
             generation: accepted.config.generation,

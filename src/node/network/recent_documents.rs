@@ -21,7 +21,7 @@ impl RecentDocuments {
         let mut documents = lock(&self.0);
         if documents.front().is_none_or(|newest| newest.hash != accepted.hash) {
             documents.truncate(DOCUMENTS_MAX - 1);
-            documents.push_front(accepted.clone());
+            documents.push_front(accepted.to_patch_base());
         }
     }
 

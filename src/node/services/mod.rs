@@ -35,7 +35,7 @@ use quorate_config::wire::services::{
 };
 use quorate_protocol::durable::Document;
 use quorate_protocol::runner::knowledge;
-use quorate_protocol::types::{Hash, Term};
+use quorate_protocol::types::Term;
 use quorate_protocol::undo::UndoState;
 use quorate_system::clock;
 use quorate_system::poll::{Deadline, Waker};
@@ -71,8 +71,6 @@ pub struct Services {
     text_requests: Mutex<u64>,
     session_waker: Arc<Waker>,
     comparison_waker: Arc<Waker>,
-    /// The stopped services, and the text from which they were read.
-    stopped: Mutex<Option<(Hash, BTreeSet<String>)>>,
     record: Mutex<CachedRecord<ServiceRecord>>,
     /// Locked before `state`, for a whole report to the master.
     reporting: Mutex<()>,
@@ -158,7 +156,6 @@ impl Services {
             text_requests: Mutex::default(),
             session_waker,
             comparison_waker,
-            stopped: Mutex::default(),
             record: Mutex::default(),
             reporting: Mutex::default(),
         });
@@ -278,8 +275,9 @@ impl Services {
             return Vec::new();
         }
         record.nodes.insert(self.driver.name().to_string(), own);
-        let (stopped, older) = (self.stopped(&committed), older_nodes::find(&self.driver));
-        report::services(&record, &self.driver.view(), &stopped, &older)
+        let stopped = &ClusterDocument::of(&committed).stopped_services;
+        let older = older_nodes::find(&self.driver);
+        report::services(&record, &self.driver.view(), stopped, &older)
     }
 
     fn order(&self, state: &mut State, order: RunnerOrder) -> Result<(), String> {
@@ -313,7 +311,7 @@ impl Services {
     fn restart_here(&self, name: String) -> Result<(), String> {
         let (own, node) = (self.own_services(), self.driver.name());
         let committed = self.driver.committed();
-        let is_stopped = self.stopped(&committed).contains(&name);
+        let is_stopped = ClusterDocument::of(&committed).stopped_services.contains(&name);
         let is_removed = self.record_in(&committed).removed().any(|it| *it == name);
         let mut state = self.lock();
         if own.term == 0 || state.orders.len() >= ORDERS_MAX {
@@ -381,21 +379,9 @@ impl Services {
 
     /// The services that start on no node (R232).
     fn stopped_or_removed(&self, committed: &Document) -> BTreeSet<String> {
-        let mut all = self.stopped(committed);
+        let mut all = ClusterDocument::of(committed).stopped_services.clone();
         all.extend(lock(&self.record).read(committed, SERVICE_RECORD).removed().cloned());
         all
-    }
-
-    fn stopped(&self, committed: &Document) -> BTreeSet<String> {
-        let mut known = lock(&self.stopped);
-        known.take_if(|(hash, _)| *hash != committed.body_hash());
-        let read = || {
-            // Spares most documents the parse.
-            let text = Some(&*committed.body).filter(|body| body.contains(service::STOPPED_KEY));
-            let document = text.and_then(|text| ClusterDocument::committed(text).ok());
-            (committed.body_hash(), document.map(|it| it.stopped_services).unwrap_or_default())
-        };
-        known.get_or_insert_with(read).1.clone()
     }
 
     /// Ends the wait for a runner that would have nothing to run, if an operator has confirmed.

@@ -8,8 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crossbeam_channel::bounded;
-use quorate_config::settings::cluster;
-use quorate_config::settings::cluster::parse_config;
+use quorate_config::settings::cluster::{ClusterDocument, parse_config};
 use quorate_config::settings::paths::Paths;
 use quorate_protocol::durable::Durable;
 use quorate_protocol::timing::Timing;
@@ -126,7 +125,7 @@ impl StateFacts {
             term: durable.term.0,
             revision: durable.committed.revision,
             timing: config.timing,
-            forced: cluster::forced(&durable.committed.body),
+            forced: ClusterDocument::of(&durable.committed).forced.clone(),
         }
     }
 }

@@ -11,11 +11,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_config::settings::address::Address;
-use quorate_config::settings::cluster::parse_config;
+use quorate_config::settings::cluster::{ClusterDocument, parse_config};
 use quorate_config::settings::names;
 use quorate_config::settings::node;
 use quorate_config::settings::paths::Paths;
-use quorate_config::settings::pending_members::parse_pending_members;
 use quorate_config::wire::callback::Ticket;
 use quorate_config::wire::join::{JoinAnswer, JoinRequest};
 use quorate_config::wire::proof::Proof;
@@ -121,7 +120,7 @@ fn joined_with(
         config_files::create(path, &with_address(text, path, &plan, &address)?)?;
         notes.push(format!("created {} for node {id}", path.display()));
     }
-    notes.extend(next_steps(&document, &client)?);
+    notes.extend(next_steps(&document, &client));
     let identity = Identity {
         cluster: document.config.cluster,
         generation: document.config.generation,
@@ -477,13 +476,11 @@ fn with_address(
 }
 
 /// What the person who added the node needs to know.
-fn next_steps(document: &Document, client: &JoinClient<'_>) -> Result<Vec<String>, Failure> {
+fn next_steps(document: &Document, client: &JoinClient<'_>) -> Vec<String> {
     let id = &client.plan.settings.id;
     let name = &document.config.name;
     let pin = client.keys.pin();
-    let newcomers = parse_pending_members(&document.body)
-        .map_err(|problem| Failure::new(Exit::BadData, problem.to_string()))?
-        .newcomers;
+    let newcomers = &ClusterDocument::of(document).pending.newcomers;
     let future = match newcomers.iter().find(|newcomer| newcomer.id == *id) {
         None => "is an observer".to_owned(),
         Some(newcomer) if newcomer.is_approved => {
@@ -499,5 +496,5 @@ fn next_steps(document: &Document, client: &JoinClient<'_>) -> Result<Vec<String
     let pull = "if the cluster has services, then copy them with `quorate service pull`";
     let mut steps = vec![joined, format!("it {future}")];
     steps.extend(is_voter.then(|| pull.to_owned()));
-    Ok(steps)
+    steps
 }

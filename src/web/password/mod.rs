@@ -11,6 +11,7 @@ use std::io;
 
 use argon2::{Algorithm, Argon2, Block, Params, Version};
 use icu_normalizer::{ComposingNormalizerBorrowed, DecomposingNormalizerBorrowed};
+use quorate_config::settings::operators::Operator;
 use quorate_config::settings::password::{DIGEST_BYTES, HashScheme, MEMORY_KIB_MAX, PasswordHash};
 use ring::digest::{SHA256, digest};
 use ring::pbkdf2::{self, PBKDF2_HMAC_SHA256};
@@ -22,16 +23,21 @@ pub fn hashed(scheme: HashScheme, password: &str, salt: &[u8]) -> io::Result<Pas
     Ok(PasswordHash::new(scheme, salt, &derive(scheme, password, salt)?))
 }
 
-/// Whether `stored` is a hash of `password`. Every function that the cluster.yaml `body` uses is
+/// Whether `stored` is a hash of `password`. Every function that one of the `operators` uses is
 /// computed, so that the time does not reveal which operators exist.
-pub fn verify(stored: Option<&PasswordHash>, password: &str, body: &str) -> io::Result<bool> {
+pub fn verify(
+    stored: Option<&PasswordHash>,
+    password: &str,
+    operators: &[Operator],
+) -> io::Result<bool> {
+    let hashes = || operators.iter().filter_map(|operator| operator.password.as_ref());
     let (parts, mut is_right) = (stored.and_then(PasswordHash::parts), false);
     for usual in [HashScheme::ARGON2ID, HashScheme::PBKDF2] {
         if let Some((scheme, salt, wanted)) =
             parts.as_ref().filter(|(scheme, ..)| scheme.prefix() == usual.prefix())
         {
             is_right = matches(*scheme, password, salt, wanted)?;
-        } else if body.contains(usual.prefix()) {
+        } else if hashes().any(|hash| hash.as_str().starts_with(usual.prefix())) {
             std::hint::black_box(matches(usual, password, &[0; SALT_BYTES], &[0; DIGEST_BYTES])?);
         }
     }

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 
 use log::Level;
 use quorate_config::settings::cluster::hash;
-use quorate_config::settings::operators::{Operator, parse_operators};
+use quorate_config::settings::operators::Operator;
 use quorate_config::settings::password::{HashScheme, PasswordHash};
 use quorate_config::settings::yaml_edit;
 use quorate_config::wire::attachment;
@@ -27,6 +27,7 @@ use super::SALT_BYTES;
 use crate::WebRouter;
 use crate::extension::{WebAnswer, WebInterface, WebRequest};
 use crate::login::SignIn;
+use crate::login::named_operator;
 use crate::session::CookieKind;
 
 const RECORD: &str = "former-passwords";
@@ -164,9 +165,9 @@ impl WebInterface {
         self.record(&WebRequest::FormerHashes([(name.to_owned(), former)].into()))?;
         // The master accepts the edit only for this revision, so it undoes no reset.
         let document = self.driver.committed();
-        let operators = parse_operators(&document.body).map_err(|it| it.to_string())?;
-        let is_same = |it: &Operator| it.name.as_str() == name && it.password.as_ref() == Some(old);
-        let Some(operator) = operators.into_iter().find(is_same) else { return Ok(()) };
+        let operator =
+            named_operator(&document, name).filter(|it| it.password.as_ref() == Some(old));
+        let Some(operator) = operator else { return Ok(()) };
         let operator = Operator { password: Some(new), ..operator };
         let body = yaml_edit::write(&document.body, &operator.login_edits());
         let body = body.map_err(|it| it.to_string())?;

@@ -43,6 +43,7 @@ pub(crate) fn config() -> ClusterConfig {
         maintenance: None,
         is_monitoring: false,
         is_understood: true,
+        whole: Default::default(),
     }
 }
 

@@ -4,6 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use quorate_alerting::config::CheckMode;
 use quorate_config::settings::cluster;
+use quorate_config::settings::cluster::ClusterDocument;
 use quorate_config::settings::yaml_edit::{self, YamlEdit};
 use quorate_config::wire::hello::FeatureLevel;
 use quorate_monitor::daemon::windows::Windows;
@@ -260,7 +261,7 @@ pub(super) fn check_zones(before: &str, text: &str) -> Result<(), String> {
 fn windows_and_keys_that_an_older_voter_cannot_read_wait_for_its_upgrade() {
     let edit = |check: &str, window: &str| {
         let lines = format!("checks: [{{name: a, ping: a, {check}}}]\nsilences: [{{{window}}}]");
-        voter_support::check(Some(FeatureLevel::SERVICES), SHOP, &format!("{SHOP}{lines}"))
+        check_level(Some(FeatureLevel::SERVICES), SHOP, &format!("{SHOP}{lines}"))
     };
     let (group, short) = ("group: web", "weekly: Fri 23:00-01:00");
     edit(group, short).unwrap();
@@ -299,14 +300,14 @@ fn the_first_check_of_a_process_or_unit_is_rejected_while_a_voter_is_older() {
     let with = |keys| format!("{SHOP}checks: [{{name: a, {keys}}}]");
     let older = Some(FeatureLevel::RECORDS);
     for keys in ["process: web", "unit: web"] {
-        let refusal = voter_support::check(older, SHOP, &with(keys)).unwrap_err();
+        let refusal = check_level(older, SHOP, &with(keys)).unwrap_err();
         let kind = keys.split_once(':').unwrap().0;
         let words = format!("does not support `{kind}` of `a` in `checks`; upgrade all voters");
         assert!(refusal.contains(&words), "{refusal}");
-        voter_support::check(Some(FeatureLevel::CURRENT), SHOP, &with(keys)).unwrap();
-        voter_support::check(older, &with("unit: db"), &with(keys)).unwrap();
+        check_level(Some(FeatureLevel::CURRENT), SHOP, &with(keys)).unwrap();
+        check_level(older, &with("unit: db"), &with(keys)).unwrap();
     }
-    voter_support::check(older, SHOP, &with("ping: web")).unwrap();
+    check_level(older, SHOP, &with("ping: web")).unwrap();
 }
 
 #[test]
@@ -347,11 +348,11 @@ fn conditions_kinds_and_schedules_that_an_older_voter_would_misread_are_rejected
         "beat: '@daily'",
         "beat: 1h, max_run: 5m",
     ] {
-        voter_support::check(older, &with("unit: db"), &with(keys)).expect_err(keys);
-        voter_support::check(Some(FeatureLevel::WARNINGS), SHOP, &with(keys)).unwrap();
+        check_level(older, &with("unit: db"), &with(keys)).expect_err(keys);
+        check_level(Some(FeatureLevel::WARNINGS), SHOP, &with(keys)).unwrap();
     }
     for keys in ["http: 'http://a', expect: {json: {/a: 1}}", "beat: 1h, grace: 1m", "unit: db"] {
-        voter_support::check(older, SHOP, &with(keys)).unwrap();
+        check_level(older, SHOP, &with(keys)).unwrap();
     }
 }
 
@@ -396,11 +397,11 @@ fn an_edit_cannot_take_mastership_from_a_small_voter_by_adding_what_it_lacks() {
     let witness = SHOP.replacen("role: voter", "role: witness", 1);
     for lines in ["checks: [{name: db, tcp: \"db:1\"}]\n", "web: {}\n"] {
         let (with, as_witness) = (format!("{SHOP}{lines}"), format!("{witness}{lines}"));
-        let refusal = voter_support::check_builds(&small, SHOP, &with).unwrap_err();
+        let refusal = check_builds(&small, SHOP, &with).unwrap_err();
         assert!(refusal.contains("node set alpha role=witness"), "{refusal}");
-        voter_support::check_builds(&[], SHOP, &with).unwrap();
-        voter_support::check_builds(&small, SHOP, &as_witness).unwrap();
-        voter_support::check_builds(&small, &with, &with).unwrap();
+        check_builds(&[], SHOP, &with).unwrap();
+        check_builds(&small, SHOP, &as_witness).unwrap();
+        check_builds(&small, &with, &with).unwrap();
     }
 }
 
@@ -416,19 +417,29 @@ fn the_uplink_is_a_shared_check_with_all_but_its_own_needs_and_local_targets_beh
     for name in ["job", "nett", "[net, site]"] {
         assert!(cluster::parse(&with(name), "").is_err(), "{name}");
     }
-    voter_support::check(Some(FeatureLevel::WARNINGS), SHOP, &with("net")).unwrap_err();
+    check_level(Some(FeatureLevel::WARNINGS), SHOP, &with("net")).unwrap_err();
 }
 
 #[test]
 fn every_kind_of_check_takes_warning_once_all_voters_can_read_it() {
     let older = Some(FeatureLevel::WARNINGS);
     let with = |target| format!("{SHOP}checks: [{{name: a, {target}, warning: down}}]");
-    voter_support::check(older, SHOP, &with("command: [/bin/true]")).unwrap();
+    check_level(older, SHOP, &with("command: [/bin/true]")).unwrap();
     let targets = "http: 'http://a'; tcp: 'a:1'; udp: 'a:1', send: b; tls: a; ping: a; dns: a; \
                    domain: a.org; process: a; unit: a; beat: 1h";
     for text in targets.split("; ").map(with).chain([format!("{SHOP}warning: down")]) {
         cluster::parse(&text, "").unwrap();
-        voter_support::check(older, SHOP, &text).expect_err(&text);
-        voter_support::check(Some(FeatureLevel::CURRENT), SHOP, &text).unwrap();
+        check_level(older, SHOP, &text).expect_err(&text);
+        check_level(Some(FeatureLevel::CURRENT), SHOP, &text).unwrap();
     }
+}
+
+fn check_level(level: Option<FeatureLevel>, old: &str, new: &str) -> Result<(), String> {
+    let [old, new] = [old, new].map(|text| ClusterDocument::committed(text).unwrap());
+    voter_support::check(level, &old, &new)
+}
+
+fn check_builds(small: &[NodeId], old: &str, new: &str) -> Result<(), String> {
+    let [old, new] = [old, new].map(|text| ClusterDocument::committed(text).unwrap());
+    voter_support::check_builds(small, &old, &new)
 }

@@ -31,10 +31,9 @@ fn read(file: &File, text: &str) -> Result<Parsed, ConfigError> {
         _ => ClusterDocument::parse(text, file.name).map(|document| {
             let mut sections = FullSections::of(&document).clone();
             // Fingerprints follow the text, and only serve to recognize a rename.
-            sections
-                .monitoring
-                .iter_mut()
-                .for_each(|it| it.config.definitions = Default::default());
+            sections.monitoring.iter_mut().for_each(|it| {
+                std::sync::Arc::make_mut(it).config.definitions = Default::default()
+            });
             // The requirement is left out: an older release refuses a new key, whatever its value.
             let ClusterDocument {
                 config, pending, operators, forced, stopped_services, zones, ..

@@ -92,7 +92,7 @@ impl Session {
         recent: &RecentDocuments,
     ) -> Option<Document> {
         let document = codec::document_of(message)?;
-        let last = self.patches.as_mut()?.last.replace(document.clone());
+        let last = self.patches.as_mut()?.last.replace(document.to_patch_base());
         let mut announced = lock(&announced.0);
         let held = announced.and_then(|it| recent.find(it.hash).or(recent.find(it.body_hash)));
         let likeness = |base: &Document| {
@@ -155,7 +155,7 @@ impl Session {
     /// The document of a received message is a base for the next one.
     pub(super) fn note_document(&mut self, message: &Message) {
         if let (Some(patches), Some(document)) = (&mut self.patches, codec::document_of(message)) {
-            patches.last = Some(document.clone());
+            patches.last = Some(document.to_patch_base());
         }
     }
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_config::settings::node::NodeSettings;
-use quorate_config::settings::users;
+use quorate_config::settings::{cluster, users};
 use quorate_config::wire::codes::Code;
 use quorate_config::wire::control::{CONTROL_FRAME_MAX, Request, Response};
 use quorate_config::wire::control_frame;
@@ -22,13 +22,14 @@ use quorate_node::health::fitness::NodeHealth;
 use quorate_node::input_sink::InputSink;
 use quorate_node::peer_requests::PeerRequests;
 use quorate_node::workload::connection::FRAME_WITHIN;
+use quorate_protocol::durable::Durable;
 use quorate_protocol::effects::Input;
 use quorate_system::clock;
 use quorate_system::failure::Exit;
 use quorate_system::poll::{Deadline, Interest, wait};
 
-use crate::spec::daemon::core::driver::{PATIENCE, running, wait_for};
-use crate::spec::support::fixtures::{TestDir, chmod, node};
+use crate::spec::daemon::core::driver::{PATIENCE, running, running_from, wait_for};
+use crate::spec::support::fixtures::{TestDir, alone, chmod, member, node};
 
 /// A served socket whose node is master.
 pub(crate) fn served(test_dir: &TestDir) -> Arc<ControlSocket> {
@@ -94,6 +95,24 @@ fn several_requests_are_answered_on_one_connection() {
     };
     assert!(document.body.contains("cluster: \"shop\""));
     assert_eq!((document.revision, document.hash.len()), (1, 64));
+}
+
+/// The text has none of these keys, so a reader that parses or searches it finds nothing.
+#[test]
+fn a_status_is_built_from_the_parsed_document_and_not_from_its_text() {
+    let Durable { identity, committed: mut document, .. } = alone();
+    let bravo = cluster::node_line(&member("bravo", 2));
+    let bravo = bravo.replace(", key:", ", role: observer, becomes: voter, key:");
+    let other = format!("{}{bravo}\nforced: by anna\n", document.body);
+    document.config = Arc::new(cluster::parse_config(&other).unwrap());
+    let test_dir = TestDir::new();
+    let driver = running_from(&test_dir, Durable::founding(identity, document), |_| {});
+    let mut stream = connect(&serve(&test_dir, driver));
+    let Response::Status(status) = ask(&mut stream, &Request::Status {}) else {
+        panic!("no status")
+    };
+    assert_eq!(status.forced.as_deref(), Some("by anna"));
+    assert_eq!(Vec::from_iter(status.newcomers.iter().map(|it| &it.id)), ["bravo"]);
 }
 
 #[test]

@@ -7,6 +7,7 @@ use quorate_config::wire::control::EventReport;
 use quorate_node::core::driver::Driver;
 use quorate_node::input_sink::InputSink;
 use quorate_node::storage::state_file::{DiskDuty, StateWriter};
+use quorate_protocol::durable::Durable;
 use quorate_protocol::effects::{ClientReply, ClientRequest, Input};
 use quorate_protocol::node::Node;
 use quorate_protocol::status::CurrentRole;
@@ -25,7 +26,16 @@ pub(crate) fn running(test_dir: &TestDir) -> Arc<Driver> {
 
 /// The same; `prepare` sees it before anything happens.
 pub(crate) fn running_with(test_dir: &TestDir, prepare: impl FnOnce(&Driver)) -> Arc<Driver> {
-    let store = test_dir.store(alone());
+    running_from(test_dir, alone(), prepare)
+}
+
+/// The same with another first state.
+pub(crate) fn running_from(
+    test_dir: &TestDir,
+    first: Durable,
+    prepare: impl FnOnce(&Driver),
+) -> Arc<Driver> {
+    let store = test_dir.store(first);
     let node = Node::new(store.last().clone(), clock::now(), 1);
     let (queue, records) = StateWriter::new();
     let driver = Arc::new(Driver::new(node, Default::default(), queue).unwrap());

@@ -34,10 +34,11 @@ fn stored(hash: &str) -> Option<PasswordHash> {
 fn an_argon2id_hash_is_that_of_the_reference_and_waits_for_all_voters() {
     let scheme = HashScheme::Argon2id { memory_kib: 256, passes: 2, lanes: 2 };
     assert_eq!(hashed(scheme, "password", b"somesalt").unwrap().as_str(), VECTOR);
-    assert!(verify(stored(VECTOR).as_ref(), "password", "").unwrap());
-    assert!(!verify(stored(VECTOR).as_ref(), "Password", "").unwrap());
+    assert!(verify(stored(VECTOR).as_ref(), "password", &[]).unwrap());
+    assert!(!verify(stored(VECTOR).as_ref(), "Password", &[]).unwrap());
     assert!(!verify(None, "password", VECTOR).unwrap());
     let (old, new) = (document("REDACTED-1"), document(VECTOR));
+    let [old, new] = [old, new].map(|text| ClusterDocument::committed(&text).unwrap());
     voter_support::check(Some(FeatureLevel::WARNINGS), &old, &new).unwrap_err();
 }
 
@@ -47,7 +48,7 @@ fn a_hash_with_a_cost_beyond_the_limits_is_refused_and_never_computed() {
     for cost in ["m=65537,t=2,p=2", "m=256,t=4294967295,p=2", "m=256,t=2,p=0", "m=8,t=2,p=2"] {
         let hash = VECTOR.replace("m=256,t=2,p=2", cost);
         assert!(ClusterDocument::parse(&document(&hash), "f").is_err(), "{cost}");
-        assert!(!verify(stored(&hash).as_ref(), "password", "").unwrap());
+        assert!(!verify(stored(&hash).as_ref(), "password", &[]).unwrap());
     }
 }
 
@@ -59,8 +60,8 @@ fn a_password_matches_however_a_keyboard_composes_its_letters() {
         let hashes = forms.map(|form| hashed(scheme, form, b"somesalt").unwrap());
         assert_eq!(hashes[0] == hashes[1], scheme == argon2, "0.9 verifies what was typed");
         for hash in &hashes {
-            assert!(forms.iter().all(|form| verify(Some(hash), form, "").unwrap()));
-            assert!(!verify(Some(hash), "grun", "").unwrap());
+            assert!(forms.iter().all(|form| verify(Some(hash), form, &[]).unwrap()));
+            assert!(!verify(Some(hash), "grun", &[]).unwrap());
         }
     }
 }
@@ -88,7 +89,9 @@ fn an_edit_is_a_grant_if_it_adds_or_widens_any_access() {
     let before = document(VECTOR);
     let is_grant = |old: &str, new: &str| {
         assert!(before.contains(old));
-        first_grant(&before, &before.replace(old, new)).unwrap().is_some()
+        first_grant(&ClusterDocument::committed(&before).unwrap(), &before.replace(old, new))
+            .unwrap()
+            .is_some()
     };
     let (other, time) = (key("d"), "\"2099-01-01T00:00:00Z\"");
     for (old, new) in [

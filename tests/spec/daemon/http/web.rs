@@ -134,8 +134,8 @@ fn only_one_password_is_hashed_at_a_time() {
 fn a_password_hash_is_standard_masked_and_not_accepted_from_an_earlier_text() {
     let text = text(&new_keys(), "");
     let (_, hash) = parsed(&text);
-    assert!(verify(hash.as_ref(), "passwd", "").unwrap());
-    assert!(!verify(hash.as_ref(), "Passwd", "").unwrap());
+    assert!(verify(hash.as_ref(), "passwd", &[]).unwrap());
+    assert!(!verify(hash.as_ref(), "Passwd", &[]).unwrap());
     let masked = masks::masked(&text);
     assert!(!masked.contains("pbkdf2") && parsed(&masked).1.is_some());
     let error =

@@ -84,6 +84,17 @@ fn a_peer_gets_only_what_it_lacks() {
     }
 }
 
+#[test]
+fn the_bases_of_patches_keep_no_parsed_document_in_memory() {
+    let (alpha, bravo, _) = metered(MemberRole::Voter);
+    let (mut document, whole) = (large(), Arc::new(()));
+    Arc::make_mut(&mut document.config).whole.0 = Some(whole.clone());
+    alpha.network.note_accepted(&document);
+    alpha.send(&bravo, Message::Offer(Offer { document }));
+    wait_until("the document", || !bravo.inbox.received("alpha").is_empty());
+    wait_until("its parsed form is freed", || Arc::strong_count(&whole) == 1);
+}
+
 /// R93
 #[test]
 fn a_small_message_overtakes_a_document_on_a_slow_link() {

@@ -382,6 +382,17 @@ fn a_file_with_another_name_is_not_written_over() {
 }
 
 #[test]
+fn a_text_that_is_both_accepted_and_committed_is_parsed_once() {
+    let calls = std::cell::Cell::new(0);
+    let counting = |body: &str| {
+        calls.set(calls.get() + 1);
+        parse_config(body)
+    };
+    assert_eq!(record::decode(&record::encode(&alone()), &counting), Ok(alone()));
+    assert_eq!(calls.get(), 1);
+}
+
+#[test]
 fn a_record_filled_up_with_spaces_is_the_same_record() {
     let plain = record::encode(&alone());
     let filled = record::encode_filling(&alone(), &StateMetadata::default(), plain.len() + 700);
