@@ -9,10 +9,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read, Write};
 use std::net::{IpAddr, Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use quorate_protocol::membership::VOTERS_MAX;
-use quorate_system::thread;
+use quorate_system::thread::{self, lock};
 
 /// The loopback address of the node at `index`, on which it listens and from which it connects.
 pub(super) fn home(index: usize) -> Ipv4Addr {
@@ -90,11 +90,6 @@ impl Drop for Proxy {
             close(ends);
         }
     }
-}
-
-/// The state is consistent between any two statements, so a panic elsewhere cannot corrupt it.
-fn lock(links: &Mutex<Links>) -> MutexGuard<'_, Links> {
-    links.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Connects a caller with the node that it calls, unless the link is cut or the caller is unknown.

@@ -3,11 +3,12 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use quorate_protocol::types::NodeId;
 use quorate_system::poll::Deadline;
+use quorate_system::thread::lock;
 
 /// The cost of one message, and of each 4 KiB of a long one: 500 messages per second.
 const MESSAGE_COST: Duration = Duration::from_millis(2);
@@ -104,7 +105,7 @@ impl<K: Ord> LogThrottle<K> {
     /// Whether a line about `subject` may be written now, and how many were suppressed since its
     /// last one.
     pub(crate) fn admit(&self, subject: K) -> Option<u64> {
-        let mut told = self.told.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut told = lock(&self.told);
         told.retain(|_, quiet| !quiet.until.plus(FORGOTTEN).has_passed());
         let subject = Some(subject);
         let has_place = told.contains_key(&subject) || told.len() < self.subjects_max;

@@ -8,12 +8,14 @@ use std::fs;
 use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use nix::unistd::{Pid, getpgid, getsid};
 use quorate_protocol::types::Moment;
 use rustix::io::Errno;
+
+use crate::thread::lock;
 
 /// Longer command lines are cut.
 const COMMAND_MAX: usize = 120;
@@ -169,7 +171,7 @@ pub struct SharedSnapshot(Mutex<Option<(Moment, Arc<Snapshot>)>>);
 impl SharedSnapshot {
     /// A snapshot that is not older than `age_max` at `now`.
     pub fn recent(&self, now: Moment, age_max: Duration) -> io::Result<Arc<Snapshot>> {
-        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = lock(&self.0);
         if let Some((taken, snapshot)) = &*last
             && now.held_since(*taken) <= age_max
         {

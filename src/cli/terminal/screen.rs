@@ -1,10 +1,11 @@
 //! Full-screen mode of the terminal: the alternate screen, the keyboard, and restoring both.
 
 use std::io::{self, IsTerminal, Read, Write};
-use std::sync::{Mutex, Once, PoisonError};
+use std::sync::{Mutex, Once};
 
 use crossbeam_channel::{Receiver, bounded};
 use quorate_system::thread;
+use quorate_system::thread::lock;
 use rustix::termios::{
     LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcgetwinsize, tcsetattr,
 };
@@ -45,7 +46,7 @@ impl Screen {
             silent.special_codes[SpecialCodeIndex::VSUSP] = 0;
             tcsetattr(&stdin, OptionalActions::Now, &silent)?;
         }
-        *BEFORE.lock().unwrap_or_else(PoisonError::into_inner) = Some(Before { keyboard });
+        *lock(&BEFORE) = Some(Before { keyboard });
         let screen = Self { shown: Vec::new(), size: (0, 0) };
         put(ENTER)?;
         Ok(screen)
@@ -122,7 +123,7 @@ pub fn keys() -> io::Result<Receiver<u8>> {
 
 /// Restores the terminal. A second call does nothing.
 fn restore() {
-    let before = BEFORE.lock().unwrap_or_else(PoisonError::into_inner).take();
+    let before = lock(&BEFORE).take();
     let Some(before) = before else { return };
     if let Some(keyboard) = before.keyboard {
         // A terminal that is gone needs no restoring.

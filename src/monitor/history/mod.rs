@@ -18,12 +18,13 @@ use std::fs;
 use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock};
 
 use quorate_alerting::record::{CheckState, Incident, Record, Subject};
 use quorate_protocol::text::Name;
 use quorate_protocol::time::WallTime;
 use quorate_system::atomic_file;
+use quorate_system::thread::lock;
 
 use crate::history::block::{Block, BlockId, Tier, key_of};
 use crate::history::blocks::Blocks;
@@ -232,7 +233,7 @@ impl UptimeHistory {
 
     fn store(&self) -> MutexGuard<'_, Store> {
         let store = self.store.get_or_init(|| Mutex::new(Store::open(&self.folder)));
-        store.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(store)
     }
 
     /// The store, with hours and days that include the latest minutes.

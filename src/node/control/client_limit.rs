@@ -5,6 +5,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use quorate_system::poll::Deadline;
+use quorate_system::thread::lock;
 
 /// How many clients are served at once.
 pub const CLIENTS_MAX: usize = 32;
@@ -49,7 +50,7 @@ impl ClientLimit {
     }
 
     fn lock(&self) -> MutexGuard<'_, Taken> {
-        self.taken.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.taken)
     }
 }
 

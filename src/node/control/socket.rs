@@ -6,7 +6,7 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt, FileTypeExt, MetadataExt, PermissionsExt};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use log::Level;
@@ -14,6 +14,7 @@ use quorate_config::settings::users;
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::peer_credentials::Credentials;
 use quorate_system::poll::{Deadline, Interest, Waker, wait_with_waker};
+use quorate_system::thread::lock;
 use rustix::fs::Gid;
 use rustix::process::{getegid, geteuid};
 
@@ -136,7 +137,7 @@ impl ControlSocket {
     }
 
     fn lock(&self) -> MutexGuard<'_, Bound> {
-        self.bound.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.bound)
     }
 
     /// The path of the socket.

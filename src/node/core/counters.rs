@@ -1,12 +1,13 @@
 //! Counters of this node since the daemon started, for the metrics. Their lock is held for one
 //! addition or one copy.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use quorate_config::settings::hooks::HookName;
 use quorate_config::wire::codes::Code;
 use quorate_protocol::effects::{ClockFault, Event};
+use quorate_system::thread::lock;
 
 use crate::events::{DaemonEvent, describe};
 use crate::storage::histogram::Histogram;
@@ -143,6 +144,6 @@ impl Counters {
     }
 
     fn lock(&self) -> MutexGuard<'_, Counts> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }

@@ -3,11 +3,12 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use quorate_protocol::types::Term;
 use quorate_system::poll::Waker;
+use quorate_system::thread::lock;
 
 pub use quorate_protocol::lease_holders::{
     ActivationGate, HOLDERS_MAX, HolderId, KillDeadline, LeaseHolders, LeaseSpan, LeaseUpdate,
@@ -77,8 +78,7 @@ impl Mailbox {
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<LeaseUpdate>> {
-        // A panic aborts the process, so no half-changed state is ever seen.
-        self.newest.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.newest)
     }
 }
 

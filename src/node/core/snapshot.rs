@@ -2,13 +2,14 @@
 //! node acts is not part of it; [`crate::core::acting_window`] says that by the reader's
 //! clock.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use quorate_protocol::membership::MemberRole;
 use quorate_protocol::node::Node;
 use quorate_protocol::status::StatusSummary;
 use quorate_protocol::types::{Moment, NodeId};
+use quorate_system::thread::lock;
 
 /// This node's role according to the committed document; it only changes with that.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -70,14 +71,14 @@ impl SnapshotCell {
 
     /// The latest snapshot.
     pub fn read(&self) -> Arc<Snapshot> {
-        Arc::clone(&self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&lock(&self.0))
     }
 
     /// Replaces the snapshot, if the new one differs.
     pub fn put(&self, snapshot: Snapshot) {
         if *self.read() != snapshot {
             let newest = Arc::new(snapshot);
-            *self.0.lock().unwrap_or_else(PoisonError::into_inner) = newest;
+            *lock(&self.0) = newest;
         }
     }
 }

@@ -3,7 +3,7 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use quorate_config::settings::hooks::Hooks;
@@ -11,6 +11,7 @@ use quorate_config::settings::node::NodeSettings;
 use quorate_protocol::types::Term;
 use quorate_protocol::undo::{UndoReport, UndoState};
 use quorate_supervisor::child_limits::ChildLimits;
+use quorate_system::thread::lock;
 
 use crate::core::lease_holders::Mailbox;
 use crate::hooks::scheduler::HookPolicy;
@@ -40,13 +41,13 @@ impl HookConfig {
 
     /// Replaces the hooks, from the next run on.
     pub fn set(&self, hooks: Hooks) {
-        *self.newest.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(hooks);
+        *lock(&self.newest) = Arc::new(hooks);
         self.mailbox.waker().wake();
     }
 
     /// The current hooks.
     pub fn read(&self) -> Arc<Hooks> {
-        Arc::clone(&self.newest.lock().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&lock(&self.newest))
     }
 
     /// The limits that their programs get back, after this daemon changed its own.

@@ -6,6 +6,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use quorate_system::poll::Deadline;
+use quorate_system::thread::lock;
 
 /// How long a request waits for a text that another thread is building.
 const PATIENCE: Duration = Duration::from_secs(1);
@@ -77,7 +78,7 @@ impl ResponseCache {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 }
 

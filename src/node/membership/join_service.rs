@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use quorate_config::wire::codes::Code;
@@ -14,6 +14,7 @@ use quorate_protocol::edit::Rejection;
 use quorate_protocol::types::NodeId;
 use quorate_system::clock::{self, pause};
 use quorate_system::poll::Deadline;
+use quorate_system::thread::lock;
 
 use crate::core::driver::Driver;
 use crate::events::DaemonEvent;
@@ -161,7 +162,7 @@ struct Failures(Mutex<BTreeMap<Option<IpAddr>, (u32, Deadline)>>);
 
 impl Failures {
     fn allow(&self, source: IpAddr) -> bool {
-        let mut counts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut counts = lock(&self.0);
         counts.retain(|_, (_, until)| !until.has_passed());
         let all: u32 = counts.values().map(|(count, _)| count).sum();
         let key = Some(network_of(source));
@@ -171,7 +172,7 @@ impl Failures {
     }
 
     fn count(&self, source: IpAddr) {
-        let mut counts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut counts = lock(&self.0);
         let key = Some(network_of(source));
         let full = counts.len() >= SOURCES_MAX && !counts.contains_key(&key);
         let fresh = (0, Deadline::after(FORGIVEN));

@@ -9,7 +9,7 @@
 //!    ─► it becomes node.key ─► document: key, no next_key ─► node.key.old is removed
 //! ```
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
@@ -23,6 +23,7 @@ use quorate_protocol::membership::Member;
 use quorate_protocol::types::{NodeId, Pin};
 use quorate_system::clock;
 use quorate_system::poll::Deadline;
+use quorate_system::thread::lock;
 
 use crate::core::driver::Driver;
 use crate::events::DaemonEvent;
@@ -115,7 +116,7 @@ impl KeyRotation {
     /// The new key cannot be written, or that of an interrupted rotation cannot be read.
     pub fn begin(&self) -> Result<KeyReport, KeyError> {
         {
-            let _one = self.asking.lock().unwrap_or_else(PoisonError::into_inner);
+            let _one = lock(&self.asking);
             if !self.spare.has_old() || self.spare.next()?.is_some() {
                 self.spare.make_next()?;
             }
@@ -127,7 +128,7 @@ impl KeyRotation {
 
     pub fn report(&self) -> Result<KeyReport, KeyError> {
         let next = self.spare.next()?.map(|keys| keys.pin());
-        let standing = self.standing.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let standing = lock(&self.standing).clone();
         let state = match (next, self.spare.has_old()) {
             (Some(_), _) => "making-known",
             (None, true) => "taking-out-old",
@@ -184,7 +185,7 @@ impl KeyRotation {
             let why = &standing.why;
             repeated(Level::Info, format!("the rotation of this node's key is delayed: {why}"));
         }
-        *self.standing.lock().unwrap_or_else(PoisonError::into_inner) = standing;
+        *lock(&self.standing) = standing;
     }
 
     /// Checks the state, and performs one step.
@@ -233,7 +234,7 @@ impl KeyRotation {
             others.filter(|member| !self.network.has_taken(&member.id, pin)).collect();
         if waits_for.is_empty() {
             let keys = {
-                let _one = self.asking.lock().unwrap_or_else(PoisonError::into_inner);
+                let _one = lock(&self.asking);
                 self.spare.advance()?
             };
             self.network.show_key(keys).expect("a key that was loaded can sign");

@@ -7,11 +7,12 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Shutdown, TcpStream};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use quorate_protocol::types::NodeId;
 use quorate_system::poll::Deadline;
+use quorate_system::thread::lock;
 
 /// Slots for all strangers together.
 const TOTAL_MAX: usize = 64;
@@ -107,7 +108,7 @@ impl HandshakeSlots {
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }
 

@@ -12,7 +12,7 @@ pub(crate) mod recoveries;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, bounded};
@@ -336,8 +336,7 @@ impl IdentityChecks {
     }
 
     fn lock(&self) -> MutexGuard<'_, Findings> {
-        // A panic aborts the process, so no half-changed state is ever seen.
-        self.found.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.found)
     }
 
     // ---- a cluster founded twice; `protocol::founding` decides which side stops ---------------

@@ -64,7 +64,7 @@ use std::fmt;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -77,7 +77,7 @@ use crate::network::state::NetworkState;
 pub use crate::network::state::{ConnectionStatus, Dialing};
 use crate::network::tls::Keys;
 use crate::storage::disk_metadata::DiskMetadata;
-use quorate_system::thread::spawn;
+use quorate_system::thread::{lock, spawn};
 
 use quorate_config::wire::findings::SelfReport;
 use quorate_protocol::durable::{Document, Identity};
@@ -337,7 +337,7 @@ impl Network {
     pub fn stop(&self, flush: Duration) {
         self.shared.flush(flush);
         self.shared.close();
-        let listener = self.listener.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let listener = lock(&self.listener).take();
         // The listener has been woken and waits for nothing else. Once it has ended, the port is
         // free.
         if listener.is_some_and(|thread| thread.join().is_err()) {

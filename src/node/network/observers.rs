@@ -13,12 +13,12 @@ mod writer;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::net::TcpStream;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use quorate_protocol::types::NodeId;
 use quorate_system::epoll::{Epoll, Wants};
 use quorate_system::poll::{Deadline, Waker};
-use quorate_system::thread::spawn;
+use quorate_system::thread::{lock, spawn};
 
 use crate::network::link_condition::LinkCondition;
 use crate::network::listener;
@@ -86,13 +86,12 @@ impl ObserverPool {
 
     /// Sends the command `command` to the thread.
     pub(crate) fn put(&self, command: PoolCommand) {
-        self.commands.lock().unwrap_or_else(PoisonError::into_inner).push(command);
+        lock(&self.commands).push(command);
         self.waker.wake();
     }
 
     fn commands(&self) -> Vec<PoolCommand> {
-        // The list is taken as a whole, so no half-changed state is ever seen.
-        std::mem::take(&mut *self.commands.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut *lock(&self.commands))
     }
 
     /// Wakes the thread, for instance because the network is closing.

@@ -4,7 +4,7 @@
 use std::fmt::Display;
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use quorate_protocol::effects::Input;
 use quorate_protocol::membership::Member;
 use quorate_protocol::types::{Label, NodeId, Pin};
 use quorate_system::poll::Deadline;
-use quorate_system::thread::spawn;
+use quorate_system::thread::{lock, spawn};
 
 use crate::network::backoff::{BACKOFF_MAX, DialBackoff};
 use crate::network::connect::{AddressHistory, ConnectError, ConnectOptions, Dialer};
@@ -368,7 +368,7 @@ impl PeerLink {
     }
 
     fn with<T>(&self, change: impl FnOnce(&mut Inner) -> T) -> T {
-        change(&mut self.inner.lock().unwrap_or_else(PoisonError::into_inner))
+        change(&mut lock(&self.inner))
     }
 }
 

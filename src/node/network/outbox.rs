@@ -9,12 +9,13 @@
 use std::collections::VecDeque;
 use std::io;
 use std::mem::discriminant;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use quorate_config::wire::codec::carries_document;
 use quorate_protocol::message::Message;
 use quorate_system::poll::{Deadline, Waker, wait_for_waker};
+use quorate_system::thread::lock;
 
 /// The most messages that wait for one peer.
 pub const CAPACITY: usize = 64;
@@ -150,7 +151,7 @@ impl Outbox {
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.inner)
     }
 }
 

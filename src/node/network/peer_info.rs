@@ -3,10 +3,11 @@
 //! member, and the document says what it may do.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 use quorate_config::wire::hello::{FeatureLevel, Hello, SPOKEN};
 use quorate_protocol::types::NodeId;
+use quorate_system::thread::lock;
 
 /// What is known of one member.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -91,7 +92,6 @@ impl PeerDirectory {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, PeerInfo>> {
-        // A panic aborts the process, so no half-changed state is ever seen.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }

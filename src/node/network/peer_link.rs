@@ -4,12 +4,13 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use quorate_config::wire::peer_link::PROTOCOL;
 use quorate_protocol::types::NodeId;
 use quorate_system::poll::Deadline;
+use quorate_system::thread::lock;
 use rustls::pki_types::CertificateDer;
 
 use crate::network::connect::{AddressHistory, ConnectOptions, Dialer};
@@ -51,7 +52,7 @@ impl Network {
         let link = shared.link_to(peer).ok_or("it is not connected")?;
         let ((_, mut config), instance) =
             link.current_way().zip(shared.instance_of(peer)).ok_or("it is not connected")?;
-        let unable = || shared.peer_links.unable.lock().unwrap_or_else(PoisonError::into_inner);
+        let unable = || lock(&shared.peer_links.unable);
         if unable().get(peer) == Some(&instance) {
             return Err(OLD_RELEASE.into());
         }

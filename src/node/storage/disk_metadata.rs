@@ -14,6 +14,7 @@ use quorate_config::wire::state_metadata::{Binding, DiskProgress, Former, HoldOf
 use quorate_protocol::meeting::{Exclusions, Tag};
 use quorate_protocol::outlook::MasterPosition;
 use quorate_protocol::types::{NodeId, StorageId, Term};
+use quorate_system::thread::lock;
 
 /// The metadata, and whether the file contains its current state.
 #[derive(Debug)]
@@ -269,7 +270,6 @@ impl DiskMetadata {
     }
 
     fn lock(&self) -> MutexGuard<'_, Kept> {
-        // A panic aborts the process, so no half-changed state is ever seen.
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.kept)
     }
 }

@@ -2,9 +2,10 @@
 //! records. This only serves to warn people in time.
 
 use std::os::fd::AsFd;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 use quorate_config::wire::control::RoomReport;
+use quorate_system::thread::lock;
 use rustix::fs::StatVfs;
 use rustix::io::Errno;
 use schemars::JsonSchema;
@@ -104,7 +105,6 @@ impl Volume {
     }
 
     fn lock(&self) -> MutexGuard<'_, Seen> {
-        // A panic aborts the process, so no half-changed state is ever seen.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }

@@ -1,9 +1,10 @@
 //! How long recent writes of the state file took, for people.
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use quorate_config::wire::control::WritesReport;
+use quorate_system::thread::lock;
 
 use crate::storage::histogram::Histogram;
 
@@ -29,7 +30,7 @@ impl Default for WriteLatency {
 impl WriteLatency {
     /// Adds a write that took `taken_ns` nanoseconds.
     pub fn note(&self, taken_ns: u64) {
-        let (kept, all) = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let (kept, all) = &mut *lock(&self.0);
         all.note(taken_ns / 1_000);
         if kept.len() == KEPT {
             kept.pop_front();
@@ -39,12 +40,12 @@ impl WriteLatency {
 
     /// All durations since the daemon started.
     pub fn all(&self) -> Histogram {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).1.clone()
+        lock(&self.0).1.clone()
     }
 
     /// The report for `status`, without a write in progress.
     pub fn report(&self) -> WritesReport {
-        let kept = self.0.lock().unwrap_or_else(PoisonError::into_inner).0.clone();
+        let kept = lock(&self.0).0.clone();
         let last_us = kept.back().copied().unwrap_or_default();
         let mut sorted = Vec::from(kept);
         sorted.sort();

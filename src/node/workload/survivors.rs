@@ -2,9 +2,10 @@
 //! share: a snapshot of the machine's processes, and the record for the next daemon.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use quorate_system::procfs::SharedSnapshot;
+use quorate_system::thread::lock;
 
 use crate::core::lease_holders::HolderId;
 use crate::core::objections::{ObjectionSource, Objections};
@@ -65,7 +66,7 @@ impl Survivors {
     /// Names the program of `holder` if it has no control group; none if it has one, or has ended.
     /// This is no objection: such a program is a reason to look, not to move mastership.
     pub(crate) fn set_uncontained(&self, holder: HolderId, name: Option<String>) {
-        let mut all = self.uncontained.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = lock(&self.uncontained);
         match name {
             Some(name) => drop(all.insert(holder, name)),
             None => drop(all.remove(&holder)),
@@ -74,13 +75,13 @@ impl Survivors {
 
     /// The programs that act under this node's mastership and have no control group.
     pub(crate) fn uncontained(&self) -> Vec<String> {
-        let all = self.uncontained.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = lock(&self.uncontained);
         all.values().cloned().collect()
     }
 
     /// Sets what is alive of `holder`; none when nothing is.
     pub(crate) fn report(&self, holder: HolderId, message: Option<String>) {
-        let mut reports = self.reports.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut reports = lock(&self.reports);
         let had_any = !reports.is_empty();
         match message {
             Some(message) => drop(reports.insert(holder, message)),

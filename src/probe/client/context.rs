@@ -14,6 +14,7 @@ use quorate_protocol::time::WallTime;
 use quorate_supervisor::child_limits::ChildLimits;
 use quorate_system::clock;
 use quorate_system::poll::Deadline;
+use quorate_system::thread::lock;
 
 use super::ClientError;
 use super::known_addresses::KnownAddresses;
@@ -138,7 +139,7 @@ impl ProbeContext {
 
     /// The root certificates of this machine.
     pub(super) fn roots(&self) -> Result<Arc<Roots>, ClientError> {
-        let mut kept = self.roots.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut kept = lock(&self.roots);
         if let Some((_, roots)) = kept.as_ref().filter(|(until, _)| !until.has_passed()) {
             return Ok(roots.clone());
         }
@@ -156,7 +157,7 @@ impl ProbeContext {
     /// Waits until this probe may use much memory for a body; `None` at the deadline.
     pub(super) fn large_body_permit(&self, deadline: Deadline) -> Option<LargeBodyPermit<'_>> {
         let (count, returned) = &self.large_bodies;
-        let mut count = count.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut count = lock(count);
         while *count == LARGE_BODIES_MAX {
             let left = Some(deadline.left()).filter(|left| !left.is_zero())?;
             count = returned.wait_timeout(count, left).unwrap_or_else(PoisonError::into_inner).0;
@@ -172,7 +173,7 @@ pub struct LargeBodyPermit<'a>(&'a ProbeContext);
 impl Drop for LargeBodyPermit<'_> {
     fn drop(&mut self) {
         let (count, returned) = &self.0.large_bodies;
-        *count.lock().unwrap_or_else(PoisonError::into_inner) -= 1;
+        *lock(count) -= 1;
         returned.notify_one();
     }
 }

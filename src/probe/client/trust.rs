@@ -2,10 +2,11 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use quorate_protocol::types::Hash;
+use quorate_system::thread::lock;
 use ring::digest::{Context, SHA256};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{AlgorithmIdentifier, CertificateDer, InvalidSignature, ServerName};
@@ -337,7 +338,7 @@ pub(super) struct KnownSignatures(Mutex<BTreeSet<Hash>>);
 
 impl KnownSignatures {
     fn lock(&self) -> MutexGuard<'_, BTreeSet<Hash>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }
 

@@ -9,7 +9,7 @@ mod badges;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use quorate_config::wire::http::{HttpRequest, HttpResponse, percent_decoded};
@@ -19,6 +19,7 @@ use quorate_node::extension::HttpRoutes;
 use quorate_node::http::cache::ResponseCache;
 use quorate_supervisor::child_limits;
 use quorate_system::poll::Deadline;
+use quorate_system::thread::lock;
 
 use crate::public::status::{PublicFacts, PublicStatus};
 use crate::static_files;
@@ -142,7 +143,7 @@ impl PublicSite {
     }
 
     fn latest(&self) -> MutexGuard<'_, Latest> {
-        self.latest.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.latest)
     }
 }
 
