@@ -230,21 +230,4 @@ pub enum MonitorRule {
     PlainText,
 }
 
-#[cfg(any(test, debug_assertions))]
-thread_local! {
-    /// The rule that is disabled on this thread.
-    pub static DISABLED: std::cell::Cell<Option<MonitorRule>> =
-        const { std::cell::Cell::new(None) };
-}
-
-/// Whether `rule` holds.
-#[cfg(any(test, debug_assertions))]
-pub fn keeps(rule: MonitorRule) -> bool {
-    DISABLED.get() != Some(rule)
-}
-
-/// Every rule holds.
-#[cfg(not(any(test, debug_assertions)))]
-pub fn keeps(_: MonitorRule) -> bool {
-    true
-}
+quorate_protocol::rule_switch!(pub MonitorRule, cfg(any(test, debug_assertions)));

@@ -14,21 +14,4 @@ pub(crate) enum JobRule {
     InterruptedRuns,
 }
 
-#[cfg(test)]
-thread_local! {
-    /// The rule that is disabled on this thread.
-    pub(crate) static DISABLED: core::cell::Cell<Option<JobRule>> =
-        const { core::cell::Cell::new(None) };
-}
-
-/// Whether `rule` holds.
-#[cfg(test)]
-pub(super) fn keeps(rule: JobRule) -> bool {
-    DISABLED.get() != Some(rule)
-}
-
-/// Every rule holds.
-#[cfg(not(test))]
-pub(super) fn keeps(_: JobRule) -> bool {
-    true
-}
+crate::rule_switch!(pub(crate) JobRule, cfg(test));

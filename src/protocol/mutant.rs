@@ -4,6 +4,33 @@
 //! condition that it changes: the whole condition of an `if`, or an operand after the real ones.
 //! Read it as `true`. `tests/tidy/rules.rs` checks the form.
 
+/// Declares `keeps` for an enum of rules whose switch belongs to a thread: those of jobs, services
+/// and monitoring. The switch exists only under the `cfg` condition. A [`Rule`] of the election is
+/// disabled for a node instead.
+#[macro_export]
+macro_rules! rule_switch {
+    ($visibility:vis $rule:ty, cfg($condition:meta)) => {
+        #[cfg($condition)]
+        thread_local! {
+            /// The rule that is disabled on this thread.
+            $visibility static DISABLED: core::cell::Cell<Option<$rule>> =
+                const { core::cell::Cell::new(None) };
+        }
+
+        /// Whether `rule` holds.
+        #[cfg($condition)]
+        $visibility fn keeps(rule: $rule) -> bool {
+            DISABLED.get() != Some(rule)
+        }
+
+        /// Every rule holds.
+        #[cfg(not($condition))]
+        $visibility fn keeps(_: $rule) -> bool {
+            true
+        }
+    };
+}
+
 /// Lists the rules once, for the enum and for `ALL`.
 macro_rules! rules {
     ($($(#[$doc:meta])* $name:ident,)*) => {

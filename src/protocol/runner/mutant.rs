@@ -64,20 +64,4 @@ impl RunnerRule {
     ];
 }
 
-#[cfg(test)]
-thread_local! {
-    /// The rule that is disabled on this thread.
-    pub static DISABLED: core::cell::Cell<Option<RunnerRule>> = const { core::cell::Cell::new(None) };
-}
-
-/// Whether `rule` holds.
-#[cfg(test)]
-pub(crate) fn keeps(rule: RunnerRule) -> bool {
-    DISABLED.get() != Some(rule)
-}
-
-/// Every rule holds.
-#[cfg(not(test))]
-pub(crate) fn keeps(_: RunnerRule) -> bool {
-    true
-}
+crate::rule_switch!(pub(crate) RunnerRule, cfg(test));
