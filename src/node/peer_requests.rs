@@ -6,7 +6,7 @@ use std::fmt;
 use std::sync::{Arc, Condvar, Mutex};
 use std::time::Duration;
 
-use crossbeam_channel::{RecvTimeoutError, bounded};
+use crossbeam_channel::bounded;
 use quorate_config::wire::codec::quoted;
 use quorate_config::wire::peer_link::{self, PeerAnswer, PeerNotice, REPORTS};
 use quorate_protocol::text::Name;
@@ -127,6 +127,31 @@ impl PeerRequests {
         Ok((answer, bytes.to_vec()))
     }
 
+    /// Asks all `nodes` at once. Returns the outcomes that are known within `limit`.
+    pub fn ask_each<A: DeserializeOwned + Send + 'static>(
+        self: &Arc<Self>,
+        nodes: &[Name],
+        request: impl Serialize + Send + Sync + 'static,
+        limit: Duration,
+    ) -> BTreeMap<Name, Result<A, String>> {
+        let ((answers, answered), request) = (bounded(nodes.len()), Arc::new(request));
+        for node in nodes {
+            let (peers, request) = (Arc::clone(self), Arc::clone(&request));
+            let (name, answers) = (node.clone(), answers.clone());
+            let started = spawn("ask", move || {
+                let answer = peers.ask(&name, (&*request, &[]), limit).map(|(answer, _)| answer);
+                // This fails only if the answer is too late.
+                answers.send((name, answer)).ok();
+            });
+            if let Err(error) = started {
+                log::warn!("cannot send a request to {node}: {error}");
+            }
+        }
+        drop(answers);
+        let deadline = Deadline::after(limit);
+        std::iter::from_fn(|| answered.recv_timeout(deadline.left()).ok()).collect()
+    }
+
     /// Asks the master, which may be this node.
     pub fn ask_master<A: DeserializeOwned>(&self, request: &impl Serialize) -> Result<A, String> {
         let answer = self.ask(&self.master()?, (request, &[]), ANSWER_LIMIT);
@@ -155,23 +180,12 @@ impl PeerRequests {
     }
 
     /// Before this daemon exits: announces to `voters` that it stops cleanly (M8, M10).
-    pub fn announce_stop(self: &Arc<Self>, voters: Vec<Name>) {
-        let (done, all_done) = bounded::<()>(0);
-        for voter in voters {
-            let (peers, done) = (Arc::clone(self), done.clone());
-            let started = spawn("stopping", move || {
-                let notice = (&PeerNotice::Stopping, &[][..]);
-                if let Err(why) = peers.ask::<PeerAnswer>(&voter, notice, STOP_NOTED_WITHIN) {
-                    log::debug!("the stop was not announced: {why}");
-                }
-                drop(done);
-            });
-            if let Err(error) = started {
-                log::warn!("cannot announce the stop: {error}");
-            }
+    pub fn announce_stop(self: &Arc<Self>, voters: &[Name]) {
+        let answers = self.ask_each::<PeerAnswer>(voters, PeerNotice::Stopping, STOP_NOTED_WITHIN);
+        for why in answers.values().filter_map(|answer| answer.as_ref().err()) {
+            log::debug!("the stop was not announced: {why}");
         }
-        drop(done);
-        if all_done.recv_timeout(STOP_NOTED_WITHIN) == Err(RecvTimeoutError::Timeout) {
+        if answers.len() < voters.len() {
             log::info!(
                 "not all voters have acknowledged this stop: they may report it as a failure"
             );

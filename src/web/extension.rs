@@ -5,7 +5,6 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use std::{fmt, io};
 
-use crossbeam_channel::bounded;
 use quorate_config::settings::http::HttpSettings;
 use quorate_config::settings::node::NodeSettings;
 use quorate_config::settings::operators::Permission;
@@ -23,9 +22,9 @@ use quorate_node::extension::{
     Extension, ExtensionCall, ExtensionContext, ExtensionSpec, HttpRoutes,
 };
 use quorate_node::peer_requests::{ANSWER_LIMIT, PeerRequests};
+use quorate_protocol::text::Name;
 use quorate_protocol::types::Position;
-use quorate_system::poll::Deadline;
-use quorate_system::thread::{lock, spawn};
+use quorate_system::thread::lock;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -176,40 +175,19 @@ impl WebInterface {
         let peers = config.members.voters().chain(config.members.all().filter(|it| !it.votes()));
         let peers = peers.filter(|it| it.id != *self.driver.name()).take(REPORTS_MAX - 1);
         let names = [self.driver.name().as_str()].into_iter().chain(peers.map(|it| it.id.as_str()));
-        let silent = |name: &str| NodeWebReport {
-            node: name.to_owned(),
-            reason: Some("it is not responding".to_owned()),
-            ..NodeWebReport::default()
+        let names: Vec<Name> = names.map(Name::from).collect();
+        let mut answers = self.peers.ask_each(&names, WebRequest::Web, REPORTS_WITHIN);
+        let report = |name: &Name| {
+            let node = name.to_string();
+            let reason = match answers.remove(name) {
+                Some(Ok(WebAnswer::Web(own))) => return NodeWebReport { node, ..own },
+                Some(Ok(_)) => "its release or build has no web interface".to_owned(),
+                Some(Err(why)) => why,
+                None => "it is not responding".to_owned(),
+            };
+            NodeWebReport { node, reason: Some(reason), ..NodeWebReport::default() }
         };
-        let mut reports: Vec<_> = names.map(silent).collect();
-        let (answers, answered) = bounded(reports.len());
-        for (index, report) in reports.iter().enumerate() {
-            let (peers, answers, node) =
-                (Arc::clone(&self.peers), answers.clone(), report.node.clone());
-            let started = spawn("web-status", move || {
-                let answer = peers.ask(&node, (&WebRequest::Web, &[]), REPORTS_WITHIN);
-                // This fails only if the answer is too late.
-                drop(answers.send((index, answer)));
-            });
-            if let Err(error) = started {
-                log::warn!("cannot ask for the state of a web listener: {error}");
-            }
-        }
-        drop(answers);
-        let deadline = Deadline::after(REPORTS_WITHIN);
-        while let Ok((index, answer)) = answered.recv_timeout(deadline.left()) {
-            let report = &mut reports[index];
-            match answer {
-                Ok((WebAnswer::Web(own), _)) => {
-                    *report = NodeWebReport { node: report.node.clone(), ..own };
-                }
-                Ok(_) => {
-                    report.reason = Some("its release or build has no web interface".to_owned())
-                }
-                Err(why) => report.reason = Some(why),
-            }
-        }
-        reports
+        names.iter().map(report).collect()
     }
 
     /// Has the master change a record, and waits until this node knows of that.

@@ -111,8 +111,8 @@ impl Extension for Monitor {
             && watch.nodes.or(watch.quorum).is_some()
             && watch.voters.contains(&self.node)
         {
-            let voters = self.watch.roster().peers().cloned().collect();
-            self.peers.announce_stop(voters);
+            let voters: Vec<_> = self.watch.roster().peers().cloned().collect();
+            self.peers.announce_stop(&voters);
         }
     }
 

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crossbeam_channel::bounded;
 use quorate_config::settings::names;
 use quorate_config::wire::codes::Code;
 use quorate_config::wire::control::{Response, SCHEMA};
@@ -17,8 +16,6 @@ use quorate_protocol::jobs::{JOB_RECORD, JobRecord, JobRun};
 use quorate_protocol::text::Name;
 use quorate_protocol::time::as_ms;
 use quorate_protocol::types::NodeId;
-use quorate_system::poll::Deadline;
-use quorate_system::thread::spawn;
 use quorate_system::time_zone;
 
 use super::{Control, busy, refusal};
@@ -60,10 +57,16 @@ impl Control {
             let is_heard = status.peers.iter().any(|peer| peer.id == member.id && peer.is_heard);
             member.may_lead() && (is_heard || member.id == status.node)
         });
-        let mut found = time_zones(&self.peers, nodes.map(|it| it.id.as_str().into()).collect());
-        found.sort();
-        let mut zones: BTreeMap<UtcOffsets, Vec<&str>> = BTreeMap::new();
-        found.iter().for_each(|(node, offsets)| zones.entry(*offsets).or_default().push(node));
+        let nodes: Vec<Name> = nodes.map(|it| it.id.as_str().into()).collect();
+        let answers = self.peers.ask_each(&nodes, PeerJobRequest::TimeZone, ZONES_WITHIN);
+        let mut zones: BTreeMap<UtcOffsets, Vec<Name>> = BTreeMap::new();
+        for (node, answer) in answers {
+            match answer {
+                Ok(PeerAnswer::TimeZone(offsets)) => zones.entry(offsets).or_default().push(node),
+                Ok(other) => log::debug!("no time zone of {node}: {}", other.into_failure()),
+                Err(why) => log::debug!("no time zone of {node}: {why}"),
+            }
+        }
         let zones =
             zones.iter().map(|(it, nodes)| format!("{} on {}", zone(*it), names::listed(nodes)));
         let zones: Vec<String> = zones.collect();
@@ -96,27 +99,6 @@ fn answer(driver: &Driver, peer: &NodeId, request: PeerJobRequest) -> PeerAnswer
             Err(error) => PeerAnswer::Refused(format!("cannot read /etc/localtime: {error}")),
         },
     }
-}
-
-/// The time zone of each of `nodes` that reports one in time.
-fn time_zones(peers: &Arc<PeerRequests>, nodes: Vec<Name>) -> Vec<(Name, UtcOffsets)> {
-    let ((answers, answered), deadline) = (bounded(nodes.len()), Deadline::after(ZONES_WITHIN));
-    for node in nodes {
-        let (peers, answers) = (Arc::clone(peers), answers.clone());
-        let started = spawn("time-zone", move || {
-            match peers.ask(&node, (&PeerJobRequest::TimeZone, &[]), ZONES_WITHIN) {
-                // This fails only if the answer is too late.
-                Ok((PeerAnswer::TimeZone(zone), _)) => drop(answers.send((node, zone))),
-                Ok((other, _)) => log::debug!("no time zone of {node}: {}", other.into_failure()),
-                Err(why) => log::debug!("no time zone of {node}: {why}"),
-            }
-        });
-        if let Err(error) = started {
-            log::warn!("cannot compare time zones: {error}");
-        }
-    }
-    drop(answers);
-    std::iter::from_fn(|| answered.recv_timeout(deadline.left()).ok()).collect()
 }
 
 fn run_report(run: &JobRun) -> JobRunReport {
