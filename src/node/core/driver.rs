@@ -735,8 +735,7 @@ impl Driver {
         }
         (core.hold_off, core.has_given_up) = (hold_off, has_given_up);
         let Some(disk_metadata) = self.disk_metadata.get() else { return };
-        disk_metadata.set_given_up(has_given_up);
-        disk_metadata.hold_off(hold_off.map(|until| {
+        let hold_off = hold_off.map(|until| {
             let Reading { moment, wall_ns } = clock::read();
             let left = Duration::from_nanos(until.boot_ns.saturating_sub(moment.boot_ns));
             let left_ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
@@ -746,7 +745,8 @@ impl Driver {
                 until_ms: (wall_ns / 1_000_000).saturating_add(left_ms),
                 left_ms,
             }
-        }));
+        });
+        disk_metadata.set_step_down(hold_off, has_given_up);
     }
 
     // ---- steps --------------------------------------------------------------------------------

@@ -48,7 +48,7 @@ use host::Host;
 use link::DaemonLink;
 use log::Level;
 use probes::{ProbeHost, ProbeThread, Sample};
-use quorate_config::settings::node::{self, LogFormat, NodeSettings};
+use quorate_config::settings::node::{LogFormat, NodeSettings};
 use quorate_config::settings::paths::Paths;
 use quorate_config::settings::service::{self as service_file, ServicePosition};
 use quorate_config::wire::environment;
@@ -75,7 +75,7 @@ use signal_hook::consts::{SIGCHLD, SIGHUP, SIGINT, SIGTERM};
 use step::RunnerPlace;
 
 use crate::events::logger::{self, repeated};
-use crate::storage::config_files;
+use crate::reload::read_settings;
 
 /// The name of this process on the command line.
 pub const NAME: &str = "service-runner";
@@ -96,7 +96,7 @@ pub enum StartedBy {
 pub fn run(paths: &Paths, started_by: StartedBy) -> Result<(), String> {
     child_limits::run_ahead();
     let parent = getppid().filter(|_| started_by == StartedBy::Daemon);
-    let settings = node_settings(&paths.config.path)?;
+    let settings = read_settings(&paths.config.path).map_err(|failure| failure.message)?;
     let writer =
         logger::start(&settings.id, settings.log.level, settings.log.format == LogFormat::Json);
     let _lock = lock(&paths.state_dir.path)?;
@@ -106,17 +106,6 @@ pub fn run(paths: &Paths, started_by: StartedBy) -> Result<(), String> {
         runner.map_err(|error| format!("the service runner cannot start: {error}"))?.run();
     logger::flush(FLUSH_WITHIN);
     outcome
-}
-
-fn node_settings(config: &Path) -> Result<NodeSettings, String> {
-    let file = config.display().to_string();
-    let text = config_files::read_if_there(config).map_err(|failure| failure.message)?;
-    let text = text.ok_or_else(|| {
-        format!("{file} does not exist: run `quorate init` or `quorate join` first")
-    })?;
-    node::parse(&text, &file)
-        .map(|settings| settings.located_at(config))
-        .map_err(|it| it.to_string())
 }
 
 /// Creates the directory, and waits until no other runner uses it.

@@ -24,12 +24,13 @@ use quorate_system::thread::spawn;
 use signal_hook::consts::{SIGCHLD, SIGINT, SIGTERM};
 
 use crate::events::logger;
+use crate::reload::read_settings;
 use crate::runner::addresses::Addresses;
 use crate::runner::host::{self, Host};
 use crate::runner::probes::{ProbeExecutor, ProbeHost};
 use crate::runner::{
-    FLUSH_WITHIN, base_environment, examination, files, log_messages, node_settings, reserved,
-    step_environment, targets, wall_ms,
+    FLUSH_WITHIN, base_environment, examination, files, log_messages, reserved, step_environment,
+    targets, wall_ms,
 };
 
 /// The lease of a trial: it ends only with this process.
@@ -68,7 +69,7 @@ impl Trial {
         cluster: &str,
         members: BTreeMap<String, String>,
     ) -> Result<Self, String> {
-        let settings = node_settings(&paths.config.path)?;
+        let settings = read_settings(&paths.config.path).map_err(|failure| failure.message)?;
         let (node, cluster) = (settings.id.to_string(), cluster.to_owned());
         let mut probes =
             ProbeHost::new(&settings).map_err(|error| format!("cannot prepare probes: {error}"))?;

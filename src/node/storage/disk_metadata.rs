@@ -135,9 +135,7 @@ impl DiskMetadata {
             kept.marks.undialable.remove(node)
         };
         if is_news {
-            kept.has_changed = true;
-            // One slot is enough: the store thread writes the latest state.
-            self.hurry.0.try_send(()).ok();
+            self.write_at_once(&mut kept);
         }
     }
 
@@ -147,31 +145,18 @@ impl DiskMetadata {
         let is_news = kept.marks.suspended.is_none();
         if is_news {
             kept.marks.suspended = Some(why.to_owned());
-            kept.has_changed = true;
-            // One slot is enough: the store thread writes the latest state.
-            self.hurry.0.try_send(()).ok();
+            self.write_at_once(&mut kept);
         }
         is_news
     }
 
-    /// Sets or clears this node's hold-off after a step-down; written at once.
-    pub fn hold_off(&self, hold_off: Option<HoldOff>) {
+    /// Sets this node's hold-off after a step-down, and whether it gave up its last mastership;
+    /// written at once.
+    pub(crate) fn set_step_down(&self, hold_off: Option<HoldOff>, has_given_up: bool) {
         let mut kept = self.lock();
-        if kept.marks.hold_off != hold_off {
-            kept.marks.hold_off = hold_off;
-            kept.has_changed = true;
-            // One slot is enough: the store thread writes the latest state.
-            self.hurry.0.try_send(()).ok();
-        }
-    }
-
-    /// Sets whether this node gave up its last mastership; written at once.
-    pub(crate) fn set_given_up(&self, has_given_up: bool) {
-        let mut kept = self.lock();
-        if std::mem::replace(&mut kept.marks.has_given_up, has_given_up) != has_given_up {
-            kept.has_changed = true;
-            // One slot is enough: the store thread writes the latest state.
-            self.hurry.0.try_send(()).ok();
+        if kept.marks.hold_off != hold_off || kept.marks.has_given_up != has_given_up {
+            (kept.marks.hold_off, kept.marks.has_given_up) = (hold_off, has_given_up);
+            self.write_at_once(&mut kept);
         }
     }
 
@@ -179,9 +164,7 @@ impl DiskMetadata {
     pub fn set_last_master(&self, last_master: Option<MasterPosition>) {
         let mut kept = self.lock();
         kept.marks.last_master = last_master;
-        kept.has_changed = true;
-        // One slot is enough: the store thread writes the latest state.
-        self.hurry.0.try_send(()).ok();
+        self.write_at_once(&mut kept);
     }
 
     /// The recovery to which this cluster has yielded.
@@ -201,9 +184,7 @@ impl DiskMetadata {
         let mut kept = self.lock();
         if kept.marks.stays_out_for != stays_out_for || kept.marks.yielded_to != yielded_to {
             (kept.marks.stays_out_for, kept.marks.yielded_to) = (stays_out_for, yielded_to);
-            kept.has_changed = true;
-            // One slot is enough: the store thread writes the latest state.
-            self.hurry.0.try_send(()).ok();
+            self.write_at_once(&mut kept);
         }
     }
 
@@ -223,9 +204,8 @@ impl DiskMetadata {
         let has_marks = !kept.marks.stays_out_for.is_empty() || kept.marks.suspended.is_some();
         let matters = boot.is_some() && has_marks;
         if matters {
-            (kept.marks.stopped_in_boot, kept.has_changed) = (boot, true);
-            // One slot is enough: the store thread writes the latest state.
-            self.hurry.0.try_send(()).ok();
+            kept.marks.stopped_in_boot = boot;
+            self.write_at_once(&mut kept);
         }
         matters
     }
@@ -263,10 +243,14 @@ impl DiskMetadata {
         let mut kept = self.lock();
         if kept.marks.former.is_none() && !formers.is_empty() {
             kept.marks = std::mem::take(&mut kept.marks).with_formers(formers);
-            kept.has_changed = true;
-            // One slot is enough: the store thread writes the latest state.
-            self.hurry.0.try_send(()).ok();
+            self.write_at_once(&mut kept);
         }
+    }
+
+    fn write_at_once(&self, kept: &mut Kept) {
+        kept.has_changed = true;
+        // One slot is enough: the store thread writes the latest state.
+        self.hurry.0.try_send(()).ok();
     }
 
     fn lock(&self) -> MutexGuard<'_, Kept> {

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 
 use quorate_config::settings::{masks, redact};
-use quorate_protocol::jobs::{OUTPUT_BYTES_MAX, OUTPUT_LINES_MAX};
+use quorate_protocol::jobs::OUTPUT_LINES_MAX;
 use quorate_protocol::text::one_line;
 use quorate_supervisor::handle::RunOutput;
 use quorate_system::thread::{lock, spawn};
@@ -56,19 +56,13 @@ impl OutputTail {
     }
 
     /// The last lines so far, without the secrets of `cmd`, of the environment, and of the text.
+    /// `RunEnd::bounded` shortens them.
     pub(super) fn last_lines(&self, cmd: &[OsString]) -> Vec<String> {
         let text = String::from_utf8_lossy(&lock(&self.kept)).into_owned();
         let lines = text.rsplit(['\n', '\r']).map(|it| one_line(it, KEPT_BYTES));
         let lines: Vec<_> = lines.filter(|it| !it.is_empty()).take(OUTPUT_LINES_MAX).collect();
         let secrets = secrets(cmd, &lines);
-        let (mut shown, mut room) = (Vec::new(), OUTPUT_BYTES_MAX);
-        for line in lines {
-            let line = one_line(&redact::redact(&line, &secrets), OUTPUT_BYTES_MAX);
-            let Some(left) = room.checked_sub(line.len()) else { break };
-            room = left;
-            shown.insert(0, line);
-        }
-        shown
+        lines.iter().rev().map(|line| redact::redact(line, &secrets)).collect()
     }
 }
 
