@@ -131,6 +131,24 @@ impl Stopwatch {
     }
 }
 
+/// Repeats `attempt` every `interval` while its outcome `is_temporary`, but not beyond `limit`.
+/// Returns the last outcome.
+pub fn retry<T>(
+    limit: Duration,
+    interval: Duration,
+    mut attempt: impl FnMut() -> T,
+    is_temporary: impl Fn(&T) -> bool,
+) -> T {
+    let began = Stopwatch::start();
+    loop {
+        let (outcome, left) = (attempt(), began.left_of(limit));
+        if left.is_zero() || !is_temporary(&outcome) {
+            return outcome;
+        }
+        pause(left.min(interval));
+    }
+}
+
 /// Waits for `span`, between two checks of something that cannot be waited for.
 pub fn pause(span: Duration) {
     crossbeam_channel::never::<()>().recv_timeout(span).ok();

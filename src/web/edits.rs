@@ -4,13 +4,14 @@
 use std::cell::Cell;
 use std::time::Duration;
 
+use quorate_cli::client::Answer;
+use quorate_cli::edit::propose::is_moved;
 use quorate_config::settings::cluster::ClusterDocument;
 use quorate_config::settings::operators::Permission;
 use quorate_config::settings::pending_members::{INVITE_TTL, Invite};
 use quorate_config::settings::yaml_edit::changes::{self, ChangeError};
 use quorate_config::settings::yaml_edit::{self, EditedText, YamlEdit, YamlEditError};
 use quorate_config::settings::{masks, names};
-use quorate_config::wire::codes::Code;
 use quorate_config::wire::control::{EditReport, Request, Response};
 use quorate_config::wire::currency::CurrencyCheck;
 use quorate_config::wire::http::HttpResponse;
@@ -22,7 +23,6 @@ use quorate_monitor::settings::review;
 use quorate_node::setup::identity;
 use quorate_protocol::durable::Document;
 use quorate_system::clock::{self, Stopwatch, pause};
-use quorate_system::poll::Deadline;
 use serde_json::json;
 
 use super::grants::first_grant;
@@ -189,30 +189,25 @@ impl WebRouter {
         &self,
         attempt: &mut dyn FnMut(&Document) -> Result<Response, ApiError>,
     ) -> Result<EditReport, ApiError> {
-        let (driver, deadline) = (&self.pages.driver, Deadline::after(DECIDED_WITHIN));
-        loop {
+        let driver = &self.pages.driver;
+        let may_pass = |report: &EditReport| is_moved(report) || report.is_temporary();
+        let once = || {
             let response = attempt(&driver.committed())?;
             if let Response::Error(error) = response {
                 return Err(error.into());
             }
-            let Response::Edit(report) = response else {
-                return Err(ApiError::new(503, "the answer does not fit the request"));
-            };
-            if let Some(revision) = report.revision.filter(|_| report.reason.is_none()) {
-                let deadline = Deadline::after(KNOWN_WITHIN);
-                while driver.committed().revision < revision && !deadline.has_passed() {
-                    pause(RETRY_PAUSE);
-                }
-                return Ok(report);
-            }
-            let is_moved = report.reason.as_deref() == Some(Code::RejectedRevisionMoved.name());
-            let may_pass = is_moved || report.is_temporary();
-            if !may_pass || deadline.has_passed() {
-                let status = if may_pass || report.reason.is_none() { 503 } else { 409 };
-                return Err(ApiError::new(status, &report.message));
-            }
-            pause(RETRY_PAUSE);
-        }
+            let unfit = || ApiError::new(503, "the answer does not fit the request");
+            EditReport::from_response(response).ok_or_else(unfit)
+        };
+        let report =
+            clock::retry(DECIDED_WITHIN, RETRY_PAUSE, once, |it| it.as_ref().is_ok_and(may_pass))?;
+        let Some(revision) = report.revision.filter(|_| report.reason.is_none()) else {
+            let status = if may_pass(&report) || report.reason.is_none() { 503 } else { 409 };
+            return Err(ApiError::new(status, &report.message));
+        };
+        let known = || driver.committed().revision;
+        clock::retry(KNOWN_WITHIN, RETRY_PAUSE, known, |known| *known < revision);
+        Ok(report)
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_config::assessment::alerts::outdated_voters;
 use quorate_config::settings::cluster::ClusterDocument;
 use quorate_config::settings::paths::ResolvedPath;
-use quorate_config::settings::pending_members::{PendingMembers, parse_pending_members};
+use quorate_config::settings::pending_members::PendingMembers;
 use quorate_config::settings::yaml_edit::{self, YamlEdit};
 use quorate_config::settings::{
     ConfigError, cluster, document_notes, document_warnings, masks, unix_line_ends,
@@ -92,15 +92,8 @@ pub fn propose(
     text: &str,
     timeout: Duration,
 ) -> Result<EditReport, Failure> {
-    let asked = Stopwatch::start();
-    loop {
-        let report = propose_once(socket, revision, text)?;
-        let left = asked.left_of(timeout);
-        if !report.is_temporary() || left.is_zero() {
-            return Ok(report);
-        }
-        pause(left.min(TRY_EVERY));
-    }
+    let attempt = || propose_once(socket, revision, text);
+    clock::retry(timeout, TRY_EVERY, attempt, |it| it.as_ref().is_ok_and(EditReport::is_temporary))
 }
 
 fn propose_once(socket: &ResolvedPath, revision: u64, text: &str) -> Result<EditReport, Failure> {
@@ -168,8 +161,8 @@ impl CurrentDocument {
     pub fn of(socket: &ResolvedPath) -> Result<Self, Failure> {
         let report = committed(socket)?;
         let unreadable = |problem| Failure::new(Exit::BadData, format!("{problem}"));
-        let config = cluster::parse_agreed(&report.body, "cluster.yaml").map_err(unreadable)?;
-        let pending = parse_pending_members(&report.body).map_err(unreadable)?;
+        let ClusterDocument { config, pending, .. } =
+            ClusterDocument::committed(&report.body).map_err(unreadable)?;
         Ok(Self { report, config, pending })
     }
 }

@@ -9,8 +9,7 @@ use quorate_config::wire::codec::WireError;
 use quorate_protocol::durable::Document;
 use quorate_protocol::effects::{ClientReply, ClientRequest, EditOutcome, Rejection};
 use quorate_protocol::types::Hash;
-use quorate_system::clock::pause;
-use quorate_system::poll::Deadline;
+use quorate_system::clock::retry;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -84,8 +83,7 @@ impl Driver {
         &self,
         mut change: impl FnMut(&Document) -> Option<Result<Document, WireError>>,
     ) -> Result<(), RecordUpdateError> {
-        let deadline = Deadline::after(EDIT_RETRY_FOR);
-        loop {
+        let attempt = || {
             let present = self.committed();
             let Some(document) = change(&present) else { return Ok(()) };
             let document = document.map_err(RecordUpdateError::TooLarge)?;
@@ -98,14 +96,13 @@ impl Driver {
                 return Err(RecordUpdateError::Unknown);
             };
             match outcome {
-                EditOutcome::Committed { .. } => return Ok(()),
-                EditOutcome::Rejected(Rejection::EditPending) if !deadline.has_passed() => {
-                    pause(EDIT_RETRY_PAUSE);
-                }
-                EditOutcome::Rejected(why) => return Err(RecordUpdateError::Rejected(why)),
-                EditOutcome::Unknown => return Err(RecordUpdateError::Unknown),
+                EditOutcome::Committed { .. } => Ok(()),
+                EditOutcome::Rejected(why) => Err(RecordUpdateError::Rejected(why)),
+                EditOutcome::Unknown => Err(RecordUpdateError::Unknown),
             }
-        }
+        };
+        let pending = Err(RecordUpdateError::Rejected(Rejection::EditPending));
+        retry(EDIT_RETRY_FOR, EDIT_RETRY_PAUSE, attempt, |outcome| *outcome == pending)
     }
 
     /// Proposes an edit that is based on `revision`, and waits for its outcome; none if that is not
@@ -113,31 +110,31 @@ impl Driver {
     pub fn propose(&self, revision: u64, document: &mut Document) -> Option<ClientReply> {
         let [pending, too_short] = [Rejection::EditPending, Rejection::LeaseTooShort]
             .map(|why| Some(ClientReply::Edited(EditOutcome::Rejected(why))));
-        let deadline = Deadline::after(EDIT_RETRY_FOR);
-        loop {
-            match attachment::inherit(document, &self.accepted()) {
-                Ok(whole) => *document = whole,
-                Err(error) => {
-                    log::warn!("with the incident record, an edit would be {error}");
-                    return pending;
-                }
-            }
+        let attempt = || -> Result<_, WireError> {
+            *document = attachment::inherit(document, &self.accepted())?;
             let proposal = ClientRequest::Propose { revision, document: document.clone() };
-            let reply = self.outcome_of(proposal);
-            let has_attachment = || document.attached().or(self.accepted().attached()).is_some();
+            Ok((self.outcome_of(proposal), document.attached().is_some()))
+        };
+        let may_pass = |(reply, had_attachment): &(Option<ClientReply>, bool)| {
+            let has_attachment = || *had_attachment || self.accepted().attached().is_some();
             // An adapting lease grows when an edit needs that (R82).
             let adapts = || self.committed().config.timing.adapt().is_some();
-            let may_pass = reply == pending && has_attachment() || reply == too_short && adapts();
-            if !may_pass || deadline.has_passed() {
-                if reply == too_short && document.config.timing == self.committed().config.timing {
-                    // The edit is not at fault: the master is losing its majority.
-                    let why = Rejection::NotMaster { master: None };
-                    return Some(ClientReply::Edited(EditOutcome::Rejected(why)));
-                }
-                return reply;
+            *reply == pending && has_attachment() || *reply == too_short && adapts()
+        };
+        let is_temporary = |outcome: &Result<_, _>| outcome.as_ref().is_ok_and(may_pass);
+        let reply = match retry(EDIT_RETRY_FOR, EDIT_RETRY_PAUSE, attempt, is_temporary) {
+            Ok((reply, _)) => reply,
+            Err(error) => {
+                log::warn!("with the incident record, an edit would be {error}");
+                return pending;
             }
-            pause(EDIT_RETRY_PAUSE);
+        };
+        if reply == too_short && document.config.timing == self.committed().config.timing {
+            // The edit is not at fault: the master is losing its majority.
+            let why = Rejection::NotMaster { master: None };
+            return Some(ClientReply::Edited(EditOutcome::Rejected(why)));
         }
+        reply
     }
 }
 
