@@ -5,6 +5,7 @@ use core::time::Duration;
 use quorate_config::settings::paths::ResolvedPath;
 use quorate_config::wire::codes::Code;
 use quorate_config::wire::control::{HandoverReport, Request, Response, StatusReport};
+use quorate_config::wire::words::HandoverOutcome;
 use quorate_protocol::types::NodeId;
 use quorate_system::clock::{Stopwatch, pause};
 use quorate_system::failure::{Exit, Failure};
@@ -125,19 +126,14 @@ pub(crate) fn unknown_outcome(error: ClientError, how: &str) -> Failure {
 /// The exit code for the outcome of a handover.
 pub(crate) fn handover_exit(report: &HandoverReport) -> Exit {
     let needs_force = [Code::HandoverDataBehind, Code::HandoverFellBehind, Code::HandoverNotUndone];
-    match report.outcome.as_str() {
-        "handed-over" | "stepped-down" | "unchanged" => Exit::Done,
-        "refused"
-            if report
-                .reason
-                .as_deref()
-                .and_then(Code::find)
-                .is_some_and(|it| needs_force.contains(&it)) =>
-        {
-            Exit::NeedsForce
-        }
-        "refused" => Exit::No,
-        _ => Exit::TryAgain,
+    let needs_force = needs_force.into_iter().any(|code| report.reason == Some(code.into()));
+    match report.outcome.known() {
+        Some(
+            HandoverOutcome::HandedOver | HandoverOutcome::SteppedDown | HandoverOutcome::Unchanged,
+        ) => Exit::Done,
+        Some(HandoverOutcome::Refused) if needs_force => Exit::NeedsForce,
+        Some(HandoverOutcome::Refused) => Exit::No,
+        Some(HandoverOutcome::Unknown) | None => Exit::TryAgain,
     }
 }
 

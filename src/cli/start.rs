@@ -12,6 +12,7 @@ use quorate_config::settings::paths::{Paths, SYSTEM_CONFIG, SYSTEM_SOCKET, SYSTE
 use quorate_config::wire::control::StatusReport;
 use quorate_config::wire::services::ServiceProblem;
 use quorate_node::setup::init::own_address;
+use quorate_protocol::status::CurrentRole;
 use quorate_system::clock::{Stopwatch, pause};
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::init::Init;
@@ -127,7 +128,7 @@ fn is_settled(report: &StatusReport) -> bool {
     match report.newcomers.iter().find(|it| it.id == report.node) {
         Some(newcomer) => !newcomer.approved,
         None => {
-            let has_master = report.master.is_some() && report.role != "winner";
+            let has_master = report.master.is_some() && report.role != CurrentRole::Winner;
             has_master && report.quiet_left_ms.is_none() && report.accepted == report.committed
         }
     }
@@ -143,7 +144,7 @@ fn print_outcome(paths: &Paths, report: &StatusReport, console: &mut Console<'_>
         let message = format!("{node} was removed from {cluster}: run `quorate init --renew`");
         Failure::new(Exit::CannotCreate, message)
     })?;
-    let role = if report.role == "master" { "master" } else { names::of_role(own.role) };
+    let role = if report.role == CurrentRole::Master { "master" } else { names::of_role(own.role) };
     let voters = config.members.voters().count();
     let mut placements = report.services.iter().flat_map(|it| &it.nodes);
     let lacks_services =

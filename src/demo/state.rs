@@ -6,6 +6,7 @@ use std::collections::VecDeque;
 use quorate_cli::commands::status::is_acting;
 use quorate_config::wire::control::{EventReport, StatusReport};
 use quorate_config::wire::services::{ServiceReport, ServiceState};
+use quorate_config::wire::words::EventLevel;
 
 use crate::watcher::{Observation, Seen};
 
@@ -52,8 +53,8 @@ pub(super) struct Line {
     pub(super) who: String,
     /// What happened.
     pub(super) what: String,
-    /// `info`, `warning` or `alarm`; `you` for an action of the user.
-    pub(super) level: String,
+    /// None for an action of the user.
+    pub(super) level: Option<EventLevel>,
 }
 
 /// What is known about all nodes.
@@ -111,13 +112,13 @@ impl DemoState {
         }
         if is_worth_a_line(&event, self.nodes.len()) {
             let EventReport { node: who, message: what, level, .. } = event;
-            self.add(Line { at, who, what, level });
+            self.add(Line { at, who, what, level: level.known().or(Some(EventLevel::Info)) });
         }
     }
 
     /// Adds a line for an action of the user.
     pub(super) fn note(&mut self, at: Duration, what: String) {
-        self.add(Line { at, who: "you".to_owned(), what, level: "you".to_owned() });
+        self.add(Line { at, who: "you".to_owned(), what, level: None });
     }
 
     fn add(&mut self, line: Line) {

@@ -4,6 +4,8 @@ use core::time::Duration;
 
 use quorate_cli::terminal::style::{Style, Tone, span};
 use quorate_cli::terminal::width;
+use quorate_config::wire::words::EventLevel;
+use quorate_protocol::status::CurrentRole;
 
 use crate::cluster::ProcessState;
 use crate::state::{DemoNode, DemoState, Line};
@@ -110,9 +112,9 @@ fn node(content: &ScreenText<'_>, index: usize, style: Style) -> String {
     let Some(status) = &row.entry.status else {
         return format!("{head}{}", style.paint(Tone::Quiet, "does not answer"));
     };
-    let tone = match status.role.as_str() {
-        "master" => Some(Tone::Good),
-        "follower" => None,
+    let tone = match status.role.known() {
+        Some(CurrentRole::Master) => Some(Tone::Good),
+        Some(CurrentRole::Follower) => None,
         _ => Some(Tone::Warn),
     };
     let role = painted(format!("{:<11}", status.role), tone);
@@ -131,11 +133,11 @@ fn happening(line: &Line, columns: usize, style: Style) -> String {
     let at = format!("{:>8.3}", line.at.as_secs_f64());
     let room = columns.saturating_sub(19);
     let what = style.cut(&line.what, room);
-    let what = match line.level.as_str() {
-        "alarm" => style.paint(Tone::Bad, &what),
-        "warning" => style.paint(Tone::Warn, &what),
-        "you" => style.paint(Tone::Strong, &what),
-        _ => what,
+    let what = match line.level {
+        Some(EventLevel::Alarm) => style.paint(Tone::Bad, &what),
+        Some(EventLevel::Warning) => style.paint(Tone::Warn, &what),
+        None => style.paint(Tone::Strong, &what),
+        Some(EventLevel::Info) => what,
     };
     format!(" {} {:<8} {what}", style.paint(Tone::Quiet, &at), line.who)
 }

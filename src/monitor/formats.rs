@@ -379,3 +379,12 @@ pub struct PublicIncidentReport {
     /// `down` for an outage, `degraded` for a warning.
     pub state: String,
 }
+
+/// What people read for the `state` of a notice if its incident is only a warning.
+pub(crate) fn state_of_warning(state: &str) -> &str {
+    match state {
+        "down" => "warning",
+        "still-down" => "still-warning",
+        other => other,
+    }
+}

@@ -124,7 +124,7 @@ pub trait Extension: Any + Debug + Send + Sync {
 }
 
 /// Carries out a request in the name of its author, and returns all answers.
-type CallBody = Box<dyn FnOnce(&Control, Option<Byline>) -> Vec<Response>>;
+type CallBody = Box<dyn FnOnce(Option<Byline>) -> Vec<Response>>;
 
 /// A control request that an extension has decoded.
 pub struct ExtensionCall {

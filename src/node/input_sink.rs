@@ -49,6 +49,9 @@ pub trait InputSink: Send + Sync {
         log::log!(daemon_event.severity.log_level(), "{}", daemon_event.message);
     }
 
+    /// A member has sent its hello, which may announce an address.
+    fn note_hello(&self) {}
+
     /// What this node knows of its cluster; none if there is no node.
     fn cluster_state(&self) -> Option<ClusterState> {
         None

@@ -22,11 +22,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crossbeam_channel::RecvTimeoutError;
+use quorate_config::wire::words::Vocabulary;
 use quorate_protocol::status::Status;
 use quorate_system::clock;
 use quorate_system::thread::spawn;
 
-use crate::control::report;
 use crate::core::driver::Driver;
 use crate::http::role_check::{ProbeQuestion, ProbeSnapshot};
 
@@ -173,7 +173,7 @@ fn serve(line: &Line, driver: &Driver, watchdog: Option<Duration>) {
 
 /// A node's status in a few words, for a list of many services.
 pub fn in_short(status: &Status) -> String {
-    let role = report::current_role(status.current_role);
+    let role = status.current_role.word();
     let whose = match &status.master {
         Some(master) if master.id != status.node => format!(" of {}", master.id),
         Some(_) => String::new(),

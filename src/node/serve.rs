@@ -574,9 +574,10 @@ fn stopping(parts: &Parts) -> Option<String> {
     if let Some(master) = parts.driver.awaited_master() {
         return Some(format!("the master {master}, which stops first if no majority is left"));
     }
-    let is_stopping = parts.driver.status().stopping_master.as_ref() == Some(parts.driver.name());
+    let view = parts.driver.view();
+    let is_stopping = view.status.stopping_master.as_ref() == Some(parts.driver.name());
     let rest = || "the last processes and data positions".to_owned();
-    is_stopping.then(|| parts.driver.waits_for().unwrap_or_else(rest))
+    is_stopping.then(|| view.waits_for.map_or_else(rest, report::awaited_stop))
 }
 
 /// A `backup` that runs outside of a mastership would be killed with this daemon. One run is waited

@@ -490,65 +490,66 @@ pub enum HandoverRefusal {
     NoFence,
 }
 
-impl fmt::Display for HandoverRefusal {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::DataBehind { master, target: Some(target) }
-            | Self::FellBehind { master, target: Some(target) } => {
-                return write!(
-                    f,
-                    "the target's data is older: it is at {target}, the master's at {master}"
-                );
+impl HandoverRefusal {
+    /// The reason in words. The target is called `subject` where the sentence begins with it, and
+    /// `target` elsewhere.
+    pub fn describe(&self, subject: &str, target: &str) -> String {
+        let about = |predicate: &str| format!("{subject} {predicate}");
+        match self {
+            Self::DataBehind { master, target: Some(position) }
+            | Self::FellBehind { master, target: Some(position) } => {
+                format!("{subject}'s data is older: it is at {position}, the master's at {master}")
             }
             Self::DataBehind { master, target: None }
             | Self::FellBehind { master, target: None } => {
-                return write!(
-                    f,
-                    "the age of the target's data is not known; the master's is at {master}"
-                );
+                format!("the age of {target}'s data is not known; the master's is at {master}")
             }
-            Self::NotMaster => "the node that got the request is not the acting master",
-            Self::NotElectable => "the target is not a member, or is a witness or observer",
-            Self::AlreadyMaster => "the target is already the master",
-            Self::NotFresh => "the target did not answer within the last two heartbeats",
-            Self::Behind => "the target does not have the committed cluster.yaml yet",
+            Self::NotMaster => "the node that got the request is not the acting master".into(),
+            Self::NotElectable => about("is not a member, or is a witness or observer"),
+            Self::AlreadyMaster => about("is already the master"),
+            Self::NotFresh => about("did not answer within the last two heartbeats"),
+            Self::Behind => about("does not have the committed cluster.yaml yet"),
             Self::NotReady => {
-                "the target may not vote yet (just started, storage failed, or still stopping)"
+                about("may not vote yet (just started, storage failed, or still stopping)")
             }
-            Self::Unhealthy => "the target is not healthy",
-            Self::HeldOff => {
-                "the target is held off: it stepped down recently (quorate online ends that), is \
-                 being stopped, or has a release or build that lacks a feature of cluster.yaml"
-            }
+            Self::Unhealthy => about("is not healthy"),
+            Self::HeldOff => about(
+                "is held off: it stepped down recently (quorate online ends that), is being \
+                 stopped, or has a release or build that lacks a feature of cluster.yaml",
+            ),
             Self::Standby => {
-                "the target is on standby: end that with quorate online, or name another node"
+                about("is on standby: end that with quorate online, or name another node")
             }
             Self::ByHandOnly => {
-                "mastership moves only on request (maintenance, or `auto_failover: false`)"
+                "mastership moves only on request (maintenance, or `auto_failover: false`)".into()
             }
-            Self::TooSoon => {
+            Self::TooSoon => String::from(
                 "the last automatic moves did not help, so the next one has to wait; quorate \
-                 transfer moves mastership at once"
-            }
-            Self::Suspended => {
+                 transfer moves mastership at once",
+            ),
+            Self::Suspended => String::from(
                 "maintenance stops everything, so no node acts as master: quorate maintenance off \
-                 ends it"
-            }
-            Self::NotUndone => {
-                "the master could not clean up, and the target has no fence hook or is too old \
-                 to use it"
-            }
-            Self::NoFence => {
+                 ends it",
+            ),
+            Self::NotUndone => format!(
+                "the master could not clean up, and {target} has no fence hook or is too old to \
+                 use it"
+            ),
+            Self::NoFence => String::from(
                 "a former master has not cleaned up, and is not fenced yet: quorate status names \
-                 it; switch it off or clean up there, then run quorate fence-confirm NODE"
-            }
-            Self::SuccessorLost => {
-                "the target could no longer take over when the master had stopped"
-            }
-            Self::SeesNoMajority => "the target does not reach a majority of the voters",
-            Self::TooFewVoters => "fewer than a majority are ready to vote for the target",
-            Self::EditPending => "an edit of cluster.yaml is not committed yet",
-            Self::Underway => "a handover is already in progress",
-        })
+                 it; switch it off or clean up there, then run quorate fence-confirm NODE",
+            ),
+            Self::SuccessorLost => about("could no longer take over when the master had stopped"),
+            Self::SeesNoMajority => about("does not reach a majority of the voters"),
+            Self::TooFewVoters => format!("fewer than a majority are ready to vote for {target}"),
+            Self::EditPending => "an edit of cluster.yaml is not committed yet".into(),
+            Self::Underway => "a handover is already in progress".into(),
+        }
+    }
+}
+
+impl fmt::Display for HandoverRefusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.describe("the target", "the target"))
     }
 }

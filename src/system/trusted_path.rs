@@ -22,6 +22,9 @@ const LINKS_MAX: usize = 40;
 /// How much of a script's first line the kernel reads.
 const FIRST_LINE_MAX: u64 = 256;
 
+/// The file that names most programs.
+const NODE_FILE: &str = "node.yaml";
+
 const WRITABLE_BY_GROUP: u32 = 0o020;
 const WRITABLE_BY_OTHERS: u32 = 0o002;
 const STICKY: u32 = 0o1000;
@@ -49,25 +52,26 @@ fn unsound(message: String, advice: impl Into<String>) -> UntrustedPath {
 
 /// Whether the program at `path` may be started now.
 pub fn check(path: &Path) -> Result<(), UntrustedPath> {
-    check_for(path, geteuid().as_raw())
+    check_for(path, geteuid().as_raw(), NODE_FILE)
 }
 
 /// Whether only root and this process's user can change the file or directory at `path`.
 pub fn check_owners(path: &Path) -> Result<(), UntrustedPath> {
     let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
-    walk(&path, geteuid().as_raw()).map(drop)
+    walk(&path, geteuid().as_raw(), NODE_FILE).map(drop)
 }
 
-/// Whether the program at `path` may be started now as the user `me`.
-pub fn check_for(path: &Path, me: u32) -> Result<(), UntrustedPath> {
+/// Whether the program at `path` may be started now as the user `me`. `source` is the file that
+/// names the program, for the advice.
+pub fn check_for(path: &Path, me: u32, source: &str) -> Result<(), UntrustedPath> {
     if !path.is_absolute() {
         let message = format!("{} is not an absolute path", path.display());
         return Err(unsound(message, "write the full path, beginning with /"));
     }
-    let (program, meta) = walk(path, me)?;
+    let (program, meta) = walk(path, me, source)?;
     let shown = program.display();
     if !meta.is_file() {
-        let advice = "name a program in node.yaml";
+        let advice = format!("name a program in {source}");
         return Err(unsound(format!("{shown} is not a regular file"), advice));
     }
     if access(&program, Access::EXEC_OK).is_err() {
@@ -79,22 +83,22 @@ pub fn check_for(path: &Path, me: u32) -> Result<(), UntrustedPath> {
 }
 
 /// The file to which `path` resolves, if every step can be trusted.
-fn walk(path: &Path, me: u32) -> Result<(PathBuf, Metadata), UntrustedPath> {
+fn walk(path: &Path, me: u32, source: &str) -> Result<(PathBuf, Metadata), UntrustedPath> {
     let mut steps: Vec<OsString> = steps(path);
     let mut at = PathBuf::from("/");
-    let mut meta = trusted_metadata(&at, me)?;
+    let mut meta = trusted_metadata(&at, me, source)?;
     let mut links = 0;
     while let Some(step) = steps.pop() {
         if step == ".." {
             at.pop();
-            meta = trusted_metadata(&at, me)?;
+            meta = trusted_metadata(&at, me, source)?;
             continue;
         }
         at.push(step);
-        meta = trusted_metadata(&at, me)?;
+        meta = trusted_metadata(&at, me, source)?;
         if meta.is_symlink() {
             links += 1;
-            let target = fs::read_link(&at).map_err(|error| inaccessible(&at, &error))?;
+            let target = fs::read_link(&at).map_err(|error| inaccessible(&at, &error, source))?;
             if links > LINKS_MAX {
                 let message = format!("{} has too many levels of symbolic links", path.display());
                 return Err(unsound(message, "write the path of the program itself"));
@@ -120,8 +124,8 @@ fn steps(path: &Path) -> Vec<OsString> {
 }
 
 /// The metadata of `path`, if no other user can change it.
-fn trusted_metadata(path: &Path, me: u32) -> Result<Metadata, UntrustedPath> {
-    let meta = fs::symlink_metadata(path).map_err(|error| inaccessible(path, &error))?;
+fn trusted_metadata(path: &Path, me: u32, source: &str) -> Result<Metadata, UntrustedPath> {
+    let meta = fs::symlink_metadata(path).map_err(|error| inaccessible(path, &error, source))?;
     let shown = path.display();
     if meta.uid() != 0 && meta.uid() != me {
         let message = format!("{shown} belongs to user {}, not to root", meta.uid());
@@ -146,16 +150,16 @@ fn trusted_metadata(path: &Path, me: u32) -> Result<Metadata, UntrustedPath> {
     Err(unsound(message, format!("chmod go-w {shown}")))
 }
 
-fn inaccessible(path: &Path, error: &io::Error) -> UntrustedPath {
+fn inaccessible(path: &Path, error: &io::Error, source: &str) -> UntrustedPath {
     let shown = path.display();
     if error.kind() == io::ErrorKind::NotFound {
-        let advice = "install it, or correct node.yaml";
+        let advice = format!("install it, or correct {source}");
         return unsound(format!("{shown} does not exist"), advice);
     }
     if error.kind() == io::ErrorKind::NotADirectory {
         return unsound(
             format!("{shown}: part of the path is not a directory"),
-            "correct the path in node.yaml",
+            format!("correct the path in {source}"),
         );
     }
     unsound(format!("cannot access {shown}: {error}"), "give this user permission to read it")

@@ -203,7 +203,7 @@ impl WebRouter {
                 }
                 return Ok(report);
             }
-            let is_moved = report.reason.as_deref() == Some(Code::RejectedRevisionMoved.name());
+            let is_moved = report.is_rejected_as(Code::RejectedRevisionMoved);
             let may_pass = is_moved || report.is_temporary();
             if !may_pass || deadline.has_passed() {
                 let status = if may_pass || report.reason.is_none() { 503 } else { 409 };

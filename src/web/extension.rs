@@ -102,7 +102,7 @@ impl Extension for WebInterface {
             Ok(ExtensionCall {
                 permission: Permission::Read,
                 summary: "the state of the web listeners".to_owned(),
-                run: Box::new(move |_, _| vec![self.status()]),
+                run: Box::new(move |_| vec![self.status()]),
             })
         })
     }

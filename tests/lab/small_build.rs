@@ -174,7 +174,7 @@ fn a_small_voter_never_leads_a_cluster_with_checks_and_carries_its_incidents() {
     // The policy prefers alpha.
     cluster.crash("bravo");
     cluster.until("charlie is master", |view| {
-        (report(view, "charlie")?.role == "master").then_some(())
+        (report(view, "charlie")?.role.as_str() == "master").then_some(())
     });
     shop.set_down(false);
     shop.is_told(&["down", "up"]);

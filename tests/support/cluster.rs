@@ -109,7 +109,8 @@ impl Cluster {
     pub(crate) fn hand_to(&self, name: &str) {
         eventually(&format!("{name} takes over"), || {
             let is_master = self.until("a node acts", |view| {
-                let master = view.values().flatten().find(|report| report.role == "master")?;
+                let master =
+                    view.values().flatten().find(|report| report.role.as_str() == "master")?;
                 Some(master.node == name)
             });
             let asked = self.nodes.last()?;
@@ -200,7 +201,7 @@ pub(crate) fn report<'a>(view: &'a View, name: &str) -> Option<&'a StatusReport>
 
 /// The node's answer, if it acts as master.
 pub(crate) fn acting<'a>(view: &'a View, name: &str) -> Option<&'a StatusReport> {
-    report(view, name).filter(|report| report.role == "master")
+    report(view, name).filter(|report| report.role.as_str() == "master")
 }
 
 fn with_any_master(
@@ -226,7 +227,7 @@ fn settled(view: &View, master: &str, followers: &[&str]) -> Option<u64> {
     let reports = view.values().flatten().filter(|report| is_meant(&report.node));
     let is_connected = reports
         .flat_map(|report| &report.peers)
-        .filter(|peer| is_meant(&peer.id) && peer.role != "observer")
+        .filter(|peer| is_meant(&peer.id) && peer.role.as_str() != "observer")
         .all(|peer| peer.heard && peer.hears_us != Some(false) && peer.link == "connected");
     agreed(view, master, followers).filter(|_| is_connected)
 }
@@ -236,7 +237,7 @@ fn follows(report: &StatusReport, acting: &StatusReport) -> bool {
     let known = |master: &quorate_config::wire::control::MasterReport| {
         master.id == acting.node && master.term == acting.term
     };
-    report.role == "follower" && report.master.as_ref().is_some_and(known)
+    report.role.as_str() == "follower" && report.master.as_ref().is_some_and(known)
 }
 
 /// An address that nobody else on this machine uses, also while it is closed.

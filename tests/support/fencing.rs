@@ -33,7 +33,7 @@ pub(crate) fn held_after(hooked: &mut HookedCluster, lost: &str) -> String {
     };
     let held = eventually("a winner fences", || others.iter().find(begun).copied());
     hooked.cluster.until("it waits", |view| {
-        report(view, held).filter(|report| report.role == "winner").map(drop)
+        report(view, held).filter(|report| report.role.as_str() == "winner").map(drop)
     });
     held.to_owned()
 }
@@ -47,7 +47,7 @@ pub(crate) fn runs(hooked: &HookedCluster) -> usize {
 pub(crate) fn waiting_after(hooked: &HookedCluster, term: u64, lost: &str) -> (String, u64) {
     hooked.cluster.until("a winner waits for its hook", |view| {
         let mut reports = view.values().flatten();
-        let winner = reports.find(|it| it.role == "winner" && it.term > term)?;
+        let winner = reports.find(|it| it.role.as_str() == "winner" && it.term > term)?;
         (winner.unfenced == [lost]).then(|| (winner.node.clone(), winner.term))
     })
 }

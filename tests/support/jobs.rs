@@ -55,7 +55,7 @@ impl RunCluster {
         eventually(&format!("{node} lists {results:?}"), || {
             let json = self.ask(node, &["jobs", "--json"]).printed();
             let runs = serde_json::from_str::<JobsReport>(&json).unwrap().jobs.pop()?.runs;
-            runs.iter().map(|run| &run.result).eq(results).then_some(runs)
+            runs.iter().map(|run| run.result.as_str()).eq(results.iter().copied()).then_some(runs)
         })
     }
 

@@ -145,7 +145,7 @@ impl Seen {
         after: Duration,
         report: Option<StatusReport>,
     ) {
-        if let Some(report) = report.as_ref().filter(|report| report.role == "master") {
+        if let Some(report) = report.as_ref().filter(|report| report.role.as_str() == "master") {
             self.acted(node, report.term, before, after);
         }
         self.latest.insert(node.to_owned(), (before, report));

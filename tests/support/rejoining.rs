@@ -55,7 +55,7 @@ pub(crate) fn comes_back(cluster: &mut Cluster, at: &str, name: &str, line: &str
     eventually("it is counted again", || {
         let report = told(cluster.node(at))?;
         let peer = report.peers.into_iter().find(|peer| peer.id == name)?;
-        (peer.role == "voter" && peer.vote_ready == Some(true)).then_some(())
+        (peer.role.as_str() == "voter" && peer.vote_ready == Some(true)).then_some(())
     });
 }
 
@@ -63,7 +63,7 @@ pub(crate) fn comes_back(cluster: &mut Cluster, at: &str, name: &str, line: &str
 pub(crate) fn follows(node: &Node) {
     eventually(&format!("{} follows a master", node.name), || {
         let report = told(node)?;
-        (report.role == "follower" && report.master.is_some()).then_some(())
+        (report.role.as_str() == "follower" && report.master.is_some()).then_some(())
     });
 }
 

@@ -13,6 +13,7 @@ use quorate_config::settings::paths::Paths;
 use quorate_config::settings::suggest::nearest;
 use quorate_config::wire::control::StatusReport;
 use quorate_node::hooks::context::{HookContext, HookRole};
+use quorate_protocol::status::CurrentRole;
 use quorate_supervisor::child_limits::ChildLimits;
 use quorate_supervisor::oneshot::{self, ExitStatus, OneShot, Output};
 use quorate_system::failure::{Exit, Failure};
@@ -196,8 +197,8 @@ fn context(
 }
 
 fn role_of(report: &StatusReport) -> HookRole {
-    match report.role.as_str() {
-        "master" => HookRole::Master,
+    match report.role.known() {
+        Some(CurrentRole::Master) => HookRole::Master,
         _ if !report.quorum.ok => HookRole::NoQuorum,
         _ => HookRole::Backup,
     }
@@ -205,7 +206,7 @@ fn role_of(report: &StatusReport) -> HookRole {
 
 /// A test has the hook's real effects, so it must not contradict this node's role.
 fn allow(name: HookName, known: &Result<StatusReport, ClientError>) -> Result<(), Failure> {
-    let is_master = known.as_ref().ok().map(|report| report.role == "master");
+    let is_master = known.as_ref().ok().map(|report| report.role == CurrentRole::Master);
     let why = match (name, is_master) {
         (HookName::Event | HookName::Check, _)
         | (HookName::Master, Some(true))

@@ -13,6 +13,7 @@ use quorate_config::settings::{duration, names};
 use quorate_config::wire::control::{EditReport, InviteReport, SCHEMA};
 use quorate_config::wire::proof::kept;
 use quorate_config::wire::token::{InviteId, Token};
+use quorate_config::wire::words::EditVerdict;
 use quorate_protocol::membership::{ClusterConfig, MemberRole};
 use quorate_protocol::types::{NodeId, Pin};
 use quorate_supervisor::wall_seconds;
@@ -158,7 +159,7 @@ fn invite(socket: &ResolvedPath, options: &InviteOptions, console: &mut Console<
         let removals = current.pending.removals("", &now).into_iter();
         Ok(removals.chain(additions.iter().cloned()).collect())
     })?;
-    if report.outcome != "committed" {
+    if report.outcome != EditVerdict::Committed {
         return conclude(report, Format::Text, console);
     }
     console.print(&format!("{}\n", token.spell()))?;
@@ -205,7 +206,7 @@ fn list(socket: &ResolvedPath, format: Format, console: &mut Console<'_>) -> Out
             console.print_json(&InviteReport {
                 schema: SCHEMA,
                 id: id.clone(),
-                role: names::of_role(*role).to_owned(),
+                role: (*role).into(),
                 until: until.clone(),
                 name,
                 address: address.clone(),
@@ -235,7 +236,7 @@ fn revoke(socket: &ResolvedPath, id: InviteId, console: &mut Console<'_>) -> Out
         is_open = current.pending.invites.iter().any(|invite| invite.id == id);
         Ok(if is_open { current.pending.removals(&id, &now) } else { Vec::new() })
     })?;
-    let message = match is_open || report.outcome != "unchanged" {
+    let message = match is_open || report.outcome != EditVerdict::Unchanged {
         true => report.message,
         false => format!("no invitation {id} is open: it was used, or is gone. Nothing to do"),
     };

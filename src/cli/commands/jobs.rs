@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use quorate_config::wire::control::{Request, Response};
 use quorate_config::wire::jobs::{JobChange, JobRunReport, JobsReport};
+use quorate_protocol::jobs::JobOutcome;
 use quorate_protocol::text::one_line;
 use quorate_system::failure::Exit;
 
@@ -121,7 +122,7 @@ fn text(report: &JobsReport, runs_max: usize, style: Style) -> String {
 }
 
 fn has_started(run: &JobRunReport) -> bool {
-    !matches!(run.result.as_str(), "skipped" | "missed")
+    !matches!(run.result.known(), Some(JobOutcome::Skipped | JobOutcome::Missed))
 }
 
 fn result(run: &JobRunReport) -> String {
@@ -131,9 +132,9 @@ fn result(run: &JobRunReport) -> String {
 }
 
 fn tone(run: &JobRunReport) -> Tone {
-    match run.result.as_str() {
-        "succeeded" | "running" => Tone::Good,
-        "skipped" => Tone::Warn,
+    match run.result.known() {
+        Some(JobOutcome::Succeeded | JobOutcome::Running) => Tone::Good,
+        Some(JobOutcome::Skipped) => Tone::Warn,
         _ => Tone::Bad,
     }
 }

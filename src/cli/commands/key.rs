@@ -4,6 +4,7 @@
 use core::time::Duration;
 
 use quorate_config::wire::control::{KeyReport, Request, Response};
+use quorate_config::wire::words::RotationState;
 use quorate_system::clock::{Stopwatch, pause};
 use quorate_system::failure::{Exit, Failure};
 
@@ -69,7 +70,7 @@ fn rotate(args: &mut Args) -> Parsed {
         let waited = Stopwatch::start();
         let mut report: KeyReport =
             client::ask(&paths.socket, &Request::RotateKey {}, ANSWER_LIMIT)?;
-        while report.state != "settled" {
+        while report.state != RotationState::Settled {
             if waited.left_of(timeout).is_zero() {
                 return Err(Failure::new(Exit::TryAgain, unfinished(&report)));
             }
@@ -98,7 +99,7 @@ fn text(report: &KeyReport) -> String {
         text.push_str(&format!(", created {made}"));
     }
     text.push('\n');
-    if report.state != "settled" {
+    if report.state != RotationState::Settled {
         text.push_str(&format!("{}\n", under_way(report)));
     }
     text

@@ -5,6 +5,7 @@ use core::time::Duration;
 
 use quorate_config::settings::paths::ResolvedPath;
 use quorate_config::wire::control::{HandoverReport, Request};
+use quorate_config::wire::words::HandoverOutcome;
 use quorate_system::failure::{Exit, Failure};
 
 use crate::args::Args;
@@ -62,7 +63,7 @@ fn transfer(args: &mut Args) -> Parsed {
             request_handover(&paths.socket, &request, console).map(|report| (wanted, report))
         };
         let (mut target, mut report) = ask(wanted.as_ref().map(ToString::to_string))?;
-        if let Some(typed) = wanted.filter(|_| report.outcome == "refused")
+        if let Some(typed) = wanted.filter(|_| report.outcome == HandoverOutcome::Refused)
             && let Some(member) = in_other_case(&paths.socket, &typed)
         {
             (target, report) = ask(Some(member.to_string()))?;
@@ -70,7 +71,9 @@ fn transfer(args: &mut Args) -> Parsed {
         let status = client::status(&paths.socket, ANSWER_LIMIT).ok();
         let gap = status.zip(target.as_ref().or(report.master.as_ref()));
         match gap.and_then(|(status, node)| super::services::missing_pull(&status, node)) {
-            Some(gap) if report.outcome == "refused" => report.message += &format!("; {gap}"),
+            Some(gap) if report.outcome == HandoverOutcome::Refused => {
+                report.message += &format!("; {gap}")
+            }
             Some(gap) => console.note(&format!("warning: {gap}")),
             None => {}
         }
@@ -81,7 +84,7 @@ fn transfer(args: &mut Args) -> Parsed {
             }
             _ => check_outcome(&report),
         };
-        if end.is_ok() && report.outcome == "handed-over" {
+        if end.is_ok() && report.outcome == HandoverOutcome::HandedOver {
             return print_takeover(&paths.socket, report, limit, format, console);
         }
         print_handover(end, &report, format, console)
@@ -108,7 +111,7 @@ fn step_down(args: &mut Args) -> Parsed {
     action(move |paths, console| {
         let hold_off_ms = u64::try_from(hold_off.as_millis()).unwrap_or(u64::MAX);
         let report = request_handover(&paths.socket, &Request::StepDown { hold_off_ms }, console)?;
-        if report.outcome == "handed-over" {
+        if report.outcome == HandoverOutcome::HandedOver {
             return print_takeover(&paths.socket, report, limit, format, console);
         }
         print_handover(check_outcome(&report), &report, format, console)

@@ -9,7 +9,9 @@ use quorate_config::settings::paths::ResolvedPath;
 use quorate_config::settings::yaml_edit::{YamlEdit, YamlValue};
 use quorate_config::wire::control::SCHEMA;
 use quorate_config::wire::operator::{KeyFile, OperatorReport};
+use quorate_config::wire::words::EditVerdict;
 use quorate_node::network::operator_client::new_key;
+use quorate_protocol::membership::MemberRole;
 use quorate_protocol::types::NodeId;
 use quorate_system::atomic_file;
 use quorate_system::failure::{Exit, Failure};
@@ -38,7 +40,7 @@ fn check_releases(socket: &ResolvedPath) -> Result<(), Failure> {
         return Ok(());
     }
     let status = client::status(socket, ANSWER_LIMIT)?;
-    let mut voters = status.peers.iter().filter(|peer| peer.role == "voter");
+    let mut voters = status.peers.iter().filter(|peer| peer.role == MemberRole::Voter);
     let Some(other) = voters.find(|peer| peer.said.release.as_ref() != Some(&status.version))
     else {
         return Ok(());
@@ -108,7 +110,7 @@ fn add(args: &mut Args) -> Parsed {
                 ],
             })
         })?;
-        if report.outcome != "committed" {
+        if report.outcome != EditVerdict::Committed {
             return conclude(report, Format::Text, console);
         }
         console.print(&file.encode())?;
@@ -200,7 +202,7 @@ fn remove(args: &mut Args) -> Parsed {
             index = operators(current)?.iter().position(|operator| operator.name == name);
             Ok(index.map(|index| YamlEdit::RemoveItem("operators", index)).into_iter().collect())
         })?;
-        if index.is_none() && report.outcome == "unchanged" {
+        if index.is_none() && report.outcome == EditVerdict::Unchanged {
             report.message = format!("there is no operator {name}: nothing was revoked");
         }
         conclude(report, Format::Text, console)

@@ -161,7 +161,7 @@ impl Pull<'_> {
     }
 
     fn master(&self) -> Result<&str, Failure> {
-        if self.status.member.as_deref() != Some("voter") {
+        if !self.status.may_lead() {
             let why = "this node cannot become master, so it needs no services. If the node is \
                        still joining, repeat the command when `quorate status` lists it as a voter";
             return Err(unchanged(Exit::No, why));

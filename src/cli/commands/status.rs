@@ -1,13 +1,15 @@
-//! `status`, `is-master`, `has-quorum` and `master`: queries that the status answers. When in
+//! `status`, `is-master`, `has-quorum` and `master`: queries about the state of a node. When in
 //! doubt, the answer is not yes.
 
 use quorate_config::settings::paths::ResolvedPath;
-use quorate_config::wire::control::StatusReport;
+use quorate_config::wire::control::{Request, Response, StatusReport};
+use quorate_config::wire::json::milliseconds;
+use quorate_protocol::status::CurrentRole;
 use quorate_system::clock::Stopwatch;
 use quorate_system::failure::{Exit, Failure};
 
 use crate::args::Args;
-use crate::client::{self, ANSWER_LIMIT};
+use crate::client::{self, ANSWER_LIMIT, Answer, ClientError};
 use crate::command::CommandGroup::Query;
 use crate::command::{
     Access, CommandSpec, DENIED, JSON, Parsed, QUERYING, UNREACHABLE, action, spec, switch,
@@ -51,15 +53,30 @@ pub(super) const IS_MASTER: CommandSpec = CommandSpec {
 fn is_master(_: &mut Args) -> Parsed {
     action(|paths, _| {
         let asked = Stopwatch::start();
-        let report = client::status(&paths.socket, ANSWER_LIMIT)?;
-        let elapsed = u64::try_from(asked.elapsed().as_millis()).unwrap_or(u64::MAX);
-        Ok(yes_or_no(is_acting(&report, elapsed)))
+        let age_ms = || milliseconds(asked.elapsed());
+        Ok(yes_or_no(match client::ask(&paths.socket, &Request::Acting {}, ANSWER_LIMIT) {
+            Ok(ActingLeft(left_ms)) => left_ms.is_some_and(|left| left > age_ms()),
+            // A daemon up to release 0.10 has the answer only in its status.
+            Err(ClientError::Refused(_)) => {
+                is_acting(&client::status(&paths.socket, ANSWER_LIMIT)?, age_ms())
+            }
+            Err(error) => return Err(error.into()),
+        }))
     })
+}
+
+/// The content of `Response::Acting`.
+struct ActingLeft(Option<u64>);
+
+impl Answer for ActingLeft {
+    fn from_response(response: Response) -> Option<Self> {
+        if let Response::Acting { left_ms } = response { Some(Self(left_ms)) } else { None }
+    }
 }
 
 /// Whether the node of `report` may still act, `age_ms` after the status was requested.
 pub fn is_acting(report: &StatusReport, age_ms: u64) -> bool {
-    report.role == "master" && report.acting_left_ms.is_some_and(|left| left > age_ms)
+    report.role == CurrentRole::Master && report.acting_left_ms.is_some_and(|left| left > age_ms)
 }
 
 pub(super) const HAS_QUORUM: CommandSpec = CommandSpec {

@@ -7,6 +7,8 @@ use quorate_config::settings::names;
 use quorate_config::settings::paths::ResolvedPath;
 use quorate_config::settings::suggest::{is_same, meant, nearest, same_in};
 use quorate_config::wire::control::{Request, Response, StatusReport};
+use quorate_config::wire::words::Vocabulary;
+use quorate_protocol::status::CurrentRole;
 use quorate_protocol::types::NodeId;
 use quorate_system::clock::{Stopwatch, pause};
 use quorate_system::failure::{Exit, Failure};
@@ -58,7 +60,7 @@ pub enum WaitCondition {
     /// This node has a quorum.
     Quorum,
     /// This node has this role.
-    Role(&'static str),
+    Role(CurrentRole),
     MasterIs(NodeId),
     /// The committed document has this content revision, or a later one.
     Revision(u64),
@@ -87,7 +89,8 @@ impl WaitCondition {
             }
             Some(_) | None => {}
         }
-        if let Some(role) = text.strip_prefix("role=").and_then(|role| same_in(role, ROLES)) {
+        let role = text.strip_prefix("role=").and_then(|role| same_in(role, ROLES));
+        if let Some(role) = role.and_then(CurrentRole::from_word) {
             return Ok(Self::Role(role));
         }
         let goals = ["master", "quorum", "master=", "node=", "revision="].map(str::to_owned);
@@ -170,7 +173,7 @@ fn is_reached(report: &StatusReport, condition: &WaitCondition) -> bool {
         WaitCondition::Master => master.is_some(),
         WaitCondition::MasterIs(node) => master == Some(meant(node.as_str(), &known)),
         WaitCondition::Quorum => report.quorum.ok,
-        WaitCondition::Role("master") => is_acting(report, 0),
+        WaitCondition::Role(CurrentRole::Master) => is_acting(report, 0),
         WaitCondition::Role(role) => report.role == *role,
         WaitCondition::Revision(revision) => report.revision >= *revision,
         WaitCondition::Node(node) => {

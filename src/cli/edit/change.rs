@@ -13,6 +13,7 @@ use quorate_config::settings::yaml_edit::{self, YamlEdit, YamlEditError, YamlVal
 use quorate_config::settings::{ConfigError, cluster, names};
 use quorate_config::settings::{extension, yaml};
 use quorate_config::wire::control::{DocumentReport, EditReport, Request, StatusReport};
+use quorate_config::wire::words::EditVerdict;
 use quorate_protocol::membership::{Member, MemberRole, Membership};
 use quorate_protocol::types::NodeId;
 use quorate_system::clock::{self, Stopwatch, pause};
@@ -254,7 +255,7 @@ pub fn edit(
         )?;
         // An edit by others does not remove what this change is about.
         let left = asked.left_of(flags.timeout);
-        if report.outcome == "unknown" && change.is_repeatable() && !left.is_zero() {
+        if report.outcome == EditVerdict::Unknown && change.is_repeatable() && !left.is_zero() {
             console.note("the master has not confirmed the change: repeating it");
             unconfirmed = Some(report);
             pause(left.min(TRY_EVERY));
@@ -263,9 +264,10 @@ pub fn edit(
         }
         if !is_moved(&report) || left.is_zero() {
             // That a repetition was rejected does not mean that nothing was changed.
-            let report = unconfirmed.filter(|_| report.outcome == "rejected").unwrap_or(report);
+            let report =
+                unconfirmed.filter(|_| report.outcome == EditVerdict::Rejected).unwrap_or(report);
             let message = match hint {
-                Some(hint) if report.outcome == "rejected" => format!(
+                Some(hint) if report.outcome == EditVerdict::Rejected => format!(
                     "there is still no master, so cluster.yaml is unchanged; {hint}. {MORE}"
                 ),
                 Some(_) | None => report.message,
@@ -283,7 +285,7 @@ pub fn edit(
 
 /// Names what is missing, if `change` removes something that the current document does not have.
 fn nothing_to_do(change: &Change, body: &str, mut report: EditReport) -> EditReport {
-    if report.outcome != "unchanged" {
+    if report.outcome != EditVerdict::Unchanged {
         return report;
     }
     if let Change::Remove(id) = change {

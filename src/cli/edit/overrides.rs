@@ -7,7 +7,9 @@ use quorate_config::settings::paths::ResolvedPath;
 use quorate_config::settings::users::{self, name_of};
 use quorate_config::settings::yaml_edit::YamlValue;
 use quorate_config::wire::control::StatusReport;
+use quorate_config::wire::words::Word;
 use quorate_protocol::membership::Override;
+use quorate_protocol::status::Suspension;
 use quorate_protocol::types::NodeId;
 use quorate_system::clock::{self, Stopwatch, pause};
 use quorate_system::failure::{Exit, Failure};
@@ -91,8 +93,8 @@ pub(super) fn await_stop(socket: &ResolvedPath, console: &mut Console<'_>) -> Ou
     let (mut has_begun, mut last, mut is_shown) = (false, String::new(), false);
     loop {
         let status = client::status(socket, ANSWER_LIMIT)?;
-        match status.suspended.as_deref() {
-            Some("stopped") => {
+        match status.suspended {
+            Some(Word::Known(Suspension::Complete)) => {
                 console.note("everything has stopped: no node acts as master");
                 return Ok(Exit::Done);
             }

@@ -10,8 +10,10 @@ use quorate_config::settings::yaml_edit::{self, YamlEdit};
 use quorate_config::settings::{
     ConfigError, cluster, document_notes, document_warnings, masks, unix_line_ends,
 };
+use quorate_config::wire::codes::Code;
 use quorate_config::wire::control::{DocumentReport, EditReport, Request, Response};
 use quorate_config::wire::currency::CurrencyCheck;
+use quorate_config::wire::words::EditVerdict;
 use quorate_protocol::membership::ClusterConfig;
 use quorate_system::clock::{self, Stopwatch, pause};
 use quorate_system::failure::{Exit, Failure};
@@ -118,7 +120,7 @@ impl Answer for EditReport {
 
 /// Whether another edit was committed first.
 pub fn is_moved(report: &EditReport) -> bool {
-    report.reason.as_deref() == Some("rejected-revision-moved")
+    report.is_rejected_as(Code::RejectedRevisionMoved)
 }
 
 /// The report on an edit that changes nothing in `before`. It is rejected unless the cluster
@@ -143,16 +145,15 @@ pub fn conclude(report: EditReport, format: Format, console: &mut Console<'_>) -
     if format == Format::Json {
         console.print_json(&report)?;
     }
-    let exit = match report.outcome.as_str() {
-        "committed" | "unchanged" => {
+    let exit = match report.outcome.known() {
+        Some(EditVerdict::Committed | EditVerdict::Unchanged) => {
             if format == Format::Text {
                 console.note(&report.message);
             }
             return Ok(Exit::Done);
         }
-        "rejected" if report.is_temporary() => Exit::TryAgain,
-        "rejected" => Exit::No,
-        _ => Exit::TryAgain,
+        Some(EditVerdict::Rejected) if !report.is_temporary() => Exit::No,
+        Some(EditVerdict::Rejected | EditVerdict::Unknown) | None => Exit::TryAgain,
     };
     Err(Failure::new(exit, report.message))
 }

@@ -7,6 +7,7 @@ use quorate_config::settings::cluster;
 use quorate_config::settings::paths::ResolvedPath;
 use quorate_config::settings::yaml_edit::YamlEditError;
 use quorate_config::wire::control::EditReport;
+use quorate_config::wire::words::EditVerdict;
 use quorate_system::failure::{Exit, Failure};
 
 use crate::client::{self, ANSWER_LIMIT};
@@ -58,7 +59,7 @@ pub(crate) fn carry_out(
                 return Err(Failure::new(failure.exit, message));
             }
         };
-        match report.revision.filter(|_| report.outcome == "committed") {
+        match report.revision.filter(|_| report.outcome == EditVerdict::Committed) {
             Some(committed) => {
                 revision = committed;
                 if index + 1 < steps.len() {

@@ -1,6 +1,7 @@
 //! Table of the peers in a status: connection, round trip, and problems.
 
 use quorate_config::wire::control::{LinkState, PeerReport, PositionReport, StatusReport};
+use quorate_config::wire::words::{Dialing, Word};
 
 use crate::terminal::style::{Style, Tone, round_trip, span};
 use crate::terminal::width::width;
@@ -117,10 +118,10 @@ fn row(peer: &PeerReport, report: &StatusReport, shape: &Shape) -> Row {
     let seen = peer.last_heard_ms.map_or("never".to_owned(), span);
     let notes = notes(peer, report);
     let mut state = if notes.is_empty() { peer.link.clone() } else { notes.join("; ") };
-    match peer.dials.as_deref() {
-        Some("this-node") => state.push_str("; this node dials"),
-        Some("peer") => state.push_str("; it dials"),
-        _ => {}
+    match peer.dials.as_ref().and_then(Word::known) {
+        Some(Dialing::ThisNode) => state.push_str("; this node dials"),
+        Some(Dialing::Peer) => state.push_str("; it dials"),
+        Some(Dialing::Both) | None => {}
     }
     if let Some(freshness) = peer.freshness {
         state.push_str(&format!("; freshness {freshness}"));
@@ -144,7 +145,7 @@ fn notes(peer: &PeerReport, report: &StatusReport) -> Vec<String> {
         }
         return notes;
     }
-    if peer.vote_ready == Some(false) && peer.role != "observer" {
+    if peer.vote_ready == Some(false) && peer.votes() {
         notes.push("cannot vote now".to_owned());
     }
     let behind = |position: &PositionReport| {

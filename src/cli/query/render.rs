@@ -7,6 +7,10 @@ use quorate_config::wire::control::{
 use quorate_config::wire::findings::Finding;
 use quorate_config::wire::objections::ObjectionSource;
 use quorate_config::wire::services::ServiceState;
+use quorate_config::wire::words::{EventLevel, Health, SummaryLevel, Word};
+use quorate_protocol::effects::ChangeReason;
+use quorate_protocol::status::{CurrentRole, MasterSource, Suspension};
+use quorate_protocol::types::NodeId;
 
 use crate::query::peers;
 use crate::terminal::style::{Style, Tone, span};
@@ -48,10 +52,10 @@ pub fn screen(report: &StatusReport, style: Style, rows: usize) -> Vec<String> {
 
 /// The state in one sentence.
 pub(crate) fn summary(summary: &SummaryReport, style: Style) -> Vec<String> {
-    let tone = match summary.level.as_str() {
-        "good" => Tone::Good,
-        "alarm" => Tone::Bad,
-        _ => Tone::Warn,
+    let tone = match summary.level.known() {
+        Some(SummaryLevel::Good) => Tone::Good,
+        Some(SummaryLevel::Alarm) => Tone::Bad,
+        Some(SummaryLevel::Notice | SummaryLevel::Warning) | None => Tone::Warn,
     };
     let lines = width::wrapped(&sanitized(&summary.text), style.columns());
     lines.iter().map(|line| style.paint(tone, line)).collect()
@@ -89,8 +93,8 @@ fn headline(report: &StatusReport, style: Style) -> String {
         }
         None if report.suspended.is_some() => {
             let mark = style.paint(Tone::Warn, style.glyph("○", "!"));
-            let stopped = match report.suspended.as_deref() {
-                Some("stopped") => "everything is stopped",
+            let stopped = match report.suspended {
+                Some(Word::Known(Suspension::Complete)) => "everything is stopped",
                 _ => "everything is being stopped",
             };
             let stopped = style.paint(Tone::Warn, stopped);
@@ -112,14 +116,13 @@ fn headline(report: &StatusReport, style: Style) -> String {
 
 /// The reason, and how this node knows the master.
 fn explanation(report: &StatusReport, style: Style) -> String {
-    let known = report.master.as_ref().map(|master| match master.known.as_str() {
-        "own" => format!("this node, at {}", master.address),
-        "direct" => format!("connected directly, at {}", master.address),
-        // The reason already names the source.
-        known if report.reason.starts_with(&known.replace("told-by", "reported by")) => {
-            format!("at {}", master.address)
-        }
-        known => format!("{}, at {}", known.replace("told-by", "reported by"), master.address),
+    let is_reason = |peer: &NodeId| report.reason == ChangeReason::ToldBy(peer.clone()).to_string();
+    let known = report.master.as_ref().map(|master| match master.source() {
+        Some(MasterSource::Own) => format!("this node, at {}", master.address),
+        Some(MasterSource::Direct) => format!("connected directly, at {}", master.address),
+        Some(MasterSource::ToldBy(peer)) if is_reason(&peer) => format!("at {}", master.address),
+        Some(MasterSource::ToldBy(peer)) => format!("reported by {peer}, at {}", master.address),
+        None => format!("{}, at {}", master.known, master.address),
     });
     let reason = Some(report.reason.as_str()).filter(|reason| !reason.is_empty());
     let parts: Vec<&str> = reason.into_iter().chain(known.as_deref()).collect();
@@ -251,10 +254,10 @@ fn checks(report: &StatusReport, style: Style) -> Option<String> {
 
 /// The role of this node, and what limits it.
 fn this_node(report: &StatusReport, style: Style) -> String {
-    let role = match report.role.as_str() {
-        "master" => style.paint(Tone::Good, "master"),
-        role @ ("winner" | "stopping" | "candidate") => style.paint(Tone::Warn, role),
-        role => role.to_owned(),
+    let role = match report.role.known() {
+        Some(CurrentRole::Master) => style.paint(Tone::Good, &report.role),
+        Some(CurrentRole::Follower) | None => report.role.to_string(),
+        Some(_) => style.paint(Tone::Warn, &report.role),
     };
     let mut parts = vec![format!("{}, {role}", report.node)];
     if let (Some(to), Some(left)) = (&report.promised_to, report.promise_left_ms) {
@@ -366,11 +369,11 @@ fn fitness(report: &StatusReport, style: Style) -> Vec<(&'static str, String)> {
     if let Some(health) = &report.health {
         let mut parts = vec![format!("{} for {}", health.state, span(health.since_ms))];
         if health.against > 0 {
-            let other = if health.state == "healthy" { "failed" } else { "successful" };
+            let other = if health.state == Health::Healthy { "failed" } else { "successful" };
             parts.push(format!("{} of {} {other} runs", health.against, health.need));
         }
         parts.extend(health.reason.iter().map(|reason| format!("{}: {reason}", health.command)));
-        let is_fine = health.state == "healthy" && health.reason.is_none();
+        let is_fine = health.state == Health::Healthy && health.reason.is_none();
         let tone = if is_fine { Tone::Good } else { Tone::Warn };
         lines.push(("health", style.paint(tone, &fold(&parts))));
     }
@@ -416,10 +419,10 @@ fn failover(report: &StatusReport, style: Style) -> String {
 
 /// An event on one line, as `events` prints it.
 pub fn event(event: &EventReport, style: Style) -> String {
-    let tone = match event.level.as_str() {
-        "alarm" => Some(Tone::Bad),
-        "warning" => Some(Tone::Warn),
-        _ => None,
+    let tone = match event.level.known() {
+        Some(EventLevel::Alarm) => Some(Tone::Bad),
+        Some(EventLevel::Warning) => Some(Tone::Warn),
+        Some(EventLevel::Info) | None => None,
     };
     let code = format!("{:<18}", event.code);
     let code = tone.map_or(code.clone(), |tone| style.paint(tone, &code));

@@ -41,7 +41,7 @@ impl Assessment<'_> {
 /// The finding about something that keeps a node from probing or alerting.
 pub fn finding(obstacle: &ObstacleReport) -> Finding {
     let ObstacleReport { code, message, effect } = obstacle;
-    let Some(code) = Code::find(code) else {
+    let Some(code) = code.known() else {
         return Finding::new(
             Weight::Warning,
             Code::NewerWords,

@@ -59,6 +59,11 @@ impl<'a> Causes<'a> {
 
     /// A cause and its gravest consequence.
     pub fn explanation(&self, root: &Finding) -> String {
+        self.with_consequence(&root.message, root)
+    }
+
+    /// The same, with `message` in place of the message of `root`.
+    pub(super) fn with_consequence(&self, message: &str, root: &Finding) -> String {
         let find = |code| self.consequence(root, code);
         let consequence = match (find(Code::NotUndone), find(Code::OneFailure)) {
             (Some(holder), _) if holder.node == root.node => format!("; {}", holder.message),
@@ -67,7 +72,7 @@ impl<'a> Causes<'a> {
             }
             _ => String::new(),
         };
-        format!("{}{consequence}", root.message)
+        format!("{message}{consequence}")
     }
 
     fn consequence(&self, root: &Finding, code: Code) -> Option<&'a Finding> {

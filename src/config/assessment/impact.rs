@@ -5,6 +5,7 @@ use crate::settings::names::listed;
 use crate::wire::codes::Code;
 use crate::wire::control::{LinkState, PeerReport, StatusReport};
 use crate::wire::services::{ServiceProblem, ServiceReport, ServiceState};
+use quorate_protocol::membership::MemberRole;
 
 /// Longer lists of names are counted instead, so that a title fits on a phone.
 const NAMES_BYTES_MAX: usize = 24;
@@ -103,7 +104,7 @@ fn without_node(status: &StatusReport) -> Availability<'_> {
         it.votes() && !it.heard && !matches!(it.link_state, LinkState::Refused | LinkState::Closed)
     };
     let unseen: Vec<_> = status.peers.iter().filter(may_be_up).collect();
-    let heirs = unseen.iter().filter(|it| it.role == "voter").map(|it| it.id.as_str());
+    let heirs = unseen.iter().filter(|it| it.role == MemberRole::Voter).map(|it| it.id.as_str());
     let heirs: Vec<_> = heirs.collect();
     match status.master.is_none() && unseen.len() >= status.quorum.need && !heirs.is_empty() {
         true => Availability::DownUnlessOn(heirs),

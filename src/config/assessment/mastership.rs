@@ -4,6 +4,7 @@ use super::Assessment;
 use crate::settings::names;
 use crate::wire::codes::Code;
 use crate::wire::findings::{Finding, Weight};
+use quorate_protocol::status::CurrentRole;
 
 /// What keeps voters from forming a majority.
 pub(super) const AGAINST_MAJORITY: [Code; 4] =
@@ -42,12 +43,12 @@ impl Assessment<'_> {
         // Only the master accepts the confirmation.
         let place = match &status.master {
             Some(master) => format!(" on {}", master.id),
-            None if status.role == "winner" => format!(" on {}", status.node),
+            None if status.role == CurrentRole::Winner => format!(" on {}", status.node),
             None => " on the next master".to_owned(),
         };
         let waiting = |id: &String| {
             let winner = status.master.as_ref().map_or(&status.node, |it| &it.id);
-            let message = format!("{id} has not cleaned up, so {winner} waits and starts nothing");
+            let message = format!("has not cleaned up, so {winner} waits and starts nothing");
             let advice = format!(
                 "if that lasts, check that the service runner and the hooks of {id} run, and read \
                  its log; or clean up by hand, then run quorate fence-confirm {id}{place}"
@@ -55,12 +56,12 @@ impl Assessment<'_> {
             status.awaited.contains(id).then_some((message, advice))
         };
         for id in &status.unfenced {
-            let message = format!("{id} may have been master, and has not been fenced");
+            let message = "may have been master, and has not been fenced".to_owned();
             let advice = format!(
                 "if no fence hook succeeds, switch {id} off, then run quorate fence-confirm {id}{place}"
             );
             let (message, advice) = waiting(id).unwrap_or((message, advice));
-            self.add(Finding::outage(Code::NotFenced, message, advice).on(id));
+            self.add_with_subject(id, Finding::outage(Code::NotFenced, message, advice).on(id));
         }
         for id in &status.not_undone {
             let is_alive =
@@ -69,12 +70,13 @@ impl Assessment<'_> {
                 true => "its log shows why its cleanup fails; or clean up by hand",
                 false => "bring it back; or switch it off",
             };
-            let message = format!("{id} may still hold what it set up as master");
+            let message = "may still hold what it set up as master".to_owned();
             let advice = format!("{remedy}, then run quorate fence-confirm {id}{place}");
             let (message, advice) = waiting(id).unwrap_or((message, advice));
             let cause = self.found.iter().find(|it| it.is(Code::CleanupFailed) && it.is_on(id));
             let cause = cause.filter(|_| is_alive && !status.awaited.contains(id));
-            self.add(Finding::outage(Code::NotUndone, message, advice).on(id).because(cause));
+            let finding = Finding::outage(Code::NotUndone, message, advice);
+            self.add_with_subject(id, finding.on(id).because(cause));
         }
     }
 

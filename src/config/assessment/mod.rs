@@ -54,7 +54,13 @@ pub type SelfReports = BTreeMap<String, SelfReport>;
 pub fn assess(status: &mut StatusReport, reports: &SelfReports, obstacles: &[ObstacleReport]) {
     status.machines = redundancy::shared_machines(reports);
     status.relays = redundancy::relays(status, reports);
-    let mut assessment = Assessment { status, reports, found: Vec::new(), about_observers: 0 };
+    let mut assessment = Assessment {
+        status,
+        reports,
+        found: Vec::new(),
+        predicates: BTreeMap::new(),
+        about_observers: 0,
+    };
     assessment.collect_self_reports();
     assessment.check_addresses();
     assessment.check_links();
@@ -67,7 +73,8 @@ pub fn assess(status: &mut StatusReport, reports: &SelfReports, obstacles: &[Obs
     assessment.check_redundancy();
     assessment.check_alerts(obstacles);
     assessment.note_intentions();
-    status.findings = assessment.found;
+    let Assessment { found, predicates, .. } = assessment;
+    status.findings = found;
     if let Some(cause) = isolation(status).map(|it| it.id.clone()) {
         let others = status.findings.iter_mut().filter(|it| it.is_trouble() && it.id != cause);
         for finding in others.filter(|it| it.cause.is_none() && !it.is_on(&status.node)) {
@@ -80,7 +87,7 @@ pub fn assess(status: &mut StatusReport, reports: &SelfReports, obstacles: &[Obs
     if let Some(risk) = risk.filter(|_| status.blockers.is_empty()) {
         status.blockers.push(risk.message.clone());
     }
-    status.summary = Some(summary::of(status));
+    status.summary = Some(summary::of(status, &predicates));
 }
 
 /// Why this node is cut off. What it then sees of the others says nothing about them.
@@ -108,6 +115,8 @@ struct Assessment<'a> {
     reports: &'a SelfReports,
     /// Each finding comes after its cause.
     found: Vec<Finding>,
+    /// The messages that the summary may use without their subject, by the id of their finding.
+    predicates: BTreeMap<String, String>,
     about_observers: usize,
 }
 
@@ -133,9 +142,18 @@ impl<'a> Assessment<'a> {
         if self.found.iter().any(|it| it.id == finding.id) {
             let number = self.found.iter().filter(|it| it.code == finding.code).count() + 1;
             finding.id =
-                finding.id.replacen(&finding.code, &format!("{}/{number}", finding.code), 1);
+                finding.id.replacen(&*finding.code, &format!("{}/{number}", finding.code), 1);
         }
         self.found.push(finding);
+    }
+
+    /// Adds a finding whose message still lacks its first words, `subject`.
+    fn add_with_subject(&mut self, subject: &str, mut finding: Finding) {
+        let message = format!("{subject} {}", finding.message);
+        let (predicate, index) =
+            (std::mem::replace(&mut finding.message, message), self.found.len());
+        self.add(finding);
+        self.predicates.extend(self.found.get(index).map(|it| (it.id.clone(), predicate)));
     }
 
     /// The finding about `node` that has the first of `codes`.

@@ -5,6 +5,8 @@ use super::SelfReports;
 use crate::wire::control::{LinkState, StatusReport};
 use crate::wire::findings::SelfReport;
 use crate::wire::services::ServiceProblem;
+use crate::wire::words::SummaryLevel;
+use quorate_protocol::membership::MemberRole;
 
 const LINK_STATES: [(&str, LinkState); 10] = [
     ("does not resolve", LinkState::Unresolved),
@@ -46,7 +48,8 @@ pub fn interpret(status: &mut StatusReport) {
         });
     }
     let heard = status.peers.iter().filter(|it| it.votes() && it.heard).count();
-    status.member = Some(if status.quorum.have > heard { "voter" } else { "observer" }.to_owned());
+    let role = if status.quorum.have > heard { MemberRole::Voter } else { MemberRole::Observer };
+    status.member = Some(role.into());
     let refuses = status.room.as_ref().is_some_and(|it| it.refusal.is_some());
     status.vote_ready = Some(!status.storage_failed && !refuses && status.quiet_left_ms.is_none());
     status.watchdog_armed = status.watchdog.as_ref().is_some_and(|it| it.starts_with("armed"));
@@ -56,5 +59,5 @@ pub fn interpret(status: &mut StatusReport) {
     let reports = SelfReports::from([(status.node.clone(), own)]);
     let summary = status.summary.take();
     super::assess(status, &reports, &[]);
-    status.summary = summary.filter(|it| it.level != "good").or(status.summary.take());
+    status.summary = summary.filter(|it| it.level != SummaryLevel::Good).or(status.summary.take());
 }

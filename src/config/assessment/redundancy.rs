@@ -9,6 +9,7 @@ use crate::settings::names::listed;
 use crate::wire::codes::Code;
 use crate::wire::control::{RelayReport, StatusReport};
 use crate::wire::findings::{Finding, Weight};
+use quorate_protocol::membership::MemberRole;
 
 /// The groups of voters that run on one machine.
 pub(super) fn shared_machines(reports: &SelfReports) -> Vec<Vec<String>> {
@@ -50,8 +51,9 @@ impl Assessment<'_> {
         let status = self.status;
         let Some(master) = status.master.as_ref().filter(|_| status.quorum.ok) else { return };
         let voters = self.voters().count() + usize::from(status.votes());
-        let own = (status.member.as_deref() == Some("voter")).then_some(&status.node);
-        let heirs = self.voters().filter(|it| it.role == "voter").map(|it| &it.id).chain(own);
+        let own = status.may_lead().then_some(&status.node);
+        let heirs =
+            self.voters().filter(|it| it.role == MemberRole::Voter).map(|it| &it.id).chain(own);
         let heirs: Vec<_> = heirs.filter(|id| **id != master.id).collect();
         if voters < 3 || heirs.is_empty() {
             let message = match voters {
@@ -123,8 +125,9 @@ impl Assessment<'_> {
     /// A relay is a risk if no node that may be master has a majority without its gateway.
     fn check_relays(&mut self, voters: usize) {
         let status = self.status;
-        let own = (status.member.as_deref() == Some("voter")).then_some(&status.node);
-        let heirs = self.voters().filter(|it| it.role == "voter").map(|it| &it.id).chain(own);
+        let own = status.may_lead().then_some(&status.node);
+        let heirs =
+            self.voters().filter(|it| it.role == MemberRole::Voter).map(|it| &it.id).chain(own);
         for (index, RelayReport { from, to, through }) in status.relays.iter().enumerate() {
             if status.relays[..index].iter().any(|it| it.through == *through) {
                 continue;

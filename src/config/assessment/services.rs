@@ -126,7 +126,7 @@ impl Assessment<'_> {
         let status = self.status;
         for service in &status.services {
             let name = &service.name;
-            let message = |why: &str| format!("service {name}: {why}");
+            let subject = format!("service {name}:");
             let master = status.master.as_ref().map(|it| it.id.as_str());
             let place = service.node.as_deref().or(master).unwrap_or("the master");
             let finding = match (service.state, service.outage()) {
@@ -136,33 +136,34 @@ impl Assessment<'_> {
                 _ if service.pending => None,
                 (ServiceState::Stopped, _) => Some(Finding::expected(
                     Code::ServiceHeld,
-                    message("it is stopped in the whole cluster"),
+                    "it is stopped in the whole cluster",
                     format!("quorate service start {name} ends that"),
                 )),
                 (_, Some(why)) if status.has_maintenance() && service.node.is_some() => {
                     let advice = "quorate maintenance off starts it again";
-                    Some(Finding::expected(Code::ServiceDown, message(&why), advice))
+                    Some(Finding::expected(Code::ServiceDown, why, advice))
                 }
                 (_, Some(why)) => {
                     let advice = format!(
                         "run quorate service test {name} on {place}; after the repair, run quorate \
                          service restart {name}, or quorate transfer"
                     );
-                    Some(Finding::outage(Code::ServiceDown, message(&why), advice))
+                    Some(Finding::outage(Code::ServiceDown, why, advice))
                 }
                 (state, None) => Some(Finding::risk(
                     Code::ServiceDown,
-                    message(&format!("it is {} on {place}", state.word())),
+                    format!("it is {} on {place}", state.word()),
                     format!("if that lasts, read the log of the service runner on {place}"),
                 )),
             };
             if let Some(finding) = finding {
                 let cause = self.cause_of_outage(name, place).filter(|_| finding.is_trouble());
-                self.add(finding.of(name).because(cause));
+                self.add_with_subject(&subject, finding.of(name).because(cause));
             }
             for warning in &service.warnings {
                 let (code, advice) = (Code::ServiceMayOverlap, "see service-reference.md");
-                self.add(Finding::new(Weight::Notice, code, message(warning), advice).of(name));
+                let finding = Finding::new(Weight::Notice, code, warning, advice);
+                self.add_with_subject(&subject, finding.of(name));
             }
         }
     }
@@ -208,7 +209,7 @@ fn difference(service: &ServiceReport, id: &str) -> (&'static str, String) {
 
 /// Whether `finding` ends when its node has pulled a service.
 pub fn awaits_pull(finding: &Finding) -> bool {
-    finding.id.starts_with(&format!("{}/{DEFINITION} ", Code::ServiceNotReady.name()))
+    finding.is_about(Code::ServiceNotReady, DEFINITION)
 }
 
 /// Whether `finding` keeps its node from taking over `service`, or anything at all.
@@ -234,7 +235,7 @@ pub fn bars(finding: &Finding, service: Option<&str>) -> bool {
 
 /// Whether `finding` reports a probe that neither stops nor moves its service.
 pub(super) fn is_about_probe(finding: &Finding) -> bool {
-    finding.id.starts_with(&format!("{}/{PROBE} ", Code::ServiceNotReady.name()))
+    finding.is_about(Code::ServiceNotReady, PROBE)
 }
 
 /// Adds what the findings say to the verdicts of the election on which nodes could take a service over.

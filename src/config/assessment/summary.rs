@@ -1,25 +1,29 @@
 //! The state of the cluster in one sentence: what users notice, the first cause, and its remedy
 //! (R193, R270).
 
+use std::collections::BTreeMap;
+
 use super::{Causes, Impact};
 use crate::wire::codes::Code;
 use crate::wire::control::{StatusReport, SummaryReport};
 use crate::wire::findings::{Effect, Finding};
+use crate::wire::words::SummaryLevel;
 
-/// `status` has its findings, sorted.
-pub(super) fn of(status: &StatusReport) -> SummaryReport {
+/// `status` has its findings, sorted. `predicates` has messages without their subject, by id.
+pub(super) fn of(status: &StatusReport, predicates: &BTreeMap<String, String>) -> SummaryReport {
     let findings = &status.findings;
     let Some(first) = findings.iter().find(|it| it.effect != Effect::None) else {
-        return SummaryReport { level: "good".into(), text: "All is well".into(), headline: None };
+        return SummaryReport::all_is_well();
     };
     let causes = Causes::of(findings);
     let level = match causes.gravity(first) {
-        Effect::Outage => "alarm",
-        Effect::Risk => "warning",
-        Effect::Expected | Effect::None => "notice",
+        Effect::Outage => SummaryLevel::Alarm,
+        Effect::Risk => SummaryLevel::Warning,
+        Effect::Expected | Effect::None => SummaryLevel::Notice,
     };
+    let predicate = predicates.get(&first.id);
     let (mut title, mut cause) = (first.title(), causes.explanation(first));
-    if let Some((loss, rest)) = loss_of_former_master(findings, first).zip(predicate(first)) {
+    if let Some((loss, rest)) = loss_of_former_master(findings, first).zip(predicate) {
         (title, cause) = (loss.message.clone(), format!("{}, and {rest}", loss.message));
     }
     let (headline, text) = match Impact::of(status) {
@@ -28,16 +32,16 @@ pub(super) fn of(status: &StatusReport) -> SummaryReport {
         }
         None => (title, cause),
         Some(Impact { text, down }) => {
-            let is_named = |it: &&String| down.len() == 1 && down[0] == **it;
-            let label = first.service.as_ref().filter(is_named).map(|it| format!("service {it}: "));
-            let cause = label.and_then(|it| cause.strip_prefix(&it)).unwrap_or(&cause);
+            let is_named = down.len() == 1 && down.first() == first.service.as_ref();
+            let short = predicate.filter(|_| is_named);
+            let cause = short.map_or(cause, |it| causes.with_consequence(it, first));
             let headline = match &first.service {
                 _ if !down.is_empty() => text.clone(),
                 // Its title is only its name.
                 Some(_) if first.node.is_none() => format!("{text}; {}", first.message),
-                Some(_) | None => format!("{text}; {}", continued(&title)),
+                Some(_) | None => format!("{text}; {}", continued(first, &title)),
             };
-            (headline, format!("{text}; {}", continued(cause)))
+            (headline, format!("{text}; {}", continued(first, &cause)))
         }
     };
     let text = format!("{text}; {}", first.advice);
@@ -50,15 +54,12 @@ fn loss_of_former_master<'a>(findings: &'a [Finding], first: &Finding) -> Option
     findings.iter().find(|it| is_about_holder && it.is(Code::NodeSilent) && it.node == first.node)
 }
 
-/// The message of `finding` after the name of its node.
-fn predicate(finding: &Finding) -> Option<&str> {
-    finding.message.strip_prefix(finding.node.as_deref()?)?.strip_prefix(' ')
-}
-
-/// `message` within a sentence. Any other capital letter is that of a name.
-fn continued(message: &str) -> String {
-    match ["No master", "Maintenance"].iter().any(|start| message.starts_with(start)) {
-        true => message[..1].to_lowercase() + &message[1..],
-        false => message.to_owned(),
+/// `text`, which begins like the message of `finding`, within a sentence. Only the findings about
+/// mastership in the whole cluster begin with a capital letter that is not part of a name.
+fn continued(finding: &Finding, text: &str) -> String {
+    let codes = [Code::NoMaster, Code::Suspended, Code::HeldBack];
+    match finding.node.is_none() && codes.into_iter().any(|code| finding.is(code)) {
+        true => text[..1].to_lowercase() + &text[1..],
+        false => text.to_owned(),
     }
 }

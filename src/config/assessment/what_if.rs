@@ -1,6 +1,7 @@
 //! Consequences of each single failure: a node that fails, or a link that is cut. They follow from
 //! the current connectivity, and from the health and the data of the possible successors.
 
+use quorate_protocol::membership::MemberRole;
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -83,15 +84,15 @@ pub fn consequences(
 ) -> Vec<Consequence> {
     let StatusReport { node, master, peers, quorum, ranking, .. } = status;
     let Some(master) = master.as_ref().filter(|_| quorum.ok) else { return Vec::new() };
-    let own = status.member.as_deref().map(|role| (node.as_str(), role));
-    let peers = peers.iter().map(|peer| (peer.id.as_str(), peer.role.as_str()));
-    let votes = |(_, role): &(&str, &str)| *role != "observer";
-    let mut voters: Vec<_> = own.into_iter().chain(peers).filter(votes).collect();
-    voters.sort_unstable();
+    let own = status.member.as_ref().map(|role| (node.as_str(), role.known()));
+    let peers = peers.iter().map(|peer| (peer.id.as_str(), peer.role.known()));
+    let mut voters: Vec<_> = own.into_iter().chain(peers).collect();
+    voters.retain(|(_, role)| *role != Some(MemberRole::Observer));
+    voters.sort_unstable_by_key(|(id, _)| *id);
     let model = Model {
         connectivity,
         relays: &status.relays,
-        voters: voters.iter().map(|(id, role)| (*id, succession(ranking, id, role))).collect(),
+        voters: voters.iter().map(|(id, role)| (*id, succession(ranking, id, *role))).collect(),
         unready: unready(status),
         need: quorum.need,
         master: &master.id,
@@ -128,14 +129,14 @@ fn unready(status: &StatusReport) -> Vec<&str> {
     peers.map(|peer| peer.id.as_str()).filter(|id| is_settled(id)).chain(own).collect()
 }
 
-fn succession(ranking: &RankingReport, id: &str, role: &str) -> Succession {
+fn succession(ranking: &RankingReport, id: &str, role: Option<MemberRole>) -> Succession {
     match ranking.nodes.iter().find(|node| node.id == id) {
         Some(node) if node.lagging && (node.able || node.last_resort) => Succession::Lagging,
         Some(node) if node.rank.is_some() => Succession::Ready,
         Some(node) if node.last_resort => Succession::LastResort,
         Some(_) => Succession::Never,
         // An older daemon does not report the ranking.
-        None if role == "voter" => Succession::Ready,
+        None if role == Some(MemberRole::Voter) => Succession::Ready,
         None => Succession::Never,
     }
 }

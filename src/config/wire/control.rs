@@ -132,6 +132,9 @@ pub enum Request {
     Jobs {},
     /// Have the master change the record of jobs. Answered by `Response::Taken`.
     ChangeJobs { change: JobChange },
+    /// Whether this node acts as master. Answered by `Response::Acting`; releases up to 0.10 refuse
+    /// it.
+    Acting {},
     /// After `Hold` only: everything that acted in `term` has ended. Not answered.
     Gone {
         /// The term it acted in.
@@ -145,6 +148,11 @@ pub enum Request {
 pub enum Response {
     /// To `Request::Status`.
     Status(Box<StatusReport>),
+    /// To `Request::Acting`.
+    Acting {
+        /// How long this node may still act if the lease is not renewed; none if it does not act.
+        left_ms: Option<u64>,
+    },
     /// To `Request::Show`.
     Document(DocumentReport),
     /// To `Request::Transfer` and `Request::StepDown`.

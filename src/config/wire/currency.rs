@@ -8,6 +8,7 @@ use core::time::Duration;
 
 use crate::wire::codes::Code;
 use crate::wire::control::{EditReport, PeerReport, PositionReport, StatusReport};
+use crate::wire::words::EditVerdict;
 
 /// The wait for the proof that `revision` is current.
 #[derive(Debug)]
@@ -49,7 +50,7 @@ impl CurrencyCheck {
         } else {
             return None;
         };
-        let (outcome, reason) = ("rejected".to_owned(), Some(code.name().to_owned()));
+        let (outcome, reason) = (EditVerdict::Rejected.into(), Some(code.into()));
         let message = format!("nothing was changed: {why}");
         Some(EditReport { outcome, reason, message, revision: None, ..unchanged })
     }
@@ -61,7 +62,7 @@ fn newest(status: &StatusReport, within_ms: u64) -> Option<(u64, u64)> {
     let is_master = |id: &str| status.master.as_ref().is_some_and(|master| master.id == id);
     let (mut newest, mut voters) = (order(&status.accepted), status.quorum.have);
     let mut has_master = is_master(&status.node) && status.lease_left_ms.is_some_and(|it| it > 0);
-    for peer in status.peers.iter().filter(|peer| peer.heard && peer.role != "observer") {
+    for peer in status.peers.iter().filter(|peer| peer.heard && peer.votes()) {
         match &peer.position {
             Some(position) if is_fresh(peer) => {
                 newest = newest.max(order(position));

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::wire::codes::Code;
 use crate::wire::frame::Class;
+use crate::wire::words::Word;
 
 /// The longest text of a shared finding, in bytes.
 const TEXT_BYTES_MAX: usize = 300;
@@ -19,7 +20,7 @@ pub struct Finding {
     /// Its severity.
     pub weight: Weight,
     /// Its code; see `quorate explain`.
-    pub code: String,
+    pub code: Word<Code>,
     /// The problem.
     pub message: String,
     /// What to do about it.
@@ -92,7 +93,7 @@ impl Finding {
     ) -> Self {
         Self {
             weight,
-            code: code.to_string(),
+            code: code.into(),
             message: message.into(),
             advice: advice.into(),
             id: code.to_string(),
@@ -144,14 +145,20 @@ impl Finding {
     }
 
     pub fn is(&self, code: Code) -> bool {
-        self.code == code.name()
+        self.code == code
+    }
+
+    /// Whether it has that code, and that topic of [`Self::about`].
+    pub fn is_about(&self, code: Code, topic: &str) -> bool {
+        self.id.starts_with(&format!("{code}/{topic} "))
     }
 
     pub fn is_on(&self, node: &str) -> bool {
         self.node.as_deref() == Some(node)
     }
 
-    /// Its message without the details, for a subject or a headline.
+    /// Its message without the details, for a subject or a headline. No release sends a title with
+    /// its findings, so the title is defined by the form of a message: it is the first clause.
     pub fn title(&self) -> String {
         match (&self.service, &self.node) {
             (Some(service), Some(node)) if self.is(Code::ServiceNotReady) => {
@@ -214,8 +221,9 @@ impl SelfReport {
 
     fn bounded(mut self) -> Self {
         let texts = self.findings.iter_mut().flat_map(|it| {
+            let code = if let Word::Unknown(code) = &mut it.code { Some(code) } else { None };
             let subject = it.node.iter_mut().chain(&mut it.service).chain(&mut it.cause);
-            subject.chain([&mut it.code, &mut it.id, &mut it.message, &mut it.advice])
+            subject.chain(code.into_iter().chain([&mut it.id, &mut it.message, &mut it.advice]))
         });
         for text in texts.chain(self.dials.values_mut().flatten()).chain(&mut self.moved_to) {
             *text = one_line(text, TEXT_BYTES_MAX);

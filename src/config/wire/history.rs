@@ -68,7 +68,7 @@ impl EventLog {
 /// The event on a line; none if it has a later schema or contains control characters.
 fn event_of(line: &[u8]) -> Option<EventReport> {
     let event: EventReport = serde_json::from_slice(line).ok()?;
-    let words = [&event.time, &event.node, &event.code, &event.level, &event.message];
+    let words = [&event.time, &event.node, &event.code, &event.level.to_string(), &event.message];
     let is_plain = words.into_iter().chain(&event.reason).all(is_plain)
         && event.refusals.iter().all(|(node, why)| is_plain(node) && is_plain(why))
         && event

@@ -13,10 +13,13 @@
 //!  │── gone ───────────────────►│
 //! ```
 
+use quorate_protocol::jobs::JobOutcome;
 use quorate_protocol::jobs::{Claim, RunEnd};
 use quorate_protocol::text::Name;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+
+use crate::wire::words::Word;
 
 /// The master's refusal to record a slot as missed that a master has started.
 pub const SLOT_STARTED: &str = "a master has started this slot";
@@ -95,7 +98,7 @@ pub struct JobRunReport {
     /// The length of the slot.
     pub slot_ms: u64,
     /// `running`, `succeeded`, `failed`, `interrupted`, `skipped` or `missed`.
-    pub result: String,
+    pub result: Word<JobOutcome>,
     /// The node that ran or skipped it, or that gave up waiting for it.
     pub node: String,
     /// The term of that master; null for a missed slot.

@@ -8,6 +8,7 @@ pub mod callback;
 pub mod cluster_query;
 pub mod codec;
 pub mod codes;
+pub mod words;
 pub mod control;
 pub mod control_frame;
 pub mod currency;

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::wire::codes::Code;
 use crate::wire::findings::Effect;
+use crate::wire::words::Word;
 
 /// Section of a status report on monitoring.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -30,7 +31,7 @@ pub struct MonitoringReport {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ObstacleReport {
     /// The code of its finding; see `quorate explain`.
-    pub code: String,
+    pub code: Word<Code>,
     /// The problem.
     pub message: String,
     /// What it means for the cluster.
@@ -40,7 +41,7 @@ pub struct ObstacleReport {
 
 impl ObstacleReport {
     pub fn new(code: Code, effect: Effect, message: String) -> Self {
-        Self { code: code.to_string(), message, effect }
+        Self { code: code.into(), message, effect }
     }
 }
 

@@ -3,12 +3,19 @@
 
 use std::collections::BTreeMap;
 
+use quorate_protocol::membership::MemberRole;
+use quorate_protocol::status::{CurrentRole, MasterSource, Suspension};
+use quorate_protocol::types::NodeId;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::wire::codes::Code;
 use crate::wire::findings::Finding;
 use crate::wire::monitoring::{MonitoringReport, ObstacleReport};
 use crate::wire::services::ServiceReport;
+use crate::wire::words::{
+    Dialing, EditVerdict, EventLevel, HandoverOutcome, Health, RotationState, SummaryLevel, Word,
+};
 
 /// Schema version of every JSON object that programs read.
 pub const SCHEMA: u32 = 1;
@@ -42,7 +49,7 @@ pub struct StatusReport {
     pub findings: Vec<Finding>,
     /// This node's role in the document: `voter`, `witness` or `observer`; null if it is not a
     /// member.
-    pub member: Option<String>,
+    pub member: Option<Word<MemberRole>>,
     /// Whether this node could vote now; null from daemons before release 0.10.
     pub vote_ready: Option<bool>,
     /// The groups of voters that run on one machine.
@@ -59,7 +66,7 @@ pub struct StatusReport {
     pub generation: u64,
     /// `master`, `winner`, `stopping`, `candidate` or `follower`. `master` means that this node
     /// held the lease when the answer was made, with enough of it left to stop in time.
-    pub role: String,
+    pub role: Word<CurrentRole>,
     /// This node's term; for the acting master, the fencing token.
     pub term: u64,
     /// The current master, as far as this node knows.
@@ -131,7 +138,7 @@ pub struct StatusReport {
     pub overrides: Vec<OverrideReport>,
     /// While `quorate maintenance on --stop` is in force: `stopping`, then `stopped` once nothing
     /// runs as master on any node; else null.
-    pub suspended: Option<String>,
+    pub suspended: Option<Word<Suspension>>,
     /// While the master is stopping before a handover: what it waits for, for people.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stopping: Option<String>,
@@ -181,7 +188,12 @@ pub struct StatusReport {
 impl StatusReport {
     /// Whether this node is a voter or a witness.
     pub fn votes(&self) -> bool {
-        self.member.as_deref().is_some_and(|role| role != "observer")
+        self.member.as_ref().is_some_and(|role| *role != MemberRole::Observer)
+    }
+
+    /// Whether the role of this node allows it to be master.
+    pub fn may_lead(&self) -> bool {
+        self.member == Some(MemberRole::Voter.into())
     }
 
     pub fn is_master(&self, id: &str) -> bool {
@@ -209,6 +221,24 @@ pub struct MasterReport {
     pub term: u64,
     /// How it is known: `own`, `direct`, or `told-by NAME`.
     pub known: String,
+}
+
+impl MasterReport {
+    /// The text of `known` for `source`.
+    pub fn spell(source: &MasterSource) -> String {
+        match source {
+            MasterSource::Own => "own".to_owned(),
+            MasterSource::Direct => "direct".to_owned(),
+            MasterSource::ToldBy(peer) => format!("told-by {peer}"),
+        }
+    }
+
+    /// How the master is known; none if a later release knows it in another way.
+    pub fn source(&self) -> Option<MasterSource> {
+        let peer = self.known.rsplit(' ').next().and_then(NodeId::new).map(MasterSource::ToldBy);
+        let mut all = [MasterSource::Own, MasterSource::Direct].into_iter().chain(peer);
+        all.find(|source| Self::spell(source) == self.known)
+    }
 }
 
 /// Voters connected and needed.
@@ -239,7 +269,7 @@ pub struct PeerReport {
     /// Its address.
     pub address: String,
     /// `voter`, `witness` or `observer`.
-    pub role: String,
+    pub role: Word<MemberRole>,
     /// Whether this node received a message from it within dead_after.
     pub heard: bool,
     /// Whether it receives messages from this node; null while it is silent, and on a node that
@@ -279,7 +309,7 @@ pub struct PeerReport {
     /// Which side opens the connections: `both`, `this-node` or `peer`; missing unless both
     /// directions are connected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub dials: Option<String>,
+    pub dials: Option<Word<Dialing>>,
     /// Why this node cannot dial it; missing unless it was last reached by its callback.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dial_failure: Option<String>,
@@ -291,7 +321,7 @@ pub struct PeerReport {
 impl PeerReport {
     /// Whether it is a voter or a witness.
     pub fn votes(&self) -> bool {
-        self.role != "observer"
+        self.role != MemberRole::Observer
     }
 }
 
@@ -421,16 +451,23 @@ pub struct RankReport {
 }
 
 /// The state of the cluster in one sentence, for people.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct SummaryReport {
     /// `good`, `notice`, `warning` or `alarm`.
-    pub level: String,
+    pub level: Word<SummaryLevel>,
     /// The state of the services, the gravest problem that the node knows of, and the first thing
     /// to do about it; without a problem, that all is well.
     pub text: String,
     /// The same in a few words, without details and advice. Releases up to 0.10 send none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub headline: Option<String>,
+}
+
+impl SummaryReport {
+    /// The summary of a cluster in which nothing is wrong.
+    pub fn all_is_well() -> Self {
+        Self { level: SummaryLevel::Good.into(), text: "All is well".into(), headline: None }
+    }
 }
 
 /// A temporary override in the document.
@@ -454,7 +491,7 @@ pub struct NewcomerReport {
     /// Its name.
     pub id: String,
     /// The role it will get: `voter` or `witness`.
-    pub becomes: String,
+    pub becomes: Word<MemberRole>,
     /// Whether it is promoted automatically once it is up to date; if not, `quorate approve` is
     /// needed.
     pub approved: bool,
@@ -471,7 +508,7 @@ pub struct HealthReport {
     /// The command.
     pub command: String,
     /// `unknown`, `healthy` or `unhealthy`.
-    pub state: String,
+    pub state: Word<Health>,
     /// How long it has been in this state.
     pub since_ms: u64,
     /// Consecutive runs that contradict this state.
@@ -540,13 +577,13 @@ pub struct HandoverReport {
     pub schema: u32,
     /// `handed-over`, `stepped-down`, `refused`, `unknown`, or `unchanged` if the target is master
     /// already.
-    pub outcome: String,
+    pub outcome: Word<HandoverOutcome>,
     /// For `handed-over` and `unchanged`: the master.
     pub master: Option<String>,
     /// For `handed-over`: its term.
     pub term: Option<u64>,
     /// For `refused`: the reason code; see `quorate explain`.
-    pub reason: Option<String>,
+    pub reason: Option<Word<Code>>,
     /// For `handed-over`: the node that gets mastership next without a request, and when; null if
     /// none.
     pub failback: Option<FailbackReport>,
@@ -564,13 +601,13 @@ pub struct EditReport {
     /// Always [`SCHEMA`].
     pub schema: u32,
     /// `committed`, `rejected`, `unknown`, or `unchanged` if nothing had to change.
-    pub outcome: String,
+    pub outcome: Word<EditVerdict>,
     /// For `committed` and `unchanged`: the content revision.
     pub revision: Option<u64>,
     /// For `committed`: its position.
     pub position: Option<PositionReport>,
     /// For `rejected`: the reason code; see `quorate explain`.
-    pub reason: Option<String>,
+    pub reason: Option<Word<Code>>,
     /// What happened, and what to do about it.
     pub message: String,
 }
@@ -580,7 +617,7 @@ impl EditReport {
     pub fn unchanged(revision: u64) -> Self {
         Self {
             schema: SCHEMA,
-            outcome: "unchanged".to_owned(),
+            outcome: EditVerdict::Unchanged.into(),
             revision: Some(revision),
             position: None,
             reason: None,
@@ -592,12 +629,16 @@ impl EditReport {
     /// pending, or a new member is not up to date yet.
     pub fn is_temporary(&self) -> bool {
         let temporary = [
-            "rejected-not-master",
-            "rejected-edit-pending",
-            "rejected-not-caught-up",
-            "rejected-document-missing",
+            Code::RejectedNotMaster,
+            Code::RejectedEditPending,
+            Code::RejectedNotCaughtUp,
+            Code::RejectedDocumentMissing,
         ];
-        self.reason.as_deref().is_some_and(|reason| temporary.contains(&reason))
+        temporary.into_iter().any(|code| self.is_rejected_as(code))
+    }
+
+    pub fn is_rejected_as(&self, code: Code) -> bool {
+        self.reason == Some(code.into())
     }
 }
 
@@ -609,7 +650,7 @@ pub struct InviteReport {
     /// Its id, eight hexadecimal digits.
     pub id: String,
     /// The role that the node gets: `voter`, `witness` or `observer`.
-    pub role: String,
+    pub role: Word<MemberRole>,
     /// When it expires, RFC 3339 in UTC.
     pub until: String,
     /// The name that the node must use; null if it may choose.
@@ -642,7 +683,7 @@ pub struct EventReport {
     /// Code of the event, such as `elected` or `alarm-stall`: see `quorate explain`.
     pub code: String,
     /// `info`, `warning` or `alarm`.
-    pub level: String,
+    pub level: Word<EventLevel>,
     /// The reason code, if there is one: see `quorate explain`.
     pub reason: Option<String>,
     /// For `master-changed`: the old and the new master.
@@ -732,7 +773,7 @@ pub struct KeyReport {
     /// During a rotation: the next key, until it is in use.
     pub next: Option<String>,
     /// State of the rotation: `settled`, `making-known` or `taking-out-old`.
-    pub state: String,
+    pub state: Word<RotationState>,
     /// Voters that have not confirmed yet that they know the next key.
     pub waits_for: Vec<String>,
     /// What the rotation waits for, in words; empty if it does not wait.
@@ -747,7 +788,7 @@ pub struct FactsReport {
     pub status: StatusReport,
     /// This node's role in the document: `voter`, `witness` or `observer`; null if it is not a
     /// member.
-    pub member: Option<String>,
+    pub member: Option<Word<MemberRole>>,
     /// Its address in the document.
     pub address: Option<String>,
     /// The address that it listens on.

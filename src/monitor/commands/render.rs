@@ -10,6 +10,7 @@ use quorate_config::settings::names::count;
 use quorate_config::wire::json;
 use quorate_config::wire::monitoring::{STATES, count_states};
 
+use crate::formats::state_of_warning;
 use crate::formats::{
     CheckDetailReport, CheckReport, ChecksReport, IncidentReport, IncidentsReport, NoteReport,
     NoticeReport, ProbeReport, ProbesReport, SilenceReport, UptimesReport,
@@ -246,10 +247,10 @@ fn incidents(incidents: &[IncidentReport], master: Option<&str>, style: Style) -
         parts.extend(incident.flapping.then(|| "flapping".to_owned()));
         parts.extend(incident.acknowledged_by.as_ref().map(|by| format!("acknowledged by {by}")));
         for NoticeReport { contact, state, delivery, alerted, .. } in &incident.notices {
-            let first = if alerted.is_some() { "\"down\" delivered, " } else { "" };
-            let sent = format!("{first}\"{state}\" {}", delivery.replace('-', " "));
-            let sent = if incident.warning { sent.replace("down", "warning") } else { sent };
-            parts.push(format!("{contact}: {sent}"));
+            let shown = |state| if incident.warning { state_of_warning(state) } else { state };
+            let first = alerted.as_ref().map(|_| format!("\"{}\" delivered, ", shown("down")));
+            let (first, delivery) = (first.unwrap_or_default(), delivery.replace('-', " "));
+            parts.push(format!("{contact}: {first}\"{}\" {delivery}", shown(state)));
         }
         let cells =
             [&incident.subject, state, &incident.since, lasted, &incident.seen_by.join(", ")];

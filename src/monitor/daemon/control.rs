@@ -10,7 +10,7 @@ use quorate_config::settings::operators::Permission;
 use quorate_config::wire::codec::quoted;
 use quorate_config::wire::control::{CONTROL_FRAME_MAX, ErrorReport, Request, Response, SCHEMA};
 use quorate_config::wire::json;
-use quorate_node::control::{Control, refusal};
+use quorate_node::control::refusal;
 use quorate_node::extension::ExtensionCall;
 use quorate_protocol::durable::Byline;
 use quorate_protocol::time::WallTime;
@@ -85,20 +85,19 @@ impl Monitor {
         ExtensionCall {
             permission: request.permission(),
             summary: request.summary(),
-            run: Box::new(move |control, byline| answers(self.report(control, byline, request))),
+            run: Box::new(move |byline| answers(self.report(byline, request))),
         }
     }
 
     /// The report as JSON; empty if the request has none.
     fn report(
         self: &Arc<Self>,
-        control: &Control,
         byline: Option<Byline>,
         request: MonitorRequest,
     ) -> Result<String, CommandError> {
         let (view, history) = (self.view(), self.history());
         let view = view.as_ref();
-        let master = || control.plain_status().master.map(|master| master.id);
+        let master = || self.driver.status().master.map(|master| master.id.to_string());
         let author = byline.as_ref().map_or("an unknown user", Byline::author);
         Ok(match request {
             MonitorRequest::Checks => json::of(&match view {

@@ -11,6 +11,8 @@ use quorate_node::events::DaemonEvent;
 use quorate_node::events::logger::repeated;
 use quorate_system::clock;
 
+use crate::formats::state_of_warning;
+
 /// Most events of one kind for one commit. An outage of everything must not push the elections out
 /// of the history.
 const OF_ONE_KIND_MAX: usize = 10;
@@ -169,8 +171,7 @@ pub(super) fn log_delivery(message: &ContactMessage, outcome: &SendOutcome) {
     let mut delivered = all.filter(|(index, _)| *outcome.of(*index) == NoticeOutcome::Delivered);
     if let Some((_, first)) = delivered.next() {
         let (subject, state) = (&first.incident.subject, first.kind.word());
-        let state =
-            if first.incident.is_warning { &state.replace("down", "warning") } else { state };
+        let state = if first.incident.is_warning { state_of_warning(state) } else { state };
         let more = Some(delivered.count()).filter(|count| *count > 0);
         let more = more.map(|count| format!(", and {count} more"));
         log::info!("sent to {}: {subject} {state}{}", message.contact, more.unwrap_or_default());

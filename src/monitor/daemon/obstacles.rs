@@ -241,7 +241,7 @@ fn add_probe_errors(view: &MonitorView, found: &mut Vec<ObstacleReport>) {
 }
 
 pub(super) fn add(found: &mut Vec<ObstacleReport>, code: Code, effect: Effect, message: String) {
-    if found.iter().filter(|obstacle| obstacle.code == code.name()).count() < PER_CODE_MAX {
+    if found.iter().filter(|obstacle| obstacle.code == code).count() < PER_CODE_MAX {
         found.push(ObstacleReport::new(code, effect, message));
     }
 }

@@ -3,9 +3,11 @@
 
 use std::time::Duration;
 
-use crossbeam_channel::bounded;
+use crossbeam_channel::{bounded, never, select};
 use quorate_config::assessment::{self, SelfReports};
+use quorate_config::wire::control::StatusReport;
 use quorate_config::wire::findings::SelfReport;
+use quorate_protocol::status::CurrentRole;
 use quorate_supervisor::child_limits;
 use quorate_system::clock::pause;
 
@@ -14,6 +16,9 @@ use crate::core::driver::Notice;
 
 /// The interval of assessments while nothing happens.
 const ASSESS_EVERY: Duration = Duration::from_secs(2);
+/// The same on a master whose report is empty and has not changed, unless an extension watches the
+/// cluster. The service runner is asked for a sign of life no more often than that anyway.
+const IDLE_EVERY: Duration = Duration::from_secs(5);
 /// The pause after an event, in which the events of one failover gather.
 const SETTLE: Duration = Duration::from_millis(100);
 
@@ -22,30 +27,41 @@ impl Control {
     pub fn run_assessor(&self) {
         // The election goes first.
         child_limits::restore_priority();
-        let (waker, wakeups) = bounded(1);
+        let [(on_event, events), (on_change, changes)] = [bounded(1), bounded(1)];
+        // One slot each: if it is full, the thread is about to wake anyway.
         self.driver.subscribe(move |notice| {
             if matches!(notice, Notice::Events | Notice::Committed(_)) {
-                // One slot: if it is full, the thread is about to wake anyway.
-                waker.try_send(()).unwrap_or_default();
+                on_event.try_send(()).unwrap_or_default();
+            } else if matches!(notice, Notice::Findings) {
+                on_change.try_send(()).unwrap_or_default();
             }
         });
-        let mut had_findings = false;
+        let (mut last, never) = (SelfReport::default(), never());
         loop {
-            let mut status = self.plain_status();
+            changes.try_recv().unwrap_or_default();
+            let view = self.driver.view();
+            let mut status = self.plain_status(&view);
             self.services.iter().for_each(|services| services.ping());
-            self.examine_if_due(&status, had_findings);
-            let own = self.self_report(&status);
-            had_findings = !own.findings.is_empty();
+            self.examine_if_due(&status, !last.findings.is_empty());
+            let own = self.self_report(&view, &status);
+            let is_watched =
+                status.votes() && self.extensions.iter().any(|it| it.watches_cluster());
+            let is_idle = !is_watched && own == last && is_set_up(&status, &own);
             self.driver.network().into_iter().for_each(|network| network.share_findings(&own));
-            if status.votes() && self.extensions.iter().any(|it| it.watches_cluster()) {
-                let reports = self.self_reports(own);
+            last = own;
+            if is_watched {
+                let reports = self.self_reports(last.clone());
                 assessment::assess(&mut status, &reports, &[]);
                 self.extensions.iter().for_each(|it| it.observe_cluster(&status, &reports));
             }
-            if wakeups.recv_timeout(ASSESS_EVERY).is_ok() {
-                pause(SETTLE);
-                wakeups.try_recv().unwrap_or_default();
+            let (interval, changes) =
+                if is_idle { (IDLE_EVERY, &changes) } else { (ASSESS_EVERY, &never) };
+            select! {
+                recv(events) -> _ => pause(SETTLE),
+                recv(changes) -> _ => pause(SETTLE),
+                default(interval) => {}
             }
+            events.try_recv().unwrap_or_default();
         }
     }
 
@@ -56,4 +72,12 @@ impl Control {
         reports.insert(self.driver.name().to_string(), own);
         reports
     }
+}
+
+/// Whether this node is a master that hears all voters, and has nothing to report or to wait for.
+fn is_set_up(status: &StatusReport, own: &SelfReport) -> bool {
+    status.role == CurrentRole::Master
+        && status.peers.iter().all(|peer| peer.heard || !peer.votes())
+        && own.findings.is_empty()
+        && own.hooks_term.is_none_or(|term| term == status.term)
 }

@@ -4,18 +4,19 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use quorate_config::settings::{self, names};
+use quorate_config::settings;
 use quorate_config::wire::control::{
     AlarmReport, FactsReport, StatusReport, TimingReport, WritesReport,
 };
 use quorate_config::wire::hello::SPOKEN;
+use quorate_config::wire::words::EventLevel;
 use quorate_protocol::durable::Document;
 use quorate_protocol::time::WallTime;
-use quorate_protocol::types::{Moment, NodeId};
+use quorate_protocol::types::Moment;
 use quorate_supervisor::oom;
 use rustix::process::{Resource, getrlimit};
 
-use crate::core::driver::Driver;
+use crate::core::driver::{Driver, View};
 use crate::events::Stamp;
 use crate::storage::write_timeout::WriteInProgress;
 
@@ -33,17 +34,21 @@ pub struct DoctorFacts {
 
 impl DoctorFacts {
     /// All facts at `now`, without the programs under mastership.
-    pub fn facts(&self, driver: &Driver, status: StatusReport, now: Moment) -> FactsReport {
-        let document = driver.committed();
-        let own = NodeId::new(&status.node);
-        let own = own.and_then(|own| driver.accepted().config.members.find(&own).cloned());
+    pub fn facts(
+        &self,
+        driver: &Driver,
+        view: &View,
+        status: StatusReport,
+        now: Moment,
+    ) -> FactsReport {
+        let (document, own) = (&view.committed, view.accepted.config.members.find(driver.name()));
         FactsReport {
-            member: own.as_ref().map(|member| names::of_role(member.role).to_owned()),
+            member: status.member.clone(),
             address: own.map(|member| member.address.to_string()),
             listens: self.listens.clone(),
             speaks: SPOKEN.to_string(),
             understands: document.config.is_understood,
-            timing: timing(&document),
+            timing: timing(document),
             writes: self.writes(now),
             alarms: alarms(driver),
             files_max: getrlimit(Resource::Nofile).current,
@@ -84,7 +89,7 @@ fn timing(document: &Document) -> TimingReport {
 fn alarms(driver: &Driver) -> BTreeMap<String, AlarmReport> {
     let Stamp { uptime_ms, .. } = driver.stamp();
     let mut alarms: BTreeMap<String, AlarmReport> = BTreeMap::new();
-    for event in driver.events().iter().filter(|event| event.level == "alarm") {
+    for event in driver.events().iter().filter(|event| event.level == EventLevel::Alarm) {
         let alarm = alarms.entry(event.code.clone()).or_default();
         alarm.count += 1;
         alarm.last_ms = uptime_ms.saturating_sub(event.uptime_ms);

@@ -68,7 +68,7 @@ impl Control {
             zones.iter().map(|(it, nodes)| format!("{} on {}", zone(*it), names::listed(nodes)));
         let zones: Vec<String> = zones.collect();
         (zones.len() > 1).then(|| ObstacleReport {
-            code: Code::TimeZonesDiffer.name().to_owned(),
+            code: Code::TimeZonesDiffer.into(),
             effect: Effect::None,
             message: format!(
                 "the same cron line fires at different times on these nodes: {}",
@@ -123,7 +123,7 @@ fn run_report(run: &JobRun) -> JobRunReport {
     JobRunReport {
         slot: time(run.slot.from),
         slot_ms: as_ms(run.slot.until.since(run.slot.from)),
-        result: run.outcome.word().to_owned(),
+        result: run.outcome.into(),
         node: run.node.to_string(),
         term: run.id.map(|(term, _)| term),
         attempt: run.attempt,

@@ -27,6 +27,7 @@ use quorate_config::wire::control::{
     ErrorReport, FactsReport, KeyReport, Request, Response, StatusReport,
 };
 use quorate_config::wire::control_frame::{self, ControlFrameError};
+use quorate_config::wire::json::milliseconds;
 use quorate_config::wire::monitoring::ObstacleReport;
 use quorate_config::wire::run_session::RunWhile;
 use quorate_config::wire::services::{FileQuery, ServiceRequest};
@@ -61,7 +62,6 @@ use crate::services::session::is_privileged;
 use crate::workload::backup_session::BackupSession;
 use crate::workload::connection::{Limited, refuse_client, send};
 use crate::workload::master_session::MasterSession;
-use crate::workload::usual_programs;
 
 /// The pause after the system refused a connection, mostly for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -175,53 +175,44 @@ impl Control {
 
     /// The full status, as `quorate status` shows it.
     pub fn status(&self) -> StatusReport {
-        self.assessed_status().0
+        self.status_of(&self.driver.view())
+    }
+
+    /// The same at the moment of `view`.
+    pub(crate) fn status_of(&self, view: &View) -> StatusReport {
+        self.assessed_status(view).0
     }
 
     /// The same, with the obstacles that the extensions have found in the cluster.
-    fn assessed_status(&self) -> (StatusReport, Vec<ObstacleReport>) {
-        let mut status = self.plain_status();
+    fn assessed_status(&self, view: &View) -> (StatusReport, Vec<ObstacleReport>) {
+        let mut status = self.plain_status(view);
         let obstacles: Vec<_> =
             self.extensions.iter().flat_map(|it| it.extend_status(&mut status)).collect();
-        let reports = self.self_reports(self.self_report(&status));
+        let reports = self.self_reports(self.self_report(view, &status));
         assessment::assess(&mut status, &reports, &obstacles);
         (status, obstacles)
     }
 
     /// The status without checks and findings.
-    pub fn plain_status(&self) -> StatusReport {
+    fn plain_status(&self, view: &View) -> StatusReport {
+        let View { status, committed, accepted, connections, .. } = view;
         let now = clock::now();
-        let View { status, ranking, committed } = self.driver.view();
-        let (unfenced, not_undone) = self.driver.left_behind(&status);
-        let awaited = &self.driver.holder_record().awaited & &(&unfenced | &not_undone);
-        let connections = self.driver.connections();
-        let accepted = self.driver.accepted();
-        let removal = joining_members::removal(&accepted, &status.node);
+        let removal = joining_members::removal(accepted, &status.node);
+        let of_network = self.driver.network().into_iter().flat_map(|it| it.doubts());
         let needs_restart = self.needs_restart.lock().unwrap_or_else(PoisonError::into_inner);
-        let missing = status.master.as_ref().map(|it| usual_programs::missing(&committed, it.term));
         let around = StatusInputs {
-            missing_programs: missing.unwrap_or_default(),
-            services: self.services.as_ref().map(|it| it.report()).unwrap_or_default(),
+            services: self.services.as_ref().map(|it| it.report(view)).unwrap_or_default(),
             core_age: self.driver.loop_progress().age(now.boot_ns),
             uptime: now.waited_since(self.started),
             fitness: self.fitness.report(now),
-            ranking,
-            held: report::holder(&committed.config),
-            overrides: report::overrides(&committed.config),
-            newcomers: self.newcomers.of(&committed, &status, &connections),
-            doubts: removal.into_iter().chain(self.driver.doubts()).collect(),
-            connections,
+            newcomers: self.newcomers.of(committed, status, connections),
+            doubts: removal.into_iter().chain(status.withdrawn.clone()).chain(of_network).collect(),
             forced: cluster::forced(&committed.body),
             room: self.doctor_facts.writing.volume().report(),
             needs_restart: needs_restart.clone(),
-            waits_for: self.driver.waits_for(),
-            awaited: awaited.iter().map(ToString::to_string).collect(),
-            not_undone: not_undone.iter().map(ToString::to_string).collect(),
-            unfenced: unfenced.iter().map(ToString::to_string).collect(),
             uncontained: self.fitness.survivors().uncontained().len(),
-            member: accepted.config.members.find(&status.node).map(|it| it.role),
         };
-        report::status(&status, &around)
+        report::status(view, around)
     }
 
     /// The running extensions; none in the small build.
@@ -343,17 +334,21 @@ impl Control {
         {
             return send(stream, &answer);
         }
-        let answers = (call.run)(self, self.byline(stream, remote));
+        let answers = (call.run)(self.byline(stream, remote));
         answers.iter().try_for_each(|answer| send(stream, answer))
     }
 
     fn answer(&self, request: Request) -> Response {
         match request {
             Request::Status {} => Response::Status(Box::new(self.status())),
+            Request::Acting {} => {
+                Response::Acting { left_ms: self.driver.acting_left().map(milliseconds) }
+            }
             Request::Doctor {} => {
                 self.examine();
-                let (status, mut obstacles) = self.assessed_status();
-                let facts = self.doctor_facts.facts(&self.driver, status, clock::now());
+                let view = self.driver.view();
+                let (status, mut obstacles) = self.assessed_status(&view);
+                let facts = self.doctor_facts.facts(&self.driver, &view, status, clock::now());
                 let uncontained = self.fitness.survivors().uncontained();
                 obstacles.extend(
                     self.extensions.iter().flat_map(|it| it.doctor_obstacles(&facts.status)),
@@ -549,13 +544,12 @@ impl Control {
         document.byline = byline;
         let answer = self.driver.propose(revision, &mut document);
         let report = report::edit(answer.as_ref());
-        Response::Edit(report::edit_advised(report, || self.plain_status().stopping))
+        Response::Edit(report::edit_advised(report, || self.driver.view()))
     }
 
     fn hand_over(&self, client_request: ClientRequest) -> Response {
         if matches!(client_request, ClientRequest::Transfer { .. })
-            && let Some(winner) = self.driver.waiting_winner()
-            && let Some(refusal) = report::waits_for_holder(&self.plain_status(), &winner)
+            && let Some(refusal) = report::waits_for_holder(&self.driver.view())
         {
             return Response::Handover(refusal);
         }
@@ -567,11 +561,8 @@ impl Control {
             | ClientRequest::Attach { .. }
             | ClientRequest::Propose { .. } => None,
         };
-        let report = report::handover(self.driver.outcome_of(client_request).as_ref());
-        let report = if to.is_some() { report } else { report::without_target(report) };
-        let next = self.driver.status().failback;
-        let report = report::with_warning(report, &self.plain_status());
-        Response::Handover(report::advised(report, to.as_ref(), next.as_ref()))
+        let report = report::handover(self.driver.outcome_of(client_request).as_ref(), to.as_ref());
+        Response::Handover(report::with_outlook(report, &self.driver.view()))
     }
 
     /// Holders have slots of their own: they stay connected, and must not keep other clients

@@ -22,6 +22,7 @@ use quorate_system::thread::lock;
 use quorate_system::{clock, routes, trusted_path};
 
 use super::Control;
+use crate::core::driver::View;
 use crate::core::objections::ObjectionSource;
 use crate::events::logger::repeated;
 use crate::storage::config_files;
@@ -108,8 +109,8 @@ impl Control {
     }
 
     /// `status` has no findings yet.
-    pub(super) fn self_report(&self, status: &StatusReport) -> SelfReport {
-        let (node, document) = (&status.node, self.driver.committed());
+    pub(super) fn self_report(&self, view: &View, status: &StatusReport) -> SelfReport {
+        let (node, document) = (&status.node, &view.committed);
         let Examination { network, files, hardware, next_hops, .. } =
             lock(&self.examination).clone();
         let listed = document.config.members.find(self.driver.name());
@@ -118,9 +119,9 @@ impl Control {
         let mut findings = assessment::disk(status, writing_ms);
         let disk = findings.iter().find(|it| it.is(Code::SpaceLow) || it.is(Code::DiskBad));
         let services = self.services.iter().flat_map(|it| it.findings(disk)).collect();
-        let hooks = self.hook_findings(status);
+        let hooks = self.hook_findings(status, &view.status);
         let objections = self.objection_findings(&hooks);
-        let past = self.findings_of_past_terms(&hooks);
+        let past = findings_of_past_terms(&view.status, &hooks);
         let carrier = network.as_ref().and_then(|it| no_carrier(status, it, listed));
         let others = [
             Vec::from_iter(carrier),
@@ -130,7 +131,7 @@ impl Control {
             past,
             services,
             self.services.iter().flat_map(|it| it.examination_findings(status)).collect(),
-            self.election_findings(status, &document),
+            self.election_findings(status, document),
             self.extensions.iter().flat_map(|it| it.findings()).collect(),
         ];
         for finding in others.into_iter().flatten() {
@@ -142,7 +143,7 @@ impl Control {
         let mut report = SelfReport {
             findings,
             hooks_term: self.driver.hook_results().read().applied_term,
-            moved_to: network.as_ref().zip(listed).and_then(|(view, it)| moved_to(view, it)),
+            moved_to: network.as_ref().zip(listed).and_then(|(network, it)| moved_to(network, it)),
             hardware,
             next_hops,
             downtime: self.doctor_facts.downtime,
@@ -150,12 +151,11 @@ impl Control {
         };
         // Without the interfaces, only the listed address is known to be this machine's.
         let own: BTreeSet<IpAddr> = match &network {
-            Some(view) => view.addresses.iter().map(|it| it.ip).collect(),
+            Some(it) => it.addresses.iter().map(|it| it.ip).collect(),
             None => listed.iter().map(SocketAddr::ip).collect(),
         };
-        let connections = self.driver.connections();
         for voter in document.config.members.voters() {
-            let Some(seen) = connections.get(&voter.id) else { continue };
+            let Some(seen) = view.connections.get(&voter.id) else { continue };
             let Some((address, ip)) = seen.reached.clone().zip(seen.reached_ip) else { continue };
             let id = voter.id.to_string();
             // Loopback addresses are for trying a cluster out on one machine.
@@ -167,7 +167,7 @@ impl Control {
         report
     }
 
-    fn hook_findings(&self, status: &StatusReport) -> Vec<Finding> {
+    fn hook_findings(&self, status: &StatusReport, election: &Status) -> Vec<Finding> {
         let node = &status.node;
         let finding = |(hook, why): (HookName, String)| {
             let message = format!("on {node}, {why}");
@@ -186,7 +186,7 @@ impl Control {
                     );
                     Some(Finding::fault(Code::CleanupFailed, message, advice))
                 }
-                HookName::Master if self.driver.status().has_given_up => {
+                HookName::Master if election.has_given_up => {
                     let advice =
                         format!("repair that hook, then try it with quorate transfer {node}");
                     Some(of_hook(hook, message, &advice))
@@ -197,33 +197,6 @@ impl Control {
             }
         };
         self.driver.hook_results().read().failures.into_iter().filter_map(finding).collect()
-    }
-
-    /// What delays or prevents automatic moves. A reload does not end these (R41, R200).
-    fn findings_of_past_terms(&self, of_hooks: &[Finding]) -> Vec<Finding> {
-        let Status { node, has_given_up, has_failed_to_undo, repair_wait, current_role, .. } =
-            self.driver.status();
-        let cause = of_hooks.iter().find(|it| it.is_trouble());
-        let gave_up = (has_given_up && current_role == CurrentRole::Follower).then(|| {
-            let message =
-                format!("{node} gave up mastership, because a hook or a program kept failing");
-            let advice = format!("repair that, then try it with quorate transfer {node}");
-            Finding::risk(Code::HeldBack, message, advice).about("gave-up")
-        });
-        let not_undone = has_failed_to_undo.then(|| {
-            let message = format!("a handover was called off, because {node} could not clean up");
-            let advice = "repair its hook backup, then try it with quorate transfer";
-            Finding::risk(Code::CleanupFailed, message, advice).about("called-off")
-        });
-        let waits = repair_wait.map(|wait| {
-            let wait = humantime::format_duration(Duration::from_secs(wait.as_secs().max(1)));
-            let message = format!(
-                "the last move of mastership did not help, so {node} stays master for up to {wait}"
-            );
-            let advice = "repair what fails on every master; quorate transfer moves it at once";
-            Finding::new(Weight::Notice, Code::HandoverTooSoon, message, advice)
-        });
-        gave_up.into_iter().chain(not_undone).map(|it| it.because(cause)).chain(waits).collect()
     }
 
     fn objection_findings(&self, of_hooks: &[Finding]) -> Vec<Finding> {
@@ -252,7 +225,7 @@ impl Control {
         let (node, mut found) = (&status.node, Vec::new());
         if !document.config.is_understood && !extension::is_full() {
             // A witness or an observer would not become master anyway.
-            if status.member.as_deref() == Some("voter") {
+            if status.may_lead() {
                 let message = format!(
                     "cluster.yaml uses a feature that the small build on {node} lacks: {node} \
                      votes, but does not become master"
@@ -270,7 +243,7 @@ impl Control {
             );
             found.push(Finding::risk(Code::NewerWords, message, format!("upgrade {node}")));
         }
-        let is_heir = status.member.as_deref() == Some("voter") && !status.is_master(node);
+        let is_heir = status.may_lead() && !status.is_master(node);
         let programs = self.fitness.survivors().programs();
         let absent = if is_heir { usual_programs::absent(document, programs) } else { Vec::new() };
         if !absent.is_empty() {
@@ -281,6 +254,32 @@ impl Control {
         }
         found
     }
+}
+
+/// What delays or prevents automatic moves. A reload does not end these (R41, R200).
+fn findings_of_past_terms(status: &Status, of_hooks: &[Finding]) -> Vec<Finding> {
+    let Status { node, has_given_up, has_failed_to_undo, repair_wait, current_role, .. } = status;
+    let cause = of_hooks.iter().find(|it| it.is_trouble());
+    let gave_up = (*has_given_up && *current_role == CurrentRole::Follower).then(|| {
+        let message =
+            format!("{node} gave up mastership, because a hook or a program kept failing");
+        let advice = format!("repair that, then try it with quorate transfer {node}");
+        Finding::risk(Code::HeldBack, message, advice).about("gave-up")
+    });
+    let not_undone = has_failed_to_undo.then(|| {
+        let message = format!("a handover was called off, because {node} could not clean up");
+        let advice = "repair its hook backup, then try it with quorate transfer";
+        Finding::risk(Code::CleanupFailed, message, advice).about("called-off")
+    });
+    let waits = repair_wait.map(|wait| {
+        let wait = humantime::format_duration(Duration::from_secs(wait.as_secs().max(1)));
+        let message = format!(
+            "the last move of mastership did not help, so {node} stays master for up to {wait}"
+        );
+        let advice = "repair what fails on every master; quorate transfer moves it at once";
+        Finding::new(Weight::Notice, Code::HandoverTooSoon, message, advice)
+    });
+    gave_up.into_iter().chain(not_undone).map(|it| it.because(cause)).chain(waits).collect()
 }
 
 /// No failover depends on the hooks `event` and `no_quorum`.

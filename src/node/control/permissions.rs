@@ -22,6 +22,7 @@ pub fn needed(
 ) -> Option<Permission> {
     match request {
         Request::Status {}
+        | Request::Acting {}
         | Request::Show {}
         | Request::Revision { .. }
         | Request::Documents {}

@@ -12,40 +12,37 @@ use quorate_config::wire::control::{
 };
 use quorate_config::wire::json::milliseconds;
 use quorate_config::wire::services::ServiceReport;
+use quorate_config::wire::words::{EditVerdict, HandoverOutcome, Word};
 use quorate_protocol::effects::{ChangeReason, ClientReply, EditOutcome};
+use quorate_protocol::holders::HolderReports;
 use quorate_protocol::membership::{ClusterConfig, Override};
 use quorate_protocol::membership::{MemberRole, Policy, Unheard};
 use quorate_protocol::message::HandoverRefusal;
 use quorate_protocol::outlook::PendingFailback;
 use quorate_protocol::status::{
-    CurrentRole, FailoverBlocker, Ineligibility, KnownMaster, LagLimit, MasterSource, PeerStatus,
-    Predecessor, RankedMember, Status, Suspension, TermEnd,
+    FailoverBlocker, Ineligibility, KnownMaster, LagLimit, MasterSource, PeerStatus, Predecessor,
+    RankedMember, Status, Suspension, TermEnd,
 };
 use quorate_protocol::types::NodeId;
 use quorate_system::clock;
 
+use crate::core::driver::View;
+use crate::core::lease_holders::StopTime;
 use crate::documents::position_report;
 use crate::health::fitness::FitnessReport;
 use crate::network::ConnectionStatus;
 use crate::network::peer_info::PeerInfo;
+use crate::workload::usual_programs;
 
 /// What the daemon knows in addition to the node.
 #[derive(Clone, Debug)]
 pub struct StatusInputs {
-    /// The state of each peer's connections, and what it reported about itself.
-    pub connections: BTreeMap<NodeId, ConnectionStatus>,
     /// The time since the last step of the election loop.
     pub core_age: Duration,
     /// The time since the daemon started.
     pub uptime: Duration,
     /// How fit this node is to be master.
     pub fitness: FitnessReport,
-    /// All members, in the order in which they would become master.
-    pub ranking: Vec<RankedMember>,
-    /// The setting that keeps mastership where it is, if there is one.
-    pub held: Option<&'static str>,
-    /// Temporary settings: standby and maintenance.
-    pub overrides: Vec<OverrideReport>,
     /// Members that are waiting for their vote.
     pub newcomers: Vec<NewcomerReport>,
     /// Current identity problems.
@@ -56,25 +53,16 @@ pub struct StatusInputs {
     pub forced: Option<String>,
     /// The free space of the state directory's file system.
     pub room: Option<RoomReport>,
-    /// What a planned end of this node's mastership is waiting for.
-    pub waits_for: Option<String>,
-    /// The nodes that have to be fenced.
-    pub unfenced: Vec<String>,
-    /// The nodes that may still hold something, and that no `fence` hook deals with.
-    pub not_undone: Vec<String>,
-    /// Those of both for whose cleanup the winner waits.
-    pub awaited: Vec<String>,
     /// The number of programs under mastership that have no control group.
     pub uncontained: usize,
-    /// The usual programs that the master lacks.
-    pub missing_programs: Vec<String>,
     pub services: Vec<ServiceReport>,
-    /// The role of this node in the document.
-    pub member: Option<MemberRole>,
 }
 
 /// The content of `Response::Status`, without checks and findings.
-pub fn status(status: &Status, around: &StatusInputs) -> StatusReport {
+pub fn status(view: &View, around: StatusInputs) -> StatusReport {
+    let View { status, committed, accepted, .. } = view;
+    let FormerMasters { unfenced, not_undone, awaited } = FormerMasters::of(view);
+    let missing = status.master.as_ref().map(|it| usual_programs::missing(committed, it.term));
     let is_unready = status.blockers.contains(&FailoverBlocker::NotVoteReady(status.node.clone()));
     let refuses = around.room.as_ref().is_some_and(|it| it.refusal.is_some());
     StatusReport {
@@ -82,7 +70,7 @@ pub fn status(status: &Status, around: &StatusInputs) -> StatusReport {
         findings: Vec::new(),
         machines: Vec::new(),
         relays: Vec::new(),
-        member: around.member.map(|role| names::of_role(role).to_owned()),
+        member: accepted.config.members.find(&status.node).map(|it| it.role.into()),
         vote_ready: Some(!is_unready && !refuses && !status.is_storage_failed),
         watchdog_armed: around.fitness.is_watchdog_armed,
         schema: SCHEMA,
@@ -92,7 +80,7 @@ pub fn status(status: &Status, around: &StatusInputs) -> StatusReport {
         cluster: status.cluster_name.to_string(),
         cluster_id: status.cluster.to_string(),
         generation: status.generation,
-        role: current_role(status.current_role).to_owned(),
+        role: status.current_role.into(),
         term: status.term.0,
         master: status.master.as_ref().map(master),
         since_ms: milliseconds(status.since),
@@ -106,7 +94,7 @@ pub fn status(status: &Status, around: &StatusInputs) -> StatusReport {
         hold_off_left_ms: status.hold_off_left.map(milliseconds),
         storage_failed: status.is_storage_failed,
         withdrawn: status.withdrawn.clone(),
-        room: around.room.clone(),
+        room: around.room,
         quorum: QuorumReport {
             ok: status.quorum_have >= status.quorum_need,
             have: status.quorum_have,
@@ -119,39 +107,72 @@ pub fn status(status: &Status, around: &StatusInputs) -> StatusReport {
         heartbeat_ms: milliseconds(status.timing.heartbeat()),
         promise_ms: milliseconds(status.promise_asked.0),
         promise_reason: status.timing.adapt().map(|_| status.promise_asked.1.to_string()),
-        peers: status.peers.iter().map(|one| peer(one, &around.connections)).collect(),
-        blockers: around
-            .held
+        peers: status.peers.iter().map(|one| peer(one, &view.connections)).collect(),
+        blockers: holder(&committed.config)
             .into_iter()
             .map(held)
             .chain(status.blockers.iter().map(|one| blocker(one, status.master.is_some())))
             .collect(),
-        ranking: ranking(status, &around.ranking),
+        ranking: ranking(status, &view.ranking),
         core_age_ms: milliseconds(around.core_age),
-        objections: objections(status, around),
-        health: around.fitness.health.clone(),
-        freshness: around.fitness.freshness.clone(),
-        watchdog: around.fitness.watchdog.clone(),
-        overrides: around.overrides.clone(),
-        suspended: suspension(status, around).map(str::to_owned),
-        stopping: status.stopping_master.as_ref().map(|master| match &around.waits_for {
-            Some(what) => format!("{master} is stopping, waiting for {what}"),
-            None => format!("{master} is stopping its programs and hooks"),
-        }),
-        not_undone: around.not_undone.clone(),
-        awaited: around.awaited.clone(),
-        newcomers: around.newcomers.clone(),
-        doubts: around.doubts.clone(),
+        objections: objections(status, around.fitness.objections),
+        health: around.fitness.health,
+        freshness: around.fitness.freshness,
+        watchdog: around.fitness.watchdog,
+        overrides: overrides(&committed.config),
+        suspended: suspension(status, unfenced.iter().chain(&not_undone)).map(Word::from),
+        stopping: stopping(view),
+        not_undone,
+        awaited,
+        newcomers: around.newcomers,
+        doubts: around.doubts,
         needs_restart: around.needs_restart.iter().map(ToString::to_string).collect(),
-        forced: around.forced.clone(),
-        unfenced: around.unfenced.clone(),
+        forced: around.forced,
+        unfenced,
         uncontained: around.uncontained,
-        missing_programs: around.missing_programs.clone(),
-        services: around.services.clone(),
+        missing_programs: missing.unwrap_or_default(),
+        services: around.services,
         monitoring: None,
         pid: std::process::id(),
         uptime_ms: milliseconds(around.uptime),
     }
+}
+
+/// The former masters that may still hold something: see the fields of [`StatusReport`].
+struct FormerMasters {
+    unfenced: Vec<String>,
+    not_undone: Vec<String>,
+    awaited: Vec<String>,
+}
+
+impl FormerMasters {
+    fn of(View { status, holders, .. }: &View) -> Self {
+        let reports = HolderReports::of(status);
+        let (unfenced, not_undone) = (holders.unfenced(&reports), holders.not_undone(&reports));
+        let awaited = &holders.awaited & &(&unfenced | &not_undone);
+        let [unfenced, not_undone, awaited] =
+            [unfenced, not_undone, awaited].map(|it| it.iter().map(NodeId::to_string).collect());
+        Self { unfenced, not_undone, awaited }
+    }
+}
+
+/// What a master that is stopping waits for.
+fn stopping(view: &View) -> Option<String> {
+    let master = view.status.stopping_master.as_ref()?;
+    Some(match view.waits_for {
+        Some(stop) => format!("{master} is stopping, waiting for {}", awaited_stop(stop)),
+        None => format!("{master} is stopping its programs and hooks"),
+    })
+}
+
+pub(crate) fn awaited_stop(stop: StopTime) -> String {
+    let (what, limit) = match stop {
+        StopTime::Program(grace) => ("a program of `quorate run`", grace),
+        StopTime::Job(grace) => ("a job", grace),
+        StopTime::Services(limit) => ("the services", limit),
+        StopTime::Hooks(limit) => ("hook backup", limit),
+    };
+    format!("{what} (at most {})", duration::show(limit))
 }
 
 /// The reason for the current master: how the previous mastership ended says more than how this one
@@ -177,13 +198,13 @@ fn reason(status: &Status) -> String {
 }
 
 /// All objections to this node as master. A fault that did not end mastership comes last.
-fn objections(status: &Status, around: &StatusInputs) -> Vec<String> {
+fn objections(status: &Status, of_fitness: Vec<String>) -> Vec<String> {
     let fault = status.fault.as_ref().map(|fault| {
         format!(
             "mastership: {fault}; this node stays master, because mastership moves only on request"
         )
     });
-    around.fitness.objections.iter().cloned().chain(fault).collect()
+    of_fitness.into_iter().chain(fault).collect()
 }
 
 /// The handover that the master will begin by itself.
@@ -198,13 +219,13 @@ pub fn failback(next: &PendingFailback) -> FailbackReport {
 }
 
 /// A stop is complete only if no node may still hold what a master holds (R77).
-fn suspension(status: &Status, around: &StatusInputs) -> Option<&'static str> {
+fn suspension<'a>(
+    status: &Status,
+    mut holders: impl Iterator<Item = &'a String>,
+) -> Option<Suspension> {
     let mut states = status.peers.iter().filter_map(|peer| peer.undo).chain([status.undo]);
-    let is_undone = states.all(|state| state.open_term().is_none()) && around.not_undone.is_empty();
-    Some(match status.suspension? {
-        Suspension::Complete if is_undone && around.unfenced.is_empty() => "stopped",
-        Suspension::Complete | Suspension::Stopping => "stopping",
-    })
+    let is_undone = states.all(|state| state.open_term().is_none()) && holders.next().is_none();
+    status.suspension.map(|it| if is_undone { it } else { Suspension::Stopping })
 }
 
 /// Temporary settings, maintenance first.
@@ -224,152 +245,131 @@ pub fn overrides(config: &ClusterConfig) -> Vec<OverrideReport> {
     maintenance.into_iter().chain(standby).collect()
 }
 
-/// Words a refusal for a request that has named no successor.
-pub(super) fn without_target(report: HandoverReport) -> HandoverReport {
-    let subject = "changed: no other node can take over; the best candidate";
-    let message = if report.reason.as_deref() == Some(Code::HandoverNotElectable.name()) {
-        "nothing was changed: no other node may be master; `quorate maintenance on --stop` stops \
-         what runs here"
-            .to_owned()
-    } else {
-        report
-            .message
-            .replacen("changed: the target", subject, 1)
-            .replace("the target", "the successor")
-    };
-    HandoverReport { message, ..report }
-}
-
-/// The content of `Response::Handover`; `None` means that the node did not answer in time.
-pub fn handover(answer: Option<&ClientReply>) -> HandoverReport {
-    let report = |outcome: &str, message: String| HandoverReport {
-        schema: SCHEMA,
-        outcome: outcome.to_owned(),
-        master: None,
-        term: None,
-        reason: None,
-        failback: None,
-        services: Vec::new(),
-        message,
-    };
+/// The content of `Response::Handover` for a request that has named the successor `to`, or none.
+/// Without an `answer`, the node did not answer in time.
+pub fn handover(answer: Option<&ClientReply>, to: Option<&NodeId>) -> HandoverReport {
     match answer {
         Some(ClientReply::HandedOver { to, term }) => HandoverReport {
             master: Some(to.to_string()),
             term: Some(term.0),
-            ..report("handed-over", format!("{to} is now master, term {term}"))
+            ..ended(HandoverOutcome::HandedOver, format!("{to} is now master, term {term}"))
         },
-        Some(ClientReply::SteppedDown) => report(
-            "stepped-down",
+        Some(ClientReply::SteppedDown) => ended(
+            HandoverOutcome::SteppedDown,
             "mastership was given up; no successor is known yet: check `quorate master`".to_owned(),
         ),
-        Some(ClientReply::HandoverRefused(why @ HandoverRefusal::AlreadyMaster)) => {
-            HandoverReport {
-                reason: Some(codes::of_handover(why).to_string()),
-                ..report("unchanged", format!("nothing was changed: {why}"))
-            }
+        Some(ClientReply::HandoverRefused(why)) => {
+            let report = match (why, to) {
+                (HandoverRefusal::AlreadyMaster, Some(to)) => {
+                    let message = format!("{to} is already master: nothing was changed");
+                    let master = Some(to.to_string());
+                    HandoverReport { master, ..ended(HandoverOutcome::Unchanged, message) }
+                }
+                (HandoverRefusal::AlreadyMaster, None) => {
+                    ended(HandoverOutcome::Unchanged, refusal(why, to))
+                }
+                _ => ended(HandoverOutcome::Refused, refusal(why, to)),
+            };
+            HandoverReport { reason: Some(codes::of_handover(why).into()), ..report }
         }
-        Some(ClientReply::HandoverRefused(
-            why @ (HandoverRefusal::NotUndone
-            | HandoverRefusal::SuccessorLost
-            | HandoverRefusal::FellBehind { .. }),
-        )) => HandoverReport {
-            reason: Some(codes::of_handover(why).to_string()),
-            ..report("refused", format!("called off, and the master resumes: {why}"))
-        },
-        Some(ClientReply::HandoverRefused(why)) => HandoverReport {
-            reason: Some(codes::of_handover(why).to_string()),
-            ..report("refused", format!("nothing was changed: {why}"))
-        },
-        Some(ClientReply::HandoverUnknown | ClientReply::Edited(_)) | None => report(
-            "unknown",
+        Some(ClientReply::HandoverUnknown | ClientReply::Edited(_)) | None => ended(
+            HandoverOutcome::Unknown,
             "the new master is not known yet: check `quorate status` before you try again"
                 .to_owned(),
         ),
     }
 }
 
+fn ended(outcome: HandoverOutcome, message: String) -> HandoverReport {
+    HandoverReport {
+        schema: SCHEMA,
+        outcome: outcome.into(),
+        master: None,
+        term: None,
+        reason: None,
+        failback: None,
+        services: Vec::new(),
+        message,
+    }
+}
+
+/// Why mastership stays where it is, and what the operator can do about that.
+fn refusal(why: &HandoverRefusal, to: Option<&NodeId>) -> String {
+    use HandoverRefusal::{
+        DataBehind, FellBehind, HeldOff, NotElectable, NotUndone, SuccessorLost,
+    };
+    let is_called_off = matches!(why, NotUndone | SuccessorLost | FellBehind { .. });
+    let reason = match (why, to) {
+        (_, Some(_)) => why.to_string(),
+        (NotElectable, None) => String::from(
+            "no other node may be master; `quorate maintenance on --stop` stops what runs here",
+        ),
+        _ if is_called_off => why.describe("the successor", "the successor"),
+        _ => why.describe("no other node can take over; the best candidate", "the successor"),
+    };
+    let advice = match (why, to) {
+        (HeldOff, Some(to)) => format!("; `quorate online {to}` ends a step-down or standby"),
+        (DataBehind { .. }, Some(_)) | (NotUndone | FellBehind { .. }, _) => {
+            let to = to.map_or("NODE", NodeId::as_str);
+            format!("; `quorate transfer {to} --force` hands over anyway")
+        }
+        _ => String::new(),
+    };
+    let effect =
+        if is_called_off { "called off, and the master resumes" } else { "nothing was changed" };
+    format!("{effect}: {reason}{advice}")
+}
+
 /// The refusal of a plain transfer while the winner waits for a former master (R222). The node that
 /// is asked refuses by itself, because a winner of 0.10 would take the transfer as a confirmation.
-pub fn waits_for_holder(status: &StatusReport, winner: &NodeId) -> Option<HandoverReport> {
-    let node = status.awaited.iter().chain(&status.unfenced).next()?;
+pub(super) fn waits_for_holder(view: &View) -> Option<HandoverReport> {
+    let (record, former) = (&view.holders, FormerMasters::of(view));
+    let winner = &view.status.master.as_ref().filter(|it| it.term == record.term)?.id;
+    let is_waiting = !record.names(winner, record.term) && !record.may_act(winner);
+    let node = former.awaited.iter().chain(&former.unfenced).next().filter(|_| is_waiting)?;
     let message = format!(
         "nothing was changed: {node} may still hold what it set up as master, and has not been \
          fenced; switch {node} off or clean up there by hand, then run quorate fence-confirm \
          {node} on {winner}"
     );
-    let refusal = ClientReply::HandoverRefused(HandoverRefusal::NoFence);
-    Some(HandoverReport { message, ..handover(Some(&refusal)) })
+    let reason = Some(Code::HandoverNoFence.into());
+    Some(HandoverReport { reason, ..ended(HandoverOutcome::Refused, message) })
 }
 
-/// The same with a warning if mastership has moved, and another node may still hold a resource.
-pub fn with_warning(mut report: HandoverReport, status: &StatusReport) -> HandoverReport {
-    let mut left = status.not_undone.iter().chain(&status.unfenced);
-    let node = left.find(|node| report.master.as_ref() != Some(*node));
-    if let Some(node) = node.filter(|_| report.master.is_some()) {
-        report.message = format!(
-            "{}; warning: {node} may still hold what it set up as master, and a master with a \
-             fence hook acts only when that has succeeded: see quorate status",
-            report.message
+/// Adds what follows if mastership has moved: a node may still hold a resource, or gets mastership
+/// back.
+pub(super) fn with_outlook(mut report: HandoverReport, view: &View) -> HandoverReport {
+    if report.outcome != HandoverOutcome::HandedOver {
+        return report;
+    }
+    let former = FormerMasters::of(view);
+    let mut left = former.not_undone.iter().chain(&former.unfenced);
+    if let Some(node) = left.find(|node| report.master.as_ref() != Some(*node)) {
+        report.message += &format!(
+            "; warning: {node} may still hold what it set up as master, and a master with a fence \
+             hook acts only when that has succeeded: see quorate status"
         );
+    }
+    if let Some(next @ PendingFailback { to, left, .. }) = &view.status.failback {
+        // Whole seconds, rounded up: two minutes must not become 1m59s.
+        let when = match u64::try_from(left.as_millis().div_ceil(1_000)).unwrap_or(u64::MAX) {
+            0 => "at once".to_owned(),
+            seconds => format!("in {}", humantime::format_duration(Duration::from_secs(seconds))),
+        };
+        report.message += &format!(
+            "; {to} gets it back {when}: `quorate standby {to}` or `quorate set \
+             election.failback=never` prevents that"
+        );
+        report.failback = Some(failback(next));
     }
     report
 }
 
-/// The same with advice for the operator: `to` was requested, and `next` gets mastership by itself.
-pub fn advised(
-    report: HandoverReport,
-    to: Option<&NodeId>,
-    next: Option<&PendingFailback>,
-) -> HandoverReport {
-    let held_off = Code::HandoverHeldOff.name();
-    let HandoverReport { outcome, reason, message, .. } = &report;
-    match (outcome.as_str(), to, next) {
-        ("handed-over", _, Some(next)) => {
-            let PendingFailback { to, left, .. } = next;
-            // Whole seconds, rounded up: two minutes must not become 1m59s.
-            let seconds = left.as_millis().div_ceil(1_000);
-            let left = Duration::from_secs(u64::try_from(seconds).unwrap_or(u64::MAX));
-            let when = match left {
-                Duration::ZERO => "at once".to_owned(),
-                left => format!("in {}", humantime::format_duration(left)),
-            };
-            let message = format!(
-                "{message}; {to} gets it back {when}: `quorate standby {to}` or \
-                 `quorate set election.failback=never` prevents that"
-            );
-            HandoverReport { failback: Some(failback(next)), message, ..report }
-        }
-        ("refused", Some(to), _) if reason.as_deref() == Some(held_off) => {
-            let message = format!("{message}; `quorate online {to}` ends a step-down or standby");
-            HandoverReport { message, ..report }
-        }
-        ("refused", Some(to), _) if reason.as_deref() == Some(Code::HandoverDataBehind.name()) => {
-            let message = format!("{message}; `quorate transfer {to} --force` hands over anyway");
-            HandoverReport { message, ..report }
-        }
-        ("refused", to, _)
-            if matches!(
-                reason.as_deref().and_then(Code::find),
-                Some(Code::HandoverNotUndone | Code::HandoverFellBehind)
-            ) =>
-        {
-            let to = to.map_or("NODE", NodeId::as_str);
-            let message = format!("{message}; `quorate transfer {to} --force` hands over anyway");
-            HandoverReport { message, ..report }
-        }
-        ("unchanged", Some(to), _) => {
-            let message = format!("{to} is already master: nothing was changed");
-            HandoverReport { master: Some(to.to_string()), message, ..report }
-        }
-        _ => report,
-    }
-}
-
 /// The content of `Response::Edit`; `None` means that the node did not answer in time.
 pub fn edit(answer: Option<&ClientReply>) -> EditReport {
-    let report = |outcome: &str, message: String| EditReport {
+    let report = |outcome: EditVerdict, message: String| EditReport {
         schema: SCHEMA,
-        outcome: outcome.to_owned(),
+        outcome: outcome.into(),
         revision: None,
         position: None,
         reason: None,
@@ -380,12 +380,12 @@ pub fn edit(answer: Option<&ClientReply>) -> EditReport {
             EditReport {
                 revision: Some(*revision),
                 position: Some(position_report(*at)),
-                ..report("committed", format!("committed as revision {revision}"))
+                ..report(EditVerdict::Committed, format!("committed as revision {revision}"))
             }
         }
         Some(ClientReply::Edited(EditOutcome::Rejected(why))) => EditReport {
-            reason: Some(codes::of_rejection(why).to_string()),
-            ..report("rejected", format!("nothing was changed: {why}"))
+            reason: Some(codes::of_rejection(why).into()),
+            ..report(EditVerdict::Rejected, format!("nothing was changed: {why}"))
         },
         Some(
             ClientReply::Edited(EditOutcome::Unknown)
@@ -395,7 +395,7 @@ pub fn edit(answer: Option<&ClientReply>) -> EditReport {
             | ClientReply::HandoverUnknown,
         )
         | None => report(
-            "unknown",
+            EditVerdict::Unknown,
             "the change was not confirmed, because the master or its majority stopped responding; \
              the change may still be committed: check `quorate show` before you try again"
                 .to_owned(),
@@ -403,11 +403,10 @@ pub fn edit(answer: Option<&ClientReply>) -> EditReport {
     }
 }
 
-/// The same with the true reason, if there is a master that is `stopping`.
-pub fn edit_advised(mut report: EditReport, stopping: impl Fn() -> Option<String>) -> EditReport {
-    let no_master = Code::RejectedNotMaster.name();
-    if report.reason.as_deref() == Some(no_master)
-        && let Some(stopping) = stopping()
+/// The same with the true reason, if there is a master that is stopping.
+pub fn edit_advised(mut report: EditReport, view: impl Fn() -> View) -> EditReport {
+    if report.is_rejected_as(Code::RejectedNotMaster)
+        && let Some(stopping) = stopping(&view())
     {
         report.message = format!(
             "nothing was changed: {stopping}, and accepts no edit meanwhile. Try again when it has \
@@ -454,27 +453,12 @@ pub fn lines(report: &StatusReport) -> Vec<String> {
     lines
 }
 
-/// The name of a node's current role.
-pub(crate) fn current_role(current_role: CurrentRole) -> &'static str {
-    match current_role {
-        CurrentRole::Master => "master",
-        CurrentRole::Winner => "winner",
-        CurrentRole::Stopping => "stopping",
-        CurrentRole::Candidate => "candidate",
-        CurrentRole::Follower => "follower",
-    }
-}
-
 fn master(master: &KnownMaster) -> MasterReport {
     MasterReport {
         id: master.id.to_string(),
         address: master.address.to_string(),
         term: master.term.0,
-        known: match &master.master_source {
-            MasterSource::Own => "own".to_owned(),
-            MasterSource::Direct => "direct".to_owned(),
-            MasterSource::ToldBy(peer) => format!("told-by {peer}"),
-        },
+        known: MasterReport::spell(&master.master_source),
     }
 }
 
@@ -483,7 +467,7 @@ fn peer(peer: &PeerStatus, connections: &BTreeMap<NodeId, ConnectionStatus>) -> 
     PeerReport {
         id: peer.id.to_string(),
         address: peer.address.to_string(),
-        role: names::of_role(peer.role).to_owned(),
+        role: peer.role.into(),
         heard: peer.is_heard,
         hears_us: peer.hears_us,
         last_heard_ms: peer.last_heard.map(milliseconds),
@@ -503,7 +487,7 @@ fn peer(peer: &PeerStatus, connections: &BTreeMap<NodeId, ConnectionStatus>) -> 
         freshness: peer.freshness,
         link: connection.map_or_else(|| "not tried yet".to_owned(), |seen| seen.link.clone()),
         link_state: connection.map(|seen| seen.link_state).unwrap_or_default(),
-        dials: connection.and_then(|seen| Some(seen.dialing?.name().to_owned())),
+        dials: connection.and_then(|seen| seen.dialing.map(Word::from)),
         dial_failure: connection.and_then(|seen| seen.dial_failure.clone()),
         said: connection.map(peer_greeting).unwrap_or_default(),
     }
@@ -528,7 +512,7 @@ fn peer_greeting(connection: &ConnectionStatus) -> SaidReport {
 }
 
 /// The setting of the committed document that keeps mastership from moving by itself.
-pub fn holder(config: &ClusterConfig) -> Option<&'static str> {
+fn holder(config: &ClusterConfig) -> Option<&'static str> {
     let what = if config.maintenance.is_some() { "maintenance" } else { "auto_failover: false" };
     (!config.moves_by_itself()).then_some(what)
 }

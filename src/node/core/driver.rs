@@ -15,7 +15,6 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, bounded};
-use quorate_config::settings::duration;
 use quorate_config::wire::control::EventReport;
 use quorate_config::wire::hello::FeatureLevel;
 use quorate_config::wire::state_metadata::HoldOff;
@@ -23,6 +22,7 @@ use quorate_protocol::durable::Document;
 use quorate_protocol::effects::{
     ActivityOrder, ClientReply, ClientRequest, ClockFault, Effects, Event, Input, StepDownReason,
 };
+use quorate_protocol::holders::HolderRecord;
 use quorate_protocol::message::Message;
 use quorate_protocol::node::Node;
 use quorate_protocol::outlook::MasterPosition;
@@ -116,7 +116,7 @@ impl std::fmt::Debug for Core {
     }
 }
 
-/// A node at one moment.
+/// A node at one moment: all but `connections` is read under one hold of the lock.
 #[derive(Clone, Debug)]
 pub struct View {
     /// Everything except the order of members.
@@ -124,6 +124,12 @@ pub struct View {
     /// All members, in the order in which they would become master.
     pub ranking: Vec<RankedMember>,
     pub committed: Document,
+    /// See [`Driver::accepted`].
+    pub accepted: Document,
+    pub holders: HolderRecord,
+    /// What a planned end of this node's mastership is waiting for.
+    pub waits_for: Option<StopTime>,
+    pub connections: BTreeMap<NodeId, ConnectionStatus>,
 }
 
 /// The commit that a heartbeat reports (M13).
@@ -167,6 +173,10 @@ pub enum Notice<'a> {
     Events,
     /// What the record of holders says about this node has changed, or has to change.
     Holders,
+    /// The daemon has reported an event, or something else may have changed this node's findings.
+    Findings,
+    /// A member or an operator may have announced an address.
+    Addresses,
 }
 
 /// The report of a node with these hooks and services.
@@ -337,6 +347,12 @@ impl Driver {
         let term = core.node.durable().term;
         let stamp = core.stamp();
         core.event_ring.push_daemon_event(daemon_event, &core.name, term, stamp);
+        core.notify(Notice::Findings);
+    }
+
+    /// Tells the subscribers of a change outside the node.
+    pub(crate) fn notify(&self, notice: Notice<'_>) {
+        self.lock().notify(notice);
     }
 
     /// The same for `daemon-started`: see [`EventReport::previous_write`].
@@ -385,7 +401,7 @@ impl Driver {
     /// Also tries to reach that member at `place`.
     pub fn locate(&self, peer: &NodeId, place: &str) -> Result<(), String> {
         let network = self.network.get().ok_or("this node is still starting")?;
-        network.locate(peer, place)
+        network.locate(peer, place).inspect(|()| self.notify(Notice::Addresses))
     }
 
     /// The term in which clients should be sent to this node, and for how much longer. That includes
@@ -478,12 +494,6 @@ impl Driver {
         self.network.get().map(AsRef::as_ref)
     }
 
-    /// All current identity problems, for people.
-    pub fn doubts(&self) -> Vec<String> {
-        let found = self.network.get().map(|network| network.doubts()).unwrap_or_default();
-        self.status().withdrawn.into_iter().chain(found).collect()
-    }
-
     /// What other nodes may ask. Takes the lock briefly.
     fn state_of_cluster(&self) -> ClusterState {
         let core = self.lock();
@@ -497,12 +507,24 @@ impl Driver {
 
     /// Everything. Takes the lock briefly.
     pub fn view(&self) -> View {
-        let (core, now) = (self.lock(), clock::now());
+        let connections = self.connections();
+        let (mut core, now) = (self.lock(), clock::now());
         View {
             status: core.status(now),
             ranking: core.node.ranking(now),
             committed: core.node.committed().clone(),
+            accepted: core.node.durable().accepted.clone(),
+            holders: core.holder_record().clone(),
+            waits_for: core.holders.waits_for(),
+            connections,
         }
+    }
+
+    /// How long this node may still act as master. The lock keeps the only writer of the acting
+    /// window out, so the answer is never a no for lack of a consistent value.
+    pub fn acting_left(&self) -> Option<Duration> {
+        let _core = self.lock();
+        self.acting.left_at(clock::now()).map(|(_, left)| left)
     }
 
     // ---- published for readers without the lock -----------------------------------------------
@@ -632,17 +654,6 @@ impl Driver {
     /// Whether this master has planned a handover that has not begun yet.
     pub fn plans_handover(&self) -> bool {
         self.lock().node.plans_handover()
-    }
-
-    /// What a planned end of this node's mastership is waiting for, for people.
-    pub fn waits_for(&self) -> Option<String> {
-        let (what, limit) = match self.lock().holders.waits_for()? {
-            StopTime::Program(grace) => ("a program of `quorate run`", grace),
-            StopTime::Job(grace) => ("a job", grace),
-            StopTime::Services(limit) => ("the services", limit),
-            StopTime::Hooks(limit) => ("hook backup", limit),
-        };
-        Some(format!("{what} (at most {})", duration::show(limit)))
     }
 
     /// A program reports that nothing of it that acted in `term` is alive.
@@ -1025,6 +1036,10 @@ impl InputSink for Driver {
 
     fn report_event(&self, daemon_event: DaemonEvent) {
         Self::report_event(self, daemon_event);
+    }
+
+    fn note_hello(&self) {
+        self.notify(Notice::Addresses);
     }
 
     fn cluster_state(&self) -> Option<ClusterState> {

@@ -405,7 +405,7 @@ pub(crate) fn report(
         node: node.to_string(),
         term: term.0,
         code: code.to_string(),
-        level: severity.name().to_owned(),
+        level: severity.level().into(),
         reason: reason.map(|reason| reason.to_string()),
         change: None,
         refusals: BTreeMap::new(),

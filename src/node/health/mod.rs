@@ -8,6 +8,7 @@ use crossbeam_channel::Receiver;
 use quorate_config::wire::codes::{Code, Severity};
 use quorate_config::wire::control::HealthReport;
 use quorate_config::wire::json::milliseconds;
+use quorate_config::wire::words::Vocabulary;
 use quorate_protocol::fitness::Unfitness;
 use quorate_protocol::types::Moment;
 use quorate_system::clock;
@@ -112,7 +113,7 @@ impl HealthWatch {
         let (against, need) = state.tally.against();
         HealthReport {
             command: self.command.clone(),
-            state: state.tally.health().word().to_owned(),
+            state: state.tally.health().into(),
             since_ms: milliseconds(now.waited_since(state.since)),
             against,
             need,

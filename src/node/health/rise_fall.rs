@@ -1,27 +1,7 @@
 //! Decides from successive good and bad runs whether a node is healthy (R68): a number of good runs
 //! in a row makes it healthy, a number of bad ones unhealthy.
 
-/// The health of a node.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Health {
-    /// No run has ended yet.
-    Unknown,
-    /// It may be master.
-    Healthy,
-    /// It should not be master.
-    Unhealthy,
-}
-
-impl Health {
-    /// The name in `status`.
-    pub fn word(self) -> &'static str {
-        match self {
-            Self::Unknown => "unknown",
-            Self::Healthy => "healthy",
-            Self::Unhealthy => "unhealthy",
-        }
-    }
-}
+pub use quorate_config::wire::words::Health;
 
 /// Counts the runs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -193,21 +193,24 @@ impl HttpRouter {
         match page {
             DataPage::Status => json_pages::status(self.control.status()),
             DataPage::Cluster => {
-                json_pages::cluster(&self.control.status(), &self.driver.committed())
+                let view = self.driver.view();
+                json_pages::cluster(&self.control.status_of(&view), &view.committed)
             }
             DataPage::History => {
                 let (name, recent) = (self.driver.name().as_str(), self.driver.events());
                 json_pages::history(&self.state_dir, name, &self.driver.stamp(), &recent)
             }
             DataPage::Config => {
-                json_pages::config(&self.control.status(), &self.driver.committed())
+                let view = self.driver.view();
+                json_pages::config(&self.control.status_of(&view), &view.committed)
             }
             DataPage::Metrics => self.measured(),
         }
     }
 
     fn measured(&self) -> String {
-        let (report, document) = (self.control.status(), self.driver.committed());
+        let view = self.driver.view();
+        let (report, document) = (self.control.status_of(&view), view.committed);
         let (counts, writing) =
             (self.driver.counters().read(), &self.control.doctor_facts().writing);
         let measured = Measured {

@@ -6,6 +6,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_config::wire::words::Vocabulary;
 use quorate_protocol::membership::MemberRole;
 use quorate_protocol::status::CurrentRole;
 use quorate_protocol::types::Term;
@@ -79,13 +80,12 @@ impl ProbeSnapshot {
 
     /// What the node is doing, as in `quorate status`.
     pub fn role(&self) -> &'static str {
-        match (self.acting, self.snapshot.summary.current_role) {
-            (Some(_), _) => "master",
-            (None, CurrentRole::Master | CurrentRole::Stopping) => "stopping",
-            (None, CurrentRole::Winner) => "winner",
-            (None, CurrentRole::Candidate) => "candidate",
-            (None, CurrentRole::Follower) => "follower",
-        }
+        let role = match (self.acting, self.snapshot.summary.current_role) {
+            (Some(_), _) => CurrentRole::Master,
+            (None, CurrentRole::Master) => CurrentRole::Stopping,
+            (None, role) => role,
+        };
+        role.word()
     }
 
     /// The current term; while the node acts, the one in which it acts.

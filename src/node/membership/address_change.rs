@@ -22,7 +22,8 @@ use crate::network::ConnectionStatus;
 /// The interval between checks. A member that is reached at another address in two successive
 /// checks has moved.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
-/// The time until the next call on a node that is not master. Winning an election is an event.
+/// The time until the next call on a node that is not master, and while no address is announced.
+/// Winning an election and an announcement both wake the thread.
 const IDLE: Duration = Duration::from_secs(60);
 /// How long after a change the address of a member is not changed again.
 const AGAIN_AFTER: Duration = Duration::from_secs(300);
@@ -37,6 +38,8 @@ pub(crate) struct AddressChanges {
     /// A document in which these changes are impossible.
     hopeless: Option<(Hash, Moves)>,
 }
+
+type Connections = BTreeMap<NodeId, ConnectionStatus>;
 
 /// Members with their new addresses.
 pub type Moves = BTreeMap<NodeId, String>;
@@ -71,9 +74,12 @@ pub fn elsewhere(connection: &ConnectionStatus) -> Option<&str> {
 
 /// The address at which others reach this node, if it announces that itself, and the document has
 /// another one: the master may have moved, too.
-fn moved_here(driver: &Driver, document: &Document) -> Option<(NodeId, String)> {
+fn moved_here(
+    driver: &Driver,
+    document: &Document,
+    connections: &Connections,
+) -> Option<(NodeId, String)> {
     let own = document.config.members.find(driver.name())?;
-    let connections = driver.connections();
     let mut places = connections.values().filter_map(|seen| seen.peer_info.reaches_us.as_ref());
     let place = places.find(|place| ***place != *own.address)?;
     Some((own.id.clone(), place.clone()))
@@ -81,7 +87,8 @@ fn moved_here(driver: &Driver, document: &Document) -> Option<(NodeId, String)> 
 
 impl AddressChanges {
     /// Checks the connections of the acting master, if that is due. Returns the time until the next
-    /// check: there is no notification of connections, so they are polled.
+    /// check: no notice says where a member is reached, so that is polled while an address is
+    /// announced.
     pub(crate) fn look(&mut self, driver: &Driver, document: &Document, acts: bool) -> Duration {
         if !acts {
             self.elsewhere.clear();
@@ -90,18 +97,20 @@ impl AddressChanges {
         }
         let due = *self.next.get_or_insert_with(|| Deadline::after(LOOK_EVERY));
         if due.has_passed() {
-            self.check(driver, document);
-            self.next = Some(Deadline::after(LOOK_EVERY));
+            let connections = driver.connections();
+            self.check(driver, document, &connections);
+            let is_announced = !self.elsewhere.is_empty()
+                || connections.values().any(|seen| seen.told.is_some() || seen.says.is_some());
+            self.next = is_announced.then(|| Deadline::after(LOOK_EVERY));
         }
-        self.next.map_or(LOOK_EVERY, Deadline::left)
+        self.next.map_or(IDLE, Deadline::left)
     }
 
-    fn check(&mut self, driver: &Driver, document: &Document) {
-        let connections = driver.connections();
+    fn check(&mut self, driver: &Driver, document: &Document, connections: &Connections) {
         let now: BTreeMap<NodeId, String> = connections
             .iter()
             .filter_map(|(id, seen)| Some((id.clone(), elsewhere(seen)?.to_owned())))
-            .chain(moved_here(driver, document))
+            .chain(moved_here(driver, document, connections))
             .collect();
         self.written.retain(|_, until| !until.has_passed());
         let is_due = |(id, address): &(&NodeId, &String)| {

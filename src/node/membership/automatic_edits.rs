@@ -17,7 +17,10 @@ use crate::workload::usual_programs::{ConnectedPrograms, ProgramWatch};
 pub(crate) fn run(driver: &Driver, connected: &ConnectedPrograms, local_jobs: &LocalJobs) {
     let (wake, woken) = bounded(1);
     driver.subscribe(move |notice| {
-        if matches!(notice, Notice::Committed(_) | Notice::Events | Notice::GateOpened) {
+        if matches!(
+            notice,
+            Notice::Committed(_) | Notice::Events | Notice::GateOpened | Notice::Addresses
+        ) {
             // One slot: the next pass sees all changes so far.
             wake.try_send(()).ok();
         }

@@ -25,7 +25,10 @@ const RETRY_AFTER: Duration = Duration::from_millis(50);
 pub(crate) fn run(driver: &Driver) {
     let (wake, woken) = bounded(1);
     driver.subscribe(move |notice| {
-        if !matches!(notice, Notice::Activity | Notice::Revised(_)) {
+        if !matches!(
+            notice,
+            Notice::Activity | Notice::Revised(_) | Notice::Findings | Notice::Addresses
+        ) {
             // One slot: the next pass sees all changes so far.
             wake.try_send(()).ok();
         }

@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
-use quorate_config::settings::names;
 use quorate_config::settings::pending_members::PendingMember;
 use quorate_config::settings::pending_members::parse_pending_members;
 use quorate_config::wire::control::NewcomerReport;
@@ -125,7 +124,7 @@ pub(crate) fn newcomer_reports(committed: &Document) -> Vec<NewcomerReport> {
         let member = committed.config.members.find(&newcomer.id)?;
         Some(NewcomerReport {
             id: newcomer.id.to_string(),
-            becomes: names::of_role(newcomer.becomes).to_owned(),
+            becomes: newcomer.becomes.into(),
             approved: newcomer.is_approved,
             key: format!("SHA256:{}", member.pin),
             obstacle: None,

@@ -17,6 +17,7 @@ use log::Level;
 use quorate_config::settings::yaml_edit::{YamlEdit, YamlValue};
 use quorate_config::wire::codes::Code;
 use quorate_config::wire::control::{KeyReport, SCHEMA};
+use quorate_config::wire::words::RotationState;
 use quorate_protocol::backoff::Backoff;
 use quorate_protocol::durable::Document;
 use quorate_protocol::membership::Member;
@@ -129,9 +130,9 @@ impl KeyRotation {
         let next = self.spare.next()?.map(|keys| keys.pin());
         let standing = self.standing.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let state = match (next, self.spare.has_old()) {
-            (Some(_), _) => "making-known",
-            (None, true) => "taking-out-old",
-            (None, false) => "settled",
+            (Some(_), _) => RotationState::MakingKnown,
+            (None, true) => RotationState::TakingOutOld,
+            (None, false) => RotationState::Settled,
         };
         let made = self.spare.made_ms().map(|ms| clock::wall_text_of(ms.saturating_mul(1_000_000)));
         Ok(KeyReport {
@@ -140,7 +141,7 @@ impl KeyRotation {
             key: spelled(self.network.present_pin()),
             made,
             next: next.map(spelled),
-            state: state.to_owned(),
+            state: state.into(),
             waits_for: standing.waits_for,
             why: standing.why,
         })

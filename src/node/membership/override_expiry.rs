@@ -168,7 +168,7 @@ impl ExpiredOverrides {
 
 /// Whether there is no master, and this node would be the next. A winner that is no caretaker must
 /// not ask: a transfer would waive the `fence` that it may be waiting for.
-fn should_stand(View { status, ranking, committed }: &View) -> bool {
+fn should_stand(View { status, ranking, committed, .. }: &View) -> bool {
     let is_caretaker = status.current_role == CurrentRole::Winner
         && committed.config.is_monitoring
         && ranking.iter().any(|it| it.is_incumbent && it.id != status.node);

@@ -17,6 +17,7 @@ use quorate_config::wire::findings::SelfReport;
 use quorate_config::wire::frame::Class;
 use quorate_config::wire::hello::{HTTP_ADDRESS_MAX, Hello, HelloError};
 use quorate_config::wire::state_metadata::DiskProgress;
+use quorate_config::wire::words::Dialing;
 use quorate_protocol::duplicate_detector::HelloVerdict;
 use quorate_protocol::durable::Identity;
 use quorate_protocol::membership::{ClusterConfig, Member};
@@ -141,25 +142,6 @@ impl ConnectionStatus {
     /// Whether this node can send to it.
     pub fn is_connected(&self) -> bool {
         self.link_state == LinkState::Connected
-    }
-}
-
-/// Which side opens the connections between this node and a peer.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Dialing {
-    Both,
-    ThisNode,
-    Peer,
-}
-
-impl Dialing {
-    /// Its name in reports.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Both => "both",
-            Self::ThisNode => "this-node",
-            Self::Peer => "peer",
-        }
     }
 }
 
@@ -449,6 +431,7 @@ impl NetworkState {
     pub(crate) fn met(&self, peer: &NodeId, hello: &Hello) {
         let fresh = self.peer_directory.met(peer, hello, &self.hello);
         self.learn_addresses(hello);
+        self.delivery.note_hello();
         let Some(link) = lock(&self.links).get(peer).map(Arc::clone) else { return };
         let Some(says) = hello.address.as_deref() else { return link.learn(Source::Member, None) };
         let listed = link.listed();

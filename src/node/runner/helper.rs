@@ -191,6 +191,6 @@ pub(super) fn trusted(program: &str, user: u32) -> Result<(), String> {
         let name = program_name(program);
         return Err(format!("{name} does not exist: put a comma before each of its arguments"));
     }
-    trusted_path::check_for(Path::new(program), user)
-        .map_err(|why| why.to_string().replace("node.yaml", "the service file"))
+    trusted_path::check_for(Path::new(program), user, "the service file")
+        .map_err(|why| why.to_string())
 }

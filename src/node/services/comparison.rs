@@ -61,7 +61,9 @@ pub(super) fn run(services: &Services, mut child: RunnerChild) {
         } else {
             None
         };
-        let report = services.report();
+        let has_services = !wanted.nodes.is_empty() || !own.services.is_empty();
+        let report =
+            if has_services { services.report(&services.driver.view()) } else { Vec::new() };
         services.extensions.iter().for_each(|it| it.observe_services(&report, &committed.config));
         let is_order_current = wanted.wanted == known.wanted;
         let is_current = if own.term == 0 {

@@ -22,7 +22,7 @@ pub(super) type AnswersCurrent = BTreeMap<(String, String, u64), Deadline>;
 impl Services {
     pub(crate) fn examination_findings(&self, status: &StatusReport) -> Vec<Finding> {
         let (node, mut state) = (&status.node, self.lock());
-        let runner = state.runner.as_ref().filter(|_| status.member.as_deref() == Some("voter"));
+        let runner = state.runner.as_ref().filter(|_| status.may_lead());
         let Some(runner) = runner else { return Vec::new() };
         let mut examination = (*runner.examination).clone();
         // A reload has found that mistake too, so it is a finding already.

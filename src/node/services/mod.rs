@@ -41,7 +41,7 @@ use quorate_system::clock;
 use quorate_system::poll::{Deadline, Waker};
 use quorate_system::thread::{lock, spawn};
 
-use crate::core::driver::{CachedRecord, Driver, Notice};
+use crate::core::driver::{CachedRecord, Driver, Notice, View};
 use crate::extension::Extension;
 use crate::health::fitness::NodeHealth;
 use crate::peer_requests::PeerRequests;
@@ -271,15 +271,13 @@ impl Services {
     }
 
     /// The services of the cluster, for `status`.
-    pub fn report(&self) -> Vec<ServiceReport> {
-        let (committed, own) = (self.driver.committed(), self.own_services());
-        let mut record = self.record_with(&own, &committed);
-        if record.nodes.is_empty() && own.services.is_empty() {
-            return Vec::new();
-        }
+    pub fn report(&self, view: &View) -> Vec<ServiceReport> {
+        let own = self.own_services();
+        let mut record = self.record_with(&own, &view.committed);
         record.nodes.insert(self.driver.name().to_string(), own);
-        let (stopped, older) = (self.stopped(&committed), older_nodes::find(&self.driver));
-        report::services(&record, &self.driver.view(), &stopped, &older)
+        let (stopped, older) =
+            (self.stopped(&view.committed), older_nodes::find(&view.connections));
+        report::services(&record, view, &stopped, &older)
     }
 
     fn order(&self, state: &mut State, order: RunnerOrder) -> Result<(), String> {

@@ -1,7 +1,7 @@
 //! Makes a node of a release without services the last resort. It takes itself for fit, so the
 //! others judge it: they count it as unhealthy, and the first fit one takes mastership over from it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use log::Level;
@@ -12,21 +12,22 @@ use quorate_system::poll::Deadline;
 
 use crate::core::driver::{Driver, View};
 use crate::events::logger::repeated;
+use crate::network::ConnectionStatus;
 
 /// The interval between two requests to an older master.
 const ASK_EVERY: Duration = Duration::from_secs(1);
 
 /// The members whose latest hello was that of such a release.
-pub(super) fn find(driver: &Driver) -> BTreeSet<NodeId> {
+pub(super) fn find(connections: &BTreeMap<NodeId, ConnectionStatus>) -> BTreeSet<NodeId> {
     let is_older = |level| level < FeatureLevel::SERVICES;
-    let peers = driver.connections().into_iter();
-    peers.filter(|(_, it)| it.peer_info.level.is_some_and(is_older)).map(|(id, _)| id).collect()
+    let older = connections.iter().filter(|(_, it)| it.peer_info.level.is_some_and(is_older));
+    older.map(|(id, _)| id.clone()).collect()
 }
 
 /// Asks an older master to hand over to this node, which has a service to run. `next` is the
 /// earliest time of a request. Returns when to call it again.
 pub(super) fn take_over(driver: &Driver, next: &mut Deadline) -> Option<Deadline> {
-    let older = find(driver);
+    let older = find(&driver.connections());
     if older.is_empty() {
         return None;
     }

@@ -35,7 +35,7 @@ const UNFENCED: &str = "when the lease is lost, its `stop` can only be tried, an
 /// release has no services.
 pub fn services(
     record: &ServiceRecord,
-    View { status, ranking, committed }: &View,
+    View { status, ranking, committed, .. }: &View,
     stopped: &BTreeSet<String>,
     older: &BTreeSet<NodeId>,
 ) -> Vec<ServiceReport> {

@@ -27,6 +27,7 @@ use quorate_system::poll::{Deadline, Interest, wait_with_waker};
 use quorate_system::thread::spawn;
 
 use super::Services;
+use crate::core::driver::Notice;
 use crate::core::objections::ObjectionSource;
 use crate::events::DaemonEvent;
 use crate::input_sink::InputSink;
@@ -85,6 +86,7 @@ impl Services {
         drop(state);
         self.object();
         self.comparison_waker.wake();
+        self.driver.notify(Notice::Findings);
         Ok(())
     }
 
@@ -218,7 +220,13 @@ impl Services {
             self.driver.set_services_need_cleanup(report.needs_cleanup || is_holding);
             self.marker.set(report.needs_cleanup || report.undo != RunnerUndo::Done);
         }
-        let old = self.lock().runner.replace(report.clone()).unwrap_or_default();
+        let old = self.lock().runner.replace(report.clone());
+        let old = old.map(|old| RunnerReport { ping: report.ping, ..old });
+        // A mere sign of life changes nothing that the election or the record has to know.
+        if old.as_ref() == Some(report) {
+            return;
+        }
+        let old = old.unwrap_or_default();
         self.object();
         let addresses = |report: &RunnerReport| -> Vec<std::net::IpAddr> {
             report
@@ -240,6 +248,7 @@ impl Services {
         }
         self.reported.notify_all();
         self.comparison_waker.wake();
+        self.driver.notify(Notice::Findings);
     }
 
     /// Makes the `position` of the service `name` that of this node, or ends that.

@@ -87,7 +87,7 @@ fn a_sick_master_hands_over_to_a_healthy_node_and_says_why() {
     let (first, _) = cluster.settles();
     fall_sick(cluster.node(&first));
     cluster.until("a healthy node acts, and the others know why", |view| {
-        let next = view.values().flatten().find(|report| report.role == "master")?;
+        let next = view.values().flatten().find(|report| report.role.as_str() == "master")?;
         let seen = next.peers.iter().find(|peer| peer.id == first)?;
         (next.node != first && seen.healthy == Some(false)).then_some(())
     });

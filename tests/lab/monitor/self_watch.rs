@@ -60,7 +60,7 @@ fn a_master_that_was_lost_during_maintenance_is_reported_once_that_has_expired()
     assert_eq!(text(&down, "check"), format!("node {master}"));
     assert!(text(&down, "reason").contains("2 of 3 voters are left"), "{down:?}");
     cluster.until("the expiry has led to an election", |view| {
-        view.values().flatten().find(|report| report.role == "master").map(drop)
+        view.values().flatten().find(|report| report.role.as_str() == "master").map(drop)
     });
 }
 

@@ -38,7 +38,7 @@ impl Frail {
         meanwhile();
         self.cluster.until("another node acts and the one cut off does not", |view| {
             let is_replaced = self.others(master).iter().any(|name| acting(view, name).is_some());
-            (is_replaced && report(view, master)?.role != "master").then_some(())
+            (is_replaced && report(view, master)?.role.as_str() != "master").then_some(())
         });
         network.heal();
         self.cluster.settles();
@@ -89,7 +89,7 @@ fn a_voter_whose_clocks_run_far_off_is_found_out_and_carries_no_lease() {
     frail.cluster.until(
         "the one left does not lean on that clock, and it on the one left",
         |view| {
-            let is_idle = report(view, one)?.role != "master";
+            let is_idle = report(view, one)?.role.as_str() != "master";
             (is_idle && acting(view, fast).is_some()).then_some(())
         },
     );

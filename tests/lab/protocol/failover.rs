@@ -12,7 +12,7 @@ fn a_daemon_one_of_whose_threads_panics_ends_at_once_and_another_node_acts() {
     let Some((mut frail, master, term)) = Frail::settled(3) else { return };
     frail.faults(&master).give(&format!("system alarm 1+ fail {INVALID}"));
     let later = frail.cluster.until("another node acts", |view| {
-        let acting = view.values().flatten().find(|report| report.role == "master")?;
+        let acting = view.values().flatten().find(|report| report.role.as_str() == "master")?;
         (acting.node != master).then_some(acting.term)
     });
     assert!(later > term);

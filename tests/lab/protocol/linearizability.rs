@@ -166,7 +166,7 @@ impl EditedCluster {
 
     fn master(&self) -> String {
         self.cluster.until("somebody acts", |view| {
-            let acting = view.values().flatten().find(|report| report.role == "master")?;
+            let acting = view.values().flatten().find(|report| report.role.as_str() == "master")?;
             Some(acting.node.clone())
         })
     }

@@ -101,7 +101,7 @@ fn a_node_whose_program_cannot_be_killed_votes_for_nobody_before_it_is_dead() {
     });
     stuck.stage.cluster.node(&master).signal(Signal::CONT);
     stuck.stage.cluster.until("the first one stops and follows nobody", |view| {
-        (report(view, &master)?.role == "stopping").then_some(())
+        (report(view, &master)?.role.as_str() == "stopping").then_some(())
     });
     stuck.is_told();
     // Of three, the two that are left need each other's votes.

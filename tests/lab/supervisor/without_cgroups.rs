@@ -92,7 +92,7 @@ fn a_program_whose_name_is_no_text_is_dead_before_the_next_begins() {
     assert!(stage.acts_after(term) > term);
     stage.never_overlapped();
     stage.cluster.until("the former master follows", |view| {
-        (report(view, &master)?.role == "follower").then_some(())
+        (report(view, &master)?.role.as_str() == "follower").then_some(())
     });
     stage.never_overlapped();
 }
@@ -248,14 +248,14 @@ fn a_process_that_may_not_be_killed_is_named_and_its_node_votes_for_nobody() {
     stage.cluster.until("its status names it", |view| {
         let report = report(view, &master)?;
         let is_named = report.objections.iter().any(|words| words.contains(&named));
-        (is_named && report.role == "stopping").then_some(())
+        (is_named && report.role.as_str() == "stopping").then_some(())
     });
     let doctor = stage.cluster.node(&master).ask(&["doctor", "--all"]);
     assert!(doctor.stdout.contains(&named), "{}", doctor.stdout);
     kill_process(Pid::from_raw(sleeper).unwrap(), Signal::KILL).unwrap();
     stage.cluster.until("it follows again", |view| {
         let report = report(view, &master)?;
-        (report.objections.is_empty() && report.role == "follower").then_some(())
+        (report.objections.is_empty() && report.role.as_str() == "follower").then_some(())
     });
 }
 

@@ -12,7 +12,7 @@ fn status(node: &Node) -> Option<StatusReport> {
 
 pub(crate) fn await_all_is_well(node: &Node) {
     eventually(&format!("{} says that all is well", node.name), || {
-        (status(node)?.summary?.level == "good").then_some(())
+        (status(node)?.summary?.level.as_str() == "good").then_some(())
     });
 }
 

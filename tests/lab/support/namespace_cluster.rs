@@ -67,7 +67,7 @@ impl NamespaceCluster {
     pub(crate) fn are_idle(&self, names: &[&str]) {
         self.cluster.until("they neither act nor hear a quorum", |view| {
             let idle = |name: &&str| {
-                report(view, name).is_some_and(|r| r.role != "master" && !r.quorum.ok)
+                report(view, name).is_some_and(|r| r.role.as_str() != "master" && !r.quorum.ok)
             };
             names.iter().all(idle).then_some(())
         });

@@ -28,7 +28,7 @@ fn a_history_survives_kills_and_restarts_and_shows_who_was_master_for_how_long()
     let witness = names.iter().find(|name| **name != first).unwrap().clone();
     cluster.crash(&first);
     let (second, later) = cluster.until("another node acts", |view| {
-        let acting = view.values().flatten().find(|report| report.role == "master")?;
+        let acting = view.values().flatten().find(|report| report.role.as_str() == "master")?;
         (acting.node != first).then(|| (acting.node.clone(), acting.term))
     });
     cluster.node(&first).start();

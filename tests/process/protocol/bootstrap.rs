@@ -71,7 +71,8 @@ fn without_a_majority_nobody_is_master() {
     others.iter().for_each(|name| cluster.crash(name));
     cluster.until("the last node gives up and says so", |view| {
         let report = view[&master].as_ref()?;
-        (report.role != "master" && !report.quorum.ok && report.master.is_none()).then_some(())
+        (report.role.as_str() != "master" && !report.quorum.ok && report.master.is_none())
+            .then_some(())
     });
     let alone = cluster.node(&master);
     assert_eq!(alone.ask(&["is-master"]).code, 1);
@@ -155,7 +156,8 @@ fn a_cluster_of_one_that_was_never_edited_waits_after_a_clean_restart() {
     cluster.stop("alpha");
     cluster.node("alpha").start();
     let alpha = cluster.node("alpha");
-    let report = eventually("alpha leads again", || told(alpha).filter(|it| it.role == "master"));
+    let report =
+        eventually("alpha leads again", || told(alpha).filter(|it| it.role.as_str() == "master"));
     assert!(report.uptime_ms >= 3_000, "it led after {} ms", report.uptime_ms);
 }
 

@@ -50,7 +50,8 @@ fn a_master_that_was_suspended_for_an_hour_acts_no_more_in_its_old_term() {
     let Some((frail, master, term)) = Frail::settled(3) else { return };
     frail.order(&master, &format!("clock boot 0 {HOUR_MS}\nclock wall 0 {HOUR_MS}"));
     let later = frail.cluster.until("somebody acts in a later term", |view| {
-        let reign = view.values().flatten().find(|one| one.role == "master" && one.term > term)?;
+        let reign =
+            view.values().flatten().find(|one| one.role.as_str() == "master" && one.term > term)?;
         Some(reign.term)
     });
     assert!(later > term);

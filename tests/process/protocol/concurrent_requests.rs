@@ -50,6 +50,6 @@ fn of_a_thousand_transfers_at_once_one_happens_at_a_time_and_each_is_answered() 
     }
     assert!(masters.len() > 10, "{} handovers: {told:?}", masters.len());
     for report in told.iter().filter(|report| report.term.is_none()) {
-        assert!(report.outcome == "unknown" || report.reason.is_some(), "{report:?}");
+        assert!(report.outcome.as_str() == "unknown" || report.reason.is_some(), "{report:?}");
     }
 }

@@ -24,7 +24,7 @@ fn a_killed_master_is_replaced_and_returns_as_a_follower() {
     let (first, term) = cluster.settles();
     cluster.crash(&first);
     let (second, later) = cluster.until("another node acts", |view| {
-        let acting = view.values().flatten().find(|report| report.role == "master")?;
+        let acting = view.values().flatten().find(|report| report.role.as_str() == "master")?;
         (acting.node != first).then(|| (acting.node.clone(), acting.term))
     });
     assert!(later > term, "term {later} is not above {term}");

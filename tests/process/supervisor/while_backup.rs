@@ -81,7 +81,9 @@ fn a_program_that_fails_at_once_again_and_again_gives_mastership_away() {
     let path = stage.cluster.place().join("false.run");
     let front = Running::start(&prefix, line, File::create(&path).unwrap());
     let later = stage.cluster.until("another acts", |view| {
-        let acts = |report: &&quorate_config::wire::control::StatusReport| report.role == "master";
+        let acts = |report: &&quorate_config::wire::control::StatusReport| {
+            report.role.as_str() == "master"
+        };
         let found = view.values().flatten().find(acts)?;
         (found.node != master).then_some(found.term)
     });

@@ -119,7 +119,10 @@ fn a_goal_and_a_timing_are_named_by_one_word() {
     for (line, expected) in [
         ("wait --for master", WaitCondition::Master),
         ("wait --for=quorum --timeout 2m", WaitCondition::Quorum),
-        ("wait --for role=follower", WaitCondition::Role("follower")),
+        (
+            "wait --for role=follower",
+            WaitCondition::Role(quorate_protocol::status::CurrentRole::Follower),
+        ),
         ("wait --for revision=7", WaitCondition::Revision(7)),
         ("wait --for node=bravo", WaitCondition::Node(bravo())),
         ("wait --for master=bravo", WaitCondition::MasterIs(bravo())),

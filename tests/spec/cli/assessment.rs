@@ -166,7 +166,10 @@ impl Scene {
     fn verdict(mut self) -> (String, Vec<String>) {
         let status = self.assessed();
         let causes = status.findings.iter().filter(|it| it.cause.is_none());
-        (status.summary.as_ref().unwrap().level.clone(), causes.map(|it| it.id.clone()).collect())
+        (
+            status.summary.as_ref().unwrap().level.to_string(),
+            causes.map(|it| it.id.clone()).collect(),
+        )
     }
 
     /// The subjects of the incidents that would begin.
@@ -607,7 +610,7 @@ fn the_sentences_of_an_older_daemon_become_states() {
         (scene.charlie().link, scene.status.vote_ready) = (link.into(), None);
         older::interpret(&mut scene.status);
         assert_eq!(scene.charlie().link_state, state);
-        assert_eq!(scene.status.summary.unwrap().level, "warning");
+        assert_eq!(scene.status.summary.unwrap().level.as_str(), "warning");
     }
 }
 

@@ -97,9 +97,27 @@ fn converse(stream: &mut UnixStream, answers: &[Response]) -> Request {
 
 const WAIT: Duration = Duration::from_millis(30);
 
+/// The exit code of `is-master` with a daemon of 0.10, which has the status `report`.
+fn is_master_by_status(report: StatusReport) -> u8 {
+    let world = World::new();
+    let listener = UnixListener::bind(world.directory.path().join("socket")).unwrap();
+    let message = "invalid frame: unknown variant `acting`".into();
+    let refusal = Response::Error(ErrorReport { message, retry: false, denied: false });
+    let answer = move |answer| converse(&mut listener.accept().unwrap().0, &[answer]);
+    let answers = [refusal, Response::Status(Box::new(report))];
+    let daemon = std::thread::Builder::new().spawn(move || answers.map(answer)).unwrap();
+    let code = world.run("is-master").code;
+    assert_eq!(daemon.join().unwrap(), [Request::Acting {}, Request::Status {}]);
+    code
+}
+
 #[test]
 fn is_master_says_yes_only_while_the_lease_runs() {
-    let code = |report| World::ask_status("is-master", report).code;
+    for (left_ms, code) in [(Some(3_000), 0), (Some(0), 1), (None, 1)] {
+        let (ran, asked) = World::new().ask("is-master", Response::Acting { left_ms });
+        assert_eq!((ran.code, asked), (code, Request::Acting {}));
+    }
+    let code = is_master_by_status;
     assert_eq!(code(master()), 0);
     assert_eq!(code(follower()), 1);
     assert_eq!(code(StatusReport { acting_left_ms: Some(0), ..master() }), 1);
@@ -111,7 +129,7 @@ fn is_master_says_yes_only_while_the_lease_runs() {
 /// H71
 #[test]
 fn is_master_cannot_know_from_another_schema_or_a_refusal() {
-    assert_eq!(World::ask_status("is-master", StatusReport { schema: 2, ..master() }).code, 75);
+    assert_eq!(is_master_by_status(StatusReport { schema: 2, ..master() }), 75);
     let refusal = ErrorReport { message: "too many clients".into(), retry: true, denied: false };
     let (ran, _) = World::new().ask("is-master", Response::Error(refusal));
     assert_eq!((ran.code, ran.message.as_str()), (75, "too many clients"));
@@ -233,7 +251,7 @@ fn handover(outcome: &str, reason: Option<&str>) -> HandoverReport {
         outcome: outcome.into(),
         master: None,
         term: None,
-        reason: reason.map(str::to_owned),
+        reason: reason.map(Into::into),
         failback: None,
         services: Vec::new(),
         message: "words".into(),
@@ -312,7 +330,9 @@ fn a_document_is_current_only_after_new_word_from_the_master_or_a_majority() {
         let mut check = CurrencyCheck::new(follower().revision, Duration::from_millis(50));
         let outcome = |(status, waited_ms): &(&StatusReport, u64)| {
             let report = check.outcome(status, Duration::from_millis(*waited_ms));
-            report.map_or("waits".to_owned(), |it| it.reason.unwrap_or(it.outcome))
+            report.map_or("waits".to_owned(), |it| {
+                it.reason.map_or(it.outcome.to_string(), |code| code.to_string())
+            })
         };
         steps.iter().map(outcome).collect::<Vec<_>>().join(" ")
     };

@@ -108,7 +108,7 @@ fn found(facts: &Facts) -> Vec<(Weight, &'static str)> {
 
 fn message(facts: &Facts, code: &str) -> String {
     let findings: Vec<Finding> = Diagnosis::of(facts).findings;
-    let one = findings.iter().find(|one| one.code == code);
+    let one = findings.iter().find(|one| one.code.as_str() == code);
     one.unwrap_or_else(|| panic!("no {code} in {findings:?}")).message.clone()
 }
 

@@ -157,7 +157,7 @@ fn the_status_does_not_begin_with_all_is_well_while_a_check_is_down() {
     let summary =
         |status: &StatusReport| super::assessment::assessed(status.clone()).summary.unwrap();
     let mut status = super::assessment::of(&["alpha", "bravo", "charlie"]);
-    assert_eq!(summary(&status).level, "good");
+    assert_eq!(summary(&status).level.as_str(), "good");
     let down_names = ["a", "b", "c", "d", "e"].map(str::to_owned).into();
     status.monitoring = Some(MonitoringReport {
         states: "7 down".into(),

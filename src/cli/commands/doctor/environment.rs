@@ -4,6 +4,7 @@ use quorate_config::settings::names;
 use quorate_config::wire::codes::Code;
 use quorate_config::wire::control::{FactsReport, LinkState, PeerReport, StatusReport};
 use quorate_config::wire::findings::{Finding, Weight};
+use quorate_protocol::status::CurrentRole;
 use quorate_protocol::timing::Timing;
 use quorate_system::installation::with_paths;
 
@@ -145,7 +146,7 @@ pub(super) fn recovered(forced: &str) -> Finding {
 /// Only the acting master arms it, and a node that cannot is unfit.
 fn watchdog(status: &StatusReport) -> Option<Finding> {
     let message = status.watchdog.as_ref().filter(|_| !status.watchdog_armed)?;
-    let weight = if status.role == "master" { Weight::Problem } else { Weight::Notice };
+    let weight = if status.role == CurrentRole::Master { Weight::Problem } else { Weight::Notice };
     let advice = with_paths("timing.md explains how to set it up");
     Some(Finding::new(weight, Code::HeldBack, format!("hardware watchdog: {message}"), advice))
 }

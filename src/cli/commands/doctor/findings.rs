@@ -7,6 +7,7 @@ use quorate_config::assessment::{self, alerts};
 use quorate_config::wire::codes::Code;
 use quorate_config::wire::control::SummaryReport;
 use quorate_config::wire::findings::{Effect, Finding, Weight};
+use quorate_config::wire::words::SummaryLevel;
 use quorate_system::installation::with_paths;
 
 use super::facts::{Daemon, Facts};
@@ -84,21 +85,22 @@ impl Diagnosis {
     /// the cluster come before those that only the doctor sees.
     pub fn conclusion(&self, facts: &Facts) -> SummaryReport {
         let summary = facts.report().and_then(|report| report.status.summary.as_ref());
-        let is_grave = |level: &str| ["warning", "alarm"].contains(&level);
-        if let Some(summary) = summary.filter(|summary| is_grave(&summary.level)) {
+        let grave = [SummaryLevel::Warning.into(), SummaryLevel::Alarm.into()];
+        if let Some(summary) = summary.filter(|summary| grave.contains(&summary.level)) {
             return summary.clone();
         }
         match self.causes().next() {
             Some(Finding { weight, message, advice, .. }) => SummaryReport {
-                level: if *weight == Weight::Problem { "alarm" } else { "warning" }.to_owned(),
+                level: if *weight == Weight::Problem {
+                    SummaryLevel::Alarm
+                } else {
+                    SummaryLevel::Warning
+                }
+                .into(),
                 text: format!("{message}; {advice}"),
                 headline: None,
             },
-            None => summary.cloned().unwrap_or_else(|| SummaryReport {
-                level: "good".to_owned(),
-                text: "All is well".to_owned(),
-                headline: None,
-            }),
+            None => summary.cloned().unwrap_or_else(SummaryReport::all_is_well),
         }
     }
 

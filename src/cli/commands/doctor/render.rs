@@ -5,6 +5,7 @@ use quorate_config::assessment::connectivity::Connectivity;
 use quorate_config::settings::names;
 use quorate_config::wire::control::{FactsReport, LinkState, PeerReport};
 use quorate_config::wire::findings::{Finding, Weight};
+use quorate_config::wire::words::SummaryLevel;
 
 use super::facts::{Daemon, Facts};
 use super::files;
@@ -23,7 +24,7 @@ pub fn problems(facts: &Facts, diagnosis: &Diagnosis, style: Style) -> String {
     let mut lines = vec![headline(facts, diagnosis, style)];
     lines.extend(diagnosis.causes().flat_map(|finding| finding_lines(finding, style)));
     let summary = facts.report().and_then(|report| report.status.summary.as_ref());
-    if let Some(summary) = summary.filter(|summary| summary.level != "good") {
+    if let Some(summary) = summary.filter(|summary| summary.level != SummaryLevel::Good) {
         lines.extend(render::summary(summary, style));
     }
     if facts.files.is_empty() {

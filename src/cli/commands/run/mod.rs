@@ -14,6 +14,7 @@ use quorate_config::settings::paths::ResolvedPath;
 use quorate_config::wire::control::{HandoverReport, Request, Response};
 use quorate_config::wire::environment;
 use quorate_config::wire::run_session::{GrantReport, RunWhile};
+use quorate_config::wire::words::HandoverOutcome;
 use quorate_protocol::backoff::RESTARTS;
 use quorate_protocol::types::Moment;
 use quorate_supervisor::handle::{RunSpec, check_cgroup, is_by_our_clocks};
@@ -437,7 +438,7 @@ impl<'a> RunClient<'a> {
             answer => answer,
         };
         match answer {
-            Ok(report) if report.outcome == "refused" => Err(report.message),
+            Ok(report) if report.outcome == HandoverOutcome::Refused => Err(report.message),
             Ok(_) => Ok(()),
             Err(trouble) => Err(trouble.to_string()),
         }

@@ -12,6 +12,8 @@ use quorate_protocol::membership::ChangeRefusal;
 use quorate_protocol::message::{HandoverRefusal, VoteRefusal};
 use serde::{Serialize, Serializer};
 
+use crate::wire::words::EventLevel;
+
 pub use table::{Code, SECTIONS};
 
 impl Code {
@@ -112,11 +114,11 @@ pub enum Severity {
 
 impl Severity {
     /// The `level` of an event report.
-    pub fn name(self) -> &'static str {
+    pub fn level(self) -> EventLevel {
         match self {
-            Self::Attempt | Self::Info => "info",
-            Self::Warning => "warning",
-            Self::Alarm => "alarm",
+            Self::Attempt | Self::Info => EventLevel::Info,
+            Self::Warning => EventLevel::Warning,
+            Self::Alarm => EventLevel::Alarm,
         }
     }
 

@@ -3,7 +3,6 @@
 //! [`quorate_protocol::takeover`].
 
 use std::cell::Cell;
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use log::Level;
@@ -13,7 +12,7 @@ use quorate_config::wire::services::{SERVICE_RECORD, ServiceRecord};
 use quorate_protocol::durable::Document;
 use quorate_protocol::effects::Input;
 use quorate_protocol::holders::{CleanupNeed, HolderRecord, HolderReports};
-use quorate_protocol::status::{CurrentRole, Status};
+use quorate_protocol::status::CurrentRole;
 use quorate_protocol::takeover::{FencePolicy, HolderNews, Takeover, TakeoverStep};
 use quorate_protocol::types::{Moment, NodeId, Position, Term};
 use quorate_protocol::undo::UndoState;
@@ -126,14 +125,6 @@ impl Driver {
         [core.suspended_term(), core.holders.held_by(ActivationGate::Fence)].contains(&Some(term))
     }
 
-    /// The winner that waits for a former master by the record, on any node.
-    pub fn waiting_winner(&self) -> Option<NodeId> {
-        let (status, record) = (self.status(), self.holder_record());
-        let master = status.master.filter(|it| it.term == record.term)?;
-        let has_entered = record.names(&master.id, master.term);
-        (!has_entered && !record.may_act(&master.id)).then_some(master.id)
-    }
-
     /// Commits what the winner of `term` has to, and returns its next step; none if it is not held
     /// back any more.
     pub fn advance_takeover(
@@ -177,12 +168,6 @@ impl Driver {
     /// The master for which this node delays its exit (R168).
     pub fn awaited_master(&self) -> Option<NodeId> {
         self.lock().node.awaited_master(clock::now()).cloned()
-    }
-
-    /// The nodes that have to be fenced, and those that are not undone.
-    pub fn left_behind(&self, status: &Status) -> (BTreeSet<NodeId>, BTreeSet<NodeId>) {
-        let (record, reports) = (self.holder_record(), HolderReports::of(status));
-        (record.unfenced(&reports), record.not_undone(&reports))
     }
 
     /// What the hooks, and what the services, report about their cleanup.
@@ -346,7 +331,7 @@ impl FenceState {
 }
 
 impl Core {
-    fn holder_record(&mut self) -> &HolderRecord {
+    pub(super) fn holder_record(&mut self) -> &HolderRecord {
         let document = self.node.committed();
         if self.fence.decoded.as_ref().is_none_or(|(at, _)| *at != document.position) {
             self.fence.decoded = Some((document.position, decode(document)));

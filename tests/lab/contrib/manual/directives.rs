@@ -133,7 +133,7 @@ impl Lab {
             eventually(&format!("{name} hears all voters, {need} are needed"), || {
                 let report = told(self.node(name))?;
                 let (have, needed) = (report.quorum.have, report.quorum.need);
-                let mut voters = report.peers.iter().filter(|peer| peer.role == "voter");
+                let mut voters = report.peers.iter().filter(|peer| peer.role.as_str() == "voter");
                 let is_well = report.doubts.is_empty() && (have, needed) == (names.len(), need);
                 (is_well && voters.all(|peer| peer.vote_ready == Some(true))).then_some(())
             });

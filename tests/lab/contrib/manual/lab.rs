@@ -238,18 +238,18 @@ impl Lab {
     pub(super) fn leads(&mut self, machine: &str) {
         eventually(&format!("{machine} is master"), || {
             let report = told(self.node(machine))?;
-            if report.role == "follower" && report.master.is_some() {
+            if report.role.as_str() == "follower" && report.master.is_some() {
                 // Refused as long as it is not ready: then the next look asks again.
                 self.node(machine).ask(&["transfer", machine]);
             }
-            (report.role == "master").then_some(())
+            (report.role.as_str() == "master").then_some(())
         });
     }
 
     pub(super) fn has_master(&mut self) {
         eventually("somebody is master", || {
             let up = self.cluster.nodes.iter().filter_map(told);
-            up.into_iter().any(|report| report.role == "master").then_some(())
+            up.into_iter().any(|report| report.role.as_str() == "master").then_some(())
         });
     }
 }

@@ -108,7 +108,7 @@ fn moves_when(breaks: impl FnOnce(&mut AddressCluster, usize)) {
     scene.network.heal();
     scene.cluster.until("the heir acts", |view| {
         let report = view.get(&heir)?.as_ref()?;
-        (report.role == "master").then_some(())
+        (report.role.as_str() == "master").then_some(())
     });
     assert_eq!(scene.holder(), Some(new));
 }

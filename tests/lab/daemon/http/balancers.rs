@@ -118,7 +118,10 @@ fn the_agent_says_up_on_the_master_and_down_with_the_reason_elsewhere() {
     cluster.node(&follower).signal(Signal::STOP);
     let mut call = connect(&self::agent(&cluster, &follower));
     cluster.until("another acts", |view| {
-        view.values().flatten().find(|one| one.role == "master" && one.node != follower).map(|_| ())
+        view.values()
+            .flatten()
+            .find(|one| one.role.as_str() == "master" && one.node != follower)
+            .map(|_| ())
     });
     cluster.node(&follower).signal(Signal::CONT);
     let mut text = String::new();

@@ -80,7 +80,7 @@ fn follows(node: &Node, master: &str) {
     eventually(&format!("{} follows {master}", node.name), || {
         let report = told(node)?;
         let known = report.master.as_ref()?;
-        (known.id == master && report.role == "follower").then_some(())
+        (known.id == master && report.role.as_str() == "follower").then_some(())
     });
 }
 

@@ -102,7 +102,7 @@ fn with_witness(nat: &Nat, invite: &[&str]) -> Cluster {
     cluster.watch_without(&[]);
     cluster.until("the witness votes", |view| {
         let report = report(view, "alpha")?;
-        report.peers.iter().find(|peer| peer.role == "witness").map(drop)
+        report.peers.iter().find(|peer| peer.role.as_str() == "witness").map(drop)
     });
     cluster.settles();
     cluster

@@ -90,7 +90,7 @@ impl AddressCluster {
         eventually(code, || {
             let mut found = self.services.status(index)?.findings;
             found.retain(|it| it.cause.is_none() && it.is_trouble());
-            let is_so = found.len() == count && found.iter().all(|it| it.code == code);
+            let is_so = found.len() == count && found.iter().all(|it| it.code.as_str() == code);
             is_so.then(|| found.into_iter().map(|it| it.message).collect())
         })
     }

@@ -185,7 +185,8 @@ fn a_transfer_stops_the_services_only_when_a_job_has_finished() {
     let mut job = Running::start(&[], line, log());
     assert_eq!(scene.take_steps(old, 1), ["A job begins"]);
     let mut transfer = node.start_words(&["transfer"], log());
-    let stopping = || scene.status(old).filter(|it| it.role == "stopping").map(|it| it.uptime_ms);
+    let stopping =
+        || scene.status(old).filter(|it| it.role.as_str() == "stopping").map(|it| it.uptime_ms);
     let began = eventually("the transfer has begun", stopping);
     eventually("the stop time has passed", || stopping().filter(|now| *now > began + 2_500));
     let answer = reply_to(&node.http, "/master");

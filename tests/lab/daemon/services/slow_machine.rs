@@ -52,7 +52,7 @@ fn all_services_start_once_and_stop_although_that_takes_several_leases() {
     for index in [slow, fast] {
         scene.cluster.hand_to(scene.name(index));
         eventually("all services run", || {
-            let status = scene.status(index).filter(|it| it.role == "master")?;
+            let status = scene.status(index).filter(|it| it.role.as_str() == "master")?;
             status.services.iter().all(|it| it.state == ServiceState::Running).then_some(())
         });
     }

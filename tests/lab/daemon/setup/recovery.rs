@@ -102,7 +102,7 @@ fn maintenance_that_stops_everything_survives_a_recovery() {
     cluster.node("alpha").ask(&RECOVER).printed();
     cluster.node("alpha").start();
     eventually("alpha is elected, and does not act", || {
-        told(cluster.node("alpha"))?.suspended.filter(|how_far| how_far == "stopped")
+        told(cluster.node("alpha"))?.suspended.filter(|how_far| how_far.as_str() == "stopped")
     });
     cluster.node("alpha").ask(&["maintenance", "off"]).printed();
     leads(cluster.node("alpha"));

@@ -36,7 +36,8 @@ fn nodes_whose_disks_are_full_elect_a_master_take_an_edit_and_archive_it_later()
     }
     cluster.crash(&master);
     let (next, _) = cluster.until("another node acts", |view| {
-        let acting = view.values().flatten().find(|one| one.role == "master" && one.term > term)?;
+        let acting =
+            view.values().flatten().find(|one| one.role.as_str() == "master" && one.term > term)?;
         Some((acting.node.clone(), acting.term))
     });
     cluster.node(&next).ask(&["node", "set", "charlie", "priority=7"]).printed();

@@ -64,7 +64,7 @@ fn a_master_whose_disk_stands_still_hands_over_and_its_core_does_not_wait() {
     assert!(frail.replaces(&master) > term);
     frail.cluster.until("it follows", |view| {
         let report = report(view, &master)?;
-        (report.role == "follower" && !report.storage_failed).then_some(())
+        (report.role.as_str() == "follower" && !report.storage_failed).then_some(())
     });
     let log = frail.log(&master);
     assert!(log.contains("has not finished a write") && log.contains("handing over to"), "{log}");
@@ -85,7 +85,7 @@ fn a_voter_whose_disk_stands_still_is_heard_and_delays_nobody() {
         frail.faults(&voter).tells("hit fsync stall").then_some(())
     });
     frail.cluster.until("another node acts and hears it, and it does not count", |view| {
-        let reign = view.values().flatten().find(|one| one.role == "master")?;
+        let reign = view.values().flatten().find(|one| one.role.as_str() == "master")?;
         let peer = reign.peers.iter().find(|peer| peer.id == voter)?;
         (peer.heard && peer.vote_ready == Some(false)).then_some(())
     });

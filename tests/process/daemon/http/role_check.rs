@@ -143,7 +143,9 @@ fn a_master_that_stood_still_answers_no_to_what_it_was_asked_meanwhile() {
         let text = rest(call);
         assert!(text.starts_with("HTTP/1.1 503 "), "{text}");
     }
-    cluster.until("it follows", |view| (report(view, &master)?.role == "follower").then_some(()));
+    cluster.until("it follows", |view| {
+        (report(view, &master)?.role.as_str() == "follower").then_some(())
+    });
     let reply = get(&address, "/master");
     assert!(reply.json()["core_age_ms"].is_u64(), "{reply:?}");
 }

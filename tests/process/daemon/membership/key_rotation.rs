@@ -127,7 +127,7 @@ fn a_change_of_key_waits_for_a_voter_that_is_down_and_survives_being_killed() {
     cluster.node("charlie").start();
     eventually("it is done", || {
         let now = key(&mut cluster, "bravo");
-        (now.state == "settled" && now.key == next).then_some(())
+        (now.state.as_str() == "settled" && now.key == next).then_some(())
     });
     is_heard_by_all(&cluster, "bravo");
     assert!(!shown(&mut cluster, "bravo").contains(&old));
@@ -159,7 +159,9 @@ fn a_node_that_was_killed_right_after_it_took_its_new_key_is_believed_and_ends_t
     assert_eq!((now.key.as_str(), now.state.as_str()), (next.as_str(), "taking-out-old"));
     // Charlie never heard of the new key, and hears of it from alpha.
     cluster.node("charlie").start();
-    eventually("it is done", || (key(&mut cluster, "bravo").state == "settled").then_some(()));
+    eventually("it is done", || {
+        (key(&mut cluster, "bravo").state.as_str() == "settled").then_some(())
+    });
     assert_eq!(files(&mut cluster, "bravo"), ["node.crt", "node.key"]);
     cluster.until("charlie hears bravo", |view| {
         let peers = &report(view, "charlie")?.peers;

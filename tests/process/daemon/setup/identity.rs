@@ -33,7 +33,7 @@ fn counts_again(mut cluster: Cluster, name: &str) {
     cluster.crash(&other);
     cluster.until("the other two have a master", |view| {
         let knows = |node: &str| report(view, node).is_some_and(|one| one.master.is_some());
-        let acts = |node: &str| report(view, node).is_some_and(|one| one.role == "master");
+        let acts = |node: &str| report(view, node).is_some_and(|one| one.role.as_str() == "master");
         (knows(name) && knows(&third) && (acts(name) || acts(&third))).then_some(())
     });
 }
@@ -123,7 +123,7 @@ fn of_two_live_instances_neither_counts_until_one_is_gone() {
     cluster.crash("bravo");
     cluster.until("alpha has nobody", |view| {
         let alpha = report(view, "alpha")?;
-        (alpha.role != "master" && !alpha.quorum.ok).then_some(())
+        (alpha.role.as_str() != "master" && !alpha.quorum.ok).then_some(())
     });
     clone.end(rustix::process::Signal::KILL);
     cluster.until("charlie counts again, alone", |view| {
@@ -162,7 +162,7 @@ fn a_disk_that_was_rolled_back_is_known_even_to_those_who_restarted_meanwhile() 
         cluster.stop(name);
         cluster.node(name).start();
         cluster.until("two of them have a master", |view| {
-            view.values().flatten().any(|one| one.role == "master").then_some(())
+            view.values().flatten().any(|one| one.role.as_str() == "master").then_some(())
         });
     }
     cluster.node("charlie").start();

@@ -124,7 +124,8 @@ fn of_two_recovered_clusters_that_meet_the_later_one_ends() {
     let words = "this cluster was recovered twice: alpha continues as generation 2";
     eventually("bravo ends", || {
         assert_ne!(cluster.node("alpha").ask(&["is-master"]).code, 0, "bravo may act still");
-        let report = told(cluster.node("bravo")).filter(|report| report.role != "master")?;
+        let report =
+            told(cluster.node("bravo")).filter(|report| report.role.as_str() != "master")?;
         report.doubts.iter().any(|doubt| doubt.contains(words)).then_some(())
     });
     leads(cluster.node("alpha"));
@@ -146,7 +147,8 @@ fn a_recovered_master_ends_when_it_reaches_an_old_majority_with_a_master() {
     eventually("the others have a master", || told(cluster.node("bravo"))?.master);
     cluster.node("alpha").signal(Signal::CONT);
     eventually("alpha ends", || {
-        let report = told(cluster.node("alpha")).filter(|report| report.role != "master")?;
+        let report =
+            told(cluster.node("alpha")).filter(|report| report.role.as_str() != "master")?;
         report.doubts.iter().any(|doubt| doubt.contains("its old majority lives")).then_some(())
     });
     assert!(told(cluster.node("bravo")).unwrap().master.is_some());

@@ -76,7 +76,7 @@ fn a_watchdog_is_not_petted_for_a_daemon_that_stands_still_nor_disarmed_by_its_d
     cluster.until("another node acts", |view| {
         view.values()
             .flatten()
-            .find(|other| other.role == "master" && other.node != master)
+            .find(|other| other.role.as_str() == "master" && other.node != master)
             .map(drop)
     });
     assert_eq!(seen.bytes(), "");

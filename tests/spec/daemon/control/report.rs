@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use quorate_config::wire::control::StatusReport;
 use quorate_node::control::report::{self, StatusInputs};
+use quorate_node::core::driver::View;
 use quorate_node::health::fitness::FitnessReport;
 use quorate_node::network::ConnectionStatus;
 use quorate_protocol::effects::{ClientReply, EditOutcome, Rejection};
@@ -20,29 +21,28 @@ fn report_of_a_newcomer() -> StatusReport {
     let node_of_alpha = Node::new(founding(&members), now, 1);
     let status = node_of_alpha.status(now);
     let seen = ConnectionStatus { link: "connected".to_owned(), ..ConnectionStatus::default() };
-    let around = StatusInputs {
+    let view = View {
+        status,
+        ranking: node_of_alpha.ranking(now),
+        committed: node_of_alpha.committed().clone(),
+        accepted: node_of_alpha.committed().clone(),
+        holders: Default::default(),
+        waits_for: None,
         connections: [(node("bravo"), seen)].into_iter().collect(),
+    };
+    let around = StatusInputs {
         core_age: Duration::from_millis(12),
         uptime: Duration::from_secs(3),
         fitness: FitnessReport::default(),
-        ranking: node_of_alpha.ranking(now),
-        held: None,
-        overrides: Vec::new(),
         newcomers: Vec::new(),
         doubts: Vec::new(),
         needs_restart: Vec::new(),
         forced: None,
-        waits_for: None,
-        not_undone: Vec::new(),
-        awaited: Vec::new(),
-        unfenced: Vec::new(),
         uncontained: 0,
-        missing_programs: Vec::new(),
         services: Vec::new(),
-        member: None,
         room: None,
     };
-    report::status(&status, &around)
+    report::status(&view, around)
 }
 
 #[test]
@@ -64,15 +64,48 @@ fn a_status_report_survives_its_json() {
 }
 
 #[test]
+fn a_word_of_a_later_release_passes_through_unchanged() {
+    let mut json = serde_json::to_value(report_of_a_newcomer()).unwrap();
+    (json["role"], json["peers"][0]["role"]) = ("regent".into(), "Observer".into());
+    let report: StatusReport = serde_json::from_value(json.clone()).unwrap();
+    assert_eq!((report.role.known(), report.peers[0].role.known()), (None, None));
+    assert_eq!(serde_json::to_value(report).unwrap(), json);
+}
+
+#[test]
+fn a_refusal_speaks_of_a_target_only_if_the_request_has_named_one() {
+    use HandoverRefusal::{FellBehind, HeldOff, TooFewVoters, Unhealthy};
+    let told = |why, to: Option<&str>| {
+        report::handover(Some(&ClientReply::HandoverRefused(why)), to.map(node).as_ref()).message
+    };
+    assert_eq!(told(Unhealthy, Some("bravo")), "nothing was changed: the target is not healthy");
+    assert_eq!(
+        told(Unhealthy, None),
+        "nothing was changed: no other node can take over; the best candidate is not healthy"
+    );
+    assert_eq!(
+        told(TooFewVoters, None),
+        "nothing was changed: fewer than a majority are ready to vote for the successor"
+    );
+    assert_eq!(
+        told(FellBehind { master: 9, target: Some(7) }, None),
+        "called off, and the master resumes: the successor's data is older: it is at 7, the \
+         master's at 9; `quorate transfer NODE --force` hands over anyway"
+    );
+    let held_off = told(HeldOff, Some("bravo"));
+    assert!(held_off.ends_with("; `quorate online bravo` ends a step-down or standby"));
+}
+
+#[test]
 fn a_handover_is_told_as_done_refused_or_unknown() {
     let done =
-        report::handover(Some(&ClientReply::HandedOver { to: node("bravo"), term: Term(8) }));
+        report::handover(Some(&ClientReply::HandedOver { to: node("bravo"), term: Term(8) }), None);
     assert_eq!((done.outcome.as_str(), done.term), ("handed-over", Some(8)));
     let refusal = ClientReply::HandoverRefused(HandoverRefusal::Behind);
-    let refused = report::handover(Some(&refusal));
-    assert_eq!(refused.outcome, "refused");
+    let refused = report::handover(Some(&refusal), None);
+    assert_eq!(refused.outcome.as_str(), "refused");
     assert!(refused.message.contains("nothing was changed"));
-    assert_eq!(report::handover(None).outcome, "unknown");
+    assert_eq!(report::handover(None, None).outcome.as_str(), "unknown");
 }
 
 #[test]
@@ -84,12 +117,12 @@ fn an_edit_is_told_as_committed_rejected_or_unknown() {
     assert_eq!(done.position.map(|at| (at.term, at.version)), Some((8, 21)));
     let why = Rejection::NotMaster { master: Some(node("bravo")) };
     let rejected = report::edit(Some(&ClientReply::Edited(EditOutcome::Rejected(why))));
-    assert_eq!(rejected.outcome, "rejected");
+    assert_eq!(rejected.outcome.as_str(), "rejected");
     assert_eq!(rejected.reason.as_deref(), Some("rejected-not-master"));
     assert!(rejected.message.contains("nothing was changed") && rejected.message.contains("bravo"));
     let unknown = report::edit(Some(&ClientReply::Edited(EditOutcome::Unknown)));
     assert_eq!((unknown.outcome.as_str(), unknown.reason), ("unknown", None));
-    assert_eq!(report::edit(None).outcome, "unknown");
+    assert_eq!(report::edit(None).outcome.as_str(), "unknown");
 }
 
 #[test]

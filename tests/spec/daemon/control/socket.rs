@@ -102,7 +102,7 @@ fn a_handover_that_cannot_be_is_refused_with_the_reason() {
     let mut stream = connect(&served(&test_dir));
     let request = Request::Transfer { to: Some("nobody".to_owned()) };
     let Response::Handover(report) = ask(&mut stream, &request) else { panic!("no report") };
-    assert_eq!(report.outcome, "refused");
+    assert_eq!(report.outcome.as_str(), "refused");
     assert!(report.message.contains("not a member"), "{}", report.message);
 }
 

@@ -96,7 +96,7 @@ fn a_failed_disk_raises_an_alarm() {
     wait_for(&driver, "elected");
     driver.deliver(Input::PersistFailed { error: "no space left".to_owned() });
     let alarm = wait_for(&driver, "alarm-storage-failed");
-    assert_eq!(alarm.level, "alarm");
+    assert_eq!(alarm.level.as_str(), "alarm");
     assert!(alarm.message.contains("no space left"), "{}", alarm.message);
     assert!(driver.status().is_storage_failed);
 }

@@ -151,7 +151,7 @@ fn missing_events_are_a_warning_with_a_code() {
     tell(&mut ring, FOLLOWER_QUEUE_MAX + 5);
     let next = || slow.next(Duration::ZERO, || "now".to_owned()).ok();
     let lost = std::iter::from_fn(next).find(|event| event.lost > 0).unwrap();
-    assert_eq!([&lost.code, &lost.level, &lost.time], ["events-lost", "warning", "now"]);
+    assert_eq!([&*lost.code, &lost.level, &lost.time], ["events-lost", "warning", "now"]);
     assert_eq!((lost.term, lost.node.as_str()), (4, "alpha"));
     assert_eq!(lost.message, "5 events are missing here: they were not read fast enough");
 }
@@ -195,7 +195,7 @@ fn an_event_report_carries_what_programs_need() {
     tell(&mut ring, 1);
     let [event] = <[Arc<_>; 1]>::try_from(ring.kept()).unwrap();
     assert_eq!((event.schema, event.seq, event.term), (1, 1, 4));
-    assert_eq!([&event.node, &event.code, &event.level], ["alpha", "peer-heard", "info"]);
+    assert_eq!([&*event.node, &event.code, &event.level], ["alpha", "peer-heard", "info"]);
     assert_eq!(event.message, "bravo is reachable");
 }
 
@@ -211,6 +211,6 @@ fn what_the_daemon_says_of_itself_is_counted_and_passed_on_like_an_event_of_its_
     assert_eq!(rest(&mut news), [(1, 0), (2, 0)]);
     let said = ring.kept()[1].clone();
     assert_eq!((said.node.as_str(), said.term, said.time.as_str()), ("alpha", 4, "now"));
-    assert_eq!([&said.code, &said.level, &said.message], ["daemon-started", "warning", "it runs"]);
+    assert_eq!([&*said.code, &said.level, &said.message], ["daemon-started", "warning", "it runs"]);
     assert_eq!(said.reason.as_deref(), Some("ended-hook-failed"));
 }

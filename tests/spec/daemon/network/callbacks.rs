@@ -1,7 +1,7 @@
 //! Links that only one side can dial.
 
 use quorate_config::wire::callback::{MAGIC, Ticket};
-use quorate_node::network::Dialing;
+use quorate_config::wire::words::Dialing;
 
 use super::*;
 

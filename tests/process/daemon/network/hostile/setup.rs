@@ -94,7 +94,7 @@ impl HostileCluster {
     /// Waits until that daemon has given mastership up for want of a majority's word.
     pub(super) fn gives_up(&self, master: &str) {
         self.cluster.until("the master gives up", |view| {
-            (report(view, master)?.role != "master").then_some(())
+            (report(view, master)?.role.as_str() != "master").then_some(())
         });
     }
 

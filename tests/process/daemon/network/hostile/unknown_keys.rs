@@ -62,8 +62,9 @@ fn nobody_is_silenced_by_a_stranger_who_tells_of_another_founding() {
     assert_eq!(cluster.node("alpha").ask(&["is-master"]).code, 0);
     // Whoever has a founding document that lists this node is believed.
     assert_eq!(told(alpha.identity.storage), alpha.identity.storage);
-    cluster
-        .until("it falls silent", |view| (view["alpha"].as_ref()?.role != "master").then_some(()));
+    cluster.until("it falls silent", |view| {
+        (view["alpha"].as_ref()?.role.as_str() != "master").then_some(())
+    });
 }
 
 /// What somebody does with a connection.

@@ -1,0 +1,219 @@
+//! Enums that JSON spells as words. A later release may send a word that this one does not know,
+//! which passes through unchanged.
+
+use std::borrow::Cow;
+use std::fmt;
+use std::ops::Deref;
+
+use quorate_protocol::jobs::JobOutcome;
+use quorate_protocol::membership::MemberRole;
+use quorate_protocol::status::{CurrentRole, Suspension};
+use schemars::{JsonSchema, Schema, SchemaGenerator};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use crate::settings::names;
+use crate::wire::codes::Code;
+
+/// An enum with one word for each variant.
+pub trait Vocabulary: Copy + PartialEq {
+    fn word(self) -> &'static str;
+
+    /// `None` if this release does not know the word.
+    fn from_word(word: &str) -> Option<Self>;
+}
+
+/// A field of a report that holds a `T`.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Word<T> {
+    Known(T),
+    Unknown(String),
+}
+
+impl<T: Vocabulary> Word<T> {
+    pub fn known(&self) -> Option<T> {
+        if let Self::Known(value) = self { Some(*value) } else { None }
+    }
+
+    pub fn as_str(&self) -> &str {
+        match self {
+            Self::Known(value) => value.word(),
+            Self::Unknown(word) => word,
+        }
+    }
+}
+
+impl<T: Vocabulary> PartialEq<T> for Word<T> {
+    fn eq(&self, other: &T) -> bool {
+        self.known() == Some(*other)
+    }
+}
+
+impl<T: Vocabulary> From<T> for Word<T> {
+    fn from(value: T) -> Self {
+        Self::Known(value)
+    }
+}
+
+impl<T: Vocabulary> From<&str> for Word<T> {
+    fn from(word: &str) -> Self {
+        T::from_word(word).map_or_else(|| Self::Unknown(word.to_owned()), Self::Known)
+    }
+}
+
+impl<T: Vocabulary> Deref for Word<T> {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        self.as_str()
+    }
+}
+
+impl<T: Vocabulary> fmt::Display for Word<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(self)
+    }
+}
+
+impl<T: Vocabulary> Serialize for Word<T> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self)
+    }
+}
+
+impl<'de, T: Vocabulary> Deserialize<'de> for Word<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        String::deserialize(deserializer).map(|word| word.as_str().into())
+    }
+}
+
+/// The schema allows any string, so that a new word breaks no reader.
+impl<T> JsonSchema for Word<T> {
+    fn inline_schema() -> bool {
+        true
+    }
+
+    fn schema_name() -> Cow<'static, str> {
+        String::schema_name()
+    }
+
+    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
+        String::json_schema(generator)
+    }
+}
+
+/// Declares an enum with its words, or the words of an enum that exists.
+macro_rules! vocabulary {
+    ($(#[$doc:meta])* enum $name:ident { $($variant:ident = $word:literal),+ $(,)? }) => {
+        $(#[$doc])*
+        #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+        pub enum $name {
+            $($variant),+
+        }
+        vocabulary!($name { $($variant = $word),+ });
+    };
+    ($name:ident { $($variant:ident = $word:literal),+ $(,)? }) => {
+        impl Vocabulary for $name {
+            fn word(self) -> &'static str {
+                match self {
+                    $(Self::$variant => $word),+
+                }
+            }
+
+            fn from_word(word: &str) -> Option<Self> {
+                [$(Self::$variant),+].into_iter().find(|it| it.word() == word)
+            }
+        }
+    };
+}
+
+vocabulary!(CurrentRole {
+    Master = "master",
+    Winner = "winner",
+    Stopping = "stopping",
+    Candidate = "candidate",
+    Follower = "follower",
+});
+
+vocabulary!(Suspension { Stopping = "stopping", Complete = "stopped" });
+
+vocabulary! {
+    /// How grave the state of a cluster is.
+    enum SummaryLevel { Good = "good", Notice = "notice", Warning = "warning", Alarm = "alarm" }
+}
+
+vocabulary! {
+    /// How grave an event is.
+    enum EventLevel { Info = "info", Warning = "warning", Alarm = "alarm" }
+}
+
+vocabulary! {
+    /// How a transfer or a step-down has ended.
+    enum HandoverOutcome {
+        HandedOver = "handed-over",
+        SteppedDown = "stepped-down",
+        Refused = "refused",
+        Unknown = "unknown",
+        Unchanged = "unchanged",
+    }
+}
+
+vocabulary! {
+    /// How an edit has ended for its client.
+    enum EditVerdict {
+        Committed = "committed",
+        Rejected = "rejected",
+        Unknown = "unknown",
+        Unchanged = "unchanged",
+    }
+}
+
+vocabulary! {
+    /// The verdict of a node's health command. It is unknown until enough runs agree.
+    enum Health { Unknown = "unknown", Healthy = "healthy", Unhealthy = "unhealthy" }
+}
+
+vocabulary! {
+    /// Which side opens the connections between this node and a peer.
+    enum Dialing { Both = "both", ThisNode = "this-node", Peer = "peer" }
+}
+
+vocabulary! {
+    /// How far the rotation of a node's key has come.
+    enum RotationState {
+        Settled = "settled",
+        MakingKnown = "making-known",
+        TakingOutOld = "taking-out-old",
+    }
+}
+
+impl Vocabulary for MemberRole {
+    fn word(self) -> &'static str {
+        names::of_role(self)
+    }
+
+    fn from_word(word: &str) -> Option<Self> {
+        names::ROLES.into_iter().find(|role| role.word() == word)
+    }
+}
+
+impl Vocabulary for JobOutcome {
+    fn word(self) -> &'static str {
+        Self::word(self)
+    }
+
+    fn from_word(word: &str) -> Option<Self> {
+        use JobOutcome::{Failed, Interrupted, Missed, Running, Skipped, Succeeded};
+        let all = [Running, Succeeded, Interrupted, Skipped, Missed, Failed];
+        all.into_iter().find(|outcome| outcome.word() == word)
+    }
+}
+
+impl Vocabulary for Code {
+    fn word(self) -> &'static str {
+        self.name()
+    }
+
+    fn from_word(word: &str) -> Option<Self> {
+        Self::find(word)
+    }
+}
