@@ -190,14 +190,18 @@ impl WebRouter {
         attempt: &mut dyn FnMut(&Document) -> Result<Response, ApiError>,
     ) -> Result<EditReport, ApiError> {
         let driver = &self.pages.driver;
-        let may_pass = |report: &EditReport| is_moved(report) || report.is_temporary();
+        let may_pass = |report: &EditReport| {
+            report.is_rejected_as(Code::RejectedRevisionMoved) || report.is_temporary()
+        };
         let once = || {
             let response = attempt(&driver.committed())?;
             if let Response::Error(error) = response {
                 return Err(error.into());
             }
-            let unfit = || ApiError::new(503, "the answer does not fit the request");
-            EditReport::from_response(response).ok_or_else(unfit)
+            let Response::Edit(report) = response else {
+                return Err(ApiError::new(503, "the answer does not fit the request"));
+            };
+            Ok(report)
         };
         let report =
             clock::retry(DECIDED_WITHIN, RETRY_PAUSE, once, |it| it.as_ref().is_ok_and(may_pass))?;

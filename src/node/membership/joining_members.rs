@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use quorate_config::settings::cluster::ClusterDocument;
-use quorate_config::settings::names;
 use quorate_config::settings::pending_members::PendingMember;
 use quorate_config::wire::control::NewcomerReport;
 use quorate_protocol::durable::Document;
@@ -23,7 +22,7 @@ pub(crate) fn reports(
         let member = committed.config.members.find(&newcomer.id)?;
         Some(NewcomerReport {
             id: newcomer.id.to_string(),
-            becomes: names::of_role(newcomer.becomes).to_owned(),
+            becomes: newcomer.becomes.into(),
             approved: newcomer.is_approved,
             key: format!("SHA256:{}", member.pin),
             obstacle: obstacle(member, status, connections),
