@@ -9,8 +9,8 @@
 //! ```
 //!
 //! The election is a state machine that takes an event and the time, and returns what has to be
-//! done. The daemon does it. So does the simulator in `tests/sim`, which injects faults, and checks
-//! the promises after every event.
+//! done. The daemon does it. So does the simulator in `src/protocol/tests/sim`, which injects faults,
+//! and checks the promises after every event.
 //!
 //! Each folder below `src` is a crate, whose `lib.rs` says where to begin reading. A crate may use
 //! those in its row, and all that they may use. These crates are the small build:

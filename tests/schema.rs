@@ -1,5 +1,7 @@
 //! Generates contrib/doc/quorate.schema.json with schemars. The comments of the types are its
 //! descriptions.
+//!
+//! `UPDATE_DOCUMENTS=1 cargo test --features schema --test schema` writes the file.
 
 use quorate_config::wire;
 use quorate_monitor::formats;
@@ -7,6 +9,8 @@ use schemars::Schema;
 use schemars::generate::SchemaSettings;
 use schemars::transform::{RecursiveTransform, Transform};
 use serde_json::{Map, Value, json};
+use test_common::generated::assert_written;
+use test_common::schema::FILE;
 
 /// The unit that the end of a field's name stands for.
 const UNITS: [(&str, &str); 4] = [
@@ -16,7 +20,15 @@ const UNITS: [(&str, &str); 4] = [
     ("_bytes", "bytes"),
 ];
 
-pub(crate) fn schema() -> Value {
+#[test]
+fn the_schema_is_what_the_program_declares() {
+    let schema = schema();
+    let text = text(&schema);
+    assert_eq!(serde_json::from_str::<Value>(&text).unwrap(), schema);
+    assert_written(FILE, &text);
+}
+
+fn schema() -> Value {
     let mut generator = SchemaSettings::draft2020_12().for_serialize().into_generator();
     // Every whole output; the types of their fields follow from these.
     let outputs = [
@@ -113,7 +125,7 @@ fn normalize(schema: &mut Schema) {
 }
 
 /// The schema as text, with one line for each field.
-pub(crate) fn text(schema: &Value) -> String {
+fn text(schema: &Value) -> String {
     /// Below this a value is one line.
     const DEPTH: usize = 4;
     fn put(text: &mut String, value: &Value, depth: usize) {

@@ -25,12 +25,6 @@
 //! | message | the notices that go to one contact in one attempt |
 //! | attempt | one voter's try to send one message |
 
-#![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that cannot go on fails"))]
-#![cfg_attr(
-    test,
-    allow(clippy::cast_possible_truncation, clippy::wildcard_enum_match_arm, reason = "in tests")
-)]
-
 // data
 pub mod time;
 pub mod config;
@@ -71,12 +65,4 @@ pub mod command;
 pub mod coordinator;
 
 #[cfg(test)]
-#[path = "../../tests/sim"]
-mod sim {
-    pub(crate) mod monitor;
-}
-#[cfg(test)]
-#[path = "../../tests/spec"]
-mod spec {
-    mod monitor;
-}
+mod tests;

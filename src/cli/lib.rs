@@ -134,3 +134,8 @@ fn paths(mut flags: Flags, access: Access, console: &mut Console<'_>) -> Result<
 fn exists(path: &Path) -> bool {
     path.try_exists().unwrap_or(path == Path::new(SYSTEM_SOCKET))
 }
+
+#[cfg(test)]
+extern crate self as quorate_cli;
+#[cfg(test)]
+mod tests;

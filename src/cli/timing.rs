@@ -3,11 +3,11 @@
 use core::time::Duration;
 
 use quorate_protocol::timing::Timing;
-use schemars::JsonSchema;
 use serde::Serialize;
 
 /// What a timing results in; milliseconds, rounded down.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, JsonSchema)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Budget {
     /// How often the master renews its lease.
     pub heartbeat_ms: u64,

@@ -12,3 +12,8 @@
 pub mod assessment;
 pub mod settings;
 pub mod wire;
+
+#[cfg(test)]
+extern crate self as quorate_config;
+#[cfg(test)]
+mod tests;

@@ -1,11 +1,11 @@
 //! The reports of monitoring, as `--json` and HTTP give them. Times are RFC 3339 in
 //! UTC, in whole seconds.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// `quorate checks --json`: all checks, as the queried node sees them.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ChecksReport {
     /// Always 1.
     pub schema: u32,
@@ -19,7 +19,8 @@ pub struct ChecksReport {
 }
 
 /// The state of one check.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct CheckReport {
     /// Its name.
     pub name: String,
@@ -81,7 +82,8 @@ pub struct CheckReport {
 }
 
 /// `quorate checks NAME --json`: one check in full.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct CheckDetailReport {
     /// Always 1.
     pub schema: u32,
@@ -116,7 +118,8 @@ pub struct CheckDetailReport {
 }
 
 /// What one node found when it probed a check.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ProbeReport {
     /// The node.
     pub node: String,
@@ -137,7 +140,8 @@ pub struct ProbeReport {
 }
 
 /// A single probe from all nodes of a check, `quorate check --now --json`: one object per line.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ProbesReport {
     /// Always 1.
     pub schema: u32,
@@ -148,7 +152,8 @@ pub struct ProbesReport {
 }
 
 /// `quorate incidents --json`: incidents, silences and notes.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct IncidentsReport {
     /// Always 1.
     pub schema: u32,
@@ -163,7 +168,8 @@ pub struct IncidentsReport {
 }
 
 /// One outage or warning of a check, or a time in which nothing could be delivered to a contact.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct IncidentReport {
     /// Its number within the cluster.
     pub number: u64,
@@ -205,7 +211,8 @@ pub struct IncidentReport {
 }
 
 /// The last notice about an incident for one contact.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct NoticeReport {
     /// The contact.
     pub contact: String,
@@ -220,7 +227,8 @@ pub struct NoticeReport {
 }
 
 /// A time without messages.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SilenceReport {
     /// The check; null for all checks.
     pub check: Option<String>,
@@ -231,7 +239,8 @@ pub struct SilenceReport {
 }
 
 /// A note on the public page.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct NoteReport {
     /// Its number, for `quorate note --remove`.
     pub number: u64,
@@ -244,7 +253,8 @@ pub struct NoteReport {
 }
 
 /// `quorate report --json`: the uptime of all checks in one period.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct UptimesReport {
     /// Always 1.
     pub schema: u32,
@@ -258,7 +268,8 @@ pub struct UptimesReport {
 
 /// The uptime of one check. Planned work, and time in which it was not monitored, count as neither
 /// up nor down.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct UptimeReport {
     /// Its name.
     pub name: String,
@@ -281,7 +292,8 @@ pub struct UptimeReport {
 
 /// The outcome of `quorate ack`, `silence`, `beat` and `note`, or of one message of `notify test`
 /// and `checks --rehearse`: one object per line.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ActionReport {
     /// Always 1.
     pub schema: u32,
@@ -294,7 +306,8 @@ pub struct ActionReport {
 }
 
 /// `/uptime` over HTTP: the history of checks.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct UptimeSeriesReport {
     /// Always 1.
     pub schema: u32,
@@ -307,7 +320,8 @@ pub struct UptimeSeriesReport {
 }
 
 /// The history of one check, oldest sample first.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct CheckSeriesReport {
     /// Its name.
     pub name: String,
@@ -322,7 +336,8 @@ pub struct CheckSeriesReport {
 }
 
 /// `/public/status.json` over HTTP: what the public page shows.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PublicStatusReport {
     /// Always 1.
     pub schema: u32,
@@ -343,7 +358,8 @@ pub struct PublicStatusReport {
 }
 
 /// A check on the public page.
-#[derive(Clone, Debug, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PublicCheckReport {
     /// Its name.
     pub name: String,
@@ -366,7 +382,8 @@ pub struct PublicCheckReport {
 }
 
 /// An incident on the public page.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PublicIncidentReport {
     /// Its number.
     pub number: u64,

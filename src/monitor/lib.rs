@@ -17,3 +17,8 @@ pub mod contact;
 pub mod history;
 pub mod formats;
 pub mod commands;
+
+#[cfg(test)]
+extern crate self as quorate_monitor;
+#[cfg(test)]
+mod tests;

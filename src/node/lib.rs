@@ -47,3 +47,8 @@ pub mod services;
 pub mod setup;
 pub mod storage;
 pub mod workload;
+
+#[cfg(test)]
+extern crate self as quorate_node;
+#[cfg(test)]
+mod tests;

@@ -37,12 +37,6 @@
 //! Data first, then rules, the state that all roles share, the roles, and the node that combines
 //! them.
 
-#![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test that cannot go on fails"))]
-#![cfg_attr(
-    test,
-    allow(clippy::cast_possible_truncation, clippy::wildcard_enum_match_arm, reason = "in tests")
-)]
-
 extern crate alloc;
 
 // data
@@ -121,16 +115,4 @@ pub mod takeover;
 pub mod runner;
 
 #[cfg(test)]
-#[path = "../../tests/sim/mod.rs"]
-mod sim;
-#[cfg(test)]
-#[path = "../../tests/spec"]
-mod spec {
-    pub(crate) mod protocol;
-}
-#[cfg(test)]
-#[path = "../../tests/support"]
-mod support {
-    #[allow(dead_code, reason = "the check of real daemons uses the rest")]
-    pub(crate) mod linearizability;
-}
+mod tests;

@@ -47,3 +47,8 @@ pub mod channel;
 
 pub use quorate_system::clock::{now, wall_seconds, wall_text};
 pub use quorate_system::timer::{BootTimer, ring_at};
+
+#[cfg(test)]
+extern crate self as quorate_supervisor;
+#[cfg(test)]
+mod tests;

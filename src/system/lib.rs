@@ -33,3 +33,8 @@ pub mod time_zone;
 pub mod timer;
 pub mod trusted_path;
 pub mod watchdog_device;
+
+#[cfg(test)]
+extern crate self as quorate_system;
+#[cfg(test)]
+mod tests;

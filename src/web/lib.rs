@@ -284,3 +284,8 @@ impl From<Failure> for ApiError {
         Self::new(503, &failure.message)
     }
 }
+
+#[cfg(test)]
+extern crate self as quorate_web;
+#[cfg(test)]
+mod tests;

@@ -79,12 +79,12 @@ impl Choices<'_> {
 }
 
 /// What values are drawn from besides the extremes: what they must be near to in order to matter.
-pub(crate) struct Near {
-    pub(crate) names: Vec<NodeId>,
-    pub(crate) numbers: Vec<u64>,
-    pub(crate) hashes: Vec<Hash>,
-    pub(crate) storages: Vec<StorageId>,
-    pub(crate) documents: Vec<Document>,
+pub struct Near {
+    pub names: Vec<NodeId>,
+    pub numbers: Vec<u64>,
+    pub hashes: Vec<Hash>,
+    pub storages: Vec<StorageId>,
+    pub documents: Vec<Document>,
 }
 
 impl Default for Near {
@@ -102,45 +102,45 @@ impl Default for Near {
 }
 
 /// Makes one value after the other.
-pub(crate) struct Any<'a> {
+pub struct Any<'a> {
     choices: Choices<'a>,
-    pub(crate) near: Near,
+    pub near: Near,
 }
 
 impl<'a> Any<'a> {
-    pub(crate) fn from_seed(seed: u64) -> Self {
+    pub fn from_seed(seed: u64) -> Self {
         Self { choices: Choices::Chance(Rng::new(seed)), near: Near::default() }
     }
 
-    pub(crate) fn from_bytes(bytes: &'a [u8]) -> Self {
+    pub fn from_bytes(bytes: &'a [u8]) -> Self {
         Self { choices: Choices::Bytes(bytes), near: Near::default() }
     }
 
     /// Whether given bytes are all used up.
-    pub(crate) fn is_exhausted(&self) -> bool {
+    pub fn is_exhausted(&self) -> bool {
         matches!(self.choices, Choices::Bytes([]))
     }
 
     /// A number below `count`, which is at most 256.
-    pub(crate) fn pick(&mut self, count: u64) -> u64 {
+    pub fn pick(&mut self, count: u64) -> u64 {
         self.choices.pick(count)
     }
 
     /// A number below `count`, however large that is; zero for zero.
-    pub(crate) fn below(&mut self, count: usize) -> usize {
+    pub fn below(&mut self, count: usize) -> usize {
         (self.choices.bits() as usize).checked_rem(count).unwrap_or(0)
     }
 
     /// One of `known`, if there is one.
-    pub(crate) fn choose<T: Clone>(&mut self, known: &[T]) -> Option<T> {
+    pub fn choose<T: Clone>(&mut self, known: &[T]) -> Option<T> {
         self.choices.one_of(known)
     }
 
-    pub(crate) fn is_so(&mut self) -> bool {
+    pub fn is_so(&mut self) -> bool {
         self.pick(2) == 1
     }
 
-    pub(crate) fn number(&mut self) -> u64 {
+    pub fn number(&mut self) -> u64 {
         match self.pick(8) {
             0 => 0,
             1 => u64::MAX,
@@ -150,15 +150,15 @@ impl<'a> Any<'a> {
         }
     }
 
-    pub(crate) fn name(&mut self) -> NodeId {
+    pub fn name(&mut self) -> NodeId {
         self.choices.one_of(&self.near.names).unwrap_or_else(|| id("nobody"))
     }
 
-    pub(crate) fn maybe_name(&mut self) -> Option<NodeId> {
+    pub fn maybe_name(&mut self) -> Option<NodeId> {
         self.is_so().then(|| self.name())
     }
 
-    pub(crate) fn span(&mut self) -> Duration {
+    pub fn span(&mut self) -> Duration {
         Duration::from_nanos(self.number())
     }
 
@@ -182,7 +182,7 @@ impl<'a> Any<'a> {
         Moment { boot_ns: self.number(), raw_ns: self.number() }
     }
 
-    pub(crate) fn document(&mut self) -> Document {
+    pub fn document(&mut self) -> Document {
         let near = self.choices.one_of(&self.near.documents);
         let byline = if self.is_so() { Byline::new(&self.name().to_string(), 7) } else { None };
         let chosen = Document { byline, ..near.unwrap_or_else(|| document("nothing")) };
@@ -199,7 +199,7 @@ impl<'a> Any<'a> {
         UndoReport { state, has_fence: self.is_so() }
     }
 
-    pub(crate) fn presence(&mut self) -> PeerState {
+    pub fn presence(&mut self) -> PeerState {
         let echo = Echo { reading: self.moment(), held: self.span() };
         PeerState {
             term: Term(self.number()),
@@ -311,7 +311,7 @@ impl<'a> Any<'a> {
     }
 
     /// A heartbeat whose promise is in range: the codec refuses all others.
-    pub(crate) fn heartbeat(&mut self) -> Heartbeat {
+    pub fn heartbeat(&mut self) -> Heartbeat {
         Heartbeat {
             term: Term(self.number()),
             sequence: self.number(),
@@ -325,7 +325,7 @@ impl<'a> Any<'a> {
         }
     }
 
-    pub(crate) fn heartbeat_ack(&mut self) -> HeartbeatAck {
+    pub fn heartbeat_ack(&mut self) -> HeartbeatAck {
         HeartbeatAck {
             term: Term(self.number()),
             sequence: self.number(),
@@ -399,7 +399,7 @@ impl<'a> Any<'a> {
         }
     }
 
-    pub(crate) fn message(&mut self) -> Message {
+    pub fn message(&mut self) -> Message {
         match self.pick(17) {
             0 => Message::Beat(self.presence()),
             1 => Message::Heartbeat(self.heartbeat()),
@@ -434,7 +434,7 @@ impl<'a> Any<'a> {
     }
 
     /// A record whose parts do not contradict each other.
-    pub(crate) fn durable(&mut self) -> Durable {
+    pub fn durable(&mut self) -> Durable {
         let [one, other] = [self.document(), self.document()];
         let is_ordered = other.position <= one.position;
         let (accepted, committed) = if is_ordered { (one, other) } else { (other, one) };

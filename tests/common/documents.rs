@@ -1,11 +1,10 @@
 //! A valid cluster.yaml for tests to build on.
 
-use quorate_config::settings::cluster;
-use quorate_monitor::settings::{self, Monitoring};
+use quorate_config::settings::{ConfigError, cluster};
 use quorate_protocol::membership::ClusterConfig;
 
 /// A valid document; each test changes one thing in it.
-pub(crate) const SHOP: &str = r#"# our shop
+pub const SHOP: &str = r#"# our shop
 cluster: shop
 id: "7d1c0000000000000000000000000001"
 generation: 1
@@ -24,14 +23,50 @@ nodes:
     storage: "cccccccccccccccccccccccccccccccc"
 "#;
 
-/// What a valid document with these further lines says, once it is committed.
-pub(crate) fn monitoring(lines: &str) -> Monitoring {
+/// A valid document with these further lines, as it is committed.
+pub fn committed(lines: &str) -> String {
     let body = cluster::usual_spelling(&format!("{SHOP}{lines}\n"), "cluster.yaml");
     let body = body.unwrap_or_else(|problem| panic!("{problem}\n{lines}"));
     assert!(cluster::parse_agreed(&body, "").unwrap().is_understood);
-    settings::parse(&body).unwrap().unwrap()
+    body
 }
 
-pub(crate) fn parse_config(body: &str) -> Result<ClusterConfig, String> {
+pub fn parse_config(body: &str) -> Result<ClusterConfig, String> {
     cluster::parse(body, "cluster.yaml").map_err(|problem| problem.to_string())
+}
+
+/// `SHOP` with the only `old` in it replaced.
+pub fn shop_with(old: &str, new: &str) -> String {
+    assert_eq!(SHOP.matches(old).count(), 1, "`{old}` must be in SHOP exactly once");
+    SHOP.replace(old, new)
+}
+
+/// Why `text` is refused.
+pub fn refusal(text: &str) -> ConfigError {
+    cluster::parse(text, "cluster.yaml").expect_err("the document must be refused")
+}
+
+/// `text` is refused at `place` (`line:column`) with a message and hint that hold all of `words`.
+#[track_caller]
+pub fn assert_refused(text: &str, place: &str, words: &[&str]) {
+    let shown = refusal(text).to_string();
+    assert!(shown.starts_with(&format!("cluster.yaml:{place}: ")), "not at {place}: {shown}");
+    for word in words {
+        assert!(shown.contains(word), "no `{word}` in: {shown}");
+    }
+}
+
+/// `text` as editors on other systems save it, each with its name.
+pub fn saved(text: &str) -> [(&'static str, Vec<u8>); 6] {
+    let utf16 = |mark: char, bytes: fn(u16) -> [u8; 2]| {
+        format!("{mark}{}", text.replace('\n', "\r\n")).encode_utf16().flat_map(bytes).collect()
+    };
+    [
+        ("as it is", text.into()),
+        ("with a mark", format!("\u{feff}{text}").into()),
+        ("UTF-16 LE", utf16('\u{feff}', u16::to_le_bytes)),
+        ("UTF-16 BE", utf16('\u{feff}', u16::to_be_bytes)),
+        ("Windows", text.replace('\n', "\r\n").into()),
+        ("old Mac", text.replace('\n', "\r").into()),
+    ]
 }

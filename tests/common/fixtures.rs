@@ -1,44 +1,32 @@
 //! Helpers of the daemon's tests: a directory for each test, documents, records, settings.
 
-pub(crate) use crate::support::documents::parse_config;
+pub use crate::documents::parse_config;
 use std::path::{Path, PathBuf};
 
 use quorate_config::settings::cluster;
 use quorate_config::settings::paths::{Paths, ResolvedPath};
-use quorate_config::wire::state_metadata::StateMetadata;
-use quorate_node::storage::state_dir::StateDir;
-use quorate_node::storage::state_file::StateFile;
 use quorate_protocol::durable::{Document, Durable, Identity};
 use quorate_protocol::membership::{Member, MemberRole};
 use quorate_protocol::types::{ClusterId, NodeId, Pin, Position, StorageId, Term};
 
 /// A place on disk that goes away with the test.
-pub(crate) struct TestDir(tempfile::TempDir);
+pub struct TestDir(tempfile::TempDir);
 
 impl TestDir {
-    pub(crate) fn new() -> Self {
+    #[expect(clippy::new_without_default, reason = "it creates a directory")]
+    pub fn new() -> Self {
         Self(tempfile::tempdir().expect("a temporary directory"))
     }
 
-    pub(crate) fn path(&self, name: &str) -> PathBuf {
+    pub fn path(&self, name: &str) -> PathBuf {
         self.0.path().join(name)
     }
 
-    pub(crate) fn state_path(&self) -> PathBuf {
+    pub fn state_path(&self) -> PathBuf {
         self.path("state-dir")
     }
 
-    /// The state directory, made and locked.
-    pub(crate) fn directory(&self) -> StateDir {
-        StateDir::make(&self.state_path()).expect("a state directory")
-    }
-
-    /// A store that holds `record`.
-    pub(crate) fn store(&self, record: Durable) -> StateFile {
-        StateFile::found(self.directory(), record, StateMetadata::default()).expect("a first state")
-    }
-
-    pub(crate) fn paths(&self) -> Paths {
+    pub fn paths(&self) -> Paths {
         let place = |name: &str| ResolvedPath::local(self.path(name), "test");
         Paths {
             config: place("node.yaml"),
@@ -49,7 +37,7 @@ impl TestDir {
 }
 
 /// The member `name` of every test document; `number` makes its key and disk its own.
-pub(crate) fn member(name: &str, number: u8) -> Member {
+pub fn member(name: &str, number: u8) -> Member {
     Member {
         id: node(name),
         address: format!("127.0.0.1:{}", 9900 + u16::from(number)).into(),
@@ -63,12 +51,12 @@ pub(crate) fn member(name: &str, number: u8) -> Member {
     }
 }
 
-pub(crate) fn node(name: &str) -> NodeId {
+pub fn node(name: &str) -> NodeId {
     NodeId::new(name).expect("a name")
 }
 
 /// A first document with these members.
-pub(crate) fn document(members: &[Member]) -> Document {
+pub fn document(members: &[Member]) -> Document {
     let lines: Vec<String> = members.iter().map(cluster::node_line).collect();
     let body = format!("{}{}\n", cluster::template("shop", ClusterId([7; 16])), lines.join("\n"));
     let first = Position { term: Term(0), version: 1 };
@@ -76,7 +64,7 @@ pub(crate) fn document(members: &[Member]) -> Document {
 }
 
 /// The first state of the first member.
-pub(crate) fn founding(members: &[Member]) -> Durable {
+pub fn founding(members: &[Member]) -> Durable {
     let identity = Identity {
         cluster: ClusterId([7; 16]),
         generation: 1,
@@ -87,17 +75,17 @@ pub(crate) fn founding(members: &[Member]) -> Durable {
 }
 
 /// The first state of alpha, alone in its cluster.
-pub(crate) fn alone() -> Durable {
+pub fn alone() -> Durable {
     founding(&[member("alpha", 1)])
 }
 
 /// The same node, one write later, in a later term.
-pub(crate) fn later(record: &Durable) -> Durable {
+pub fn later(record: &Durable) -> Durable {
     let term = record.term.next().expect("a next term");
     Durable { sequence: record.sequence + 1, term, vote: None, ..record.clone() }
 }
 
-pub(crate) fn chmod(path: &Path, mode: u32) {
+pub fn chmod(path: &Path, mode: u32) {
     use std::os::unix::fs::PermissionsExt;
     std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode)).expect("chmod");
 }

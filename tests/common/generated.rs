@@ -4,7 +4,8 @@
 
 use std::fmt::Display;
 use std::fs;
-use std::path::Path;
+
+use crate::root;
 
 /// Set, it lets documents be rewritten.
 const UPDATE: &str = "UPDATE_DOCUMENTS";
@@ -12,13 +13,13 @@ const UPDATE: &str = "UPDATE_DOCUMENTS";
 /// That `tests/snapshots/NAME.txt` has that text. `name` must be a literal: tidy looks for it, to
 /// find snapshots that no test uses.
 #[track_caller]
-pub(crate) fn assert_snapshot(name: &str, text: &str) {
+pub fn assert_snapshot(name: &str, text: &str) {
     assert_written(&format!("tests/snapshots/{name}.txt"), text);
 }
 
 /// The same for several texts in one file, each below its label.
 #[track_caller]
-pub(crate) fn assert_snapshot_of_cases(
+pub fn assert_snapshot_of_cases(
     name: &str,
     cases: impl IntoIterator<Item = (impl Display, impl Display)>,
 ) {
@@ -28,8 +29,8 @@ pub(crate) fn assert_snapshot_of_cases(
 
 /// That the file at `path` in the repository has that text.
 #[track_caller]
-pub(crate) fn assert_written(path: &str, text: &str) {
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(path);
+pub fn assert_written(path: &str, text: &str) {
+    let file = root().join(path);
     if std::env::var_os(UPDATE).is_some() {
         fs::create_dir_all(file.parent().unwrap()).unwrap();
         fs::write(&file, text).unwrap();

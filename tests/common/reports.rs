@@ -2,15 +2,17 @@
 
 use std::collections::BTreeMap;
 
+use quorate_config::assessment;
 use quorate_config::wire::control::{
     EventReport, LinkState, MasterReport, PeerReport, PositionReport, QuorumReport, RoomReport,
     SCHEMA, SaidReport, StatusReport,
 };
+use quorate_config::wire::findings::SelfReport;
 
 const AT: PositionReport = PositionReport { term: 12, version: 9 };
 
 /// bravo, a follower of alpha in a sound cluster of three.
-pub(super) fn follower() -> StatusReport {
+pub fn follower() -> StatusReport {
     StatusReport {
         schema: SCHEMA,
         node: "bravo".into(),
@@ -82,14 +84,14 @@ pub(super) fn follower() -> StatusReport {
 }
 
 /// The room of a node whose disk is full.
-pub(super) fn full_disk() -> RoomReport {
+pub fn full_disk() -> RoomReport {
     let refusal = Some("cannot write a new state: No space left on device".into());
     let scarcity = Some("only 0 KiB are free".into());
     RoomReport { free_bytes: 0, free_files: None, scarcity, refusal }
 }
 
 /// The same node as the master.
-pub(super) fn master() -> StatusReport {
+pub fn master() -> StatusReport {
     StatusReport {
         role: "master".into(),
         master: Some(MasterReport {
@@ -112,7 +114,7 @@ pub(super) fn master() -> StatusReport {
 }
 
 /// The same node, alone.
-pub(super) fn alone() -> StatusReport {
+pub fn alone() -> StatusReport {
     let silent = |id| PeerReport {
         heard: false,
         hears_us: None,
@@ -139,7 +141,7 @@ pub(super) fn alone() -> StatusReport {
 }
 
 /// A voter heard both ways that follows alpha.
-pub(super) fn peer(id: &str) -> PeerReport {
+pub fn peer(id: &str) -> PeerReport {
     PeerReport {
         id: id.into(),
         address: format!("{id}.example.net:9901"),
@@ -168,7 +170,7 @@ pub(super) fn peer(id: &str) -> PeerReport {
 }
 
 /// An election, as an event.
-pub(super) fn elected() -> EventReport {
+pub fn elected() -> EventReport {
     EventReport {
         schema: SCHEMA,
         seq: 4,
@@ -186,4 +188,14 @@ pub(super) fn elected() -> EventReport {
         lost: 0,
         message: "MASTER of term 12".into(),
     }
+}
+
+/// `status` with its findings, if the other nodes report no problem.
+pub fn assessed(mut status: StatusReport) -> StatusReport {
+    let findings = assessment::disk(&status, None).into_iter().collect();
+    let own = (status.node.clone(), SelfReport { findings, ..SelfReport::default() });
+    let peers = status.peers.iter().map(|peer| (peer.id.clone(), SelfReport::default()));
+    let reports = peers.chain([own]).collect();
+    assessment::assess(&mut status, &reports, &[]);
+    status
 }

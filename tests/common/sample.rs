@@ -10,11 +10,11 @@ use quorate_protocol::membership::{
 use quorate_protocol::timing::Timing;
 use quorate_protocol::types::{ClusterId, NodeId, Pin, Position, StorageId, Term};
 
-pub(crate) fn id(name: &str) -> NodeId {
+pub fn id(name: &str) -> NodeId {
     NodeId::new(name).unwrap()
 }
 
-pub(crate) fn config() -> ClusterConfig {
+pub fn config() -> ClusterConfig {
     let member = Member {
         id: id("alpha"),
         address: "alpha:9901".into(),
@@ -46,11 +46,11 @@ pub(crate) fn config() -> ClusterConfig {
     }
 }
 
-pub(crate) fn parse_config(body: &str) -> Result<ClusterConfig, String> {
+pub fn parse_config(body: &str) -> Result<ClusterConfig, String> {
     if body.starts_with("bad") { Err("line 1: bad\u{1b}[2J".into()) } else { Ok(config()) }
 }
 
-pub(crate) fn document(body: &str) -> Document {
+pub fn document(body: &str) -> Document {
     Document {
         position: Position { term: Term(4), version: 17 },
         revision: 3,
@@ -62,7 +62,7 @@ pub(crate) fn document(body: &str) -> Document {
     }
 }
 
-pub(crate) fn identity() -> Identity {
+pub fn identity() -> Identity {
     Identity {
         cluster: ClusterId([3; 16]),
         generation: 1,

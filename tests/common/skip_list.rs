@@ -1,6 +1,4 @@
 //! The last lines of a test run: which tests this machine could not run, and why.
-//!
-//! `tests/skipped.rs` and `tests/lab/main.rs` include this file.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -10,7 +8,7 @@ use super::skip_file;
 
 /// Prints the list and removes its file.
 #[expect(clippy::print_stdout, reason = "this is the module's purpose")]
-pub(crate) fn print() {
+pub fn print() {
     let path = skip_file::path();
     let text = match fs::read_to_string(&path) {
         Ok(text) => text,

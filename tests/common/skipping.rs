@@ -11,13 +11,13 @@ use super::skip_file;
 const STRICT: &str = "QUORATE_CI";
 
 /// Says in one visible line that a test could not run here and why; fails where it must run.
-pub(crate) fn skip(why: &str) {
+pub fn skip(why: &str) {
     assert!(std::env::var_os(STRICT).is_none(), "{STRICT} is set, and {why}");
     tell_skipped(why);
 }
 
 /// Whether this machine has the time zone database. Skips the test if not.
-pub(crate) fn has_time_zones() -> bool {
+pub fn has_time_zones() -> bool {
     let has_them = time_zone::named("Europe/Berlin").is_some();
     if !has_them {
         skip("tzdata is missing");
@@ -26,7 +26,7 @@ pub(crate) fn has_time_zones() -> bool {
 }
 
 /// As `skip`, for what needs more than namespaces: nowhere must that run.
-pub(crate) fn tell_skipped(why: &str) {
+pub fn tell_skipped(why: &str) {
     let why = why.trim().replace('\n', " ");
     // Not by the printing macros, whose output a passing test swallows.
     io::stderr().write_all(format!("SKIPPED: {why}\n").as_bytes()).expect("standard error is open");

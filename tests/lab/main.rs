@@ -6,13 +6,11 @@
 // As a module, so that the name of each test begins with `lab::`, as its path does.
 #[path = "mod.rs"]
 mod lab;
-#[path = "../support/skip_list.rs"]
-mod skip_list;
 #[path = "../support/mod.rs"]
 #[expect(dead_code, reason = "the first tier uses all of it, and reports what is dead")]
 mod support;
 
-use support::skip_file;
+use test_common::skip_list;
 
 /// Prints the skipped tests when this program exits. The test harness has no hook for that, and
 /// `cargo test --test lab` starts no other program.

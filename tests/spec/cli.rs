@@ -1,22 +1,6 @@
-//! The command line: parsing, output and exit codes.
+//! The command line with the commands of all crates: parsing, help and the reference.
 
 mod aliases;
 mod args;
-mod assessment;
-mod timing;
 mod changes;
-mod width;
-mod conclusions;
-mod commands;
-mod diff;
-mod doctor;
-mod merge;
-mod fence;
-mod history;
-mod monitoring;
-mod plan;
 mod reference;
-mod render;
-mod reports;
-mod screens;
-mod trust;

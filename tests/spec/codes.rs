@@ -13,7 +13,7 @@ use quorate_protocol::message::{HandoverRefusal, VoteRefusal};
 use quorate_protocol::types::{Position, Term};
 use quorate_system::failure::Exit;
 
-use crate::spec::support::fixtures::node;
+use test_common::fixtures::node;
 
 /// One example of every variant. A variant without one does not compile, since the patterns are
 /// the arms of a match, and each example must be what its pattern says.

@@ -1,7 +1,7 @@
 //! The table of configuration keys agrees with the parsers.
 //!
 //! contrib/doc/configuration.md is generated from it: `UPDATE_DOCUMENTS=1 cargo test
-//! settings::keys`.
+//! spec::keys`.
 
 use quorate_cli::help;
 use quorate_cli::terminal::width::wrapped;

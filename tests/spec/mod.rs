@@ -1,14 +1,8 @@
-//! The specification of quorate, one sentence per test.
-//!
-//! A `Promises:` line above a test names the promises that it shows; `tidy` checks that none is
-//! missing. Only the examples of `properties` are random.
+//! What holds only for the assembled program: the lists of all commands, keys and codes, and the
+//! properties of its parsers. Every other unit test is in the `tests` folder of its crate.
 
-pub(crate) mod daemon;
-pub(crate) mod supervisor;
-pub(crate) mod support;
-pub(crate) mod system;
 mod cli;
-mod linearizability;
-pub(crate) mod properties;
-pub(crate) mod settings;
-pub(crate) mod wire;
+mod codes;
+mod keys;
+mod properties;
+mod schema;

@@ -1,7 +1,4 @@
 //! The JSON Schema of all output for programs.
-//!
-//! contrib/doc/quorate.schema.json is generated from the types: `UPDATE_DOCUMENTS=1 cargo
-//! test spec::wire::schema`.
 
 use std::collections::BTreeSet;
 
@@ -12,15 +9,7 @@ use quorate_node::events::logger::{self as lines, Shape};
 use quorate_protocol::types::NodeId;
 use serde_json::Value;
 
-use crate::support::generated::assert_written;
-use crate::support::schema::{Judge, assert_described, definition, generate, rows, schema};
-
-#[test]
-fn the_schema_is_what_the_program_declares() {
-    let text = generate::text(schema());
-    assert_eq!(&serde_json::from_str::<Value>(&text).unwrap(), schema());
-    assert_written("contrib/doc/quorate.schema.json", &text);
-}
+use crate::support::schema::{Judge, assert_described, definition, rows, schema};
 
 #[test]
 fn every_command_with_json_has_its_row_on_the_page() {

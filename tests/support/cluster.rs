@@ -2,9 +2,7 @@
 //!
 //! Each cluster has its own addresses on the loopback network, or its own namespaces.
 
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU32, Ordering};
 
 use quorate_config::wire::control::StatusReport;
 use rustix::process::Signal;
@@ -16,8 +14,7 @@ use super::master_poller::{View, Watch};
 use super::node::Node;
 use super::polling::eventually;
 
-/// Clusters made by this process so far: each listens at ports of its own.
-static MADE: AtomicU32 = AtomicU32::new(0);
+pub(crate) use test_common::loopback::{loopback_addresses, unused_address};
 
 /// Some nodes that share one cluster.yaml.
 #[derive(Debug)]
@@ -237,22 +234,6 @@ fn follows(report: &StatusReport, acting: &StatusReport) -> bool {
         master.id == acting.node && master.term == acting.term
     };
     report.role == "follower" && report.master.as_ref().is_some_and(known)
-}
-
-/// An address that nobody else on this machine uses, also while it is closed.
-pub(crate) fn unused_address() -> String {
-    loopback_addresses(1).remove(0)
-}
-
-/// Several of them, with one port. It is below the range from which Linux takes ports for `:0` and
-/// for connections (ip(7), `ip_local_port_range`): once closed, those may go to any socket.
-pub(crate) fn loopback_addresses(count: usize) -> Vec<String> {
-    // One test runs this program again, always as process 1 of a new namespace.
-    let namespace = std::fs::metadata("/proc/self/ns/pid").map_or(0, |it| it.ino());
-    let own = namespace + u64::from(std::process::id());
-    let [high, low] = [(own >> 8) % 254 + 1, own % 256];
-    let port = 10_000 + MADE.fetch_add(1, Ordering::Relaxed);
-    (1..=count).map(|host| format!("127.{high}.{low}.{host}:{port}")).collect()
 }
 
 impl Drop for Cluster {

@@ -10,7 +10,12 @@ use quorate_monitor::daemon::check;
 use quorate_probe::kinds::ProbeContext;
 use quorate_supervisor::child_limits::ChildLimits;
 
-use super::documents::monitoring;
+use super::documents::committed;
+
+/// What a valid document with these further lines says, once it is committed.
+pub(crate) fn monitoring(lines: &str) -> quorate_monitor::settings::Monitoring {
+    quorate_monitor::settings::parse(&committed(lines)).unwrap().unwrap()
+}
 
 /// A node with these lines in its node.yaml.
 pub(crate) fn node(lines: &str) -> ProbeContext {

@@ -1,23 +1,12 @@
-//! The JSON Schema of all output for programs, and a validator for it.
-
-pub(crate) mod generate;
-mod judge;
+//! Validates the output of a command or an HTTP path against its definition in the JSON Schema.
 
 use std::path::Path;
 use std::sync::OnceLock;
 
-use serde_json::Value;
-
-pub(crate) use judge::Judge;
+pub(crate) use test_common::schema::{Judge, schema};
 
 /// The page that says which output is which definition.
 pub(crate) const PAGE: &str = "contrib/doc/http.md";
-
-/// The schema.
-pub(crate) fn schema() -> &'static Value {
-    static SCHEMA: OnceLock<Value> = OnceLock::new();
-    SCHEMA.get_or_init(generate::schema)
-}
 
 /// What is asked, in words, and the definition of what comes: the rows under "JSON outputs".
 pub(crate) fn rows() -> &'static [(Vec<String>, String)] {

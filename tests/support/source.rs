@@ -3,6 +3,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+pub(crate) use test_common::root;
+
 /// One file of the repository.
 pub(crate) struct Source {
     /// Relative to the repository, with forward slashes.
@@ -18,13 +20,18 @@ impl Source {
     }
 }
 
-/// The folder that holds `Cargo.toml`.
-pub(crate) fn root() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR"))
+/// The Rust files of the program below `folder`, without its unit tests, ordered by path.
+pub(crate) fn program_files(folder: &str) -> Vec<Source> {
+    rust_files(folder).into_iter().filter(|source| !source.path.contains("/tests/")).collect()
 }
 
-/// Every Rust file below `folder`, ordered by path.
-pub(crate) fn rust_files(folder: &str) -> Vec<Source> {
+/// The Rust files of all tests: those in the crates, and those below `tests`.
+pub(crate) fn test_files() -> Vec<Source> {
+    let in_crates = rust_files("src").into_iter().filter(|source| source.path.contains("/tests/"));
+    in_crates.chain(rust_files("tests")).collect()
+}
+
+fn rust_files(folder: &str) -> Vec<Source> {
     all_files(folder).into_iter().filter(|source| source.path.ends_with(".rs")).collect()
 }
 

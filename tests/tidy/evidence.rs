@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
-use super::source::{Source, all_files, root, rust_files};
+use super::source::{Source, all_files, root, test_files};
 use crate::support::generated::assert_written;
 
 pub(super) const RULES: &str = "contrib/doc/internals/rules.md";
@@ -73,11 +73,8 @@ impl Row {
         let mut cells: Vec<String> = cells.map(str::to_owned).collect();
         let id = cells.first().filter(|id| is_id(id))?.clone();
         assert_eq!(cells.len(), 4, "{id} must have four cells");
-        let is_generated = |part: &&str| {
-            ["`spec::", "`process::", "`sim::", "`tidy::", "`lab::"]
-                .iter()
-                .any(|room| part.starts_with(room))
-        };
+        let is_generated =
+            |part: &&str| part.starts_with('`') && part.contains("::") && !part.contains(' ');
         let last = cells.pop()?;
         let parts = last.split("; ").filter(|part| !part.is_empty() && !is_generated(part));
         Some(Self { id, cells, by_hand: parts.map(str::to_owned).collect() })
@@ -103,15 +100,16 @@ fn is_id(word: &str) -> bool {
 /// For each row, the tests that name it.
 fn marks() -> BTreeMap<String, BTreeSet<String>> {
     let mut marks = BTreeMap::<_, BTreeSet<_>>::new();
-    for (id, test) in rust_files("tests").iter().flat_map(marks_in) {
+    for (id, test) in test_files().iter().flat_map(marks_in) {
         marks.entry(id).or_default().insert(test);
     }
     marks
 }
 
-/// Pairs of a row and the full path of a test.
+/// Pairs of a row and the full path of a test. That of a unit test begins with its crate.
 fn marks_in(source: &Source) -> Vec<(String, String)> {
-    let path = source.path.trim_start_matches("tests/").trim_end_matches(".rs");
+    let path =
+        source.path.split_once('/').expect("it is in src or tests").1.trim_end_matches(".rs");
     let module = path.trim_end_matches("/mod").replace('/', "::");
     let mut found = Vec::new();
     let (mut ids, mut is_test) = (Vec::new(), false);
@@ -153,11 +151,11 @@ fn other_evidence() -> BTreeSet<String> {
     let mut add = |prefix: &str, names: Vec<String>| {
         known.extend(names.into_iter().map(|name| format!("{prefix}{name}")));
     };
-    add("sim: fault ", variants("tests/sim/faults.rs", "enum Kind {"));
+    add("sim: fault ", variants("src/protocol/tests/sim/faults.rs", "enum Kind {"));
     add("sim: mutant ", variants("src/protocol/mutant.rs", "rules! {"));
     add("sim: mutant ", variants("src/protocol/runner/mutant.rs", "enum RunnerRule {"));
-    add("sim: mutant ", variants("tests/sim/missing.rs", "enum Missing {"));
-    add("sim: script ", strings("tests/sim/scripts.rs", "const SCRIPTS", "\n];\n"));
+    add("sim: mutant ", variants("src/protocol/tests/sim/missing.rs", "enum Missing {"));
+    add("sim: script ", strings("src/protocol/tests/sim/scripts.rs", "const SCRIPTS", "\n];\n"));
     for part in ["plan", "children", "hooks"] {
         add("chaos: ", strings(&format!("contrib/chaos/{part}.py"), "\nKINDS = {", "\n}\n"));
     }
@@ -176,7 +174,7 @@ fn a_row_and_the_marks_of_a_test_are_parsed_whole() {
     assert_eq!(row.by_hand, ["`sim: fault Deaf`", "not yet: hooks"]);
     assert!(Row::parse("| fault | what |").is_none() && Row::parse("F07").is_none());
     let text = "/// F01, R2: as F03.\n/// As F05 does.\n#[test]\nfn a_b() {\n}\n/// F09\nfn d()";
-    let source = Source { path: "tests/spec/x/mod.rs".to_owned(), text: text.to_owned() };
-    let marks = ["F01", "R2"].map(|id| (id.to_owned(), "spec::x::a_b".to_owned()));
+    let source = Source { path: "src/node/tests/x/mod.rs".to_owned(), text: text.to_owned() };
+    let marks = ["F01", "R2"].map(|id| (id.to_owned(), "node::tests::x::a_b".to_owned()));
     assert_eq!(marks_in(&source), marks);
 }

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
-use super::source::{Source, code_of, root, rust_files};
+use super::source::{Source, code_of, program_files, root};
 
 /// Protocol files that only describe; they use nothing but each other.
 const DATA: &[&str] = &[
@@ -39,7 +39,7 @@ fn the_table_in_lib_rs_has_every_crate_with_those_that_it_uses() {
         Some((cells[0].split('`').next()?.to_owned(), quoted(cells[2])))
     };
     let table: BTreeMap<String, BTreeSet<String>> = page.lines().filter_map(row).collect();
-    let roots = rust_files("src");
+    let roots = program_files("src");
     let crates =
         roots.iter().filter_map(|it| it.path.strip_prefix("src/")?.strip_suffix("/lib.rs"));
     let crates: BTreeSet<_> = crates.collect();
@@ -60,12 +60,13 @@ fn the_table_in_lib_rs_has_every_crate_with_those_that_it_uses() {
 fn dependencies(name: &str) -> Vec<String> {
     let manifest = fs::read_to_string(root().join("src").join(name).join("Cargo.toml")).unwrap();
     let section = manifest.split("[dependencies]").nth(1).unwrap().split("\n[").next().unwrap();
-    section.lines().filter_map(|line| Some(line.split_once(".workspace")?.0.to_owned())).collect()
+    let entries = section.lines().filter(|line| !line.starts_with('#'));
+    entries.filter_map(|line| Some(line.split_once(['.', ' '])?.0.to_owned())).collect()
 }
 
 #[test]
 fn no_folders_import_each_other_in_a_cycle() {
-    let sources = rust_files("src");
+    let sources = program_files("src");
     let folder = |path: &str| path.rsplit_once('/').expect("all are in src").0.to_owned();
     let folders: BTreeMap<String, String> = sources
         .iter()
@@ -110,7 +111,7 @@ fn is_below(path: &str, folder: &str) -> bool {
 fn the_protocol_uses_nothing_that_can_read_a_clock_or_a_file() {
     // `humantime` prints a date, and `schemars` describes types. Neither reads a clock.
     assert_eq!(dependencies("protocol"), ["humantime", "schemars", "serde"]);
-    let sources = rust_files("src/protocol").into_iter();
+    let sources = program_files("src/protocol").into_iter();
     // Only the simulator is built with the switches, which are local to a thread.
     for source in sources.filter(|it| !it.path.ends_with("mutant.rs")) {
         let code = source.code();
@@ -145,7 +146,7 @@ fn nobody_in_the_protocol_uses_the_hub_from_outside() {
 /// Every use of one protocol file by another that is `wrong(user, used)`.
 fn protocol_uses(wrong: impl Fn(&str, &str) -> bool) -> Vec<String> {
     let mut found = Vec::new();
-    for source in rust_files("src/protocol") {
+    for source in program_files("src/protocol") {
         let user = part(&source.path["src/".len()..source.path.len() - ".rs".len()], '/', 1);
         for used in uses(&source) {
             let name = used.split("::").nth(1).unwrap_or_default();

@@ -6,7 +6,7 @@ use quorate_cli::commands;
 use quorate_config::wire::codes;
 
 use super::pages::{self, Page, Piece, code_in, links_in};
-use super::source::{root, rust_files};
+use super::source::{program_files, root};
 
 /// Words of the documents that look like a code and are none: other programs' words, and this
 /// one's outside of the table of codes.
@@ -60,7 +60,7 @@ fn leads_somewhere(page: &Page, target: &str) -> bool {
 fn every_page_that_the_program_names_is_one_of_the_documentation() {
     let mut wrong = Vec::new();
     let mut count = 0;
-    for source in rust_files("src") {
+    for source in program_files("src") {
         let lines = source.text.lines().filter(|line| !line.trim_start().starts_with("//"));
         let is_gap = |c: char| !c.is_ascii_alphanumeric() && !"-./".contains(c);
         let words = lines.flat_map(|line| line.split("\\n")).flat_map(|line| line.split(is_gap));

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
-use super::source::{Source, root, rust_files};
+use super::source::{Source, root, test_files};
 
 /// A spec test names what it shows in a doc comment line of this form, right above the test.
 const MARK: &str = "/// Promises: ";
@@ -26,7 +26,7 @@ fn every_promise_a_spec_test_names_exists() {
 
 #[test]
 fn every_promise_mark_stands_above_a_test() {
-    for source in rust_files("tests/spec") {
+    for source in test_files() {
         let marks = source.text.lines().filter(|line| line.trim().starts_with(MARK.trim())).count();
         let claims = claims(&source);
         assert_eq!(marks, claims.len(), "{}: a mark without a #[test] below it", source.path);
@@ -61,7 +61,7 @@ fn promise(line: &str) -> Option<String> {
 
 /// What each test of the spec room claims to show.
 fn spec_claims() -> BTreeMap<String, BTreeSet<String>> {
-    rust_files("tests/spec").iter().flat_map(claims).collect()
+    test_files().iter().flat_map(claims).collect()
 }
 
 fn claims(source: &Source) -> Vec<(String, BTreeSet<String>)> {

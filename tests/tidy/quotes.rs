@@ -1,14 +1,14 @@
 //! Checks that the log lines and messages quoted in the documents exist in the source.
 
 use super::pages::{self, Piece, code_in};
-use super::source::{rust_files, strings_of};
+use super::source::{program_files, strings_of};
 
 /// Fewer letters than these are in many lines.
 const LETTERS_MIN: usize = 6;
 
 #[test]
 fn every_quoted_line_in_the_documents_is_one_that_the_program_can_say() {
-    let sources = rust_files("src");
+    let sources = program_files("src");
     let sentences: Vec<Vec<String>> =
         sources.iter().flat_map(|source| strings_of(&source.text)).map(|s| parts(&s)).collect();
     let mut wrong = Vec::new();

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use super::evidence::{self, KEPT_IN, LETTERS, RULES};
-use super::source::{Source, root, rust_files};
+use super::source::{Source, program_files, root, test_files};
 
 #[test]
 fn every_number_that_a_comment_cites_is_on_its_page() {
     let listed = evidence::ids();
     let mut wrong = Vec::new();
-    for source in rust_files("src").iter().chain(&rust_files("tests")) {
+    for source in program_files("src").iter().chain(&test_files()) {
         let unknown = cited(source).into_iter().filter(|number| !listed.contains(number));
         wrong.extend(unknown.map(|number| format!("{}: {number}", source.path)));
     }
@@ -18,7 +18,7 @@ fn every_number_that_a_comment_cites_is_on_its_page() {
 
 #[test]
 fn every_rule_is_cited_or_says_where_it_is_kept() {
-    let cited: BTreeSet<String> = rust_files("src").iter().flat_map(cited).collect();
+    let cited: BTreeSet<String> = program_files("src").iter().flat_map(cited).collect();
     let is_kept = |row: &evidence::Row| {
         let mut places = row.by_hand.iter().filter_map(|part| part.strip_prefix(KEPT_IN));
         cited.contains(&row.id) || places.any(|place| root().join(place.trim_matches('`')).exists())
@@ -31,7 +31,7 @@ fn every_rule_is_cited_or_says_where_it_is_kept() {
 #[test]
 fn every_mutant_switch_is_a_condition_or_follows_the_real_one() {
     let mut switches = 0;
-    for source in rust_files("src/protocol") {
+    for source in program_files("src/protocol") {
         let code = source.code();
         for (at, _) in code.match_indices(".keeps(Rule::") {
             let mut before = code[..at].split_whitespace().rev();

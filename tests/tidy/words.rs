@@ -2,7 +2,7 @@
 //!
 //! Each pattern is made of two pieces, so that this file does not contain it.
 
-use super::source::{Source, all_files, rust_files};
+use super::source::{Source, all_files, program_files, test_files};
 
 /// What no Rust file may contain, comments included.
 const UNFINISHED: [&str; 5] = [
@@ -19,7 +19,7 @@ const MACHINE_PATHS: [&str; 4] =
 
 #[test]
 fn nothing_is_unfinished_or_skipped() {
-    let rust = rust_files("src").into_iter().chain(rust_files("tests"));
+    let rust = program_files("src").into_iter().chain(test_files());
     assert_free_of(&UNFINISHED, rust);
 }
 

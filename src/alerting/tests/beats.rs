@@ -11,9 +11,9 @@ use crate::command::MonitorCommand;
 use crate::config::{CheckMode, CheckPolicy};
 use crate::mutant::MonitorRule;
 use crate::record::{CheckState, Subject};
-use crate::sim::monitor::edits::Rename;
-use crate::sim::monitor::watching::{self, WatchedWorld};
-use crate::sim::monitor::world::{World, check_name, config, true_time};
+use crate::tests::sim::edits::Rename;
+use crate::tests::sim::watching::{self, WatchedWorld};
+use crate::tests::sim::world::{World, check_name, config, true_time};
 
 const GRACE_S: u64 = 60;
 

@@ -11,8 +11,8 @@ use crate::message::{Receipt, SendFailure, SendOutcome};
 use crate::mutant::MonitorRule;
 use crate::record::BacklogPlan;
 use crate::record::{NoticeKind, Record};
-use crate::sim::monitor::watching::{self, WatchedWorld};
-use crate::sim::monitor::world::{Provider, Route, World, check_name, config, contact_name};
+use crate::tests::sim::watching::{self, WatchedWorld};
+use crate::tests::sim::world::{Provider, Route, World, check_name, config, contact_name};
 
 /// One contact, which people read.
 fn combining(nodes: usize, checks: usize) -> World {

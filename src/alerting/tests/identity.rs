@@ -13,8 +13,8 @@ use crate::identity::Definition;
 use crate::mutant::MonitorRule;
 use crate::record::{Incident, Record, Subject};
 use crate::retention;
-use crate::sim::monitor::edits::Rename;
-use crate::sim::monitor::world::{check_name, config};
+use crate::tests::sim::edits::Rename;
+use crate::tests::sim::world::{check_name, config};
 
 /// M16
 #[test]

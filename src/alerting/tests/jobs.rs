@@ -12,7 +12,7 @@ use quorate_protocol::time::{LocalTime, WallTime};
 use crate::coordinator::Coordinator;
 use crate::record::{Record, Subject};
 use crate::reports::ReportTable;
-use crate::sim::monitor::watching::config;
+use crate::tests::sim::watching::config;
 use crate::time::Now;
 
 const DAY: u64 = 24 * 60;

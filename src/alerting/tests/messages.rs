@@ -6,7 +6,7 @@ use super::{NOTHING, check, contact, settled, shows};
 use crate::command::MonitorCommand;
 use crate::mutant::MonitorRule;
 use crate::record::UNDELIVERED_MAX;
-use crate::sim::monitor::world::{
+use crate::tests::sim::world::{
     Provider, RETRY_AFTER, Route, World, check_name, config, contact_name,
 };
 

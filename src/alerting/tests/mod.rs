@@ -1,6 +1,9 @@
 //! The rules of monitoring, one scene each. A scene passes with all rules, and fails without each
 //! of those that it names.
 
+#![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![allow(clippy::cast_possible_truncation, clippy::wildcard_enum_match_arm, reason = "in tests")]
+
 mod beats;
 mod delivery;
 mod identity;
@@ -8,6 +11,7 @@ mod jobs;
 mod messages;
 mod noise;
 mod reach;
+mod sim;
 mod times;
 mod uplink;
 mod verdicts;
@@ -16,8 +20,8 @@ mod watching;
 
 use crate::config::{CheckPolicy, ContactPolicy, MonitorConfig};
 use crate::mutant::MonitorRule;
-use crate::sim::monitor::misses;
-use crate::sim::monitor::world::{World, check_name, contact_name, index_of};
+use crate::tests::sim::misses;
+use crate::tests::sim::world::{World, check_name, contact_name, index_of};
 
 const NOTHING: [&str; 0] = [];
 

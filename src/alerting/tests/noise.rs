@@ -11,7 +11,7 @@ use crate::mutant::MonitorRule;
 use crate::noise::{HOURLY_INCIDENTS_MAX, SUMMARY_INTERVAL};
 use crate::observation::{ProbeOutcome, ProbeResult};
 use crate::schedule::ProbeSchedule;
-use crate::sim::monitor::world::{World, check_name, config};
+use crate::tests::sim::world::{World, check_name, config};
 use crate::time::Now;
 
 /// One node, and a contact that people read.

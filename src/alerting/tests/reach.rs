@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::{check, settled, shows};
 use crate::mutant::MonitorRule;
 use crate::record::CheckState;
-use crate::sim::monitor::world::{World, config};
+use crate::tests::sim::world::{World, config};
 
 /// Three nodes and two targets, which the `outsiders` have never reached.
 fn without(outsiders: &[usize]) -> World {

@@ -9,7 +9,7 @@ use crate::clock::{BEHIND_RECORD_MAX, ClockSample, ClusterClock};
 use crate::command::MonitorCommand;
 use crate::config::CheckMode;
 use crate::mutant::MonitorRule;
-use crate::sim::monitor::world::{World, check_name, config, true_time};
+use crate::tests::sim::world::{World, check_name, config, true_time};
 use crate::time::Now;
 
 const MONTH_MS: i64 = 30 * 86_400_000;

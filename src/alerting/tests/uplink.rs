@@ -8,7 +8,7 @@ use crate::command::MonitorCommand;
 use crate::config::{CheckMode, MonitorConfig, WatchPolicy};
 use crate::mutant::MonitorRule;
 use crate::record::CheckState;
-use crate::sim::monitor::world::{Provider, World, check_name, config, contact_name};
+use crate::tests::sim::world::{Provider, World, check_name, config, contact_name};
 
 /// Three nodes, whose uplink is the first check.
 fn with_uplink(config: MonitorConfig) -> World {

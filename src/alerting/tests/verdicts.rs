@@ -8,7 +8,7 @@ use crate::command::MonitorCommand;
 use crate::config::{CheckMode, CheckPolicy};
 use crate::mutant::MonitorRule;
 use crate::record::{CheckState, Record};
-use crate::sim::monitor::world::{World, check_name, config};
+use crate::tests::sim::world::{World, check_name, config};
 use crate::verdict::{CheckVerdict, MISSING_FOR, Tally};
 
 /// M1

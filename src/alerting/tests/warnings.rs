@@ -9,8 +9,8 @@ use crate::message::Notice;
 use crate::mutant::MonitorRule;
 use crate::observation::{ProbeOutcome, ProbeResult};
 use crate::record::{CheckState, OPEN_MAX};
-use crate::sim::monitor::edits::Rename;
-use crate::sim::monitor::world::{World, check_name, config, index_of, true_time};
+use crate::tests::sim::edits::Rename;
+use crate::tests::sim::world::{World, check_name, config, index_of, true_time};
 
 impl World {
     fn warns_for(&mut self, target: usize, seconds: u64) {

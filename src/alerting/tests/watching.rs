@@ -10,8 +10,8 @@ use crate::findings::FindingSample;
 use crate::mutant::MonitorRule;
 use crate::record::{CheckState, Subject};
 use crate::services::{ServiceCondition, ServiceSample};
-use crate::sim::monitor::watching::{self, WatchedWorld, node_name};
-use crate::sim::monitor::world::check_name;
+use crate::tests::sim::watching::{self, WatchedWorld, node_name};
+use crate::tests::sim::world::check_name;
 
 /// The alert about the quorum comes well after that about a voter.
 fn config(nodes: usize, checks: usize) -> MonitorConfig {

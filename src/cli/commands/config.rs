@@ -13,7 +13,6 @@ use quorate_config::settings::{FileKind, cluster, kind_of, node_check, service};
 use quorate_config::wire::control::SCHEMA;
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::{time_zone, trusted_path, watchdog_device};
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::args::Args;
@@ -166,7 +165,8 @@ fn check_own(paths: &Paths, console: &mut Console<'_>) -> Outcome {
 }
 
 /// `quorate config timing PRESET --json`, and of a file.
-#[derive(Serialize, JsonSchema)]
+#[derive(Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ArithmeticReport {
     /// Always [`SCHEMA`].
     schema: u32,
@@ -175,7 +175,8 @@ pub struct ArithmeticReport {
 }
 
 /// `quorate config timing --json`.
-#[derive(Serialize, JsonSchema)]
+#[derive(Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PresetsReport {
     /// Always [`SCHEMA`].
     schema: u32,
@@ -268,7 +269,8 @@ fn all_presets(format: Format, console: &mut Console<'_>) -> Outcome {
 }
 
 /// `quorate config origin --json`.
-#[derive(Serialize, JsonSchema)]
+#[derive(Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct OriginReport<'a> {
     /// Always [`SCHEMA`].
     schema: u32,
@@ -281,7 +283,8 @@ pub struct OriginReport<'a> {
 }
 
 /// A path.
-#[derive(Serialize, JsonSchema)]
+#[derive(Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 struct PlaceReport<'a> {
     /// The path.
     path: String,

@@ -7,7 +7,6 @@ use quorate_config::wire::codes::{Code, SECTIONS};
 use quorate_config::wire::control::{CodeReport, RankingReport, SCHEMA, StatusReport};
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::installation::with_paths;
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::args::{Args, UsageError};
@@ -107,7 +106,8 @@ fn print_json(code: Code, console: &mut Console<'_>) -> Result<(), Failure> {
 const NAME_WIDTH: usize = 16;
 
 /// `quorate explain who --json`.
-#[derive(Serialize, JsonSchema)]
+#[derive(Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct WhoReport<'a> {
     /// Always [`SCHEMA`].
     schema: u32,

@@ -10,7 +10,6 @@ use quorate_config::settings::{cluster, names};
 use quorate_config::wire::control::{SCHEMA, StatusReport};
 use quorate_protocol::membership::{ClusterConfig, Member, MemberRole};
 use quorate_system::failure::Exit;
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::args::{Args, UsageError};
@@ -25,7 +24,8 @@ use crate::query::selection::{SELECTING, Selection};
 use crate::terminal::console::Format;
 
 /// `quorate node list --json`.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct NodesReport {
     /// Always [`SCHEMA`].
     schema: u32,
@@ -40,7 +40,8 @@ pub struct NodesReport {
 }
 
 /// A node of the document.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 struct NodeReport {
     /// Its name.
     id: String,

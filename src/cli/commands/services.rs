@@ -29,7 +29,6 @@ use quorate_system::atomic_file;
 use quorate_system::clock::{Stopwatch, pause};
 use quorate_system::failure::{Exit, Failure};
 use quorate_system::init::Init;
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::service_watch;
@@ -183,7 +182,8 @@ pub(super) const STEP: CommandSpec = CommandSpec {
 };
 
 /// The output of `quorate services --json`.
-#[derive(Serialize, JsonSchema)]
+#[derive(Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ServicesReport {
     /// The version of this format.
     pub schema: u32,

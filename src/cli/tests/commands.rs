@@ -21,7 +21,7 @@ use quorate_config::wire::currency::CurrencyCheck;
 use tempfile::TempDir;
 
 use super::reports::{alone, elected, follower, master};
-use crate::support::generated::assert_snapshot;
+use test_common::generated::assert_snapshot;
 
 /// What a command came to.
 #[derive(PartialEq, Eq, Debug)]

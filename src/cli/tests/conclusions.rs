@@ -8,7 +8,7 @@ use quorate_config::wire::control::{FactsReport, RankReport, RankingReport};
 use quorate_node::setup::inspect::Space;
 
 use super::doctor::facts;
-use crate::support::generated::{assert_snapshot, assert_snapshot_of_cases};
+use test_common::generated::{assert_snapshot, assert_snapshot_of_cases};
 
 /// What is said of the failure of alpha, the master, when the ranking is `ranks`: for bravo and for
 /// charlie whether each is ready, or a last resort.

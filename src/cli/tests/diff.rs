@@ -2,7 +2,7 @@
 
 use quorate_cli::terminal::diff::difference;
 
-use crate::support::generated::{assert_snapshot, assert_snapshot_of_cases};
+use test_common::generated::{assert_snapshot, assert_snapshot_of_cases};
 
 const NAMES: [&str; 2] = ["old", "new"];
 

@@ -19,9 +19,8 @@ use quorate_node::setup::inspect::{FileFacts, Found, Purpose, Space, Start};
 use quorate_protocol::types::NodeId;
 use quorate_system::installation::with_paths;
 
-use super::assessment::assessed;
-use super::reports::{alone, follower, full_disk, peer};
-use crate::support::generated::{assert_snapshot, assert_snapshot_of_cases};
+use super::reports::{alone, assessed, follower, full_disk, peer};
+use test_common::generated::{assert_snapshot, assert_snapshot_of_cases};
 
 /// A voter that hears all others, as each says.
 fn whole(id: &str, others: &[&str]) -> PeerReport {

@@ -12,7 +12,7 @@ use quorate_system::failure::{Exit, Failure};
 use rustix::fs::{CWD, FlockOperation, Mode, flock, mkfifoat};
 use tempfile::TempDir;
 
-use crate::spec::settings::saved::saved;
+use test_common::documents::saved;
 
 /// Far beyond what a lock that nobody holds needs.
 const PATIENCE: Duration = Duration::from_secs(60);

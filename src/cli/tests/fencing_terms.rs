@@ -20,8 +20,8 @@ use quorate_protocol::durable::{Document, Durable};
 use quorate_protocol::types::{ClusterId, Position, Rng, Term};
 use quorate_system::clock;
 
-use crate::spec::support::fixtures::{TestDir, alone, parse_config};
-use crate::support::cluster::unused_address;
+use test_common::fixtures::{TestDir, alone, parse_config};
+use test_common::loopback::unused_address;
 
 const NAMES: [&str; 3] = ["alpha", "bravo", "charlie"];
 /// How many stories are played, and how long each is.

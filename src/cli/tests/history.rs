@@ -10,7 +10,7 @@ use quorate_config::wire::control::{
 
 use super::commands::World;
 use super::reports::elected;
-use crate::support::generated::assert_snapshot;
+use test_common::generated::assert_snapshot;
 
 /// An event so many milliseconds into one run, which began at eight o'clock.
 fn at(code: &str, uptime_ms: u64) -> EventReport {

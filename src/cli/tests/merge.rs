@@ -2,7 +2,7 @@
 
 use quorate_cli::edit::merge::{Conflict, merge, shown};
 
-use crate::support::generated::assert_snapshot;
+use test_common::generated::assert_snapshot;
 
 const BASE: &str = "a\nb\nc\nd\ne\n";
 

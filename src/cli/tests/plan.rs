@@ -4,7 +4,7 @@ use quorate_cli::edit::plan::{arithmetic, steps};
 use quorate_config::settings::cluster;
 use quorate_protocol::membership::{Member, Membership};
 
-use crate::support::generated::assert_snapshot_of_cases;
+use test_common::generated::assert_snapshot_of_cases;
 
 const HEAD: &str = "cluster: shop\nid: \"7d1c0000000000000000000000000001\"\nnodes:   # here\n";
 

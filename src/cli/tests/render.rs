@@ -8,7 +8,7 @@ use quorate_config::wire::control::{
 };
 
 use super::reports::{alone, elected, follower, full_disk, master, peer};
-use crate::support::generated::{assert_snapshot, assert_snapshot_of_cases};
+use test_common::generated::{assert_snapshot, assert_snapshot_of_cases};
 
 const UNICODE: Style = Style { is_coloured: false, is_unicode: true, size: None };
 const SCREEN: Style = Style { is_coloured: true, is_unicode: true, size: Some((80, 24)) };

@@ -8,7 +8,7 @@ use quorate_config::wire::control::{
 };
 
 use super::reports::{alone, follower, master, peer};
-use crate::support::generated::{assert_snapshot, assert_snapshot_of_cases};
+use test_common::generated::{assert_snapshot, assert_snapshot_of_cases};
 
 fn screen(columns: usize, rows: usize) -> Style {
     Style { is_coloured: true, is_unicode: true, size: Some((columns, rows)) }

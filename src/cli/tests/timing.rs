@@ -1,9 +1,10 @@
 //! `config timing`: a timing in numbers, and the page that compares the presets.
 
-use std::path::Path;
-
 use quorate_cli::timing::{Budget, presets, table};
+use quorate_config::settings::config_check;
 use quorate_protocol::timing::Timing;
+use test_common::documents::SHOP;
+use test_common::root;
 
 const PAGE: &str = "contrib/doc/timing.md";
 
@@ -31,7 +32,7 @@ fn what_is_left_is_what_the_arithmetic_says() {
 
 #[test]
 fn the_page_about_timing_has_the_numbers_of_the_code() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(PAGE);
+    let path = root().join(PAGE);
     let page = std::fs::read_to_string(path).unwrap();
     let rows: Vec<Vec<String>> = page
         .lines()
@@ -44,4 +45,11 @@ fn the_page_about_timing_has_the_numbers_of_the_code() {
         table().into_iter().map(Vec::from).collect::<Vec<_>>(),
         "{PAGE}: quorate config timing prints it"
     );
+}
+
+#[test]
+fn the_check_and_the_doctor_have_one_number_for_a_failover() {
+    let notes = config_check(SHOP, "cluster.yaml").unwrap().join("\n");
+    let number = format!("{} ms", Budget::of(&Timing::DEFAULT).failover_ms);
+    assert!(notes.contains(&format!("replaced at most {number}")), "{notes}");
 }

@@ -1,7 +1,6 @@
 //! Consequences of each single failure: a node that fails, or a link that is cut. They follow from
 //! the current connectivity, and from the health and the data of the possible successors.
 
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::connectivity::Connectivity;
@@ -9,7 +8,8 @@ use crate::settings::names;
 use crate::wire::control::{RankingReport, RelayReport, StatusReport};
 
 /// The consequence of one failure.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Consequence {
     /// The failure, such as `bravo fails`.
     pub event: String,

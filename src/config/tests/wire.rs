@@ -1,9 +1,6 @@
 //! The formats on the wire and on disk: values survive a round trip, and everything else is
 //! rejected.
 
-pub(crate) mod codes;
-pub(crate) mod schema;
-mod attachments;
 mod bylines;
 mod control;
 mod deltas;
@@ -12,6 +9,7 @@ mod envelopes;
 mod exposition;
 mod holder_record;
 mod http;
+mod identities;
 
 use std::io::{self, Read};
 use std::sync::Arc;
@@ -26,9 +24,8 @@ use quorate_protocol::fitness::{Unfitness, sendable};
 use quorate_protocol::message::{Fetch, HandoverRefusal, HandoverReply, Message, Offer, PeerState};
 use quorate_protocol::types::{ClusterId, Nonce, Position, Term};
 
-use super::properties::any::Any;
-
-pub(super) use super::properties::sample::{document, id, parse_config};
+use test_common::any::Any;
+use test_common::sample::{document, id, parse_config};
 
 fn read(bytes: &[u8]) -> Result<Message, WireError> {
     decode(bytes, &parse_config)

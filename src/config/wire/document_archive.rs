@@ -8,7 +8,6 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use rustix::fs::OFlags;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::wire::codec::hash_of;
@@ -35,7 +34,8 @@ pub struct Archive {
 }
 
 /// One kept document, `quorate history --documents --json`: one object per line.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RevisionReport {
     /// Always [`SCHEMA`].
     pub schema: u32,

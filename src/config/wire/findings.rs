@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_protocol::text::one_line;
 use quorate_protocol::time::WallTime;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::wire::codes::Code;
@@ -14,7 +13,8 @@ use crate::wire::frame::Class;
 const TEXT_BYTES_MAX: usize = 300;
 
 /// Something that is not known to be as it should be.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Finding {
     /// Its severity.
     pub weight: Weight,
@@ -40,9 +40,8 @@ pub struct Finding {
 }
 
 /// Severity of a finding.
-#[derive(
-    Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize, JsonSchema,
-)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Weight {
     /// For information; nothing has to be done.
@@ -54,9 +53,8 @@ pub enum Weight {
 }
 
 /// What a finding means for the cluster.
-#[derive(
-    Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize, JsonSchema,
-)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Effect {
     /// It is only advice: all may be well in spite of it.

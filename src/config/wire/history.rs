@@ -8,7 +8,6 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use rustix::fs::OFlags;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::wire::control::{EventReport, SCHEMA};
@@ -103,7 +102,8 @@ fn identity(file: &File) -> io::Result<(u64, u64)> {
 
 /// A period with one master, or with none, `quorate history --json`: one object per line, the
 /// newest last.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ReignReport {
     /// Always [`SCHEMA`].
     pub schema: u32,

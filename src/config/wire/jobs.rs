@@ -15,7 +15,6 @@
 
 use quorate_protocol::jobs::{Claim, RunEnd};
 use quorate_protocol::text::Name;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The master's refusal to record a slot as missed that a master has started.
@@ -68,7 +67,8 @@ pub struct UtcOffsets {
 }
 
 /// `quorate jobs --json`.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct JobsReport {
     /// Always 1.
     pub schema: u32,
@@ -79,7 +79,8 @@ pub struct JobsReport {
 }
 
 /// A job of `quorate run --once`.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct JobReport {
     /// The name after `--once`.
     pub name: String,
@@ -88,7 +89,8 @@ pub struct JobReport {
 }
 
 /// What became of one slot of a job, or of one attempt at it.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct JobRunReport {
     /// The beginning of the slot, RFC 3339.
     pub slot: String,

@@ -1,13 +1,13 @@
 //! What the status of a node says about monitoring. The monitor has its other reports.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::wire::codes::Code;
 use crate::wire::findings::Effect;
 
 /// Section of a status report on monitoring.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct MonitoringReport {
     /// The number of checks in each state, in words, such as `1 down, 12 up`.
     pub states: String,
@@ -27,7 +27,8 @@ pub struct MonitoringReport {
 }
 
 /// Something that keeps a node from probing or alerting.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ObstacleReport {
     /// The code of its finding; see `quorate explain`.
     pub code: String,

@@ -5,7 +5,6 @@
 
 use quorate_protocol::membership::ClusterConfig;
 use quorate_protocol::types::{Hash, NodeId};
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// ALPN protocol id of an operator's session, with its version.
@@ -71,7 +70,8 @@ impl KeyFile {
 }
 
 /// One operator, `quorate operator list --json`: one object per line.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct OperatorReport {
     /// Always 1.
     pub schema: u32,

@@ -1,6 +1,5 @@
 //! The JSON that only HTTP serves. The comments are the descriptions in the JSON Schema.
 
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::wire::control::{
@@ -8,7 +7,8 @@ use crate::wire::control::{
 };
 
 /// `/cluster` over HTTP: all members, as the queried node sees them.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ClusterReport {
     /// Always 1.
     pub schema: u32,
@@ -38,7 +38,8 @@ pub struct ClusterReport {
 
 /// One node in `/cluster`. The queried node itself has no fields about the link. A node that
 /// it does not connect to has only `id`, `address`, `role` and `is_master`.
-#[derive(Debug, Default, Serialize, JsonSchema)]
+#[derive(Debug, Default, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct MemberReport {
     /// Its name.
     pub id: String,
@@ -75,7 +76,8 @@ pub struct MemberReport {
 }
 
 /// `/history` over HTTP: the newest 256 of the events that `quorate history --all` shows.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PastReport {
     /// Always 1.
     pub schema: u32,
@@ -97,7 +99,8 @@ pub struct PastReport {
 }
 
 /// `/config` over HTTP: the committed document, without keys and storage ids.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ConfigReport {
     /// Always 1.
     pub schema: u32,
@@ -128,7 +131,8 @@ pub struct ConfigReport {
 }
 
 /// The times in `/config`.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ConfigTiming {
     /// `timing.heartbeat` of cluster.yaml.
     pub heartbeat_ms: u64,
@@ -143,7 +147,8 @@ pub struct ConfigTiming {
 }
 
 /// The election in `/config`.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ConfigElection {
     /// `lowest-id`, `priority`, `seniority`, `freshest` or `sticky`.
     pub policy: String,
@@ -154,7 +159,8 @@ pub struct ConfigElection {
 }
 
 /// One node in `/config`.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ConfigNode {
     /// Its name.
     pub id: String,
@@ -171,7 +177,8 @@ pub struct ConfigNode {
 }
 
 /// The answer to a yes-or-no question over HTTP, such as `/master`: 200 is yes, 503 is no.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct VerdictReport {
     /// Always 1.
     pub schema: u32,
@@ -194,7 +201,8 @@ pub struct VerdictReport {
 }
 
 /// Sent with status 503 in place of an HTTP page that is not available now.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LaterReport {
     /// Always 1.
     pub schema: u32,

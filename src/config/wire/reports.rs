@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::wire::findings::Finding;
@@ -14,7 +13,8 @@ use crate::wire::services::ServiceReport;
 pub const SCHEMA: u32 = 1;
 
 /// A link between two voters that ends when a third one fails.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RelayReport {
     /// The voter that has the route.
     pub from: String,
@@ -25,7 +25,8 @@ pub struct RelayReport {
 }
 
 /// `quorate status --json`. Durations are whole milliseconds, instants are ages.
-#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct StatusReport {
     /// Always [`SCHEMA`].
     pub schema: u32,
@@ -199,7 +200,8 @@ impl StatusReport {
 }
 
 /// The master, as a node knows it.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct MasterReport {
     /// Its name.
     pub id: String,
@@ -212,7 +214,8 @@ pub struct MasterReport {
 }
 
 /// Voters connected and needed.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct QuorumReport {
     /// Whether there is a quorum.
     pub ok: bool,
@@ -223,7 +226,8 @@ pub struct QuorumReport {
 }
 
 /// Position of a document in the replicated history.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PositionReport {
     /// The term of the master that wrote it.
     pub term: u64,
@@ -232,7 +236,8 @@ pub struct PositionReport {
 }
 
 /// A peer, as this node sees it.
-#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PeerReport {
     /// Its name.
     pub id: String,
@@ -296,7 +301,8 @@ impl PeerReport {
 }
 
 /// The state of this node's connection to a peer.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum LinkState {
     /// It works.
@@ -322,7 +328,8 @@ pub enum LinkState {
 }
 
 /// Rate of a peer's clock relative to this node's.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ClockReport {
     /// The difference; positive if the peer's clock is faster.
     pub off_ppm: i64,
@@ -332,7 +339,8 @@ pub struct ClockReport {
 
 /// What a peer reported about itself when a session with it began, and the state of its own
 /// connection.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SaidReport {
     /// Its release; null before the first session, or if it is too old to report it.
     pub release: Option<String>,
@@ -358,7 +366,8 @@ pub struct SaidReport {
 }
 
 /// The members in order of preference, and the rules behind that order.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RankingReport {
     /// `lowest-id`, `priority`, `seniority`, `freshest` or `sticky`.
     pub policy: String,
@@ -382,7 +391,8 @@ pub struct RankingReport {
 }
 
 /// A handover to the preferred node, without a request.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct FailbackReport {
     /// Its name.
     pub to: String,
@@ -395,7 +405,8 @@ pub struct FailbackReport {
 }
 
 /// The rank of a member.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RankReport {
     /// Its name.
     pub id: String,
@@ -421,7 +432,8 @@ pub struct RankReport {
 }
 
 /// The state of the cluster in one sentence, for people.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SummaryReport {
     /// `good`, `notice`, `warning` or `alarm`.
     pub level: String,
@@ -434,7 +446,8 @@ pub struct SummaryReport {
 }
 
 /// A temporary override in the document.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct OverrideReport {
     /// `standby` or `maintenance`.
     pub what: String,
@@ -449,7 +462,8 @@ pub struct OverrideReport {
 }
 
 /// An observer that was invited as a voter or witness and has not been promoted yet.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct NewcomerReport {
     /// Its name.
     pub id: String,
@@ -466,7 +480,8 @@ pub struct NewcomerReport {
 }
 
 /// Result of a node's health command.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct HealthReport {
     /// The command.
     pub command: String,
@@ -483,7 +498,8 @@ pub struct HealthReport {
 }
 
 /// How fresh a node's data is.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct FreshnessReport {
     /// Higher is fresher; null if unknown, which ranks last.
     pub value: Option<u64>,
@@ -496,7 +512,8 @@ pub struct FreshnessReport {
 }
 
 /// Free space on the file system of the state directory.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RoomReport {
     /// Bytes that the daemon's user may still write.
     pub free_bytes: u64,
@@ -510,7 +527,8 @@ pub struct RoomReport {
 }
 
 /// `quorate show --json`.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct DocumentReport {
     /// Always [`SCHEMA`].
     pub schema: u32,
@@ -534,7 +552,8 @@ pub struct DocumentReport {
 }
 
 /// The outcome of a transfer or step-down.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct HandoverReport {
     /// Always [`SCHEMA`].
     pub schema: u32,
@@ -559,7 +578,8 @@ pub struct HandoverReport {
 }
 
 /// Outcome of an edit: `quorate apply --json`.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct EditReport {
     /// Always [`SCHEMA`].
     pub schema: u32,
@@ -602,7 +622,8 @@ impl EditReport {
 }
 
 /// One open invitation, `quorate invite --list --json`: one object per line.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct InviteReport {
     /// Always [`SCHEMA`].
     pub schema: u32,
@@ -624,7 +645,8 @@ pub struct InviteReport {
 }
 
 /// One event, `quorate events --json`: one object per line.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct EventReport {
     /// Always [`SCHEMA`].
     pub schema: u32,
@@ -666,7 +688,8 @@ pub struct EventReport {
 }
 
 /// The data position of a node in an election or a handover.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ComparedReport {
     /// Its name.
     pub node: String,
@@ -677,7 +700,8 @@ pub struct ComparedReport {
 }
 
 /// A change of master, as a node sees it.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ChangeReport {
     /// The previous master; null if there was none.
     pub from: Option<String>,
@@ -703,7 +727,8 @@ pub struct HistoryEnd {
 }
 
 /// One code, `quorate explain --json`: one object per line.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct CodeReport {
     /// Always [`SCHEMA`].
     pub schema: u32,
@@ -719,7 +744,8 @@ pub struct CodeReport {
 }
 
 /// `quorate key show --json`.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct KeyReport {
     /// Always `SCHEMA`.
     pub schema: u32,
@@ -741,7 +767,8 @@ pub struct KeyReport {
 
 /// The answer to `Request::Doctor`. Durations are whole milliseconds unless their name says
 /// otherwise.
-#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct FactsReport {
     /// The status, as in `quorate status`.
     pub status: StatusReport,
@@ -782,7 +809,8 @@ pub struct FactsReport {
 }
 
 /// The timing of the committed document, in microseconds.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct TimingReport {
     /// heartbeat.
     pub heartbeat_us: u64,
@@ -799,7 +827,8 @@ pub struct TimingReport {
 }
 
 /// Latency of the last writes of the state file, fsync included.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct WritesReport {
     /// Number of writes measured.
     pub count: usize,
@@ -814,7 +843,8 @@ pub struct WritesReport {
 }
 
 /// The alarms with one code.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct AlarmReport {
     /// How many.
     pub count: u64,

@@ -12,7 +12,6 @@ use quorate_cli::terminal::table::TextTable;
 use quorate_config::settings::names;
 use quorate_config::wire::control::SCHEMA;
 use quorate_system::failure::Exit;
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::settings::{self, Monitoring, review};
@@ -38,7 +37,8 @@ pub(crate) const SHOW: CommandSpec = CommandSpec {
 };
 
 /// One contact, `quorate contact list --json`: one object per line.
-#[derive(Serialize, JsonSchema)]
+#[derive(Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ContactReport {
     /// Always 1.
     pub schema: u32,

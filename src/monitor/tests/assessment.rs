@@ -18,7 +18,7 @@ use quorate_config::wire::services::{
 use quorate_monitor::daemon::samples::sample;
 
 use super::reports::{follower, full_disk, peer};
-use crate::support::generated::{assert_snapshot, assert_snapshot_of_cases};
+use test_common::generated::{assert_snapshot, assert_snapshot_of_cases};
 
 /// bravo, which follows alpha; all hear each other.
 pub(super) fn of(voters: &[&str]) -> StatusReport {
@@ -63,10 +63,6 @@ pub(super) fn of(voters: &[&str]) -> StatusReport {
 }
 
 /// The status with its findings, where no node has anything to report but its disk.
-pub(super) fn assessed(status: StatusReport) -> StatusReport {
-    Scene::of(status).assessed()
-}
-
 /// What bravo knows.
 struct Scene {
     status: StatusReport,

@@ -11,7 +11,7 @@ use quorate_protocol::message::{Message, Offer};
 use quorate_protocol::time::WallTime;
 use quorate_protocol::types::Rng;
 
-use super::document;
+use test_common::sample::document;
 
 /// A record with every field, in the format of release 0.5.
 const STORED: &str = include_str!("incident-record");

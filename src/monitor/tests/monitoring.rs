@@ -16,8 +16,8 @@ use quorate_monitor::formats::{CheckReport, ChecksReport};
 use quorate_system::clock::wall_text_of_seconds;
 
 use super::reports::{follower, peer};
-use crate::spec::settings::SHOP;
-use crate::support::generated::{assert_snapshot, assert_snapshot_of_cases};
+use test_common::documents::SHOP;
+use test_common::generated::{assert_snapshot, assert_snapshot_of_cases};
 
 /// The words of a command line, in which `~` is a space within a word.
 fn words(line: &str) -> impl Iterator<Item = OsString> {
@@ -154,8 +154,7 @@ fn a_screen_of_checks_begins_with_what_is_down_and_obeys_no_target() {
 
 #[test]
 fn the_status_does_not_begin_with_all_is_well_while_a_check_is_down() {
-    let summary =
-        |status: &StatusReport| super::assessment::assessed(status.clone()).summary.unwrap();
+    let summary = |status: &StatusReport| super::reports::assessed(status.clone()).summary.unwrap();
     let mut status = super::assessment::of(&["alpha", "bravo", "charlie"]);
     assert_eq!(summary(&status).level, "good");
     let down_names = ["a", "b", "c", "d", "e"].map(str::to_owned).into();

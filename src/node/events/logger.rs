@@ -14,7 +14,6 @@ use quorate_system::clock;
 use quorate_system::journal;
 use quorate_system::poll::{Deadline, Interest, wait};
 use rustix::io::Errno;
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::rate_limit::LogThrottle;
@@ -208,7 +207,8 @@ impl Backend {
 }
 
 /// One line of the log with `log: {format: json}` in node.yaml.
-#[derive(Serialize, JsonSchema)]
+#[derive(Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LogLine<'a> {
     /// The wall clock: RFC 3339 with milliseconds, UTC.
     time: &'a str,

@@ -7,7 +7,6 @@ use std::path::PathBuf;
 use quorate_config::settings::hooks::ArgvStyle;
 use quorate_config::wire::control::SCHEMA;
 use quorate_config::wire::{environment as names, json};
-use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -15,7 +14,8 @@ use serde_json::Value;
 const PRIORITY: &str = "100";
 
 /// A node's role, as its hooks know it.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, JsonSchema)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum HookRole {
     /// This node is master.
@@ -52,7 +52,8 @@ impl HookRole {
 }
 
 /// The facts for one run of a hook.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct HookContext {
     /// `master`, `backup`, `no_quorum`, or the code of an event.
     pub event: String,
@@ -123,8 +124,9 @@ impl HookContext {
 }
 
 /// The JSON object on a hook's standard input.
-#[derive(Serialize, JsonSchema)]
-#[schemars(rename = "Hook")]
+#[derive(Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "schema", schemars(rename = "Hook"))]
 pub struct HookInput<'a> {
     schema: u32,
     #[serde(flatten)]

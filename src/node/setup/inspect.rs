@@ -15,7 +15,6 @@ use quorate_protocol::durable::Durable;
 use quorate_protocol::timing::Timing;
 use quorate_protocol::types::NodeId;
 use quorate_system::thread::spawn;
-use schemars::JsonSchema;
 use serde::{Serialize, Serializer};
 
 use crate::network::listen_sockets::ListenSockets;
@@ -33,7 +32,8 @@ const RESOLVED_WITHIN: Duration = Duration::from_secs(1);
 const OF_OTHERS: u32 = 0o077;
 
 /// The purpose of a file.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, JsonSchema)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Purpose {
     /// node.yaml.
@@ -49,7 +49,8 @@ pub enum Purpose {
 }
 
 /// The facts about one file.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct FileFacts {
     /// Its purpose.
     pub purpose: Purpose,
@@ -61,7 +62,8 @@ pub struct FileFacts {
 }
 
 /// What exists at a path.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Found {
     /// Nothing.
@@ -75,7 +77,7 @@ pub enum Found {
         is_right_kind: bool,
         /// Its mode, serialized in octal.
         #[serde(serialize_with = "octal")]
-        #[schemars(with = "String")]
+        #[cfg_attr(feature = "schema", schemars(with = "String"))]
         mode: u32,
         /// Its owner.
         user: u32,

@@ -7,7 +7,6 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use quorate_config::wire::control::RoomReport;
 use rustix::fs::StatVfs;
 use rustix::io::Errno;
-use schemars::JsonSchema;
 use serde::Serialize;
 
 /// The operator is warned if fewer bytes are free.
@@ -16,7 +15,8 @@ pub const BYTES_WANTED: u64 = 64 << 20;
 pub const FILES_WANTED: u64 = 100;
 
 /// The free space of the state directory's file system.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, JsonSchema)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Space {
     /// Bytes that this user may still write.
     pub free_bytes: u64,

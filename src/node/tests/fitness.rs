@@ -14,7 +14,7 @@ use quorate_node::probes::schedule;
 use quorate_protocol::fitness::{Fitness, Unfitness};
 use quorate_protocol::types::Moment;
 
-use crate::spec::settings::saved::saved;
+use test_common::documents::saved;
 
 /// What a node was told, in order.
 type Told = Arc<Mutex<Vec<Fitness>>>;

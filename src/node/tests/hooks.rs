@@ -1,6 +1,5 @@
 //! What a hook receives, and which programs are never started as one.
 
-mod output;
 mod scheduler;
 mod context;
 mod outcome;

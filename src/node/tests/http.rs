@@ -2,5 +2,3 @@
 
 mod hosts;
 mod role_check;
-mod passwords;
-mod web;

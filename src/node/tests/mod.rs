@@ -1,10 +1,14 @@
-//! The parts of the daemon, as in `src/node`.
+//! The parts of the daemon, in the same folders as their code.
+
+#![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![allow(clippy::cast_possible_truncation, clippy::wildcard_enum_match_arm, reason = "in tests")]
 
 pub(crate) mod control;
 pub(crate) mod core;
 pub(crate) mod documents;
 pub(crate) mod events;
 pub(crate) mod fitness;
+mod fixtures;
 pub(crate) mod hooks;
 pub(crate) mod http;
 pub(crate) mod membership;
@@ -12,5 +16,4 @@ pub(crate) mod network;
 pub(crate) mod service_order;
 pub(crate) mod setup;
 pub(crate) mod storage;
-pub(crate) mod uptime_history;
 pub(crate) mod workload;

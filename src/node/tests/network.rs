@@ -1,6 +1,5 @@
 //! Two real networks over TLS on the loopback interface, with strangers and broken peers.
 
-pub(crate) mod duplicate_detector;
 pub(crate) mod keys;
 pub(crate) mod outbox;
 mod addresses;
@@ -33,8 +32,8 @@ use quorate_protocol::types::{ClusterId, NodeId, Position, StorageId, Term};
 use quorate_system::poll::Deadline;
 use rustls::{ClientConnection, ServerConnection, StreamOwned};
 
-use crate::spec::wire::{document, id, parse_config};
-use crate::support::cluster::unused_address;
+use test_common::loopback::unused_address;
+use test_common::sample::{document, id, parse_config};
 
 /// Whatever does not happen within this does not happen.
 const PATIENCE: Duration = Duration::from_secs(15);

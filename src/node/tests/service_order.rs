@@ -6,7 +6,7 @@ use quorate_node::services::NO_RUNNER;
 use quorate_node::services::order::merged;
 use quorate_protocol::membership::Membership;
 
-use crate::support::documents::{SHOP, parse_config};
+use test_common::documents::{SHOP, parse_config};
 
 /// The record of three voters, of which `master` acts in `term`.
 struct World {

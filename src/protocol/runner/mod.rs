@@ -10,7 +10,7 @@
 //! ```
 //!
 //! The process `quorate service-runner` executes the effects, and so does the simulator in
-//! `tests/sim/services`. Begin reading at [`machine::Machine`]. `contrib/doc/internals/rules.md`
+//! `../tests/sim/services`. Begin reading at [`machine::Machine`]. `contrib/doc/internals/rules.md`
 //! explains the rules that comments cite.
 
 // data

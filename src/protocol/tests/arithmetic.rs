@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use crate::quorum::{VoteResult, VoteTally, majority, nth_largest};
-use crate::sim::configs;
+use crate::tests::sim::configs;
 use crate::timing::{Timing, TimingError};
 use crate::types::Moment;
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use super::test_cluster::{A, B, C, TestCluster};
 use crate::effects::{ClientReply, ClientRequest, EditOutcome};
 use crate::membership::{Failback, MemberRole};
-use crate::sim::configs::{self, Customs, Settings};
+use crate::tests::sim::configs::{self, Customs, Settings};
 use crate::timing::Timing;
 
 /// Longer than any back-off at the lan timing.

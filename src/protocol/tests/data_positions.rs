@@ -9,10 +9,10 @@ use super::test_cluster::{A, B, C, TestCluster};
 use crate::effects::{ClientReply, ClientRequest, ComparedPosition, Event};
 use crate::membership::{Failback, MemberRole, Policy};
 use crate::message::HandoverRefusal;
-use crate::sim::configs::{self, Customs, Settings};
-use crate::sim::history::Fact;
-use crate::sim::random::Draw;
 use crate::status::{FailoverBlocker, LagLimit};
+use crate::tests::sim::configs::{self, Customs, Settings};
+use crate::tests::sim::history::Fact;
+use crate::tests::sim::random::Draw;
 use crate::timing::Timing;
 
 const SECOND: Duration = Duration::from_secs(1);

@@ -7,7 +7,7 @@ use crate::disk_state::DiskState;
 use crate::effects::{ClientReply, EditOutcome};
 use crate::membership::{Failback, MemberRole};
 use crate::message::{Envelope, Fetch, Message};
-use crate::sim::configs::{self, Settings};
+use crate::tests::sim::configs::{self, Settings};
 use crate::timing::Timing;
 use crate::types::{Moment, Position, Term};
 

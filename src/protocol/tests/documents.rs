@@ -8,7 +8,7 @@ use crate::edit::Edit;
 use crate::effects::{ClientReply, ClientRequest, EditOutcome, Rejection};
 use crate::membership::Failback;
 use crate::message::Message;
-use crate::sim::configs::{self, Settings};
+use crate::tests::sim::configs::{self, Settings};
 use crate::timing::Timing;
 use crate::types::{Nonce, Term};
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use quorate_protocol::duplicate_detector::{DuplicateDetector, HelloVerdict};
-use quorate_protocol::types::NodeId;
+use crate::duplicate_detector::{DuplicateDetector, HelloVerdict};
+use crate::types::NodeId;
 
 const PATIENCE: Duration = Duration::from_secs(6);
 

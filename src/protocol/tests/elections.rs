@@ -8,9 +8,9 @@ use super::test_cluster::{A, B, C, TestCluster};
 use crate::durable::Document;
 use crate::effects::{Alarm, ChangeReason, Event};
 use crate::membership::{Failback, MemberRole, Policy};
-use crate::sim::configs::{self, Customs, Settings};
-use crate::sim::history::Fact;
 use crate::status::{CurrentRole, MasterSource};
+use crate::tests::sim::configs::{self, Customs, Settings};
+use crate::tests::sim::history::Fact;
 use crate::timing::Timing;
 
 /// Promises: P7, P8

@@ -8,8 +8,8 @@ use crate::effects::{ClientReply, ClientRequest, StepDownReason, StopReason};
 use crate::membership::Failback;
 use crate::message::HandoverRefusal;
 use crate::outlook::PendingFailback;
-use crate::sim::configs;
 use crate::status::{CurrentRole, Predecessor, TermEnd};
+use crate::tests::sim::configs;
 use crate::timing::Timing;
 
 const DELAY: Duration = Duration::from_secs(10);

@@ -10,7 +10,7 @@ use crate::effects::{ClientReply, ClientRequest, Input, StepDownReason};
 use crate::fitness::{Fitness, ServiceFitness};
 use crate::membership::Failback;
 use crate::message::HandoverRefusal;
-use crate::sim::configs::name;
+use crate::tests::sim::configs::name;
 use crate::timing::Timing;
 
 const SECOND: Duration = Duration::from_secs(1);

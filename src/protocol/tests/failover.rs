@@ -6,12 +6,12 @@ use core::time::Duration;
 use super::test_cluster::{A, B, C, TestCluster};
 use crate::effects::{ClientReply, EditOutcome, Rejection};
 use crate::membership::{Failback, MemberRole};
-use crate::sim::configs::{self, Settings};
-use crate::sim::plan::Plan;
-use crate::sim::random::Draw;
-use crate::sim::trace::Detail;
-use crate::sim::world::World;
 use crate::status::{PromiseReason, TermEnd};
+use crate::tests::sim::configs::{self, Settings};
+use crate::tests::sim::plan::Plan;
+use crate::tests::sim::random::Draw;
+use crate::tests::sim::trace::Detail;
+use crate::tests::sim::world::World;
 use crate::timing::Timing;
 
 const MS: Duration = Duration::from_millis(1);

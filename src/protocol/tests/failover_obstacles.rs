@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use crate::membership::Unheard;
-use crate::sim::configs;
 use crate::status::FailoverBlocker;
+use crate::tests::sim::configs;
 
 use super::test_cluster::{A, B, C, TestCluster};
 

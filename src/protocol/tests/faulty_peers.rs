@@ -7,7 +7,7 @@ use crate::message::{
     Append, AppendAck, Fetch, Heartbeat, HeartbeatAck, HeartbeatReply, Message, Offer, PeerState,
     Release, Released, VoteRefusal, VoteReply, VoteRequest,
 };
-use crate::sim::configs;
+use crate::tests::sim::configs;
 use crate::types::{Hash, Moment, Nonce, Position, TERM_JUMP_MAX, Term};
 
 const AHEAD: Position = Position { term: Term(u64::MAX), version: u64::MAX };

@@ -11,8 +11,8 @@ use crate::types::{NodeId, Term};
 use super::test_cluster::{A, B, C, TestCluster};
 use crate::effects::{ChangeReason, ClientRequest, Event};
 use crate::membership::{Failback, MemberRole};
-use crate::sim::configs;
-use crate::sim::history::Fact;
+use crate::tests::sim::configs;
+use crate::tests::sim::history::Fact;
 
 /// Longer than any promise of a cluster.
 const LONG: Duration = Duration::from_secs(3);

@@ -8,7 +8,7 @@ use crate::effects::{ClientReply, ClientRequest, Input};
 use crate::fitness::{Fitness, ServiceFitness, Unfitness};
 use crate::membership::Failback;
 use crate::message::HandoverRefusal;
-use crate::sim::configs::{Customs, name};
+use crate::tests::sim::configs::{Customs, name};
 use crate::timing::Timing;
 
 const SECOND: Duration = Duration::from_secs(1);

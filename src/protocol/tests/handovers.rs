@@ -6,8 +6,8 @@ use super::test_cluster::{A, B, C, TestCluster};
 use crate::durable::{Document, Durable};
 use crate::effects::{ChangeReason, ClientReply, ClientRequest, StepDownReason, StopReason};
 use crate::message::{HandoverRefusal, HeartbeatAck, HeartbeatReply, Message, PeerState, Release};
-use crate::sim::configs::{self, Customs};
 use crate::status::CurrentRole;
+use crate::tests::sim::configs::{self, Customs};
 use crate::timing::Timing;
 
 fn transfer_to(node: usize) -> ClientRequest {

@@ -6,7 +6,7 @@ use super::test_cluster::{A, B, C, TestCluster};
 use crate::effects::{ClientReply, ClientRequest};
 use crate::membership::Failback;
 use crate::message::HandoverRefusal;
-use crate::sim::configs::{self, Customs};
+use crate::tests::sim::configs::{self, Customs};
 use crate::timing::Timing;
 
 /// Promises: P8, P9

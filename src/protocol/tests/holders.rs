@@ -7,10 +7,10 @@ use super::undoing::{FAILING, slow};
 use crate::effects::{ClientReply, ClientRequest, Input};
 use crate::holders::{HolderRecord, HolderReports, Target};
 use crate::message::HandoverRefusal;
-use crate::sim::configs::{Customs, name};
-use crate::sim::guard::Hooks;
 use crate::status::Suspension;
 use crate::takeover::{FencePolicy, Takeover, TakeoverStep};
+use crate::tests::sim::configs::{Customs, name};
+use crate::tests::sim::guard::Hooks;
 use crate::types::{NodeId, StorageId, Term};
 use crate::undo::{UndoReport, UndoState};
 

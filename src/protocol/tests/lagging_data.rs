@@ -5,8 +5,8 @@ use core::time::Duration;
 use super::test_cluster::{A, B, C, TestCluster};
 use crate::effects::{ClientReply, ClientRequest};
 use crate::message::HandoverRefusal;
-use crate::sim::configs::{self, Customs};
 use crate::status::Ineligibility;
+use crate::tests::sim::configs::{self, Customs};
 use crate::types::Term;
 
 const SECOND: Duration = Duration::from_secs(1);

@@ -4,8 +4,8 @@ use core::time::Duration;
 
 use super::test_cluster::{A, B, C, TestCluster};
 use crate::membership::{Failback, MemberRole};
-use crate::sim::configs::Settings;
 use crate::status::CurrentRole;
+use crate::tests::sim::configs::Settings;
 use crate::timing::Timing;
 
 /// Promises: P1, P6

@@ -1,6 +1,9 @@
 //! The checker of linearizability, on made-up records.
 
-use crate::support::linearizability::{Edit, Look, Outcome, Record};
+#[allow(dead_code, reason = "the check of real daemons in `tests/lab` uses the rest")]
+pub(crate) mod checker;
+
+use checker::{Edit, Look, Outcome, Record};
 
 fn edit(span: (u64, u64), over: u64, outcome: Outcome) -> Edit {
     let base = Some(if over == 1 { "founded".to_owned() } else { format!("edit-{over}") });

@@ -7,7 +7,7 @@ use core::time::Duration;
 use super::test_cluster::{A, B, C, TestCluster};
 use crate::effects::{ClientReply, ClientRequest, EditOutcome, Rejection};
 use crate::membership::{ChangeRefusal, Failback, Member, MemberRole, Membership, Unheard};
-use crate::sim::configs::{self, Settings};
+use crate::tests::sim::configs::{self, Settings};
 use crate::timing::Timing;
 use crate::types::Pin;
 

@@ -1,10 +1,17 @@
-//! The promises of the protocol, one sentence per test.
+//! The promises of the protocol, one sentence per test, and the simulator.
+//!
+//! A `Promises:` line above a test names the promises that it shows; `tests/tidy` checks that none
+//! is missing.
+
+#![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![allow(clippy::cast_possible_truncation, clippy::wildcard_enum_match_arm, reason = "in tests")]
 
 mod arithmetic;
 mod caretaker;
 mod data_positions;
 mod disks;
 mod documents;
+mod duplicate_detector;
 mod elections;
 mod failback;
 pub(crate) mod failed_runs;
@@ -19,6 +26,7 @@ mod health;
 pub(crate) mod holders;
 mod lagging_data;
 mod leases;
+pub(crate) mod linearizability;
 mod meeting;
 mod members;
 mod move_causes;
@@ -27,6 +35,7 @@ mod policies;
 mod preference;
 mod recovery;
 pub(crate) mod automatic_moves;
+pub(crate) mod sim;
 pub(crate) mod stop_order;
 mod suspended_machines;
 mod suspension;

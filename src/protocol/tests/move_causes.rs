@@ -9,7 +9,7 @@ use std::path::Path;
 use super::test_cluster::{A, B, C, TestCluster};
 use crate::effects::{ClientRequest, StepDownReason};
 use crate::membership::Failback;
-use crate::sim::configs::{self, Customs};
+use crate::tests::sim::configs::{self, Customs};
 use crate::timing::Timing;
 
 const PAGE: &str = "contrib/doc/cluster-reference.md";

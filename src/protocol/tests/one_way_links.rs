@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use crate::effects::Event;
 use crate::membership::{Failback, MemberRole};
-use crate::sim::configs;
-use crate::sim::history::Fact;
+use crate::tests::sim::configs;
+use crate::tests::sim::history::Fact;
 
 use super::test_cluster::{A, B, C, TestCluster};
 

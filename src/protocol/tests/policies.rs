@@ -7,8 +7,8 @@ use super::test_cluster::{A, B, C, TestCluster};
 use crate::effects::{ClientReply, ClientRequest, EditOutcome, Rejection};
 use crate::membership::{ChangeRefusal, Failback, Policy};
 use crate::message::HandoverRefusal;
-use crate::sim::configs::{self, Customs};
 use crate::status::Ineligibility;
+use crate::tests::sim::configs::{self, Customs};
 use crate::timing::Timing;
 use crate::types::NodeId;
 

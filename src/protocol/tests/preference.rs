@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use super::test_cluster::{A, B, C, TestCluster};
 use crate::membership::Failback;
-use crate::sim::configs;
+use crate::tests::sim::configs;
 use crate::timing::Timing;
 use crate::types::NodeId;
 

@@ -6,7 +6,7 @@ use core::time::Duration;
 use crate::durable::{Durable, Identity};
 use crate::membership::Failback;
 use crate::recovery::{Recovery, Survivor, first_state, first_term};
-use crate::sim::configs::{self, Settings};
+use crate::tests::sim::configs::{self, Settings};
 use crate::timing::Timing;
 use crate::types::Term;
 

@@ -6,8 +6,8 @@ use super::test_cluster::{A, B, C, TestCluster};
 use crate::effects::{ChangeReason, ClientReply, ClientRequest, EditOutcome};
 use crate::membership::Failback;
 use crate::message::HandoverRefusal;
-use crate::sim::configs::{self, Customs};
 use crate::status::Suspension;
+use crate::tests::sim::configs::{self, Customs};
 use crate::timing::Timing;
 
 const SECOND: Duration = Duration::from_secs(1);

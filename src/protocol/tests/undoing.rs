@@ -7,8 +7,8 @@ use super::test_cluster::{A, B, C, TestCluster};
 use crate::effects::{ClientReply, ClientRequest, Input, StepDownReason};
 use crate::holders::HolderRecord;
 use crate::message::HandoverRefusal;
-use crate::sim::configs::{Customs, attach, name};
-use crate::sim::guard::Hooks;
+use crate::tests::sim::configs::{Customs, attach, name};
+use crate::tests::sim::guard::Hooks;
 use crate::undo::{ReleasedTerm, UndoState};
 
 const SECOND: Duration = Duration::from_secs(1);

@@ -8,7 +8,7 @@ use crate::lease::Promise;
 use crate::membership::Failback;
 use crate::message::{VoteRefusal, VoteRequest};
 use crate::mutant::Mutation;
-use crate::sim::configs::{self, Settings};
+use crate::tests::sim::configs::{self, Settings};
 use crate::timing::Timing;
 use crate::types::{Hash, Moment, Nonce, Position, TERM_JUMP_MAX, Term};
 use crate::vote::VoteContext;

@@ -1,4 +1,8 @@
 //! When programs are stopped and killed, without any process.
 
+#![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![allow(clippy::cast_possible_truncation, clippy::wildcard_enum_match_arm, reason = "in tests")]
+
 pub(crate) mod kill_backoff;
 pub(crate) mod stop_schedule;
+mod hook_output;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use quorate_system::cgroup::{Own, place_in};
 
-use crate::support::skipping::tell_skipped;
+use test_common::skipping::tell_skipped;
 
 const MOUNTS: &str = "\
 24 1 0:22 / /sys rw - sysfs sysfs rw

@@ -1,5 +1,8 @@
 //! The wrappers of the operating system.
 
+#![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![allow(clippy::cast_possible_truncation, clippy::wildcard_enum_match_arm, reason = "in tests")]
+
 pub(crate) mod cgroup;
 pub(crate) mod clock;
 pub(crate) mod procfs;

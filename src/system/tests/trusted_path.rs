@@ -8,7 +8,7 @@ use quorate_system::trusted_path;
 use rustix::process::geteuid;
 use tempfile::TempDir;
 
-use crate::support::skipping::skip;
+use test_common::skipping::skip;
 
 /// A directory with a sound program in it.
 fn place() -> (TempDir, PathBuf) {

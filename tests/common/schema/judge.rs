@@ -9,22 +9,22 @@ use serde_json::{Map, Value};
 
 /// A judge, and what it saw.
 #[derive(Debug)]
-pub(crate) struct Judge<'a> {
+pub struct Judge<'a> {
     definitions: &'a Map<String, Value>,
     /// What is wrong, each with its place.
-    pub(crate) wrong: Vec<String>,
+    pub wrong: Vec<String>,
     /// Every field, as `Definition.field`, that was there and not null.
-    pub(crate) seen: BTreeSet<String>,
+    pub seen: BTreeSet<String>,
 }
 
 impl<'a> Judge<'a> {
-    pub(crate) fn by(schema: &'a Value) -> Self {
+    pub fn by(schema: &'a Value) -> Self {
         let definitions = schema["$defs"].as_object().expect("a schema has definitions");
         Self { definitions, wrong: Vec::new(), seen: BTreeSet::new() }
     }
 
     /// Judges `value`, which should be what that definition describes.
-    pub(crate) fn judge(&mut self, definition: &str, value: &Value) {
+    pub fn judge(&mut self, definition: &str, value: &Value) {
         match self.definitions.get(definition) {
             Some(rules) => self.follow(rules, value, definition, definition),
             None => self.wrong.push(format!("there is no definition of {definition}")),

@@ -16,10 +16,10 @@ use std::time::Duration;
 use quorate_config::wire::control::{DocumentReport, EditReport, Request, Response};
 use quorate_config::wire::control_frame;
 
+use crate::lab::support::linearizability::{Edit, Outcome, Record};
 use crate::lab::support::network::Network;
 use crate::support::cluster::{Cluster, loopback_addresses};
 use crate::support::cluster_builder::ClusterBuilder;
-use crate::support::linearizability::{Edit, Outcome, Record};
 use crate::support::polling::eventually;
 use crate::support::time_scale::now;
 

@@ -7,11 +7,11 @@ use quorate_config::wire::services::{ServiceReport, ServiceState};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
+use crate::lab::support::linearizability::{Edit, Outcome, Record};
 use crate::support::cluster::Cluster;
 use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::fault_injection::Frail;
 use crate::support::installing::Image;
-use crate::support::linearizability::{Edit, Outcome, Record};
 use crate::support::polling::{child_of, eventually};
 use crate::support::probes::Probed;
 use crate::support::run_cluster::keeper_of;

@@ -5,6 +5,9 @@ pub(crate) mod extensions;
 pub(crate) mod findings;
 pub(crate) mod frozen_file_system;
 pub(crate) mod host;
+#[path = "../../../src/protocol/tests/linearizability/checker.rs"]
+#[allow(dead_code, reason = "the tests of the protocol use the rest")]
+pub(crate) mod linearizability;
 pub(crate) mod mail_server;
 pub(crate) mod namespace_cluster;
 pub(crate) mod network;

@@ -8,10 +8,10 @@ use std::time::Duration;
 use rustix::process::Signal;
 use tempfile::TempDir;
 
-use crate::spec::daemon::storage::power_cuts::{NEW_FILE_STEPS, Step};
 use crate::support::command::{Outcome, QUORATE, Running, run};
 use crate::support::fault_injection::Faults;
 use crate::support::time_scale::now;
+use test_common::write_steps::{NEW_FILE_STEPS, Step};
 
 /// How many ask at once.
 const CROWD: u64 = 100;
@@ -180,7 +180,7 @@ fn a_disk_that_fails_lets_nobody_pass_and_keeps_a_whole_term() {
     assert_eq!(frail.check(2, "").code, 0);
 }
 
-/// The order is that of a first state file, whose power cuts `spec::daemon::storage::power_cuts` plays through.
+/// The order is that of a first state file, whose power cuts `node::tests::storage::power_cuts` plays through.
 #[test]
 fn a_term_is_on_disk_before_anybody_is_told_to_go_on() {
     let Some(frail) = Frail::new() else { return };

@@ -202,7 +202,7 @@ fn runit_and_openrc_read_the_same_variables_however_their_file_is_saved() {
         let text = shipped(script);
         let line = text.lines().find(|line| line.contains("set -a;")).unwrap();
         let line = line.replace("/etc/quorate/environment", file.path().to_str().unwrap());
-        for (how, bytes) in crate::spec::settings::saved::saved("A=a\n\n# b\nB='b c'\n") {
+        for (how, bytes) in test_common::documents::saved("A=a\n\n# b\nB='b c'\n") {
             fs::write(&file, bytes).unwrap();
             let printed = run(&[], ["sh", "-ec", &format!("{line}; printenv A B")]).printed();
             assert_eq!(printed, "a\nb c\n", "{script}: {how}");

@@ -7,8 +7,7 @@ use quorate_cli::guesses::{self, GUESSES};
 use quorate_cli::{help, parse};
 use quorate_config::settings::masks;
 
-use super::args::assert_usage_errors;
-use super::commands::World;
+use super::args::{assert_usage_errors, output};
 
 #[track_caller]
 fn assert_means(line: &str, command: &str, operands: &[&str]) {
@@ -56,7 +55,7 @@ fn an_older_name_is_listed_and_has_the_help_of_its_command() {
     for alias in ALIASES {
         assert!(help::full_overview().contains(&format!("\n  {}  ", alias.name)), "{alias:?}");
         for line in [format!("help {}", alias.name), format!("{} -h", alias.name)] {
-            assert!(World::new().run(&line).out.contains(&alias.spec().unwrap().usage()), "{line}");
+            assert!(output(&line).contains(&alias.spec().unwrap().usage()), "{line}");
         }
     }
 }

@@ -20,7 +20,10 @@ use quorate_demo::{DemoOptions, Show, Traces};
 use quorate_protocol::types::NodeId;
 use quorate_system::installation::with_paths;
 
-use super::commands::World;
+use quorate_cli::terminal::console::Console;
+use quorate_cli::terminal::style::Style;
+use test_common::fixtures::TestDir;
+
 use crate::support::generated::assert_snapshot_of_cases;
 
 fn read(line: &str) -> Result<Invocation, String> {
@@ -34,8 +37,13 @@ pub(super) fn options<T>(line: &str, parser: fn(&mut Args) -> Result<T, UsageErr
     parser(&mut parse::sort(words).unwrap().args).unwrap()
 }
 
-fn output(line: &str) -> String {
-    World::new().run(line).out
+/// What a command that needs no daemon prints.
+pub(super) fn output(line: &str) -> String {
+    let call = quorate_cli::parse::parse(line.split(' ').map(OsString::from)).expect(line);
+    let [mut out, mut err] = [Vec::new(), Vec::new()];
+    let mut console = Console { out: &mut out, err: &mut err, style: Style::PLAIN, outlet: None };
+    (call.action)(&TestDir::new().paths(), &mut console).expect(line);
+    String::from_utf8(out).unwrap()
 }
 
 pub(super) fn complaint(line: &str) -> String {

@@ -10,8 +10,7 @@
 //! A check answers whether the parser took the bytes, so that a search can show that it saw both
 //! sides. `contrib/.fuzz` compiles this folder by its path; the tests in it stay here.
 
-pub(crate) mod any;
-pub(crate) mod sample;
+use test_common::{any, sample};
 
 mod answers;
 mod cluster_yaml;
@@ -30,10 +29,6 @@ mod record;
 mod token;
 mod words;
 
-#[cfg(test)]
-mod control_socket;
-#[cfg(test)]
-mod identities;
 #[cfg(test)]
 mod search;
 

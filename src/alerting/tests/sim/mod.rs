@@ -249,7 +249,7 @@ fn every_seed_reports_each_incident_once() {
     sweep(faults::run_seed, ["masters", "incidents", "notices", "marked repetitions"]);
 }
 
-/// `spec::monitor` has a scene for every rule. The invariants rest on these.
+/// The parent module has a scene for every rule. The invariants rest on these.
 #[test]
 fn random_faults_alone_show_that_the_rules_behind_the_invariants_are_needed() {
     let rules = [

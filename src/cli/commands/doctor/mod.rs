@@ -21,7 +21,6 @@ use quorate_protocol::types::NodeId;
 use quorate_system::clock::{Stopwatch, pause};
 use quorate_system::failure::Exit;
 use quorate_system::{installation, procfs, trusted_path};
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::args::Args;
@@ -48,7 +47,8 @@ const ASK_EVERY: Duration = Duration::from_millis(200);
 const IS_MUSL: bool = cfg!(target_env = "musl");
 
 /// `quorate doctor --json`.
-#[derive(Serialize, JsonSchema)]
+#[derive(Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct DoctorReport<'a> {
     /// Always [`SCHEMA`].
     schema: u32,

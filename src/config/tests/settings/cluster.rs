@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use quorate_cli::timing::Budget;
 use quorate_config::settings::{cluster, config_check};
 use quorate_protocol::membership::{ClusterConfig, Failback, Member, MemberRole, Policy};
 use quorate_protocol::timing::Timing;
@@ -321,7 +320,8 @@ fn the_check_warns_of_what_is_allowed_and_unwise() {
     let one = two.split("  - {id: bravo").next().unwrap();
     let notes = config_check(one, "cluster.yaml").unwrap().join("\n");
     assert!(notes.contains("warning: only one node votes"), "{notes}");
-    assert_eq!(config_check("x: 1", "cluster.yaml").unwrap_err(), refusal("x: 1"));
+    let refused = cluster::parse("x: 1", "cluster.yaml").unwrap_err();
+    assert_eq!(config_check("x: 1", "cluster.yaml").unwrap_err(), refused);
 }
 
 #[test]
@@ -341,13 +341,6 @@ fn the_check_names_settings_that_the_policy_ignores() {
         assert!(warned.len() == 1 && warned[0].contains(&words), "{warned:?}");
     }
     assert!(warned("sticky", "failback: 2m")[1].contains("`failback` has no effect"));
-}
-
-#[test]
-fn the_check_and_the_doctor_have_one_number_for_a_failover() {
-    let notes = config_check(SHOP, "cluster.yaml").unwrap().join("\n");
-    let number = format!("{} ms", Budget::of(&Timing::DEFAULT).failover_ms);
-    assert!(notes.contains(&format!("replaced at most {number}")), "{notes}");
 }
 
 /// F80, H63

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use quorate_config::settings::command_policy::CommandPolicy;
 use quorate_config::settings::hooks::{ArgvStyle, Hooks, OnFail};
 use quorate_config::settings::http::{HttpListen, HttpSettings, IpNetwork};
 use quorate_config::settings::node::{self, LogFormat, LogSettings, NodeSettings};
 use quorate_config::settings::probe::{HealthProbe, PositionProbe};
 use quorate_config::settings::web::{WebListen, WebListener};
-use quorate_monitor::settings::CommandPolicy;
 use quorate_protocol::types::NodeId;
 
 fn parse(text: &str) -> NodeSettings {

@@ -4,23 +4,9 @@
 use quorate_config::settings::node::NodeSettings;
 use quorate_config::settings::{self, FileKind, cluster, kind_of, node};
 use quorate_protocol::types::Position;
+use test_common::documents::saved;
 
 use super::{SHOP, refusal, shop_with};
-
-/// `text` as editors on other systems save it, each with its name.
-pub(crate) fn saved(text: &str) -> [(&'static str, Vec<u8>); 6] {
-    let utf16 = |mark: char, bytes: fn(u16) -> [u8; 2]| {
-        format!("{mark}{}", text.replace('\n', "\r\n")).encode_utf16().flat_map(bytes).collect()
-    };
-    [
-        ("as it is", text.into()),
-        ("with a mark", format!("\u{feff}{text}").into()),
-        ("UTF-16 LE", utf16('\u{feff}', u16::to_le_bytes)),
-        ("UTF-16 BE", utf16('\u{feff}', u16::to_be_bytes)),
-        ("Windows", text.replace('\n', "\r\n").into()),
-        ("old Mac", text.replace('\n', "\r").into()),
-    ]
-}
 
 #[test]
 fn however_a_file_is_saved_it_has_the_same_settings_and_the_same_hash() {

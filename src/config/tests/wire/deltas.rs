@@ -7,7 +7,7 @@ use quorate_config::wire::frame::Class;
 use quorate_protocol::message::{Echo, HeartbeatAck, Message};
 use quorate_protocol::types::Moment;
 
-use crate::spec::properties::any::Any;
+use test_common::any::Any;
 
 /// The acknowledgement of that heartbeat, of ten in a second.
 fn ack(sequence: u32) -> Message {

@@ -1,7 +1,7 @@
 //! Frames, hellos and the state record: the formats around a message.
 
-use super::super::properties::sample::identity;
 use super::*;
+use test_common::sample::identity;
 
 /// Gives one byte, then would block, then the next.
 struct Trickle<'a>(&'a [u8], bool);

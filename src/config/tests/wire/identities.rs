@@ -6,8 +6,8 @@ use quorate_config::wire::hello::Hello;
 use quorate_config::wire::record::{self, RecordError};
 use quorate_config::wire::{codec, frame};
 
-use super::any::Any;
-use super::sample::parse_config;
+use test_common::any::Any;
+use test_common::sample::parse_config;
 
 fn any_hello(any: &mut Any<'_>) -> Hello {
     let durable = any.durable();

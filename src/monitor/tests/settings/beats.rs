@@ -12,7 +12,7 @@ use quorate_system::time_zone;
 
 use super::SHOP;
 use super::checks::{check_zones, monitoring};
-use crate::support::skipping::has_time_zones;
+use test_common::skipping::has_time_zones;
 
 fn policy(keys: &str) -> CheckPolicy {
     let mut config = monitoring(&format!("checks: [{{name: a, {keys}}}]")).config;

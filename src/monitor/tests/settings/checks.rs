@@ -15,14 +15,19 @@ use quorate_protocol::types::NodeId;
 
 use super::{SHOP, assert_refused, refusal};
 
-pub(crate) use crate::support::documents::monitoring;
-use crate::support::skipping::has_time_zones;
+use test_common::documents::committed;
+use test_common::skipping::has_time_zones;
+
+/// What a valid document with these further lines says, once it is committed.
+pub(super) fn monitoring(lines: &str) -> settings::Monitoring {
+    settings::parse(&committed(lines)).unwrap().unwrap()
+}
 
 const CONTACTS: &str = "contacts: [{name: ops, ntfy: http://a/b}, {name: phone, ntfy: http://a/c}]";
 
 #[test]
 fn every_recipe_for_a_check_is_valid() {
-    let blocks = include_str!("../../../contrib/doc/checks.md").split("```yaml\n").skip(1);
+    let blocks = include_str!("../../../../contrib/doc/checks.md").split("```yaml\n").skip(1);
     let checks = blocks.flat_map(|block| monitoring(block.split("```").next().unwrap()).checks);
     let kinds: std::collections::BTreeSet<_> = checks.map(|check| check.kind()).collect();
     assert_eq!(kinds.len(), 11);

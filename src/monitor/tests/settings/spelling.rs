@@ -13,7 +13,7 @@ use quorate_system::clock::wall_text_of_seconds;
 use serde_json::Value;
 
 use super::{SHOP, assert_refused};
-use crate::support::skipping::has_time_zones;
+use test_common::skipping::has_time_zones;
 
 /// The rows of a table, each of which is `TYPED => RESULT`.
 pub(super) fn rows(table: &str) -> impl Iterator<Item = (&str, &str)> {

@@ -6,9 +6,9 @@ use quorate_config::wire::control::{Request, Response};
 use quorate_config::wire::control_frame;
 use serde_json::{Map, Value, json};
 
-use super::any::Any;
-use crate::spec::daemon::control::socket::{ask, connect, served};
-use crate::spec::support::fixtures::TestDir;
+use crate::tests::control::socket::{ask, connect, served};
+use crate::tests::fixtures::TestDir;
+use test_common::any::Any;
 
 /// Some JSON, often nearly a request.
 fn any_json(any: &mut Any<'_>, depth: u64) -> Value {

@@ -2,3 +2,4 @@
 
 pub(crate) mod report;
 pub(crate) mod socket;
+mod any_request;

@@ -11,7 +11,7 @@ use quorate_protocol::message::HandoverRefusal;
 use quorate_protocol::node::Node;
 use quorate_protocol::types::{Moment, Position, Term};
 
-use crate::spec::support::fixtures::{founding, member, node};
+use crate::tests::fixtures::{founding, member, node};
 
 /// The report of alpha, just started, whose link to bravo is known and to charlie is not.
 fn report_of_a_newcomer() -> StatusReport {

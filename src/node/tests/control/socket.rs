@@ -27,8 +27,8 @@ use quorate_system::clock;
 use quorate_system::failure::Exit;
 use quorate_system::poll::{Deadline, Interest, wait};
 
-use crate::spec::daemon::core::driver::{PATIENCE, running, wait_for};
-use crate::spec::support::fixtures::{TestDir, chmod, node};
+use crate::tests::core::driver::{PATIENCE, running, wait_for};
+use crate::tests::fixtures::{TestDir, chmod, node};
 
 /// A served socket whose node is master.
 pub(crate) fn served(test_dir: &TestDir) -> Arc<ControlSocket> {

@@ -1,11 +1,11 @@
-//! The clocks, and when they are considered unreliable (R21).
+//! When the clocks are considered unreliable (R21).
 
 use std::time::Duration;
 
 use quorate_node::core::clock_watch::ClockWatch;
 use quorate_protocol::effects::ClockFault;
 use quorate_protocol::types::Moment;
-use quorate_system::clock::{self, Reading};
+use quorate_system::clock::Reading;
 
 const DEAD_AFTER: Duration = Duration::from_secs(4);
 const START: Reading = Reading {
@@ -27,30 +27,6 @@ fn after(from: Reading, boot_ms: u64, raw_ms: u64, wall_ms: u64) -> Reading {
 
 fn judge(now: Reading) -> Vec<ClockFault> {
     ClockWatch::new(START).observe(now, None, DEAD_AFTER)
-}
-
-#[test]
-fn http_has_a_date_of_its_own() {
-    for (seconds, text) in [
-        (0, "Thu, 01 Jan 1970 00:00:00 GMT"),
-        (784_111_777, "Sun, 06 Nov 1994 08:49:37 GMT"),
-        (1_835_438_399, "Tue, 29 Feb 2028 11:59:59 GMT"),
-    ] {
-        assert_eq!(clock::http_date_of(seconds), text);
-    }
-}
-
-#[test]
-fn both_clocks_run_and_never_back() {
-    let first = clock::now();
-    let second = clock::now();
-    assert!(second.boot_ns >= first.boot_ns && second.raw_ns >= first.raw_ns);
-    assert!(first.boot_ns > 0 && first.raw_ns > 0);
-}
-
-#[test]
-fn the_wall_clock_reads_as_rfc_3339_in_utc_with_milliseconds() {
-    assert_eq!(clock::wall_text_of(1_800_000_000_123_000_000), "2027-01-15T08:00:00.123Z");
 }
 
 #[test]

@@ -13,7 +13,7 @@ use quorate_protocol::status::CurrentRole;
 use quorate_protocol::types::Term;
 use quorate_system::clock;
 
-use crate::spec::support::fixtures::{TestDir, alone};
+use crate::tests::fixtures::{NodeStorage, TestDir, alone};
 
 /// Far beyond what a lone voter needs, and only waited for by a test that fails.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(20);

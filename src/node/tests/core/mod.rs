@@ -1,6 +1,7 @@
 //! The driver and what it publishes.
 
 pub(crate) mod acting_window;
+mod clock_watch;
 pub(crate) mod driver;
 pub(crate) mod lease_holders;
 pub(crate) mod stall_detector;

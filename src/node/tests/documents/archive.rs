@@ -10,7 +10,7 @@ use quorate_node::documents::archive::surplus;
 use quorate_node::documents::document_report;
 use tempfile::tempdir;
 
-use crate::spec::properties::sample::document;
+use test_common::sample::document;
 
 fn kept(revision: u64) -> DocumentReport {
     DocumentReport { revision, ..document_report(&document("cluster: shop\n# \"mine\"\n")) }

@@ -11,8 +11,8 @@ use quorate_protocol::effects::Input;
 use quorate_protocol::types::{Moment, Term};
 use quorate_system::clock;
 
-use crate::spec::daemon::core::driver::{PATIENCE, running_with, wait_for};
-use crate::spec::support::fixtures::{TestDir, node};
+use crate::tests::core::driver::{PATIENCE, running_with, wait_for};
+use crate::tests::fixtures::{TestDir, node};
 
 /// Which word of a line is the process id.
 const PID_AT: usize = 5;

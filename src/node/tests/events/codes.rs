@@ -11,7 +11,7 @@ use quorate_protocol::effects::{Alarm, ChangeReason, ElectionTiming, Event, Stop
 use quorate_protocol::message::VoteRefusal;
 use quorate_protocol::types::Term;
 
-use crate::spec::support::fixtures::node;
+use crate::tests::fixtures::node;
 
 fn at(time: &str) -> Stamp {
     Stamp { time: time.to_owned(), uptime_ms: 7 }

@@ -14,9 +14,9 @@ use quorate_protocol::effects::{ChangeReason, Event, StopReason};
 use quorate_protocol::types::Term;
 
 use super::acting_log::Paper;
-use crate::spec::daemon::core::driver::PATIENCE;
-use crate::spec::properties::any::Any;
-use crate::spec::support::fixtures::{TestDir, node};
+use crate::tests::core::driver::PATIENCE;
+use crate::tests::fixtures::{TestDir, node};
+use test_common::any::Any;
 
 /// Everything that `ring` is told while `work` runs, with a history in that directory.
 fn kept_while(directory: &Path, work: impl FnOnce(&mut EventRing)) -> Vec<Arc<EventReport>> {

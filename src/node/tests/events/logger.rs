@@ -3,7 +3,7 @@
 use log::Level;
 use quorate_node::events::logger::{Repeats, Shape, line};
 
-use crate::spec::support::fixtures::node;
+use crate::tests::fixtures::node;
 
 const TIME: &str = "2027-01-15T08:00:00.123Z";
 

@@ -4,7 +4,7 @@ use quorate_config::settings::http::HttpListen;
 use quorate_config::settings::node::NodeSettings;
 use quorate_node::http::host_header::HostAllowlist;
 
-use crate::spec::support::fixtures::node;
+use crate::tests::fixtures::node;
 
 /// H54
 #[test]

@@ -13,8 +13,8 @@ use quorate_protocol::status::{CurrentRole, StatusSummary};
 use quorate_protocol::types::Term;
 use quorate_system::clock;
 
-use crate::spec::daemon::core::driver::{PATIENCE, running, wait_for};
-use crate::spec::support::fixtures::{TestDir, node};
+use crate::tests::core::driver::{PATIENCE, running, wait_for};
+use crate::tests::fixtures::{TestDir, node};
 
 const HEARTBEAT: Duration = Duration::from_millis(100);
 const ALL: [ProbeQuestion; 6] = [

@@ -3,7 +3,7 @@
 use quorate_node::membership::address_change::{Moves, writable};
 use quorate_protocol::membership::Membership;
 
-use crate::spec::support::fixtures::{member, node};
+use crate::tests::fixtures::{member, node};
 
 /// What is written of these moves where alpha, bravo and charlie have the ports 9901 to 9903.
 fn written(moves: &[(&str, u16)]) -> Vec<(String, String)> {

@@ -8,7 +8,7 @@ use quorate_node::network::next_key::SpareKeys;
 use quorate_node::network::tls::{KeyError, Keys};
 use quorate_protocol::types::Pin;
 
-use crate::spec::wire::id;
+use test_common::sample::id;
 
 /// A directory with a saved key.
 struct Saved {

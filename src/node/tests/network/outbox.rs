@@ -6,7 +6,7 @@ use quorate_node::network::outbox::{CAPACITY, Outbox};
 use quorate_protocol::message::{Fetch, Message, Offer, PeerState, Release};
 use quorate_protocol::types::{Moment, Position, StorageId, Term};
 
-use crate::spec::wire::document;
+use test_common::sample::document;
 
 fn outbox() -> Outbox {
     Outbox::new(Duration::from_secs(60)).unwrap()

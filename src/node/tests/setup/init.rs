@@ -10,8 +10,8 @@ use quorate_protocol::durable::Durable;
 use quorate_protocol::types::Term;
 use quorate_system::failure::{Exit, Failure};
 
-use crate::spec::support::fixtures::{TestDir, parse_config};
-use crate::support::cluster::unused_address;
+use crate::tests::fixtures::{TestDir, parse_config};
+use test_common::loopback::unused_address;
 
 fn options(test_dir: &TestDir) -> InitOptions {
     InitOptions {

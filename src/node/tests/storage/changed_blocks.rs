@@ -11,7 +11,7 @@ use quorate_node::storage::state_file::StateFile;
 use quorate_protocol::durable::Durable;
 use quorate_protocol::types::Rng;
 
-use crate::spec::support::fixtures::{TestDir, alone, parse_config};
+use crate::tests::fixtures::{NodeStorage, TestDir, alone, parse_config};
 
 const TEXT_BYTES: usize = 40_000;
 

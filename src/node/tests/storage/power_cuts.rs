@@ -13,48 +13,10 @@ use quorate_node::storage::state_dir::StateDir;
 use quorate_node::storage::state_file::StateFile;
 use quorate_system::failure::Exit;
 
+use test_common::write_steps::{NEW_FILE_STEPS, STEPS, Step};
+
 use super::changed_blocks::{commit, large};
-use crate::spec::support::fixtures::{TestDir, alone, chmod, later, parse_config};
-
-/// One step of a write.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Step {
-    RemoveLeftover,
-    Create,
-    Write,
-    SyncFile,
-    Rename,
-    Exchange,
-    SyncDirectory,
-}
-
-impl Step {
-    /// The system call it is made by.
-    pub(crate) fn call(self) -> &'static str {
-        match self {
-            Self::RemoveLeftover => "unlink",
-            Self::Create => "open",
-            Self::Write => "write",
-            Self::SyncFile | Self::SyncDirectory => "fsync",
-            Self::Rename | Self::Exchange => "rename",
-        }
-    }
-}
-
-/// How one record is written: over the one before the present one, whose name it then gets.
-pub(crate) const STEPS: [Step; 4] =
-    [Step::Write, Step::SyncFile, Step::Exchange, Step::SyncDirectory];
-
-/// How one is written where there is no file to write over: the first, and each on a file system
-/// that cannot exchange names.
-pub(crate) const NEW_FILE_STEPS: [Step; 6] = [
-    Step::RemoveLeftover,
-    Step::Create,
-    Step::Write,
-    Step::SyncFile,
-    Step::Rename,
-    Step::SyncDirectory,
-];
+use crate::tests::fixtures::{NodeStorage, TestDir, alone, chmod, later, parse_config};
 
 /// What is in the directory after a power cut.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]

@@ -16,7 +16,7 @@ use quorate_protocol::effects::Input;
 use quorate_system::failure::{Exit, Failure};
 use rustix::io::Errno;
 
-use crate::spec::support::fixtures::{TestDir, alone, chmod, later, parse_config};
+use crate::tests::fixtures::{NodeStorage, TestDir, alone, chmod, later, parse_config};
 
 fn load(test_dir: &TestDir) -> Result<StateFile, Failure> {
     StateFile::load(StateDir::open(&test_dir.state_path())?, parse_config)

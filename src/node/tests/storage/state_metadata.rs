@@ -11,7 +11,7 @@ use quorate_node::storage::machine_binding::{differences, here, joined};
 use quorate_protocol::outlook::MasterPosition;
 use quorate_protocol::types::{ClusterId, Hash, NodeId, Pin, StorageId, Term};
 
-use crate::spec::support::fixtures::{TestDir, alone, parse_config};
+use crate::tests::fixtures::{NodeStorage, TestDir, alone, parse_config};
 
 fn node(name: &str) -> NodeId {
     NodeId::new(name).unwrap()

@@ -9,9 +9,9 @@ use quorate_node::input_sink::InputSink;
 use quorate_protocol::effects::Input;
 use quorate_protocol::status::CurrentRole;
 
-use crate::spec::daemon::control::socket::{ask, connect, serve, served};
-use crate::spec::daemon::core::driver::{PATIENCE, running, wait_for};
-use crate::spec::support::fixtures::TestDir;
+use crate::tests::control::socket::{ask, connect, serve, served};
+use crate::tests::core::driver::{PATIENCE, running, wait_for};
+use crate::tests::fixtures::TestDir;
 
 #[test]
 fn a_master_grants_at_once_and_extends_again_and_again() {

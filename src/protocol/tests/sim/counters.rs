@@ -9,8 +9,8 @@ use std::fmt;
 use crate::effects::{ClientReply, EditOutcome, Event, Rejection, StopReason};
 use crate::membership::VOTERS_MAX;
 use crate::message::{HeartbeatReply, Message, VoteRefusal};
-use crate::sim::faults::Kind;
-use crate::sim::history::{Fact, History};
+use crate::tests::sim::faults::Kind;
+use crate::tests::sim::history::{Fact, History};
 use crate::types::Position;
 
 /// Things worth counting. Each must happen in a large set of runs.

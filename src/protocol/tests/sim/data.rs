@@ -10,8 +10,8 @@ use std::sync::Arc;
 use super::random::Draw;
 use crate::effects::{Fitness, Input};
 use crate::outlook::MasterPosition;
-use crate::sim::configs;
-use crate::sim::world::{Due, World};
+use crate::tests::sim::configs;
+use crate::tests::sim::world::{Due, World};
 use crate::types::{Moment, Term};
 
 const WRITE_INTERVAL: Duration = Duration::from_millis(5);

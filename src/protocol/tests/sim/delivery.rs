@@ -4,10 +4,10 @@
 use super::trace_text;
 use crate::effects::Input;
 use crate::message::{HeartbeatReply, Message, VoteRefusal};
-use crate::sim::configs;
-use crate::sim::counters::Count;
-use crate::sim::history::Fact;
-use crate::sim::world::{Due, World};
+use crate::tests::sim::configs;
+use crate::tests::sim::counters::Count;
+use crate::tests::sim::history::Fact;
+use crate::tests::sim::world::{Due, World};
 use crate::types::Term;
 
 impl World {

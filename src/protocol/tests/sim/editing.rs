@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use crate::durable::Document;
 use crate::edit::Rejection;
 use crate::effects::{ClientReply, EditOutcome};
-use crate::support::linearizability::{Edit, Look, Outcome, Record, Text};
+use crate::tests::linearizability::checker::{Edit, Look, Outcome, Record, Text};
 use crate::types::RequestId;
 
 /// The edits of a run, and what was seen of the document where it cannot be outdated.

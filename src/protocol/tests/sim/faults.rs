@@ -7,13 +7,13 @@ use core::time::Duration;
 use super::random::Draw;
 use crate::effects::{ClockFault, Fitness, Input};
 use crate::fitness::Unfitness;
-use crate::sim::configs;
-use crate::sim::counters::Count;
-use crate::sim::disk::Health;
-use crate::sim::machine::Nap;
-use crate::sim::network::Weather;
-use crate::sim::plan::DRIFT_EDGE_PPM;
-use crate::sim::world::{Due, World};
+use crate::tests::sim::configs;
+use crate::tests::sim::counters::Count;
+use crate::tests::sim::disk::Health;
+use crate::tests::sim::machine::Nap;
+use crate::tests::sim::network::Weather;
+use crate::tests::sim::plan::DRIFT_EDGE_PPM;
+use crate::tests::sim::world::{Due, World};
 
 /// A kind of fault, or of trouble made by people.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

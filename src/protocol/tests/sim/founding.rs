@@ -8,9 +8,9 @@ use crate::durable::{Document, Durable, Identity};
 use crate::effects::Input;
 use crate::founding::Lineage;
 use crate::membership::Member;
-use crate::sim::counters::Count;
-use crate::sim::missing::Missing;
-use crate::sim::world::World;
+use crate::tests::sim::counters::Count;
+use crate::tests::sim::missing::Missing;
+use crate::tests::sim::world::World;
 use crate::types::Term;
 
 /// A node that needs no other vote gives others so much time to say that they are the cluster.

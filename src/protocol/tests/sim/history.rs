@@ -8,9 +8,9 @@ use crate::durable::{Document, Durable};
 use crate::effects::{ActivityOrder, ClientReply, EditOutcome, Event};
 use crate::membership::{Member, VOTERS_MAX};
 use crate::message::{HeartbeatReply, Message};
-use crate::sim::clock::TrueTime;
-use crate::sim::configs;
-use crate::sim::receipts::{Receipt, Receipts};
+use crate::tests::sim::clock::TrueTime;
+use crate::tests::sim::configs;
+use crate::tests::sim::receipts::{Receipt, Receipts};
 use crate::types::{Hash, Position, RequestId, StorageId, Term};
 
 /// One thing that truly happened. Nodes are named by index.

@@ -11,9 +11,9 @@ use std::collections::BTreeMap;
 use crate::durable::Durable;
 use crate::effects::Event;
 use crate::membership::VOTERS_MAX;
-use crate::sim::configs;
-use crate::sim::history::Fact;
-use crate::sim::machine::Machine;
+use crate::tests::sim::configs;
+use crate::tests::sim::history::Fact;
+use crate::tests::sim::machine::Machine;
 use crate::types::{Hash, Term};
 
 /// First terms count milliseconds, so a few elections bridge the gap between recoveries this close.

@@ -8,9 +8,9 @@ use super::random::Draw;
 use crate::durable::Document;
 use crate::effects::{Effects, Input};
 use crate::node::Node;
-use crate::sim::clock::{Clocks, TrueTime};
-use crate::sim::disk::Disk;
-use crate::sim::guard::Guard;
+use crate::tests::sim::clock::{Clocks, TrueTime};
+use crate::tests::sim::disk::Disk;
+use crate::tests::sim::guard::Guard;
 use crate::types::{Moment, NodeId, Position, Term};
 
 /// So many inputs wait at most for a stopped process: sockets and queues have limits too.

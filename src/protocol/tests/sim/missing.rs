@@ -5,7 +5,7 @@
 use std::fmt;
 
 use crate::mutant::Rule;
-use crate::sim::plan::Plan;
+use crate::tests::sim::plan::Plan;
 
 /// The one thing that is missing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

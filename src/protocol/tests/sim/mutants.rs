@@ -12,14 +12,14 @@ use std::{env, fs, thread};
 
 use super::random::Draw;
 use crate::mutant::Rule;
-use crate::sim::missing::Missing;
-use crate::sim::plan::Plan;
-use crate::sim::replay::{Verdict, judge, missing_as_asked};
-use crate::sim::scripts::{SCRIPTS, Script};
+use crate::tests::sim::missing::Missing;
+use crate::tests::sim::plan::Plan;
+use crate::tests::sim::replay::{Verdict, judge, missing_as_asked};
+use crate::tests::sim::scripts::{SCRIPTS, Script};
 
 /// The table of the last search.
 const KILLERS: &str = include_str!("killers.txt");
-const KILLERS_PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/sim/killers.txt");
+const KILLERS_PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/sim/killers.txt");
 
 /// So many seeds a mutant gets before the generators count as too weak.
 const SEEDS_MAX: u64 = 500;

@@ -5,7 +5,7 @@
 use core::time::Duration;
 
 use super::random::Draw;
-use crate::sim::clock::TrueTime;
+use crate::tests::sim::clock::TrueTime;
 
 /// How messages fare on links that are not cut.
 #[derive(Clone, Copy, Debug)]

@@ -16,16 +16,16 @@ use core::time::Duration;
 use crate::durable::{Document, Durable, Identity};
 use crate::effects::ClientRequest;
 use crate::membership::MemberRole;
-use crate::sim::configs::{self, Seat};
-use crate::sim::counters::Count;
-use crate::sim::faults::Kind;
-use crate::sim::lineage::{Lineage, generation_at};
-use crate::sim::machine::Machine;
-use crate::sim::missing::Missing;
-use crate::sim::operator::copies::Twins;
-use crate::sim::operator::identity::{Checks, Marks};
-use crate::sim::operator::meeting::{Origin, Watch};
-use crate::sim::world::{Due, World};
+use crate::tests::sim::configs::{self, Seat};
+use crate::tests::sim::counters::Count;
+use crate::tests::sim::faults::Kind;
+use crate::tests::sim::lineage::{Lineage, generation_at};
+use crate::tests::sim::machine::Machine;
+use crate::tests::sim::missing::Missing;
+use crate::tests::sim::operator::copies::Twins;
+use crate::tests::sim::operator::identity::{Checks, Marks};
+use crate::tests::sim::operator::meeting::{Origin, Watch};
+use crate::tests::sim::world::{Due, World};
 use crate::types::{NodeId, StorageId, Term};
 
 /// So many founding files are kept.

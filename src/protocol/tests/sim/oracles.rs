@@ -1,13 +1,13 @@
 //! The promises as sentences about facts, and which facts each of them is about.
 //! Never says how a sentence is broken; `verdicts` does. A broken sentence ends the run.
 
-use crate::sim::history::Fact;
-use crate::sim::topics::COMMANDS;
-use crate::sim::topics::Topic::{
+use crate::tests::sim::history::Fact;
+use crate::tests::sim::topics::COMMANDS;
+use crate::tests::sim::topics::Topic::{
     self, Accepted, Answered, Append, AppendAck, Began, Heartbeat, HeartbeatAck, PreVote,
     PreVoteReply, Release, Started, Time, Told, Vote, VoteReply, Wrote,
 };
-use crate::sim::verdicts::{
+use crate::tests::sim::verdicts::{
     View, acting_is_promised, acts_under_own_document, answers_name_their_edit, at_most_one_acts,
     begins_with_a_lease, commits_are_on_a_majority, commits_are_one_line, disks_never_go_back,
     failed_disks_are_silent, handovers_lead_to_the_next, living_children_bind,

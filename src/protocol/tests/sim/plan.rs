@@ -7,10 +7,10 @@ use std::collections::BTreeSet;
 
 use super::random::Draw;
 use crate::membership::{Failback, MemberRole, Policy, VOTERS_MAX};
-use crate::sim::configs::Settings;
-use crate::sim::faults::Kind;
-use crate::sim::guard::{Hooks, Temper};
-use crate::sim::network::Weather;
+use crate::tests::sim::configs::Settings;
+use crate::tests::sim::faults::Kind;
+use crate::tests::sim::guard::{Hooks, Temper};
+use crate::tests::sim::network::Weather;
 use crate::timing::Timing;
 
 /// The one bound on clock rates; every document of a run names it.

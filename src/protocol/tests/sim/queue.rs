@@ -1,7 +1,7 @@
 //! What comes next: events ordered by true time, and by birth where times are equal.
 //! Never looks inside an event.
 
-use crate::sim::clock::TrueTime;
+use crate::tests::sim::clock::TrueTime;
 
 /// The future, as far as it is known.
 pub(crate) struct Queue<E> {

@@ -4,7 +4,7 @@
 use core::time::Duration;
 use std::collections::VecDeque;
 
-use crate::sim::clock::TrueTime;
+use crate::tests::sim::clock::TrueTime;
 use crate::types::Term;
 
 /// So many heartbeats of each link are remembered: no link delivers one that many later.

@@ -6,12 +6,12 @@ use std::fmt::Write as _;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 
-use crate::sim::counters::Counters;
-use crate::sim::missing::Missing;
-use crate::sim::run::run_seed;
-use crate::sim::script::{self, Script};
-use crate::sim::trace::Detail;
-use crate::sim::world::{Broken, World};
+use crate::tests::sim::counters::Counters;
+use crate::tests::sim::missing::Missing;
+use crate::tests::sim::run::run_seed;
+use crate::tests::sim::script::{self, Script};
+use crate::tests::sim::trace::Detail;
+use crate::tests::sim::world::{Broken, World};
 
 /// What came of one seed.
 pub(crate) enum Verdict {

@@ -7,16 +7,16 @@ use super::random::Draw;
 use crate::durable::Document;
 use crate::effects::{ClientRequest, Fitness, Input};
 use crate::membership::{Member, Membership, Policy};
-use crate::sim::clock::TrueTime;
-use crate::sim::configs;
-use crate::sim::counters::Count;
-use crate::sim::disk::Health;
-use crate::sim::faults::{Kind, Undo, both};
-use crate::sim::missing::Missing;
-use crate::sim::network::Weather;
-use crate::sim::plan::{Ending, Plan};
-use crate::sim::trace::Detail;
-use crate::sim::world::{Due, World};
+use crate::tests::sim::clock::TrueTime;
+use crate::tests::sim::configs;
+use crate::tests::sim::counters::Count;
+use crate::tests::sim::disk::Health;
+use crate::tests::sim::faults::{Kind, Undo, both};
+use crate::tests::sim::missing::Missing;
+use crate::tests::sim::network::Weather;
+use crate::tests::sim::plan::{Ending, Plan};
+use crate::tests::sim::trace::Detail;
+use crate::tests::sim::world::{Due, World};
 use crate::types::Term;
 
 /// How long writes take in the calm.

@@ -17,16 +17,16 @@
 use std::fmt::{self, Write as _};
 
 use super::random::Draw;
-use crate::sim::clock::TrueTime;
-use crate::sim::configs;
-use crate::sim::faults::{Kind, Strike};
-use crate::sim::guard::Temper;
-use crate::sim::missing::Missing;
-use crate::sim::network::Weather;
-use crate::sim::plan::Plan;
-use crate::sim::run::CALM_DISK;
-use crate::sim::trace::Detail;
-use crate::sim::world::{Due, World};
+use crate::tests::sim::clock::TrueTime;
+use crate::tests::sim::configs;
+use crate::tests::sim::faults::{Kind, Strike};
+use crate::tests::sim::guard::Temper;
+use crate::tests::sim::missing::Missing;
+use crate::tests::sim::network::Weather;
+use crate::tests::sim::plan::Plan;
+use crate::tests::sim::run::CALM_DISK;
+use crate::tests::sim::trace::Detail;
+use crate::tests::sim::world::{Due, World};
 
 /// Noise that can be taken out of a run.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -183,7 +183,7 @@ pub(crate) fn with_verdict(script: &Script, verdict: &str) -> String {
 mod tests {
     use super::*;
     use crate::mutant::Rule;
-    use crate::sim::run::run_seed;
+    use crate::tests::sim::run::run_seed;
 
     #[test]
     fn a_run_made_again_from_its_script_is_the_same_run_line_by_line() {

@@ -21,12 +21,12 @@ use crate::message::{
     VoteRefusal, VoteRequest,
 };
 use crate::mutant::Rule;
-use crate::sim::configs::{self, Customs, Settings};
-use crate::sim::missing::Missing;
-use crate::sim::replay::words_of;
-use crate::spec::protocol::holders;
-use crate::spec::protocol::test_cluster::{A, B, C, TestCluster};
-use crate::spec::protocol::{automatic_moves, failed_runs, fitness, stop_order, undoing};
+use crate::tests::holders;
+use crate::tests::sim::configs::{self, Customs, Settings};
+use crate::tests::sim::missing::Missing;
+use crate::tests::sim::replay::words_of;
+use crate::tests::test_cluster::{A, B, C, TestCluster};
+use crate::tests::{automatic_moves, failed_runs, fitness, stop_order, undoing};
 use crate::timing::Timing;
 use crate::types::{Hash, Nonce, Position, Term};
 

@@ -8,11 +8,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::{env, fs, thread};
 
 use super::random::Draw;
-use crate::sim::counters::Counters;
-use crate::sim::plan::Plan;
-use crate::sim::replay::{Verdict, judge, report, seeds_or};
-use crate::sim::run::run_seed;
-use crate::sim::trace::Detail;
+use crate::tests::sim::counters::Counters;
+use crate::tests::sim::plan::Plan;
+use crate::tests::sim::replay::{Verdict, judge, report, seeds_or};
+use crate::tests::sim::run::run_seed;
+use crate::tests::sim::trace::Detail;
 
 /// Seeds that every `cargo test` runs.
 const EVERY_TIME: Range<u64> = 1..3_001;

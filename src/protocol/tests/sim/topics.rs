@@ -3,7 +3,7 @@
 
 use crate::effects::ActivityOrder;
 use crate::message::Message;
-use crate::sim::history::Fact;
+use crate::tests::sim::history::Fact;
 
 /// How many topics there are.
 pub(crate) const COMMANDS: usize = 17;

@@ -4,7 +4,7 @@
 use core::fmt::Arguments;
 use std::collections::VecDeque;
 
-use crate::sim::clock::TrueTime;
+use crate::tests::sim::clock::TrueTime;
 
 /// So many lines are kept for a report.
 const LINES_KEPT: usize = 40;

@@ -3,11 +3,11 @@
 
 use crate::effects::{ActivityOrder, ClientReply, EditOutcome, Event};
 use crate::message::{HeartbeatReply, Message, VoteRefusal};
-use crate::sim::clock::TrueTime;
-use crate::sim::configs::{self, DISKS_MAX};
-use crate::sim::disk::Disk;
-use crate::sim::history::{Fact, History, bit};
-use crate::sim::machine::Machine;
+use crate::tests::sim::clock::TrueTime;
+use crate::tests::sim::configs::{self, DISKS_MAX};
+use crate::tests::sim::disk::Disk;
+use crate::tests::sim::history::{Fact, History, bit};
+use crate::tests::sim::machine::Machine;
 use crate::types::{Position, Term};
 
 /// The world as an oracle may see it.

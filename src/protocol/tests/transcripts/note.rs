@@ -3,7 +3,7 @@
 use crate::durable::Durable;
 use crate::effects::{ActivityOrder, ClientReply, EditOutcome, Event};
 use crate::message::{HeartbeatReply, Message, Release, VoteReply, VoteRequest};
-use crate::sim::history::Fact;
+use crate::tests::sim::history::Fact;
 use crate::types::{NodeId, Term};
 
 /// A fact that outlives the moment. Nodes are named by index.

@@ -7,9 +7,9 @@ use std::sync::mpsc::{Receiver, channel};
 use crate::effects::{ActivityOrder, ClientRequest};
 use crate::membership::Failback;
 use crate::message::Message;
-use crate::sim::configs::{self, Settings};
-use crate::sim::history::Fact;
-use crate::spec::protocol::test_cluster::{PATIENCE, TestCluster};
+use crate::tests::sim::configs::{self, Settings};
+use crate::tests::sim::history::Fact;
+use crate::tests::test_cluster::{PATIENCE, TestCluster};
 use crate::timing::Timing;
 use crate::types::Term;
 

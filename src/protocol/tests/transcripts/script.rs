@@ -64,7 +64,7 @@ impl Step {
     /// Reads a line.
     pub(super) fn read(line: &str) -> Result<Self, String> {
         Self::of_words(line).ok_or_else(|| {
-            format!("unknown step `{line}`: tests/spec/protocol/transcripts/script.rs lists them")
+            format!("unknown step `{line}`: src/protocol/tests/transcripts/script.rs lists them")
         })
     }
 

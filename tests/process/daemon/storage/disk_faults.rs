@@ -11,10 +11,10 @@ use quorate_node::storage::write_error::{DiskVerdict, Step, verdict};
 use quorate_protocol::durable::Durable;
 use rustix::io::Errno;
 
-use crate::spec::daemon::storage::power_cuts::{STEPS, Step as Played};
 use crate::support::cluster::{acting, report};
 use crate::support::fault_injection::Frail;
 use crate::support::load::side_by_side;
+use test_common::write_steps::{STEPS, Step as Played};
 
 const NO_SPACE: i32 = 28;
 const READ_ONLY: i32 = 30;

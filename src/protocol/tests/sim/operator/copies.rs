@@ -6,12 +6,12 @@
 use core::time::Duration;
 
 use crate::durable::Durable;
-use crate::sim::clock::TrueTime;
-use crate::sim::configs;
-use crate::sim::counters::Count;
-use crate::sim::faults::{Kind, Undo};
-use crate::sim::operator::identity::Marks;
-use crate::sim::world::{Due, World};
+use crate::tests::sim::clock::TrueTime;
+use crate::tests::sim::configs;
+use crate::tests::sim::counters::Count;
+use crate::tests::sim::faults::{Kind, Undo};
+use crate::tests::sim::operator::identity::Marks;
+use crate::tests::sim::world::{Due, World};
 
 /// Two machines whose daemons use one key and one disk's state.
 #[derive(Clone, Copy, Debug)]

@@ -11,12 +11,12 @@ use crate::types::NodeId as PeerName;
 
 use crate::durable::Durable;
 use crate::effects::Input;
-use crate::sim::clock::TrueTime;
-use crate::sim::configs;
-use crate::sim::counters::Count;
-use crate::sim::missing::Missing;
-use crate::sim::operator::meeting::Watch;
-use crate::sim::world::{Due, World};
+use crate::tests::sim::clock::TrueTime;
+use crate::tests::sim::configs;
+use crate::tests::sim::counters::Count;
+use crate::tests::sim::missing::Missing;
+use crate::tests::sim::operator::meeting::Watch;
+use crate::tests::sim::world::{Due, World};
 use crate::types::StorageId;
 
 /// What was heard of a disk is written down with the next record, or after this.

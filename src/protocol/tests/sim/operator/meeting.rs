@@ -12,13 +12,13 @@ use crate::meeting::{
 };
 use crate::membership::Member;
 use crate::recovery::Recovery;
-use crate::sim::clock::TrueTime;
-use crate::sim::configs;
-use crate::sim::counters::Count;
-use crate::sim::lineage::generation_at;
-use crate::sim::missing::Missing;
-use crate::sim::operator::Operators;
-use crate::sim::world::{Due, World};
+use crate::tests::sim::clock::TrueTime;
+use crate::tests::sim::configs;
+use crate::tests::sim::counters::Count;
+use crate::tests::sim::lineage::generation_at;
+use crate::tests::sim::missing::Missing;
+use crate::tests::sim::operator::Operators;
+use crate::tests::sim::world::{Due, World};
 use crate::types::{Hash, NodeId};
 
 /// The shortest pause between two rounds of questions.

@@ -6,13 +6,13 @@ use core::time::Duration;
 use crate::durable::{Document, Durable, Identity};
 use crate::membership::{Member, MemberRole};
 use crate::recovery::{self, Survivor};
-use crate::sim::configs::{self, Seat, Settings};
-use crate::sim::counters::Count;
-use crate::sim::faults::Kind;
-use crate::sim::lineage::generation_at;
-use crate::sim::machine::Nap;
-use crate::sim::missing::Missing;
-use crate::sim::world::World;
+use crate::tests::sim::configs::{self, Seat, Settings};
+use crate::tests::sim::counters::Count;
+use crate::tests::sim::faults::Kind;
+use crate::tests::sim::lineage::generation_at;
+use crate::tests::sim::machine::Nap;
+use crate::tests::sim::missing::Missing;
+use crate::tests::sim::world::World;
 use crate::types::{Position, StorageId};
 
 /// The time of day when a run begins.

@@ -3,8 +3,8 @@
 use super::SECOND;
 use crate::effects::ClientRequest;
 use crate::membership::Failback;
-use crate::sim::configs;
-use crate::spec::protocol::test_cluster::{A, B, C, TestCluster};
+use crate::tests::sim::configs;
+use crate::tests::test_cluster::{A, B, C, TestCluster};
 
 /// b forwards an edit before it has heard of the attachment.
 pub(super) fn an_edit_comes_late(mut stage: TestCluster) {

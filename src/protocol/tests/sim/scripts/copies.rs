@@ -3,7 +3,7 @@
 
 use super::{D, SECOND};
 use crate::membership::Failback;
-use crate::spec::protocol::test_cluster::{A, B, C, TestCluster};
+use crate::tests::test_cluster::{A, B, C, TestCluster};
 
 /// R54: c misses an edit that a and b have; b forgets it, and a dies.
 pub(super) fn a_snapshot_of_a_voter_is_put_back(mut stage: TestCluster) {

@@ -5,8 +5,8 @@ use core::time::Duration;
 use super::{SECOND, TICK};
 use crate::effects::{ClientRequest, Input};
 use crate::message::{Message, Release};
-use crate::sim::configs;
-use crate::spec::protocol::test_cluster::{A, B, C, TestCluster};
+use crate::tests::sim::configs;
+use crate::tests::test_cluster::{A, B, C, TestCluster};
 use crate::types::Term;
 
 /// a gives mastership away and gets it back. Returns its earlier term.

@@ -4,8 +4,8 @@ use core::time::Duration;
 
 use super::{D, E, SECOND};
 use crate::effects::ClientRequest;
-use crate::sim::configs::{self, Customs};
-use crate::spec::protocol::test_cluster::{A, B, C, TestCluster};
+use crate::tests::sim::configs::{self, Customs};
+use crate::tests::test_cluster::{A, B, C, TestCluster};
 
 const NO_LAG: Customs = Customs { max_lag: Some(0), ..Customs::PLAIN };
 const LIMITED: Customs = Customs { max_lag_on_failover: Some(100), ..Customs::PLAIN };

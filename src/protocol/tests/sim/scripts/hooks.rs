@@ -5,10 +5,10 @@ use core::time::Duration;
 use super::{SECOND, TICK};
 use crate::effects::{ClientReply, ClientRequest, Input, StepDownReason};
 use crate::message::HandoverRefusal;
-use crate::sim::configs;
-use crate::sim::guard::Hooks;
-use crate::spec::protocol::test_cluster::{A, B, C, TestCluster};
-use crate::spec::protocol::undoing::{FAILING, slow};
+use crate::tests::sim::configs;
+use crate::tests::sim::guard::Hooks;
+use crate::tests::test_cluster::{A, B, C, TestCluster};
+use crate::tests::undoing::{FAILING, slow};
 
 fn transfer_to_b() -> ClientRequest {
     ClientRequest::Transfer { to: Some(configs::name(B)) }

@@ -5,7 +5,7 @@ use super::{D, SECOND, TICK};
 use crate::effects::Input;
 use crate::meeting::{ASK_EVERY, DECISION_WITHIN};
 use crate::membership::MemberRole;
-use crate::spec::protocol::test_cluster::{A, B, C, TestCluster};
+use crate::tests::test_cluster::{A, B, C, TestCluster};
 
 fn acts(stage: &TestCluster, node: usize) -> bool {
     stage.world.machines[node].acting().is_some()

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use super::SECOND;
 use crate::effects::ClientRequest;
-use crate::sim::configs;
-use crate::spec::protocol::test_cluster::{A, B, C, TestCluster};
+use crate::tests::sim::configs;
+use crate::tests::test_cluster::{A, B, C, TestCluster};
 use crate::types::{TERM_JUMP_MAX, Term};
 
 /// The document names a term far beyond any that a node believes unasked; c learns of it later.

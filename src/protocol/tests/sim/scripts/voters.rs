@@ -6,9 +6,9 @@ use core::time::Duration;
 use super::{D, E, SECOND, TICK};
 use crate::membership::MemberRole;
 use crate::message::{Append, Message};
-use crate::sim::configs;
-use crate::spec::protocol::test_cluster::{A, B, C, TestCluster};
 use crate::status::CurrentRole;
+use crate::tests::sim::configs;
+use crate::tests::test_cluster::{A, B, C, TestCluster};
 use crate::timing::Timing;
 
 /// R19 (Ongaro): a adds e in one term and b removes d in the next, neither with a majority of the

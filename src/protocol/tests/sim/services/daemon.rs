@@ -20,11 +20,11 @@ use crate::runner::effects::{DaemonOrder, Input as RunnerInput};
 use crate::runner::knowledge;
 use crate::runner::lease::Limits;
 use crate::runner::messages::{MaintenanceKind, RunnerReport, Situation};
-use crate::sim::clock::TrueTime;
-use crate::sim::configs;
-use crate::sim::disk::{Disk, Ending};
 use crate::status::{CurrentRole, PeerStatus, Status};
 use crate::takeover::{FencePolicy, HolderNews, Takeover, TakeoverStep};
+use crate::tests::sim::clock::TrueTime;
+use crate::tests::sim::configs;
+use crate::tests::sim::disk::{Disk, Ending};
 use crate::types::{NodeId, Position, RequestId, Term};
 use crate::undo::UndoReport;
 

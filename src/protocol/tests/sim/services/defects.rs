@@ -13,7 +13,7 @@ use super::scenario::Plan;
 use super::steps::Resource;
 use super::world::{Bus, NODES, seconds};
 use crate::runner::effects::Input as RunnerInput;
-use crate::sim::clock::TrueTime;
+use crate::tests::sim::clock::TrueTime;
 use crate::types::Term;
 
 const NEGLECT: Duration = seconds(420);

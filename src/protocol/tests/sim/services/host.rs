@@ -9,7 +9,7 @@ use super::steps::Steps;
 use super::world::{Bus, Channel, Event, millis, seconds};
 use crate::runner::effects::Input as RunnerInput;
 use crate::runner::record::FoundRecord;
-use crate::sim::clock::TrueTime;
+use crate::tests::sim::clock::TrueTime;
 
 /// One of the two processes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -12,8 +12,8 @@ use super::world::{Bus, NODES, millis, seconds};
 use crate::holders::HolderReports;
 use crate::runner::messages::{RunnerPhase, RunnerReport, RunnerUndo, ServiceState};
 use crate::runner::record::{AppliedStep, FoundRecord};
-use crate::sim::clock::TrueTime;
-use crate::sim::configs;
+use crate::tests::sim::clock::TrueTime;
+use crate::tests::sim::configs;
 use crate::types::Term;
 
 /// What a move may cost beyond the `stop` of the service.

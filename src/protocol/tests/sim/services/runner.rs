@@ -12,7 +12,7 @@ use crate::runner::effects::{
 };
 use crate::runner::machine::Machine;
 use crate::runner::record::FoundRecord;
-use crate::sim::clock::TrueTime;
+use crate::tests::sim::clock::TrueTime;
 
 /// What outlives the runner.
 pub(super) struct RunnerFiles {

@@ -20,8 +20,8 @@ use crate::membership::Failback;
 use crate::runner::definition::{Definition, ScriptStep, Step};
 use crate::runner::effects::Input as RunnerInput;
 use crate::runner::record::FoundRecord;
-use crate::sim::clock::TrueTime;
-use crate::sim::configs::{self, Settings};
+use crate::tests::sim::clock::TrueTime;
+use crate::tests::sim::configs::{self, Settings};
 use crate::timing::Timing;
 
 /// How often operators look, and faults may strike.

@@ -8,7 +8,7 @@ use crate::runner::definition::Step;
 use crate::runner::effects::{FailureCause, RunId, StepFailure, StepOrder, StepProgress};
 use crate::runner::lease::Limits;
 use crate::runner::record::AppliedStep;
-use crate::sim::clock::TrueTime;
+use crate::tests::sim::clock::TrueTime;
 
 /// The name of a `stop` that always fails.
 pub(super) const TYPO: &str = "typo";

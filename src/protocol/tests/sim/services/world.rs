@@ -9,9 +9,9 @@ use super::oracles::Oracles;
 use super::scenario::Scenario;
 use crate::effects::Input;
 use crate::runner::effects::{DaemonOrder, FileOrder, Input as RunnerInput};
-use crate::sim::clock::TrueTime;
-use crate::sim::queue::Queue;
-use crate::sim::random::Draw;
+use crate::tests::sim::clock::TrueTime;
+use crate::tests::sim::queue::Queue;
+use crate::tests::sim::random::Draw;
 use crate::types::Moment;
 
 pub(super) const NODES: usize = 3;
@@ -114,7 +114,7 @@ impl Bus {
             println!(
                 "{:9.3} {} {what}",
                 self.elapsed().as_secs_f64(),
-                crate::sim::configs::name(node)
+                crate::tests::sim::configs::name(node)
             );
         }
     }

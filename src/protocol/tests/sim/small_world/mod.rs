@@ -29,9 +29,9 @@ mod state;
 use std::env;
 
 use crate::mutant::Rule;
-use crate::sim::small_world::moves::{Kind, Move};
-use crate::sim::small_world::search::{Bounds, Report, search, tell};
-use crate::sim::small_world::state::Small;
+use crate::tests::sim::small_world::moves::{Kind, Move};
+use crate::tests::sim::small_world::search::{Bounds, Report, search, tell};
+use crate::tests::sim::small_world::state::Small;
 use crate::types::Term;
 
 /// What every `cargo test` looks at when one thing goes wrong, and when two do.

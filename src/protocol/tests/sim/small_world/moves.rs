@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use crate::effects::{ClientRequest, Input};
 use crate::message::Message;
-use crate::sim::configs;
-use crate::sim::disk::Health;
-use crate::sim::machine::Nap;
-use crate::sim::small_world::state::{Due, SIZE, Small};
+use crate::tests::sim::configs;
+use crate::tests::sim::disk::Health;
+use crate::tests::sim::machine::Nap;
+use crate::tests::sim::small_world::state::{Due, SIZE, Small};
 use crate::types::RequestId;
 
 /// One thing that may happen.

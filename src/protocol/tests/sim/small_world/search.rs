@@ -9,10 +9,10 @@ use std::collections::{BTreeSet, VecDeque};
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use crate::sim::clock::TrueTime;
-use crate::sim::replay::words_of;
-use crate::sim::small_world::moves::{Kind, Move};
-use crate::sim::small_world::state::{HEARTBEAT, Small};
+use crate::tests::sim::clock::TrueTime;
+use crate::tests::sim::replay::words_of;
+use crate::tests::sim::small_world::moves::{Kind, Move};
+use crate::tests::sim::small_world::state::{HEARTBEAT, Small};
 use crate::types::Term;
 
 /// How far a search goes.

@@ -1,0 +1,22 @@
+//! What the commands of the small build request and print. `tests/spec/cli` tests the parser and the
+//! help, which need the commands of all crates.
+
+#![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![allow(clippy::cast_possible_truncation, clippy::wildcard_enum_match_arm, reason = "in tests")]
+
+mod commands;
+mod conclusions;
+mod diff;
+mod doctor;
+mod fence;
+mod fencing_terms;
+mod history;
+mod merge;
+mod plan;
+mod render;
+mod screens;
+mod timing;
+mod trust;
+mod width;
+
+use test_common::reports;

@@ -1,0 +1,17 @@
+//! The keys, commands, records and history of monitoring.
+
+#![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![allow(clippy::cast_possible_truncation, clippy::wildcard_enum_match_arm, reason = "in tests")]
+
+mod assessment;
+mod attachments;
+mod monitoring;
+mod settings;
+mod uptime_history;
+
+use test_common::reports;
+
+test_common::before_tests!({
+    quorate_config::settings::extension::install(&crate::settings::EXTENSION);
+    quorate_cli::commands::install(&[crate::commands::CAPABILITY]);
+});

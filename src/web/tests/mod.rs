@@ -1,0 +1,11 @@
+//! Passwords, sessions and forms of the web interface, without a socket.
+
+#![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![allow(clippy::cast_possible_truncation, clippy::wildcard_enum_match_arm, reason = "in tests")]
+
+mod passwords;
+mod web;
+
+test_common::before_tests!({
+    quorate_config::settings::extension::install(&quorate_monitor::settings::EXTENSION);
+});

@@ -1,0 +1,23 @@
+//! The published JSON Schema of all output for programs, and a validator for it.
+//!
+//! `tests/schema.rs` generates the file from the types.
+
+mod judge;
+
+use std::fs;
+use std::sync::OnceLock;
+
+use serde_json::Value;
+
+pub use judge::Judge;
+
+use crate::root;
+
+/// The path of the schema in the repository.
+pub const FILE: &str = "contrib/doc/quorate.schema.json";
+
+/// The schema.
+pub fn schema() -> &'static Value {
+    static SCHEMA: OnceLock<Value> = OnceLock::new();
+    SCHEMA.get_or_init(|| serde_json::from_slice(&fs::read(root().join(FILE)).unwrap()).unwrap())
+}

@@ -1,3 +1,0 @@
-//! What the spec tests share.
-
-pub(crate) mod fixtures;
