@@ -96,7 +96,7 @@ def fill_disk(cluster: Cluster, server: Server) -> None:
 
 
 def await_disk_probe(cluster: Cluster, _server: Server) -> None:
-    """An idle follower writes only every two minutes (R91)."""
+    """An idle follower writes only every two minutes."""
     cluster.wait(lambda: not cluster.saying_all_is_well(), 130)
 
 

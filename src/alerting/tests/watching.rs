@@ -106,7 +106,6 @@ fn a_finding_that_lasts_is_one_incident_through_failovers_and_the_silence_of_its
     assert_eq!(world.news(20), ["finding hook-broken on n2 up"]);
 }
 
-/// R233
 #[test]
 fn a_finding_with_a_delay_of_its_own_is_no_incident_before_that() {
     let mut world = settled(config(3, 0));

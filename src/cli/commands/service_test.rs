@@ -1,5 +1,5 @@
 //! `quorate service test`: tries a service on this node, and shows what the cluster has recorded
-//! against it. `status` recommends this command, so it must show the fault (R241).
+//! against it. `status` recommends this command, so it must show the fault.
 
 use std::net::IpAddr;
 use std::path::PathBuf;

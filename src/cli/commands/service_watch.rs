@@ -1,4 +1,5 @@
-//! The advice of `service add` for an address that no check watches (R269).
+//! The advice of `service add` for an address that no check watches. Only a connection from another
+//! machine shows that clients get through.
 
 use std::net::{IpAddr, SocketAddr};
 

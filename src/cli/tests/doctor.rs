@@ -398,7 +398,6 @@ fn a_name_that_only_other_programs_resolve_is_explained() {
     }
 }
 
-/// R193
 #[test]
 fn consequences_are_printed_only_with_all() {
     let facts = facts(|report| {

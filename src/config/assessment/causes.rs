@@ -1,4 +1,5 @@
-//! The first cause of each finding, and the consequences of each first cause (R193).
+//! The first cause of each finding, and the consequences of each first cause. Causes are
+//! shown first, because the first remedy has to be the one that works.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
 //! What the users of the services notice. Alerts about the cluster, `status` and the web page begin
-//! with it (R270).
+//! with it, because a person who is woken up first asks whether the service works.
 
 use crate::settings::names::listed;
 use crate::wire::codes::Code;

@@ -1,5 +1,5 @@
 //! The assessment of a cluster: the findings that `status`, `doctor`, `services`, the web pages, the
-//! metrics and the incidents about the cluster show (R190 to R194).
+//! metrics and the incidents about the cluster show.
 //!
 //! All is well only if there is evidence for each of four conditions:
 //!
@@ -89,7 +89,7 @@ fn isolation(status: &StatusReport) -> Option<&Finding> {
     status.findings.iter().find(is_isolated).map(|it| Causes::of(&status.findings).root_of(it))
 }
 
-/// Puts the causes first, the gravest at the top. A cause is as grave as its consequences (R193),
+/// Puts the causes first, the gravest at the top. A cause is as grave as its consequences,
 /// and nothing is graver than a service that is down.
 pub fn sort(findings: &mut [Finding]) {
     let all = findings.to_vec();

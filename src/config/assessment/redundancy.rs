@@ -22,7 +22,8 @@ pub(super) fn shared_machines(reports: &SelfReports) -> Vec<Vec<String>> {
     groups.into_iter().map(Vec::from_iter).collect()
 }
 
-/// The links between voters whose gateway is the machine of a third voter (R267).
+/// The links between voters whose gateway is the machine of a third voter. Such a link is lost with
+/// that machine, just when a majority needs it.
 pub(super) fn relays(status: &StatusReport, reports: &SelfReports) -> Vec<RelayReport> {
     let votes = |id: &String| {
         *id == status.node && status.votes()

@@ -11,7 +11,7 @@ use crate::wire::services::{ServiceNodeReport, ServiceProblem, ServiceReport, Se
 const AGAINST_SERVICES: [Code; 3] = [Code::NodeSilent, Code::NoCarrier, Code::RunnerDown];
 /// Why a node is not ready, if only the election knows of that so far.
 const NOT_ELIGIBLE: &str = "it is not eligible to be master";
-/// Why a definition was never the wanted one (R251).
+/// Why a definition was never the wanted one.
 const CONFLICT: &str = "its file conflicts with a change or removal on another node";
 /// The topic of a probe whose result is only reported.
 const PROBE: &str = "probe";
@@ -175,7 +175,8 @@ impl Assessment<'_> {
     }
 }
 
-/// How the definition on the node `id` differs, and what to do about that (R233).
+/// How the definition on the node `id` differs, and what to do about that. A pull in the wrong
+/// direction would overwrite the only copy of a change.
 fn difference(service: &ServiceReport, id: &str) -> (&'static str, String) {
     let name = &service.name;
     if service.wanted.is_none() {

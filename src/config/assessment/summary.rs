@@ -1,5 +1,4 @@
-//! The state of the cluster in one sentence: what users notice, the first cause, and its remedy
-//! (R193, R270).
+//! The state of the cluster in one sentence: what users notice, the first cause, and its remedy.
 
 use super::{Causes, Impact};
 use crate::wire::codes::Code;

@@ -205,7 +205,7 @@ pub struct ClusterDocument {
     pub operators: Vec<Operator>,
     /// Monitoring and the web interface.
     pub sections: Box<dyn Sections>,
-    /// The note that a forced recovery left, until it is removed (R64).
+    /// The note that a forced recovery left, until it is removed. It warns that edits may be missing.
     pub forced: Option<String>,
     pub stopped_services: BTreeSet<String>,
     /// Its newest key or value, unless all releases understand it.

@@ -1,4 +1,4 @@
-//! Keeps a `set` command from sending the secrets of an entry to another host (R277).
+//! Keeps a `set` command from sending the secrets of an entry to another host.
 //!
 //! `set` keeps the keys that it is not given. After `http=https://other.example/`, the entry would
 //! send its password there, although the command does not show that there is one.

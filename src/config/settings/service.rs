@@ -308,7 +308,8 @@ pub fn parse(name: &str, text: &str, file: &str) -> Result<Service, ConfigError>
 }
 
 /// What readers without access to the file learn of a `problem` in its `text`: the place, and the
-/// declared key that it is in. The message could quote any part of the file (R276).
+/// declared key that it is in. The message could quote any part of the file, and no mask can find
+/// a secret in an invalid text.
 pub fn public_error(name: &str, text: &str, problem: &ConfigError) -> String {
     let tree = yaml::read(text, "").ok();
     let spans = tree.as_ref().and_then(|tree| Spans::scan(text, tree));

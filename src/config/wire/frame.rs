@@ -32,13 +32,13 @@ pub enum Class {
     Delta,
     /// The document that the sender has; sent ahead of a message, to peers that accept patches.
     Holdings,
-    /// A part of a patch (R92). Other frames may come between the parts.
+    /// A part of a patch. Other frames may come between the parts.
     Part,
     /// The last part of a patch, or its only one.
     LastPart,
     /// A request for a callback, with its ticket; sent against the direction of messages.
     Callback,
-    /// The findings of the sender about itself, to peers that accept them (R191).
+    /// The findings of the sender about itself, to peers that accept them.
     Findings,
 }
 

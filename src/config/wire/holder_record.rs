@@ -2,7 +2,7 @@
 //!
 //! Releases 0.7 to 0.9 keep the same facts in the records `fence` and `not_undone`, and carry the
 //! record `holders` along unchanged. Every write therefore sets all three. If the two older records
-//! differ from what `holders` implies, such a release has changed them, and they count (R170).
+//! differ from what `holders` implies, such a release has changed them, and they count.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -24,7 +24,7 @@ pub const SLOT_STARTED: &str = "a master has started this slot";
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum JobStep {
-    /// May this slot start here? A planned end of mastership waits `grace_ms` for its run (R131).
+    /// May this slot start here? A planned end of mastership waits `grace_ms` for its run.
     Claim {
         claim: Claim,
         grace_ms: u64,

@@ -1,4 +1,5 @@
-//! A message with a document, as its difference from a document that the receiver has (R92).
+//! A message with a document, as its difference from a document that the receiver has. A commit
+//! then costs what has changed, and not the size of cluster.yaml.
 //!
 //! ```text
 //! patch = (0 | 1 if the rest is compressed with zlib)  SHA-256 of the base  step…

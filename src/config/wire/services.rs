@@ -187,7 +187,7 @@ impl ServiceRecord {
         wanted.zip(service.digest.as_ref()).is_some_and(|(wanted, own)| wanted != own)
     }
 
-    /// Whether `service` has a definition that was never wanted, so that a pull would lose it (R251).
+    /// Whether `service` has a definition that was never wanted, so that a pull would lose it.
     pub fn conflicts(&self, name: &str, service: &LocalService) -> bool {
         self.wanted.get(name).zip(service.digest.as_ref()).is_some_and(|(wanted, own)| {
             wanted.digest.as_ref() != Some(own) && !wanted.replaced.contains(own)

@@ -17,13 +17,14 @@ const FORMERS_MAX: usize = 32;
 
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 pub struct StateMetadata {
-    /// The machine and directory that this state belongs to (R53).
+    /// The machine and directory that this state belongs to.
     #[serde(default, skip_serializing_if = "Binding::is_empty")]
     pub binding: Binding,
     /// Progress of each other voter's disk (R54).
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub seen: BTreeMap<NodeId, DiskProgress>,
-    /// The voters that this node reaches only by callback (R60).
+    /// The voters that this node reaches only by callback. Their silence proves nothing to
+    /// `quorate recover`.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub undialable: BTreeSet<NodeId>,
     /// Why nothing that comes from this disk counts, until it gets a new storage id.

@@ -1,4 +1,4 @@
-//! Which outages could not be reported, because every contact needs what would be down (N19).
+//! Which outages could not be reported, because every contact needs what would be down.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

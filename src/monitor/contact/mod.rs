@@ -4,7 +4,7 @@
 //! | file | subject |
 //! |---|---|
 //! | `wording` | the ids, subject and text of a message (N4) |
-//! | `titles` | the built-in subject, which begins with the state of the services (R270) |
+//! | `titles` | the built-in subject, which begins with the state of the services |
 //! | `phrases`, `values` | what is said about one notice; the values of variables |
 //! | `attempt` | secrets, the lease, HTTP requests and their answers (N2, N3, N15) |
 //! | `chat`, `mail`, `smtp` | providers for people, which get one combined text |
@@ -74,7 +74,7 @@ pub enum SendPurpose {
     Test,
     /// `quorate checks NAME --rehearse`.
     Rehearsal,
-    /// Nothing is sent: the attempt ends once the server has answered (R194).
+    /// Nothing is sent: the attempt ends once the server has answered.
     Probe,
 }
 

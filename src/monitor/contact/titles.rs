@@ -1,5 +1,5 @@
 //! The built-in subject of a message: what the users of the services notice, and then what has
-//! happened (R270).
+//! happened.
 
 use quorate_alerting::message::Notice;
 use quorate_alerting::record::{NoticeKind, Subject};

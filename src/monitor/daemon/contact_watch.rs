@@ -1,4 +1,5 @@
-//! The evidence that an alert would reach a contact, before there is one to send (R194).
+//! The evidence that an alert would reach a contact, before there is one to send. Otherwise only the
+//! first outage would reveal a dead contact.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

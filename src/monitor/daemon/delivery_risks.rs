@@ -1,4 +1,4 @@
-//! What `quorate doctor` says about the routes to the contacts (N19). None of it is in the status,
+//! What `quorate doctor` says about the routes to the contacts. None of it is in the status,
 //! or becomes an incident.
 
 use std::cell::RefCell;

@@ -33,7 +33,7 @@ use crate::settings::Monitoring;
 /// The time between two steps of the coordinator if nothing has changed.
 const STEP_INTERVAL: Duration = Duration::from_secs(1);
 /// A commit rewrites the state file, and sends the whole document to members of a release before
-/// 0.7; the others get a patch (R92). Commits are spaced so that this takes about as many bytes per
+/// 0.7; the others get a patch. Commits are spaced so that this takes about as many bytes per
 /// millisecond, however often checks change; edits get through in the pauses.
 const WRITTEN_BYTES_PER_MS: usize = 500;
 const SENT_BYTES_PER_MS: usize = 200;

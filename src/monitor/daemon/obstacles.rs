@@ -177,7 +177,7 @@ fn without_verdict(view: &MonitorView) -> Option<String> {
     (!unknown.is_empty()).then(|| format!("no node can judge {}", listed()))
 }
 
-/// What holds back alerts about the cluster, its nodes or its services (R268). A check shows its own
+/// What holds back alerts about the cluster, its nodes or its services. A check shows its own
 /// silence.
 fn silences(view: &MonitorView) -> Vec<String> {
     let now = view.now.wall;

@@ -1,5 +1,5 @@
 //! Every voter resolves the names of the contacts' servers and reads their secret files before there
-//! is anything to send: it may have to report that the name server or the file server is down (N18).
+//! is anything to send: it may have to report that the name server or the file server is down.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;

@@ -14,7 +14,7 @@ use quorate_config::wire::services::{ServiceReport, ServiceState};
 use quorate_protocol::membership::ClusterConfig;
 use quorate_protocol::text::{REASON_BYTES_MAX, one_line};
 
-/// How long a node may take to pull a service before that is an incident (R233).
+/// How long a node may take to pull a service before that is an incident. Routine work must not alert.
 const PULL_WITHIN: Duration = Duration::from_secs(600);
 
 /// A command that is cut short is of no use, so advice has more room than a reason.

@@ -281,7 +281,7 @@ impl Monitor {
         }
     }
 
-    /// The state of the services at this moment, if `message` is about the cluster (R270).
+    /// The state of the services at this moment, if `message` is about the cluster.
     pub(super) fn impact_for(&self, message: &ContactMessage) -> Option<Impact> {
         message.notices.iter().find(|it| phrases::is_about_cluster(it))?;
         Impact::of(&self.control.get()?.upgrade()?.status())

@@ -30,7 +30,7 @@ pub fn encode_record(record: &Record) -> Option<Label> {
 }
 
 /// One zlib stream, in which a change of `json` changes only the blocks that it touches, so that a
-/// patch stays small (R92). Each block is padded to whole groups of base64.
+/// patch stays small. Each block is padded to whole groups of base64.
 fn compress_in_blocks(json: &[u8]) -> Vec<u8> {
     let flags = create_comp_flags_from_zip_params(COMPRESSION_LEVEL, WINDOW_BITS, 0);
     let (mut compressor, mut packed) = (CompressorOxide::new(flags), Vec::new());

@@ -191,7 +191,6 @@ fn has_verdicts(table: &[(Change, &str, &[&str])]) {
     }
 }
 
-/// R190
 #[test]
 fn a_condition_without_evidence_is_a_finding_although_no_node_explains_it() {
     has_verdicts(&[
@@ -231,7 +230,6 @@ fn a_condition_without_evidence_is_a_finding_although_no_node_explains_it() {
     ]);
 }
 
-/// R190
 #[test]
 fn what_an_operator_has_asked_for_is_shown_and_is_no_incident() {
     let table: [(Change, &str); 6] = [
@@ -265,7 +263,6 @@ fn what_an_operator_has_asked_for_is_shown_and_is_no_incident() {
     }
 }
 
-/// R193
 #[test]
 fn one_fault_has_one_cause_whatever_follows_from_it() {
     has_verdicts(&[
@@ -315,7 +312,6 @@ fn one_fault_has_one_cause_whatever_follows_from_it() {
     ]);
 }
 
-/// R193
 #[test]
 fn an_expected_state_excuses_only_what_it_explains() {
     let effect_of = |code: Code, change: &dyn Fn(&mut Scene)| {
@@ -346,7 +342,6 @@ fn an_expected_state_excuses_only_what_it_explains() {
     assert_eq!(no_alerts_beside_a_new_link_to(master), Effect::Expected);
 }
 
-/// R193
 #[test]
 fn the_summary_is_the_first_cause_with_its_consequence_and_its_remedy() {
     let text = |change: Change| Scene::changed(change).assessed().summary.unwrap().text;
@@ -367,7 +362,7 @@ fn fail_web(scene: &mut Scene) {
     (web.state, web.reason) = (ServiceState::Failed, Some("check: exit code 1".into()));
 }
 
-/// R270, R273
+/// R273
 #[test]
 fn the_summary_begins_with_what_users_notice_and_unknown_is_never_running() {
     let changes: [(&str, Change); 9] = [
@@ -410,7 +405,6 @@ fn the_summary_begins_with_what_users_notice_and_unknown_is_never_running() {
     assert_snapshot_of_cases("status/impact", cases);
 }
 
-/// R193
 #[test]
 fn causes_that_need_different_actions_have_different_remedies() {
     use LinkState::{
@@ -434,7 +428,6 @@ fn causes_that_need_different_actions_have_different_remedies() {
     assert_eq!(all.len(), links.len() + services.len(), "{all:#?}");
 }
 
-/// R191
 #[test]
 fn the_report_of_a_silent_node_is_not_taken_for_current() {
     let scene = Scene::changed(|it| {
@@ -445,7 +438,6 @@ fn the_report_of_a_silent_node_is_not_taken_for_current() {
     assert_eq!(scene.verdict().1, ["node-silent on charlie"]);
 }
 
-/// R191
 #[test]
 fn a_report_fits_its_frame_and_obeys_no_peer() {
     let long = Finding::risk(Code::HookBroken, "\x1b[2J".repeat(999), "\n".repeat(999)).on("alpha");
@@ -468,7 +460,6 @@ fn a_probe_that_only_alerts_blocks_no_failover() {
     assert!(!status.findings.iter().any(|it| it.is(Code::FailoverRisk)), "{:?}", status.findings);
 }
 
-/// R190
 #[test]
 fn a_node_is_ready_for_a_service_only_if_it_could_take_over() {
     let is_ready = |change: Change| Scene::changed(change).assessed().services[0].nodes[2].ready;
@@ -481,7 +472,6 @@ fn a_node_is_ready_for_a_service_only_if_it_could_take_over() {
     }));
 }
 
-/// R190
 #[test]
 fn voters_on_one_machine_are_lost_together() {
     let mut scene =
@@ -494,7 +484,6 @@ fn voters_on_one_machine_are_lost_together() {
     assert_eq!(five.verdict().0, "good");
 }
 
-/// R190
 #[test]
 fn an_address_is_true_if_a_node_dials_it_or_the_machine_has_it() {
     fn dial(scene: &mut Scene, from: &str, address: Option<&str>) {
@@ -519,7 +508,6 @@ fn an_address_is_true_if_a_node_dials_it_or_the_machine_has_it() {
     ]);
 }
 
-/// R194
 #[test]
 fn an_alert_that_would_reach_nobody_is_not_hidden_by_a_check_that_is_down() {
     let scene = Scene::changed(|it| {
@@ -564,7 +552,6 @@ fn each_cause_has_one_subject_of_incidents() {
     }
 }
 
-/// R233
 #[test]
 fn a_node_that_has_to_pull_is_an_incident_of_its_own_after_ten_minutes() {
     let table: [Change; 4] = [
@@ -607,7 +594,6 @@ fn the_sentences_of_an_older_daemon_become_states() {
     }
 }
 
-/// R267
 #[test]
 fn a_link_through_a_voter_is_lost_with_that_voter() {
     fn relay(scene: &mut Scene, [from, to, through]: [&str; 3]) {
@@ -627,7 +613,6 @@ fn a_link_through_a_voter_is_lost_with_that_voter() {
     assert_eq!(five.verdict(), ("good".to_owned(), vec!["vote-relayed".to_owned()]));
 }
 
-/// R269
 #[test]
 fn the_advised_check_uses_the_port_of_the_service_unless_a_check_names_its_address() {
     let advice = |text: &str, document: &str| {

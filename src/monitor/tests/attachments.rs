@@ -47,7 +47,6 @@ fn a_check_takes_less_than_64_bytes_and_no_check_takes_none() {
     assert!(encode_record(&record_of_all_checks()).unwrap().len() < 64 * CHECKS_MAX);
 }
 
-/// R92
 #[test]
 fn the_patch_for_one_check_is_a_small_part_of_the_record() {
     let mut record = record_of_all_checks();

@@ -1,5 +1,5 @@
 //! The thread `assessor`: shares the findings of this node whenever they change, and passes those of
-//! the whole cluster on to the extensions (R191, M25).
+//! the whole cluster on to the extensions (M25).
 
 use std::time::Duration;
 

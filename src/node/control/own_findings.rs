@@ -1,4 +1,5 @@
-//! The findings of this node about itself, which it shares with its peers (R191).
+//! The findings of this node about itself, which it shares with its peers. They are sent at the start
+//! of a session and after each change, so a peer that is reachable has reported its present state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -90,7 +91,7 @@ impl Control {
         Some(Finding::risk(Code::NotReloaded, message, advice).about("node"))
     }
 
-    /// The gateways through which this node reaches the other voters (R267).
+    /// The gateways through which this node reaches the other voters.
     fn next_hops(&self) -> BTreeMap<String, String> {
         let (document, connections) = (self.driver.committed(), self.driver.connections());
         let others = document.config.members.voters().filter(|it| it.id != *self.driver.name());

@@ -3,7 +3,7 @@
 //! answers, events, sample, left, wake.
 //!
 //! Nothing blocks under the lock. Disk, network, clients and log are behind bounded queues that
-//! drop or replace entries instead of waiting (R76).
+//! drop or replace entries instead of waiting.
 
 mod attachments;
 mod holder_record;

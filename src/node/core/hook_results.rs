@@ -1,4 +1,4 @@
-//! What is known of the hooks of this node, for its findings (R192).
+//! What is known of the hooks of this node, for its findings.
 
 use std::sync::Mutex;
 

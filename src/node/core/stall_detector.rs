@@ -1,4 +1,5 @@
-//! Detects that the core makes no progress; the process then aborts (R76).
+//! Detects that the core makes no progress; the process then aborts, so that a node that hangs does
+//! not hold mastership.
 //!
 //! Elapsed time alone proves nothing: a process that was stopped or suspended made no progress
 //! either, and is sound. The detector therefore counts its own turns, which stop with the process,
@@ -10,7 +11,7 @@ use std::time::Duration;
 use crossbeam_channel::{Receiver, RecvTimeoutError};
 use quorate_system::clock;
 
-/// The time between two turns: three turns that see the same standstill span two seconds (R76).
+/// The time between two turns: three turns that see the same standstill span two seconds.
 pub const TURN: Duration = Duration::from_secs(1);
 
 /// How many turns must see the same standstill.

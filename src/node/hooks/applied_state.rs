@@ -2,7 +2,7 @@
 //! daemon, which continues its sequence. Hooks run regardless of it, so a lost or damaged file
 //! costs only the sequence and the term that the first `backup` is given.
 //!
-//! A thread of its own writes it, so that a slow disk never delays a hook (R87).
+//! A thread of its own writes it, so that a slow disk never delays a hook.
 
 use std::fs;
 use std::io;

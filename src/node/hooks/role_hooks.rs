@@ -94,7 +94,7 @@ pub struct RoleHooks {
     backoff: KillBackoff,
     span: Option<LeaseSpan>,
     /// The `backup` command that was checked when this mastership began. Undoing it needs no disk
-    /// access on this thread (R87).
+    /// access on this thread.
     checked_backup: Option<Vec<String>>,
     applied_hooks: AppliedHooks,
     /// What the node knows of these hooks.
@@ -504,7 +504,7 @@ impl RoleHooks {
         Ok(spec)
     }
 
-    /// A hook never gets the term of another master, which would pass for its token (R87).
+    /// A hook never gets the term of another master, which would pass for its token.
     fn trigger(&self, hook: HookName, state: State, seq: u64) -> HookTrigger<'static> {
         let role = hook_of(state).1;
         let term = match state {

@@ -124,7 +124,8 @@ pub enum SchedulerInput {
     Quorum(bool),
     /// An operator has confirmed that this machine holds nothing (R167).
     Confirmed,
-    /// An interface has a carrier, which a failed `master` or `check` may have lacked (R158).
+    /// An interface has a carrier, which a failed `master` or `check` may have lacked. It ends the
+    /// pause only a few times in a row, because a hook may bring the link up itself.
     LinkUp,
 }
 
@@ -318,7 +319,7 @@ impl HookScheduler {
         self.applied
     }
 
-    /// The term that `backup` undoes: the last one in which hooks acted here, or zero (R87).
+    /// The term that `backup` undoes: the last one in which hooks acted here, or zero.
     pub fn last_term(&self) -> Term {
         self.last_term
     }

@@ -1,5 +1,5 @@
 //! Dials the nodes that were invited with an address, since they may be unable to dial any member.
-//! Every voter does so, until the invitation is used, revoked or expired (R119).
+//! Every voter does so, until the invitation is used, revoked or expired.
 
 use std::time::Duration;
 

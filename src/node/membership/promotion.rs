@@ -1,6 +1,6 @@
 //! Promotes new members to the role for which they were invited. While this node acts as master, it
 //! proposes the edit repeatedly until the protocol accepts it (R46); the protocol decides when a
-//! member is ready.
+//! member is ready. A daemon never removes or demotes a node: silence does not prove that it is gone.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

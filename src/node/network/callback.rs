@@ -1,6 +1,7 @@
-//! Callbacks: connections to a peer that cannot be dialed, because it is behind NAT or a firewall
-//! (R115). The peer opens them on request, and both sides then treat them as if this node had
+//! Callbacks: connections to a peer that cannot be dialed, because it is behind NAT or a firewall.
+//! The peer opens them on request, and both sides then treat them as if this node had
 //! dialed. Election, monitoring, queries and key rotation therefore need no second code path.
+//! Each direction keeps a connection of its own, so a report cannot delay a heartbeat.
 //!
 //! ```text
 //!  alpha, behind NAT                              witness

@@ -96,7 +96,7 @@ impl AddressHistory {
 pub struct Sources {
     /// The addresses at which this node listens; none if it does not.
     pub listening: Vec<SocketAddr>,
-    /// The addresses of services. A connection from one would break when the service moves (R118).
+    /// The addresses of services. A connection from one would break when the service moves.
     pub floating: Vec<IpAddr>,
     /// This node's address in cluster.yaml.
     pub own: Option<Label>,

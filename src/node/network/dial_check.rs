@@ -1,5 +1,5 @@
 //! Checks whether peers that are connected by callback can be dialed again, and then switches to a
-//! dialed connection (R116). The check is a cluster query, which does not disturb the session.
+//! dialed connection. The check is a cluster query, which does not disturb the session.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

@@ -1,5 +1,5 @@
 //! Parses large edited documents on a thread of their own, so that the heartbeats behind them in
-//! the same session do not wait (R93). The protocol accepts messages in any order.
+//! the same session do not wait. The protocol accepts messages in any order.
 
 use std::net::{Shutdown, TcpStream};
 use std::sync::Arc;

@@ -209,7 +209,7 @@ impl Network {
         self.shared.post(envelope);
     }
 
-    /// This node has accepted `document`, so patches may be based on it (R92).
+    /// This node has accepted `document`, so patches may be based on it.
     pub fn note_accepted(&self, document: &Document) {
         self.shared.recent_documents.note(document);
     }

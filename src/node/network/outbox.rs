@@ -1,9 +1,9 @@
 //! The bounded queue of messages for one peer. Posting never blocks, and messages that are too old
-//! are not sent (R75).
+//! are not sent. Each peer has its own queue, so a blocked peer delays no other.
 //!
 //! A newer heartbeat, beat or document replaces a waiting one of the same kind, since the peer
 //! needs only the latest (R23). Everything else keeps its order, except that small messages may
-//! overtake documents (R93). When the queue is full, the oldest message that its sender repeats
+//! overtake documents. When the queue is full, the oldest message that its sender repeats
 //! anyway is dropped first.
 
 use std::collections::VecDeque;

@@ -1,5 +1,4 @@
-//! The documents that this node accepted last: the bases of the patches that it sends and receives
-//! (R92).
+//! The documents that this node accepted last: the bases of the patches that it sends and receives.
 
 use std::collections::VecDeque;
 use std::sync::Mutex;

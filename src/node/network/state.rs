@@ -426,7 +426,7 @@ impl NetworkState {
         links.iter().map(of).collect()
     }
 
-    /// Has all sessions send `report`, unless they have (R191).
+    /// Has all sessions send `report`, unless they have.
     pub(crate) fn share_findings(&self, report: &SelfReport) {
         let frame = frame_of(Class::Findings, &report.encode());
         let mut own = lock(&self.own_findings);
@@ -733,7 +733,7 @@ impl NetworkState {
     }
 
     /// A member that announces no address may listen where it called from, at the port in the
-    /// document. The address of a NAT is not its own (R117), and a link-local address is of no use
+    /// document. The address of a NAT is not its own, and a link-local address is of no use
     /// to members on another link.
     pub(crate) fn called_from(&self, caller: &InboundSession) {
         let InboundSession { peer, hello, source, is_callback, .. } = caller;

@@ -1,5 +1,6 @@
 //! Trusted keys and the TLS configuration: version 1.3, a key on both sides, no resumption. A peer
 //! is identified by its pinned public key; names and dates in certificates are ignored (R74).
+//! Without resumption and early data, recorded traffic cannot be replayed.
 
 use std::fmt;
 use std::sync::{Arc, PoisonError, RwLock};

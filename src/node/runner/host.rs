@@ -145,7 +145,7 @@ impl Host {
             .retain(|_, it| it.service.is_some() || it.has_new_addresses || it.holds_addresses);
     }
 
-    /// Kills what closing steps have left. A search of /proc is slow, so all steps share one (R240).
+    /// Kills what closing steps have left. A search of /proc is slow, so all steps share one.
     fn sweep(&mut self, now: Moment) {
         let mut closing: Vec<_> = self.runs.values_mut().filter(|run| run.is_closing()).collect();
         let abandoned: Vec<_> = closing.iter_mut().filter_map(|run| run.take_abandoned()).collect();

@@ -1,6 +1,6 @@
 //! The thread that starts the runner's supervisors and probes, one after the other. On a starved
 //! machine each start can take a large part of a lease, so the thread that relays the lease starts
-//! nothing itself (R240).
+//! nothing itself.
 
 use std::io;
 use std::sync::{Arc, Mutex};

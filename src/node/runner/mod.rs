@@ -292,7 +292,7 @@ impl Runner {
         }
     }
 
-    /// Reads every extension that has arrived, so that no round judges by an outdated one (R240).
+    /// Reads every extension that has arrived, so that no round judges by an outdated one.
     /// Returns when half of the time that is left will have passed.
     fn read_lease(&mut self) -> Moment {
         while let Some(input) = self.link.receive_lease() {

@@ -1,4 +1,5 @@
-//! What this node knows about its services beyond their entries in the record (R192).
+//! What this node knows about its services beyond their entries in the record. A failure stays a
+//! finding after mastership has moved on, because the next failover would meet it again.
 
 use std::time::Duration;
 

@@ -222,7 +222,8 @@ impl Services {
         }
     }
 
-    /// Makes this node's file of the service `name` the wanted one (R231).
+    /// Makes this node's file of the service `name` the wanted one. An operator has to be able to
+    /// give up a definition whose only node is lost.
     pub(crate) fn choose(&self, name: &str) -> Result<(), String> {
         comparison::send_report(self, Some(name.to_owned()))
     }
@@ -379,7 +380,7 @@ impl Services {
         order::merged(self.record_in(committed), node, own, members)
     }
 
-    /// The services that start on no node (R232).
+    /// The services that start on no node. A failover must not revive a removed one.
     fn stopped_or_removed(&self, committed: &Document) -> BTreeSet<String> {
         let mut all = self.stopped(committed);
         all.extend(lock(&self.record).read(committed, SERVICE_RECORD).removed().cloned());

@@ -1,13 +1,13 @@
 //! The order of service definitions: which one the cluster wants, and which services are removed
-//! (R230 to R233).
+//! (R230).
 //!
 //! A changed file is wanted if it replaces the wanted definition, on whichever voter that happens. A
 //! change is a difference between two reports from one disk, so a node that returns or joins changes
 //! nothing by having an old file. Any other change was made without the last one, and nothing shows
 //! which of the two is newer. That is a conflict, which `status` reports.
 //!
-//! A deleted file removes the service only on the master. `service add`, `set` and `remove` state
-//! the operator's intention, and need no such evidence.
+//! A deleted file removes the service only on the master: a file that is lost on a follower must not
+//! stop it. `service add`, `set` and `remove` state the operator's intention, and need no such evidence.
 
 use quorate_config::settings::service::SERVICES_MAX;
 use quorate_config::wire::services::{LocalService, NodeServices, ServiceRecord, WantedService};

@@ -253,7 +253,7 @@ pub(crate) fn ended_for_another(marks: &StateMetadata) -> Option<&str> {
 }
 
 /// Checks that the state is on its own machine and in its own directory; otherwise it may be one of
-/// two copies (R53). Returns the binding from now on.
+/// two copies. Returns the binding from now on.
 pub(crate) fn check_place(
     directory: &StateDir,
     storage: StorageId,

@@ -4,7 +4,7 @@
 //!
 //! ```text
 //! backup ── FILE ──┬─▶ restore      one node, under a new storage id
-//! state files ─────┴─▶ recover      a new generation from the best of them (R60-R64)
+//! state files ─────┴─▶ recover      a new generation from the best of them (R61-R63)
 //! renew, confirm-moved              the disk gets a new identity; or it was only moved
 //! ```
 

@@ -1,4 +1,4 @@
-//! What identifies this machine and this state directory (R53). `load_state` and the operator
+//! What identifies this machine and this state directory. `load_state` and the operator
 //! decide whether a state may be used elsewhere.
 //!
 //! | what | when it changes | result |

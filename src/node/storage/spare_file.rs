@@ -92,7 +92,7 @@ impl SpareFile {
         Ok(())
     }
 
-    /// Overwrites one block of the spare file, and waits until it is on disk (R91).
+    /// Overwrites one block of the spare file, and waits until it is on disk.
     pub fn probe(&mut self, directory: &StateDir) -> Result<(), WriteError> {
         let at = |step: Step, what: &'static str| {
             let path = directory.path().join(UNFINISHED_FILE);

@@ -38,7 +38,7 @@ pub const STATE_FILE_MAX: u64 = 4 << 20;
 /// go unnoticed until an edit needs it, while heartbeats keep its node in power (F57).
 const PROBE_EVERY: Duration = Duration::from_secs(10);
 /// The same for another voter, whose dead disk only has to be reported. With the journal of ext4, a
-/// probe writes 17 KB, which wears an SD card (R91).
+/// probe writes 17 KB, which wears an SD card.
 const FOLLOWER_PROBE_EVERY: Duration = Duration::from_secs(120);
 
 /// How soon a record that the disk refused is retried.
@@ -88,7 +88,7 @@ pub struct StateFile {
     previous_write: Option<String>,
 }
 
-/// When a daemon last wrote the state in `directory` or probed its disk (R91), as wall-clock time.
+/// When a daemon last wrote the state in `directory` or probed its disk, as wall-clock time.
 pub fn last_write(directory: &Path) -> Option<String> {
     let modified = |name| std::fs::symlink_metadata(directory.join(name)).ok()?.modified().ok();
     let last = [STATE_FILE, UNFINISHED_FILE].into_iter().filter_map(modified).max()?;
@@ -233,7 +233,7 @@ impl StateFile {
         }
     }
 
-    /// Writes one block to prove that the disk still works (R91). The whole record is written only
+    /// Writes one block to prove that the disk still works. The whole record is written only
     /// if the state file lacks something.
     pub fn probe_block(&mut self) -> Result<(), WriteError> {
         let is_current = self.owed.is_none()

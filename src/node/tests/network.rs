@@ -340,7 +340,7 @@ fn a_node_of_another_cluster_is_refused_with_both_ids() {
     assert!(words.contains(&"03".repeat(16)) && words.contains(&"04".repeat(16)), "{words}");
 }
 
-/// R47, F72, H10
+/// F72, H10
 #[test]
 fn a_removed_member_is_neither_heard_nor_reached() {
     let (alpha, bravo) = pair();

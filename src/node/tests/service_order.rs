@@ -94,7 +94,7 @@ fn a_change_of_the_wanted_definition_is_wanted_on_whichever_node_it_is_made() {
     }
 }
 
-/// R230, R251
+/// R230
 #[test]
 fn a_change_on_a_node_that_has_missed_a_change_or_a_removal_is_a_conflict() {
     for (chosen, wanted) in [(Some("2"), "2"), (None, "removed")] {
@@ -107,7 +107,6 @@ fn a_change_on_a_node_that_has_missed_a_change_or_a_removal_is_a_conflict() {
     }
 }
 
-/// R251
 #[test]
 fn a_rollout_ends_its_conflicts_and_a_node_that_has_missed_many_changes_has_none() {
     let mut world = World::new();
@@ -168,7 +167,6 @@ fn a_change_is_found_across_a_restart_and_a_mistake() {
     }
 }
 
-/// R231
 #[test]
 fn a_command_makes_any_file_of_a_voter_the_wanted_one() {
     let mut world = World::new();
@@ -181,7 +179,6 @@ fn a_command_makes_any_file_of_a_voter_the_wanted_one() {
     assert_eq!(world.wanted(), "1");
 }
 
-/// R232
 #[test]
 fn only_a_deletion_on_the_master_removes_a_service() {
     let mut world = World::new();
@@ -195,7 +192,6 @@ fn only_a_deletion_on_the_master_removes_a_service() {
     assert_eq!((world.wanted(), world.is_required()), ("removed", false));
 }
 
-/// R232
 #[test]
 fn a_service_stays_removed_until_it_is_added_again() {
     let mut world = World::new();
@@ -211,7 +207,6 @@ fn a_service_stays_removed_until_it_is_added_again() {
     assert_eq!((world.wanted(), world.is_required()), ("1", true));
 }
 
-/// R232
 #[test]
 fn the_record_keeps_a_bounded_number_of_removals() {
     let mut world = World::new();

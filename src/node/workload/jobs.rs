@@ -186,7 +186,7 @@ impl JobSession {
         self.id.is_some()
     }
 
-    /// A planned end of mastership has begun. Returns whether that has to wait for this job (R131);
+    /// A planned end of mastership has begun. Returns whether that has to wait for this job;
     /// if not, its claim is left to the next master.
     pub(super) fn delays_planned_end(&mut self) -> bool {
         let entries = &mut lock(&self.local.table).entries;

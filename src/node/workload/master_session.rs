@@ -405,7 +405,7 @@ impl MasterSession {
             LeaseUpdate::Granted(span) => Response::Granted(Box::new(self.grant(span))),
             LeaseUpdate::Extended(span) => Response::Extended(span_report(span)),
             // A job is not asked to end: it runs on, and is stopped like any program whose lease
-            // runs out (R131).
+            // runs out. Unlike a server, a job that is stopped halfway is lost.
             LeaseUpdate::Drain { term, kill }
                 if !self.is_stopping && self.job.delays_planned_end() =>
             {

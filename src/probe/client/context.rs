@@ -36,7 +36,7 @@ const BUNDLES: [&str; 4] = [
 
 type KeptRoots = Mutex<Option<(Deadline, Arc<Roots>)>>;
 
-/// What alerts use in place of a name server or a file system that is down (N18).
+/// What alerts use in place of a name server or a file system that is down.
 #[derive(Debug, Default)]
 pub struct DeliveryFallbacks {
     pub addresses: KnownAddresses,

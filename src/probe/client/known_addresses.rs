@@ -1,4 +1,4 @@
-//! Name resolution for alerts, which may be about the name server itself (N18).
+//! Name resolution for alerts, which may be about the name server itself.
 //!
 //! ```text
 //! /etc/hosts, /etc/resolv.conf ─ fail ─► the cluster's `resolvers` ─ fail ─► the last answer

@@ -1,4 +1,4 @@
-//! Secret files for alerts, which may be about the file server itself (N18). A file is read each
+//! Secret files for alerts, which may be about the file server itself. A file is read each
 //! time, on a thread of its own. While its file system hangs or fails, its last text is used.
 
 use std::collections::BTreeMap;

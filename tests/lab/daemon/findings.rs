@@ -14,7 +14,7 @@ use crate::support::fault_injection::Frail;
 use crate::support::polling::eventually;
 use crate::support::shop::Shop;
 
-/// R91, R191, M25
+/// M25
 #[test]
 fn the_dead_disk_of_an_idle_follower_is_named_by_the_others_and_is_a_lost_voter() {
     let Some((mut frail, master, _)) = Frail::settled(3) else { return };
@@ -30,7 +30,6 @@ fn the_dead_disk_of_an_idle_follower_is_named_by_the_others_and_is_a_lost_voter(
     await_all_is_well(frail.cluster.node(&master));
 }
 
-/// R191
 #[test]
 fn a_former_master_that_its_disk_has_silenced_still_says_why() {
     let Some((mut frail, master, _)) = Frail::settled(3) else { return };
@@ -39,7 +38,6 @@ fn a_former_master_that_its_disk_has_silenced_still_says_why() {
     await_cause(frail.cluster.node(&other), &format!("disk-bad on {master}"));
 }
 
-/// R193
 #[test]
 fn an_unplugged_node_has_one_finding() {
     let Some(network) = Network::of(3) else { return };
@@ -55,7 +53,6 @@ fn an_unplugged_node_has_one_finding() {
     await_all_is_well(cluster.node("charlie"));
 }
 
-/// R190
 #[test]
 fn a_voter_at_a_second_address_of_another_voters_machine_is_found() {
     let Some(network) = Network::of(2) else { return };
@@ -68,7 +65,6 @@ fn a_voter_at_a_second_address_of_another_voters_machine_is_found() {
     assert!(finding.message.starts_with("alpha and charlie "), "{finding:?}");
 }
 
-/// R192
 #[test]
 fn a_hook_that_has_failed_counts_after_mastership_has_moved_on() {
     let mut cluster = Cluster::founded(3);
@@ -103,7 +99,6 @@ fn a_hook_that_has_failed_counts_after_mastership_has_moved_on() {
     await_all_is_well(cluster.node("alpha"));
 }
 
-/// R194
 #[test]
 fn a_contact_whose_server_is_gone_is_found_before_there_is_an_alert() {
     let mut cluster = Cluster::of(1);
@@ -118,7 +113,6 @@ fn a_contact_whose_server_is_gone_is_found_before_there_is_an_alert() {
     });
 }
 
-/// R194
 #[test]
 fn a_test_message_that_has_failed_is_a_finding() {
     let mut cluster = Cluster::of(1);
@@ -130,7 +124,6 @@ fn a_test_message_that_has_failed_is_a_finding() {
     await_cause(node, "contact-broken on alpha");
 }
 
-/// R267
 #[test]
 fn a_voter_whose_gateway_is_another_voter_is_found() {
     let Some(network) = Network::of(3) else { return };
@@ -145,7 +138,6 @@ fn a_voter_whose_gateway_is_another_voter_is_found() {
     await_all_is_well(cluster.node("charlie"));
 }
 
-/// R268
 #[test]
 fn a_silence_of_everything_or_of_a_node_is_a_notice() {
     let mut cluster = Cluster::founded(3);

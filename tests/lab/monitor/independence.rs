@@ -101,7 +101,6 @@ impl Home {
     }
 }
 
-/// N18
 #[test]
 fn a_restarted_follower_reports_the_name_server_with_its_first_message() {
     let Some(mut home) = Home::of(3) else { return };
@@ -124,7 +123,6 @@ fn a_restarted_follower_reports_the_name_server_with_its_first_message() {
     });
 }
 
-/// N18
 #[test]
 fn the_resolvers_of_the_cluster_stand_in_for_a_name_server_that_has_never_answered() {
     let Some(home) = Home::of(1) else { return };
@@ -133,7 +131,6 @@ fn the_resolvers_of_the_cluster_stand_in_for_a_name_server_that_has_never_answer
     home.await_alert("pihole");
 }
 
-/// N19
 #[test]
 fn only_the_doctor_says_that_an_alert_needs_its_target() {
     let Some(home) = Home::of(1) else { return };

@@ -90,7 +90,7 @@ fn outline(message: &str) -> String {
     without_nodes(&format!("{}; {}", parts[0], parts[parts.len() - 1]))
 }
 
-/// R270, R271
+/// R271
 #[test]
 fn after_a_power_cut_of_the_master_the_alert_says_where_the_service_runs() {
     let Some(mut scene) = Scene::new() else { return };
@@ -103,7 +103,7 @@ fn after_a_power_cut_of_the_master_the_alert_says_where_the_service_runs() {
     assert_eq!(scene.all().len(), 2);
 }
 
-/// R270, M10
+/// M10
 #[test]
 fn when_the_switch_fails_each_node_says_within_a_minute_that_the_service_has_stopped() {
     let Some(scene) = Scene::new() else { return };
@@ -137,7 +137,6 @@ fn after_a_power_cut_of_all_nodes_one_message_has_the_length_of_the_outage() {
     assert_eq!(scene.all().iter().filter(|it| it.body.contains("was down for")).count(), 1);
 }
 
-/// R270
 #[test]
 fn when_no_node_can_start_the_service_the_alert_says_that_it_is_down() {
     let Some(scene) = Scene::new() else { return };

@@ -35,7 +35,7 @@ fn a_daemon_that_is_told_to_stop_waits_for_a_backup_that_outlasts_the_stop_time(
     assert_eq!(hooked.deeds()[undone].term, term);
 }
 
-/// R87, F124, R224
+/// F124, R224
 #[test]
 fn a_transfer_whose_backup_fails_is_called_off_unless_it_is_forced() {
     let (mut hooked, master, term) = with_master("  retries: 1");
@@ -74,7 +74,6 @@ fn a_daemon_whose_backup_fails_hands_over_with_an_alarm_everywhere_and_does_not_
 }
 
 /// F125. A FIFO that nobody reads stands for the disk.
-/// R87
 #[test]
 fn a_write_of_hooks_json_that_hangs_does_not_delay_backup() {
     let (mut hooked, master, _) = with_master("");

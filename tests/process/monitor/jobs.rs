@@ -126,7 +126,7 @@ fn under_cron_both_streams_of_a_job_are_kept_in_their_order() {
     assert_eq!(stage.lists("alpha", &["failed"])[0].output, ["one", "two", "three"]);
 }
 
-/// R131, F168
+/// F168
 #[test]
 fn a_transfer_waits_for_a_running_job_and_records_its_result() {
     let mut stage = RunCluster::of(3);
@@ -150,7 +150,6 @@ fn a_transfer_waits_for_a_running_job_and_records_its_result() {
     stage.lists(&second, &["succeeded"]);
 }
 
-/// R131
 #[test]
 fn a_transfer_stops_a_job_after_its_grace() {
     let stage = RunCluster::of(3);

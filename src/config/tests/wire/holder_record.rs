@@ -1,4 +1,4 @@
-//! The record of holders beside the two records of releases 0.7 to 0.9 (R170).
+//! The record of holders beside the two records of releases 0.7 to 0.9.
 
 use quorate_config::wire::attachment::{named, with_named};
 use quorate_config::wire::holder_record::{read, write};
@@ -30,7 +30,6 @@ fn older(document: &Document, name: &str) -> Value {
     named(document, name).unwrap().unwrap()
 }
 
-/// R170
 #[test]
 fn an_older_master_reads_whom_to_fence_and_of_whom_to_warn() {
     for has_fence in [false, true] {
@@ -43,7 +42,6 @@ fn an_older_master_reads_whom_to_fence_and_of_whom_to_warn() {
     }
 }
 
-/// R170
 #[test]
 fn what_an_older_master_has_changed_counts_and_confirmations_survive_it() {
     let fence = json!({"term": 7, "holder": "c", "lost": ["b"], "suspects": ["d"]});
@@ -54,7 +52,6 @@ fn what_an_older_master_has_changed_counts_and_confirmations_survive_it() {
     assert_eq!(record.confirmation(&id("c")), 3);
 }
 
-/// R170
 #[test]
 fn the_warnings_and_holders_that_an_older_release_stored_migrate() {
     let old = json!({"nodes": ["a"], "confirmed": [], "holders": {"b": 3, "c": 6}});

@@ -1,4 +1,4 @@
-//! Documents as patches (R92).
+//! Documents as patches.
 
 use quorate_config::wire::codec::{self, WireError};
 use quorate_config::wire::patch::{apply, compress, encode};
@@ -20,7 +20,6 @@ fn applied(patch: &[u8], base: &Document) -> Result<Vec<u8>, WireError> {
     apply(patch, |hash| (hash == base.hash).then(|| base.clone()))
 }
 
-/// R92
 #[test]
 fn a_patch_restores_the_message_and_its_size_follows_the_change() {
     let mut rng = Rng::new(3);

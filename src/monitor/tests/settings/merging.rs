@@ -200,7 +200,6 @@ const MOVES: &str = r#"
     service health: {http: "http://a", bearer: hunter2} | health.http=http://b => !`bearer`
 "#;
 
-/// R277
 #[test]
 fn a_secret_goes_to_another_host_only_if_the_command_names_it() {
     assert_changes(MOVES);

@@ -1,4 +1,4 @@
-//! Documents as patches (R92), in small parts between the other frames of a session (R93).
+//! Documents as patches, in small parts between the other frames of a session.
 //!
 //! The base of a patch is the last document of the session, or the one that the receiver announced.
 //! A part is written only while the socket has room in a small buffer. That buffer also holds all

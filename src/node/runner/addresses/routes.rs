@@ -1,4 +1,4 @@
-//! The routes of services: where each leads, whether it ends by itself, and keeping it there (R156).
+//! The routes of services: where each leads, whether it ends by itself, and keeping it there.
 //!
 //! If every process of quorate dies, the kernel removes
 //!
@@ -8,6 +8,9 @@
 //!   net/ipv4/fib_frontend.c).
 //!
 //! Every other route is permanent.
+//!
+//! A route has a protocol number of its own and replaces no other, so that the machine's own routes
+//! apply again when the service has left.
 
 use std::io;
 use std::net::IpAddr;

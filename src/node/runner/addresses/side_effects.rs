@@ -1,4 +1,4 @@
-//! What the kernel changes beside an address, and how that is prevented or undone (R157).
+//! What the kernel changes beside an address, and how that is prevented or undone.
 //!
 //! | event | the kernel | so |
 //! |---|---|---|

@@ -1,7 +1,7 @@
 //! Starts and stops a unit of systemd, OpenRC or runit, through the init's own programs.
 //!
 //! What an init reports about one name is not enough. A unit is stopped when its parts and all
-//! their processes are gone, and it runs only while the parts that it starts run (R150).
+//! their processes are gone, and it runs only while the parts that it starts run.
 //!
 //! | init | parts | processes |
 //! |---|---|---|
@@ -88,7 +88,7 @@ impl Unit<'_> {
     }
 
     /// The command that shows its last log lines. The lines may hold secrets, and a failure is
-    /// published, so they stay on this machine (R241).
+    /// published, so they stay on this machine.
     fn log_advice(self) -> String {
         let name = self.name;
         let file = match self.init {
@@ -144,7 +144,8 @@ impl Unit<'_> {
         }
     }
 
-    /// Returns warnings. An error says why it cannot be a step on this machine (R151).
+    /// Returns warnings. An error says why it cannot be a step on this machine: if its stop ends
+    /// nothing, or the init starts it again, the service would run on two nodes.
     pub(super) fn examine(self) -> Result<Vec<String>, String> {
         match self.init {
             Init::Systemd => systemd::examine(self.name),

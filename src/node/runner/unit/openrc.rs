@@ -53,7 +53,7 @@ pub(super) fn log_file(name: &str) -> Option<PathBuf> {
     })
 }
 
-/// `start` fails while the service is locked, as it is during a restart of quorate (R152).
+/// `start` fails while the service is locked, as it is during a restart of quorate.
 fn await_lock(name: &str) -> Result<(), String> {
     let path = format!("/run/openrc/exclusive/{name}");
     match File::open(&path).and_then(|file| Ok(flock(&file, FlockOperation::LockShared)?)) {

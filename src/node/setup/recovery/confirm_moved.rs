@@ -1,4 +1,4 @@
-//! `quorate confirm-moved`: an operator confirms that a state was moved here and not copied (R53).
+//! `quorate confirm-moved`: an operator confirms that a state was moved here and not copied.
 //! A disk that is known to have been rolled back is refused.
 
 use quorate_config::settings::cluster::parse_config;

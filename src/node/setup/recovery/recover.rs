@@ -1,7 +1,7 @@
 //! `quorate recover`: continues after a majority was lost permanently, with a new generation of the
-//! cluster. It has one voter, and is made from the best of what is left (R60-R64).
+//! cluster. It has one voter, and is made from the best of what is left (R61-R63).
 //!
-//! - It is refused while a voter of the old generation answers.
+//! - It is refused while a voter of the old generation answers: there would be two masters.
 //! - The old state is set aside first, so that a crash leaves a node without a state rather than
 //!   with two.
 //! - Its term and its id can never have been used by the old generation or by an earlier recovery.

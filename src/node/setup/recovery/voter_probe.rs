@@ -1,5 +1,5 @@
-//! Checks whether any voter of a document is alive, by connecting to it or waiting for its call
-//! (R60), and asks the operator about those that do not answer. Silence is no proof: a node behind
+//! Checks whether any voter of a document is alive, by connecting to it or waiting for its call,
+//! and asks the operator about those that do not answer. Silence is no proof: a node behind
 //! a cut cable is silent too, and may be master.
 
 use std::collections::BTreeSet;

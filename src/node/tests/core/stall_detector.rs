@@ -1,4 +1,4 @@
-//! The stall detector: what counts as a stalled core, and what does not (R76, F108).
+//! The stall detector: what counts as a stalled core, and what does not (F108).
 
 use quorate_node::core::stall_detector::{LoopProgress, Marks, StallDetector, StallVerdict};
 
@@ -31,7 +31,7 @@ fn a_tick_overdue_for_two_seconds_is_a_dead_core() {
     );
 }
 
-/// R76, F108
+/// F108
 #[test]
 fn a_lock_held_for_two_seconds_is_a_dead_core() {
     let inside = Marks { begun: 6, ended: 5, due_boot_ns: 0 };

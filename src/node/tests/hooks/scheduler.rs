@@ -377,7 +377,6 @@ fn keeper(on_fail: OnFail) -> (SchedulerHarness, Term) {
     (harness, term)
 }
 
-/// R158
 #[test]
 fn a_link_that_comes_up_during_a_failing_run_ends_the_pause_after_it() {
     let mut harness = SchedulerHarness::ready(HookPolicy { on_fail: OnFail::Retry, ..ALL });
@@ -392,7 +391,6 @@ fn a_link_that_comes_up_during_a_failing_run_ends_the_pause_after_it() {
     assert!(!harness.runs(), "a link that came up before the run explains nothing");
 }
 
-/// R158
 #[test]
 fn a_link_that_comes_up_ends_the_pause_after_a_failed_check() {
     let (mut harness, _) = keeper(OnFail::Retry);

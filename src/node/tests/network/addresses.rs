@@ -55,7 +55,7 @@ fn a_connection_comes_from_the_address_on_which_its_node_listens() {
     }
 }
 
-/// R118: the kernel's choice for 127.0.0.2 is 127.0.0.1.
+/// The kernel's choice for 127.0.0.2 is 127.0.0.1.
 #[test]
 fn a_connection_never_comes_from_the_address_of_a_service() {
     let source = |floating: &str, listening: &[&str], own: &str| {

@@ -18,7 +18,6 @@ fn dialing(at: &Station, peer: &Station) -> Option<Dialing> {
     at.sighting_of(peer)?.dialing
 }
 
-/// R115
 #[test]
 fn messages_flow_both_ways_with_a_voter_or_observer_that_cannot_be_dialed() {
     let stranger = Station::new("stranger");

@@ -317,7 +317,7 @@ fn listening_as(bravo: &Station, alpha: &Station) -> (TcpListener, SocketAddr, S
     (listener, address, ServerConnection::new(config).unwrap())
 }
 
-/// R75, F23, H25
+/// F23, H25
 #[test]
 fn a_peer_that_never_reads_delays_nobody_and_is_given_up() {
     nothing_is_read_by(MemberRole::Voter);

@@ -70,7 +70,7 @@ fn a_newer_document_replaces_the_waiting_one() {
     assert_eq!(all(&outbox), [offer("new")]);
 }
 
-/// R75, H25
+/// H25
 #[test]
 fn a_full_box_loses_what_is_repeated_anyway_before_what_is_said_once() {
     let outbox = outbox();

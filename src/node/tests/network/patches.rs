@@ -1,4 +1,4 @@
-//! Documents over a link that counts its bytes, and that can be slow (R92, R93).
+//! Documents over a link that counts its bytes, and that can be slow.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -60,7 +60,6 @@ fn large() -> Document {
     document(&(0..14_000).map(|_| format!("#{:016x}\n", rng.bits())).collect::<Vec<_>>().concat())
 }
 
-/// R92
 #[test]
 fn a_peer_gets_only_what_it_lacks() {
     for role in [MemberRole::Voter, MemberRole::Observer] {
@@ -84,7 +83,6 @@ fn a_peer_gets_only_what_it_lacks() {
     }
 }
 
-/// R93
 #[test]
 fn a_small_message_overtakes_a_document_on_a_slow_link() {
     for role in [MemberRole::Voter, MemberRole::Observer] {
@@ -113,7 +111,6 @@ pub(super) fn parse_slowly(body: &str) -> Result<ClusterConfig, String> {
     parse_config(body)
 }
 
-/// R93
 #[test]
 fn a_small_message_overtakes_a_document_that_is_being_parsed() {
     let (alpha, bravo, _) = metered(MemberRole::Voter);

@@ -327,7 +327,7 @@ fn a_probe_writes_the_same_record_and_is_the_last_write_if_it_fails() {
     assert_eq!(*load(&test_dir).unwrap().last(), alone());
 }
 
-/// R91, F57
+/// F57
 #[test]
 fn an_idle_probe_writes_one_block_and_is_the_last_write_if_it_fails() {
     let test_dir = TestDir::new();

@@ -18,7 +18,7 @@ pub(crate) enum Missing {
     BootClock,
     /// A node is founded beside a cluster that goes on, and nobody asks (P1).
     FoundingQuestion,
-    /// R53: a daemon starts from a state directory that was copied from another machine.
+    /// A daemon starts from a state directory that was copied from another machine.
     CopyRefusal,
     /// R54: nobody notices that a disk was rolled back.
     RollbackCheck,

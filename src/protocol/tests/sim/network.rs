@@ -1,5 +1,5 @@
 //! The links between machines: each direction by itself may be cut, slow, lossy or repeat.
-//! Across a NAT only the machine inside can dial, and the other direction is its callback (R115).
+//! Across a NAT only the machine inside can dial, and the other direction is its callback.
 //! Never looks inside a message.
 
 use core::time::Duration;

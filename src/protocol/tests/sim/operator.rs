@@ -119,7 +119,7 @@ pub(crate) struct Operators {
     files: Vec<Document>,
     /// What `backup` wrote.
     backups: Vec<Durable>,
-    /// The machine on which each machine's state was written (R53).
+    /// The machine on which each machine's state was written.
     written_at: Vec<usize>,
     /// Whose disk says nothing any more, since its cluster was founded twice.
     pub(crate) is_silenced: Vec<bool>,
@@ -249,7 +249,7 @@ impl World {
     }
 
     /// Whether the state on this machine was written there, and is not silenced; else no daemon
-    /// starts from it (R53).
+    /// starts from it.
     pub(crate) fn is_at_home(&self, node: usize) -> bool {
         let Some(operators) = &self.operators else { return true };
         let is_here = operators.written_at[node] == node;

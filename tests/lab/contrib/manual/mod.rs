@@ -77,7 +77,7 @@ fn the_page_brings_back_one_lost_damaged_rolled_back_or_cloned_disk() {
     play(&sections(DISASTER, &all));
 }
 
-/// R64, F75, G47
+/// F75, G47
 #[test]
 fn the_page_goes_on_after_the_majority_is_lost() {
     play(&sections(DISASTER, &["The majority is lost"]));

@@ -241,7 +241,6 @@ fn a_node_under_systemd_is_upgraded_and_goes_back_to_what_it_ran_before() {
     });
 }
 
-/// R242
 #[test]
 fn a_restart_of_the_last_voter_of_a_majority_does_not_make_the_master_stop_and_a_stop_does() {
     for host in INITS.into_iter().filter_map(Host::with) {

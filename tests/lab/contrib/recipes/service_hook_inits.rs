@@ -49,7 +49,6 @@ fn a_service_of_a_real_init_that_was_killed_is_not_taken_for_one_that_runs() {
     });
 }
 
-/// R241
 #[test]
 fn a_service_of_a_real_init_that_is_down_is_reported_with_the_command_for_its_log() {
     each(|machine, init| {

@@ -165,7 +165,6 @@ fn a_service_follows_its_master_through_machines_with_three_real_inits() {
     }
 }
 
-/// R152
 #[test]
 fn a_restart_under_openrc_starts_the_dependents_and_not_what_quorate_has_stopped() {
     let Some(machine) = Machine::alone("openrc") else { return };
@@ -193,7 +192,6 @@ fn a_restart_under_openrc_starts_the_dependents_and_not_what_quorate_has_stopped
     }
 }
 
-/// R152
 #[test]
 fn openrc_stops_the_runner_before_the_units() {
     let Some(machine) = Machine::alone("openrc") else { return };

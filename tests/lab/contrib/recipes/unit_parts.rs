@@ -1,4 +1,4 @@
-//! Units that are more than one process with one name, under real inits (R150, R151). The hook
+//! Units that are more than one process with one name, under real inits. The hook
 //! `service` and the steps of a service share this code.
 
 use super::eventually;
@@ -44,7 +44,6 @@ fn is_refused(machine: &Machine, name: &str, advice: &str) {
     assert!(outcome.stdout.contains(advice), "{name}: {}", outcome.stdout);
 }
 
-/// R150
 #[test]
 fn an_umbrella_runs_while_its_part_runs_and_is_stopped_when_that_has_ended() {
     // The units have the form of Debian's postgresql.service.
@@ -82,7 +81,6 @@ fn a_target_takes_along_what_only_it_starts_and_leaves_what_others_need() {
     assert!(add(&machine, "shop.target").printed().contains("run.unit=shared.service"));
 }
 
-/// R150
 #[test]
 fn the_processes_that_a_kill_mode_spares_are_ended() {
     let Some(machine) = Machine::alone("systemd") else { return };
@@ -97,7 +95,6 @@ fn the_processes_that_a_kill_mode_spares_are_ended() {
     }
 }
 
-/// R150
 #[test]
 fn a_trigger_and_its_service_stop_together_whichever_is_named() {
     let Some(machine) = Machine::alone("systemd") else { return };
@@ -121,7 +118,6 @@ fn a_trigger_and_its_service_stop_together_whichever_is_named() {
     }
 }
 
-/// R150
 #[test]
 fn a_oneshot_unit_is_stopped_only_when_its_own_stop_has_succeeded() {
     let Some(machine) = Machine::alone("systemd") else { return };
@@ -167,7 +163,6 @@ fn the_compose_unit_of_the_guide_leaves_no_container_after_a_stop_or_a_failed_st
     add(&machine, "shop").printed();
 }
 
-/// R151
 #[test]
 fn a_unit_of_systemd_that_would_not_stay_stopped_is_refused_with_the_one_to_use() {
     let Some(machine) = Machine::alone("systemd") else { return };
@@ -192,7 +187,6 @@ fn a_unit_of_systemd_that_would_not_stay_stopped_is_refused_with_the_one_to_use(
     is_refused(&machine, "report.timer", "belongs to the service other");
 }
 
-/// R151
 #[test]
 fn an_umbrella_of_openrc_takes_along_what_only_it_needs() {
     let Some(machine) = Machine::alone("openrc") else { return };

@@ -147,7 +147,6 @@ fn taking_an_address_away_leaves_the_others_of_its_network() {
     assert!(scene.has(0, "10.98.0.1") && !scene.has(0, "10.98.0.100"));
 }
 
-/// R157
 #[test]
 fn the_configuration_of_the_machine_stays_as_it_was_with_and_without_a_lease() {
     let Some(scene) = AddressLab::new() else { return };

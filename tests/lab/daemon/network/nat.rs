@@ -116,7 +116,7 @@ fn shows(cluster: &mut Cluster, node: &str, peer: &str, words: &str) {
     });
 }
 
-/// R115, R119, F155, F156
+/// F155, F156
 #[test]
 fn two_machines_behind_nat_get_a_witness_outside_and_fail_over() {
     let Some(nat) = Nat::of(&[Inside, Inside, Outside]) else { return };
@@ -127,7 +127,7 @@ fn two_machines_behind_nat_get_a_witness_outside_and_fail_over() {
     survives_lost_mappings(&nat, &mut cluster);
 }
 
-/// R115, F155, F156
+/// F155, F156
 #[test]
 fn two_public_machines_get_a_witness_behind_nat_and_fail_over() {
     let Some(nat) = Nat::of(&[Outside, Outside, Inside]) else { return };
@@ -137,7 +137,6 @@ fn two_public_machines_get_a_witness_behind_nat_and_fail_over() {
     survives_lost_mappings(&nat, &mut cluster);
 }
 
-/// R119
 #[test]
 fn a_node_that_cannot_dial_any_member_is_admitted_only_with_an_open_invitation_for_its_address() {
     let Some(nat) = Nat::of(&[Inside, Outside]) else { return };
@@ -162,7 +161,6 @@ fn a_node_that_cannot_dial_any_member_is_admitted_only_with_an_open_invitation_f
     join(&open, "50s").printed();
 }
 
-/// R116
 #[test]
 fn a_peer_is_dialed_again_once_that_is_possible() {
     let Some((nat, mut cluster)) = started(&[Outside, Outside, Inside]) else { return };
@@ -174,7 +172,7 @@ fn a_peer_is_dialed_again_once_that_is_possible() {
     cluster.settles();
 }
 
-/// R117, F157
+/// F157
 #[test]
 fn the_public_address_of_a_nat_is_never_taken_for_that_of_a_node() {
     let Some((nat, mut cluster)) = founded(&[Outside, Outside, Inside]) else { return };
@@ -254,7 +252,7 @@ fn two_copies_of_a_node_behind_one_nat_are_detected() {
     cluster.settles();
 }
 
-/// R60, F158
+/// F158
 #[test]
 fn a_recovery_waits_for_the_calls_of_voters_behind_nat_and_needs_off_for_them() {
     let Some((_nat, mut cluster)) = started(&[Inside, Inside, Outside]) else { return };

@@ -300,7 +300,6 @@ fn a_follower_that_gets_no_answer_for_an_address_is_found() {
     await_all_is_well(scene.services.node(holder));
 }
 
-/// R269
 #[test]
 fn a_new_address_that_no_check_watches_gets_a_command_that_adds_one() {
     let Some((scene, holder)) = AddressCluster::start(BOTH) else { return };

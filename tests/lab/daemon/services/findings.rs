@@ -10,7 +10,7 @@ use crate::support::command::make_executable;
 use crate::support::polling::eventually;
 use crate::support::shop::Shop;
 
-/// R192, M25
+/// M25
 #[test]
 fn a_start_that_has_failed_on_a_node_counts_until_it_works_there_and_is_one_incident() {
     let mut scene = ServiceCluster::new();
@@ -30,7 +30,6 @@ fn a_start_that_has_failed_on_a_node_counts_until_it_works_there_and_is_one_inci
     shop.await_message("finding start-failed of web", "up");
 }
 
-/// R192
 #[test]
 fn a_runner_that_hangs_on_a_follower_is_found() {
     let mut scene = ServiceCluster::new();

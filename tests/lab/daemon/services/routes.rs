@@ -84,7 +84,6 @@ impl Routers {
     }
 }
 
-/// R156
 #[test]
 fn routes_move_with_mastership_and_those_of_the_machine_apply_again() {
     let Some(mut scene) = Routers::new() else { return };
@@ -121,7 +120,6 @@ fn a_route_comes_back_however_it_was_lost() {
     }
 }
 
-/// R156
 #[test]
 fn a_killed_master_loses_its_routes_or_removes_them_at_its_next_start() {
     let Some(mut scene) = Routers::new() else { return };
@@ -199,7 +197,6 @@ fn one_link_local_address_can_be_on_several_interfaces() {
     assert_eq!(count(&scene), 1);
 }
 
-/// R157
 #[test]
 fn addresses_leave_the_configuration_of_the_machine_as_it_was() {
     let Some(mut scene) = Routers::new() else { return };

@@ -23,7 +23,6 @@ fn start_slow_runner(node: &Node) -> Running {
     Running::start(&[], line.split(' '), File::create(node.home.join("runner.log")).unwrap())
 }
 
-/// R240
 #[test]
 fn all_services_start_once_and_stop_although_that_takes_several_leases() {
     let Some(()) = require(&["strace"]) else { return };

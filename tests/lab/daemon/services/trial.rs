@@ -41,7 +41,6 @@ fn fail_on_a_node(
     (broken, order)
 }
 
-/// R241
 #[test]
 fn a_test_runs_the_check_on_the_master_and_fails_while_the_service_is_down() {
     let mut scene = ServiceCluster::new();
@@ -58,7 +57,6 @@ fn a_test_runs_the_check_on_the_master_and_fails_while_the_service_is_down() {
     scene.node(follower).ask(&["service", "test", file.to_str().unwrap()]).printed();
 }
 
-/// R241
 #[test]
 fn a_failure_on_a_node_is_shown_until_a_trial_of_the_steps_has_worked_there() {
     let mut scene = ServiceCluster::new();
@@ -76,7 +74,6 @@ fn a_failure_on_a_node_is_shown_until_a_trial_of_the_steps_has_worked_there() {
     node.ask(&TEST).printed();
 }
 
-/// R241
 #[test]
 fn a_check_that_another_node_may_answer_clears_no_failure() {
     let mut scene = ServiceCluster::new();

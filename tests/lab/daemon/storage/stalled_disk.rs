@@ -15,7 +15,7 @@ impl Frail {
     }
 }
 
-/// R91, F57
+/// F57
 #[test]
 fn a_master_whose_disk_dies_while_nothing_is_to_be_written_hands_over() {
     let Some((mut frail, master, term)) = Frail::settled(3) else { return };
@@ -33,7 +33,6 @@ fn a_master_whose_disk_dies_while_nothing_is_to_be_written_hands_over() {
     frail.cluster.settles();
 }
 
-/// R91
 #[test]
 fn an_idle_follower_does_not_flush_as_often_as_the_master() {
     let Some((frail, master, _)) = Frail::settled(3) else { return };
@@ -50,7 +49,7 @@ fn an_idle_follower_does_not_flush_as_often_as_the_master() {
     assert_eq!(flushes(&follower), 0);
 }
 
-/// R76, F56
+/// F56
 #[test]
 fn a_master_whose_disk_stands_still_hands_over_and_its_core_does_not_wait() {
     let Some((frail, master, term)) = Frail::settled(3) else { return };

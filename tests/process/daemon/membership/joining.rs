@@ -267,7 +267,7 @@ fn a_join_whose_answer_got_lost_is_answered_again() {
     has_line(cluster.node("alpha"), "delta joined before, and was answered again");
 }
 
-/// R51, H35, G53
+/// H35, G53
 #[test]
 fn a_manual_invitation_votes_only_after_its_very_key_was_approved() {
     let (mut cluster, others) = with_master(1, 1);

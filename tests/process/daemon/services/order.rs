@@ -36,7 +36,7 @@ fn await_outdated(scene: &ServiceCluster, asked: usize, outdated: &[usize]) {
     });
 }
 
-/// R230, R233
+/// R230
 #[test]
 fn a_file_that_is_changed_on_a_follower_is_pulled_from_there() {
     let (scene, [master, changed, third]) = started();
@@ -71,7 +71,7 @@ fn a_master_that_shuts_down_hands_over_to_the_node_that_has_pulled() {
     assert_eq!(web.node.as_deref(), Some(scene.name(pulled)));
 }
 
-/// R230, R231, R233
+/// R230
 #[test]
 fn an_outdated_last_resort_runs_its_file_and_that_is_wanted_only_by_command() {
     let (mut scene, [lost, second, third]) = started();
@@ -117,7 +117,6 @@ fn a_file_that_is_changed_while_its_daemon_is_stopped_is_wanted_unless_there_was
     await_outdated(&scene, master, &[master, second]);
 }
 
-/// R251
 #[test]
 fn an_edit_that_is_reloaded_after_a_later_change_is_reported_as_a_conflict() {
     let (scene, [master, edited, third]) = started();
@@ -136,7 +135,6 @@ fn an_edit_that_is_reloaded_after_a_later_change_is_reported_as_a_conflict() {
     await_outdated(&scene, master, &[master, third]);
 }
 
-/// R232
 #[test]
 fn a_removed_service_starts_on_no_later_master_until_it_is_added_again() {
     let (mut scene, [old, second, third]) = started();
@@ -160,7 +158,6 @@ fn a_removed_service_starts_on_no_later_master_until_it_is_added_again() {
     assert_eq!(scene.take_steps(old, 1), ["B a start"]);
 }
 
-/// R232
 #[test]
 fn a_file_that_is_deleted_on_a_follower_leaves_the_service_running_and_refuses_a_transfer() {
     let (scene, [master, follower, _]) = started();

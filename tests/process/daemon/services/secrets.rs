@@ -28,7 +28,6 @@ fn assert_nowhere(scene: &ServiceCluster) {
     }
 }
 
-/// R276
 #[test]
 fn only_the_place_and_the_key_of_an_error_leave_the_runner() {
     let mut scene = ServiceCluster::new();

@@ -9,7 +9,7 @@ use crate::support::node::Node;
 use crate::support::polling::eventually;
 use crate::support::rejoining::told;
 
-/// R60, F75, H72, G39
+/// F75, H72, G39
 #[test]
 fn a_recovery_is_refused_while_a_voter_answers_and_without_the_clusters_name() {
     let mut cluster = Cluster::of(3);

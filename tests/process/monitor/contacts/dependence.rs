@@ -48,7 +48,6 @@ fn found(voters: &[(&str, &str)], check: &str, contact: &str, more: &str) -> Str
     })
 }
 
-/// N19
 #[test]
 fn an_outage_is_named_if_every_contact_needs_its_host() {
     for (check, contact, subject) in [
@@ -75,7 +74,6 @@ fn an_outage_is_named_if_every_contact_needs_its_host() {
     );
 }
 
-/// N19
 #[test]
 fn nothing_is_found_while_one_route_is_independent() {
     for (voters, check, contact) in [
@@ -103,7 +101,6 @@ fn a_program_needs_the_server_of_its_innermost_mount() {
     assert_eq!(hosts, [Some("10.0.0.5".to_owned()), None, None]);
 }
 
-/// N18
 #[test]
 fn a_secret_outlasts_its_file_system_but_not_its_removal() {
     let (files, path) = (KnownFiles::default(), Path::new("/mnt/token"));

@@ -294,7 +294,6 @@ fn no_command_page_or_log_shows_a_secret_although_servers_quote_them() {
     assert_has(&scene.ask(&["history", "--documents", "-p"]).printed(), &["REDACTED-"]);
 }
 
-/// R277
 #[test]
 fn a_check_that_gets_another_host_sends_its_secrets_there_only_if_the_command_names_them() {
     let (scene, other) = (CanaryCluster::new(), StubServer::accepting());

@@ -38,7 +38,7 @@ fn a_combined_text_has_a_line_for_each_incident_and_the_urgent_ones_first() {
     assert_snapshot("alerts/combined", &(combined + "\n"));
 }
 
-/// R270, R271
+/// R271
 #[test]
 fn a_message_about_the_cluster_begins_with_the_services_and_has_no_code_in_its_title() {
     let of = |notice: Notice, subject: Subject, title: Option<&str>| {

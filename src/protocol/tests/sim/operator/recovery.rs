@@ -62,7 +62,7 @@ impl World {
         self.counters.add(Count::GenerationsRecovered);
     }
 
-    /// Whether a voter of any of these documents answers (R60).
+    /// Whether a voter of any of these documents answers.
     fn is_refused(&self, node: usize, left: &[Durable]) -> bool {
         let me = &self.machines[node].id;
         let documents = left.iter().flat_map(|one| [&one.accepted, &one.committed]);
