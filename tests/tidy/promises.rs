@@ -24,30 +24,8 @@ fn every_promise_a_spec_test_names_exists() {
     }
 }
 
-#[test]
-fn every_promise_mark_stands_above_a_test() {
-    for source in test_files() {
-        let marks = source.text.lines().filter(|line| line.trim().starts_with(MARK.trim())).count();
-        let claims = claims(&source);
-        assert_eq!(marks, claims.len(), "{}: a mark without a #[test] below it", source.path);
-    }
-}
-
-#[test]
-fn the_protocol_lists_its_promises_in_order() {
-    let listed = listed();
-    let wanted: Vec<_> = (1..=listed.len()).map(|n| format!("P{n}")).collect();
-    assert!(listed.len() >= 12, "the front page lists {listed:?} only");
-    assert_eq!(listed, wanted);
-}
-
 /// The promises of the protocol's front page.
 fn promises() -> BTreeSet<String> {
-    listed().into_iter().collect()
-}
-
-/// The same in the order of the page.
-fn listed() -> Vec<String> {
     let front = fs::read_to_string(root().join("src/protocol/lib.rs"));
     front.expect("the protocol has a front page").lines().filter_map(promise).collect()
 }

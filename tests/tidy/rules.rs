@@ -1,4 +1,4 @@
-//! Checks that every rule of the protocol is cited in a comment, and that every cited rule exists.
+//! Checks that `protocol` or `alerting` cites every rule in a comment, and that every cited rule exists.
 
 use std::collections::BTreeSet;
 
@@ -18,14 +18,15 @@ fn every_number_that_a_comment_cites_is_on_its_page() {
 
 #[test]
 fn every_rule_is_cited_or_says_where_it_is_kept() {
-    let cited: BTreeSet<String> = program_files("src").iter().flat_map(cited).collect();
+    let sources = ["src/protocol", "src/alerting"].map(program_files);
+    let cited: BTreeSet<String> = sources.iter().flatten().flat_map(cited).collect();
     let is_kept = |row: &evidence::Row| {
         let mut places = row.by_hand.iter().filter_map(|part| part.strip_prefix(KEPT_IN));
         cited.contains(&row.id) || places.any(|place| root().join(place.trim_matches('`')).exists())
     };
     let rows = evidence::rows(RULES).into_iter();
     let wrong: Vec<String> = rows.filter(|row| !is_kept(row)).map(|row| row.id).collect();
-    assert!(wrong.is_empty(), "no comment in src cites {wrong:?}; add `kept in` with the file");
+    assert!(wrong.is_empty(), "neither protocol nor alerting cites {wrong:?}");
 }
 
 #[test]
