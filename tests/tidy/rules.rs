@@ -1,15 +1,15 @@
-//! Checks that every rule of the protocol is cited in a comment, and that every cited rule exists.
+//! Checks that `protocol` or `alerting` cites every rule in a comment, and that every cited rule exists.
 
 use std::collections::BTreeSet;
 
 use super::evidence::{self, KEPT_IN, LETTERS, RULES};
-use super::source::{Source, root, rust_files};
+use super::source::{Source, program_files, root, test_files};
 
 #[test]
 fn every_number_that_a_comment_cites_is_on_its_page() {
     let listed = evidence::ids();
     let mut wrong = Vec::new();
-    for source in rust_files("src").iter().chain(&rust_files("tests")) {
+    for source in program_files("src").iter().chain(&test_files()) {
         let unknown = cited(source).into_iter().filter(|number| !listed.contains(number));
         wrong.extend(unknown.map(|number| format!("{}: {number}", source.path)));
     }
@@ -18,20 +18,21 @@ fn every_number_that_a_comment_cites_is_on_its_page() {
 
 #[test]
 fn every_rule_is_cited_or_says_where_it_is_kept() {
-    let cited: BTreeSet<String> = rust_files("src").iter().flat_map(cited).collect();
+    let sources = ["src/protocol", "src/alerting"].map(program_files);
+    let cited: BTreeSet<String> = sources.iter().flatten().flat_map(cited).collect();
     let is_kept = |row: &evidence::Row| {
         let mut places = row.by_hand.iter().filter_map(|part| part.strip_prefix(KEPT_IN));
         cited.contains(&row.id) || places.any(|place| root().join(place.trim_matches('`')).exists())
     };
     let rows = evidence::rows(RULES).into_iter();
     let wrong: Vec<String> = rows.filter(|row| !is_kept(row)).map(|row| row.id).collect();
-    assert!(wrong.is_empty(), "no comment in src cites {wrong:?}; add `kept in` with the file");
+    assert!(wrong.is_empty(), "neither protocol nor alerting cites {wrong:?}");
 }
 
 #[test]
 fn every_mutant_switch_is_a_condition_or_follows_the_real_one() {
     let mut switches = 0;
-    for source in rust_files("src/protocol") {
+    for source in program_files("src/protocol") {
         let code = source.code();
         for (at, _) in code.match_indices(".keeps(Rule::") {
             let mut before = code[..at].split_whitespace().rev();

@@ -2,7 +2,6 @@
 //! the current connectivity, and from the health and the data of the possible successors.
 
 use quorate_protocol::membership::MemberRole;
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::connectivity::Connectivity;
@@ -10,7 +9,8 @@ use crate::settings::names;
 use crate::wire::control::{RankingReport, RelayReport, StatusReport};
 
 /// The consequence of one failure.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Consequence {
     /// The failure, such as `bravo fails`.
     pub event: String,

@@ -16,7 +16,6 @@
 use quorate_protocol::jobs::JobOutcome;
 use quorate_protocol::jobs::{Claim, RunEnd};
 use quorate_protocol::text::Name;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::wire::words::Word;
@@ -28,7 +27,7 @@ pub const SLOT_STARTED: &str = "a master has started this slot";
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum JobStep {
-    /// May this slot start here? A planned end of mastership waits `grace_ms` for its run (R131).
+    /// May this slot start here? A planned end of mastership waits `grace_ms` for its run.
     Claim {
         claim: Claim,
         grace_ms: u64,
@@ -71,7 +70,8 @@ pub struct UtcOffsets {
 }
 
 /// `quorate jobs --json`.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct JobsReport {
     /// Always 1.
     pub schema: u32,
@@ -82,7 +82,8 @@ pub struct JobsReport {
 }
 
 /// A job of `quorate run --once`.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct JobReport {
     /// The name after `--once`.
     pub name: String,
@@ -91,7 +92,8 @@ pub struct JobReport {
 }
 
 /// What became of one slot of a job, or of one attempt at it.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct JobRunReport {
     /// The beginning of the slot, RFC 3339.
     pub slot: String,

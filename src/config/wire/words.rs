@@ -1,14 +1,12 @@
 //! Enums that JSON spells as words. A later release may send a word that this one does not know,
 //! which passes through unchanged.
 
-use std::borrow::Cow;
 use std::fmt;
 use std::ops::Deref;
 
 use quorate_protocol::jobs::JobOutcome;
 use quorate_protocol::membership::MemberRole;
 use quorate_protocol::status::{CurrentRole, Suspension};
-use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::settings::names;
@@ -87,16 +85,17 @@ impl<'de, T: Vocabulary> Deserialize<'de> for Word<T> {
 }
 
 /// The schema allows any string, so that a new word breaks no reader.
-impl<T> JsonSchema for Word<T> {
+#[cfg(feature = "schema")]
+impl<T> schemars::JsonSchema for Word<T> {
     fn inline_schema() -> bool {
         true
     }
 
-    fn schema_name() -> Cow<'static, str> {
+    fn schema_name() -> std::borrow::Cow<'static, str> {
         String::schema_name()
     }
 
-    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
+    fn json_schema(generator: &mut schemars::SchemaGenerator) -> schemars::Schema {
         String::json_schema(generator)
     }
 }

@@ -1,0 +1,274 @@
+//! The simulator of monitoring: targets, nodes and providers that fail at random, around the real
+//! rules. Election and register are reduced to what the other simulator shows of them: one master
+//! at a time, and a committed record that is never lost.
+//!
+//! `contrib/sim/sweep 1..200001 --monitor` runs many seeds; `MONITOR_SEEDS=7..8` selects seeds for
+//! `cargo test every_seed`.
+
+pub(crate) mod edits;
+mod faults;
+mod guarantee;
+mod household;
+mod law;
+mod oracles;
+mod replica;
+mod sending;
+mod stability;
+mod stability_oracles;
+mod warnings;
+pub(crate) mod watching;
+mod watching_faults;
+pub(crate) mod world;
+
+use std::env;
+use std::ops::Range;
+use std::panic::catch_unwind;
+
+use crate::mutant::{DISABLED, MonitorRule};
+
+/// The seeds of every `cargo test`.
+const SEEDS: Range<u64> = 1..501;
+
+/// Whether `scene` fails without `rule`.
+pub(crate) fn misses(rule: MonitorRule, scene: fn()) -> bool {
+    DISABLED.set(Some(rule));
+    let outcome = catch_unwind(scene);
+    DISABLED.set(None);
+    outcome.is_err()
+}
+
+fn seeds() -> Range<u64> {
+    env::var("MONITOR_SEEDS").map_or(SEEDS, |text| {
+        let (first, end) = text.split_once("..").expect("MONITOR_SEEDS is FIRST..END");
+        first.parse().unwrap()..end.parse().unwrap()
+    })
+}
+
+/// Runs all seeds, and prints the sums of what `run_seed` has `counted`.
+fn sweep<const N: usize>(run_seed: fn(u64) -> [usize; N], counted: [&str; N]) {
+    let (mut totals, mut broken) = ([0; N], Vec::new());
+    world::SECONDS.set(0);
+    for seed in seeds() {
+        match catch_unwind(|| run_seed(seed)) {
+            Ok(counts) => totals.iter_mut().zip(counts).for_each(|(sum, count)| *sum += count),
+            Err(_) => {
+                println!("that was seed {seed}");
+                broken.push(seed);
+            }
+        }
+    }
+    let sums: Vec<_> = totals.iter().zip(counted).map(|(sum, it)| format!("{sum} {it}")).collect();
+    let hours = world::SECONDS.get() as f64 / 3600.0;
+    println!("seeds {:?}: {}, {hours:.1} cluster-hours", seeds(), sums.join(", "));
+    assert!(broken.is_empty(), "{} seeds broke an invariant: {broken:?}", broken.len());
+    assert!(!totals.contains(&0) || seeds().count() < 100, "everything happens");
+}
+
+/// M3, M13: seeds that once counted a second from an outdated record, or ended an outage
+/// because its only witness seemed isolated.
+#[test]
+fn rare_seeds_keep_uptime_true_and_outages_open() {
+    for seed in [87_184, 93_976, 96_257, 108_203, 120_834] {
+        stability::run_seed(seed);
+    }
+}
+
+/// Seeds in which the target fails three times amid faults of the nodes.
+#[test]
+fn a_flapping_target_gets_its_recovery_after_faults_of_the_nodes() {
+    watching_faults::run_seed(4_592);
+    watching_faults::run_seed(8_792);
+}
+
+/// Seeds in which a dependency fails before any node has reached it, while one node is silent.
+#[test]
+fn a_check_waits_for_the_first_verdict_on_its_dependency() {
+    faults::run_seed(10_987);
+    faults::run_seed(17_606);
+}
+
+/// N10: a seed in which new notices that failed kept renewing the pause before an outage's retry.
+#[test]
+fn failing_new_notices_do_not_starve_the_retry_of_an_outage() {
+    faults::run_seed(182_929);
+}
+
+/// N10: a seed in which an outage shared slow rounds with recoveries that always fail.
+#[test]
+fn slow_rounds_do_not_keep_an_outage_beside_a_failing_notice() {
+    faults::run_seed(152_488);
+}
+
+/// M27: a seed in which the old failure of a silent node let another node begin an outage alone.
+#[test]
+fn a_silent_node_still_counts_as_assigned() {
+    faults::run_seed(2737);
+}
+
+/// M13, M14, M16
+#[test]
+fn every_seed_keeps_verdicts_times_and_identities_stable() {
+    let counted = [
+        "incidents",
+        "edits",
+        "s under a master with a wrong clock",
+        "s shown as unknown beside a master",
+        "s of uptime counted",
+    ];
+    sweep(|seed| stability::run_seed(seed).map(|count| count as usize), counted);
+}
+
+#[test]
+fn random_faults_alone_show_that_the_rules_of_stability_are_needed() {
+    let rules = [
+        MonitorRule::IsolationNeedsMost,
+        MonitorRule::MissingNode,
+        MonitorRule::OldIsUnknown,
+        MonitorRule::ConfirmedUptime,
+        MonitorRule::ClusterTime,
+        MonitorRule::Renames,
+        MonitorRule::RenameKeepsKeys,
+        MonitorRule::BeatsStartAnew,
+    ];
+    let sweep = || (1..3001).for_each(|seed| _ = stability::run_seed(seed));
+    let survivors: Vec<_> = rules.into_iter().filter(|rule| !misses(*rule, sweep)).collect();
+    assert_eq!(survivors, []);
+}
+
+/// M8, M10, M11, M12, G79
+#[test]
+fn every_seed_reports_lost_voters_lost_quorums_and_unwatched_checks() {
+    sweep(watching_faults::run_seed, ["lost voters", "lost quorums", "unwatched checks"]);
+}
+
+#[test]
+fn random_faults_alone_show_that_the_rules_of_watching_are_needed() {
+    let rules = [
+        MonitorRule::SilentVoter,
+        MonitorRule::CleanStop,
+        MonitorRule::Standby,
+        MonitorRule::UpgradeFirst,
+        MonitorRule::UpgradeIsRecorded,
+        MonitorRule::NoQuorum,
+        MonitorRule::OncePerSide,
+        MonitorRule::QuorumMemory,
+        MonitorRule::UnwatchedCheck,
+        MonitorRule::UnseenIsNotUp,
+    ];
+    let sweep = || SEEDS.for_each(|seed| _ = watching_faults::run_seed(seed));
+    let survivors: Vec<_> = rules.into_iter().filter(|rule| !misses(*rule, sweep)).collect();
+    assert_eq!(survivors, []);
+}
+
+/// M19, M20, M21, M22
+#[test]
+fn every_seed_keeps_warnings_outages_and_planned_work_apart() {
+    let counted = ["warnings", "outages", "of them during a warning", "planned", "overruns"];
+    sweep(warnings::run_seed, counted);
+}
+
+#[test]
+fn random_faults_alone_show_that_the_rules_of_warnings_are_needed() {
+    let rules = [
+        MonitorRule::WarningIsUp,
+        MonitorRule::WarningMajority,
+        MonitorRule::MixedStreak,
+        MonitorRule::LaggingFailureIsNoWarning,
+        MonitorRule::WarningWaitsForOutage,
+        MonitorRule::QuietWarning,
+        MonitorRule::RecoveryToWarning,
+        MonitorRule::WarningsAfterUpgrade,
+        MonitorRule::PlannedIncident,
+        MonitorRule::Overrun,
+    ];
+    let sweep = || SEEDS.for_each(|seed| _ = warnings::run_seed(seed));
+    let survivors: Vec<_> = rules.into_iter().filter(|rule| !misses(*rule, sweep)).collect();
+    assert_eq!(survivors, []);
+}
+
+/// M5, M27, M28, N4, N17
+#[test]
+fn every_seed_reports_news_at_once_and_noise_once() {
+    let counted = ["first alerts", "flapping devices", "backlogs", "lost uplinks", "hiccups"];
+    sweep(household::run_seed, counted);
+}
+
+#[test]
+fn random_faults_alone_show_that_the_rules_against_noise_are_needed() {
+    let rules = [
+        MonitorRule::LimitPerSubject,
+        MonitorRule::SlowFlapping,
+        MonitorRule::WholeBacklog,
+        MonitorRule::ConnectFirst,
+        MonitorRule::Uplink,
+        MonitorRule::WayOut,
+        MonitorRule::NeverReached,
+    ];
+    let sweep = || SEEDS.for_each(|seed| _ = household::run_seed(seed));
+    let survivors: Vec<_> = rules.into_iter().filter(|rule| !misses(*rule, sweep)).collect();
+    assert_eq!(survivors, []);
+}
+
+/// M28: seeds in which the first round of attempts takes more than a minute.
+#[test]
+fn the_uplink_holds_alerts_back_while_further_voters_try_the_contact() {
+    [562, 970, 1154].into_iter().for_each(|seed| _ = household::run_seed(seed));
+}
+
+/// R255: seeds in which flapping once ended while the check was unreachable.
+#[test]
+fn flapping_does_not_end_behind_a_failed_dependency() {
+    law::run_seed(55);
+    law::run_seed(190);
+}
+
+/// R255
+#[test]
+fn every_seed_tells_each_lasting_outage_whatever_suppresses_it() {
+    sweep(law::run_seed, ["long outages", "acknowledgements", "edits", "dead uplink targets"]);
+}
+
+#[test]
+fn random_faults_alone_show_that_the_bounds_of_suppressions_are_needed() {
+    let rules = [
+        MonitorRule::OneOutage,
+        MonitorRule::RecoveryNeedsSuccess,
+        MonitorRule::WayOut,
+        MonitorRule::AnyAnswer,
+        MonitorRule::VotesLast,
+        MonitorRule::StartIsNoBeat,
+    ];
+    let sweep = || SEEDS.for_each(|seed| _ = law::run_seed(seed));
+    let survivors: Vec<_> = rules.into_iter().filter(|rule| !misses(*rule, sweep)).collect();
+    assert_eq!(survivors, []);
+}
+
+/// N1, N2, N8, N9, G77
+#[test]
+fn every_seed_reports_each_incident_once() {
+    sweep(faults::run_seed, ["masters", "incidents", "notices", "marked repetitions"]);
+}
+
+/// The parent module has a scene for every rule. The invariants rest on these.
+#[test]
+fn random_faults_alone_show_that_the_rules_behind_the_invariants_are_needed() {
+    let rules = [
+        MonitorRule::TwoWitnesses,
+        MonitorRule::Dependencies,
+        MonitorRule::DependenciesFirst,
+        MonitorRule::ErrorIsNoVote,
+        MonitorRule::TakeOver,
+        MonitorRule::CommitFirst,
+        MonitorRule::Resend,
+        MonitorRule::MarkRepetition,
+        MonitorRule::Recovery,
+        MonitorRule::Retry,
+        MonitorRule::Silences,
+        MonitorRule::AnyVoterSends,
+        MonitorRule::LostSender,
+        MonitorRule::NoticesApart,
+    ];
+    let sweep = || SEEDS.for_each(|seed| _ = faults::run_seed(seed));
+    let survivors: Vec<_> = rules.into_iter().filter(|rule| !misses(*rule, sweep)).collect();
+    assert_eq!(survivors, []);
+}

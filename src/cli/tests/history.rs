@@ -1,0 +1,243 @@
+//! `quorate history`: masterships and their durations, calculated from events.
+
+use quorate_cli::commands::history::table;
+use quorate_cli::query::masterships::{periods, periods_without_daemon};
+use quorate_cli::terminal::style::Style;
+use quorate_cli::terminal::width::width;
+use quorate_config::wire::control::{
+    ChangeReport, EventReport, HistoryEnd, ReignReport, Request, Response,
+};
+
+use super::commands::World;
+use super::reports::elected;
+use test_common::generated::assert_snapshot;
+
+/// An event so many milliseconds into one run, which began at eight o'clock.
+fn at(code: &str, uptime_ms: u64) -> EventReport {
+    let time = format!("2027-01-15T08:{:02}:{:02}.000Z", uptime_ms / 60_000, uptime_ms / 1000 % 60);
+    EventReport { code: code.to_owned(), time, uptime_ms, ..elected() }
+}
+
+fn change(uptime_ms: u64, from: Option<&str>, to: Option<(&str, u64)>, why: &str) -> EventReport {
+    let from = from.map(str::to_owned);
+    let change = ChangeReport {
+        from,
+        to: to.map(|(master, _)| master.to_owned()),
+        term: to.map_or(1, |(_, term)| term),
+        silent_ms: None,
+    };
+    let reason = Some(why.to_owned());
+    EventReport { reason, change: Some(Box::new(change)), ..at("master-changed", uptime_ms) }
+}
+
+/// The same event in a later run of the daemon, an hour later.
+fn next_run(event: EventReport) -> EventReport {
+    EventReport { time: event.time.replacen("T08", "T09", 1), ..event }
+}
+
+fn end(event: EventReport) -> HistoryEnd {
+    HistoryEnd { time: event.time, uptime_ms: event.uptime_ms, unreadable: 0 }
+}
+
+/// Who or what, how long, and why it ended; a doubtful length is marked.
+fn told(periods: &[ReignReport]) -> Vec<(String, String, String)> {
+    let short = |period: &ReignReport| {
+        let who = match (&period.master, period.term) {
+            (Some(master), Some(term)) => format!("{master} {term}"),
+            _ => period.kind.clone(),
+        };
+        let doubt = if period.exact { "" } else { "~" };
+        let ended = period.ended.clone().unwrap_or_default();
+        (who, format!("{doubt}{}", period.lasted_ms), ended)
+    };
+    periods.iter().map(short).collect()
+}
+
+fn row(who: &str, lasted: &str, ended: &str) -> (String, String, String) {
+    (who.to_owned(), lasted.to_owned(), ended.to_owned())
+}
+
+/// Alpha leads, falls silent, and bravo follows after a gap.
+fn failover() -> Vec<EventReport> {
+    vec![
+        at("daemon-started", 0),
+        change(1_500, None, Some(("alpha", 3)), "announced"),
+        at("alarm-stall", 2_000),
+        change(61_500, Some("alpha"), None, "promise-expired"),
+        change(62_700, None, Some(("bravo", 4)), "elected-here"),
+    ]
+}
+
+#[test]
+fn a_failover_is_two_masterships_with_a_gap_between() {
+    let periods = periods(&failover(), Some(&end(at("", 72_700))));
+    let wanted = [
+        row("no-master", "1500", "announced"),
+        row("alpha 3", "60000", "promise-expired"),
+        row("no-master", "1200", "elected-here"),
+        row("bravo 4", "10000", ""),
+    ];
+    assert_eq!(told(&periods), wanted);
+    assert_eq!(periods[3].until, None);
+    assert_eq!(periods[1].until, Some(periods[2].from.clone()));
+}
+
+#[test]
+fn the_time_without_a_master_begins_when_a_silent_one_was_last_seen() {
+    let mut events = failover();
+    events.push(change(70_000, Some("bravo"), Some(("alpha", 5)), "announced"));
+    for (index, silent_ms) in [(3, 3_500), (5, 600)] {
+        events[index].change.as_mut().unwrap().silent_ms = Some(silent_ms);
+    }
+    let periods = periods(&events, None);
+    let wanted = [
+        row("alpha 3", "~56500", "promise-expired"),
+        row("no-master", "~4700", "elected-here"),
+        row("bravo 4", "~6700", "ended-superseded"),
+        row("no-master", "~600", "announced"),
+        row("alpha 5", "0", ""),
+    ];
+    assert_eq!(told(&periods)[1..], wanted);
+    assert_eq!(periods[2].from, "2027-01-15T08:00:57.500Z");
+}
+
+#[test]
+fn without_a_daemon_the_last_mastership_lasted_as_long_as_its_last_event_says() {
+    let events = [failover(), vec![at("alarm-stall", 63_000)]].concat();
+    assert_eq!(told(&periods(&events, None)).pop(), Some(row("bravo 4", "300", "")));
+}
+
+#[test]
+fn a_clock_that_is_set_changes_no_duration_within_a_run() {
+    let mut events = failover();
+    for event in &mut events[..3] {
+        event.time = "1970-01-01T00:00:09.000Z".to_owned();
+    }
+    let periods = periods(&events, None);
+    assert_eq!(told(&periods)[1], row("alpha 3", "60000", "promise-expired"));
+}
+
+#[test]
+fn a_master_that_takes_over_at_once_ended_the_one_before() {
+    let mut events = failover();
+    events.push(change(70_000, Some("bravo"), Some(("alpha", 5)), "announced"));
+    let told = told(&periods(&events, None));
+    assert_eq!(told[3], row("bravo 4", "7300", "ended-superseded"));
+    assert_eq!(told[4], row("alpha 5", "0", ""));
+}
+
+#[test]
+fn a_killed_daemon_claims_nothing_after_its_last_event_or_write() {
+    let time = |uptime_ms| Some(at("", uptime_ms).time);
+    // No write, one before the last event, and one after it.
+    for (previous_write, master, unknown) in [
+        (None, "~0", "~3538000"),
+        (time(5_000), "~0", "~3538000"),
+        (time(3_595_000), "~3533000", "~5000"),
+    ] {
+        let more = [
+            EventReport { previous_write, ..next_run(at("daemon-started", 0)) },
+            next_run(change(2_000, None, Some(("alpha", 5)), "announced")),
+        ];
+        let events = [failover(), more.to_vec()].concat();
+        let told = told(&periods(&events, None));
+        assert_eq!(told[3], row("bravo 4", master, "ended-daemon-lost"));
+        assert_eq!(told[4], row("not-watched", unknown, "daemon-started"));
+        assert_eq!(told[5], row("no-master", "2000", "announced"));
+    }
+}
+
+#[test]
+fn a_killed_daemon_that_is_still_down_claims_nothing_either() {
+    let [written, now] = [82_700, 100_000].map(|uptime_ms| at("", uptime_ms).time);
+    let told = told(&periods_without_daemon(&failover(), Some(&written), &now));
+    assert_eq!(told[3], row("bravo 4", "~20000", "ended-daemon-lost"));
+    assert_eq!(told[4..], [row("not-watched", "~18000", "")]);
+}
+
+#[test]
+fn a_daemon_that_was_stopped_did_not_watch_until_it_started_again() {
+    let more = [
+        at("daemon-stopped", 72_000),
+        next_run(at("daemon-started", 0)),
+        next_run(change(2_000, None, Some(("alpha", 5)), "announced")),
+    ];
+    let events = [failover(), more.to_vec()].concat();
+    let told = told(&periods(&events, None));
+    assert_eq!(told[3], row("bravo 4", "9300", "daemon-stopped"));
+    assert_eq!(told[4], row("not-watched", "3528000", "daemon-started"));
+    assert_eq!(told[5], row("no-master", "2000", "announced"));
+}
+
+#[test]
+fn a_mastership_that_outlasts_a_restart_of_the_daemon_is_one() {
+    for stopped in [vec![], vec![at("daemon-stopped", 72_000)]] {
+        let more = [
+            next_run(at("daemon-started", 0)),
+            next_run(change(2_000, None, Some(("bravo", 4)), "announced")),
+            next_run(change(4_000, Some("bravo"), None, "released")),
+        ];
+        let events = [failover(), stopped, more.to_vec()].concat();
+        let told = told(&periods(&events, None));
+        assert_eq!(told[3], row("bravo 4", "3542000", "released"));
+        assert_eq!(told[4], row("no-master", "0", ""));
+        assert_eq!(told.len(), 5);
+    }
+}
+
+#[test]
+fn a_table_of_the_longest_names_and_reasons_fits_80_columns() {
+    let mut longest = periods(&failover(), None);
+    for period in &mut longest {
+        period.lasted_ms = 23 * 3_600_000 + 59 * 60_000;
+        period.exact = false;
+        period.ended = Some("ended-never-activated".to_owned());
+        period.master = Some("a-name-that-is-far-longer-than-a-column".to_owned());
+        period.term = Some(99_999);
+    }
+    let text = table("alpha", &longest, Style::PLAIN);
+    for line in text.lines() {
+        assert!(width(line) <= 80, "{} columns: {line}", width(line));
+    }
+    assert_eq!(text.lines().count(), 2 + longest.len());
+}
+
+#[test]
+fn a_history_reads_from_the_oldest_to_the_newest() {
+    let periods = periods(&failover(), Some(&end(at("", 72_700))));
+    assert_snapshot("history/failover", &table("alpha", &periods, Style::PLAIN));
+}
+
+#[test]
+fn the_daemon_is_asked_and_damaged_lines_are_owned_up_to() {
+    let world = World::new();
+    let mut answers: Vec<_> = failover().into_iter().map(Box::new).map(Response::Event).collect();
+    answers.push(Response::EndOfHistory(HistoryEnd { unreadable: 3, ..end(at("", 72_700)) }));
+    let daemon = world.answer(answers);
+    let ran = world.run("history -n 2 --json");
+    assert_eq!(daemon.join().unwrap(), Request::History {});
+    assert_eq!((ran.code, ran.out.lines().count()), (0, 2));
+    assert!(ran.out.ends_with("\"ended\":null}\n"), "{}", ran.out);
+    assert_snapshot("history/damaged_lines", &ran.message);
+}
+
+#[test]
+fn without_a_daemon_the_history_is_read_from_its_file() {
+    let world = World::new();
+    let lines = failover().into_iter().map(|event| serde_json::to_string(&event).unwrap() + "\n");
+    world.write("history.log", &lines.collect::<String>());
+    let ran = world.run("history");
+    assert_eq!((ran.code, ran.out.lines().count()), (0, 7), "{ran:?}");
+    assert!(ran.message.contains("history.log"), "{}", ran.message);
+    let last: ReignReport = serde_json::from_str(&world.run("history -n 1 --json").out).unwrap();
+    assert_eq!(last.kind, "not-watched");
+    assert!(ran.out.lines().last().unwrap().contains("(not watched)"), "{ran:?}");
+    assert_eq!(world.run("history --newest=2 --all").out.lines().count(), 2);
+}
+
+#[test]
+fn neither_a_daemon_nor_a_history_is_a_daemon_that_is_not_reachable() {
+    let ran = World::new().run("history");
+    assert_eq!(ran.code, 69);
+    assert!(ran.message.contains("history.log does not exist"), "{}", ran.message);
+}

@@ -1,0 +1,223 @@
+//! The output of commands for people.
+
+use quorate_cli::query::render;
+use quorate_cli::terminal::style::{Style, round_trip, span};
+use quorate_config::wire::control::{
+    EventReport, FreshnessReport, HealthReport, MasterReport, OverrideReport, PeerReport,
+    QuorumReport, RoomReport, StatusReport,
+};
+
+use super::reports::{alone, elected, follower, full_disk, master, peer};
+use test_common::generated::{assert_snapshot, assert_snapshot_of_cases};
+
+const UNICODE: Style = Style { is_coloured: false, is_unicode: true, size: None };
+const SCREEN: Style = Style { is_coloured: true, is_unicode: true, size: Some((80, 24)) };
+
+#[test]
+fn a_follower_shows_whom_it_follows_and_why() {
+    assert_snapshot("status/follower", &render::status(&follower(), UNICODE));
+}
+
+#[test]
+fn a_master_shows_its_lease() {
+    assert_snapshot("status/master", &render::status(&master(), UNICODE));
+}
+
+/// F12
+#[test]
+fn a_node_alone_says_what_is_missing_in_plain_ascii_too() {
+    let text = render::status(&alone(), Style::PLAIN);
+    assert_snapshot("status/alone", &text);
+    assert!(text.is_ascii());
+}
+
+#[test]
+fn a_cluster_with_one_voter_is_not_called_blocked() {
+    let quorum = QuorumReport { ok: true, have: 1, need: 1 };
+    let blockers = vec!["no other node can be master".to_owned()];
+    let report = StatusReport { quorum, blockers, peers: Vec::new(), ..master() };
+    assert_snapshot("status/one_voter", &render::status(&report, UNICODE));
+}
+
+#[test]
+fn links_that_work_in_one_direction_are_shown_as_such() {
+    let deaf = PeerReport { hears_us: Some(false), ..peer("charlie") };
+    let report = StatusReport { peers: vec![deaf], ..follower() };
+    assert_snapshot("status/one_way_link", &render::status(&report, UNICODE));
+}
+
+#[test]
+fn whatever_is_odd_about_a_peer_is_named() {
+    let odd = PeerReport {
+        vote_ready: Some(false),
+        clock_deviant: true,
+        follows: Some("delta".into()),
+        ..peer("charlie")
+    };
+    let text = render::status(&StatusReport { peers: vec![odd], ..follower() }, UNICODE);
+    assert_snapshot("status/odd_peer", &text);
+}
+
+#[test]
+fn what_binds_a_node_is_named() {
+    let bound = StatusReport {
+        quiet_left_ms: Some(600),
+        hold_off_left_ms: Some(59_000),
+        storage_failed: true,
+        ..follower()
+    };
+    assert_snapshot("status/bound_node", &render::status(&bound, UNICODE));
+}
+
+#[test]
+fn a_full_disk_is_named_and_a_nearly_full_one_too() {
+    let text = |room| render::status(&StatusReport { room: Some(room), ..follower() }, UNICODE);
+    let nearly = text(RoomReport { refusal: None, ..full_disk() });
+    assert_snapshot_of_cases("status/disk", [("full", text(full_disk())), ("nearly full", nearly)]);
+}
+
+#[test]
+fn who_told_of_the_master_is_said_once() {
+    let master =
+        follower().master.map(|master| MasterReport { known: "told-by c".into(), ..master });
+    let reason = "reported by c; no direct link".to_owned();
+    let text = render::status(&StatusReport { master, reason, ..follower() }, UNICODE);
+    assert_snapshot("status/reported_master", &text);
+}
+
+#[test]
+fn a_long_line_about_this_node_is_broken_between_its_parts() {
+    let report = StatusReport {
+        quiet_left_ms: Some(600),
+        hold_off_left_ms: Some(59_000),
+        storage_failed: true,
+        ..follower()
+    };
+    let text = render::status(&report, Style { is_coloured: false, ..SCREEN });
+    assert_snapshot("status/wrapped_line", &text);
+    let coloured = render::status(&report, SCREEN);
+    assert_eq!(coloured.lines().count(), text.lines().count());
+}
+
+#[test]
+fn nine_nodes_fit_80_columns_and_24_rows() {
+    let long = "connection to a-rather-long-name.example.net timed out after a while";
+    let peer =
+        |number| PeerReport { link: long.into(), ..peer(&format!("a-node-{number}.example")) };
+    let report = StatusReport {
+        peers: (1..=8).map(peer).collect(),
+        blockers: vec![long.into(), long.into()],
+        ..master()
+    };
+    let text = render::status(&report, Style { is_coloured: false, ..SCREEN });
+    assert!(text.lines().count() <= 22, "{text}");
+    for line in text.lines() {
+        assert!(line.chars().count() <= 80, "{line}");
+    }
+}
+
+#[test]
+fn colours_are_for_terminals_that_want_them() {
+    let look = |pairs: &[(&str, &str)], terminal| {
+        let find = |name: &str| {
+            let pair = pairs.iter().find(|(key, _)| *key == name);
+            pair.map(|(_, value)| (*value).to_owned())
+        };
+        Style::decide(find, terminal)
+    };
+    let terminal = Some((80, 24));
+    assert!(look(&[("TERM", "xterm")], terminal).is_coloured);
+    assert!(!look(&[("TERM", "xterm")], None).is_coloured);
+    assert!(!look(&[("TERM", "xterm"), ("NO_COLOR", "1")], terminal).is_coloured);
+    assert!(look(&[("TERM", "xterm"), ("NO_COLOR", "")], terminal).is_coloured);
+    assert!(!look(&[("TERM", "dumb")], terminal).is_coloured);
+    assert!(look(&[("LANG", "de_DE.UTF-8")], None).is_unicode);
+    assert!(!look(&[("LANG", "de_DE.UTF-8"), ("LC_ALL", "C")], None).is_unicode);
+    assert!(!look(&[], None).is_unicode);
+}
+
+#[test]
+fn an_event_is_one_line_and_an_alarm_stands_out() {
+    let line = render::event(&elected(), UNICODE);
+    assert!(!line.contains('\n'), "{line}");
+    assert_snapshot("events/elected", &(line + "\n"));
+    let alarm = EventReport { level: "alarm".into(), code: "alarm".into(), ..elected() };
+    assert!(render::event(&alarm, SCREEN).contains("\x1b[31;1malarm"));
+}
+
+#[test]
+fn spans_are_short_and_exact_enough() {
+    let table = [
+        (0, "0 ms"),
+        (999, "999 ms"),
+        (1_000, "1.0 s"),
+        (59_999, "59.9 s"),
+        (250_000, "4 m 10 s"),
+        (11_520_000, "3 h 12 m"),
+        (442_800_000, "5 d 3 h"),
+    ];
+    for (ms, expected) in table {
+        assert_eq!(span(ms), expected);
+    }
+    assert_eq!([310, 12_400, 2_000_000].map(round_trip), ["0.31 ms", "12.4 ms", "2.0 s"]);
+}
+
+#[test]
+fn what_speaks_against_a_node_as_master_is_shown_with_its_reason() {
+    let health = HealthReport {
+        command: "/bin/ok".into(),
+        state: "healthy".into(),
+        since_ms: 90_000,
+        against: 0,
+        need: 3,
+        reason: None,
+    };
+    let fresh = FreshnessReport {
+        value: Some(42),
+        from: "set-position".into(),
+        age_ms: 1_200,
+        reason: None,
+    };
+    let peers = vec![
+        PeerReport { healthy: Some(false), freshness: Some(7), ..peer("alpha") },
+        peer("charlie"),
+    ];
+    let fine = StatusReport {
+        health: Some(health.clone()),
+        freshness: Some(fresh.clone()),
+        peers,
+        ..follower()
+    };
+    assert_snapshot("status/healthy", &render::status(&fine, UNICODE));
+
+    let reason = Some("exit code 1: gone".to_owned());
+    let health = HealthReport { state: "unhealthy".into(), reason: reason.clone(), ..health };
+    let freshness = FreshnessReport { value: None, from: "/bin/lsn".into(), reason, ..fresh };
+    let sick = StatusReport {
+        health: Some(health),
+        freshness: Some(freshness),
+        objections: vec!["health: exit code 1".into(), "hooks: `backup` failed".into()],
+        ..follower()
+    };
+    assert_snapshot("status/unhealthy", &render::status(&sick, UNICODE));
+}
+
+#[test]
+fn what_people_set_for_a_while_is_shown_with_who_since_when_and_until_when() {
+    let entry = |what: &str, node: Option<&str>, until: Option<&str>| OverrideReport {
+        what: what.into(),
+        node: node.map(Into::into),
+        by: Some("root@alpha".into()),
+        since: Some("2026-11-22T02:00:00Z".into()),
+        until: until.map(Into::into),
+    };
+    let report = StatusReport {
+        overrides: vec![
+            entry("maintenance", None, None),
+            entry("standby", Some("bravo"), Some("2026-11-22T04:00:00Z")),
+        ],
+        ..follower()
+    };
+    let text = render::status(&report, Style { is_coloured: false, ..SCREEN });
+    assert_snapshot("status/overrides", &text);
+}

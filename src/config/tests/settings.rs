@@ -1,0 +1,14 @@
+//! node.yaml and cluster.yaml: what is accepted, and the messages for mistakes.
+
+mod cluster;
+mod hooks;
+mod hostile;
+mod node;
+mod paths;
+mod yaml_edit;
+mod probes;
+mod saved;
+mod service;
+mod values;
+
+use test_common::documents::{SHOP, assert_refused, refusal, shop_with};

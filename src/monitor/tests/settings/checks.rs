@@ -1,0 +1,450 @@
+//! `checks`, `notify` and `silences` of cluster.yaml.
+
+use std::time::{Duration, SystemTime};
+
+use quorate_alerting::config::CheckMode;
+use quorate_config::settings::cluster;
+use quorate_config::settings::cluster::ClusterDocument;
+use quorate_config::settings::yaml_edit::{self, YamlEdit};
+use quorate_config::wire::hello::FeatureLevel;
+use quorate_monitor::daemon::windows::Windows;
+use quorate_monitor::settings;
+use quorate_node::documents::voter_support;
+use quorate_probe::settings::url::Url;
+use quorate_protocol::time::{WallTime, as_ms};
+use quorate_protocol::types::NodeId;
+
+use super::{SHOP, assert_refused, refusal};
+
+use test_common::documents::committed;
+use test_common::skipping::has_time_zones;
+
+/// What a valid document with these further lines says, once it is committed.
+pub(super) fn monitoring(lines: &str) -> settings::Monitoring {
+    settings::parse(&committed(lines)).unwrap().unwrap()
+}
+
+const CONTACTS: &str = "contacts: [{name: ops, ntfy: http://a/b}, {name: phone, ntfy: http://a/c}]";
+
+#[test]
+fn every_recipe_for_a_check_is_valid() {
+    let blocks = include_str!("../../../../contrib/doc/checks.md").split("```yaml\n").skip(1);
+    let checks = blocks.flat_map(|block| monitoring(block.split("```").next().unwrap()).checks);
+    let kinds: std::collections::BTreeSet<_> = checks.map(|check| check.kind()).collect();
+    assert_eq!(kinds.len(), 11);
+    assert_eq!(settings::parse(&format!("{SHOP}checks:\n")), Ok(None));
+}
+
+#[test]
+fn a_check_has_a_free_name_its_nodes_and_all_that_it_needs() {
+    let it = monitoring(
+        "checks: [{name: Büro 1, http: 'https://A.test:443/a?k=1', needs: b, on: [charlie, alpha]},
+          {name: b, ping: b, needs: [c], on: each}, {name: c, beat: 26h}]",
+    );
+    let [office, b, c] = ["Büro 1", "b", "c"].map(|name| &it.config.checks[name]);
+    assert_eq!([office.needs.join(" "), office.nodes.join(" ")], ["b c", "alpha charlie"]);
+    assert_eq!((b.mode, b.nodes.len()), (CheckMode::EachNode, 3));
+    assert_eq!(c.mode, CheckMode::Beat(Duration::from_secs(26 * 3600 + 300)));
+    assert_eq!(it.check("Büro 1").unwrap().target(), "https://a.test/a");
+}
+
+#[test]
+fn notify_replaces_the_default_contacts_or_changes_them() {
+    for (keys, contacts) in [
+        ("", "ops"),
+        ("notify: []", ""),
+        ("notify: phone", "phone"),
+        ("notify: [+phone, +phone]", "ops phone"),
+        ("notify: [+phone, -ops]", "phone"),
+    ] {
+        let lines = format!("{CONTACTS}\nnotify: [ops]\nchecks: [{{name: a, ping: a, {keys}}}]");
+        assert_eq!(monitoring(&lines).config.checks["a"].notify.join(" "), contacts);
+    }
+}
+
+#[test]
+fn a_mistake_in_a_check_is_shown_with_its_place_and_a_remedy() {
+    for (keys, column, words) in [
+        ("htp: a", 20, "did you mean `http`"),
+        ("every: 1s", 10, "has no target"),
+        ("ping: a, dns: a", 29, "`dns` does not apply"),
+        ("ping: a:1", 26, "without a scheme or port"),
+        ("tcp: a", 25, "no port"),
+        ("tcp: a:1, sni: b", 35, "tls: true"),
+        ("http: 'http://a:s3same@b', user: c, password: d", 26, "user name"),
+        ("http: http://a b", 26, "not a valid URL"),
+        ("http: http://a, proxy: 'https://a:s3same@b'", 43, "http://USER:PASSWORD@HOST:PORT"),
+        ("http: http://a, expect: 2000", 44, "{status: 200}"),
+        ("http: http://a, headers: {A: \"s3same\\nB: c\"}", 49, "one line"),
+        ("ping: a, group: \"a\\e\"", 36, "control characters"),
+        ("ping: a, true: alpah", 35, "did you mean `alpha`"),
+        ("ping: a, notify: [+phon]", 38, "did you mean `phone`"),
+        ("ping: a, notify: [ops, +phone]", 43, "with and without a sign"),
+        ("ping: a, needs: b}, {name: b, ping: b, needs: a", 36, "cycle"),
+        ("ping: a}, {name: a, ping: b", 30, "unique"),
+    ] {
+        let text = format!("checks: [{{name: a, {keys}}}]\n{CONTACTS}\n{SHOP}");
+        assert_refused(&text, &format!("1:{column}"), &[words]);
+        assert!(!refusal(&text).to_string().contains("s3same"));
+    }
+}
+
+#[test]
+fn a_check_of_a_later_release_is_left_out_and_the_document_is_not_understood() {
+    for keys in ["grpc: a", "ping: a, ttl: 3", "dns: {name: a, type: LOC}", "beat: 1ms"] {
+        let body = format!("{SHOP}checks: [{{name: a, {keys}}}, {{name: b, ping: b, needs: a}}]");
+        assert!(!cluster::parse_agreed(&body, "").unwrap().is_understood, "{keys}");
+        let known = settings::parse(&body).unwrap().unwrap();
+        assert!(known.check("a").is_none() && known.config.checks["b"].needs.is_empty());
+    }
+}
+
+#[test]
+fn only_a_recovery_removes_the_last_node_that_a_check_runs_on() {
+    let checks = "checks: [{name: a, ping: a, on: [alpha, bravo]}, {name: b, ping: b, on: bravo}]";
+    let removal = [YamlEdit::RemoveNode(NodeId::new("bravo").unwrap())];
+    let refused = yaml_edit::write(&format!("{SHOP}{checks}"), &removal).unwrap_err().to_string();
+    assert!(refused.contains("check `b`"), "{refused}");
+    let body = yaml_edit::write(&format!("{SHOP}forced: yes\n{checks}"), &removal).unwrap();
+    let checks = settings::parse(&body).unwrap().unwrap().config.checks;
+    assert!(checks["a"].nodes.len() == 1 && checks["b"].is_paused);
+}
+
+#[test]
+fn the_key_on_is_restored_after_pyyaml() {
+    let text = |key| format!("{SHOP}checks:\n- name: a\n  ping: a\n  {key}: each\n");
+    assert_eq!(cluster::usual_spelling(&text("true"), ""), Ok(text("on")));
+    assert!(monitoring("checks: [{name: 'a true: b', ping: a}]").check("a true: b").is_some());
+}
+
+#[test]
+fn a_thousand_checks_fit_but_no_more_and_no_deep_nesting() {
+    let keys = "http: \"https://shop.example.net/health\", expect: {status: 200, body: \"ok\"}, \
+                notify: [ops, phone], every: 30 s, public: yes";
+    let lines: String = (0..1000).map(|it| format!("  - {{name: shop {it}, {keys}}}\n")).collect();
+    let lines = format!("{CONTACTS}\nchecks:\n{lines}");
+    assert_eq!(monitoring(&lines).checks.len(), 1000);
+    assert!(refusal(&format!("{SHOP}{lines}  - {{}}")).message.contains("at most 1000"));
+    let large = format!("{SHOP}checks: []\n#{}", "a".repeat(384 << 10));
+    assert!(refusal(&large).message.contains("at most 393216"));
+    for level in ["[\"]\",", "[a\",\"]\",", "[ #]\n", "['a'']',", "[a\":\",\"]\","] {
+        assert!(refusal(&level.repeat(9000)).message.contains("too many lines"), "{level}");
+    }
+}
+
+#[test]
+fn urls_and_references_are_read_as_browsers_do() {
+    let base = Url::parse("http://[::1]:81/x/y/z?q=/").unwrap();
+    for (reference, path) in
+        [("n", "/x/y/n"), ("?r", "/x/y/z?r"), ("..", "/x/"), ("../../../n?a:/..#f", "/n?a:/..")]
+    {
+        assert_eq!(base.join(reference).unwrap().to_string(), format!("http://[::1]:81{path}"));
+    }
+    assert_eq!(base.join("//b?c").unwrap().to_string(), "http://b/?c");
+    assert!(base.join("file:///a").is_err());
+    for (reference, url) in [
+        (
+            "HTTP://Bücher.test:80/a/%2e%2e/b c?\"ü\"",
+            "http://xn--bcher-kva.test/b%20c?%22%C3%BC%22",
+        ),
+        ("a.jsp;id=0:-1", "http://[::1]:81/x/y/a.jsp;id=0:-1"),
+        ("\\\\team-.test\\a", "http://team-.test/a"),
+        ("https://guest:guest@0x7f.1", "https://127.0.0.1/"),
+    ] {
+        assert_eq!(base.join(reference).unwrap().to_string(), url);
+    }
+    for text in ["http:a", "http:///u:p@a", "http://a:0", "http://a/\nb", "http://u@a"] {
+        assert!(Url::parse(text).is_err(), "{text}");
+    }
+}
+
+#[test]
+fn international_names_are_converted_in_every_kind_of_check() {
+    for (keys, target) in [
+        ("tcp: 'Bücher.test:1'", "xn--bcher-kva.test:1"),
+        ("tls: faß.test", "xn--fa-hia.test:443"),
+        ("ping: team-.test", "team-.test"),
+        ("dns: '*.bücher.test'", "*.xn--bcher-kva.test A"),
+        ("dns: {name: ., type: NS}", ". NS"),
+        ("dns: 1.0/25.2.0.192.in-addr.arpa", "1.0/25.2.0.192.in-addr.arpa A"),
+    ] {
+        let settings = monitoring(&format!("checks: [{{name: a, {keys}}}]"));
+        assert_eq!(settings.checks[0].probe.as_ref().unwrap().target.to_string(), target);
+    }
+}
+
+fn utc(text: &str) -> WallTime {
+    let time = humantime::parse_rfc3339_weak(&format!("2027-{text}:00")).unwrap();
+    WallTime(as_ms(time.duration_since(SystemTime::UNIX_EPOCH).unwrap()))
+}
+
+fn windows(keys: &str) -> Windows {
+    let checks = "checks: [{name: a, ping: a}, {name: b, ping: b, group: web}]";
+    Windows::new(&monitoring(&format!("{checks}\nsilences: [{{{keys}}}]")))
+}
+
+#[test]
+fn a_silence_follows_the_clocks_of_its_zone() {
+    if !has_time_zones() {
+        return;
+    }
+    let berlin = "weekly: Sun 02:00-04:00 Europe/Berlin";
+    let once = "from: 2027-05-01T10:00:00Z, until: 2027-05-02 12:00:00+02:00";
+    for (keys, now, from, until) in [
+        (berlin, "01-03 03:00", "01-10 01:00", "01-10 03:00"),
+        (berlin, "07-01 00:00", "07-04 00:00", "07-04 02:00"),
+        (berlin, "03-27 00:00", "03-28 00:00", "03-28 02:00"),
+        (berlin, "10-30 00:00", "10-31 00:00", "10-31 03:00"),
+        ("weekly: 'wed, Sat-Monday 23:00 - 1:00'", "01-05 00:30", "01-04 23:00", "01-05 01:00"),
+        ("daily: 22:00-06:00 America/New_York", "01-05 10:00", "01-05 03:00", "01-05 11:00"),
+        ("weekly: Fri 18:00-Mon 08:00 Europe/Berlin", "03-29 05:00", "03-26 17:00", "03-29 06:00"),
+        ("weekly: Mon 04:00-Mon 02:00", "01-10 23:00", "01-04 04:00", "01-11 02:00"),
+        ("weekly: Sun 18:00-18:00", "01-04 17:00", "01-03 18:00", "01-04 18:00"),
+        ("monthly: '1st, 15 02:00-04:00'", "01-09 00:00", "01-15 02:00", "01-15 04:00"),
+        ("monthly: last 23:00-01:00", "03-01 00:30", "02-28 23:00", "03-01 01:00"),
+        ("monthly: 31 00:00-last 12:00", "03-25 00:00", "03-31 00:00", "03-31 12:00"),
+        ("monthly: 20 12:00-5 12:00", "03-04 00:00", "02-20 12:00", "03-05 12:00"),
+        ("monthly: 28 20:00-30 06:00", "02-27 00:00", "02-28 20:00", "03-01 06:00"),
+        ("monthly: 30 20:00-31 06:00", "05-25 00:00", "05-30 20:00", "05-31 06:00"),
+        ("monthly: second Tue 20:00-Thu 06:00", "01-06 00:00", "01-12 20:00", "01-14 06:00"),
+        ("monthly: Last Friday 01:00-02:00", "01-22 00:00", "01-29 01:00", "01-29 02:00"),
+        ("monthly: 1 01:00-02:00 Pacific/Auckland", "01-30 00:00", "01-31 12:00", "01-31 13:00"),
+        (once, "01-01 00:00", "05-01 10:00", "05-02 10:00"),
+    ] {
+        let (windows, from, until) = (windows(keys), utc(from), utc(until));
+        assert_eq!(windows.next("a", utc(now)), Some((from, until)), "{keys} at {now}");
+        let counts = [WallTime(from.0 - 1), from, until].map(|at| windows.active(at).len());
+        assert_eq!(counts, [0, 6, 0], "two checks, three voters and the cluster");
+    }
+    let (one, now) = (windows("daily: 00:00-24:00, checks: [b]"), utc("01-01 00:00"));
+    assert_eq!((one.active(now), one.next("a", now)), (["b".into()].into(), None));
+    let unknown = windows("daily: 00:00-24:00 Europe/Berln");
+    assert!(unknown.active(now).is_empty() && unknown.problems()[0].contains("Europe/Berln"));
+    refusal(&format!("{SHOP}silences: [{{daily: 01:00-02:00 a/../../b}}]"));
+    assert_eq!(windows("daily: 00:00-24:00, group: web").active(now), ["b".into()].into());
+    assert_eq!(windows("daily: 00:00-24:00, group: [web], checks: a").active(now).len(), 2);
+    let after_april = windows("monthly: 1 00:00-31 06:00").next("a", utc("05-02 00:00"));
+    assert_eq!(after_april, Some((utc("05-01 00:00"), utc("05-31 06:00"))));
+    assert_eq!(windows("monthly: 30 00:00-24:00").next("a", utc("02-24 00:00")), None);
+    for bad in [
+        "monthly: 32 01:00-02:00",
+        "monthly: 0 01:00-02:00",
+        "monthly: Sun 01:00-02:00",
+        "monthly: sixth Sun 01:00-02:00",
+        "monthly: 01:00-02:00",
+        "weekly: Fri 18:00-3 08:00",
+        "daily: 18:00-Mon 08:00",
+        "daily: 01:00-02:00, monthly: 1 01:00-02:00",
+        "daily: 01:00-02:00, group: nothing",
+    ] {
+        refusal(&format!("{SHOP}silences: [{{{bad}}}]"));
+    }
+}
+
+#[test]
+fn a_misspelt_zone_is_refused_unless_the_document_has_it_already() {
+    if !has_time_zones() {
+        return;
+    }
+    let with = |zone| format!("{SHOP}silences: [{{daily: 01:00-02:00 {zone}}}]");
+    let (right, wrong) = (with("Europe/Berlin"), with("Europe/Berli"));
+    let refusal = check_zones(&right, &wrong).unwrap_err();
+    let place = format!("cluster.yaml:{}:", wrong.lines().count());
+    assert!(refusal.contains(&place) && refusal.contains("`Europe/Berli`"), "{refusal}");
+    check_zones(SHOP, &right).unwrap();
+    check_zones(&wrong, &format!("{wrong}\n# another edit")).unwrap();
+}
+
+pub(super) fn check_zones(before: &str, text: &str) -> Result<(), String> {
+    let zones = cluster::ClusterDocument::parse(text, "cluster.yaml").unwrap().zones;
+    let outcome =
+        zones.check(before, (text, "cluster.yaml"), quorate_system::time_zone::is_unknown);
+    outcome.map_err(|problem| problem.to_string())
+}
+
+#[test]
+fn windows_and_keys_that_an_older_voter_cannot_read_wait_for_its_upgrade() {
+    let edit = |check: &str, window: &str| {
+        let lines = format!("checks: [{{name: a, ping: a, {check}}}]\nsilences: [{{{window}}}]");
+        check_level(Some(FeatureLevel::SERVICES), SHOP, &format!("{SHOP}{lines}"))
+    };
+    let (group, short) = ("group: web", "weekly: Fri 23:00-01:00");
+    edit(group, short).unwrap();
+    for window in [
+        "weekly: Fri 18:00-Mon 08:00",
+        "daily: 18:00-18:00",
+        "monthly: 1 01:00-02:00",
+        "daily: 01:00-02:00, group: web",
+    ] {
+        assert!(edit(group, window).unwrap_err().contains("upgrade all voters"), "{window}");
+    }
+    for key in ["severity: info", "description: The gateway", "runbook: 'https://a.test/#b'"] {
+        assert!(edit(key, short).unwrap_err().contains("upgrade all voters"), "{key}");
+    }
+}
+
+#[test]
+fn a_process_or_unit_cannot_be_an_option_a_pattern_or_an_arbitrary_file() {
+    for (keys, words) in [
+        ("unit: --all", "not the name of a unit"),
+        ("unit: 'web*'", "not the name of a unit"),
+        ("unit: ../web", "not the name of a unit"),
+        ("process: /run/web.pid", "{pidfile: "),
+        ("process: {}", "neither `name` nor `pidfile`"),
+        ("process: {pidfile: /run/pid/../../etc/shadow}", "not a pid file"),
+        ("process: web, expect: ok", "does not apply"),
+    ] {
+        let text = format!("{SHOP}checks: [{{name: a, {keys}}}]");
+        let problem = cluster::parse(&text, "f").unwrap_err().to_string();
+        assert!(problem.contains(words), "{problem}");
+    }
+}
+
+#[test]
+fn the_first_check_of_a_process_or_unit_is_rejected_while_a_voter_is_older() {
+    let with = |keys| format!("{SHOP}checks: [{{name: a, {keys}}}]");
+    let older = Some(FeatureLevel::RECORDS);
+    for keys in ["process: web", "unit: web"] {
+        let refusal = check_level(older, SHOP, &with(keys)).unwrap_err();
+        let kind = keys.split_once(':').unwrap().0;
+        let words = format!("does not support `{kind}` of `a` in `checks`; upgrade all voters");
+        assert!(refusal.contains(&words), "{refusal}");
+        check_level(Some(FeatureLevel::CURRENT), SHOP, &with(keys)).unwrap();
+        check_level(older, &with("unit: db"), &with(keys)).unwrap();
+    }
+    check_level(older, SHOP, &with("ping: web")).unwrap();
+}
+
+#[test]
+fn the_public_page_takes_only_an_image_that_is_in_the_file_and_a_link_to_the_web() {
+    let public = |keys: &str| format!("checks: [{{name: job, beat: 1h}}]\npublic: {{{keys}}}");
+    let wrapped =
+        monitoring(&public("logo: 'data:image/png;base64,AAAA AAAA', text: ' a '")).public;
+    assert_eq!(wrapped.logo.as_deref(), Some("data:image/png;base64,AAAAAAAA"));
+    assert_eq!((wrapped.title(), &*wrapped.text), ("Status", "a"));
+    for (keys, words) in [
+        ("logo: 'https://example.net/logo.png'", "not a `data:` URL"),
+        ("logo: /etc/quorate/logo.png", "not a `data:` URL"),
+        ("logo: 'data:text/html;base64,AAAA'", "not a `data:` URL"),
+        ("logo: 'data:image/png;base64,A\"AA'", "not a `data:` URL"),
+        (&*format!("logo: 'data:image/png;base64,{}'", "AAAA".repeat(16_385)), "has 49155 bytes"),
+        ("link: 'javascript:alert(1)'", "does not begin with http"),
+        (&*format!("text: {}", "a".repeat(2001)), "has 2001 bytes"),
+    ] {
+        let text = format!("{SHOP}{}\n", public(keys));
+        let problem = cluster::usual_spelling(&text, "cluster.yaml").unwrap_err().to_string();
+        assert!(problem.contains(words), "{problem}");
+    }
+}
+
+#[test]
+fn conditions_kinds_and_schedules_that_an_older_voter_would_misread_are_rejected() {
+    let with = |keys| format!("{SHOP}checks: [{{name: a, {keys}}}]");
+    let older = Some(FeatureLevel::SERVICES);
+    for keys in [
+        "udp: 'a:1', send: a",
+        "domain: a.test",
+        "ping: a, invert: true",
+        "tcp: 'a:1', expect: {matches: a}",
+        "http: 'http://a', expect: {json: {/a: [1, 2]}}",
+        "http: 'http://a', expect: {json: {/a: {below: 1}}}",
+        "http: 'http://a', expect: {json: {/*/a: 1}}",
+        "dns: {name: a, expect: NXDOMAIN}",
+        "beat: '@daily'",
+        "beat: 1h, max_run: 5m",
+    ] {
+        check_level(older, &with("unit: db"), &with(keys)).expect_err(keys);
+        check_level(Some(FeatureLevel::WARNINGS), SHOP, &with(keys)).unwrap();
+    }
+    for keys in ["http: 'http://a', expect: {json: {/a: 1}}", "beat: 1h, grace: 1m", "unit: db"] {
+        check_level(older, SHOP, &with(keys)).unwrap();
+    }
+}
+
+#[test]
+fn a_condition_or_schedule_that_cannot_work_is_refused_with_its_place_and_a_hint() {
+    let json = |test: &str| format!("http: 'http://a', expect: {{json: {{/a: {test}}}}}");
+    for (keys, words) in [
+        (json("{}"), "has no condition"),
+        (json("[]"), "lists no value"),
+        (json("{bellow: 1}"), "`below`"),
+        (json("{below: 5s}"), "not a number"),
+        (json("{below: .nan}"), "not a number"),
+        (json("{exists: false, is: 1}"), "must not exist"),
+        (json("{is: 1, any: true}"), "no `*`"),
+        (json("{matches: '(?=a)'}"), "look-around is not supported"),
+        (json("{matches: '(a{100}){100}'}"), "size limit"),
+        (json("{matches: [a, b, c, d, e, f, g, h, i]}"), "more than 8"),
+        ("ping: a, invert: true, expect: {latency: 1s}".into(), "no effect"),
+        ("dns: {name: a, expect: [NXDOMAIN, 192.0.2.1]}".into(), "either NXDOMAIN or"),
+        ("udp: 'a:1'".into(), "no `send`"),
+        ("udp: 'a:1', hex: true, send: abc".into(), "pairs of hexadecimal"),
+        ("domain: 'https://a/'".into(), "not a domain"),
+        ("domain: 192.0.2.1".into(), "not a domain"),
+        ("beat: 1h, invert: true".into(), "does not apply"),
+        ("beat: '0 2 * *'".into(), "not a schedule"),
+        ("beat: '61 2 * * * UTC'".into(), "not a schedule"),
+        ("beat: '0 2 * * * ../../passwd'".into(), "not a schedule"),
+        ("beat: '0 0 30 2 *'".into(), "no day matches"),
+        ("beat: '@reboot'".into(), "not a schedule"),
+    ] {
+        let problem = cluster::parse(&format!("{SHOP}checks: [{{name: a, {keys}}}]"), "f");
+        let problem = problem.expect_err(&keys);
+        assert!(problem.line.is_some() && problem.hint.is_some(), "{problem}");
+        assert!(problem.to_string().contains(words), "{problem}");
+    }
+}
+
+/// R195
+#[test]
+fn an_edit_cannot_take_mastership_from_a_small_voter_by_adding_what_it_lacks() {
+    let small = [NodeId::new("alpha").unwrap()];
+    let witness = SHOP.replacen("role: voter", "role: witness", 1);
+    for lines in ["checks: [{name: db, tcp: \"db:1\"}]\n", "web: {}\n"] {
+        let (with, as_witness) = (format!("{SHOP}{lines}"), format!("{witness}{lines}"));
+        let refusal = check_builds(&small, SHOP, &with).unwrap_err();
+        assert!(refusal.contains("node set alpha role=witness"), "{refusal}");
+        check_builds(&[], SHOP, &with).unwrap();
+        check_builds(&small, SHOP, &as_witness).unwrap();
+        check_builds(&small, &with, &with).unwrap();
+    }
+}
+
+/// M28
+#[test]
+fn the_uplink_is_a_shared_check_with_all_but_its_own_needs_and_local_targets_behind_it() {
+    let checks = "checks: [{name: net, ping: a, needs: router}, {name: router, ping: b}, \
+                  {name: sshd, process: sshd}, {name: site, ping: c}, {name: job, beat: 1h}]\n";
+    let config = monitoring(&format!("{checks}uplink: net")).config;
+    let behind = config.checks.iter().filter(|(_, check)| check.may_need_uplink);
+    assert_eq!(behind.map(|(name, _)| &**name).collect::<Vec<_>>(), ["job", "site"]);
+    let with = |name| format!("{SHOP}{checks}uplink: {name}\n");
+    for name in ["job", "nett", "[net, site]"] {
+        assert!(cluster::parse(&with(name), "").is_err(), "{name}");
+    }
+    check_level(Some(FeatureLevel::WARNINGS), SHOP, &with("net")).unwrap_err();
+}
+
+#[test]
+fn every_kind_of_check_takes_warning_once_all_voters_can_read_it() {
+    let older = Some(FeatureLevel::WARNINGS);
+    let with = |target| format!("{SHOP}checks: [{{name: a, {target}, warning: down}}]");
+    check_level(older, SHOP, &with("command: [/bin/true]")).unwrap();
+    let targets = "http: 'http://a'; tcp: 'a:1'; udp: 'a:1', send: b; tls: a; ping: a; dns: a; \
+                   domain: a.org; process: a; unit: a; beat: 1h";
+    for text in targets.split("; ").map(with).chain([format!("{SHOP}warning: down")]) {
+        cluster::parse(&text, "").unwrap();
+        check_level(older, SHOP, &text).expect_err(&text);
+        check_level(Some(FeatureLevel::CURRENT), SHOP, &text).unwrap();
+    }
+}
+
+fn check_level(level: Option<FeatureLevel>, old: &str, new: &str) -> Result<(), String> {
+    let [old, new] = [old, new].map(|text| ClusterDocument::committed(text).unwrap());
+    voter_support::check(level, &old, &new)
+}
+
+fn check_builds(small: &[NodeId], old: &str, new: &str) -> Result<(), String> {
+    let [old, new] = [old, new].map(|text| ClusterDocument::committed(text).unwrap());
+    voter_support::check_builds(small, &old, &new)
+}

@@ -1,0 +1,5 @@
+//! The control socket and its reports.
+
+pub(crate) mod report;
+pub(crate) mod socket;
+mod any_request;

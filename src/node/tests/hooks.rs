@@ -1,0 +1,6 @@
+//! What a hook receives, and which programs are never started as one.
+
+mod scheduler;
+mod context;
+mod outcome;
+mod harness;

@@ -1,0 +1,13 @@
+//! The wrappers of the operating system.
+
+#![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![allow(clippy::cast_possible_truncation, clippy::wildcard_enum_match_arm, reason = "in tests")]
+
+pub(crate) mod cgroup;
+pub(crate) mod clock;
+pub(crate) mod procfs;
+pub(crate) mod rlimit;
+pub(crate) mod timer;
+pub(crate) mod trusted_path;
+mod installation;
+mod thread;

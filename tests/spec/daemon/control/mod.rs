@@ -1,4 +1,0 @@
-//! The control socket and its reports.
-
-pub(crate) mod report;
-pub(crate) mod socket;
