@@ -639,7 +639,7 @@ fn announce_stop(parts: &Parts) {
     if extensions.is_empty() && config.is_monitoring && votes(&parts.driver) {
         let heard = parts.driver.status().peers.into_iter().filter(|it| it.is_heard);
         let voters = heard.filter(|it| config.members.find(&it.id).is_some_and(Member::votes));
-        parts.peers.announce_stop(voters.map(|it| it.id.as_str().into()).collect());
+        parts.peers.announce_stop(&voters.map(|it| it.id.as_str().into()).collect::<Vec<_>>());
     }
 }
 

@@ -4,7 +4,6 @@
 use std::cell::Cell;
 use std::time::Duration;
 
-use quorate_cli::client::Answer;
 use quorate_cli::edit::propose::is_moved;
 use quorate_config::settings::cluster::ClusterDocument;
 use quorate_config::settings::operators::Permission;
@@ -190,9 +189,7 @@ impl WebRouter {
         attempt: &mut dyn FnMut(&Document) -> Result<Response, ApiError>,
     ) -> Result<EditReport, ApiError> {
         let driver = &self.pages.driver;
-        let may_pass = |report: &EditReport| {
-            report.is_rejected_as(Code::RejectedRevisionMoved) || report.is_temporary()
-        };
+        let may_pass = |report: &EditReport| is_moved(report) || report.is_temporary();
         let once = || {
             let response = attempt(&driver.committed())?;
             if let Response::Error(error) = response {

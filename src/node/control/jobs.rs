@@ -67,8 +67,10 @@ impl Control {
                 Err(why) => log::debug!("no time zone of {node}: {why}"),
             }
         }
-        let zones =
-            zones.iter().map(|(it, nodes)| format!("{} on {}", zone(*it), names::listed(nodes)));
+        let zones = zones.iter().map(|(offsets, nodes)| {
+            let nodes: Vec<&str> = nodes.iter().map(AsRef::as_ref).collect();
+            format!("{} on {}", zone(*offsets), names::listed(&nodes))
+        });
         let zones: Vec<String> = zones.collect();
         (zones.len() > 1).then(|| ObstacleReport {
             code: Code::TimeZonesDiffer.into(),

@@ -36,7 +36,8 @@ fn an_argon2id_hash_is_that_of_the_reference_and_waits_for_all_voters() {
     assert_eq!(hashed(scheme, "password", b"somesalt").unwrap().as_str(), VECTOR);
     assert!(verify(stored(VECTOR).as_ref(), "password", &[]).unwrap());
     assert!(!verify(stored(VECTOR).as_ref(), "Password", &[]).unwrap());
-    assert!(!verify(None, "password", VECTOR).unwrap());
+    let operators = ClusterDocument::committed(&document(VECTOR)).unwrap().operators;
+    assert!(!verify(None, "password", &operators).unwrap());
     let (old, new) = (document("REDACTED-1"), document(VECTOR));
     let [old, new] = [old, new].map(|text| ClusterDocument::committed(&text).unwrap());
     voter_support::check(Some(FeatureLevel::WARNINGS), &old, &new).unwrap_err();

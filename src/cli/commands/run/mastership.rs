@@ -204,8 +204,8 @@ impl<'a> MasterRun<'a> {
             self.drain(client, tail, Some(quorate_supervisor::now().after(OUTPUT_WITHIN)));
             output = tail.last_lines(&self.run_spec.cmd);
         }
-        let end = RunEnd { code: own_code, took_ms, output }.bounded();
-        let is_recorded = self.record_end(client, end);
+        let ended = RunEnd { code: own_code, took_ms, output }.bounded();
+        let is_recorded = self.record_end(client, ended);
         self.report_gone(client);
         let was_asked = self.asked.is_some();
         if let Some(tail) = &tail {

@@ -7,7 +7,7 @@ use quorate_protocol::membership::{ClusterConfig, Failback, Member, MemberRole, 
 use quorate_protocol::timing::Timing;
 use quorate_protocol::types::{ClusterId, NodeId, Pin, Position, StorageId, Term};
 
-use super::{SHOP, assert_refused, refusal, shop_with};
+use super::{SHOP, assert_refused, shop_with};
 
 fn accepted(text: &str) -> ClusterConfig {
     cluster::parse(text, "cluster.yaml").expect("the document must be accepted")
