@@ -35,9 +35,27 @@ pub static GUESSES: &[Guess] = &[
     ),
     guess("daemon|agent|server", "To run the daemon: quorate serve"),
     guess(
-        "log|logs|tail|journal|audit, service|node log|logs",
+        "log|logs|tail|journal|audit, service|node log|logs|tail",
         "For recent events: quorate events\n\
-         For the daemon's log under systemd: journalctl -u quorate",
+         For the daemon's log under systemd: journalctl -u quorate\n\
+         For the output of services: journalctl -u quorate-services",
+    ),
+    guess(
+        "events --since|--until|--tail|--last, history --since|--until",
+        "For all stored events, with their times: quorate history --all",
+    ),
+    guess(
+        "status|doctor|events|history|incidents|report|master -o|--output|--format, \
+         * list|show -o|--output|--format",
+        "For output that programs read: --json",
+    ),
+    guess(
+        "get|describe|inspect node|nodes|service|services|check|checks|contact|contacts|job|jobs",
+        "The noun comes first, as in: quorate node list\nFor one entry: quorate service show NAME",
+    ),
+    guess(
+        "node|service|check|contact|job describe|inspect|info|get|cat",
+        "To show one: quorate {} show NAME",
     ),
     guess(
         "upgrade|update|self-update|uninstall",
@@ -70,7 +88,7 @@ pub static GUESSES: &[Guess] = &[
     ),
     guess(
         "failover|switchover|failback|handover|takeover|move|migrate|switch|elect, \
-         service move|migrate|failover|relocate, node master",
+         service|resource move|migrate|failover|relocate|ban, node master",
         "To move mastership, and all services with it: quorate transfer [NODE]",
     ),
     guess("stepdown|resign", "To give up mastership: quorate step-down"),
@@ -82,7 +100,8 @@ pub static GUESSES: &[Guess] = &[
         "undrain|uncordon|unstandby, node undrain|uncordon|unstandby|online|enable",
         "To end a standby: quorate online NODE",
     ),
-    guess("freeze|unfreeze|pin|lock", "To keep mastership where it is: quorate maintenance on|off"),
+    guess("freeze|unfreeze|pin", "To keep mastership where it is: quorate maintenance on|off"),
+    guess("lock|flock|semaphore", "To run a program only on the master: quorate run -- CMD"),
     guess(
         "fence|stonith, node fence",
         "A new master runs the hook `fence` by itself: see fencing.md\n\
@@ -93,6 +112,7 @@ pub static GUESSES: &[Guess] = &[
         "config set|edit|unset|apply, configure|settings",
         "To change a key of cluster.yaml: quorate set KEY=VALUE\nTo use an editor: quorate edit",
     ),
+    guess("apply -f|--file|--filename", "The file is an argument: quorate apply FILE"),
     guess(
         "get|export|dump, config get|show|list|view|dump|export",
         "To print cluster.yaml: quorate show",
@@ -123,12 +143,15 @@ pub static GUESSES: &[Guess] = &[
         "For the whole cluster: quorate service stop|start NAME",
     ),
     guess(
-        "vip|ip|address|resource|resources",
-        "A floating address is a service: quorate service add NAME address=IP",
+        "cleanup|reset-failed, resource|service cleanup|clear|reset|reset-failed|refresh",
+        "To clear a failure after a repair, on that node: quorate service test --steps NAME",
     ),
+    guess("resource|resources", "A resource is a service: see quorate service --help"),
+    guess("vip|ip|address", "A floating address is a service: quorate service add NAME address=IP"),
     guess(
         "cron|crontab|schedule|exec, job add|create|new|run|start|set|edit",
-        "A job is a line in the crontab of every node, see jobs.md: quorate run --once NAME -- CMD",
+        "A job is a line in the crontab of every node, see jobs.md: quorate run --once NAME -- CMD\n\
+         For the jobs that have run: quorate job list",
     ),
     guess("job log|logs|history|output", "For the runs of a job: quorate job show NAME"),
     // Monitoring
@@ -184,7 +207,7 @@ fn begins(pattern: &str, words: &[String], arguments: &[OsString]) -> bool {
     let mut words = words.iter();
     pattern.split_whitespace().all(|part| {
         let mut choices = part.split('|');
-        if part.starts_with("--") {
+        if part.starts_with('-') {
             choices.any(|flag| arguments.iter().any(|it| it == flag))
         } else {
             words.next().is_some_and(|word| part == "*" || choices.any(|it| it == word))
