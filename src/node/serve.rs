@@ -551,7 +551,10 @@ fn leave(parts: &Parts, number: i32) -> Result<(), Failure> {
             None if left.is_some() => return Ok(()),
             None if idle.left_of(timeout).is_zero() => {
                 let waited = timeout.as_millis();
-                log::warn!("not released after {waited} ms: leaving as after a crash");
+                log::warn!(
+                    "could not give up mastership within {waited} ms; exiting, and the other \
+                     nodes elect a master when the lease has expired"
+                );
                 return Ok(());
             }
             None => {}

@@ -518,7 +518,7 @@ impl fmt::Display for ChangeReason {
         match self {
             Self::ElectedHere => f.write_str("elected here"),
             Self::Stopped(reason) => write!(f, "stopped here: {reason}"),
-            Self::Announced => f.write_str("it announced itself"),
+            Self::Announced => f.write_str("known from its heartbeat"),
             Self::ToldBy(peer) => write!(f, "reported by {peer}; no direct link"),
             Self::PromiseExpired => f.write_str("it fell silent"),
             Self::Released => f.write_str("it gave mastership up"),

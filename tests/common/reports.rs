@@ -37,7 +37,7 @@ pub fn follower() -> StatusReport {
             known: "direct".into(),
         }),
         since_ms: 11_520_000,
-        reason: "it announced itself".into(),
+        reason: "known from its heartbeat".into(),
         changes: 3,
         acting_left_ms: None,
         lease_left_ms: None,

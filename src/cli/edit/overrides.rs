@@ -136,8 +136,8 @@ fn obstacle(status: &StatusReport) -> String {
         stopping.clone()
     } else if let Some(node) = status.not_undone.first() {
         format!(
-            "{node} may still hold what it set up, since its cleanup has not succeeded (if you are \
-             certain that it holds nothing, run quorate fence-confirm {node} on the master)"
+            "{node} may still be running its services, since its cleanup has not succeeded (if you \
+             are certain that they are gone, run quorate fence-confirm {node} on the master)"
         )
     } else if let Some(node) = status.unfenced.first() {
         format!(

@@ -261,7 +261,7 @@ fn this_node(report: &StatusReport, style: Style) -> String {
     };
     let mut parts = vec![format!("{}, {role}", report.node)];
     if let (Some(to), Some(left)) = (&report.promised_to, report.promise_left_ms) {
-        parts.push(format!("promised to {to} for {}", span(left)));
+        parts.push(format!("supports only {to} for the next {}", span(left)));
     }
     if let Some(left) = report.quiet_left_ms {
         let quiet = format!("in its quiet period for {}", span(left));

@@ -70,7 +70,7 @@ impl Assessment<'_> {
                 true => "its log shows why its cleanup fails; or clean up by hand",
                 false => "bring it back; or switch it off",
             };
-            let message = "may still hold what it set up as master".to_owned();
+            let message = "may still be running its services".to_owned();
             let advice = format!("{remedy}, then run quorate fence-confirm {id}{place}");
             let (message, advice) = waiting(id).unwrap_or((message, advice));
             let cause = self.found.iter().find(|it| it.is(Code::CleanupFailed) && it.is_on(id));

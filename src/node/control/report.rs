@@ -328,7 +328,7 @@ pub(super) fn waits_for_holder(view: &View) -> Option<HandoverReport> {
     let is_waiting = !record.names(winner, record.term) && !record.may_act(winner);
     let node = former.awaited.iter().chain(&former.unfenced).next().filter(|_| is_waiting)?;
     let message = format!(
-        "nothing was changed: {node} may still hold what it set up as master, and has not been \
+        "nothing was changed: {node} may still be running its services, and has not been \
          fenced; switch {node} off or clean up there by hand, then run quorate fence-confirm \
          {node} on {winner}"
     );
@@ -346,7 +346,7 @@ pub(super) fn with_outlook(mut report: HandoverReport, view: &View) -> HandoverR
     let mut left = former.not_undone.iter().chain(&former.unfenced);
     if let Some(node) = left.find(|node| report.master.as_ref() != Some(*node)) {
         report.message += &format!(
-            "; warning: {node} may still hold what it set up as master, and a master with a fence \
+            "; warning: {node} may still be running its services, and a master with a fence \
              hook acts only when that has succeeded: see quorate status"
         );
     }

@@ -44,7 +44,7 @@ function successor({ quorum, ranking, master }, nodes) {
 
 function lease(status) {
   const left = status.acting_left_ms ?? status.promise_left_ms;
-  const whose = status.acting_left_ms === null ? `promised to ${status.promised_to}` : 'this node may act';
+  const whose = status.acting_left_ms === null ? `this node supports only ${status.promised_to}` : 'this node may act';
   return left === null ? 'none known' : `${whose} for ${span(left)} more, renewed every ${span(status.heartbeat_ms)}`;
 }
 

@@ -96,7 +96,7 @@ fn maintenance_with_stop_fails_while_backup_fails() {
     hooked.let_it(&master, "backup", "fails");
     let stop = ["maintenance", "on", "--stop"];
     let answer = hooked.cluster.node(other).ask(&stop);
-    let is_named = answer.stderr.contains(&format!("but {master} may still hold"));
+    let is_named = answer.stderr.contains(&format!("but {master} may still be running"));
     assert!(answer.code == 75 && is_named, "{answer:?}");
     hooked.let_it(&master, "backup", "plain");
     eventually("it is undone", || (hooked.cluster.node(other).ask(&stop).code == 0).then_some(()));
@@ -128,7 +128,7 @@ fn after_an_early_loss() -> (HookedCluster, String, Vec<&'static str>) {
     hooked.gives_up(&hooked.deeds()[next].node, &["transfer"]);
     for node in &others {
         let answer = hooked.cluster.node(node).ask(&STOP);
-        let is_named = answer.stderr.contains(&format!("but {lost} may still hold"));
+        let is_named = answer.stderr.contains(&format!("but {lost} may still be running"));
         assert!(answer.code == 75 && is_named, "{answer:?}");
     }
     (hooked, lost, others)
@@ -177,7 +177,7 @@ fn a_node_that_is_not_undone_is_named_after_restarts_until_an_operator_confirms_
         let answer = hooked.cluster.node(&first).ask(&["transfer", others[0], "--force"]);
         (answer.code == 0).then_some(answer)
     });
-    assert!(moved.stdout.contains(&format!("warning: {first} may still hold")), "{moved:?}");
+    assert!(moved.stdout.contains(&format!("warning: {first} may still be running")), "{moved:?}");
     hooked.cluster.crash(&first);
     let is_named = |hooked: &mut HookedCluster, node: &str| {
         hooked.cluster.node(node).ask(&["doctor", "--json"]).stdout.contains("\"not-undone\"")

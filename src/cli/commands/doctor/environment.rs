@@ -155,7 +155,11 @@ fn alarms(report: &FactsReport) -> Option<Finding> {
     let lately = report.alarms.iter().filter(|(_, alarm)| alarm.last_ms < ALARM_LATELY_MS);
     let lately: Vec<String> = lately
         .map(|(code, alarm)| {
-            format!("{code}: {} so far, the last {} ago", alarm.count, span(alarm.last_ms))
+            let ago = span(alarm.last_ms);
+            match alarm.count {
+                1 => format!("the daemon raised {code} {ago} ago"),
+                count => format!("the daemon raised {code} {count} times, most recently {ago} ago"),
+            }
         })
         .collect();
     if lately.is_empty() {

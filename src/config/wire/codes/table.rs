@@ -482,7 +482,7 @@ codes! {
             "This node was elected.",
             NOTHING;
         Announced = "announced":
-            "The master announced itself.",
+            "This node has received a heartbeat from that master.",
             NOTHING;
         ToldByPeer = "told-by-peer":
             "A peer follows that master; this node receives nothing from it directly.",
@@ -773,8 +773,8 @@ codes! {
             "This node receives messages from too few voters for a quorum.",
             "Restore the nodes and links that other findings name.";
         NotFenced = "not-fenced":
-            "The `fence` hook has not succeeded for a node that may still hold what a master \
-             holds.",
+            "The `fence` hook has not succeeded for a former master that may still be running \
+             its services.",
             "Repair the hook, or bring the node back. If it is certainly switched off, run quorate \
              fence-confirm NODE on the master.";
         NotUndone = "not-undone":
