@@ -89,7 +89,7 @@ impl Document {
         Self { hash: self.body_hash(), attachment: None, ..self.clone() }
     }
 
-    /// A copy to keep as the base of patches (R92). It may outlive its revision, so it does not keep
+    /// A copy to keep as the base of patches. It may outlive its revision, so it does not keep
     /// [`ClusterConfig::whole`] in memory.
     pub fn to_patch_base(&self) -> Self {
         let config = ClusterConfig { whole: OpaqueDocument(None), ..(*self.config).clone() };

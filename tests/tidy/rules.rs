@@ -77,8 +77,8 @@ fn name(kind: char, number: u32) -> String {
 
 #[test]
 fn a_citation_is_known_by_its_letter_and_its_digits() {
-    let text = "let r = R9; // as R3 says (H4, R60-R62)\n//! F122, F2FS, R and well-known\n";
+    let text = "let r = R9; // as R3 says (H4, R20-R22)\n//! F122, F2FS, R and well-known\n";
     let source = Source { path: "x.rs".to_owned(), text: text.to_owned() };
-    let wanted = ["F122", "H04", "R3", "R60", "R61", "R62"].map(str::to_owned);
+    let wanted = ["F122", "H04", "R20", "R21", "R22", "R3"].map(str::to_owned);
     assert_eq!(cited(&source), wanted.into());
 }

@@ -8,6 +8,7 @@ use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::run;
 use crate::support::jobs::ONE_SLOT;
 use crate::support::polling::eventually;
+use crate::support::rejoining::told;
 use crate::support::run_cluster::RunCluster;
 use crate::support::shop::Shop;
 
@@ -219,6 +220,7 @@ fn a_node_that_cannot_ask_a_master_does_not_claim_that_the_slot_was_missed() {
     stage.cluster.crash(&master);
     stage.cluster.crash(&third);
     stage.cluster.node(&second).start();
+    eventually("its daemon answers", || told(stage.cluster.node(&second)));
     let outcome = stage.run(&second, &[&ONE_SLOT[..], &["--wait", "1s"]].concat(), &["true"]);
     outcome.refused(75, &["unknown whether"]);
 }
