@@ -191,7 +191,7 @@ impl Beats {
     pub(super) fn observe(&mut self, roster: &Roster) {
         let (from, until) = roster.vacancy(self.took_over.local);
         self.follows_vacancy =
-            roster.has_judge() && from.is_none_or(|from| until.since(from) >= VACANCY_MIN);
+            roster.has_lease_holder() && from.is_none_or(|from| until.since(from) >= VACANCY_MIN);
         self.knows_bounds = roster.knows_beat_bounds;
     }
 

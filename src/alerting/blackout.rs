@@ -33,7 +33,7 @@ pub(super) fn began(roster: &Roster) -> Option<WallTime> {
     let all = &roster.downtimes;
     let began = all.iter().map(|it| it.from).max()?;
     let is_majority = all.len() * 2 > roster.voters.len() + 1;
-    (is_majority && all.iter().all(|it| began <= it.until) && !roster.has_previous_judge())
+    (is_majority && all.iter().all(|it| began <= it.until) && !roster.has_previous_holder())
         .then_some(began)
 }
 

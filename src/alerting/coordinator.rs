@@ -98,7 +98,7 @@ impl Coordinator {
     /// Takes the starts and results of jobs from their committed record, before a step (R130).
     pub fn follow_jobs(&mut self, config: &MonitorConfig, jobs: &JobRecord, now: Now) {
         self.follow_edits(config, now);
-        job_incidents::judge(&mut self.draft, &mut self.tracker.beats, config, jobs, now);
+        job_incidents::report_changes(&mut self.draft, &mut self.tracker.beats, config, jobs, now);
     }
 
     /// Judges all checks, and begins the attempts that are due. `windows` are the checks that are
@@ -121,15 +121,20 @@ impl Coordinator {
         record.silences.retain(|silence| now.wall < silence.until && is_known(&silence.check));
         record.notes.retain(|note| exists(&note.check));
         delivery::follow_config(record, config);
-        self.voter_tracker.judge(record, config, windows, now);
-        findings::judge(record, config, &self.voter_tracker.roster, now);
-        services::judge(record, config, &self.voter_tracker.roster, now);
+        self.voter_tracker.update_incidents(record, config, windows, now);
+        findings::update_incidents(record, config, &self.voter_tracker.roster, now);
+        services::update_incidents(record, config, &self.voter_tracker.roster, now);
         let had_no_uplink = uplink::is_down(record, config);
-        self.tracker.judge(record, (config, reports), (&self.voter_tracker.roster, windows), now);
+        self.tracker.update_incidents(
+            record,
+            (config, reports),
+            (&self.voter_tracker.roster, windows),
+            now,
+        );
         if had_no_uplink && !uplink::is_down(record, config) {
             outcome::retry_unreachable(record);
         }
-        uplink::excuse_senders(record, config);
+        uplink::clear_sender_failures(record, config);
         notify::add_recipients(record, config, windows, now.wall);
         self.dispatcher.follow_voters(&self.voters, (reports, &self.voter_tracker.roster), now);
         self.dispatcher.step(record, (config, windows), now);

@@ -67,7 +67,7 @@ impl UptimeCounter {
 
     /// Looks at a current record, about once a second. Returns what may be counted now, or `None`
     /// at the end of a gap.
-    pub fn look(
+    pub fn observe(
         &mut self,
         record: &Arc<Record>,
         confirmed: LocalTime,

@@ -104,7 +104,12 @@ impl FindingTimes {
 }
 
 /// Opens the incidents about findings, and ends those that are not about lost voters.
-pub(super) fn judge(record: &mut Record, config: &MonitorConfig, roster: &Roster, now: Now) {
+pub(super) fn update_incidents(
+    record: &mut Record,
+    config: &MonitorConfig,
+    roster: &Roster,
+    now: Now,
+) {
     let times = &roster.findings;
     for open in record.incidents.iter_mut().filter(|it| it.ended.is_none()) {
         let Subject::Finding(id) = &open.subject else { continue };

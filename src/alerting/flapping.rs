@@ -40,7 +40,7 @@ pub(super) fn forget_changes(state: &mut SubjectState) {
 
 /// Whether the outage or warning that has just begun is flapping.
 pub(super) fn is_flapping(state: &SubjectState, is_warning: bool) -> bool {
-    let (_, changes) = state.course(is_warning);
+    let (_, changes) = state.state_changes(is_warning);
     changes.len() > CHANGES_MAX
         && (is_warning || longest_failure(changes) < HOLD_MAX)
         && keeps(MonitorRule::Flapping)
@@ -53,7 +53,7 @@ pub(super) fn has_settled(
     is_warning: bool,
     now: WallTime,
 ) -> bool {
-    let (goes_on, changes) = state.course(is_warning);
+    let (goes_on, changes) = state.state_changes(is_warning);
     let usual = if goes_on { longest_failure(changes) } else { durations(changes).sum() };
     let (least, most) = match goes_on && !is_warning && keeps(MonitorRule::FlappingIsBounded) {
         true => (HOLD_MIN, HOLD_MAX),

@@ -65,7 +65,7 @@ impl IncidentTracker {
     }
 
     /// Judges all checks, and opens and ends their incidents.
-    pub(super) fn judge(
+    pub(super) fn update_incidents(
         &mut self,
         record: &mut Record,
         (config, reports): (&MonitorConfig, &ReportTable),
@@ -143,7 +143,7 @@ impl IncidentTracker {
                     let (ballot, state) = (&ballots[place], &record.states[&subject]);
                     if let Some(index) = incidents[place] {
                         continue_incident(record, index, (what, ballot), is_planned, now.wall);
-                    } else if state.course(is_warning).0 && *room > 0 {
+                    } else if state.state_changes(is_warning).0 && *room > 0 {
                         *room -= 1;
                         let is_flapping = flapping::is_flapping(state, is_warning);
                         let incident = open_incident(record, (what, ballot), is_planned, now.wall);
@@ -382,7 +382,7 @@ fn continue_incident(
     now: WallTime,
 ) {
     let (state, incident) = (&record.states[subject], &mut record.incidents[index]);
-    let (goes_on, changes) = state.course(is_warning);
+    let (goes_on, changes) = state.state_changes(is_warning);
     if goes_on && incident.is_planned && !is_planned && keeps(MonitorRule::Overrun) {
         (incident.is_planned, incident.overran) = (false, Some(now));
     }

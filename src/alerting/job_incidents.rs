@@ -13,7 +13,7 @@ use crate::record::{Record, Subject};
 use crate::time::Now;
 
 /// Reports the changes of `jobs` that `record` does not reflect yet.
-pub(super) fn judge(
+pub(super) fn report_changes(
     record: &mut Record,
     beats: &mut Beats,
     config: &MonitorConfig,

@@ -39,7 +39,7 @@ pub(super) fn is_name_silenced(
 /// escalated: a warning during an outage (M20), or a flapping check that is up (M5).
 pub(super) fn is_dormant(record: &Record, incident: &Incident) -> bool {
     record.states.get(&incident.subject).is_some_and(|state| {
-        let (goes_on, _) = state.course(incident.is_warning);
+        let (goes_on, _) = state.state_changes(incident.is_warning);
         incident.is_warning && state.is_failing && keeps(MonitorRule::QuietWarning)
             || incident.is_flapping && !goes_on && keeps(MonitorRule::QuietFlapping)
     })
@@ -49,7 +49,10 @@ pub(super) fn is_dormant(record: &Record, incident: &Incident) -> bool {
 /// Its end would be taken for a recovery (R255).
 pub(super) fn awaits_success(record: &Record, incident: &Incident) -> bool {
     incident.is_flapping
-        && record.states.get(&incident.subject).is_some_and(|it| it.course(incident.is_warning).0)
+        && record
+            .states
+            .get(&incident.subject)
+            .is_some_and(|it| it.state_changes(incident.is_warning).0)
         && keeps(MonitorRule::RecoveryNeedsSuccess)
 }
 

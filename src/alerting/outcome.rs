@@ -187,7 +187,7 @@ impl Recording<'_> {
             return failures.for_each(|it| it.plan = BacklogPlan::Parts);
         }
         let mut copies = 0;
-        for (number, kind) in firsts(&message.notices) {
+        for (number, kind) in first_notices(&message.notices) {
             let Some(recipient) = self.recipient(number) else { continue };
             let known = recipient.retry.take().filter(|retry| retry.kind == kind);
             let retry = recipient.retry.insert(known.unwrap_or_else(|| Retry::new(kind, now)));
@@ -227,7 +227,8 @@ impl Recording<'_> {
 
     /// No voter could deliver `message`: each of its notices waits, or is given up.
     fn end_round(&mut self, message: &OpenMessage, failure: &SendFailure) {
-        let (now, quick_copies, firsts) = (self.now, self.quick_copies(), firsts(&message.notices));
+        let (now, quick_copies, firsts) =
+            (self.now, self.quick_copies(), first_notices(&message.notices));
         let is_shared = self.contact.combine.is_some() && firsts.len() > 1;
         let (mut given_up, mut concerns_contact) = (0, failure.retry_after_ms.is_some());
         for (number, kind) in firsts {
@@ -328,7 +329,7 @@ fn untried_behind<'a>(
 }
 
 /// The first notice of each incident, for which its others wait.
-fn firsts(notices: &[(u64, NoticeKind)]) -> Vec<(u64, NoticeKind)> {
+fn first_notices(notices: &[(u64, NoticeKind)]) -> Vec<(u64, NoticeKind)> {
     notices.chunk_by(|a, b| a.0 == b.0).map(|run| run[0]).collect()
 }
 

@@ -122,7 +122,7 @@ impl QuorumWatch {
         if roster.is_removed {
             return self.withdraw(inputs);
         }
-        if let Some(judged) = roster.judged_since() {
+        if let Some(judged) = roster.lease_held_since() {
             return self.end(now.wall_at(judged), now.wall);
         }
         self.memory.open.take_if(|own| is_adopted(record, &own.incident));
@@ -136,25 +136,28 @@ impl QuorumWatch {
         if !config.watch.covers_cluster() || !config.watch.voters.contains(&roster.node) {
             return;
         }
-        let (last_judged, reboot) = (roster.last_judged(), config.watch.reboot + turn * before);
+        let (lease_last_held, reboot) =
+            (roster.lease_last_held(), config.watch.reboot + turn * before);
         let election = ELECTION_WITHIN.min(delay);
-        if self.excuses_reboot(roster, reboot, election, now) && keeps(MonitorRule::CleanStop) {
+        if self.is_explained_by_reboot(roster, reboot, election, now)
+            && keeps(MonitorRule::CleanStop)
+        {
             return;
         }
         // After a longer absence this node cannot tell whether the others had a master meanwhile.
         let stored = stored.filter(|since| now.wall.since(*since) < reboot);
-        let remembered = stored.filter(|_| last_judged.is_none());
-        let observed = now.wall_at(last_judged.unwrap_or(now.local.before(roster.unjudged_for)));
+        let remembered = stored.filter(|_| lease_last_held.is_none());
+        let observed = now.wall_at(lease_last_held.unwrap_or(now.local.before(roster.vacant_for)));
         let since = remembered.map_or(observed, |since| since.min(observed));
-        let is_booting = last_judged.is_none() && now.uptime() < reboot;
-        let is_due = !roster.has_judge()
-            && roster.unjudged_for >= election
-            && roster.unjudged_for + observed.since(since) >= delay + turn * before
+        let is_booting = lease_last_held.is_none() && now.uptime() < reboot;
+        let is_due = !roster.has_lease_holder()
+            && roster.vacant_for >= election
+            && roster.vacant_for + observed.since(since) >= delay + turn * before
             && !(is_booting && keeps(MonitorRule::Boot))
             && keeps(MonitorRule::NoQuorum);
         if !is_due {
             // An ordinary failover is over before anything is written.
-            let is_worth_storing = roster.unjudged_for >= turn && now.wall.since(since) < reboot;
+            let is_worth_storing = roster.vacant_for >= turn && now.wall.since(since) < reboot;
             self.memory.unjudged_since = stored.or(is_worth_storing.then_some(since));
         } else {
             // Two sides that open one in the same millisecond need different numbers.
@@ -172,7 +175,7 @@ impl QuorumWatch {
     }
 
     /// Whether voters are rebooting, or have just returned from that and need the time to elect.
-    fn excuses_reboot(
+    fn is_explained_by_reboot(
         &mut self,
         roster: &Roster,
         reboot: Duration,
@@ -244,7 +247,7 @@ impl QuorumWatch {
         // The peer was away while there was a master, and its alert is about an earlier outage.
         let is_over = is_adopted(record, &theirs.incident)
             || self.memory.ended.iter().any(|it| rank(it) == rank(&theirs.incident))
-            || roster.last_judged().is_some_and(|it| now.wall_at(it) > WallTime(number));
+            || roster.lease_last_held().is_some_and(|it| now.wall_at(it) > WallTime(number));
         if is_over && keeps(MonitorRule::StaleAlert) || !keeps(MonitorRule::OncePerSide) {
             return;
         }
@@ -277,7 +280,7 @@ impl QuorumWatch {
         if roster.is_removed {
             return self.withdrawals(now.local);
         }
-        let is_turn = self.turn.is_some_and(|turn| now.local >= turn) && !roster.has_judge();
+        let is_turn = self.turn.is_some_and(|turn| now.local >= turn) && !roster.has_lease_holder();
         let may_send = is_turn && config.watch.quorum.is_some() && !is_silenced(inputs);
         let Some(alert) = self.memory.open.as_mut().filter(|_| may_send) else { return Vec::new() };
         let active = |name: &Name| config.contacts.get(name).filter(|it| !it.is_paused);

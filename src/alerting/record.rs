@@ -309,7 +309,7 @@ pub struct SubjectState {
 
 impl SubjectState {
     /// Whether the subject has a warning, or else an outage, and when that last changed.
-    pub(super) fn course(&self, is_warning: bool) -> (bool, &[WallTime]) {
+    pub(super) fn state_changes(&self, is_warning: bool) -> (bool, &[WallTime]) {
         match is_warning {
             true => (self.warning.is_raised, &self.warning.changes),
             false => (self.is_failing, &self.changes),

@@ -24,7 +24,7 @@ pub struct ClusterSample {
     pub voters: Vec<VoterSample>,
     pub master: Option<Name>,
     /// The holder of the lease. It judges and alerts even while it may not act as master.
-    pub judge: Option<Name>,
+    pub lease_holder: Option<Name>,
     /// Whether all voters know incidents about nodes; `None` while the release of one is not known.
     pub is_upgraded: Option<bool>,
     /// The same for warnings.
@@ -83,7 +83,7 @@ impl KnownVoter {
 /// A time in which one node held the lease.
 #[derive(Clone, Debug)]
 struct Tenure {
-    judge: Name,
+    lease_holder: Name,
     from: LocalTime,
     until: LocalTime,
 }
@@ -106,8 +106,8 @@ pub struct Roster {
     pub(super) is_removed: bool,
     pub(super) holders: Vec<Name>,
     pub(super) small: Vec<Name>,
-    /// For how long this process has run without a judge.
-    pub(super) unjudged_for: Duration,
+    /// For how long this process has run without a lease holder.
+    pub(super) vacant_for: Duration,
     /// The services, each with the time since which it has been running, or has not.
     pub(super) services: Vec<(ServiceSample, LocalTime)>,
     /// The findings of the assessment.
@@ -146,15 +146,16 @@ impl Roster {
         (self.knows_warnings, self.is_removed) = (sample.knows_warnings, sample.is_removed);
         self.knows_beat_bounds = sample.knows_beat_bounds;
         (self.holders, self.small) = (sample.holders, sample.small);
-        let ended = self.current.take_if(|it| Some(&it.judge) != sample.judge.as_ref());
+        let ended =
+            self.current.take_if(|it| Some(&it.lease_holder) != sample.lease_holder.as_ref());
         self.previous = ended.filter(Tenure::counts).or(self.previous.take());
-        if let Some(judge) = sample.judge {
-            self.current.get_or_insert(Tenure { judge, from: now, until: now }).until = now;
+        if let Some(lease_holder) = sample.lease_holder {
+            self.current.get_or_insert(Tenure { lease_holder, from: now, until: now }).until = now;
         }
         let passed = self.observed.replace(now).map_or(Duration::ZERO, |last| now.since(last));
-        self.unjudged_for = match self.judged_since() {
+        self.vacant_for = match self.lease_held_since() {
             Some(_) => Duration::ZERO,
-            None => self.unjudged_for + passed.min(PAUSE_MAX),
+            None => self.vacant_for + passed.min(PAUSE_MAX),
         };
     }
 
@@ -180,7 +181,7 @@ impl Roster {
     /// Whether `voter` has taken services with it, which no node takes over because of maintenance.
     pub(super) fn has_lost_services_with(&self, voter: &KnownVoter) -> bool {
         self.master.is_none()
-            && self.previous.as_ref().is_some_and(|it| it.judge == voter.name)
+            && self.previous.as_ref().is_some_and(|it| it.lease_holder == voter.name)
             && self.services.iter().any(|(it, _)| it.condition == ServiceCondition::Maintained)
     }
 
@@ -205,31 +206,31 @@ impl Roster {
     }
 
     /// Whether a node holds the lease now, however briefly.
-    pub fn has_judge(&self) -> bool {
+    pub fn has_lease_holder(&self) -> bool {
         self.current.is_some()
     }
 
-    /// Since when the present judge has held the lease, once that is long enough to count.
-    pub(super) fn judged_since(&self) -> Option<LocalTime> {
+    /// Since when the present holder has held the lease, once that is long enough to count.
+    pub(super) fn lease_held_since(&self) -> Option<LocalTime> {
         self.current.as_ref().filter(|it| it.counts()).map(|it| it.from)
     }
 
-    /// Whether this process has seen a judge before the present one.
-    pub(super) fn has_previous_judge(&self) -> bool {
+    /// Whether this process has seen a lease holder before the present one.
+    pub(super) fn has_previous_holder(&self) -> bool {
         self.previous.is_some()
     }
 
-    /// When this process last knew of a judge.
-    pub(super) fn last_judged(&self) -> Option<LocalTime> {
+    /// When this process last knew of a lease holder.
+    pub(super) fn lease_last_held(&self) -> Option<LocalTime> {
         self.current.as_ref().filter(|it| it.counts()).or(self.previous.as_ref()).map(|it| it.until)
     }
 
-    /// For a node that has taken over at `took_over`: when the previous judge ended, if this
+    /// For a node that has taken over at `took_over`: when the previous holder ended, if this
     /// process has seen one, and when this one began.
     pub(super) fn vacancy(&self, took_over: LocalTime) -> (Option<LocalTime>, LocalTime) {
-        match self.current.as_ref().filter(|it| it.judge == self.node) {
+        match self.current.as_ref().filter(|it| it.lease_holder == self.node) {
             Some(own) => (self.previous.as_ref().map(|it| it.until), own.from),
-            None => (self.last_judged(), took_over),
+            None => (self.lease_last_held(), took_over),
         }
     }
 }

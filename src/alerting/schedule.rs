@@ -12,7 +12,7 @@ use crate::observation::{Observation, ProbeOutcome, ProbeResult};
 use crate::time::Now;
 
 /// The shortest time between two probes out of turn.
-const HURRY_PAUSE: Duration = Duration::from_secs(10);
+const EARLY_PROBE_PAUSE: Duration = Duration::from_secs(10);
 
 /// The probes of one check on this node.
 #[derive(Clone, Debug)]
@@ -24,7 +24,7 @@ pub struct ProbeSchedule {
     /// When the running probe began.
     running: Option<Now>,
     /// The earliest time for another probe out of turn.
-    may_hurry: LocalTime,
+    next_early: LocalTime,
     /// An outcome that differs from the confirmed one, and how often in a row it was seen.
     streak: Option<(ProbeOutcome, u32)>,
     /// How many results in a row differed from the confirmed one, in whatever way.
@@ -44,7 +44,7 @@ impl ProbeSchedule {
             offset_ms: (name.bytes().fold(0, mix) >> 32) + share_ms,
             next: Some(first),
             running: None,
-            may_hurry: LocalTime(0),
+            next_early: LocalTime(0),
             streak: None,
             unconfirmed: 0,
             confirmed: None,
@@ -68,20 +68,20 @@ impl ProbeSchedule {
     }
 
     /// Asks for a probe out of turn at `time`, because a decision may be waiting for it.
-    pub fn hurry(&mut self, time: LocalTime) {
-        let time = time.max(self.may_hurry);
+    pub fn probe_early(&mut self, time: LocalTime) {
+        let time = time.max(self.next_early);
         if self.streak.is_none() && self.next.is_none_or(|next| time < next) {
             self.next = Some(time);
-            self.may_hurry = time.after(HURRY_PAUSE);
+            self.next_early = time.after(EARLY_PROBE_PAUSE);
         }
     }
 
     /// The same, unless this node has also found `outcome`, or that is no finding. An error of
     /// this node may have passed, like an overload, and its vote may be needed.
-    pub fn hurry_unless(&mut self, outcome: ProbeOutcome, time: LocalTime) {
+    pub fn probe_early_unless(&mut self, outcome: ProbeOutcome, time: LocalTime) {
         let own = self.confirmed.as_ref().map_or(outcome, |known| known.result.outcome);
         if own != outcome && outcome != ProbeOutcome::Error {
-            self.hurry(time);
+            self.probe_early(time);
         }
     }
 
@@ -116,7 +116,7 @@ impl ProbeSchedule {
             && outcome.is_up()
             && keeps(MonitorRule::BriefFailure);
         let turn = self.next_turn(check, now);
-        self.next = Some(self.next.map_or(turn, |hurried| hurried.min(turn)));
+        self.next = Some(self.next.map_or(turn, |early| early.min(turn)));
         let same = self.confirmed.as_ref().filter(|_| before == Some(outcome));
         let (confirmed, since) = same.map_or((began.local, began.wall), |o| (o.confirmed, o.since));
         let confirmed = if has_wavered { began.local } else { confirmed };

@@ -78,7 +78,12 @@ pub(super) fn end_if_settled(open: &mut Incident, name: &str, roster: &Roster, n
 }
 
 /// Opens and ends the incidents about services.
-pub(super) fn judge(record: &mut Record, config: &MonitorConfig, roster: &Roster, now: Now) {
+pub(super) fn update_incidents(
+    record: &mut Record,
+    config: &MonitorConfig,
+    roster: &Roster,
+    now: Now,
+) {
     for open in record.incidents.iter_mut().filter(|it| it.ended.is_none()) {
         if let Subject::Service(name) = open.subject.clone() {
             end_if_settled(open, &name, roster, now);

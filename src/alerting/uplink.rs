@@ -53,7 +53,7 @@ pub(super) fn holds_back(
 }
 
 /// Forgets that voters could not send before the uplink returned: no fault of theirs is left.
-pub(super) fn excuse_senders(record: &mut Record, config: &MonitorConfig) {
+pub(super) fn clear_sender_failures(record: &mut Record, config: &MonitorConfig) {
     let uplink = state(record, config).filter(|it| !it.is_failing);
     let Some(&recovered) = uplink.and_then(|it| it.changes.last()) else { return };
     for contact in &mut record.contacts {

@@ -30,7 +30,7 @@ pub struct WatchRecord {
     pub stopped: BTreeMap<Name, WallTime>,
     /// The last master, while failovers are reported.
     pub master: Option<Name>,
-    /// The latest times without a judge, oldest first. One whose beginning is not known begins
+    /// The latest times without a lease holder, oldest first. One whose beginning is not known begins
     /// where the one before it ends, or at zero.
     pub vacancies: Vec<(WallTime, WallTime)>,
 }
@@ -72,7 +72,7 @@ impl VoterTracker {
     }
 
     /// Opens and ends the incidents about voters and failovers.
-    pub(super) fn judge(
+    pub(super) fn update_incidents(
         &mut self,
         record: &mut Record,
         config: &MonitorConfig,
@@ -98,7 +98,7 @@ impl VoterTracker {
         }
         // The roster may be older than the document.
         for voter in self.roster.voters.iter().filter(|it| config.watch.voters.contains(&it.name)) {
-            self.judge_voter(record, config, voter, now);
+            self.update_voter(record, config, voter, now);
         }
         self.report_failover(record, config, windows, now);
         if self.awaits_blackout == Some(true)
@@ -138,7 +138,7 @@ impl VoterTracker {
         watch.stopped = stopped.collect();
     }
 
-    fn judge_voter(
+    fn update_voter(
         &self,
         record: &mut Record,
         config: &MonitorConfig,

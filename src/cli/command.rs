@@ -37,7 +37,7 @@ pub enum Operand {
     /// Any number of words of this name.
     Many(&'static str),
     /// Another program and its arguments, which are not parsed.
-    Rest(&'static str),
+    Trailing(&'static str),
 }
 
 /// The section of the overview that lists a command.

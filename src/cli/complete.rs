@@ -75,7 +75,7 @@ impl Before {
             self.name_words -= 1;
         } else {
             self.operands += 1;
-            let is_rest = |spec: &CommandSpec| matches!(spec.operand, Operand::Rest(_));
+            let is_rest = |spec: &CommandSpec| matches!(spec.operand, Operand::Trailing(_));
             self.is_over |= self.spec.is_some_and(is_rest);
         }
     }

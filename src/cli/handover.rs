@@ -40,7 +40,7 @@ pub(crate) fn end_hold_off(
             );
             return Err(Failure::new(Exit::TryAgain, message));
         }
-        pause(LOOK_EVERY);
+        pause(POLL_EVERY);
     }
     console.note(&format!("the hold-off of {name} has ended: it can be master again"));
     Ok(true)
@@ -147,4 +147,4 @@ pub(crate) const HANDOVER_LIMIT: Duration = Duration::from_secs(60);
 pub(crate) const ONLINE_LIMIT: Duration = Duration::from_secs(10);
 
 /// Time between two checks of that.
-pub(crate) const LOOK_EVERY: Duration = Duration::from_millis(50);
+pub(crate) const POLL_EVERY: Duration = Duration::from_millis(50);

@@ -79,7 +79,7 @@ impl CommandSpec {
             Operand::OneOrTwo(first, second) => Some(format!("{first} [{second}]")),
             Operand::OneThenMany(first, rest) => Some(format!("{first} [{rest}...]")),
             Operand::Many(name) => Some(format!("[{name}...]")),
-            Operand::Rest(name) => Some(format!("-- {name} [ARGUMENT...]")),
+            Operand::Trailing(name) => Some(format!("-- {name} [ARGUMENT...]")),
         };
         let start = format!("Usage: quorate {}", self.name);
         let mut lines = vec![start.clone()];

@@ -118,7 +118,7 @@ impl CommandLine {
     /// once.
     fn leaves_the_rest(&self) -> bool {
         self.spec.is_some_and(|spec| match spec.operand {
-            Operand::Rest(_) => {
+            Operand::Trailing(_) => {
                 spec.group == CommandGroup::Internal || !self.args.operands.is_empty()
             }
             Operand::None
@@ -176,7 +176,7 @@ impl CommandLine {
             Operand::None => 0,
             Operand::One(_) | Operand::Optional(_) => 1,
             Operand::OneOrTwo(..) => 2,
-            Operand::OneThenMany(..) | Operand::Many(_) | Operand::Rest(_) => usize::MAX,
+            Operand::OneThenMany(..) | Operand::Many(_) | Operand::Trailing(_) => usize::MAX,
         };
         if self.args.operands.len() == room {
             return Err(self.args.error(format!("unexpected argument {}", word.to_string_lossy())));

@@ -194,7 +194,7 @@ impl Takeover {
     }
 
     /// Names those of which that is not known. Being slow is no failure.
-    pub(crate) fn doubt(&self) -> Option<String> {
+    pub(crate) fn unconfirmed(&self) -> Option<String> {
         let (open, master) = (self.awaited(), &self.master);
         match &self.end {
             Some(EarlyEnd::MovedOn(_)) => None,

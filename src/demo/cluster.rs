@@ -373,7 +373,7 @@ fn make_directory() -> Result<PathBuf, Failure> {
 /// A port for each node on its own loopback address, and another for each node's web page. All
 /// listeners stay open until all ports are found, so that none is found twice.
 fn free_addresses(nodes: usize) -> io::Result<Vec<SocketAddr>> {
-    let bind = |index| TcpListener::bind((proxy::home(index), 0));
+    let bind = |index| TcpListener::bind((proxy::loopback_address(index), 0));
     let held = (0..nodes).chain(0..nodes).map(bind).collect::<io::Result<Vec<TcpListener>>>()?;
     held.iter().map(TcpListener::local_addr).collect()
 }

@@ -125,7 +125,7 @@ fn demo(args: &mut Args) -> Parsed {
 }
 
 pub(crate) const NODE: CommandSpec = CommandSpec {
-    operand: Operand::Rest("ARGUMENT"),
+    operand: Operand::Trailing("ARGUMENT"),
     ..spec("demo-node", Internal, "become a node that ends with the demo", become_node)
 };
 

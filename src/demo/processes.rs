@@ -13,7 +13,7 @@ use quorate_system::clock::{Stopwatch, pause};
 use rustix::process::{Pid, Signal, getppid, kill_process, set_parent_process_death_signal};
 
 /// How often to check whether a process has ended.
-const LOOK_EVERY: Duration = Duration::from_millis(5);
+const POLL_EVERY: Duration = Duration::from_millis(5);
 
 #[derive(Clone, Debug)]
 pub(super) struct Program(PathBuf);
@@ -117,7 +117,7 @@ impl NodeProcess {
             if ended.is_some() || waited.elapsed() >= limit {
                 return ended;
             }
-            pause(LOOK_EVERY);
+            pause(POLL_EVERY);
         }
     }
 

@@ -15,7 +15,7 @@ use quorate_protocol::membership::VOTERS_MAX;
 use quorate_system::thread::{self, lock};
 
 /// The loopback address of the node at `index`, on which it listens and from which it connects.
-pub(super) fn home(index: usize) -> Ipv4Addr {
+pub(super) fn loopback_address(index: usize) -> Ipv4Addr {
     let last = u8::try_from(index).unwrap_or(u8::MAX).saturating_add(11);
     Ipv4Addr::new(127, 0, 0, last)
 }
@@ -100,7 +100,8 @@ fn connect(
     target: SocketAddr,
 ) -> io::Result<()> {
     let source = caller.peer_addr()?.ip();
-    let Some(from) = (0..VOTERS_MAX).find(|index| IpAddr::V4(home(*index)) == source) else {
+    let Some(from) = (0..VOTERS_MAX).find(|index| IpAddr::V4(loopback_address(*index)) == source)
+    else {
         return Err(io::Error::other(format!("{source} is not a node of this demo")));
     };
     if lock(links).cut.contains(&(from, to)) {

@@ -53,7 +53,7 @@ pub(super) fn screen(content: &ScreenText<'_>, style: Style) -> String {
     let room = rows.saturating_sub(lines.len() + footer.len() + 1);
     let happened = &content.state.lines;
     let shown = happened.iter().skip(happened.len().saturating_sub(room));
-    lines.extend(shown.map(|line| happening(line, columns, style)));
+    lines.extend(shown.map(|line| event_line(line, columns, style)));
     lines.resize(rows.saturating_sub(footer.len()), String::new());
     lines.extend(footer);
     lines.join("\n")
@@ -129,7 +129,7 @@ fn node(content: &ScreenText<'_>, index: usize, style: Style) -> String {
     format!("{head}{role}{:>5}  {follows:<9} {bar}", status.term)
 }
 
-fn happening(line: &Line, columns: usize, style: Style) -> String {
+fn event_line(line: &Line, columns: usize, style: Style) -> String {
     let at = format!("{:>8.3}", line.at.as_secs_f64());
     let room = columns.saturating_sub(19);
     let what = style.cut(&line.what, room);

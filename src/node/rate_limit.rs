@@ -32,7 +32,7 @@ impl RateLimiter {
 
     /// Accounts for one message of `size` bytes. Returns until when to pause, if the peer exceeds
     /// its limit.
-    pub(crate) fn pay(&mut self, size: usize) -> Option<Deadline> {
+    pub(crate) fn charge(&mut self, size: usize) -> Option<Deadline> {
         let now = Deadline::now();
         let units = u32::try_from(1 + size / SIZE_UNIT).unwrap_or(u32::MAX);
         self.paid_at = self.paid_at.max(now).plus(MESSAGE_COST.saturating_mul(units));

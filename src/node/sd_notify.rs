@@ -35,7 +35,7 @@ const READY: &str = "READY=1";
 /// How long the service manager may take to accept a message.
 const PATIENCE: Duration = Duration::from_secs(1);
 /// The interval between checks if nothing happens and there is no watchdog.
-const LOOK_EVERY: Duration = Duration::from_secs(60);
+const POLL_EVERY: Duration = Duration::from_secs(60);
 /// How often a sign of life is sent per timeout.
 const BEATS: u32 = 4;
 
@@ -81,28 +81,28 @@ impl Supervisor {
 
     /// Reports that the daemon is not ready yet, because of `words`, and may not be for `timeout`.
     pub fn waiting(&self, words: &str, timeout: Duration) {
-        self.say(&format!("STATUS={words}\nEXTEND_TIMEOUT_USEC={}", timeout.as_micros()));
+        self.notify(&format!("STATUS={words}\nEXTEND_TIMEOUT_USEC={}", timeout.as_micros()));
     }
 
     /// Reports that node.yaml is being read again. The timestamp lets systemd match the message to
     /// its signal.
     pub fn reloading(&self) {
-        self.say(&format!("RELOADING=1\nMONOTONIC_USEC={}", clock::monotonic_us()));
+        self.notify(&format!("RELOADING=1\nMONOTONIC_USEC={}", clock::monotonic_us()));
     }
 
     /// Reports that it has been read, and applied or rejected.
     pub fn reloaded(&self) {
-        self.say(READY);
+        self.notify(READY);
     }
 
     /// Reports that the daemon is ending, which takes at most `timeout`.
     pub fn leaving(&self, timeout: Duration) {
         let extra = timeout.as_micros();
-        self.say(&format!("STOPPING=1\nEXTEND_TIMEOUT_USEC={extra}"));
+        self.notify(&format!("STOPPING=1\nEXTEND_TIMEOUT_USEC={extra}"));
     }
 
-    fn say(&self, words: &str) {
-        self.line.iter().for_each(|line| line.say(words));
+    fn notify(&self, words: &str) {
+        self.line.iter().for_each(|line| line.notify(words));
     }
 }
 
@@ -129,7 +129,7 @@ impl Line {
         self.socket.send_to_addr(words.as_bytes(), &self.address).map(drop)
     }
 
-    fn say(&self, words: &str) {
+    fn notify(&self, words: &str) {
         if let Err(error) = self.send(words) {
             log::debug!("cannot send {words:?} to the service manager: {error}");
         }
@@ -148,7 +148,7 @@ fn address(name: &OsStr) -> io::Result<SocketAddr> {
 /// Reports the node's state, and signs of life while it is alive; never returns.
 fn serve(line: &Line, driver: &Driver, watchdog: Option<Duration>) {
     let (_, mut news) = driver.follow_events();
-    let pause = watchdog.map_or(LOOK_EVERY, |limit| limit / BEATS);
+    let pause = watchdog.map_or(POLL_EVERY, |limit| limit / BEATS);
     let (mut told, mut turns) = (String::new(), 0);
     loop {
         // A core that is late but has completed a step since the last check is slow, not dead.
@@ -156,12 +156,12 @@ fn serve(line: &Line, driver: &Driver, watchdog: Option<Duration>) {
         let lives =
             ended != turns || ProbeSnapshot::of(driver).answer(ProbeQuestion::Liveness).is_yes;
         if watchdog.is_some() && lives {
-            line.say("WATCHDOG=1");
+            line.notify("WATCHDOG=1");
         }
         turns = ended;
         let words = in_short(&driver.status());
         if words != told {
-            line.say(&format!("STATUS={words}"));
+            line.notify(&format!("STATUS={words}"));
             told = words;
         }
         // An event arrives before its effect is visible without the lock.

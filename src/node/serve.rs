@@ -57,7 +57,7 @@ use crate::setup::first_start::{self, StateOrigin};
 use crate::setup::{identity, load_state, used_terms};
 use crate::storage::disk_metadata::DiskMetadata;
 use crate::storage::state_dir::StateDir;
-use crate::storage::state_file::{DiskDuty, StateFile, StateWriter};
+use crate::storage::state_file::{DiskRole, StateFile, StateWriter};
 use crate::storage::write_timeout;
 use crate::workload::crashed_master::CrashedMaster;
 use crate::workload::hardware_watchdog::{HardwareWatchdog, WatchdogThread};
@@ -73,7 +73,7 @@ const HOLD_OFF: Duration = Duration::from_secs(60);
 /// How long leaving may take beyond one lease with its drift.
 const LEAVE_EXTRA: Duration = Duration::from_secs(2);
 /// The interval between checks of what leaving waits for.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const POLL_EVERY: Duration = Duration::from_millis(20);
 /// The interval at which the service manager is asked for more time.
 const EXTEND_EVERY: Duration = Duration::from_secs(1);
 
@@ -196,7 +196,7 @@ fn start(
     let network = start_network(options, &driver)?;
     let socket = Arc::new(ControlSocket::bind(&paths.socket.path)?);
     let listeners = HttpListeners::open(settings);
-    let fitness = judge_fitness(settings, &driver);
+    let fitness = start_fitness_reports(settings, &driver);
     let spare = identity::spare_keys(&paths.state_dir.path, driver.name());
     let rotation = Arc::new(KeyRotation::new(&driver, &network, spare));
     let peers = PeerRequests::new(&driver);
@@ -249,7 +249,7 @@ fn start(
     let driver = Arc::clone(&parts.driver);
     let report = move |event| driver.report_event(event);
     // Before anything answers, so that the first metrics include the disk.
-    store.look_at_room(&report);
+    store.check_free_space(&report);
     let asking =
         fitness.start(settings, &environment, limits, &parts.driver, report).and_then(|()| {
             listeners.start(settings, &parts.driver, &parts.control, paths.state_dir.path.clone())
@@ -286,7 +286,7 @@ fn start_extensions(
 }
 
 /// Reports this node's fitness to the node, starting before its first tick.
-fn judge_fitness(settings: &NodeSettings, driver: &Arc<Driver>) -> Arc<NodeHealth> {
+fn start_fitness_reports(settings: &NodeSettings, driver: &Arc<Driver>) -> Arc<NodeHealth> {
     let driver = Arc::clone(driver);
     Arc::new(NodeHealth::new(settings, move |fitness| driver.deliver(Input::Condition(fitness))))
 }
@@ -314,7 +314,7 @@ fn start_threads(parts: &Parts, store: StateFile, records: Receiver<Durable>) ->
         store.run(
             &records,
             driver.as_ref(),
-            || disk_duty(&driver),
+            || disk_role(&driver),
             |daemon_event| driver.report_event(daemon_event),
         );
     })?;
@@ -378,11 +378,11 @@ fn is_acting(driver: &Driver) -> bool {
     driver.acting().term_at(clock::now()).is_some()
 }
 
-fn disk_duty(driver: &Driver) -> DiskDuty {
+fn disk_role(driver: &Driver) -> DiskRole {
     match driver.snapshot().summary.current_role {
-        CurrentRole::Master | CurrentRole::Winner | CurrentRole::Stopping => DiskDuty::Master,
-        CurrentRole::Candidate | CurrentRole::Follower if votes(driver) => DiskDuty::Voter,
-        CurrentRole::Candidate | CurrentRole::Follower => DiskDuty::Observer,
+        CurrentRole::Master | CurrentRole::Winner | CurrentRole::Stopping => DiskRole::Master,
+        CurrentRole::Candidate | CurrentRole::Follower if votes(driver) => DiskRole::Voter,
+        CurrentRole::Candidate | CurrentRole::Follower => DiskRole::Observer,
     }
 }
 
@@ -559,11 +559,11 @@ fn leave(parts: &Parts, number: i32) -> Result<(), Failure> {
         select! {
             recv(parts.driver.left()) -> _ => left = left.or_else(|| Some(Stopwatch::start())),
             recv(parts.signals) -> signal => match signal {
-                Ok(Signal::Leave(number)) => return Err(hurried(number)),
+                Ok(Signal::Leave(number)) => return Err(second_signal_failure(number)),
                 Ok(Signal::Report) => log_status(parts),
                 Ok(Signal::Reload) | Err(_) => {}
             },
-            default(LOOK_EVERY) => {}
+            default(POLL_EVERY) => {}
         }
     }
 }
@@ -604,14 +604,14 @@ fn check_undone(parts: &Parts) -> Result<(), Failure> {
     Err(Failure::new(Exit::TryAgain, message.to_owned()))
 }
 
-fn hurried(number: i32) -> Failure {
+fn second_signal_failure(number: i32) -> Failure {
     let exit = u8::try_from(number).map_or(Exit::InputOutput, Exit::Signal);
     Failure::new(exit, format!("signal {number} again: ended without waiting for a successor"))
 }
 
 /// Stops every part, in order.
 fn stop(parts: &Parts, flush: Duration) {
-    if parts.hardware_watchdog.as_ref().is_some_and(|watchdog| !watchdog.rest(flush)) {
+    if parts.hardware_watchdog.as_ref().is_some_and(|watchdog| !watchdog.await_disarmed(flush)) {
         log::warn!(
             "the hardware watchdog stays armed: it resets this machine unless another \
                     program takes over the device"

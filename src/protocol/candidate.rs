@@ -131,7 +131,7 @@ impl Candidate {
             release: self.release.clone(),
             freshness: voter.freshness(),
             // The data of a caretaker does not matter.
-            is_forced: self.is_caretaker || voter.is_forced && voter.is_summoned(self.began),
+            is_forced: self.is_caretaker || voter.is_forced && voter.is_asked_to_stand(self.began),
         }
     }
 
@@ -183,7 +183,7 @@ impl Candidate {
                 self.lost(voter, now)
             }
             (_, VoteResult::Pending | VoteResult::Lost | VoteResult::Won) => {
-                if now.has_surely_reached(self.deadline) || self.is_hopeless(voter, now) {
+                if now.has_surely_reached(self.deadline) || self.cannot_win(voter, now) {
                     self.lost(voter, now)
                 } else {
                     Transition::Stay
@@ -196,7 +196,7 @@ impl Candidate {
     /// do not reply. Waiting for them would take as long as a promise whenever two candidates meet
     /// and some voters are down. Nor does the master that was lost, which still counts as heard if
     /// its promise was shorter than `dead_after` (R81).
-    fn is_hopeless(&self, voter: &NodeState, now: Moment) -> bool {
+    fn cannot_win(&self, voter: &NodeState, now: Moment) -> bool {
         let is_asked = matches!(self.stage, CampaignPhase::Asking | CampaignPhase::Polling);
         let is_refused = !self.refusals.is_empty() && voter.keeps(Rule::LostElectionEnds);
         let lost = voter.lost_master(now).filter(|_| is_refused);

@@ -281,7 +281,7 @@ impl ClusterView {
             let has_failed = *reason == ChangeReason::PromiseExpired
                 || *reason == ChangeReason::Released && (is_sick || has_crashed);
             if has_failed {
-                voter.peers.begin_anew(&ended.id, now);
+                voter.peers.restart_eligibility(&ended.id, now);
             }
             if voter.is_long_term(&ended.id, now.waited_since(self.since)) {
                 voter.short_terms.remove(&ended.id);
@@ -293,7 +293,7 @@ impl ClusterView {
             && let Some(expected) = voter.failback_to.take()
             && new != Some(&expected)
         {
-            voter.peers.begin_anew(&expected, now);
+            voter.peers.restart_eligibility(&expected, now);
             voter.note_short_term(&expected);
         }
     }

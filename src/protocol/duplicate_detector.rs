@@ -52,19 +52,19 @@ pub enum HelloVerdict {
 
 /// The processes of all peers.
 #[derive(Debug, Default)]
-pub struct DuplicateDetector(BTreeMap<NodeId, Life>);
+pub struct DuplicateDetector(BTreeMap<NodeId, PeerProcesses>);
 
 #[derive(Debug)]
-struct Life {
-    current: Sighting,
-    former: VecDeque<Sighting>,
+struct PeerProcesses {
+    current: SeenProcess,
+    former: VecDeque<SeenProcess>,
     returns: u32,
     returned_at: Option<Duration>,
     is_doubled: bool,
 }
 
 #[derive(Clone, Debug)]
-struct Sighting {
+struct SeenProcess {
     instance: u64,
     place: String,
     at: Duration,
@@ -81,9 +81,9 @@ impl DuplicateDetector {
         now: Duration,
         timeout: Duration,
     ) -> HelloVerdict {
-        let sighting = Sighting { instance, place, at: now };
+        let sighting = SeenProcess { instance, place, at: now };
         let Some(life) = self.0.get_mut(peer) else {
-            let life = Life {
+            let life = PeerProcesses {
                 current: sighting,
                 former: VecDeque::new(),
                 returns: 0,
@@ -129,9 +129,9 @@ impl DuplicateDetector {
     }
 }
 
-impl Life {
+impl PeerProcesses {
     /// Makes `sighting` the current process. Returns whether it was current once before.
-    fn replace(&mut self, sighting: Sighting) -> bool {
+    fn replace(&mut self, sighting: SeenProcess) -> bool {
         if self.current.instance == sighting.instance {
             self.current = sighting;
             return false;

@@ -31,7 +31,7 @@ pub(crate) struct MasterContext<'a> {
 
 /// Checks everything that must hold before the master accepts an edit (R19, R25, R43). Returns the
 /// document to replicate. `editor` is the node at which the edit was requested.
-pub(crate) fn judge(
+pub(crate) fn validate(
     master_context: &MasterContext<'_>,
     voter: &NodeState,
     editor: &NodeId,
@@ -106,7 +106,7 @@ impl ClusterConfig {
 
 /// Checks that `changed` is the present document of a settled master with another attachment (R78).
 /// Returns the document to replicate. Its members and timing are the same, so no lease is affected.
-pub(crate) fn judge_attachment(
+pub(crate) fn validate_attachment(
     voter: &NodeState,
     changed: Document,
 ) -> Result<Document, Rejection> {

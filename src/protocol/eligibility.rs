@@ -158,7 +158,9 @@ impl NodeState {
 
     /// Whether this node may stand only to hold the lease for monitoring (N9).
     pub(crate) fn would_be_caretaker(&self, now: Moment) -> bool {
-        self.other_incumbent().is_some() && !self.may_stand_unasked() && !self.is_summoned(now)
+        self.other_incumbent().is_some()
+            && !self.may_stand_unasked()
+            && !self.is_asked_to_stand(now)
     }
 
     /// Whether this node may stand without being asked to. If mastership moves by hand only, just
@@ -172,7 +174,7 @@ impl NodeState {
     }
 
     /// Whether this node was asked to stand, and the request is still pending.
-    pub(crate) fn is_summoned(&self, now: Moment) -> bool {
+    pub(crate) fn is_asked_to_stand(&self, now: Moment) -> bool {
         self.asked_to_stand.is_some_and(|until| !now.has_surely_reached(until))
     }
 

@@ -64,7 +64,7 @@ fn returning(
     let is_preferred = member.may_lead()
         && member.standby.is_none()
         && preference::displaces_me(voter, &member.id, now)
-        && voter.prospect(&member.id).would_run_services();
+        && voter.suitability(&member.id).would_run_services();
     let peer = voter.peers.heard(&member.id, now, voter.dead_after()).filter(|_| is_preferred)?;
     let delay = voter.cooldown(&member.id, once);
     let left = match peer.hold_off_left(now) {

@@ -8,7 +8,7 @@ use crate::types::{NodeId, Term};
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct FenceTarget {
     /// The last master, and what became of it; none if that is unknown.
-    last: Option<(String, Fate)>,
+    last: Option<(String, TargetState)>,
     /// All masters up to this term are known.
     known_until: Term,
 }
@@ -26,7 +26,7 @@ pub struct SeenChange<'a> {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Fate {
+enum TargetState {
     /// It is master, or fell silent as master.
     MayAct,
     /// Everything that it ran as master is stopped: it reported that, or it is this node.
@@ -42,14 +42,14 @@ impl FenceTarget {
             (_, Some(to)) if to == change.node => {}
             // A peer that was cut off may report an earlier master.
             (_, Some(to)) if change.term >= self.known_until => {
-                self.last = Some((to.to_owned(), Fate::MayAct));
+                self.last = Some((to.to_owned(), TargetState::MayAct));
                 self.known_until = change.term;
             }
             (Some(from), None) if change.is_released => {
-                if let Some((last, fate)) = &mut self.last
+                if let Some((last, state)) = &mut self.last
                     && last == from
                 {
-                    *fate = Fate::Released;
+                    *state = TargetState::Released;
                 }
             }
             (_, Some(_)) | (Some(_) | None, None) => {}
@@ -67,14 +67,14 @@ impl FenceTarget {
 
     /// The previous master does not act any more.
     pub fn settle(&mut self, me: &NodeId) {
-        self.last = Some((me.to_string(), Fate::Released));
+        self.last = Some((me.to_string(), TargetState::Released));
     }
 
     /// The node that has to be fenced, by the events alone.
     pub fn target(&self) -> Target {
         match &self.last {
-            Some((_, Fate::Released)) => Target::Nobody,
-            Some((name, Fate::MayAct)) => Target::Node(name.clone()),
+            Some((_, TargetState::Released)) => Target::Nobody,
+            Some((name, TargetState::MayAct)) => Target::Node(name.clone()),
             None => Target::Unknown,
         }
     }

@@ -124,7 +124,7 @@ impl Unfitness {
 
 /// What the cluster knows against a node as master.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Prospect {
+pub struct Suitability {
     /// Why it is unfit; `None` if it is fit.
     pub(crate) unfitness: Option<Unfitness>,
     /// The services whose only fault is that they failed when it last ran them.
@@ -140,7 +140,7 @@ pub(crate) struct Severity {
     doubt: Option<Doubt>,
 }
 
-impl Prospect {
+impl Suitability {
     /// Whether all that is known says that the node would run the services.
     pub(crate) fn would_run_services(&self) -> bool {
         self.unfitness.is_none() && self.failed_runs.is_empty() && self.doubt.is_none()

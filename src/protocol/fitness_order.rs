@@ -8,7 +8,7 @@
 use alloc::collections::BTreeSet;
 use core::time::Duration;
 
-use crate::fitness::{Doubt, Prospect, ServiceFitness, Severity, Unfitness, sendable};
+use crate::fitness::{Doubt, ServiceFitness, Severity, Suitability, Unfitness, sendable};
 use crate::message::PeerState;
 use crate::mutant::Rule;
 use crate::node_state::NodeState;
@@ -34,14 +34,14 @@ impl PeerState {
 impl NodeState {
     /// What is known against `id`, which may be this node. Failback, ranking, handovers and
     /// the status all judge by this. A peer that has never reported is taken for fit, and is not heard.
-    pub(crate) fn prospect(&self, id: &NodeId) -> Prospect {
+    pub(crate) fn suitability(&self, id: &NodeId) -> Suitability {
         if *id == self.me {
             let unfitness = self.fitness.unfitness.clone();
-            return Prospect { unfitness, failed_runs: self.failed_runs(), doubt: self.doubt() };
+            return Suitability { unfitness, failed_runs: self.failed_runs(), doubt: self.doubt() };
         }
         let presence = self.peers.get(id).map(|peer| &peer.presence);
         let outlook = presence.and_then(|it| it.outlook.as_ref());
-        Prospect {
+        Suitability {
             unfitness: presence.and_then(PeerState::unfitness).cloned(),
             failed_runs: outlook.map(|it| it.failed_runs.clone()).unwrap_or_default(),
             doubt: outlook.and_then(|it| it.doubt),
@@ -51,7 +51,7 @@ impl NodeState {
     /// The key by which `id` is ordered among nodes, best first (R175).
     pub(crate) fn severity_of(&self, id: &NodeId) -> Severity {
         if self.keeps(Rule::RankByFitness) {
-            self.prospect(id).severity()
+            self.suitability(id).severity()
         } else {
             Severity::default()
         }
@@ -102,14 +102,14 @@ impl NodeState {
     /// Whether only failed runs would make a service fail on `id` that works here. An operator who
     /// names that node wants them to be tried again (R177).
     pub(crate) fn may_retry_on(&self, id: &NodeId) -> bool {
-        let theirs = self.prospect(id);
+        let theirs = self.suitability(id);
         let excused = &self.unavailable() | &theirs.failed_runs;
         !theirs.failed_runs.is_empty() && theirs.failing().is_some_and(|it| it.is_subset(&excused))
     }
 
     /// Whether a move from this unfit node to `id` would repair something and break nothing (R176).
     pub(crate) fn gains_by(&self, id: &NodeId, now: Moment) -> bool {
-        let (Some(own), theirs) = (&self.fitness.unfitness, self.prospect(id)) else {
+        let (Some(own), theirs) = (&self.fitness.unfitness, self.suitability(id)) else {
             return false;
         };
         let Some(would_fail) = theirs.failing() else { return false };
@@ -138,7 +138,7 @@ impl NodeState {
     /// themselves, because each leaves a failed run behind (R200).
     pub(crate) fn is_untried(&self, id: &NodeId) -> bool {
         let mut down = self.services_where(|it| it.is_down && it.has_failed_run);
-        down.any(|name| self.prospect(id).failing().is_some_and(|it| !it.contains(name)))
+        down.any(|name| self.suitability(id).failing().is_some_and(|it| !it.contains(name)))
     }
 
     /// Whether an outage lasts, and no other node has been tried for it (R177).

@@ -64,7 +64,7 @@ impl Follower {
 
     /// Whether this node has to stand now (R13, R67).
     pub(crate) fn wants_to_stand(&mut self, voter: &mut NodeState, now: Moment) -> bool {
-        if !voter.leans_on_majority(now) {
+        if !voter.can_rely_on_majority(now) {
             self.quorum_since = None;
             return false;
         }
@@ -86,7 +86,7 @@ impl Follower {
     fn may_stand(&self, voter: &NodeState, now: Moment) -> bool {
         voter.may_lead()
             && (voter.may_stand_unasked()
-                || voter.is_summoned(now)
+                || voter.is_asked_to_stand(now)
                 || voter.would_be_caretaker(now))
             && (voter.activity == Activity::Idle || !voter.keeps(Rule::OwnChildrenBind))
             && voter.is_storage_writable()
@@ -118,7 +118,7 @@ impl Follower {
     fn stand_time(&self, voter: &NodeState, now: Moment) -> Moment {
         let timing = voter.timing();
         let mut base = self.bound(voter, now);
-        if self.stand_delay.is_eager || voter.is_summoned(now) {
+        if self.stand_delay.is_eager || voter.is_asked_to_stand(now) {
             return base;
         }
         if let SampleWait::Ended(at) = self.sample_wait {
@@ -215,7 +215,7 @@ pub(crate) fn on_heartbeat(
     {
         return HeartbeatOutcome::Nothing;
     }
-    if let Err(refusal) = judge(voter, from, beat, now) {
+    if let Err(refusal) = accept_master(voter, from, beat, now) {
         answer(voter, from, beat, HeartbeatReply::Refused(refusal), now);
         return HeartbeatOutcome::Nothing;
     }
@@ -230,7 +230,7 @@ pub(crate) fn on_heartbeat(
 }
 
 /// Whether this node accepts the sender as master of that term.
-fn judge(
+fn accept_master(
     voter: &mut NodeState,
     from: &NodeId,
     beat: &Heartbeat,
@@ -274,7 +274,7 @@ fn follow(voter: &mut NodeState, from: &NodeId, beat: &Heartbeat, now: Moment) {
     voter.master_of = Some((beat.term, from.clone()));
     voter.note_incumbent(beat.caretaker_for.as_ref().unwrap_or(from));
     if beat.caretaker_for.is_some()
-        && voter.is_summoned(now)
+        && voter.is_asked_to_stand(now)
         && voter.durable().accepted.position == beat.position
     {
         let (nonce, to) = (voter.nonce(), Some(voter.me.clone()));

@@ -38,7 +38,7 @@ impl Node {
     ) {
         let asker = EditOrigin::Client(request);
         if matches!(self.role, Role::Master(_)) {
-            return self.judge_edit(now, asker, revision, &document);
+            return self.handle_edit(now, asker, revision, &document);
         }
         let Some((master, term)) = self.editor(now) else {
             let nobody = EditOutcome::Rejected(Rejection::NotMaster { master: None });
@@ -63,16 +63,16 @@ impl Node {
             return edit_tracker::reply(&mut self.voter, &asker, nobody);
         };
         // A handover waits for a settled document, so attachments must not keep it waiting.
-        let judged = if master.is_settled() && master.plan.is_none() {
+        let validated = if master.is_settled() && master.plan.is_none() {
             if master.held_until(&self.voter).is_some() || master.awaits_record(&self.voter, now) {
-                edit_check::judge_attachment(&self.voter, document)
+                edit_check::validate_attachment(&self.voter, document)
             } else {
                 Err(Rejection::NotMaster { master: None })
             }
         } else {
             Err(Rejection::EditPending)
         };
-        master.decide_edit(&mut self.voter, asker, judged, now);
+        master.decide_edit(&mut self.voter, asker, validated, now);
     }
 
     /// The node that decides about edits, and its term: the master. While everything is suspended,
@@ -104,25 +104,26 @@ impl Node {
         };
         match known {
             Some(outcome) => edit_tracker::reply(&mut self.voter, &asker, outcome),
-            None => self.judge_edit(now, asker, edit.revision, &edit.document),
+            None => self.handle_edit(now, asker, edit.revision, &edit.document),
         }
     }
 
-    fn judge_edit(&mut self, now: Moment, asker: EditOrigin, revision: u64, document: &Document) {
+    fn handle_edit(&mut self, now: Moment, asker: EditOrigin, revision: u64, document: &Document) {
         let Role::Master(master) = &mut self.role else { return };
         let master_context = master.master_context(&self.voter, &document.config.members);
         let editor = match &asker {
             EditOrigin::Client(_) => &self.voter.me,
             EditOrigin::Peer(from, _) => from,
         };
-        let judged =
-            edit_check::judge(&master_context, &self.voter, editor, revision, document, now);
-        if let (Err(Rejection::LeaseTooShort), Some(adaptive)) = (&judged, &mut self.voter.adaptive)
+        let validated =
+            edit_check::validate(&master_context, &self.voter, editor, revision, document, now);
+        if let (Err(Rejection::LeaseTooShort), Some(adaptive)) =
+            (&validated, &mut self.voter.adaptive)
         {
             // The daemon tries again when the lease has grown.
             adaptive.learn_again(now);
         }
-        master.decide_edit(&mut self.voter, asker, judged, now);
+        master.decide_edit(&mut self.voter, asker, validated, now);
     }
 
     pub(crate) fn on_edit_reply(&mut self, reply: EditReply) {

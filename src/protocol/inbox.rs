@@ -101,7 +101,7 @@ impl Node {
             && awaits_answer
             && self.voter.departure.is_holder
         {
-            master.greet(&mut self.voter, from, now);
+            master.heartbeat_new_peer(&mut self.voter, from, now);
         }
         if !self.is_master() {
             self.voter.fetch_if_behind(from, theirs, now);

@@ -109,7 +109,7 @@ impl NodeState {
 
     /// Whether that applies to this node, and no operator overrides it.
     pub(crate) fn is_barred(&self, now: Moment) -> bool {
-        let is_forced = self.is_forced && self.is_summoned(now);
+        let is_forced = self.is_forced && self.is_asked_to_stand(now);
         self.barring(&self.me, self.freshness()).is_some() && !is_forced
     }
 

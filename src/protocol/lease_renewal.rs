@@ -64,7 +64,7 @@ impl LeaseRenewal {
 
     /// Sends a heartbeat to a peer that has just connected. The schedule for the others is
     /// unchanged.
-    pub(crate) fn greet(&mut self, voter: &mut NodeState, to: &NodeId, now: Moment) {
+    pub(crate) fn heartbeat_new_peer(&mut self, voter: &mut NodeState, to: &NodeId, now: Moment) {
         let sequence = self.note_sending(voter, now);
         let presence = voter.presence(now);
         self.ask(voter, to, sequence, presence, now);

@@ -131,7 +131,7 @@ impl Peers {
     }
 
     /// It failed to lead. The time for which it could have led starts again.
-    pub(crate) fn begin_anew(&mut self, id: &NodeId, now: Moment) {
+    pub(crate) fn restart_eligibility(&mut self, id: &NodeId, now: Moment) {
         if let Some(peer) = self.0.get_mut(id) {
             peer.fit_since = now;
         }

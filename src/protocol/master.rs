@@ -140,12 +140,12 @@ impl Master {
     }
 
     /// Sends a heartbeat out of turn to a peer that has just connected.
-    pub(crate) fn greet(&mut self, voter: &mut NodeState, to: &NodeId, now: Moment) {
-        self.lease_renewal.greet(voter, to, now);
+    pub(crate) fn heartbeat_new_peer(&mut self, voter: &mut NodeState, to: &NodeId, now: Moment) {
+        self.lease_renewal.heartbeat_new_peer(voter, to, now);
     }
 
     /// Sends a heartbeat out of turn to every peer, to get its reply.
-    pub(crate) fn ask_everybody(&mut self, voter: &mut NodeState, now: Moment) {
+    pub(crate) fn heartbeat_all_peers(&mut self, voter: &mut NodeState, now: Moment) {
         self.lease_renewal.send_heartbeats(voter, now);
     }
 
@@ -338,7 +338,7 @@ impl Master {
         self.has_acted = true;
         (voter.fault, voter.has_given_up) = (None, false);
         voter.start_acting(self.term, until);
-        if voter.is_summoned(now) {
+        if voter.is_asked_to_stand(now) {
             voter.note_move(self.term, now);
         }
         let ElectionWin { detect, vote, .. } = self.election_win;
@@ -366,7 +366,7 @@ impl Master {
             (None, StopReason::Leaving)
         } else if voter.is_storage_failed() {
             (None, StopReason::StorageFailed)
-        } else if self.is_asked_to_release || voter.is_summoned(now) {
+        } else if self.is_asked_to_release || voter.is_asked_to_stand(now) {
             (None, StopReason::TransferAsked)
         } else if self.is_back(voter, &incumbent, now) {
             (Some(incumbent), StopReason::Failback)

@@ -136,6 +136,6 @@ fn unheard(voter: &NodeState, new: &Member, presence: &PeerState) -> Option<Unhe
 /// An observer never reports that it can vote. For a new voter it is enough to be heard.
 fn is_ready(voter: &NodeState, member: &Member, now: Moment) -> bool {
     let is_new = voter.members().voter(&member.id, member.storage).is_none();
-    voter.leans_on(member, now)
+    voter.can_rely_on(member, now)
         && voter.heard(member, now).is_some_and(|peer| is_new || peer.presence.is_vote_ready)
 }

@@ -83,9 +83,9 @@ impl Node {
 
     /// The same as `new`, but without randomness: every random span is the middle of its range.
     #[cfg(test)]
-    pub fn evened(durable: Durable, now: Moment, seed: u64) -> Self {
+    pub fn without_jitter(durable: Durable, now: Moment, seed: u64) -> Self {
         let mut node = Self::new(durable, now, seed);
-        node.voter.rng = node.voter.rng.evened();
+        node.voter.rng = node.voter.rng.without_jitter();
         node.role = Role::Follower(Follower::new(&mut node.voter, StandDelay::from(now)));
         node
     }
@@ -206,7 +206,7 @@ impl Node {
         self.voter.watch_moves(now);
         self.watch_data(now);
         self.answer_deferred_votes(now);
-        self.pursue_plan(now);
+        self.advance_plan(now);
         self.advance(now);
         self.watch_data(now);
         self.share_sample(now);
@@ -237,7 +237,7 @@ impl Node {
         match input {
             Input::Tick => {}
             Input::Received { from, message } => self.receive(now, &from, message),
-            Input::Connected { to } => self.greet(now, &to),
+            Input::Connected { to } => self.heartbeat_new_peer(now, &to),
             Input::Persisted { sequence } => self.voter.persisted(sequence),
             Input::PersistRefused => self.voter.storage_refused(),
             Input::PersistFailed { error } => self.voter.storage_failed(error, now),
@@ -399,9 +399,9 @@ impl Node {
 
     // ---- state reports -----------------------------------------------------------------------
 
-    fn greet(&mut self, now: Moment, to: &NodeId) {
+    fn heartbeat_new_peer(&mut self, now: Moment, to: &NodeId) {
         if let Role::Master(master) = &mut self.role {
-            master.greet(&mut self.voter, to, now);
+            master.heartbeat_new_peer(&mut self.voter, to, now);
             return;
         }
         self.voter.introduce(to, now);
@@ -416,7 +416,7 @@ impl Node {
     fn share_sample(&mut self, now: Moment) {
         if self.voter.sampler.take_news() {
             for to in self.voter.other_voters().map(|it| it.id.clone()).collect::<Vec<_>>() {
-                self.greet(now, &to);
+                self.heartbeat_new_peer(now, &to);
             }
         }
     }

@@ -323,7 +323,7 @@ impl NodeState {
     }
 
     /// Whether that voter is heard, and its clock can be relied on for a lease (R27).
-    pub(crate) fn leans_on(&self, voter: &Member, now: Moment) -> bool {
+    pub(crate) fn can_rely_on(&self, voter: &Member, now: Moment) -> bool {
         self.heard(voter, now).is_some_and(|peer| !self.is_deviant(peer))
     }
 
@@ -337,8 +337,8 @@ impl NodeState {
     }
 
     /// Whether this node hears a majority whose promises could support a lease.
-    pub(crate) fn leans_on_majority(&self, now: Moment) -> bool {
-        self.are_enough(self.other_voters().filter(|voter| self.leans_on(voter, now)))
+    pub(crate) fn can_rely_on_majority(&self, now: Moment) -> bool {
+        self.are_enough(self.other_voters().filter(|voter| self.can_rely_on(voter, now)))
     }
 
     pub(crate) fn quiet_left(&self, now: Moment) -> Option<Duration> {
@@ -478,7 +478,7 @@ impl NodeState {
 
     /// The other voters that are heard, and whose clocks can be relied on.
     fn hears(&mut self, now: Moment) -> Arc<[NodeId]> {
-        let leant_on = self.other_voters().filter(|voter| self.leans_on(voter, now));
+        let leant_on = self.other_voters().filter(|voter| self.can_rely_on(voter, now));
         let leant_on = leant_on.map(|voter| &voter.id);
         if !leant_on.clone().eq(self.reported_peers.0.iter()) {
             self.reported_peers = ReportedPeers(leant_on.cloned().collect());

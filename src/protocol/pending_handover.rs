@@ -203,7 +203,7 @@ impl Node {
         if let Some(Err(why)) = decide(master, &self.voter, &plan, now) {
             return Err(why);
         }
-        master.ask_everybody(&mut self.voter, now);
+        master.heartbeat_all_peers(&mut self.voter, now);
         master.plan = Some(plan);
         Ok(())
     }
@@ -217,7 +217,7 @@ impl Node {
         let plan = Plan::unasked(None, StopReason::Leaving, now);
         match decide(master, &self.voter, &plan, now) {
             None => {
-                master.ask_everybody(&mut self.voter, now);
+                master.heartbeat_all_peers(&mut self.voter, now);
                 master.plan = Some(plan);
             }
             Some(_) => master.leave(&mut self.voter, StopReason::Leaving, now),
@@ -229,13 +229,13 @@ impl Node {
     pub(crate) fn plan_hand_back(&mut self, now: Moment, holder: NodeId) {
         let Role::Master(master) = &mut self.role else { return };
         if master.plan.is_none() && !master.has_planned_stop() && self.voter.awaits_fence {
-            master.ask_everybody(&mut self.voter, now);
+            master.heartbeat_all_peers(&mut self.voter, now);
             master.plan = Some(Plan::unasked(Some(holder), StopReason::HolderLeads, now));
         }
     }
 
     /// Begins the planned handover if its successor has replied, or refuses it.
-    pub(crate) fn pursue_plan(&mut self, now: Moment) {
+    pub(crate) fn advance_plan(&mut self, now: Moment) {
         let Role::Master(master) = &mut self.role else { return };
         let Some(plan) = master.plan.take() else { return };
         if plan.needs_samples(&self.voter) && !master.has_planned_stop() {

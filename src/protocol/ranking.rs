@@ -37,7 +37,7 @@ fn ranked_member(voter: &NodeState, member: &Member, now: Moment) -> RankedMembe
     RankedMember {
         id: member.id.clone(),
         ineligibility,
-        prospect: voter.prospect(&member.id),
+        prospect: voter.suitability(&member.id),
         priority: member.priority,
         freshness: voter.freshness_of(member, now),
         is_lagging: member.may_lead() && exceeds(LagLimit::MaxLag),

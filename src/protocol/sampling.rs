@@ -293,7 +293,7 @@ impl NodeState {
     /// Whether this node has a sample begun after `bound`, and each rival one begun after its own
     /// loss of the master, or the wait for them is over (R96). Requests this node's sample.
     pub(crate) fn has_samples_to_stand(&mut self, bound: Moment, now: Moment) -> bool {
-        let is_forced = self.is_forced && self.is_summoned(now);
+        let is_forced = self.is_forced && self.is_asked_to_stand(now);
         if !self.elects_by_data() || is_forced || !self.keeps(Rule::SampleAfterLoss) {
             return true;
         }

@@ -7,7 +7,7 @@ use core::fmt;
 use core::time::Duration;
 
 use crate::effects::{Fitness, StopReason};
-use crate::fitness::Prospect;
+use crate::fitness::Suitability;
 use crate::membership::{MemberRole, Policy, Unheard};
 use crate::outlook::PendingFailback;
 use crate::types::{ClusterId, Label, Moment, NodeId, Position, StorageId, Term, Words};
@@ -257,7 +257,7 @@ pub struct RankedMember {
     /// What prevents it from leading, or makes it a last resort. `None` if it could lead now.
     pub ineligibility: Option<Ineligibility>,
     /// Whether it would run the services.
-    pub prospect: Prospect,
+    pub prospect: Suitability,
     /// Its priority in the document.
     pub priority: u32,
     /// How fresh its data is, as it reports.

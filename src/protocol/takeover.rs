@@ -25,9 +25,9 @@ use crate::undo::UndoState;
 /// The pauses before a failed hook runs again.
 pub const HOOK_RETRIES: Backoff = Backoff::from_secs(1, 60);
 /// The interval between checks whether a former master has reported.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const POLL_EVERY: Duration = Duration::from_millis(20);
 /// The same once the wait is known to be long.
-const LOOK_SLOWLY: Duration = Duration::from_millis(200);
+const POLL_SLOWLY: Duration = Duration::from_millis(200);
 
 /// The wait of one winner.
 #[derive(Clone, Debug)]
@@ -89,9 +89,9 @@ impl Takeover {
             Some((hook, _)) if self.failed == 0 && self.may_report(&changed, reports, hook) => {
                 if !is_long && !is_taken_over {
                     // Only a long wait has to show in the status, and to accept a confirmation.
-                    return TakeoverStep::Wait(LOOK_EVERY);
+                    return TakeoverStep::Wait(POLL_EVERY);
                 }
-                TakeoverStep::Wait(LOOK_EVERY)
+                TakeoverStep::Wait(POLL_EVERY)
             }
             Some((_, groups))
                 if !groups.is_empty() && status.at.may_have_reached(self.next_run) =>
@@ -107,8 +107,8 @@ impl Takeover {
             }
             Some(_) | None => match changed.failed_holder(reports) {
                 Some(holder) => TakeoverStep::HandBack(holder.clone(), status.timing.heartbeat()),
-                None if is_long || self.failed > 0 => TakeoverStep::Wait(LOOK_SLOWLY),
-                None => TakeoverStep::Wait(LOOK_EVERY),
+                None if is_long || self.failed > 0 => TakeoverStep::Wait(POLL_SLOWLY),
+                None => TakeoverStep::Wait(POLL_EVERY),
             },
         };
         *record = changed;

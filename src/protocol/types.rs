@@ -308,7 +308,7 @@ impl Rng {
     /// The same generator, except that every span it draws is the middle of its range. For tests
     /// that explore all orders of events anyway.
     #[cfg(test)]
-    pub(crate) fn evened(self) -> Self {
+    pub(crate) fn without_jitter(self) -> Self {
         Self { is_even: true, ..self }
     }
 

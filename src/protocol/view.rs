@@ -220,7 +220,7 @@ fn apart(voter: &NodeState, lost: &NodeId, now: Moment) -> Option<FailoverBlocke
         let known = voter.peers.get(&listener.id);
         match known.filter(|_| listener.id != voter.me) {
             Some(peer) => peer.presence.hears.contains(&speaker.id),
-            None => voter.leans_on(speaker, now),
+            None => voter.can_rely_on(speaker, now),
         }
     };
     let unheard = |one: &Member, other: &Member| {

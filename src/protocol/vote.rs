@@ -133,7 +133,8 @@ impl VoteContext<'_> {
     /// No node becomes master whose data is too far behind that of the lost master (R98), or that
     /// of this node (R72). Data of unknown age is older than any.
     fn data(&self, from: &NodeId, asked: &VoteRequest) -> Result<(), VoteRefusal> {
-        if let Some(last) = self.barring(from, asked.freshness).filter(|_| !is_judged(asked)) {
+        if let Some(last) = self.barring(from, asked.freshness).filter(|_| !is_data_accepted(asked))
+        {
             let (master, at) = (last.master.clone(), last.value);
             return Err(VoteRefusal::BehindLastMaster { master, at });
         }
@@ -154,7 +155,10 @@ impl VoteContext<'_> {
     pub(crate) fn max_lag_for(&self, asked: &VoteRequest) -> Option<u64> {
         let config = &self.durable.accepted.config;
         let own = config.members.find(&self.durable.identity.node);
-        config.election.max_lag.filter(|_| own.is_some_and(Member::may_lead) && !is_judged(asked))
+        config
+            .election
+            .max_lag
+            .filter(|_| own.is_some_and(Member::may_lead) && !is_data_accepted(asked))
     }
 
     fn barring(&self, id: &NodeId, value: Option<u64>) -> Option<&MasterPosition> {
@@ -166,7 +170,7 @@ impl VoteContext<'_> {
 
 /// Whether an operator has accepted the candidate's data, or the old master did after it had
 /// stopped (R97).
-fn is_judged(asked: &VoteRequest) -> bool {
+fn is_data_accepted(asked: &VoteRequest) -> bool {
     asked.is_forced || asked.release.is_some()
 }
 

@@ -17,7 +17,7 @@ use crate::oom::{self, OomProtection};
 use crate::process_tree::ProcessTree;
 use crate::resume_timer::ResumeTimer;
 use crate::signals::SignalFlags;
-use crate::{BootTimer, ring_at};
+use crate::{BootTimer, expiry_for};
 
 /// These only end the wait. A supervisor ends when the connection to its parent does.
 const CAUGHT: [i32; 7] = [SIGCHLD, SIGTERM, SIGINT, SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2];
@@ -89,7 +89,7 @@ impl SupervisorBase {
 
     /// Continues this process at `deadline`, should it be stopped then.
     pub(super) fn resume_at(&mut self, now: Moment, deadline: Moment) {
-        self.resume.arm(ring_at(now, deadline));
+        self.resume.arm(expiry_for(now, deadline));
     }
 
     /// Waits for `wake` (as computed at `now`), a signal, a death, one of `sources`, or the end of
@@ -101,7 +101,7 @@ impl SupervisorBase {
         pause: Option<Duration>,
         mut sources: Vec<PollFd<'a>>,
     ) {
-        self.alarm.arm(wake.map(|wake| ring_at(now, wake)));
+        self.alarm.arm(wake.map(|wake| expiry_for(now, wake)));
         let own = [self.alarm.as_fd(), self.flags.as_fd()];
         sources.extend(own.map(|fd| PollFd::from_borrowed_fd(fd, PollFlags::IN)));
         let limit = pause.and_then(|pause| Timespec::try_from(pause).ok());

@@ -88,6 +88,7 @@ pub fn spare_no_longer() {
     let score = fs::read_to_string(oom::SCORE).unwrap_or_default();
     if score.trim().starts_with('-') {
         // Raising the score needs no privilege.
-        oom::let_go("0").unwrap_or_else(|why| log::debug!("cannot reset the OOM score: {why}"));
+        oom::restore_score("0")
+            .unwrap_or_else(|why| log::debug!("cannot reset the OOM score: {why}"));
     }
 }

@@ -107,14 +107,14 @@ impl StartLine {
 
 /// The environment in which CMD is started.
 #[derive(Clone, Copy, Default, Debug)]
-pub(super) struct Room<'a> {
+pub(super) struct ExecEnvironment<'a> {
     /// Its environment variables.
     pub(super) environment: &'a [(String, String)],
     /// Its OOM score, if that has to be restored.
     pub(super) score: Option<&'a str>,
 }
 
-impl Room<'_> {
+impl ExecEnvironment<'_> {
     fn pairs(&self) -> impl Iterator<Item = (&String, &String)> {
         self.environment.iter().map(|(name, value)| (name, value))
     }
@@ -126,7 +126,7 @@ pub(super) fn start(
     until: Moment,
     group: Option<i32>,
     stdin: OwnedFd,
-    room: &Room<'_>,
+    room: &ExecEnvironment<'_>,
 ) -> io::Result<(Pid, StartLine)> {
     let place = group.unwrap_or(0).to_string();
     let (line, theirs) = StartLine::open(until, stdin)?;
@@ -168,7 +168,7 @@ const APART: &str = "apart";
 const ALONE: &str = "alone";
 
 /// The word for a process group of its own, under `account` if there is one.
-pub(super) fn alone(account: Option<Account>) -> String {
+pub(super) fn own_group_word(account: Option<Account>) -> String {
     account.map_or(ALONE.into(), |Account { uid, gid }| format!("{uid}:{gid}"))
 }
 
@@ -176,7 +176,7 @@ pub(super) fn alone(account: Option<Account>) -> String {
 #[derive(Debug)]
 pub(super) struct Apart<'a> {
     /// Its environment, which is complete.
-    pub(super) room: Room<'a>,
+    pub(super) room: ExecEnvironment<'a>,
     /// Its standard input.
     pub(super) stdin: OwnedFd,
     /// Its standard output and standard error.
@@ -214,8 +214,8 @@ pub fn run(words: &[OsString]) -> u8 {
     if let Err(error) = plan.place.take() {
         return refuse(&format!("cannot start a new session or process group: {error}"), FAILED);
     }
-    plan.give_back();
-    if let Place::Alone(Some(account)) = plan.place {
+    plan.restore_process_state();
+    if let Place::OwnGroup(Some(account)) = plan.place {
         if let Err(error) = account.assume() {
             return refuse(&format!("cannot change to user {}: {error}", account.uid), FAILED);
         }
@@ -241,7 +241,7 @@ enum Place {
     /// This process group; a new one if zero.
     Group(i32),
     /// A process group of its own, without anything inherited from the daemon.
-    Alone(Option<Account>),
+    OwnGroup(Option<Account>),
     /// The same in a session of its own, like a program that a service manager starts.
     Apart,
 }
@@ -250,9 +250,9 @@ impl Place {
     fn read(word: &OsString) -> Option<Self> {
         match word.to_str()? {
             APART => Some(Self::Apart),
-            ALONE => Some(Self::Alone(None)),
+            ALONE => Some(Self::OwnGroup(None)),
             word => match word.split_once(':') {
-                Some((uid, gid)) => Some(Self::Alone(Some(Account {
+                Some((uid, gid)) => Some(Self::OwnGroup(Some(Account {
                     uid: uid.parse().ok()?,
                     gid: gid.parse().ok()?,
                 }))),
@@ -265,7 +265,7 @@ impl Place {
         match self {
             // CMD inherits the files that its user left open, as with env(1).
             Self::Group(group) => setpgid(None, Pid::from_raw(*group))?,
-            Self::Alone(_) => {
+            Self::OwnGroup(_) => {
                 inherited_fds::close_all()?;
                 umask(Mode::WGRP | Mode::WOTH);
                 setpgid(None, None)?;
@@ -306,10 +306,10 @@ impl<'a> ExecPlan<'a> {
 
     /// Restores what the parent changed for itself. A daemon's programs also lose its priority and
     /// OOM protection.
-    fn give_back(&self) {
+    fn restore_process_state(&self) {
         self.limits.apply();
         if let (Some(score), false) = (self.score.to_str(), self.score.is_empty())
-            && let Err(error) = oom::let_go(score)
+            && let Err(error) = oom::restore_score(score)
         {
             log::debug!("cannot restore the OOM score: {error}");
         }
@@ -323,7 +323,7 @@ impl<'a> ExecPlan<'a> {
         let mut command = Command::new(self.cmd);
         command.args(self.arguments);
         let line = &Channel::to_parent();
-        let is_in_time = if matches!(self.place, Place::Alone(_)) {
+        let is_in_time = if matches!(self.place, Place::OwnGroup(_)) {
             !crate::now().may_have_reached(self.until)
         } else {
             let Ok((until, stdin)) = line.receive_with_fd() else {

@@ -108,7 +108,7 @@ impl ReadySupervisor {
 
     /// Whether it is in our control group. If not, this process was moved to another one, and CMD
     /// was meant to move too.
-    pub fn is_here(&self) -> bool {
+    pub fn shares_cgroup(&self) -> bool {
         self.cgroup == group_of(self.pid)
     }
 
@@ -212,7 +212,7 @@ impl RunSupervisorHandle {
     }
 
     /// What may be left when it has ended.
-    pub fn rest(&self) -> Leftovers {
+    pub fn leftovers(&self) -> Leftovers {
         Leftovers { cgroup: self.cgroup.clone() }
     }
 

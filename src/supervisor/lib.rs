@@ -46,7 +46,7 @@ pub mod process_tree;
 pub mod channel;
 
 pub use quorate_system::clock::{now, wall_seconds, wall_text};
-pub use quorate_system::timer::{BootTimer, ring_at};
+pub use quorate_system::timer::{BootTimer, expiry_for};
 
 #[cfg(test)]
 extern crate self as quorate_supervisor;

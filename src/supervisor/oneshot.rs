@@ -25,7 +25,7 @@ pub const KEPT_BYTES_MAX: usize = 4096;
 /// How much is read before the clocks are checked again.
 const ROUND_BYTES_MAX: usize = 256 << 10;
 /// How often to check a program that has closed its outputs.
-const LOOK_EVERY: Duration = Duration::from_millis(10);
+const POLL_EVERY: Duration = Duration::from_millis(10);
 
 /// The program to run, and how.
 #[derive(Clone, Copy, Debug)]
@@ -141,7 +141,7 @@ fn start(task: &OneShot<'_>) -> io::Result<Child> {
         Output::Shown => Stdio::inherit(),
     };
     let until = crate::now().after(task.timeout);
-    exec::step(until, &exec::alone(task.account), None, task.limits)
+    exec::step(until, &exec::own_group_word(task.account), None, task.limits)
         .args(task.words)
         .process_group(0)
         .current_dir("/")
@@ -168,7 +168,7 @@ fn watch(child: &Child, outputs: &mut Outputs, timeout: Duration) -> ExitStatus 
             return ExitStatus::TimedOut;
         }
         let left = Duration::from_nanos(end.boot_ns.saturating_sub(now.boot_ns));
-        outputs.wait(left.min(LOOK_EVERY));
+        outputs.wait(left.min(POLL_EVERY));
     }
 }
 

@@ -14,12 +14,12 @@ use rustix::process::{Pid, Signal, WaitStatus, kill_process};
 
 use crate::base::SupervisorBase;
 use crate::channel::{Channel, ChannelMessage};
-use crate::exec::{self, Room, StartLine};
+use crate::exec::{self, ExecEnvironment, StartLine};
 use crate::kill_backoff::KillBackoff;
 use crate::process_tree::Left;
 use crate::run_messages::{RunCommand, RunReport};
 use crate::signals::SignalFlags;
-use crate::stop_schedule::{Act, StopSchedule};
+use crate::stop_schedule::{StopAction, StopSchedule};
 
 /// The name of this process on the command line.
 pub const NAME: &str = "run-keeper";
@@ -83,7 +83,7 @@ impl<'a> RunSupervisor<'a> {
         };
         base.protect().iter().for_each(|note| log::debug!("run supervisor: {note}"));
         base.resume_at(crate::now(), until);
-        let room = Room { environment: &environment, score: base.score.as_deref() };
+        let room = ExecEnvironment { environment: &environment, score: base.score.as_deref() };
         let (main, start) = exec::start(cmd, until, group, stdin, &room)?;
         // If this process cannot leave the group, the group is not used. The process tree is killed
         // completely in either case.
@@ -108,12 +108,12 @@ impl<'a> RunSupervisor<'a> {
         loop {
             let now = crate::now();
             self.read_commands();
-            let act = self.schedule.turn(now);
+            let act = self.schedule.next_action(now);
             self.report_ending();
             match act {
-                Act::Rest => {}
-                Act::Ask => self.base.tree.signal(&[Signal::TERM, Signal::CONT]),
-                Act::Kill => self.base.kill(),
+                StopAction::Idle => {}
+                StopAction::Ask => self.base.tree.signal(&[Signal::TERM, Signal::CONT]),
+                StopAction::Kill => self.base.kill(),
             }
             if self.reap() == Left::Nothing && self.group().is_none_or(Cgroup::is_empty) {
                 return 0;
@@ -121,7 +121,7 @@ impl<'a> RunSupervisor<'a> {
             self.start.answer(self.schedule.starts_until(now));
             self.base.resume_at(now, self.schedule.wake());
             // Each death ends the pause.
-            let pause = (act == Act::Kill).then(|| self.backoff.pause(now));
+            let pause = (act == StopAction::Kill).then(|| self.backoff.pause(now));
             self.wait(now, pause);
         }
     }

@@ -7,9 +7,9 @@ use quorate_protocol::types::Moment;
 
 /// What to do now.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Act {
+pub enum StopAction {
     /// Nothing.
-    Rest,
+    Idle,
     /// Ask all processes to end, once.
     Ask,
     /// Kill until nothing is left.
@@ -92,15 +92,15 @@ impl StopSchedule {
     }
 
     /// What to do at `now`.
-    pub fn turn(&mut self, now: Moment) -> Act {
-        self.look(now);
+    pub fn next_action(&mut self, now: Moment) -> StopAction {
+        self.check_deadlines(now);
         match self.phase {
-            Phase::Running | Phase::Asked => Act::Rest,
+            Phase::Running | Phase::Asked => StopAction::Idle,
             Phase::Due => {
                 self.phase = Phase::Asked;
-                Act::Ask
+                StopAction::Ask
             }
-            Phase::Killing => Act::Kill,
+            Phase::Killing => StopAction::Kill,
         }
     }
 
@@ -111,7 +111,7 @@ impl StopSchedule {
 
     /// Acts on the clocks. The kill deadline is checked first, since the machine may have been
     /// suspended.
-    fn look(&mut self, now: Moment) {
+    fn check_deadlines(&mut self, now: Moment) {
         if now.may_have_reached(self.kill) {
             self.phase = Phase::Killing;
         } else if now.may_have_reached(self.until) {

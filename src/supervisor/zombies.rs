@@ -12,9 +12,9 @@ use rustix::io::retry_on_intr;
 use rustix::process::{Pid, WaitId, WaitIdOptions, WaitOptions, waitid, waitpid};
 
 /// The interval between checks while processes are ending.
-const LOOK_AGAIN: Duration = Duration::from_secs(1);
+const POLL_AGAIN: Duration = Duration::from_secs(1);
 /// The interval between checks while there is no child.
-const LOOK_LATER: Duration = Duration::from_secs(10);
+const POLL_LATER: Duration = Duration::from_secs(10);
 
 /// Whether this process gets orphans without asking for them, as process 1 of a container.
 pub fn is_init_process() -> bool {
@@ -30,7 +30,7 @@ pub fn collect() {
         if let Ok(own) = Process::own() {
             collect_below(&own);
         }
-        pause(if has_ended { LOOK_AGAIN } else { LOOK_LATER });
+        pause(if has_ended { POLL_AGAIN } else { POLL_LATER });
     }
 }
 

@@ -83,14 +83,14 @@ impl Own {
             Err(io::ErrorKind::Unsupported.into())
         };
         let kill_file = opened.inspect_err(|_| group.remove())?;
-        Ok(Self { group, outside: door_of(parent), is_inside: false, kill_file, _claim: claim })
+        Ok(Self { group, outside: procs_file(parent), is_inside: false, kill_file, _claim: claim })
     }
 
     /// Whether processes that are started from here can have a group.
     pub fn check() -> io::Result<()> {
         let parent = place_of("self")?;
         // Moving a process between two groups takes write access to their common parent.
-        access(door_of(&parent), Access::WRITE_OK)?;
+        access(procs_file(&parent), Access::WRITE_OK)?;
         Self::make_in(&parent, std::process::id()).map(drop)
     }
 
@@ -103,7 +103,7 @@ impl Own {
             place.push(format!("service-{service}"));
             fs::create_dir(&place)?;
         }
-        fs::write(door_of(&place), MYSELF)?;
+        fs::write(procs_file(&place), MYSELF)?;
         own.is_inside = true;
         Ok(own)
     }
@@ -150,7 +150,7 @@ impl Drop for Own {
 const MYSELF: &str = "0";
 
 /// The file to which the id of a process is written to move it to the group.
-fn door_of(group: &Path) -> PathBuf {
+fn procs_file(group: &Path) -> PathBuf {
     group.join("cgroup.procs")
 }
 
@@ -161,7 +161,7 @@ impl Cgroup {
     }
 
     /// The group that a process with the id `maker` may create in the group of the process `at`.
-    pub fn of_maker(maker: i32, at: i32) -> Option<Self> {
+    pub fn of_creator(maker: i32, at: i32) -> Option<Self> {
         Some(Self { path: place_of(&at.to_string()).ok()?.join(format!("{NAME}{maker}")) })
     }
 
@@ -243,7 +243,7 @@ impl Cgroup {
         let mut found = Vec::new();
         let mut places = vec![self.path.clone()];
         while let Some(place) = places.pop() {
-            let list = match fs::read_to_string(door_of(&place)) {
+            let list = match fs::read_to_string(procs_file(&place)) {
                 Ok(list) => list,
                 // A group below it was removed meanwhile.
                 Err(_) if place != self.path && !place.exists() => continue,

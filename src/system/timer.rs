@@ -70,7 +70,7 @@ impl BootTimer {
 /// the earlier of both clocks reaches it, since power that ends with either clock must end then
 /// (R21). It is not possible to sleep on raw time. Its remaining time is taken as boot time, and
 /// measured again at each step.
-pub fn ring_at(now: Moment, wake: Moment) -> u64 {
+pub fn expiry_for(now: Moment, wake: Moment) -> u64 {
     let boot = Duration::from_nanos(wake.boot_ns.saturating_sub(now.boot_ns));
     let raw = Duration::from_nanos(wake.raw_ns.saturating_sub(now.raw_ns));
     let [earlier, later] = [boot.min(raw), boot.max(raw)];

@@ -28,7 +28,7 @@ const DAY: Duration = Duration::from_secs(86_400);
 const VALID_DAYS: u32 = 820;
 const RENEWED_DAYS_BEFORE: u32 = 30;
 /// How long a certificate is used before its source is examined again.
-const LOOK_EVERY: Duration = Duration::from_secs(2);
+const POLL_EVERY: Duration = Duration::from_secs(2);
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum CertificateSource {
@@ -67,11 +67,11 @@ impl WebCertificate {
 
     /// While files are half replaced, the previous certificate stays in use.
     fn current(&self) -> Result<Arc<CertifiedKey>, String> {
-        let (next_look, current) = &mut *lock(&self.current);
-        if let Some(current) = current.as_ref().filter(|_| !next_look.has_passed()) {
+        let (next_poll, current) = &mut *lock(&self.current);
+        if let Some(current) = current.as_ref().filter(|_| !next_poll.has_passed()) {
             return Ok(Arc::clone(current));
         }
-        *next_look = Deadline::after(LOOK_EVERY);
+        *next_poll = Deadline::after(POLL_EVERY);
         let loaded = match &self.source {
             CertificateSource::Files { certificate, key } => from_files(certificate, key),
             CertificateSource::Generated { file, names } => {

@@ -39,7 +39,7 @@ pub const CAPABILITY: Capability = Capability {
 const LINK_TTL: Duration = Duration::from_secs(24 * 60 * 60);
 /// How long the nodes may take to follow an edit, and the time between two queries.
 const FOLLOWED_WITHIN: Duration = Duration::from_secs(5);
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const POLL_EVERY: Duration = Duration::from_millis(100);
 
 pub(crate) const ENABLE: CommandSpec = CommandSpec {
     flags: &[
@@ -214,7 +214,7 @@ fn followed(socket: &ResolvedPath, revision: Option<u64>) -> Result<WebReport, F
         if !is_behind || asked.left_of(FOLLOWED_WITHIN).is_zero() {
             return Ok(web);
         }
-        pause(LOOK_EVERY);
+        pause(POLL_EVERY);
     }
 }
 

@@ -25,7 +25,7 @@ use quorate_system::clock::{self, Stopwatch, pause};
 use serde_json::json;
 
 use super::grants::first_grant;
-use super::login::Visitor;
+use super::login::WebUser;
 use super::{ApiCall, ApiError, ApiResult, WebRouter};
 
 /// How long an edit is repeated while others come first, or there is no master.
@@ -46,8 +46,8 @@ impl WebRouter {
     /// `POST /api/edit`.
     pub(super) fn edit(&self, call: &ApiCall<'_>) -> ApiResult {
         let effects = Cell::new(Vec::new());
-        let report = self.propose(call, Permission::Operate, &|visitor, now| {
-            let edited = self.changed(call, visitor, now)?;
+        let report = self.propose(call, Permission::Operate, &|user, now| {
+            let edited = self.changed(call, user, now)?;
             effects.set(edited.effects);
             Ok(edited.text)
         })?;
@@ -57,9 +57,9 @@ impl WebRouter {
     }
 
     /// `POST /api/probe`: tries changes without saving them.
-    pub(super) fn probe(&self, call: &ApiCall<'_>, visitor: &Visitor, now: &Document) -> ApiResult {
-        require(visitor, Permission::Admin)?;
-        let EditedText { text, effects } = self.changed(call, visitor, now)?;
+    pub(super) fn probe(&self, call: &ApiCall<'_>, user: &WebUser, now: &Document) -> ApiResult {
+        require(user, Permission::Admin)?;
+        let EditedText { text, effects } = self.changed(call, user, now)?;
         let request = match (call.body.check.clone(), call.body.contact.clone()) {
             (Some(check), None) => MonitorRequest::Probe(check, Some(text)),
             (None, Some(contact)) => MonitorRequest::SendUnsaved(contact, text),
@@ -70,7 +70,7 @@ impl WebRouter {
                 return Err(ApiError::new(400, "name either a check or a contact"));
             }
         };
-        self.forward(call, visitor, &Request::from(request))
+        self.forward(call, user, &Request::from(request))
     }
 
     /// `POST /api/restore`.
@@ -113,20 +113,20 @@ impl WebRouter {
     fn changed(
         &self,
         call: &ApiCall<'_>,
-        visitor: &Visitor,
+        user: &WebUser,
         now: &Document,
     ) -> Result<EditedText, ApiError> {
         let base = self.body_of(call.body.base, now)?;
         let wanted = &call.body.changes;
         // From here on, an answer may depend on the values of the secrets that were changed.
-        if visitor.operator.permission < Permission::Admin
+        if user.operator.permission < Permission::Admin
             && !masks::keeps_masks(&changes::merged(wanted, &base, &now.body)?, &now.body)
         {
-            require(visitor, Permission::Admin)?;
+            require(user, Permission::Admin)?;
         }
         let edited = changes::apply(wanted, &base, &now.body)?;
-        let doubt = review::new_doubt(&now.body, &edited.text, clock::wall_ms());
-        doubt.map_or(Ok(edited), |doubt| Err(ApiError::new(422, &doubt)))
+        let warning = review::new_warning(&now.body, &edited.text, clock::wall_ms());
+        warning.map_or(Ok(edited), |warning| Err(ApiError::new(422, &warning)))
     }
 
     pub(super) fn body_of(&self, revision: u64, now: &Document) -> Result<String, ApiError> {
@@ -144,29 +144,29 @@ impl WebRouter {
         &self,
         call: &ApiCall<'_>,
         least: Permission,
-        change: &dyn Fn(&Visitor, &Document) -> Result<String, ApiError>,
+        change: &dyn Fn(&WebUser, &Document) -> Result<String, ApiError>,
     ) -> Result<EditReport, ApiError> {
         let mut is_confirmed = false;
         self.commit(&mut |now| {
-            let visitor = self.visitor(call, now)?;
-            require(&visitor, least)?;
-            let body = change(&visitor, now)?;
+            let user = self.user_of(call, now)?;
+            require(&user, least)?;
+            let body = change(&user, now)?;
             if body == *now.body {
                 return Ok(Response::Edit(self.unchanged(now.revision)));
             }
             // As with a key, only an administrator sends secrets.
-            let is_admin = visitor.operator.permission == Permission::Admin;
+            let is_admin = user.operator.permission == Permission::Admin;
             if is_admin
                 && !is_confirmed
                 && let Some(what) =
                     first_grant(ClusterDocument::of(now), &body).map_err(ChangeError::from)?
             {
-                self.reauthenticate(call, &visitor, &what)?;
+                self.reauthenticate(call, &user, &what)?;
                 is_confirmed = true;
             }
             let body = if is_admin { body } else { masks::masked(&body) };
             let request = Request::Edit { revision: now.revision, body };
-            let answer = self.operators.ask(&visitor.operator, call.client, &request)?.pop();
+            let answer = self.operators.ask(&user.operator, call.client, &request)?.pop();
             answer.ok_or(ApiError::new(503, "the outcome is unknown: reload the page"))
         })
     }
@@ -212,7 +212,7 @@ impl WebRouter {
     }
 }
 
-fn require(Visitor { operator, .. }: &Visitor, least: Permission) -> Result<(), ApiError> {
+fn require(WebUser { operator, .. }: &WebUser, least: Permission) -> Result<(), ApiError> {
     if operator.permission >= least {
         return Ok(());
     }

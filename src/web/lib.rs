@@ -47,7 +47,7 @@ use serde_json::{Value, json};
 
 use crate::extension::WebInterface;
 use crate::listener::ListenerPlan;
-use crate::login::{SignIn, Visitor};
+use crate::login::{SignIn, WebUser};
 
 /// The content security policy of an answer that has none of its own.
 const POLICY: &str = "Content-Security-Policy: default-src 'none'; script-src 'self'; \
@@ -169,9 +169,9 @@ impl WebRouter {
             _ => {}
         }
         let document = self.pages.driver.committed();
-        let visitor = self.visitor(call, &document)?;
+        let user = self.user_of(call, &document)?;
         match (is_post, path) {
-            (false, "session") => self.renew(call, visitor, &document),
+            (false, "session") => self.renew(call, user, &document),
             (false, "document") => edits::document(document.revision, &document.body),
             (true, "revision") => {
                 edits::document(call.body.revision, &self.body_of(call.body.revision, &document)?)
@@ -182,11 +182,11 @@ impl WebRouter {
                 inner.path = format!("/{path}").into();
                 Ok(self.pages.page_or_404(&inner, client))
             }
-            (true, "password") => self.change_password(call, &visitor),
-            (true, "logout") => self.logout(&visitor, &document),
-            (true, "request") => self.forward(call, &visitor, &control_request(body)?),
+            (true, "password") => self.change_password(call, &user),
+            (true, "logout") => self.logout(&user, &document),
+            (true, "request") => self.forward(call, &user, &control_request(body)?),
             (true, "edit") => self.edit(call),
-            (true, "probe") => self.probe(call, &visitor, &document),
+            (true, "probe") => self.probe(call, &user, &document),
             (true, "restore") => self.restore(call),
             (true, "invite") => self.invite(call),
             _ => Err(ApiError::not_found()),
@@ -194,9 +194,9 @@ impl WebRouter {
     }
 
     /// Carries out a control request, and joins its answers into one JSON text.
-    fn forward(&self, call: &ApiCall<'_>, visitor: &Visitor, request: &Request) -> ApiResult {
+    fn forward(&self, call: &ApiCall<'_>, user: &WebUser, request: &Request) -> ApiResult {
         let (mut parts, mut reports) = (String::new(), Vec::new());
-        for response in self.operators.ask(&visitor.operator, call.client, request)? {
+        for response in self.operators.ask(&user.operator, call.client, request)? {
             if let Response::Error(error) = response {
                 return Err(error.into());
             } else if let Response::Part { json } = response {

@@ -43,13 +43,13 @@ pub(super) struct SignIn {
 }
 
 /// An authenticated operator.
-pub(super) struct Visitor {
+pub(super) struct WebUser {
     pub(super) operator: Operator,
     /// None if the proxy has named the operator.
     session: Option<WebSession>,
 }
 
-impl Visitor {
+impl WebUser {
     /// The proxy's session is not known here, so its requests rely on the other guards.
     fn csrf_token(&self) -> String {
         self.session.as_ref().map_or_else(|| "proxy".to_owned(), WebSession::csrf_token)
@@ -63,13 +63,13 @@ impl Visitor {
 
 impl WebRouter {
     /// The operator of `call`, according to `document`.
-    pub(super) fn visitor(
+    pub(super) fn user_of(
         &self,
         call: &ApiCall<'_>,
         document: &Document,
-    ) -> Result<Visitor, ApiError> {
+    ) -> Result<WebUser, ApiError> {
         let header = self.plan.listener.operator_header.as_deref().unwrap_or_default();
-        let visitor = match call.request.headers(header).collect::<Vec<_>>()[..] {
+        let user = match call.request.headers(header).collect::<Vec<_>>()[..] {
             [] | [""] => self.signed_in(call, document)?,
             [name] => {
                 let operator = named_operator(document, name).ok_or_else(|| {
@@ -79,22 +79,22 @@ impl WebRouter {
                     );
                     ApiError::new(403, &reason)
                 })?;
-                Visitor { operator, session: None }
+                WebUser { operator, session: None }
             }
             _ => return Err(ApiError::new(403, "the proxy has named more than one operator")),
         };
         // The time that a comparison of hashes takes reveals nothing about the token.
         let token = call.request.header(CSRF_HEADER).unwrap_or_default();
-        if call.request.method == Method::Post && hash(token) != hash(&visitor.csrf_token()) {
+        if call.request.method == Method::Post && hash(token) != hash(&user.csrf_token()) {
             return Err(ApiError::new(
                 403,
                 "the CSRF token is of another session: reload the page",
             ));
         }
-        Ok(visitor)
+        Ok(user)
     }
 
-    fn signed_in(&self, call: &ApiCall<'_>, document: &Document) -> Result<Visitor, ApiError> {
+    fn signed_in(&self, call: &ApiCall<'_>, document: &Document) -> Result<WebUser, ApiError> {
         let refusal = || ApiError::new(401, "sign in first");
         let session = self.cookie(call, document, CookieKind::Brief);
         let session = session.filter(|it| it.kind != CookieKind::Device).ok_or_else(refusal)?;
@@ -107,7 +107,7 @@ impl WebRouter {
             return Err(refusal());
         }
         let operator = named_operator(document, &session.operator).ok_or_else(refusal)?;
-        Ok(Visitor { operator, session: Some(session) })
+        Ok(WebUser { operator, session: Some(session) })
     }
 
     /// The valid cookie with the name of that kind.
@@ -132,15 +132,15 @@ impl WebRouter {
     pub(super) fn renew(
         &self,
         call: &ApiCall<'_>,
-        mut visitor: Visitor,
+        mut user: WebUser,
         document: &Document,
     ) -> ApiResult {
-        visitor.session.iter_mut().for_each(|session| session.renewed_ms = self.now_ms());
+        user.session.iter_mut().for_each(|session| session.renewed_ms = self.now_ms());
         self.prune_former_hashes(document);
         let device = self.cookie(call, document, CookieKind::Device).filter(|it| {
-            it.kind == CookieKind::Device && it.operator == visitor.operator.name.as_str()
+            it.kind == CookieKind::Device && it.operator == user.operator.name.as_str()
         });
-        self.session_answer(&visitor, device.as_ref(), document)
+        self.session_answer(&user, device.as_ref(), document)
     }
 
     /// `POST /api/login`.
@@ -182,9 +182,9 @@ impl WebRouter {
     }
 
     /// `POST /api/password`.
-    pub(super) fn change_password(&self, call: &ApiCall<'_>, visitor: &Visitor) -> ApiResult {
-        self.check_current(call, visitor)?;
-        self.set_password(call, &|document| Ok(self.visitor(call, document)?.operator))
+    pub(super) fn change_password(&self, call: &ApiCall<'_>, user: &WebUser) -> ApiResult {
+        self.check_current(call, user)?;
+        self.set_password(call, &|document| Ok(self.user_of(call, document)?.operator))
     }
 
     /// Requires the password again, to do `what`. A proxy that names the operator decides by itself
@@ -192,23 +192,23 @@ impl WebRouter {
     pub(super) fn reauthenticate(
         &self,
         call: &ApiCall<'_>,
-        visitor: &Visitor,
+        user: &WebUser,
         what: &str,
     ) -> Result<(), ApiError> {
-        if visitor.session.is_none() {
+        if user.session.is_none() {
             return Ok(());
         }
         if call.body.current.is_empty() {
             let reason = format!("enter your password again to {what}");
             return Err(ApiError::new(403, &reason).at("current"));
         }
-        self.check_current(call, visitor)
+        self.check_current(call, user)
     }
 
     /// Failures are charged to the session, from whatever address it is used.
-    fn check_current(&self, call: &ApiCall<'_>, visitor: &Visitor) -> Result<(), ApiError> {
-        let client = Guesser::Known(visitor.own_session()?.id);
-        let stored = visitor.operator.password.as_ref();
+    fn check_current(&self, call: &ApiCall<'_>, user: &WebUser) -> Result<(), ApiError> {
+        let client = Guesser::Known(user.own_session()?.id);
+        let stored = user.operator.password.as_ref();
         if self.verify(client, call.client, stored, &call.body.current)? {
             return Ok(());
         }
@@ -216,8 +216,8 @@ impl WebRouter {
     }
 
     /// `POST /api/logout`. Other nodes learn of it from the master.
-    pub(super) fn logout(&self, visitor: &Visitor, document: &Document) -> ApiResult {
-        let (session, web) = (visitor.own_session()?.name(), &self.web);
+    pub(super) fn logout(&self, user: &WebUser, document: &Document) -> ApiResult {
+        let (session, web) = (user.own_session()?.name(), &self.web);
         log::info!("web: operator {} signs out", session.0);
         lock(&self.sign_in.unrecorded).push(session.clone());
         let mut answer = HttpResponse::json(200, "{}");
@@ -292,21 +292,21 @@ impl WebRouter {
         let name = operator.name.to_string();
         let session = WebSession { operator: name, id, began_ms: now_ms, renewed_ms: now_ms, kind };
         let device = WebSession { id: random_id()?, kind: CookieKind::Device, ..session.clone() };
-        self.session_answer(&Visitor { operator, session: Some(session) }, Some(&device), document)
+        self.session_answer(&WebUser { operator, session: Some(session) }, Some(&device), document)
     }
 
     fn session_answer(
         &self,
-        visitor: &Visitor,
+        user: &WebUser,
         device: Option<&WebSession>,
         Document { config, .. }: &Document,
     ) -> ApiResult {
-        let Visitor { operator, session } = visitor;
+        let WebUser { operator, session } = user;
         let driver = &self.pages.driver;
         let report = json!({
             "operator": operator.name.as_str(),
             "permission": operator.permission.word(),
-            "csrf": visitor.csrf_token(),
+            "csrf": user.csrf_token(),
             "node": driver.name().as_str(),
             "cluster": &*config.name,
             "proxy": session.is_none(),

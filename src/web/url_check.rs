@@ -13,7 +13,7 @@ use quorate_config::wire::control::StatusReport;
 use quorate_config::wire::findings::Effect;
 use quorate_config::wire::monitoring::ObstacleReport;
 use quorate_monitor::settings::FullSections;
-use quorate_node::setup::inspect::resolved_soon;
+use quorate_node::setup::inspect::resolve_with_timeout;
 
 use crate::extension::WebInterface;
 
@@ -37,15 +37,16 @@ pub(super) fn obstacle(web: &WebInterface, status: &StatusReport) -> Option<Obst
         let message = format!("the web interface's URL {} {problem}; {own}", url.origin());
         Some(ObstacleReport::new(Code::WebUrlUnserved, Effect::None, message))
     };
-    let sockets = listen.clone().ok().and_then(resolved_soon).unwrap_or_default();
+    let sockets = listen.clone().ok().and_then(resolve_with_timeout).unwrap_or_default();
     let is_everywhere = sockets.iter().any(|socket| socket.ip().is_unspecified());
-    let Some(targets) = resolved_soon(Address { host: &url.host, port: url.port }.for_others())
+    let Some(targets) =
+        resolve_with_timeout(Address { host: &url.host, port: url.port }.for_others())
     else {
         let matters = !is_everywhere && member.may_lead();
         return report("cannot be checked, since its name does not resolve here".to_owned())
             .filter(|_| matters);
     };
-    let own = resolved_soon(member.address.to_string()).unwrap_or_default();
+    let own = resolve_with_timeout(member.address.to_string()).unwrap_or_default();
     targets.iter().find_map(|target| {
         let mut services = status.services.iter().filter(|_| member.may_lead());
         let service =

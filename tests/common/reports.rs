@@ -65,7 +65,7 @@ pub fn follower() -> StatusReport {
         watchdog: None,
         overrides: vec![],
         newcomers: Vec::new(),
-        doubts: Vec::new(),
+        identity_problems: Vec::new(),
         needs_restart: Vec::new(),
         suspended: None,
         forced: None,

@@ -2,14 +2,14 @@
 //!
 //! `tests/schema.rs` generates the file from the types.
 
-mod judge;
+mod validator;
 
 use std::fs;
 use std::sync::OnceLock;
 
 use serde_json::Value;
 
-pub use judge::Judge;
+pub use validator::Validator;
 
 use crate::root;
 

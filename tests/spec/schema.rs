@@ -9,7 +9,7 @@ use quorate_node::events::logger::{self as lines, Shape};
 use quorate_protocol::types::NodeId;
 use serde_json::Value;
 
-use crate::support::schema::{Judge, assert_described, definition, rows, schema};
+use crate::support::schema::{Validator, assert_described, definition, rows, schema};
 
 #[test]
 fn every_command_with_json_has_its_row_on_the_page() {
@@ -55,7 +55,7 @@ fn an_output_is_found_by_the_most_words_that_fit() {
 }
 
 #[test]
-fn a_judge_sees_what_is_missing_not_described_or_of_another_type() {
+fn the_validator_finds_what_is_missing_not_described_or_of_another_type() {
     let schema = serde_json::json!({"$defs": {
         "Cat": {
             "type": "object",
@@ -70,9 +70,9 @@ fn a_judge_sees_what_is_missing_not_described_or_of_another_type() {
         "Mood": {"enum": ["good", "bad"]},
     }});
     let wrong = |text: &str| {
-        let mut judge = Judge::by(&schema);
-        judge.judge("Cat", &serde_json::from_str(text).unwrap());
-        (judge.wrong.len(), judge.seen.len())
+        let mut validator = Validator::by(&schema);
+        validator.validate("Cat", &serde_json::from_str(text).unwrap());
+        (validator.wrong.len(), validator.seen.len())
     };
     let sound = r#"{"name": "a", "age_ms": null, "friends": [{"name": "b"}], "mood": "good"}"#;
     assert_eq!(wrong(sound), (0, 3));

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::OnceLock;
 
-pub(crate) use test_common::schema::{Judge, schema};
+pub(crate) use test_common::schema::{Validator, schema};
 
 /// The page that says which output is which definition.
 pub(crate) const PAGE: &str = "contrib/doc/http.md";
@@ -60,19 +60,19 @@ pub(crate) fn definition(asked: &[&str]) -> Option<&'static str> {
     fitting.max_by_key(|(words, _)| words.len()).map(|(_, definition)| definition.as_str())
 }
 
-/// Has `judge` judge what came for `asked`, one value a line.
-pub(crate) fn judged(judge: &mut Judge<'_>, asked: &[&str], told: &str) {
+/// Validates the output for `asked`, one value a line.
+pub(crate) fn validate_lines(validator: &mut Validator<'_>, asked: &[&str], told: &str) {
     let definition = definition(asked).unwrap_or_else(|| panic!("{PAGE} has no row of {asked:?}"));
     for line in told.lines() {
         let value = serde_json::from_str(line).unwrap_or_else(|why| panic!("{why}: {line}"));
-        judge.judge(definition, &value);
+        validator.validate(definition, &value);
     }
 }
 
 /// That what came for `asked` is what the schema describes.
 #[track_caller]
 pub(crate) fn assert_described(asked: &[&str], told: &str) {
-    let mut judge = Judge::by(schema());
-    judged(&mut judge, asked, told);
-    assert!(judge.wrong.is_empty(), "{asked:?}: {:#?}\n{told}", judge.wrong);
+    let mut validator = Validator::by(schema());
+    validate_lines(&mut validator, asked, told);
+    assert!(validator.wrong.is_empty(), "{asked:?}: {:#?}\n{told}", validator.wrong);
 }

@@ -200,6 +200,6 @@ fn a_node_whose_last_probe_could_not_run_probes_again_when_another_sees_a_failur
     schedule.begin(now);
     schedule.finish(check, ProbeResult::new(ProbeOutcome::Error, "busy"), now);
     assert!(schedule.due() > Some(now.local));
-    schedule.hurry_unless(ProbeOutcome::Down, now.local);
+    schedule.probe_early_unless(ProbeOutcome::Down, now.local);
     assert_eq!(schedule.due(), Some(now.local));
 }

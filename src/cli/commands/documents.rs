@@ -151,14 +151,14 @@ fn row(all: &[DocumentReport], at: usize, with_patch: bool) -> RevisionReport {
         time: document.time.clone(),
         added: lines('+'),
         removed: lines('-'),
-        change: patch.as_deref().and_then(gist),
+        change: patch.as_deref().and_then(summary_line),
         patch: patch.filter(|_| with_patch),
     }
 }
 
 /// Summary of a change: the first line that was added, otherwise the first one removed. A comment
 /// is used only if there is nothing else.
-fn gist(patch: &str) -> Option<String> {
+fn summary_line(patch: &str) -> Option<String> {
     let lines = || patch.lines().skip(2).filter(|line| line.starts_with(['+', '-']));
     let is_remark = |line: &&str| matches!(line[1..].trim_start().chars().next(), None | Some('#'));
     let of_sign = |sign: char, remarks: bool| {

@@ -18,7 +18,7 @@ use crate::query::render;
 use crate::terminal::console::{Console, Format, Outcome};
 
 /// Time between attempts to reach a daemon that is gone.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const POLL_EVERY: Duration = Duration::from_millis(200);
 
 /// The latest event that was printed. Each run of a daemon numbers its events from 1.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -92,7 +92,7 @@ fn events(
             FollowEnd::Lost(error) => console.note(&format!("waiting for the daemon: {error}")),
         }
         client = loop {
-            if has_left(console, LOOK_EVERY)? {
+            if has_left(console, POLL_EVERY)? {
                 return Ok(Exit::Done);
             }
             match again(socket, &mut newest) {

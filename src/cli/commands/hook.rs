@@ -31,7 +31,7 @@ use crate::terminal::console::{Console, Outcome};
 const EXAMPLE_EVENT: &str = "elected";
 
 pub(super) const GUARD: CommandSpec = CommandSpec {
-    operand: Operand::Rest("LOCK"),
+    operand: Operand::Trailing("LOCK"),
     ..spec("guard", Internal, "supervise the hooks of a daemon", guard)
 };
 

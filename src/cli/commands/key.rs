@@ -17,7 +17,7 @@ use crate::command::{
 use crate::terminal::console::Format;
 
 /// Time between two checks of the progress.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const POLL_EVERY: Duration = Duration::from_millis(100);
 
 pub(super) const SHOW: CommandSpec = CommandSpec {
     flags: &[JSON],
@@ -74,7 +74,7 @@ fn rotate(args: &mut Args) -> Parsed {
             if waited.left_of(timeout).is_zero() {
                 return Err(Failure::new(Exit::TryAgain, unfinished(&report)));
             }
-            pause(LOOK_EVERY);
+            pause(POLL_EVERY);
             report = client::ask(&paths.socket, &Request::Key {}, ANSWER_LIMIT)?;
         }
         match format {

@@ -130,16 +130,16 @@ fn print_takeover(
         console.print(&format!("{}\n", report.message))?;
     }
     let takeover = Takeover::wait(socket, &report, limit, |words| console.note(words));
-    let (end, doubt) = (takeover.outcome(), takeover.doubt());
+    let (end, unconfirmed) = (takeover.outcome(), takeover.unconfirmed());
     if format == Format::Json {
         let failure = end.as_ref().err().map(|it| it.message.replace('\n', "; "));
-        report.message.extend(failure.iter().chain(&doubt).map(|it| format!("; {it}")));
+        report.message.extend(failure.iter().chain(&unconfirmed).map(|it| format!("; {it}")));
         report.services = takeover.reports();
         console.print_json(&report)?;
     } else if let Some(success) = takeover.success() {
         console.print(&format!("{success}\n"))?;
     }
-    doubt.iter().for_each(|it| console.note(it));
+    unconfirmed.iter().for_each(|it| console.note(it));
     end.map(|()| Exit::Done)
 }
 

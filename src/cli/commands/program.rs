@@ -76,7 +76,7 @@ fn completions(args: &mut Args) -> Parsed {
 }
 
 pub(super) const COMPLETE: CommandSpec = CommandSpec {
-    operand: Operand::Rest("WORD"),
+    operand: Operand::Trailing("WORD"),
     ..spec("complete", Internal, "print completions of the last word", candidates)
 };
 

@@ -23,7 +23,7 @@ use crate::args::Args;
 use crate::client::{self, ANSWER_LIMIT};
 use crate::command::CommandGroup::Services;
 use crate::command::{CommandSpec, Operand, Parsed, action, spec, switch};
-use crate::handover::LOOK_EVERY;
+use crate::handover::POLL_EVERY;
 use crate::input;
 use crate::takeover::WATCH_FOR;
 use crate::terminal::console::{Console, Outcome};
@@ -194,7 +194,7 @@ fn try_steps(
     let reported = status.iter().flat_map(|it| &it.services).flat_map(|it| &it.addresses);
     let reported: Vec<IpAddr> = reported.filter_map(|it| it.parse().ok()).collect();
     let directory = service::directory(&paths.config.path);
-    let doubts = trial.foreign_checks(service, &directory, &reported).map_err(failed)?;
+    let foreign = trial.foreign_checks(service, &directory, &reported).map_err(failed)?;
     let own = status.as_ref().and_then(|it| own_entry(it, &service.name));
     let own = own.filter(|it| it.digest.as_ref() == Some(&service.digest));
     let span =
@@ -207,13 +207,13 @@ fn try_steps(
     let left = matches!(stop, TrialResult::Error(_)).then(|| repeat_stop(&paths.socket, service));
     let mut results: Vec<_> = [start, stop].into_iter().chain(left).collect();
     let node = status.as_ref().map_or("NODE", |it| &it.node);
-    results.extend(doubts.iter().map(|why| {
+    results.extend(foreign.iter().map(|why| {
         TrialResult::Warning(format!(
             "{why}, so its result proves nothing about this node, and an earlier failure here \
              still counts: try the service with quorate transfer {node}"
         ))
     }));
-    Ok(match (print_results(results.iter(), console)?, doubts.is_empty()) {
+    Ok(match (print_results(results.iter(), console)?, foreign.is_empty()) {
         (false, _) => StepsTried::Failed,
         (true, false) => StepsTried::Inconclusive,
         (true, true) => StepsTried::Proven(span),
@@ -269,7 +269,7 @@ fn clear_failure(
                 "no failed start counts against {node}, but it is not ready: {why}"
             )),
             Some(_) => {
-                pause(LOOK_EVERY);
+                pause(POLL_EVERY);
                 continue;
             }
         };

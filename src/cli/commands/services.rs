@@ -174,7 +174,7 @@ pub(super) const RUNNER: CommandSpec = CommandSpec {
 };
 
 pub(super) const STEP: CommandSpec = CommandSpec {
-    operand: Operand::Rest("WORD"),
+    operand: Operand::Trailing("WORD"),
     ..spec(helper::NAME, Internal, "run one step of a service", |args| {
         let words = std::mem::take(&mut args.operands);
         action(move |_, _| Ok(helper::run(&words)))
@@ -268,7 +268,7 @@ fn remarks(status: &StatusReport, service: &ServiceReport) -> Vec<String> {
         }
     };
     let (causes, mut remarks) = (assessment::Causes::of(all), Vec::new());
-    for finding in all.iter().filter(|it| it.is_trouble()).filter(is_relevant) {
+    for finding in all.iter().filter(|it| it.needs_action()).filter(is_relevant) {
         let root = causes.root_of(finding);
         let remark = format!("{}: {}", root.message, root.advice);
         remarks.extend(Some(remark).filter(|it| !remarks.contains(it)));

@@ -21,9 +21,9 @@ use crate::commands::status::is_acting;
 use crate::terminal::console::Outcome;
 
 /// Time between attempts to reach a daemon that is not running, or too busy.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const POLL_EVERY: Duration = Duration::from_millis(100);
 /// Time without an event after which the status is checked anyway.
-const LOOK_ANYWAY: Duration = Duration::from_secs(1);
+const POLL_ANYWAY: Duration = Duration::from_secs(1);
 
 pub(super) const WAIT: CommandSpec = CommandSpec {
     flags: &[
@@ -130,13 +130,13 @@ fn wait(socket: &ResolvedPath, condition: &WaitCondition, timeout: Duration) -> 
             return Err(Failure::new(Exit::TimedOut, format!("timed out: {seen}")));
         }
         news = match news.take() {
-            Some(mut client) => await_events(&mut client, left.min(LOOK_ANYWAY)).then_some(client),
+            Some(mut client) => await_events(&mut client, left.min(POLL_ANYWAY)).then_some(client),
             // The events are followed before the status is checked, so nothing between the two is
             // missed.
             None => match follow(socket, left) {
                 Ok(client) => Some(client),
                 Err(_) => {
-                    pause(left.min(LOOK_EVERY));
+                    pause(left.min(POLL_EVERY));
                     None
                 }
             },
@@ -146,7 +146,7 @@ fn wait(socket: &ResolvedPath, condition: &WaitCondition, timeout: Duration) -> 
 
 /// A connection on which all new events arrive.
 fn follow(socket: &ResolvedPath, left: Duration) -> Result<Client, ClientError> {
-    let mut client = Client::connect(socket, left.clamp(LOOK_EVERY, ANSWER_LIMIT))?;
+    let mut client = Client::connect(socket, left.clamp(POLL_EVERY, ANSWER_LIMIT))?;
     client.send(&Request::Events { follow: true })?;
     Ok(client)
 }

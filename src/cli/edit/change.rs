@@ -231,11 +231,11 @@ pub fn edit(
             before = committed(socket)?;
             continue;
         }
-        if let Some(doubt) = extension::new_doubt(&before.body, &text, clock::wall_ms()) {
-            return Err(Failure::new(Exit::BadData, format!("nothing was changed: {doubt}")));
+        if let Some(warning) = extension::new_warning(&before.body, &text, clock::wall_ms()) {
+            return Err(Failure::new(Exit::BadData, format!("nothing was changed: {warning}")));
         }
         warn(&before.body, &text, console).map_err(|it| invalid_change(change, it))?;
-        let next = Next::weighed(socket, &before, &text, flags, console)?;
+        let next = Next::check_impact(socket, &before, &text, flags, console)?;
         effects.iter().for_each(|effect| console.note(&format!("note: {effect}")));
         if flags.dry_run {
             run_plan::refuse_impossible(&before.body, &text)?;
@@ -446,7 +446,7 @@ struct Next {
 
 impl Next {
     /// Reports what the change does to the quorum and to the text. Fails if it would do harm.
-    fn weighed(
+    fn check_impact(
         socket: &ResolvedPath,
         before: &DocumentReport,
         text: &str,

@@ -21,7 +21,7 @@ use crate::remote::read_key_file;
 use crate::terminal::console::{Console, Outcome};
 
 /// Time between two checks whether everything has stopped.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const POLL_EVERY: Duration = Duration::from_millis(50);
 /// How long an obstacle has to last before it is reported.
 const REPORT_AFTER: Duration = Duration::from_secs(1);
 /// How long to wait while no master is stopping, in addition to an election.
@@ -126,7 +126,7 @@ pub(super) fn await_stop(socket: &ResolvedPath, console: &mut Console<'_>) -> Ou
         if is_lasting && !std::mem::replace(&mut is_shown, true) {
             console.note(&format!("waiting: {last}"));
         }
-        pause(LOOK_EVERY);
+        pause(POLL_EVERY);
     }
 }
 

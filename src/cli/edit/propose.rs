@@ -69,8 +69,8 @@ pub fn warnings(document: &ClusterDocument) -> Vec<String> {
 
 /// The warnings that depend on the time.
 fn warnings_now(document: &ClusterDocument) -> Vec<String> {
-    let doubts = document.sections.warnings_at(clock::wall_ms());
-    doubts.iter().map(|doubt| format!("warning: {doubt}")).collect()
+    let warnings = document.sections.warnings_at(clock::wall_ms());
+    warnings.iter().map(|warning| format!("warning: {warning}")).collect()
 }
 
 /// Warns if `text` uses monitoring, and voters run a release that has none.

@@ -20,7 +20,7 @@ use crate::terminal::diff::difference;
 
 /// How long the committed document may take to reach the local node.
 const ARRIVES_WITHIN: Duration = Duration::from_secs(5);
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const POLL_EVERY: Duration = Duration::from_millis(100);
 
 /// Who decides whether to merge.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -111,7 +111,7 @@ pub(crate) fn newer_than(socket: &ResolvedPath, revision: u64) -> Result<Documen
         if now.revision > revision || left.is_zero() {
             return Ok(now);
         }
-        pause(left.min(LOOK_EVERY));
+        pause(left.min(POLL_EVERY));
     }
 }
 

@@ -143,7 +143,7 @@ impl MastershipBuilder {
         let end = written.unwrap_or(last_event);
         self.close(&end, Code::EndedDaemonLost.name());
         self.open(NOT_WATCHED, end, Code::EndedDaemonLost.name());
-        self.doubt_last_change();
+        self.mark_last_change_uncertain();
     }
 
     fn change(&mut self, event: &EventReport) {
@@ -155,7 +155,7 @@ impl MastershipBuilder {
             let why = if change.to.is_some() { SUPERSEDED } else { reason };
             self.close(&last_seen, why);
             self.open(NO_MASTER, last_seen, why);
-            self.doubt_last_change();
+            self.mark_last_change_uncertain();
             if change.to.is_none() {
                 return;
             }
@@ -178,7 +178,7 @@ impl MastershipBuilder {
     }
 
     /// This node did not see when the last period replaced the one before.
-    fn doubt_last_change(&mut self) {
+    fn mark_last_change_uncertain(&mut self) {
         self.periods.iter_mut().rev().take(2).for_each(|(period, _)| period.exact = false);
     }
 

@@ -64,7 +64,7 @@ pub(crate) fn summary(summary: &SummaryReport, style: Style) -> Vec<String> {
 /// Everything except the table of peers.
 fn head(report: &StatusReport, style: Style) -> Vec<String> {
     let mut lines = report.summary.as_ref().map_or_else(Vec::new, |text| summary(text, style));
-    let causes = report.findings.iter().filter(|it| it.cause.is_none() && it.is_trouble());
+    let causes = report.findings.iter().filter(|it| it.cause.is_none() && it.needs_action());
     if let more @ 1.. = causes.count().saturating_sub(1) {
         let text = format!("quorate doctor shows {}", names::count(more, "further problem"));
         lines.push(style.paint(Tone::Warn, &text));
@@ -161,7 +161,7 @@ fn facts(report: &StatusReport, style: Style) -> Vec<String> {
     lines.extend(services(report, style).map(|text| label("services", text)));
     lines.extend(checks(report, style).map(|text| label("checks", text)));
     let folded = |text: &str| folded(&[sanitized(text)], room(style));
-    for doubt in &report.doubts {
+    for doubt in &report.identity_problems {
         lines.push(label("identity", style.paint(Tone::Bad, &folded(doubt))));
     }
     if !report.unfenced.is_empty() {
@@ -227,7 +227,7 @@ fn services(report: &StatusReport, style: Style) -> Option<String> {
 /// The causes that keep nodes from running the service `name`.
 fn problems_of<'a>(report: &'a StatusReport, name: &'a str) -> impl Iterator<Item = &'a Finding> {
     let all = report.findings.iter().filter(move |it| it.service.as_deref() == Some(name));
-    all.filter(|it| it.is_trouble() && it.node.is_some() && it.cause.is_none())
+    all.filter(|it| it.needs_action() && it.node.is_some() && it.cause.is_none())
 }
 
 /// The states of the checks, and what is down.

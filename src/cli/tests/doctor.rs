@@ -283,9 +283,9 @@ fn programs_without_a_control_group_and_ignored_settings_are_notices() {
 }
 
 #[test]
-fn whoever_is_doubted_is_a_problem_in_the_words_of_the_doubt() {
+fn an_identity_problem_is_reported_in_its_own_words() {
     let words = "two processes use the key of alpha, at here and there: neither counts";
-    let facts = facts(|report| report.status.doubts = vec![words.into()]);
+    let facts = facts(|report| report.status.identity_problems = vec![words.into()]);
     assert_eq!(found(&facts), [(Weight::Problem, "identity-doubted")]);
     assert_eq!(message(&facts, "identity-doubted"), words);
 }
@@ -320,7 +320,7 @@ fn files_that_are_open_missing_or_anothers_are_problems() {
 
 #[test]
 fn no_owner_is_wrong_while_the_user_of_the_daemon_is_unknown() {
-    let mut facts = facts_of(Daemon::Odd("permission denied".into()));
+    let mut facts = facts_of(Daemon::Unexpected("permission denied".into()));
     facts.files[1].found = Found::Thing { is_right_kind: true, mode: 0o700, user: 4_711 };
     assert_eq!(found(&facts), [(Weight::Problem, "daemon-odd")]);
 }
@@ -349,7 +349,7 @@ fn room_and_settings_are_judged_with_and_without_a_daemon() {
         ]
     );
     assert_page("doctor/daemon_down", &down());
-    let mut wrong = facts_of(Daemon::Odd("it speaks another language".into()));
+    let mut wrong = facts_of(Daemon::Unexpected("it speaks another language".into()));
     wrong.settings = Err("node.yaml:3:1: unknown key".into());
     wrong.refused_programs = vec![("hooks.master".into(), "others may write it".into())];
     assert_eq!(
@@ -391,7 +391,7 @@ fn a_name_that_only_other_programs_resolve_is_explained() {
         (&setup, "db:9901", Some("/etc/hosts")),
     ];
     for (setup, address, advice) in cases {
-        let found = setup.judge("db", address, in_corp);
+        let found = setup.why_unresolved("db", address, in_corp);
         assert_eq!(found.is_some(), advice.is_some(), "{address}: {found:?}");
         let advised = found.map(|finding| finding.advice).unwrap_or_default();
         assert!(advised.contains(advice.unwrap_or_default()), "{address}: {advised}");

@@ -13,7 +13,7 @@ impl Assessment<'_> {
         // A link that is coming up keeps verdicts from this node only if it leads to the master.
         let master = self.status.master.as_ref();
         let explains = |it: &Finding| {
-            it.is_trouble()
+            it.needs_action()
                 || !it.is(Code::LinkDead)
                 || master.is_some_and(|master| it.is_on(&master.id))
         };

@@ -41,7 +41,7 @@ impl<'a> Causes<'a> {
     }
 
     /// The gravest effect of `root` and its consequences.
-    pub fn gravity(&self, root: &Finding) -> Effect {
+    pub fn worst_effect(&self, root: &Finding) -> Effect {
         self.family(root).iter().map(|it| it.effect).fold(root.effect, Effect::max)
     }
 
@@ -78,6 +78,6 @@ impl<'a> Causes<'a> {
 
     fn consequence(&self, root: &Finding, code: Code) -> Option<&'a Finding> {
         let mut family = self.family(root).iter().copied();
-        family.find(|it| it.id != root.id && it.is(code) && it.is_trouble())
+        family.find(|it| it.id != root.id && it.is(code) && it.needs_action())
     }
 }

@@ -71,7 +71,7 @@ fn availability<'a>(status: &'a StatusReport, service: &'a ServiceReport) -> Ava
     let Some(node) = service.node.as_deref() else { return without_node(status) };
     // The record has only what the runner of a reachable master has last reported, and the
     // followers may find that its address does not lead there.
-    let is_doubted = status.findings.iter().filter(|it| it.is_trouble()).any(|it| {
+    let is_doubted = status.findings.iter().filter(|it| it.needs_action()).any(|it| {
         let is_about_address = it.is(Code::AddressTaken) || it.is(Code::AddressUnanswered);
         it.is_on(node) && (it.is(Code::RunnerDown) || it.is(Code::NodeSilent))
             || is_about_address && it.service.as_ref() == Some(&service.name)

@@ -22,7 +22,7 @@ impl Assessment<'_> {
                 status.quorum.need
             );
             let advice = "restore the missing nodes and links; do not change the number of voters";
-            let cause = self.find(&AGAINST_MAJORITY).filter(|it| it.is_trouble());
+            let cause = self.find(&AGAINST_MAJORITY).filter(|it| it.needs_action());
             self.add(Finding::outage(Code::NoQuorum, message, advice).because(cause));
         }
         if status.suspended.is_some() {
@@ -111,7 +111,7 @@ impl Assessment<'_> {
                 }
                 None => lack("No master", "quorate events shows why no election succeeds"),
             };
-            finding.because(self.find(&AGAINST_MAJORITY).filter(|it| it.is_trouble()))
+            finding.because(self.find(&AGAINST_MAJORITY).filter(|it| it.needs_action()))
         }
     }
 

@@ -76,7 +76,7 @@ pub fn assess(status: &mut StatusReport, reports: &SelfReports, obstacles: &[Obs
     let Assessment { found, predicates, .. } = assessment;
     status.findings = found;
     if let Some(cause) = isolation(status).map(|it| it.id.clone()) {
-        let others = status.findings.iter_mut().filter(|it| it.is_trouble() && it.id != cause);
+        let others = status.findings.iter_mut().filter(|it| it.needs_action() && it.id != cause);
         for finding in others.filter(|it| it.cause.is_none() && !it.is_on(&status.node)) {
             finding.cause = Some(cause.clone());
         }
@@ -102,10 +102,10 @@ pub fn sort(findings: &mut [Finding]) {
     let all = findings.to_vec();
     let causes = Causes::of(&all);
     findings.sort_by_cached_key(|it| {
-        let is_trouble = it.is_trouble() || it.weight > Weight::Notice;
+        let needs_action = it.needs_action() || it.weight > Weight::Notice;
         (
             it.cause.is_some(),
-            Reverse((is_trouble, causes.stops_a_service(it), causes.gravity(it), it.weight)),
+            Reverse((needs_action, causes.stops_a_service(it), causes.worst_effect(it), it.weight)),
         )
     });
 }
@@ -175,7 +175,7 @@ impl<'a> Assessment<'a> {
         };
         let all = codes.iter().flat_map(|code| self.found.iter().filter(|it| it.is(*code)));
         let mut all = all.filter(|it| it.node.as_deref().is_none_or(is_voter) && explains(it));
-        all.clone().find(|it| it.is_trouble()).or(all.find(|it| it.effect == Effect::Expected))
+        all.clone().find(|it| it.needs_action()).or(all.find(|it| it.effect == Effect::Expected))
     }
 
     /// The other voters.

@@ -44,7 +44,7 @@ pub(super) fn relays(status: &StatusReport, reports: &SelfReports) -> Vec<RelayR
 }
 
 pub(super) fn blocks_failover(finding: &Finding) -> bool {
-    finding.is_trouble() && (finding.is(Code::OneFailure) || finding.is(Code::FailoverRisk))
+    finding.needs_action() && (finding.is(Code::OneFailure) || finding.is(Code::FailoverRisk))
 }
 
 impl Assessment<'_> {
@@ -93,7 +93,7 @@ impl Assessment<'_> {
             // data or the health of other nodes.
             let may_lead =
                 |it: &Finding| it.is_on(&master.id) || heirs.iter().any(|id| it.is_on(id));
-            let explains = |it: &Finding| it.is_trouble() || !is_about_heirs || may_lead(it);
+            let explains = |it: &Finding| it.needs_action() || !is_about_heirs || may_lead(it);
             self.add(finding.because(bar.or(self.find_among(&AGAINST_MAJORITY, explains))));
         }
     }

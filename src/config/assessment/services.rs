@@ -157,7 +157,7 @@ impl Assessment<'_> {
                 )),
             };
             if let Some(finding) = finding {
-                let cause = self.cause_of_outage(name, place).filter(|_| finding.is_trouble());
+                let cause = self.cause_of_outage(name, place).filter(|_| finding.needs_action());
                 self.add_with_subject(&subject, finding.of(name).because(cause));
             }
             for warning in &service.warnings {
@@ -224,7 +224,7 @@ pub fn bars(finding: &Finding, service: Option<&str>) -> bool {
         Code::ProgramNotRunning,
         Code::NewerWords,
     ];
-    finding.is_trouble()
+    finding.needs_action()
         && !finding.is(Code::AddressTaken)
         && match &finding.service {
             Some(own) => service.is_none_or(|it| it == own),

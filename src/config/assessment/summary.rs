@@ -15,7 +15,7 @@ pub(super) fn of(status: &StatusReport, predicates: &BTreeMap<String, String>) -
         return SummaryReport::all_is_well();
     };
     let causes = Causes::of(findings);
-    let level = match causes.gravity(first) {
+    let level = match causes.worst_effect(first) {
         Effect::Outage => SummaryLevel::Alarm,
         Effect::Risk => SummaryLevel::Warning,
         Effect::Expected | Effect::None => SummaryLevel::Notice,

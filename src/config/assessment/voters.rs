@@ -14,9 +14,9 @@ pub(super) const DISABLING: [Code; 2] = [Code::IdentityDoubted, Code::DiskBad];
 /// has not finished.
 pub fn disk(status: &StatusReport, writing_ms: Option<u64>) -> Vec<Finding> {
     let node = &status.node;
-    let doubts = status.withdrawn.iter().chain(&status.doubts);
+    let identity_problems = status.withdrawn.iter().chain(&status.identity_problems);
     let doubt = |why| Finding::outage(Code::IdentityDoubted, why, "see disaster.md");
-    let mut found: Vec<_> = doubts.map(doubt).collect();
+    let mut found: Vec<_> = identity_problems.map(doubt).collect();
     let room = status.room.as_ref();
     let scarcity = room.and_then(|it| it.scarcity.as_ref()).map(|why| {
         let message = format!("the disk of {node} is nearly full: {why}");

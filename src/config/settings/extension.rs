@@ -37,8 +37,8 @@ pub struct Extension {
     pub is_fragment: fn(&str) -> bool,
     /// See [`unrecognized_renames`].
     pub unrecognized_renames: fn(&str, &str) -> Vec<String>,
-    /// See [`new_doubt`].
-    pub new_doubt: fn(&str, &str, u64) -> Option<String>,
+    /// See [`new_warning`].
+    pub new_warning: fn(&str, &str, u64) -> Option<String>,
     /// A service file with all kinds of probes.
     pub service_file: &'static File,
     /// Reads the kind and the target of one of its probes.
@@ -119,8 +119,8 @@ pub fn unrecognized_renames(before: &str, after: &str) -> Vec<String> {
 }
 
 /// A warning of [`Sections::warnings_at`] that an edit would add.
-pub fn new_doubt(before: &str, after: &str, now_ms: u64) -> Option<String> {
-    (installed()?.new_doubt)(before, after, now_ms)
+pub fn new_warning(before: &str, after: &str, now_ms: u64) -> Option<String> {
+    (installed()?.new_warning)(before, after, now_ms)
 }
 
 /// The declaration of a top-level key about monitoring; none in the small build.

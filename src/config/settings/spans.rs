@@ -42,9 +42,9 @@ impl<'a> Spans<'a> {
     /// None if `tree` does not match `text`.
     pub fn scan(text: &'a str, tree: &'a YamlNode) -> Option<Self> {
         let mut scanner = Scanner { text, at: 0 };
-        let marker = scanner.rest().strip_prefix("---");
+        let marker = scanner.remaining().strip_prefix("---");
         if marker.is_some_and(|rest| rest.starts_with(char::is_whitespace)) {
-            scanner.eat("---");
+            scanner.consume("---");
         }
         Some(Self { text, tree, root: scanner.node(tree)? })
     }
@@ -155,28 +155,28 @@ impl<'a> Scanner<'a> {
         let (mut start, mut children) = (self.next(), Vec::new());
         match tree {
             YamlNode::Table(entries) => {
-                let is_flow = self.eat("{");
+                let is_flow = self.consume("{");
                 for (key, value) in entries {
                     let key = Some(self.key(key)?);
-                    self.eat(":");
+                    self.consume(":");
                     children.push(Span { key, ..self.node(value)? });
                 }
-                (!is_flow || self.eat("}")).then_some(())?;
+                (!is_flow || self.consume("}")).then_some(())?;
             }
             YamlNode::List(items) => {
-                let is_flow = self.eat("[");
+                let is_flow = self.consume("[");
                 for item in items {
-                    (is_flow || self.eat("-")).then_some(())?;
+                    (is_flow || self.consume("-")).then_some(())?;
                     children.push(self.node(item)?);
                 }
-                (!is_flow || self.eat("]")).then_some(())?;
+                (!is_flow || self.consume("]")).then_some(())?;
             }
             YamlNode::Text(value) => self.scalar(value)?,
             YamlNode::Nothing if !["~", "null", "Null", "NULL"].contains(&self.word()) => {
                 start = self.at;
             }
             YamlNode::Nothing | YamlNode::Switch(_) | YamlNode::Whole(_) | YamlNode::Number => {
-                self.eat(self.word());
+                self.consume(self.word());
             }
         }
         Some(Span { value: start..self.at, key: None, children })
@@ -184,20 +184,20 @@ impl<'a> Scanner<'a> {
 
     fn key(&mut self, key: &str) -> Option<Range<usize>> {
         // Between brackets, the `?` before a key needs no space.
-        let marked = self.rest().strip_prefix('?');
+        let marked = self.remaining().strip_prefix('?');
         if marked.is_some_and(|rest| rest.starts_with(char::is_whitespace) || !key.starts_with('?'))
         {
-            self.eat("?");
+            self.consume("?");
         }
         let start = self.next();
         // The parser reads the key `true` as `on`.
-        self.scalar(key).or_else(|| (key == "on" && self.eat(self.word())).then_some(()))?;
+        self.scalar(key).or_else(|| (key == "on" && self.consume(self.word())).then_some(()))?;
         Some(start..self.at)
     }
 
     /// Passes the text `value`. Without quotes it may be folded, which changes only white space.
     fn scalar(&mut self, value: &str) -> Option<()> {
-        let mut rest = self.rest();
+        let mut rest = self.remaining();
         if let Some(quote @ ('"' | '\'')) = rest.chars().next() {
             rest = &rest[quoted_end(rest, quote)?..];
         } else {
@@ -210,8 +210,8 @@ impl<'a> Scanner<'a> {
     }
 
     /// Passes `token` if it is next.
-    fn eat(&mut self, token: &str) -> bool {
-        let is_next = self.rest().starts_with(token);
+    fn consume(&mut self, token: &str) -> bool {
+        let is_next = self.remaining().starts_with(token);
         if is_next {
             self.at = self.next() + token.len();
         }
@@ -221,15 +221,15 @@ impl<'a> Scanner<'a> {
     /// The next token, if it is a number, a boolean or null.
     fn word(&self) -> &'a str {
         let ends = |c: char| c.is_ascii_whitespace() || ",:[]{}".contains(c);
-        self.rest().split(ends).next().unwrap_or_default()
+        self.remaining().split(ends).next().unwrap_or_default()
     }
 
     fn next(&self) -> usize {
-        self.text.len() - self.rest().len()
+        self.text.len() - self.remaining().len()
     }
 
     /// The text from the next token on. Commas count as white space.
-    fn rest(&self) -> &'a str {
+    fn remaining(&self) -> &'a str {
         let mut rest = &self.text[self.at..];
         loop {
             rest = rest.trim_start_matches([' ', '\t', '\r', '\n', ',']);

@@ -66,7 +66,7 @@ pub enum WireError {
     /// The patch is based on a document that this node does not have.
     UnknownBase,
     /// This release cannot parse the body.
-    Charter(String),
+    UnparsableBody(String),
     /// The heartbeat requests no promise, or one longer than 300 s.
     PromiseOutOfRange,
 }
@@ -88,7 +88,9 @@ impl fmt::Display for WireError {
             Self::UnknownBase => {
                 f.write_str("a patch of a cluster.yaml that this node does not have")
             }
-            Self::Charter(why) => write!(f, "a cluster.yaml that this release cannot parse: {why}"),
+            Self::UnparsableBody(why) => {
+                write!(f, "a cluster.yaml that this release cannot parse: {why}")
+            }
             Self::PromiseOutOfRange => f.write_str("a heartbeat with a promise out of range"),
         }
     }
@@ -181,7 +183,7 @@ impl Header {
             return Err(WireError::HashMismatch);
         }
         let (text, attachment) = attachment::split(text);
-        let config = parse_config(text).map_err(|why| WireError::Charter(quoted(&why)))?;
+        let config = parse_config(text).map_err(|why| WireError::UnparsableBody(quoted(&why)))?;
         Ok(Document {
             position: self.position,
             revision: self.revision,

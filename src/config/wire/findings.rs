@@ -173,7 +173,7 @@ impl Finding {
     }
 
     /// Whether somebody has to act.
-    pub fn is_trouble(&self) -> bool {
+    pub fn needs_action(&self) -> bool {
         self.effect >= Effect::Risk
     }
 }

@@ -93,6 +93,6 @@ pub fn seconds(span: Duration) -> String {
 }
 
 /// A boolean as a value.
-pub fn truth(is_so: bool) -> &'static str {
+pub fn bool_value(is_so: bool) -> &'static str {
     if is_so { "1" } else { "0" }
 }

@@ -155,8 +155,8 @@ pub struct StatusReport {
     pub newcomers: Vec<NewcomerReport>,
     /// Problems with the identity of this node or of others: rolled-back disks, two processes with
     /// one key. The nodes concerned do not count.
-    #[serde(default)]
-    pub doubts: Vec<String>,
+    #[serde(default, rename = "doubts")]
+    pub identity_problems: Vec<String>,
     /// Keys of node.yaml that were changed and take effect when the daemon is restarted.
     #[serde(default)]
     pub needs_restart: Vec<String>,

@@ -36,7 +36,7 @@ const REMOTE_RUNNING_MAX: usize = 4;
 const CONNECTING_MAX: usize = 4;
 /// A probe of this age is taken to wait for its target.
 const CONNECTED_WITHIN: Duration = Duration::from_millis(250);
-const LOOK_EVERY: Duration = Duration::from_millis(2);
+const POLL_EVERY: Duration = Duration::from_millis(2);
 
 pub(crate) const TEST: CommandSpec = CommandSpec {
     operand: Operand::One("FILE|CHECK"),
@@ -126,7 +126,7 @@ pub fn probe_all(
                 started.remove(0).1.join().expect("a thread that panics ends the process");
             each(results.map_err(ClientError::into_final)?)?;
         } else {
-            pause(LOOK_EVERY);
+            pause(POLL_EVERY);
         }
     }
     Ok(())

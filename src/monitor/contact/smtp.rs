@@ -22,7 +22,7 @@ const FINAL_REPLY_WITHIN: Duration = Duration::from_secs(3 * 60);
 /// The wait for the reply to QUIT, on which nothing depends.
 const QUIT_WITHIN: Duration = Duration::from_millis(500);
 
-struct Dialogue<'a> {
+struct SmtpSession<'a> {
     attempt: &'a Attempt<'a>,
     email: &'a Email,
     stream: Stream<'a>,
@@ -62,7 +62,7 @@ pub(super) fn send(
     let (client, end) = attempt.client()?;
     let stream = Stream::connect(client, &email.host, email.port);
     let stream = stream.map_err(|error| attempt.interrupted(&error))?;
-    let mut dialogue = Dialogue { attempt, email, stream, is_complete: false, is_ready: false };
+    let mut dialogue = SmtpSession { attempt, email, stream, is_complete: false, is_ready: false };
     let outcome = dialogue.deliver(recipients, mail, end);
     // Also after a refusal (RFC 5321, 4.1.1.10). The outcome stands, whatever becomes of this.
     if dialogue.is_ready {
@@ -72,7 +72,7 @@ pub(super) fn send(
     outcome
 }
 
-impl Dialogue<'_> {
+impl SmtpSession<'_> {
     fn deliver(
         &mut self,
         recipients: &[String],

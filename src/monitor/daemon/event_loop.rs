@@ -133,7 +133,7 @@ impl MonitorLoop<'_> {
             if let Some(master) = &driver.snapshot().lease_holder {
                 sending::follow(self.monitor, master, &before.shown, &self.committed.shown);
             }
-            self.prober.hurry_dissent(&before, &self.committed, self.monitor.now());
+            self.prober.reprobe_disagreeing(&before, &self.committed, self.monitor.now());
         }
         let acting = acting.filter(|term| *term == self.committed.document.position.term);
         let acting = acting.filter(|_| self.mastership.is_some() || self.monitor.has_time());
@@ -156,12 +156,12 @@ impl MonitorLoop<'_> {
                     &self.links,
                     self.monitor.now(),
                 ) {
-                    self.mastership.iter_mut().for_each(MonitorMastership::hurry);
+                    self.mastership.iter_mut().for_each(MonitorMastership::request_step);
                 }
             }
             LoopInput::PeerChanged(changes) => {
-                self.prober.hurry_for_peer(&changes, self.monitor.now());
-                self.mastership.iter_mut().for_each(MonitorMastership::hurry);
+                self.prober.reprobe_peer_changes(&changes, self.monitor.now());
+                self.mastership.iter_mut().for_each(MonitorMastership::request_step);
             }
             LoopInput::Sent(receipt) => {
                 self.links.publish_receipt(receipt.clone());

@@ -39,11 +39,17 @@ pub enum LinkRequest {
     Stopping,
     /// It has no master, and this alert about that.
     Quorum(Box<QuorumAlert>),
-    /// For the master of `term`: may the caller write to a provider, for this attempt or for an
-    /// errand (N9)?
+    /// For the master of `term`: may the caller write to a provider, for this attempt or for a
+    /// periodic send (N9)?
     Permit { term: Term, attempt: Option<PermitRequest> },
     /// From the master of `term`: do this under its lease (N8).
-    Errand { term: Term, errand: Errand, reach_within_ms: Option<u64> },
+    #[serde(rename = "errand")]
+    PeriodicSend {
+        term: Term,
+        #[serde(rename = "errand")]
+        periodic: PeriodicSend,
+        reach_within_ms: Option<u64>,
+    },
     /// Pass this on to a node that the caller cannot reach, and return its answer (N8).
     Via { to: Name, request: Box<LinkRequest> },
     /// From a voter: `node` has asked it to pass this on.
@@ -53,7 +59,7 @@ pub enum LinkRequest {
 /// A request to a provider that the record does not announce.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Errand {
+pub enum PeriodicSend {
     Heartbeat,
     /// Send the open alerts to this contact again.
     Refresh(Name),
@@ -77,7 +83,7 @@ pub enum LinkAnswer {
     Permit {
         for_ms: u64,
     },
-    /// The errand has succeeded.
+    /// The periodic send has succeeded.
     Done,
     /// The stop, or a receipt that was passed on, is noted.
     Noted,

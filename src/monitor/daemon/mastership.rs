@@ -22,9 +22,9 @@ use quorate_protocol::time::LocalTime;
 use quorate_protocol::types::Term;
 
 use crate::daemon::committed::CommittedState;
-use crate::daemon::errands::Errands;
 use crate::daemon::events;
-use crate::daemon::link::{Errand, LinkAnswer};
+use crate::daemon::link::{LinkAnswer, PeriodicSend};
+use crate::daemon::periodic_sends::PeriodicSends;
 use crate::daemon::sending;
 use crate::daemon::service::Monitor;
 use crate::daemon::stored_record::encode_record;
@@ -63,7 +63,7 @@ pub(super) struct MonitorMastership {
     draining: Option<Sender<()>>,
     /// When attempts begin again, if the daemon is still stopping its programs then.
     resume_at: Option<LocalTime>,
-    errands: Errands,
+    periodic_sends: PeriodicSends,
     jobs: CachedRecord<JobRecord>,
 }
 
@@ -86,7 +86,7 @@ impl MonitorMastership {
             clients: Vec::new(),
             draining: None,
             resume_at: None,
-            errands: Errands::default(),
+            periodic_sends: PeriodicSends::default(),
             jobs: CachedRecord::default(),
         }
     }
@@ -96,7 +96,7 @@ impl MonitorMastership {
     }
 
     /// Something has changed: the next step comes as soon as it may.
-    pub(super) fn hurry(&mut self) {
+    pub(super) fn request_step(&mut self) {
         self.next_step = self.may_step;
     }
 
@@ -106,12 +106,12 @@ impl MonitorMastership {
                 self.coordinator.retry_now(&contact.name);
             }
         }
-        self.hurry();
+        self.request_step();
     }
 
     pub(super) fn receive(&mut self, committed: &CommittedState, receipt: &Receipt) {
         self.coordinator.receive(committed.config(), receipt, self.monitor.now());
-        self.hurry();
+        self.request_step();
     }
 
     pub(super) fn permit(&mut self, node: &Name, request: PermitRequest) -> bool {
@@ -130,7 +130,7 @@ impl MonitorMastership {
                 Ok(()) => self.clients.push(client),
                 Err(refusal) => answer(vec![client], &LinkAnswer::Refused(refusal.to_string())),
             }
-            self.hurry();
+            self.request_step();
         }
     }
 
@@ -154,7 +154,7 @@ impl MonitorMastership {
             self.step(committed, now);
         }
         if let Some(settings) = committed.monitoring() {
-            self.start_errands(settings, now);
+            self.start_periodic_sends(settings, now);
         }
         if self.proposal.is_some() { now.local.after(COMMIT_POLL) } else { self.next_step }
     }
@@ -210,27 +210,27 @@ impl MonitorMastership {
         }
         self.proposal = None;
         self.may_step = now.local.after(commit_pause(&self.monitor.driver, &committed.document));
-        self.hurry();
+        self.request_step();
         true
     }
 
     /// Tells the dead man's switch that the cluster is watching (N6), and receivers that forget
     /// alerts which ones are open.
-    fn start_errands(&mut self, settings: &Monitoring, now: Now) {
+    fn start_periodic_sends(&mut self, settings: &Monitoring, now: Now) {
         let mut due = Vec::new();
         if settings.heartbeat.iter().any(|it| self.coordinator.take_heartbeat(it.every, now)) {
-            due.push(Errand::Heartbeat);
+            due.push(PeriodicSend::Heartbeat);
         }
         if now.local >= self.next_refresh {
             self.next_refresh = now.local.after(REFRESH_INTERVAL);
             let forgetful = settings.contacts.iter().filter(|contact| {
                 contact.needs_refresh() && !settings.config.contacts[&contact.name].is_paused
             });
-            due.extend(forgetful.map(|contact| Errand::Refresh(contact.name.clone())));
+            due.extend(forgetful.map(|contact| PeriodicSend::Refresh(contact.name.clone())));
         }
         let term = self.term();
-        for errand in due {
-            self.errands.start(&self.monitor, term, self.coordinator.senders(), errand);
+        for periodic in due {
+            self.periodic_sends.start(&self.monitor, term, self.coordinator.senders(), periodic);
         }
     }
 }

@@ -14,7 +14,7 @@ pub mod link;
 pub mod stored_record;
 mod mastership;
 mod sending;
-mod errands;
+mod periodic_sends;
 mod self_watch;
 mod requests;
 pub mod control;

@@ -158,7 +158,9 @@ impl Prober {
         }
         links.flush();
         match result.outcome {
-            ProbeOutcome::Down | ProbeOutcome::Warning => self.hurry_dependencies(name, now.local),
+            ProbeOutcome::Down | ProbeOutcome::Warning => {
+                self.reprobe_dependencies(name, now.local)
+            }
             ProbeOutcome::Error if now.local >= self.may_complain => {
                 self.may_complain = now.local.after(COMPLAINT_INTERVAL);
                 self.monitor.driver.report_event(events::unusable_probe(name, &result.reason));
@@ -169,22 +171,27 @@ impl Prober {
     }
 
     /// Probes at once what another node has just seen change, so that a majority is soon complete.
-    pub(super) fn hurry_for_peer(&mut self, changes: &[(Name, ProbeOutcome)], now: Now) {
+    pub(super) fn reprobe_peer_changes(&mut self, changes: &[(Name, ProbeOutcome)], now: Now) {
         for (name, theirs) in changes {
             if matches!(theirs, ProbeOutcome::Down | ProbeOutcome::Warning) {
-                self.hurry_dependencies(name, now.local);
+                self.reprobe_dependencies(name, now.local);
             }
             let entry =
                 self.checks.get_mut(name).filter(|it| it.policy.mode == CheckMode::Majority);
             if let Some(schedule) = entry.and_then(|entry| entry.schedule.as_mut()) {
-                schedule.hurry_unless(*theirs, now.local);
+                schedule.probe_early_unless(*theirs, now.local);
             }
         }
     }
 
     /// After a new master or a new verdict only later probes count (M7). So this node soon probes
     /// again where it disagrees, and where a waiting message may be out of date (N17).
-    pub(super) fn hurry_dissent(&mut self, old: &CommittedState, new: &CommittedState, now: Now) {
+    pub(super) fn reprobe_disagreeing(
+        &mut self,
+        old: &CommittedState,
+        new: &CommittedState,
+        now: Now,
+    ) {
         let is_new_master = old.document.position.term != new.document.position.term;
         let has_reconnected =
             new.shown.record.last_connection() > old.shown.record.last_connection();
@@ -212,10 +219,10 @@ impl Prober {
                     .dependencies(self.uplink.as_ref())
                     .any(|it| failing(old, it) && !failing(new, it));
             if let Some(schedule) = schedule.as_mut().filter(|_| has_reconnected) {
-                schedule.hurry_unless(ProbeOutcome::Up, now.local);
+                schedule.probe_early_unless(ProbeOutcome::Up, now.local);
             }
             if let Some(schedule) = schedule.as_mut().filter(|_| is_news) {
-                schedule.hurry_unless(verdict, time);
+                schedule.probe_early_unless(verdict, time);
                 let own = schedule.observation().map(|it| it.result.outcome);
                 if matches!(own, Some(ProbeOutcome::Down | ProbeOutcome::Warning))
                     && own != Some(verdict)
@@ -224,12 +231,12 @@ impl Prober {
                 }
             }
         }
-        failing_here.iter().for_each(|name| self.hurry_dependencies(name, time));
-        self.hurry_for_common_cause(old, new, time);
+        failing_here.iter().for_each(|name| self.reprobe_dependencies(name, time));
+        self.reprobe_for_common_cause(old, new, time);
     }
 
     /// Probes the checks with long intervals when several others have failed or recovered (M30).
-    fn hurry_for_common_cause(
+    fn reprobe_for_common_cause(
         &mut self,
         old: &CommittedState,
         new: &CommittedState,
@@ -255,20 +262,20 @@ impl Prober {
                 Some(ProbeOutcome::Error) | None => false,
             };
             if may_follow {
-                schedule.hurry(time);
+                schedule.probe_early(time);
                 time = time.after(FIRST_PROBE_SPACING);
             }
         }
     }
 
     /// The failure of a check counts only once its dependencies were probed after it (M5).
-    fn hurry_dependencies(&mut self, name: &Name, time: LocalTime) {
+    fn reprobe_dependencies(&mut self, name: &Name, time: LocalTime) {
         let Some(ProbedCheck { policy, .. }) = self.checks.get(name) else { return };
         let dependencies: Vec<_> = policy.dependencies(self.uplink.as_ref()).cloned().collect();
         for needed in dependencies {
             if let Some(schedule) = self.checks.get_mut(&needed).and_then(|it| it.schedule.as_mut())
             {
-                schedule.hurry(time);
+                schedule.probe_early(time);
             }
         }
     }

@@ -107,7 +107,7 @@ impl Recording {
             let is_master = view.master.as_ref() == Some(&view.node);
             let is_skewed = self.is_skewed.load(Ordering::Relaxed) && !is_master;
             let is_estimated = self.monitor.clock().is_estimated();
-            match counter.look(&record, view.confirmed, view.now) {
+            match counter.observe(&record, view.confirmed, view.now) {
                 // If the channel is full, a round is due already.
                 None => gap.try_send(()).unwrap_or(()),
                 Some(_) if is_skewed || is_estimated => {}

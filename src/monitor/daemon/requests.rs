@@ -24,7 +24,7 @@ use quorate_system::thread::spawn;
 use crate::daemon::event_loop::LoopInput;
 use crate::daemon::link::{LinkAnswer, LinkRequest};
 use crate::daemon::service::Monitor;
-use crate::daemon::{check, errands, obstacles, relay};
+use crate::daemon::{check, obstacles, periodic_sends, relay};
 use crate::settings::secret_files::SecretOwner;
 use crate::settings::{self, Check, Monitoring};
 
@@ -252,9 +252,9 @@ impl Monitor {
                 answer.unwrap_or_else(|_| LinkAnswer::Unavailable(NO_MASTER.into()))
             }
             LinkRequest::Permit { term, attempt } => self.permit(peer, term, attempt),
-            LinkRequest::Errand { term, errand, reach_within_ms } => {
+            LinkRequest::PeriodicSend { term, periodic, reach_within_ms } => {
                 let limit = reach_within_ms.map(Duration::from_millis);
-                let done = self.run_errand((term, peer), &errand, limit);
+                let done = self.send_periodic((term, peer), &periodic, limit);
                 done.map_or_else(LinkAnswer::Unavailable, |()| LinkAnswer::Done)
             }
             LinkRequest::Probe(name) => {
@@ -303,7 +303,7 @@ impl Monitor {
 
     fn pass_on(&self, from: &NodeId, to: &str, request: Box<LinkRequest>) -> LinkAnswer {
         let request = LinkRequest::PassedOn { node: from.as_str().into(), request };
-        let answer = self.ask(to, (&request, &[]), errands::ANSWER_LIMIT);
+        let answer = self.ask(to, (&request, &[]), periodic_sends::ANSWER_LIMIT);
         answer.map_or_else(LinkAnswer::Unavailable, |(answer, _)| answer)
     }
 
@@ -312,7 +312,7 @@ impl Monitor {
         let is_voter = self.other_voters().iter().any(|it| **it == *peer.as_str());
         let is_about_sending = matches!(
             request,
-            LinkRequest::Permit { .. } | LinkRequest::Receipt(_) | LinkRequest::Errand { .. }
+            LinkRequest::Permit { .. } | LinkRequest::Receipt(_) | LinkRequest::PeriodicSend { .. }
         );
         match NodeId::new(node).filter(|_| is_voter && is_about_sending) {
             Some(node) => self.answer(&node, request, &[]).map_or(LinkAnswer::Noted, |it| it.0),

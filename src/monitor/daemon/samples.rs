@@ -61,7 +61,7 @@ pub fn sample(status: &StatusReport, reports: &SelfReports) -> FindingsSample {
             delay_min: if awaits_pull(finding) { PULL_WITHIN } else { Duration::ZERO },
         })
     };
-    let troubles = all.iter().filter(|it| it.is_trouble() && !it.node.iter().any(is_observer));
+    let troubles = all.iter().filter(|it| it.needs_action() && !it.node.iter().any(is_observer));
     let known = voters.clone().filter(|it| it.heard && reports.contains_key(&it.id));
     FindingsSample {
         findings: troubles.filter_map(sample).collect(),

@@ -130,8 +130,10 @@ fn sample(driver: &Driver, now: WallTime) -> ClusterSample {
     };
     let master = status.master.as_ref().map(|master| &master.id);
     let snapshot = driver.snapshot();
-    let judge = master.or(snapshot.lease_holder.as_ref());
-    let level = judge.filter(|judge| **judge == status.node).and_then(|_| driver.voters_level());
+    let lease_holder = master.or(snapshot.lease_holder.as_ref());
+    let level = lease_holder
+        .filter(|lease_holder| **lease_holder == status.node)
+        .and_then(|_| driver.voters_level());
     let record = driver.holder_record();
     let mut holders = record.left_behind(&HolderReports::of(&status));
     // A master with a `fence` hook acts beside them only with `on_fail: ignore`.
@@ -141,7 +143,7 @@ fn sample(driver: &Driver, now: WallTime) -> ClusterSample {
         small: small_nodes(driver),
         voters: config.members.voters().filter(|it| it.id != status.node).map(voter).collect(),
         master: master.map(name),
-        judge: judge.map(name),
+        lease_holder: lease_holder.map(name),
         is_upgraded: level.map(|level| level >= FeatureLevel::RECORDS),
         knows_warnings: level.map(|level| level >= FeatureLevel::WARNINGS),
         knows_beat_bounds: level.map(|level| level >= FeatureLevel::UPLINK),
@@ -329,7 +331,8 @@ impl QuorumAlerter {
 
     fn hand_over(&self) {
         let memory = self.monitor.watch.memory();
-        for incident in memory.ended.into_iter().filter(|_| self.monitor.watch.roster().has_judge())
+        for incident in
+            memory.ended.into_iter().filter(|_| self.monitor.watch.roster().has_lease_holder())
         {
             let number = incident.number;
             match self.monitor.command(MonitorCommand::AdoptOutage(Box::new(incident))) {

@@ -1,5 +1,5 @@
 //! Writes to providers for the master, on whichever voter it has chosen (N8, N9): the attempts that
-//! the committed record announces, and errands, which no record does.
+//! the committed record announces, and periodic sends, which no record does.
 
 use std::cell::Cell;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
@@ -26,7 +26,7 @@ use crate::contact::{self, SendContext, SendPurpose, phrases};
 use crate::daemon::committed::ShownState;
 use crate::daemon::event_loop::LoopInput;
 use crate::daemon::events;
-use crate::daemon::link::{Errand, LinkAnswer, LinkRequest};
+use crate::daemon::link::{LinkAnswer, LinkRequest, PeriodicSend};
 use crate::daemon::service::Monitor;
 use crate::settings::Monitoring;
 use crate::settings::contacts::Contact;
@@ -42,7 +42,7 @@ struct Permit {
     term: Term,
     /// The master, if that is another node.
     master: Option<NodeId>,
-    /// None for an errand.
+    /// None for a periodic send.
     attempt: Option<AttemptId>,
     /// Until when it holds, by this node's clock.
     until: Mutex<LocalTime>,
@@ -307,11 +307,11 @@ impl Monitor {
         }
     }
 
-    /// Does an errand for `master`, which may be this node.
-    pub(super) fn run_errand(
+    /// Makes a periodic send for `master`, which may be this node.
+    pub(super) fn send_periodic(
         &self,
         (term, master): (Term, &NodeId),
-        errand: &Errand,
+        periodic: &PeriodicSend,
         reach_within: Option<Duration>,
     ) -> Result<(), String> {
         let committed = self.shown();
@@ -324,12 +324,12 @@ impl Monitor {
         let permit = Permit::new(self, (term, master), None);
         let sending =
             Sending { monitor: self, settings, may_send: &|| permit.holds(self), reach_within };
-        match errand {
-            Errand::Heartbeat => {
+        match periodic {
+            PeriodicSend::Heartbeat => {
                 let heartbeat = settings.heartbeat.as_ref().ok_or("it was removed")?;
                 sending.with_context(|context| contact::heartbeat(heartbeat, context))
             }
-            Errand::Refresh(contact) => self.refresh(&sending, contact),
+            PeriodicSend::Refresh(contact) => self.refresh(&sending, contact),
         }
     }
 

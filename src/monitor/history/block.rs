@@ -238,7 +238,7 @@ impl Block {
         let new = new(Row(&self.rows[start..]).sample(index));
         let bytes = &new.packed(SAMPLE_BITS).to_le_bytes()[..SAMPLE_BYTES];
         let place = &mut self.rows[start + offset(index)..][..SAMPLE_BYTES];
-        let is_change = place != bytes && new.judged_s() <= self.id.tier.step_s();
+        let is_change = place != bytes && new.decided_s() <= self.id.tier.step_s();
         if is_change {
             place.copy_from_slice(bytes);
         }

@@ -149,7 +149,7 @@ impl Blocks {
         let loaded = match self.loaded.iter().position(|it| it.block.id.period == period) {
             Some(place) => self.loaded.remove(place),
             None => {
-                self.make_room();
+                self.evict();
                 self.read(period)
             }
         };
@@ -159,7 +159,7 @@ impl Blocks {
 
     /// Unsaved blocks may exceed the limit by one. Beyond that the disk is full, and the oldest one
     /// falls back to its file; peers supply the rest later.
-    fn make_room(&mut self) {
+    fn evict(&mut self) {
         self.reindex();
         while self.loaded.len() >= self.loaded_max() {
             let Some(saved) = self.loaded.iter().position(|it| it.saved == it.version) else {

@@ -153,7 +153,7 @@ impl UptimeHistory {
                     let key = key_of(&record.history_of(subject));
                     has_changed |= block.update(key, minute % 60, &|old| {
                         // No second counts twice: not after a merge, nor if the clock is set back.
-                        let new = length.min(passed.saturating_sub(old.judged_s()));
+                        let new = length.min(passed.saturating_sub(old.decided_s()));
                         let more = Uptime { up_s: up * new, down_s: down * new, latency_us };
                         if new == 0 { old } else { old.plus(more) }
                     });

@@ -16,13 +16,13 @@ pub struct Uptime {
 
 impl Uptime {
     /// Seconds with a verdict.
-    pub fn judged_s(self) -> u64 {
+    pub fn decided_s(self) -> u64 {
         self.up_s + self.down_s
     }
 
     /// The share of the judged time in which it was up, in millionths, rounded down.
     pub fn up_ppm(self) -> Option<u64> {
-        (self.up_s * 1_000_000).checked_div(self.judged_s())
+        (self.up_s * 1_000_000).checked_div(self.decided_s())
     }
 
     /// Both spans together.
@@ -42,11 +42,11 @@ impl Uptime {
     /// that has missed an outage cannot erase it. Both are maxima, so nodes agree in whatever order
     /// they merge.
     pub(super) fn merged(self, other: Self) -> Self {
-        let rank = |it: Self| (it.judged_s(), it.down_s);
+        let rank = |it: Self| (it.decided_s(), it.down_s);
         let (best, rest) = if rank(other) > rank(self) { (other, self) } else { (self, other) };
         let down_s = best.down_s.max(rest.down_s);
         let latency_us = best.latency_us.or(rest.latency_us);
-        Self { up_s: best.judged_s() - down_s, down_s, latency_us }
+        Self { up_s: best.decided_s() - down_s, down_s, latency_us }
     }
 
     /// From the lowest bit: `bits` of uptime, `bits` of downtime, and 16 of latency.

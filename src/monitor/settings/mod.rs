@@ -76,7 +76,7 @@ pub static EXTENSION: Extension = Extension {
     read_sections: FullSections::read,
     is_fragment: fragment::is_fragment,
     unrecognized_renames: renames::unrecognized_renames,
-    new_doubt: review::new_doubt,
+    new_warning: review::new_warning,
     service_file: &service_probes::FILE,
     read_service_test: service_probes::read,
     international_name: transport::international_name,
@@ -176,7 +176,7 @@ impl Sections for FullSections {
     }
 
     fn warnings_at(&self, now_ms: u64) -> Vec<String> {
-        review::doubts(self.monitoring.as_deref(), now_ms)
+        review::warnings(self.monitoring.as_deref(), now_ms)
     }
 }
 

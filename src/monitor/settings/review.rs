@@ -61,24 +61,24 @@ pub fn unknown_name(noun: &str, name: &str, known: &[&str]) -> String {
 }
 
 /// What is valid, but hardly meant, at the time `now_ms`. In a file these are warnings.
-pub fn doubts(settings: Option<&Monitoring>, now_ms: u64) -> Vec<String> {
+pub fn warnings(settings: Option<&Monitoring>, now_ms: u64) -> Vec<String> {
     let Some(all) = settings else { return Vec::new() };
     let lists = [
         ("check", check_names(settings)),
         ("contact", contact_names(settings)),
         ("group", group_names(settings)),
     ];
-    let mut doubts = Vec::new();
+    let mut warnings = Vec::new();
     for (noun, names) in lists {
         let mut seen = BTreeMap::<String, String>::new();
         for name in names {
             match seen.insert(name.to_lowercase(), name.to_owned()) {
-                Some(other) => doubts.push(format!(
+                Some(other) => warnings.push(format!(
                     "the {noun}s `{other}` and `{name}` differ only in case: use one of these \
                      names, or another one"
                 )),
                 // Browsers and curl remove these parts of a path (RFC 3986, 5.2.4).
-                None if noun == "check" && [".", ".."].contains(&name) => doubts.push(format!(
+                None if noun == "check" && [".", ".."].contains(&name) => warnings.push(format!(
                     "no URL can name the check `{name}`, as its beats and badges need: choose \
                      another name"
                 )),
@@ -91,18 +91,18 @@ pub fn doubts(settings: Option<&Monitoring>, now_ms: u64) -> Vec<String> {
             && until.0 <= now_ms
         {
             let end = time::show(UNIX_EPOCH + Duration::from_millis(until.0));
-            doubts.push(format!("the window until {end} is in the past: check its date"));
+            warnings.push(format!("the window until {end} is in the past: check its date"));
         }
     }
-    doubts
+    warnings
 }
 
-/// The first of the [`doubts`] about the document `after` that does not apply to `before`. A command
+/// The first of the [`warnings`] about the document `after` that does not apply to `before`. A command
 /// or a form is refused for it.
-pub fn new_doubt(before: &str, after: &str, now_ms: u64) -> Option<String> {
+pub fn new_warning(before: &str, after: &str, now_ms: u64) -> Option<String> {
     let [before, after] = [before, after].map(|body| super::parse(body).ok().flatten());
-    let (known, found) = (doubts(before.as_ref(), now_ms), doubts(after.as_ref(), now_ms));
-    let new = found.into_iter().find(|doubt| !known.contains(doubt));
+    let (known, found) = (warnings(before.as_ref(), now_ms), warnings(after.as_ref(), now_ms));
+    let new = found.into_iter().find(|warning| !known.contains(warning));
     new.or_else(|| super::pages::disclosure(&before?, &after?))
 }
 

@@ -154,7 +154,7 @@ impl Control {
                 Ok(Some(stream)) => self.accept_client(socket, stream),
                 Ok(None) => {}
                 Err(error) => {
-                    self.complain(&error);
+                    self.log_failure(&error);
                     pause(ACCEPT_PAUSE);
                 }
             }
@@ -163,7 +163,7 @@ impl Control {
 
     /// Logs one line for many failures, since a connection that was not accepted is still there at
     /// the next attempt.
-    fn complain(&self, error: &io::Error) {
+    fn log_failure(&self, error: &io::Error) {
         if let Some(suppressed) = self.lines.admit(IpAddr::V4(Ipv4Addr::LOCALHOST)) {
             log::warn!(
                 "cannot accept a control connection: {error} ({suppressed} more suppressed)"
@@ -196,7 +196,7 @@ impl Control {
         let View { status, committed, accepted, connections, .. } = view;
         let now = clock::now();
         let removal = joining_members::removal(accepted, &status.node);
-        let of_network = self.driver.network().into_iter().flat_map(|it| it.doubts());
+        let of_network = self.driver.network().into_iter().flat_map(|it| it.identity_problems());
         let needs_restart = self.needs_restart.lock().unwrap_or_else(PoisonError::into_inner);
         let around = StatusInputs {
             services: self.services.as_ref().map(|it| it.report(view)).unwrap_or_default(),
@@ -204,7 +204,11 @@ impl Control {
             uptime: now.waited_since(self.started),
             fitness: self.fitness.report(now),
             newcomers: joining_members::reports(committed, status, connections),
-            doubts: removal.into_iter().chain(status.withdrawn.clone()).chain(of_network).collect(),
+            identity_problems: removal
+                .into_iter()
+                .chain(status.withdrawn.clone())
+                .chain(of_network)
+                .collect(),
             forced: cluster::ClusterDocument::of(committed).forced.clone(),
             room: self.doctor_facts.writing.volume().report(),
             needs_restart: needs_restart.clone(),

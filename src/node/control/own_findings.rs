@@ -206,7 +206,7 @@ impl Control {
             let (advice, cause) = match source {
                 ObjectionSource::Health => ("repair what its health command tests", None),
                 ObjectionSource::Hooks => {
-                    ("read its log", of_hooks.iter().find(|it| it.is_trouble()))
+                    ("read its log", of_hooks.iter().find(|it| it.needs_action()))
                 }
                 ObjectionSource::Watchdog => ("see timing.md", None),
                 ObjectionSource::Processes => ("end these processes, or reboot it", None),
@@ -260,7 +260,7 @@ impl Control {
 /// What delays or prevents automatic moves. A reload does not end these (R41, R200).
 fn findings_of_past_terms(status: &Status, of_hooks: &[Finding]) -> Vec<Finding> {
     let Status { node, has_given_up, has_failed_to_undo, repair_wait, current_role, .. } = status;
-    let cause = of_hooks.iter().find(|it| it.is_trouble());
+    let cause = of_hooks.iter().find(|it| it.needs_action());
     let gave_up = (*has_given_up && *current_role == CurrentRole::Follower).then(|| {
         let message =
             format!("{node} gave up mastership, because a hook or a program kept failing");

@@ -46,7 +46,7 @@ pub struct StatusInputs {
     /// Members that are waiting for their vote.
     pub newcomers: Vec<NewcomerReport>,
     /// Current identity problems.
-    pub doubts: Vec<String>,
+    pub identity_problems: Vec<String>,
     /// Keys of node.yaml that take effect at the next start.
     pub needs_restart: Vec<&'static str>,
     /// The `forced` line of the document, after a forced recovery.
@@ -125,7 +125,7 @@ pub fn status(view: &View, around: StatusInputs) -> StatusReport {
         not_undone,
         awaited,
         newcomers: around.newcomers,
-        doubts: around.doubts,
+        identity_problems: around.identity_problems,
         needs_restart: around.needs_restart.iter().map(ToString::to_string).collect(),
         forced: around.forced,
         unfenced,
@@ -600,7 +600,7 @@ pub fn ranking(status: &Status, ranking: &[RankedMember]) -> RankingReport {
                     let heard = names::count(status.quorum_have, "voter");
                     format!("cannot be elected: {heard} reachable, {} needed", status.quorum_need)
                 }
-                None => merit(status.policy, ranked_member),
+                None => compared_value(status.policy, ranked_member),
             },
             priority: ranked_member.priority,
             freshness: ranked_member.freshness,
@@ -647,7 +647,7 @@ fn is_risk(blocker: &FailoverBlocker) -> bool {
 }
 
 /// The value that the policy compares.
-fn merit(policy: Policy, ranked_member: &RankedMember) -> String {
+fn compared_value(policy: Policy, ranked_member: &RankedMember) -> String {
     let data = || {
         let known = ranked_member.freshness.map(|freshness| format!("data at {freshness}"));
         known.unwrap_or_else(|| "data position unknown".to_owned())

@@ -181,7 +181,7 @@ fn make(path: &Path, access: SocketAccess) -> Result<Bound, Failure> {
     remove_if_there(&unfinished).map_err(cannot)?;
     let listener = UnixListener::bind(&unfinished).map_err(cannot)?;
     listener.set_nonblocking(true).map_err(cannot)?;
-    give_to(&unfinished, access, 0o600, 0o660).map_err(cannot)?;
+    set_access(&unfinished, access, 0o600, 0o660).map_err(cannot)?;
     let found = fs::metadata(&unfinished).map_err(cannot)?;
     fs::rename(&unfinished, path).map_err(cannot)?;
     let device_and_inode = (found.dev(), found.ino());
@@ -219,7 +219,7 @@ fn make_parent(path: &Path, access: SocketAccess) -> Result<(), Failure> {
     };
     if fs::symlink_metadata(parent).is_err() {
         fs::DirBuilder::new().recursive(true).mode(0o700).create(parent).map_err(cannot)?;
-        give_to(parent, access, 0o700, 0o750).map_err(cannot)?;
+        set_access(parent, access, 0o700, 0o750).map_err(cannot)?;
     }
     for found in [fs::symlink_metadata(parent), fs::metadata(parent)] {
         check_parent(parent, &found.map_err(cannot)?)?;
@@ -285,7 +285,7 @@ fn check_free(path: &Path) -> Result<(), Failure> {
 
 /// Sets the mode `alone` if only the owner may use it; otherwise gives `path` to the group, with
 /// the mode `together`.
-fn give_to(path: &Path, access: SocketAccess, alone: u32, together: u32) -> io::Result<()> {
+fn set_access(path: &Path, access: SocketAccess, alone: u32, together: u32) -> io::Result<()> {
     let mode = match access {
         SocketAccess::Owner => alone,
         SocketAccess::Group(group) => {

@@ -774,7 +774,7 @@ impl Driver {
             network.wrote(*sequence);
         }
         let reading = clock::read();
-        for clock_fault in core.judge(reading) {
+        for clock_fault in core.clock_faults(reading) {
             self.counters.count_clock_fault(&clock_fault);
             self.step(&mut core, Input::Suspicion(clock_fault));
         }
@@ -848,7 +848,7 @@ impl Driver {
             self.left.0.try_send(()).ok();
         }
         let wakes = [wake, core.holders.next()].into_iter().flatten();
-        self.wake_at(core, wakes.map(|wake| timer::ring_at(now, wake)).min());
+        self.wake_at(core, wakes.map(|wake| timer::expiry_for(now, wake)).min());
         stopped
     }
 
@@ -990,7 +990,7 @@ impl Core {
         RequestId(self.requests)
     }
 
-    fn judge(&mut self, reading: Reading) -> Vec<ClockFault> {
+    fn clock_faults(&mut self, reading: Reading) -> Vec<ClockFault> {
         let dead_after = self.node.committed().config.timing.dead_after();
         self.clock_watch.observe(reading, self.due_boot_ns, dead_after)
     }

@@ -71,7 +71,7 @@ pub enum StallVerdict {
     /// There was progress, or nothing was due.
     Alive,
     /// There was no progress since the last turn, although something was due.
-    Standing,
+    Stalled,
     /// The same for so many turns that the core must have stopped.
     Dead,
 }
@@ -85,7 +85,7 @@ pub struct StallDetector {
 
 impl StallDetector {
     /// One turn: checks the progress at `now_boot_ns`.
-    pub fn turn(&mut self, marks: Marks, now_boot_ns: u64) -> StallVerdict {
+    pub fn step(&mut self, marks: Marks, now_boot_ns: u64) -> StallVerdict {
         let is_inside = marks.begun != marks.ended;
         let is_overdue = marks.due_boot_ns != 0 && marks.due_boot_ns < now_boot_ns;
         let has_moved = marks.ended != self.last.ended;
@@ -96,7 +96,7 @@ impl StallDetector {
         }
         // The first sight of a standstill counts as one; any completed step starts the count again.
         self.strikes = if has_moved { 1 } else { self.strikes + 1 };
-        if self.strikes >= STRIKES_MAX { StallVerdict::Dead } else { StallVerdict::Standing }
+        if self.strikes >= STRIKES_MAX { StallVerdict::Dead } else { StallVerdict::Stalled }
     }
 }
 
@@ -105,7 +105,7 @@ impl StallDetector {
 pub fn watch(loop_progress: &LoopProgress, stop: &Receiver<()>, dead: impl Fn()) {
     let mut watchdog = StallDetector::default();
     while let Err(RecvTimeoutError::Timeout) = stop.recv_timeout(TURN) {
-        if watchdog.turn(loop_progress.marks(), clock::now().boot_ns) == StallVerdict::Dead {
+        if watchdog.step(loop_progress.marks(), clock::now().boot_ns) == StallVerdict::Dead {
             dead();
         }
     }

@@ -58,7 +58,7 @@ impl Export {
         let Some(page) = self.folder.read(OTHER, BODY_MAX as u64)? else { return Ok(None) };
         let hash = hash_of(&page.bytes);
         let is_ours = self.noted.iter().any(|mark| mark.hash == hash);
-        self.put_away(is_ours.then_some(hash), MINE)
+        self.remove_or_keep_replaced(is_ours.then_some(hash), MINE)
     }
 
     /// The current content of the file.
@@ -105,12 +105,12 @@ impl Export {
         let before = self.noted.first().copied().unwrap_or(next);
         self.set_noted(vec![before, next])?;
         let had_one = self.folder.exchange(OTHER, FILE)?;
-        let kept = if had_one { self.put_away(seen, aside)? } else { None };
+        let kept = if had_one { self.remove_or_keep_replaced(seen, aside)? } else { None };
         self.set_noted(vec![next])?;
         Ok(kept)
     }
 
-    fn put_away(
+    fn remove_or_keep_replaced(
         &self,
         seen: Option<Hash>,
         aside: &'static str,

@@ -21,7 +21,7 @@ use quorate_system::poll::Deadline;
 use quorate_system::time_zone;
 
 use super::export::{Export, MINE, REJECTED};
-use super::reconcile::{DocumentVersion, FileContent, ReconcileAction, judge};
+use super::reconcile::{DocumentVersion, FileContent, ReconcileAction, next_action};
 use super::voter_support;
 use crate::core::driver::Driver;
 use crate::events::DaemonEvent;
@@ -107,21 +107,21 @@ impl ManualEdits {
     /// Checks the file, and acts on the result.
     pub(super) fn check_file(&mut self) -> io::Result<()> {
         self.again_at = None;
-        let outcome = self.take_a_look();
+        let outcome = self.reconcile_file();
         if outcome.is_err() {
             self.again_at = Some(Deadline::after(AFTER_FAILURE));
         }
         outcome
     }
 
-    fn take_a_look(&mut self) -> io::Result<()> {
+    fn reconcile_file(&mut self) -> io::Result<()> {
         let kept = self.export.take_up()?;
         self.report_set_aside(kept);
         let Some(text) = self.read() else { return Ok(()) };
         let hash = text.hash;
         let mark = DocumentVersion::of(&self.committed);
-        match judge(text.found, self.export.noted(hash), mark, self.reported) {
-            ReconcileAction::Rest => {}
+        match next_action(text.found, self.export.noted(hash), mark, self.reported) {
+            ReconcileAction::Nothing => {}
             ReconcileAction::Note => {
                 self.forget();
                 self.export.note(mark)?;
@@ -140,7 +140,7 @@ impl ManualEdits {
                 let kept = self.export.write(&self.committed, None, MINE)?;
                 self.report_set_aside(kept);
             }
-            ReconcileAction::Tell => {
+            ReconcileAction::ReportInvalid => {
                 self.reported = hash;
                 let problem = text.problem;
                 let message = format!(

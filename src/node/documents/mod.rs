@@ -82,7 +82,7 @@ impl DocumentFiles {
     pub fn run(mut self) {
         let committed = self.manual_edits.committed().clone();
         self.keep([committed]);
-        self.look();
+        self.poll();
         loop {
             if let Err(error) = self.wait() {
                 log::error!("{FILE} is not kept up to date any more: {error}");
@@ -93,7 +93,7 @@ impl DocumentFiles {
                 continue;
             }
             if self.quiet_at.take().is_some() || newest || self.manual_edits.is_due() {
-                self.look();
+                self.poll();
             }
         }
     }
@@ -146,7 +146,7 @@ impl DocumentFiles {
         self.unkept.1 = (!is_done).then(|| Deadline::after(AFTER_FAILURE));
     }
 
-    fn look(&mut self) {
+    fn poll(&mut self) {
         let outcome = self.manual_edits.check_file();
         note("bring cluster.yaml up to date", outcome);
     }

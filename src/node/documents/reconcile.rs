@@ -47,7 +47,7 @@ pub enum FileContent {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ReconcileAction {
     /// Nothing.
-    Rest,
+    Nothing,
     /// Note that the file contains the committed document.
     Note,
     /// Write the committed document.
@@ -55,14 +55,14 @@ pub enum ReconcileAction {
     /// Keep the file under another name, then write the committed document.
     SetAside,
     /// Report what is wrong with the file, and leave it.
-    Tell,
+    ReportInvalid,
     /// Propose it to the master.
     Propose,
 }
 
 /// Decides what to do. `reported` is the content that was last reported as invalid; `exported` is
 /// none if the last export is unknown.
-pub fn judge(
+pub fn next_action(
     found: FileContent,
     exported: Option<DocumentVersion>,
     committed: DocumentVersion,
@@ -76,19 +76,19 @@ pub fn judge(
         let is_noted = exported.is_some_and(|exported| {
             (exported.revision, exported.hash) == (committed.revision, committed.hash)
         });
-        return if is_noted { ReconcileAction::Rest } else { ReconcileAction::Note };
+        return if is_noted { ReconcileAction::Nothing } else { ReconcileAction::Note };
     }
     let Some(exported) = exported else { return ReconcileAction::SetAside };
     if hash == exported.hash {
         let is_ahead = exported.position > committed.position;
-        return if is_ahead { ReconcileAction::Rest } else { ReconcileAction::Export };
+        return if is_ahead { ReconcileAction::Nothing } else { ReconcileAction::Export };
     }
     if exported.hash != committed.hash {
         return ReconcileAction::SetAside;
     }
     match found {
         FileContent::Nothing | FileContent::Valid(_) => ReconcileAction::Propose,
-        FileContent::Invalid(_) if reported == Some(hash) => ReconcileAction::Rest,
-        FileContent::Invalid(_) => ReconcileAction::Tell,
+        FileContent::Invalid(_) if reported == Some(hash) => ReconcileAction::Nothing,
+        FileContent::Invalid(_) => ReconcileAction::ReportInvalid,
     }
 }

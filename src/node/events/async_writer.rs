@@ -112,7 +112,7 @@ impl<F: Write> Writer<F> {
     fn write(&mut self, text: &str) {
         if let Err(error) = self.try_write(text) {
             self.lost.fetch_add(1, SeqCst);
-            self.complain(&error);
+            self.log_failure(&error);
         }
     }
 
@@ -137,7 +137,7 @@ impl<F: Write> Writer<F> {
     }
 
     /// Logs a failure once: otherwise a full disk would fill the log, too.
-    fn complain(&mut self, error: &io::Error) {
+    fn log_failure(&mut self, error: &io::Error) {
         if !self.has_complained {
             self.has_complained = true;
             let name = self.matter.name();

@@ -43,7 +43,7 @@ impl Descendants {
         if run.observe(self.survivors.processes(), clock::now()) {
             self.survivors.record().put(self.holder, Some(run.record(*term)));
         }
-        run.next_look()
+        run.next_poll()
     }
 
     /// None of them is alive.

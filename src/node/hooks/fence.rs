@@ -32,7 +32,7 @@ use crate::hooks::outcome::{self, HookOutcome};
 use crate::hooks::runner::HookRunner;
 
 /// The pause after a commit has failed, and between checks while maintenance stops everything.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const POLL_EVERY: Duration = Duration::from_millis(200);
 /// How long the thread sleeps if nothing is held back.
 const IDLE: Duration = Duration::from_secs(3600);
 
@@ -100,7 +100,7 @@ impl Fence {
             }
             // No event announces a master that does not act.
             let is_suspended = self.driver.committed().config.is_suspended();
-            let pause = if is_suspended { LOOK_EVERY } else { IDLE };
+            let pause = if is_suspended { POLL_EVERY } else { IDLE };
             match self.news.next(pause, clock::wall_text) {
                 Ok(event) => follow(&mut self.fence_target, &event),
                 Err(RecvTimeoutError::Timeout) => {}
@@ -109,7 +109,7 @@ impl Fence {
         }
     }
 
-    fn rest(&self, span: Duration) {
+    fn pause(&self, span: Duration) {
         wait_for_waker(&self.waker, Deadline::after(span))
             .expect("our own eventfd can be waited for");
     }
@@ -133,10 +133,10 @@ impl Fence {
             match self.driver.advance_takeover(term, &takeover, policy.as_ref()) {
                 Ok(Some(TakeoverStep::Act)) => return self.open(term),
                 Ok(Some(TakeoverStep::StayIdle) | None) => return,
-                Ok(Some(TakeoverStep::Wait(pause))) => self.rest(pause),
+                Ok(Some(TakeoverStep::Wait(pause))) => self.pause(pause),
                 Ok(Some(TakeoverStep::HandBack(holder, pause))) => {
                     self.driver.hand_back(holder);
-                    self.rest(pause);
+                    self.pause(pause);
                 }
                 Ok(Some(TakeoverStep::Fence(groups))) => {
                     if self.has_failed_run(term, &groups)
@@ -152,7 +152,7 @@ impl Fence {
 
     fn pause_after(&self, why: &RecordUpdateError) {
         repeated(Level::Warn, format!("cannot record the nodes to fence: {why}"));
-        self.rest(LOOK_EVERY);
+        self.pause(POLL_EVERY);
     }
 
     /// Runs the hook once for each group. Returns whether a run failed.

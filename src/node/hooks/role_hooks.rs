@@ -44,14 +44,14 @@ const LINKS_EVERY: Duration = Duration::from_millis(250);
 /// The pause between attempts to start a supervisor.
 const START_AGAIN: Duration = Duration::from_secs(5);
 /// How long the thread sleeps if nothing happens.
-const LOOK_AGAIN: Duration = Duration::from_secs(60);
+const POLL_AGAIN: Duration = Duration::from_secs(60);
 /// The objection to this node until its hooks have undone what ran as master.
 const NOT_UNDONE: &str = "hook backup has not cleaned up after hook master yet";
 /// The objection to this node when `check` still fails after `master` ran again.
 const LOST: &str = "hook check still fails after hook master ran again";
 
 /// What the role hooks need from the rest of the daemon.
-pub struct Surroundings {
+pub struct RoleHookContext {
     pub driver: Arc<Driver>,
     pub hook_config: Arc<HookConfig>,
     /// The directory of the record and the lock.
@@ -68,7 +68,7 @@ pub struct Surroundings {
 /// The state of the supervisor.
 enum Guard {
     /// It is running.
-    Here(HookSupervisorHandle),
+    Running(HookSupervisorHandle),
     /// It has ended or was killed; what it left behind is not yet confirmed dead.
     Lost(HookSupervisorHandle),
     /// There is none, and the next one is started at `next`.
@@ -115,10 +115,10 @@ impl RoleHooks {
     /// Uses a supervisor that was started before any thread; none if this node has no room for
     /// another holder of mastership.
     pub fn open(
-        around: Surroundings,
+        around: RoleHookContext,
         supervisor: HookSupervisorHandle,
     ) -> std::io::Result<Option<Self>> {
-        let Surroundings { driver, hook_config, state_dir, socket, survivors, is_late } = around;
+        let RoleHookContext { driver, hook_config, state_dir, socket, survivors, is_late } = around;
         let objections = Arc::clone(survivors.objections());
         let (role, seq, last_term) = applied_state::read(&state_dir);
         let record = AppliedState::start(&state_dir)?;
@@ -148,7 +148,7 @@ impl RoleHooks {
             scheduler: HookScheduler::new(policy, seq, last_term),
             hook_config,
             invocation_builder: InvocationBuilder::new(&socket, role),
-            supervisor: Guard::Here(supervisor),
+            supervisor: Guard::Running(supervisor),
             strangers,
             backoff: KillBackoff::default(),
             span: None,
@@ -178,8 +178,9 @@ impl RoleHooks {
                 Some(State::Backup | State::NoQuorum) | None => 0,
             };
             self.driver.hook_results().follow(&self.hook_config.read(), applied);
-            let is_starting =
-                matches!(self.supervisor, Guard::Here(_)) && !self.was_ready && !self.is_locked_out;
+            let is_starting = matches!(self.supervisor, Guard::Running(_))
+                && !self.was_ready
+                && !self.is_locked_out;
             self.hook_config.set_undoing(is_starting || self.scheduler.runs_backup());
             let wakes = wake.into_iter().chain(self.descendants.observe());
             let retries = self.scheduler.pauses_master().then(|| clock::now().after(LINKS_EVERY));
@@ -260,7 +261,7 @@ impl RoleHooks {
 
     /// Processes everything that the supervisor sent, before its silence is judged.
     fn read_supervisor_events(&mut self) {
-        while let Guard::Here(post) = &self.supervisor {
+        while let Guard::Running(post) = &self.supervisor {
             match post.try_receive() {
                 ChannelMessage::Received(report) => {
                     self.missed = 0;
@@ -340,7 +341,8 @@ impl RoleHooks {
             self.object(NOT_UNDONE);
         }
         let next = clock::now().after(START_AGAIN);
-        if let Guard::Here(post) = std::mem::replace(&mut self.supervisor, Guard::None { next }) {
+        if let Guard::Running(post) = std::mem::replace(&mut self.supervisor, Guard::None { next })
+        {
             post.kill();
             let message = format!("lost the hook supervisor: {why}");
             self.driver.report_event(DaemonEvent::new(Code::GuardLost, message));
@@ -369,7 +371,7 @@ impl RoleHooks {
                 self.hook_config.limits(),
                 None,
             ) {
-                Ok(post) => Guard::Here(post),
+                Ok(post) => Guard::Running(post),
                 Err(error) => {
                     let why = format!("cannot start the hook supervisor: {error}");
                     repeated(Level::Error, why);
@@ -393,10 +395,10 @@ impl RoleHooks {
     /// Carries out all actions that are due. Returns when to continue.
     fn run_due_actions(&mut self) -> Option<Moment> {
         loop {
-            let verdict = self.scheduler.turn(clock::now());
+            let verdict = self.scheduler.next_action(clock::now());
             self.report_undo();
             match verdict {
-                SchedulerAction::Rest { wake } => return wake,
+                SchedulerAction::Idle { wake } => return wake,
                 SchedulerAction::Arm { term, undo } => self.arm(term, undo),
                 SchedulerAction::Run { id, state, seq } => self.start(id, state.hook(), state, seq),
                 SchedulerAction::Check { id, state, seq } => {
@@ -516,7 +518,7 @@ impl RoleHooks {
 
     fn start(&mut self, id: u64, hook: HookName, state: State, seq: u64) {
         (self.missed, self.next_beat) = (0, clock::now().after(BEAT));
-        if let (HookName::Master, State::Master(term), Guard::Here(post)) =
+        if let (HookName::Master, State::Master(term), Guard::Running(post)) =
             (hook, state, &self.supervisor)
         {
             self.descendants.watch(post.pid(), term);
@@ -541,7 +543,7 @@ impl RoleHooks {
     }
 
     fn order(&mut self, order: &HookCommand) {
-        if let Guard::Here(post) = &self.supervisor
+        if let Guard::Running(post) = &self.supervisor
             && !post.send(order)
         {
             self.lose("it does not accept commands");
@@ -559,13 +561,13 @@ impl RoleHooks {
     fn wait(&mut self, wake: Option<Moment>) {
         let now = clock::now();
         let until = |moment: Moment| moment.held_since(now);
-        let mut span = wake.map_or(LOOK_AGAIN, until).min(LOOK_AGAIN);
+        let mut span = wake.map_or(POLL_AGAIN, until).min(POLL_AGAIN);
         if self.scheduler.is_busy() {
             span = span.min(until(self.next_beat));
         }
         let (waker, deadline) = (self.hook_config.mailbox().waker(), Deadline::after(span));
         let outcome = match &self.supervisor {
-            Guard::Here(post) => {
+            Guard::Running(post) => {
                 wait_with_waker(post, Interest::Reading, waker, Some(deadline)).map(drop)
             }
             Guard::Lost(_) => {

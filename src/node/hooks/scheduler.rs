@@ -133,7 +133,7 @@ pub enum SchedulerInput {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum SchedulerAction {
     /// Do nothing until there is an event, or until `wake`.
-    Rest {
+    Idle {
         /// When to call `turn` again.
         wake: Option<Moment>,
     },
@@ -272,7 +272,7 @@ pub struct HookScheduler {
     pending_undo: PendingUndo,
     /// Whether an operator has confirmed that nothing is left, and `master` has not run since.
     is_confirmed: bool,
-    upkeep: Upkeep,
+    check_results: CheckResults,
     /// The last run during which a link came up.
     overtaken_run: Option<u64>,
     skipped_pauses: u32,
@@ -298,7 +298,7 @@ impl HookScheduler {
             last_term,
             pending_undo: PendingUndo::Due,
             is_confirmed: false,
-            upkeep: Upkeep::default(),
+            check_results: CheckResults::default(),
             overtaken_run: None,
             skipped_pauses: 0,
             has_quorum: true,
@@ -420,7 +420,7 @@ impl HookScheduler {
     }
 
     /// The next action, which then counts as done.
-    pub fn turn(&mut self, now: Moment) -> SchedulerAction {
+    pub fn next_action(&mut self, now: Moment) -> SchedulerAction {
         if let Some(due) = self.due.pop_front() {
             return due;
         }
@@ -450,11 +450,11 @@ impl HookScheduler {
         // process.
         let end = kill.after(self.policy.kill_time / 2);
         match self.supervisor {
-            Guard::Broken => SchedulerAction::Rest { wake: None },
-            Guard::Absent if !is_hopeless => SchedulerAction::Rest { wake: Some(kill) },
+            Guard::Broken => SchedulerAction::Idle { wake: None },
+            Guard::Absent if !is_hopeless => SchedulerAction::Idle { wake: Some(kill) },
             Guard::Ready if armed.is_lost && !is_hopeless => {
                 if let Some(at) = armed.retry_at.filter(|at| !now.has_surely_reached(*at)) {
-                    return SchedulerAction::Rest { wake: Some(at.earliest(kill)) };
+                    return SchedulerAction::Idle { wake: Some(at.earliest(kill)) };
                 }
                 armed.is_lost = false;
                 SchedulerAction::Arm { term, undo: armed.undo }
@@ -474,7 +474,7 @@ impl HookScheduler {
                 SchedulerAction::Postpone { kill }
             }
             Guard::Ready if now.may_have_reached(end) => SchedulerAction::Abandon,
-            Guard::Ready => SchedulerAction::Rest { wake: Some(end) },
+            Guard::Ready => SchedulerAction::Idle { wake: Some(end) },
         }
     }
 
@@ -482,7 +482,7 @@ impl HookScheduler {
     fn give_up_undo(&mut self, now: Moment) -> SchedulerAction {
         let is_late = self.armed.take().is_some_and(|armed| self.needs_undo(armed));
         if !is_late {
-            return self.turn(now);
+            return self.next_action(now);
         }
         self.pending_undo = PendingUndo::Failed;
         SchedulerAction::UndoneLate
@@ -507,10 +507,10 @@ impl HookScheduler {
     fn proceed(&mut self, now: Moment) -> SchedulerAction {
         let is_over = self.grant.is_some_and(|grant| grant.is_over);
         if self.supervisor != Guard::Ready || self.run.is_some() || is_over {
-            return SchedulerAction::Rest { wake: None };
+            return SchedulerAction::Idle { wake: None };
         }
         let wanted = self.wanted();
-        if self.applied == Some(wanted) && !self.upkeep.is_broken() {
+        if self.applied == Some(wanted) && !self.check_results.is_broken() {
             return self.schedule_check(now, wanted);
         }
         if let (State::Master(term), None) = (wanted, self.armed)
@@ -528,11 +528,11 @@ impl HookScheduler {
         }
         if !self.has_hook(wanted) {
             self.apply(wanted);
-            return self.turn(now);
+            return self.next_action(now);
         }
         let next = self.tries.and_then(|tries| tries.next);
         if let Some(next) = next.filter(|next| !now.has_surely_reached(*next)) {
-            return SchedulerAction::Rest { wake: Some(next) };
+            return SchedulerAction::Idle { wake: Some(next) };
         }
         let id = self.next_id();
         self.run = Some(Run { id, state: wanted, is_check: false });
@@ -558,7 +558,7 @@ impl HookScheduler {
     }
 
     fn apply(&mut self, state: State) {
-        self.upkeep.restored();
+        self.check_results.restored();
         if state == State::Backup {
             self.skipped_pauses = 0;
             self.pending_undo = PendingUndo::Nothing;
@@ -632,7 +632,7 @@ impl HookScheduler {
     fn gone(&mut self, now: Moment) {
         let Some(armed) = self.armed.take_if(|armed| !armed.is_lost) else { return };
         (self.run, self.tries) = (None, None);
-        self.end_upkeep();
+        self.end_checks();
         let failed = armed.failed.saturating_add(1);
         let retry_at = Some(now.after(pause(failed)));
         let has_failed = armed.undo.is_some() && !armed.is_undone;
@@ -660,7 +660,7 @@ impl HookScheduler {
             return;
         }
         self.supervisor = Guard::Broken;
-        self.end_upkeep();
+        self.end_checks();
         if self.run.take().is_some() || self.armed.is_some() {
             self.tries = None;
             self.invalidate();
@@ -683,12 +683,12 @@ impl HookScheduler {
     fn schedule_check(&mut self, now: Moment, state: State) -> SchedulerAction {
         let is_kept = matches!(state, State::Master(_)) && self.policy.has_check && self.is_armed();
         if !is_kept {
-            self.end_upkeep();
-            return self.due.pop_front().unwrap_or(SchedulerAction::Rest { wake: None });
+            self.end_checks();
+            return self.due.pop_front().unwrap_or(SchedulerAction::Idle { wake: None });
         }
-        let next = self.upkeep.next(now);
+        let next = self.check_results.next(now);
         if !now.has_surely_reached(next) {
-            return SchedulerAction::Rest { wake: Some(next) };
+            return SchedulerAction::Idle { wake: Some(next) };
         }
         let id = self.next_id();
         self.run = Some(Run { id, state, is_check: true });
@@ -700,11 +700,13 @@ impl HookScheduler {
         if end == HookExit::Stopped {
             return;
         }
-        let was_lost = self.upkeep.is_lost();
-        if let CheckOutcome::RunAgain { at } = self.upkeep.judge(now, end.is_success()) {
+        let was_lost = self.check_results.is_lost();
+        if let CheckOutcome::RunAgain { at } =
+            self.check_results.record_check(now, end.is_success())
+        {
             self.tries = Some(Tries { state, failed: 0, next: at });
         }
-        let is_lost = self.upkeep.is_lost();
+        let is_lost = self.check_results.is_lost();
         if self.policy.on_fail != OnFail::StepDown {
             return;
         }
@@ -717,8 +719,8 @@ impl HookScheduler {
     }
 
     /// Ends the checks.
-    fn end_upkeep(&mut self) {
-        if std::mem::take(&mut self.upkeep).is_lost() {
+    fn end_checks(&mut self) {
+        if std::mem::take(&mut self.check_results).is_lost() {
             self.due.push_back(SchedulerAction::Lost { is_lost: false });
         }
     }
@@ -743,14 +745,14 @@ enum CheckOutcome {
 
 /// The results of all checks in one mastership.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
-struct Upkeep {
+struct CheckResults {
     next: Option<Moment>,
     /// How many checks in a row failed.
     failed: u32,
     is_broken: bool,
 }
 
-impl Upkeep {
+impl CheckResults {
     /// When the next check is due.
     fn next(&mut self, now: Moment) -> Moment {
         // After `master` ran again, its work is checked at once.
@@ -759,7 +761,7 @@ impl Upkeep {
     }
 
     /// Processes the result of a check.
-    fn judge(&mut self, now: Moment, is_well: bool) -> CheckOutcome {
+    fn record_check(&mut self, now: Moment, is_well: bool) -> CheckOutcome {
         self.next = None;
         self.is_broken = !is_well;
         if is_well {

@@ -18,7 +18,7 @@ use crate::core::lease_holders::Mailbox;
 use crate::hooks::config::{HookConfig, lock_file};
 use crate::hooks::event_hook::EventHook;
 use crate::hooks::fence::Fence;
-use crate::hooks::role_hooks::{RoleHooks, Surroundings};
+use crate::hooks::role_hooks::{RoleHookContext, RoleHooks};
 use crate::workload::survivors::Survivors;
 
 /// Hooks that wait for the rest of the daemon to start.
@@ -103,7 +103,7 @@ impl PreparedHooks {
         let fence = hook_config.read().fence.is_some() && !is_late;
         let fence =
             fence.then(|| Fence::new(driver, &hook_config, &state_dir, &socket)).transpose()?;
-        let around = Surroundings {
+        let around = RoleHookContext {
             driver: Arc::clone(driver),
             hook_config: Arc::clone(&hook_config),
             state_dir,

@@ -158,7 +158,7 @@ impl EventLoop {
     /// Runs the loop; never returns.
     pub(super) fn run(mut self) {
         loop {
-            self.turn();
+            self.step();
         }
     }
 
@@ -171,7 +171,7 @@ impl EventLoop {
     ) -> io::Result<()> {
         self.epoll.add(waker, WAKER, Wants::READING)?;
         while is_wanted(&self.sockets) {
-            while !self.turn() {}
+            while !self.step() {}
             waker.clear_wakeups();
         }
         Ok(())
@@ -179,17 +179,17 @@ impl EventLoop {
 
     /// Waits once, and serves what is ready. Returns whether the waker is set or the listening
     /// sockets have changed.
-    fn turn(&mut self) -> bool {
+    fn step(&mut self) -> bool {
         let next = self.callers.values().map(|caller| caller.until);
         let ready = self.epoll.wait(next.chain(self.sockets.next_check()).min());
-        let ready = ready.inspect_err(|error| self.rest_after(error)).unwrap_or_default();
+        let ready = ready.inspect_err(|error| self.back_off(error)).unwrap_or_default();
         for number in &ready {
             if *number == LISTENER { self.accept() } else { self.on_ready(*number) }
         }
-        self.end_late_ones();
+        self.close_overdue();
         let has_changed = self.sockets.check();
         if has_changed && let Err(error) = self.listen() {
-            self.rest_after(&error);
+            self.back_off(&error);
         }
         has_changed || ready.contains(&WAKER)
     }
@@ -216,13 +216,13 @@ impl EventLoop {
             }
         }
         if let Some(error) = failure {
-            self.rest_after(&error);
+            self.back_off(&error);
         }
     }
 
     fn take_in(&mut self, socket: TcpStream, source: IpAddr) -> io::Result<()> {
         if self.callers.len() >= self.callers_max {
-            self.make_room();
+            self.evict();
         }
         socket.set_nonblocking(true)?;
         self.newest += 1;
@@ -241,7 +241,7 @@ impl EventLoop {
     }
 
     /// Closes the oldest connection of the address that has the most.
-    fn make_room(&mut self) {
+    fn evict(&mut self) {
         let mut crowds: BTreeMap<IpAddr, usize> = BTreeMap::default();
         for caller in self.callers.values() {
             *crowds.entry(caller.source).or_default() += 1;
@@ -339,7 +339,7 @@ impl EventLoop {
             return refuse_client(&mut stream);
         };
         let spawned = spawn(name, move || {
-            if let Err(error) = converse(&mut stream, source, bytes.split_at(end), &*handler) {
+            if let Err(error) = serve_request(&mut stream, source, bytes.split_at(end), &*handler) {
                 log::debug!("{name}: dropped {source}: {error}");
             }
             drop(slot);
@@ -349,7 +349,7 @@ impl EventLoop {
         }
     }
 
-    fn end_late_ones(&mut self) {
+    fn close_overdue(&mut self) {
         let now = Deadline::now();
         let late = self.callers.iter().filter(|(_, caller)| caller.until <= now);
         for number in late.map(|(number, _)| *number).collect::<Vec<_>>() {
@@ -365,9 +365,9 @@ impl EventLoop {
     }
 
     /// Pauses after a failure, mostly for lack of file descriptors: a client that leaves frees one.
-    fn rest_after(&mut self, error: &io::Error) {
+    fn back_off(&mut self, error: &io::Error) {
         self.log_failure(error);
-        self.make_room();
+        self.evict();
         pause(BACKOFF);
     }
 
@@ -432,7 +432,7 @@ fn encoded(answer: &HttpResponse, method: Option<Method>) -> Outgoing {
 
 /// Answers the request in `head`, however long that takes, and closes the connection. `rest` has
 /// been read after the head.
-fn converse(
+fn serve_request(
     stream: &mut ClientStream,
     source: IpAddr,
     (head, rest): (&[u8], &[u8]),

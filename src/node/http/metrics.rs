@@ -9,7 +9,7 @@ use quorate_config::wire::codes::Code;
 use quorate_config::wire::control::{PeerReport, StatusReport};
 use quorate_config::wire::findings::Effect;
 use quorate_config::wire::prometheus::Kind::{Counter, Gauge};
-use quorate_config::wire::prometheus::{Kind, PrometheusText, seconds, truth};
+use quorate_config::wire::prometheus::{Kind, PrometheusText, bool_value, seconds};
 use quorate_config::wire::services::{ServiceReport, ServiceState};
 use quorate_protocol::durable::Document;
 use quorate_protocol::membership::Member;
@@ -80,14 +80,14 @@ impl Measured<'_> {
         let (probe_snapshot, report) = (self.probe_snapshot, self.report);
         let summary = &probe_snapshot.snapshot.summary;
         let left = probe_snapshot.acting.map_or(Duration::ZERO, |(_, left)| left);
-        let is_master = truth(probe_snapshot.acting.is_some());
+        let is_master = bool_value(probe_snapshot.acting.is_some());
         text.one("quorate_is_master", Gauge, "Whether this node is acting as master.", is_master);
         let help = "Time left on the lease of this node; 0 unless it is acting as master.";
         text.one("quorate_lease_remaining_seconds", Gauge, help, &seconds(left));
         let help = "The length of the promise that this node requests as master; `timing: auto` varies it.";
         let promise = seconds(Duration::from_millis(report.promise_ms));
         text.one("quorate_promise_seconds", Gauge, help, &promise);
-        let has_quorum = truth(summary.has_quorum);
+        let has_quorum = bool_value(summary.has_quorum);
         text.one(
             "quorate_has_quorum",
             Gauge,
@@ -103,11 +103,11 @@ impl Measured<'_> {
         );
         text.family("quorate_role", Gauge, "1 for the current role, 0 for the others.");
         for role in ROLES {
-            text.sample(&[("role", role)], truth(role == probe_snapshot.role()));
+            text.sample(&[("role", role)], bool_value(role == probe_snapshot.role()));
         }
         let help = "Whether a master is known, including this node.";
         let knows = probe_snapshot.acting.is_some() || summary.master.is_some();
-        text.one("quorate_knows_master", Gauge, help, truth(knows));
+        text.one("quorate_knows_master", Gauge, help, bool_value(knows));
         let age = seconds(probe_snapshot.core_age);
         text.one(
             "quorate_core_age_seconds",
@@ -115,7 +115,7 @@ impl Measured<'_> {
             "Time since the last iteration of the election loop.",
             &age,
         );
-        let sound = truth(report.objections.is_empty());
+        let sound = bool_value(report.objections.is_empty());
         text.one(
             "quorate_healthy",
             Gauge,
@@ -129,29 +129,34 @@ impl Measured<'_> {
         let own = report.ranking.nodes.iter().find(|one| one.id == report.node);
         let is_eligible = own.is_some_and(|own| own.able);
         let help = "Whether this node could be elected if there were no master.";
-        text.one("quorate_eligible", Gauge, help, truth(is_eligible));
+        text.one("quorate_eligible", Gauge, help, bool_value(is_eligible));
         let help = "Whether a successor is known to be within max_lag and max_lag_on_failover of \
                     the master; 1 if neither is set.";
-        let is_within = truth(report.ranking.successor_within_lag != Some(false));
+        let is_within = bool_value(report.ranking.successor_within_lag != Some(false));
         text.one("quorate_successor_within_max_lag", Gauge, help, is_within);
         let help = "Whether anything would prevent a failover, or spoil its result.";
-        text.one("quorate_failover_blocked", Gauge, help, truth(!report.blockers.is_empty()));
+        text.one("quorate_failover_blocked", Gauge, help, bool_value(!report.blockers.is_empty()));
         let help = "Whether this node is on standby.";
-        text.one("quorate_standby", Gauge, help, truth(probe_snapshot.snapshot.place.is_standby));
+        text.one(
+            "quorate_standby",
+            Gauge,
+            help,
+            bool_value(probe_snapshot.snapshot.place.is_standby),
+        );
         let help = "Whether maintenance is on, so that only operators move mastership.";
-        let maintenance = truth(document.config.maintenance.is_some());
+        let maintenance = bool_value(document.config.maintenance.is_some());
         text.one("quorate_maintenance", Gauge, help, maintenance);
         let help = "Whether maintenance stops everything that runs as master, on all nodes.";
-        let suspended = truth(document.config.is_suspended());
+        let suspended = bool_value(document.config.is_suspended());
         text.one("quorate_suspended", Gauge, help, suspended);
         let help = "Whether a hardware watchdog would reset this machine.";
-        text.one("quorate_watchdog_armed", Gauge, help, truth(report.watchdog_armed));
-        let failed = truth(probe_snapshot.snapshot.summary.is_storage_failed);
+        text.one("quorate_watchdog_armed", Gauge, help, bool_value(report.watchdog_armed));
+        let failed = bool_value(probe_snapshot.snapshot.summary.is_storage_failed);
         let help = "Whether this node has withdrawn, or its disk has failed.";
         text.one("quorate_storage_failed", Gauge, help, failed);
         let Some(room) = &report.room else { return };
         let help = "Whether the state can be written; this node does not vote otherwise.";
-        text.one("quorate_storage_writable", Gauge, help, truth(room.refusal.is_none()));
+        text.one("quorate_storage_writable", Gauge, help, bool_value(room.refusal.is_none()));
         let help = "Free bytes in the file system of the state directory.";
         text.one("quorate_storage_free_bytes", Gauge, help, &room.free_bytes.to_string());
         if let Some(files) = room.free_files {
@@ -183,7 +188,7 @@ impl Measured<'_> {
         let revision = report.revision.to_string();
         let help = "The revision of the committed cluster.yaml, which counts its edits.";
         text.one("quorate_config_revision", Gauge, help, &revision);
-        let (sound, read_at) = (truth(self.counts.is_sound), self.counts.read_at_ns);
+        let (sound, read_at) = (bool_value(self.counts.is_sound), self.counts.read_at_ns);
         let help = "Whether the last reload of node.yaml succeeded.";
         text.one("quorate_config_last_reload_success", Gauge, help, sound);
         let at = match read_at {
@@ -202,7 +207,7 @@ impl Measured<'_> {
         let causes = Causes::of(findings);
         for effect in [Effect::Outage, Effect::Risk, Effect::Expected] {
             let roots = findings.iter().filter(|it| it.cause.is_none());
-            let count = roots.filter(|it| causes.gravity(it) == effect).count();
+            let count = roots.filter(|it| causes.worst_effect(it) == effect).count();
             text.sample(&[("effect", effect.word())], &count.to_string());
         }
     }
@@ -247,12 +252,12 @@ impl Measured<'_> {
     fn write_peers(&self, text: &mut PrometheusText) {
         let families: [(&str, &str, OfPeer); 5] = [
             ("quorate_peer_up", "Whether that voter is reachable.", |peer, _| {
-                truth(peer.heard).to_owned()
+                bool_value(peer.heard).to_owned()
             }),
             (
                 "quorate_peer_hears_back",
                 "Whether that voter reports this node as reachable.",
-                |peer, _| truth(peer.hears_us == Some(true)).to_owned(),
+                |peer, _| bool_value(peer.hears_us == Some(true)).to_owned(),
             ),
             (
                 "quorate_peer_rtt_seconds",

@@ -172,7 +172,7 @@ impl HttpRouter {
     fn page(&self, page: DataPage) -> HttpResponse {
         let probe_snapshot = ProbeSnapshot::of(&self.driver);
         // A request that takes the lock now would wait with the core.
-        if probe_snapshot.stands_still() {
+        if probe_snapshot.is_stalled() {
             return later("the election loop is stalled");
         }
         let edition = probe_snapshot.acting.map_or(0, |(term, _)| term.0);

@@ -74,7 +74,7 @@ impl ProbeSnapshot {
     }
 
     /// Whether the core is stalled: then nothing that it published counts.
-    pub fn stands_still(&self) -> bool {
+    pub fn is_stalled(&self) -> bool {
         self.core_late > self.snapshot.place.heartbeat * LATE_HEARTBEATS
     }
 
@@ -94,26 +94,26 @@ impl ProbeSnapshot {
     }
 
     pub fn answer(&self, question: ProbeQuestion) -> ProbeAnswer {
-        if self.stands_still() {
+        if self.is_stalled() {
             let late = self.core_late.as_millis();
             return no(format!("the election loop is stalled, {late} ms late"));
         }
         match question {
-            ProbeQuestion::Master => self.judge_master(),
-            ProbeQuestion::Backup => self.judge_backup(),
-            ProbeQuestion::ReadOnly if self.acting.is_some() => self.judge_master(),
-            ProbeQuestion::ReadOnly => self.judge_backup(),
+            ProbeQuestion::Master => self.master_answer(),
+            ProbeQuestion::Backup => self.backup_answer(),
+            ProbeQuestion::ReadOnly if self.acting.is_some() => self.master_answer(),
+            ProbeQuestion::ReadOnly => self.backup_answer(),
             ProbeQuestion::Health if self.snapshot.summary.is_storage_failed => storage_failed(),
             ProbeQuestion::Health if self.snapshot.summary.has_quorum => {
                 yes("a majority is reachable")
             }
             ProbeQuestion::Health => no("no majority is reachable"),
             ProbeQuestion::Liveness => yes("the election loop is running"),
-            ProbeQuestion::Readiness => self.judge_readiness(),
+            ProbeQuestion::Readiness => self.readiness_answer(),
         }
     }
 
-    fn judge_master(&self) -> ProbeAnswer {
+    fn master_answer(&self) -> ProbeAnswer {
         let summary = &self.snapshot.summary;
         if let Some((term, left)) = self.acting {
             let left = left.as_millis();
@@ -133,7 +133,7 @@ impl ProbeSnapshot {
         }
     }
 
-    fn judge_backup(&self) -> ProbeAnswer {
+    fn backup_answer(&self) -> ProbeAnswer {
         let Snapshot { summary, place, .. } = &*self.snapshot;
         match (self.acting, summary.current_role, &summary.master) {
             (Some(_), _, _) => return no("it is the master"),
@@ -165,7 +165,7 @@ impl ProbeSnapshot {
         }
     }
 
-    fn judge_readiness(&self) -> ProbeAnswer {
+    fn readiness_answer(&self) -> ProbeAnswer {
         let Snapshot { summary, place, .. } = &*self.snapshot;
         match &summary.master {
             _ if summary.is_storage_failed => storage_failed(),

@@ -21,7 +21,7 @@ use crate::network::ConnectionStatus;
 
 /// The interval between checks. A member that is reached at another address in two successive
 /// checks has moved.
-const LOOK_EVERY: Duration = Duration::from_secs(2);
+const POLL_EVERY: Duration = Duration::from_secs(2);
 /// The time until the next call on a node that is not master, and while no address is announced.
 /// Winning an election and an announcement both wake the thread.
 const IDLE: Duration = Duration::from_secs(60);
@@ -89,19 +89,19 @@ impl AddressChanges {
     /// Checks the connections of the acting master, if that is due. Returns the time until the next
     /// check: no notice says where a member is reached, so that is polled while an address is
     /// announced.
-    pub(crate) fn look(&mut self, driver: &Driver, document: &Document, acts: bool) -> Duration {
+    pub(crate) fn poll(&mut self, driver: &Driver, document: &Document, acts: bool) -> Duration {
         if !acts {
             self.elsewhere.clear();
             self.next = None;
             return IDLE;
         }
-        let due = *self.next.get_or_insert_with(|| Deadline::after(LOOK_EVERY));
+        let due = *self.next.get_or_insert_with(|| Deadline::after(POLL_EVERY));
         if due.has_passed() {
             let connections = driver.connections();
             self.check(driver, document, &connections);
             let is_announced = !self.elsewhere.is_empty()
                 || connections.values().any(|seen| seen.told.is_some() || seen.says.is_some());
-            self.next = is_announced.then(|| Deadline::after(LOOK_EVERY));
+            self.next = is_announced.then(|| Deadline::after(POLL_EVERY));
         }
         self.next.map_or(IDLE, Deadline::left)
     }
@@ -144,7 +144,7 @@ impl AddressChanges {
                     self.written.insert(id, Deadline::after(AGAIN_AFTER));
                 }
             }
-            Err(EditFailure::Hopeless(why)) => {
+            Err(EditFailure::Permanent(why)) => {
                 for (id, address) in &moves {
                     let words =
                         format!("{id} is reached at {address}, which cannot be written: {why}");

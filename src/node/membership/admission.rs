@@ -26,7 +26,7 @@ pub enum Admission {
 }
 
 /// Whether the node may join now; `now` is a time in the format of the document.
-pub fn judge(
+pub fn decide_admission(
     document: &Document,
     attempt: &JoinAttempt,
     now: &str,
@@ -34,7 +34,7 @@ pub fn judge(
     let JoinAttempt { request, pin, number, .. } = attempt;
     let config = &document.config;
     if request.cluster != config.cluster {
-        return untold(format!("its token is for another cluster, {}", request.cluster));
+        return unauthenticated(format!("its token is for another cluster, {}", request.cluster));
     }
     if let Some(member) = config.members.all().find(|member| member.pins().any(|one| one == *pin)) {
         return already(member, attempt);
@@ -47,25 +47,27 @@ pub fn judge(
     // ones exist.
     let is_shown = request.proof.shows(&invite.map_or(Hash([0; 32]), |open| open.secret), number);
     let (Some(index), Some(invite)) = (index, invite) else {
-        return untold(format!("no invitation {name} is open: it was used, revoked or never made"));
+        return unauthenticated(format!(
+            "no invitation {name} is open: it was used, revoked or never made"
+        ));
     };
     if !is_shown {
-        return untold(format!("it does not have the secret of invitation {name}"));
+        return unauthenticated(format!("it does not have the secret of invitation {name}"));
     }
     let is_own =
         |it: &Invite| it.secret == invite.secret && it.name.as_ref() == Some(&request.node);
     let index = pending_members.invites.iter().position(is_own).unwrap_or(index);
     let invite = &pending_members.invites[index];
     if invite.is_over(now) {
-        return untold(format!("invitation {name} ended at {}", invite.until));
+        return unauthenticated(format!("invitation {name} ended at {}", invite.until));
     }
     check(document, attempt, invite)?;
     let body = admitted(document, attempt, pending_members, (index, now));
-    body.map(Admission::By).map_err(|error| JoinRefusal::Told(error.to_string()))
+    body.map(Admission::By).map_err(|error| JoinRefusal::Authenticated(error.to_string()))
 }
 
-fn untold(why: String) -> Result<Admission, JoinRefusal> {
-    Err(JoinRefusal::Untold(why))
+fn unauthenticated(why: String) -> Result<Admission, JoinRefusal> {
+    Err(JoinRefusal::Unauthenticated(why))
 }
 
 /// The node has the key of a member. It gets the same answer again, as long as its disk cannot have
@@ -76,7 +78,7 @@ fn already(member: &Member, attempt: &JoinAttempt) -> Result<Admission, JoinRefu
     if is_same && member.role == MemberRole::Observer {
         return Ok(Admission::Already);
     }
-    Err(JoinRefusal::Told(format!(
+    Err(JoinRefusal::Authenticated(format!(
         "its key already belongs to member {}, which has another disk or name, or is a voter: \
          remove that node first, then join again",
         member.id
@@ -86,7 +88,7 @@ fn already(member: &Member, attempt: &JoinAttempt) -> Result<Admission, JoinRefu
 /// Refuses what the holder of an invitation may not use.
 fn check(document: &Document, attempt: &JoinAttempt, invite: &Invite) -> Result<(), JoinRefusal> {
     let request = &attempt.request;
-    let refuse = |why: String| Err(JoinRefusal::Told(why));
+    let refuse = |why: String| Err(JoinRefusal::Authenticated(why));
     if let Some(name) = invite.name.as_ref().filter(|name| **name != request.node) {
         return refuse(format!("the invitation is for {name}, but its name is {}", request.node));
     }

@@ -37,13 +37,13 @@ pub(crate) fn run(driver: &Driver, connected: &ConnectedPrograms, local_jobs: &L
         let decides = driver.is_in_charge();
         // Each returns when to look again if nothing wakes this thread before.
         let pause = promotions
-            .look(driver, &document, decides)
-            .min(invited.look(driver, &document))
-            .min(addresses.look(driver, &document, decides))
-            .min(overrides.look(driver, &document, decides))
-            .min(revocations.look(driver, &document, decides))
-            .min(programs.look(driver, &document, connected))
-            .min(jobs.look(driver, local_jobs));
+            .poll(driver, &document, decides)
+            .min(invited.poll(driver, &document))
+            .min(addresses.poll(driver, &document, decides))
+            .min(overrides.poll(driver, &document, decides))
+            .min(revocations.poll(driver, &document, decides))
+            .min(programs.poll(driver, &document, connected))
+            .min(jobs.poll(driver, local_jobs));
         select! {
             recv(woken) -> _ => {}
             recv(connected.changes()) -> _ => {}

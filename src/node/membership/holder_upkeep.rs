@@ -17,7 +17,7 @@ use crate::core::lease_holders::ActivationGate;
 use crate::events::logger::repeated;
 
 /// The interval between checks while the record names a former master: no event reports its stop.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_EVERY: Duration = Duration::from_secs(1);
 /// The pause after a commit has failed. Hooks and services may be waiting for it.
 const RETRY_AFTER: Duration = Duration::from_millis(50);
 
@@ -49,7 +49,7 @@ pub(crate) fn run(driver: &Driver) {
             }
             Ok(Some(pause)) => pause,
             Ok(None) if record.former().next().is_some() || driver.is_holder_record_local() => {
-                LOOK_EVERY
+                POLL_EVERY
             }
             Ok(None) => Duration::MAX,
         };

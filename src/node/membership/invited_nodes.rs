@@ -19,7 +19,7 @@ pub(crate) struct InvitedNodes {
 
 impl InvitedNodes {
     /// Dials if that is due. Returns the time until the next round.
-    pub(crate) fn look(&mut self, driver: &Driver, committed: &Document) -> Duration {
+    pub(crate) fn poll(&mut self, driver: &Driver, committed: &Document) -> Duration {
         let votes = committed.config.members.find(driver.name()).is_some_and(Member::votes);
         let invites = ClusterDocument::of(committed).pending.invites.iter();
         let open = invites.filter(|it| !it.is_over(&clock::wall_seconds(Duration::ZERO)));

@@ -43,15 +43,20 @@ impl JoinService {
         Self { driver, under_way: AtomicUsize::new(0), failures: Failures::default() }
     }
 
-    fn judge(&self, document: &Document, attempt: &JoinAttempt) -> Result<Admission, JoinRefusal> {
-        let verdict = admission::judge(document, attempt, &clock::wall_seconds(Duration::ZERO));
+    fn decide_admission(
+        &self,
+        document: &Document,
+        attempt: &JoinAttempt,
+    ) -> Result<Admission, JoinRefusal> {
+        let verdict =
+            admission::decide_admission(document, attempt, &clock::wall_seconds(Duration::ZERO));
         let is_behind = || {
             let status = self.driver.status();
             status.accepted != status.committed
         };
         match verdict {
             // The invitation may be in a document that is just being committed.
-            Err(JoinRefusal::Untold(_)) if is_behind() => {
+            Err(JoinRefusal::Unauthenticated(_)) if is_behind() => {
                 Err(JoinRefusal::Later("an edit of cluster.yaml is not committed yet".to_owned()))
             }
             verdict => verdict,
@@ -67,9 +72,9 @@ impl JoinService {
     ) -> Result<Option<Document>, JoinRefusal> {
         match propose::propose_body(&self.driver, old, body, &format!("let {whom} join")) {
             Ok(document) => Ok(Some(document)),
-            Err(EditFailure::Hopeless(why)) => Err(JoinRefusal::Told(why)),
+            Err(EditFailure::Permanent(why)) => Err(JoinRefusal::Authenticated(why)),
             Err(EditFailure::Rejected(Rejection::OtherCluster | Rejection::Members(_))) => {
-                Err(JoinRefusal::Told("the cluster rejects this node".to_owned()))
+                Err(JoinRefusal::Authenticated("the cluster rejects this node".to_owned()))
             }
             // The master and the latest document may be known in a moment, and an edit that may
             // have been committed is then found in the document.
@@ -84,7 +89,7 @@ impl JoinService {
     ) -> Result<(Document, Admission), JoinRefusal> {
         while !deadline.has_passed() {
             let committed = self.driver.committed();
-            match self.judge(&committed, attempt) {
+            match self.decide_admission(&committed, attempt) {
                 Ok(Admission::Already) => return Ok((committed, Admission::Already)),
                 Ok(Admission::By(body)) => {
                     if let Some(document) =
@@ -111,7 +116,7 @@ impl JoinHandler for JoinService {
                 "too many recent attempts with invalid tokens".to_owned(),
             ));
         }
-        match self.judge(&self.driver.committed(), attempt) {
+        match self.decide_admission(&self.driver.committed(), attempt) {
             Ok(_) | Err(JoinRefusal::Later(_)) => Ok(()),
             Err(refusal) => {
                 self.failures.count(source);

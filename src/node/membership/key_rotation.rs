@@ -50,7 +50,7 @@ pub struct KeyRotation {
     /// Held while a key is created or becomes current, so that two simultaneous requests create
     /// only one.
     asking: Mutex<()>,
-    standing: Mutex<Standing>,
+    standing: Mutex<RotationProgress>,
     wake: (Sender<()>, Receiver<()>),
 }
 
@@ -62,7 +62,7 @@ impl std::fmt::Debug for KeyRotation {
 
 /// The progress, for people.
 #[derive(Clone, Debug, Default)]
-struct Standing {
+struct RotationProgress {
     waits_for: Vec<String>,
     why: String,
 }
@@ -91,11 +91,11 @@ impl Offers {
 /// The result of checking the files and the document.
 enum RotationStep {
     /// No rotation is in progress.
-    Rest,
+    Idle,
     /// A step was completed; the next one is due.
     On,
     /// The next step has to wait.
-    Wait(Standing),
+    Wait(RotationProgress),
 }
 
 impl KeyRotation {
@@ -153,21 +153,24 @@ impl KeyRotation {
         let mut pause = RETRIES.first;
         let mut offers = Offers::begin();
         loop {
-            let turn = self.turn(&mut offers).unwrap_or_else(|error| {
-                RotationStep::Wait(Standing { waits_for: Vec::new(), why: error.to_string() })
+            let turn = self.step(&mut offers).unwrap_or_else(|error| {
+                RotationStep::Wait(RotationProgress {
+                    waits_for: Vec::new(),
+                    why: error.to_string(),
+                })
             });
             let waited = match turn {
                 RotationStep::On => {
                     (pause, offers) = (RETRIES.first, Offers::begin());
-                    self.stand(Standing::default());
+                    self.set_progress(RotationProgress::default());
                     continue;
                 }
-                RotationStep::Rest => {
-                    self.stand(Standing::default());
+                RotationStep::Idle => {
+                    self.set_progress(RotationProgress::default());
                     self.wake.1.recv().map_err(RecvTimeoutError::from)
                 }
                 RotationStep::Wait(standing) => {
-                    self.stand(standing);
+                    self.set_progress(standing);
                     let waited = self.wake.1.recv_timeout(pause);
                     pause = RETRIES.after(pause);
                     waited
@@ -181,7 +184,7 @@ impl KeyRotation {
         }
     }
 
-    fn stand(&self, standing: Standing) {
+    fn set_progress(&self, standing: RotationProgress) {
         if !standing.why.is_empty() {
             let why = &standing.why;
             repeated(Level::Info, format!("the rotation of this node's key is delayed: {why}"));
@@ -190,10 +193,10 @@ impl KeyRotation {
     }
 
     /// Checks the state, and performs one step.
-    fn turn(&self, offers: &mut Offers) -> Result<RotationStep, KeyError> {
+    fn step(&self, offers: &mut Offers) -> Result<RotationStep, KeyError> {
         let next = self.spare.next()?;
         if next.is_none() && !self.spare.has_old() {
-            return Ok(RotationStep::Rest);
+            return Ok(RotationStep::Idle);
         }
         let document = self.driver.committed();
         let Some(me) = document.config.members.find(self.driver.name()) else {
@@ -296,7 +299,7 @@ impl KeyRotation {
 }
 
 fn wait(why: &str, waits_for: Vec<String>) -> RotationStep {
-    RotationStep::Wait(Standing { waits_for, why: why.to_owned() })
+    RotationStep::Wait(RotationProgress { waits_for, why: why.to_owned() })
 }
 
 fn spelled(pin: Pin) -> String {

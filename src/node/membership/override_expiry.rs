@@ -22,7 +22,7 @@ use crate::events::logger::repeated;
 use crate::membership::propose::{self, EditFailure};
 
 /// The interval between checks of the clock.
-const LOOK_EVERY: Duration = Duration::from_secs(2);
+const POLL_EVERY: Duration = Duration::from_secs(2);
 /// The time until the next call if nothing can expire. A new document is an event.
 const IDLE: Duration = Duration::from_secs(60);
 
@@ -69,7 +69,7 @@ impl FirstSeen {
 struct Seen(BTreeMap<String, (Override, FirstSeen)>);
 
 impl Seen {
-    fn look(&mut self, config: &ClusterConfig, now: FirstSeen) {
+    fn poll(&mut self, config: &ClusterConfig, now: FirstSeen) {
         let before = std::mem::take(&mut self.0);
         for (what, entry, _) in entries(config) {
             let known = before.get(&what).filter(|(known, _)| known == entry);
@@ -128,13 +128,13 @@ pub(crate) struct ExpiredOverrides {
 impl ExpiredOverrides {
     /// Removes what has expired, if this node acts as master. Returns the time until the next
     /// check.
-    pub(crate) fn look(&mut self, driver: &Driver, document: &Document, acts: bool) -> Duration {
+    pub(crate) fn poll(&mut self, driver: &Driver, document: &Document, acts: bool) -> Duration {
         // The master may have been lost before this node learned of the commit (R13).
         let accepted = driver.accepted();
         let is_unconfirmed =
             !acts && document.config.maintenance.is_none() && accepted.config.maintenance.is_some();
         let config = if is_unconfirmed { &accepted.config } else { &document.config };
-        self.seen.look(config, FirstSeen::at(clock::read()));
+        self.seen.poll(config, FirstSeen::at(clock::read()));
         if acts && self.hopeless != Some(document.body_hash()) {
             self.hopeless = end(driver, document, &self.seen);
         }
@@ -151,7 +151,7 @@ impl ExpiredOverrides {
             let to = Some(driver.name().clone());
             self.candidacy = Some(driver.ask(ClientRequest::Transfer { to }).1);
         }
-        if has_end(config) { LOOK_EVERY } else { IDLE }
+        if has_end(config) { POLL_EVERY } else { IDLE }
     }
 
     /// Whether only an expired maintenance keeps mastership from moving.
@@ -196,7 +196,7 @@ fn end(driver: &Driver, document: &Document, seen: &Seen) -> Option<Hash> {
         Ok(revision) => {
             report(driver, Severity::Info, format!("{words}: removed as revision {revision}"));
         }
-        Err(EditFailure::Hopeless(why)) => {
+        Err(EditFailure::Permanent(why)) => {
             report(driver, Severity::Warning, format!("{words}, and cannot be removed: {why}"));
             return Some(document.body_hash());
         }

@@ -23,7 +23,7 @@ use crate::membership::propose::{self, EditFailure};
 /// The pause between attempts for members that are not ready.
 const TRY_EVERY: Duration = Duration::from_millis(500);
 /// The interval between checks if there is nobody to promote and no event.
-const LOOK_EVERY: Duration = Duration::from_secs(60);
+const POLL_EVERY: Duration = Duration::from_secs(60);
 
 #[derive(Default)]
 pub(crate) struct Promotions {
@@ -37,11 +37,11 @@ pub(crate) struct Promotions {
 
 impl Promotions {
     /// Tries to promote one member. Returns the time until the next attempt.
-    pub(crate) fn look(&mut self, driver: &Driver, committed: &Document, acts: bool) -> Duration {
+    pub(crate) fn poll(&mut self, driver: &Driver, committed: &Document, acts: bool) -> Duration {
         if self.revision.replace(committed.revision) != Some(committed.revision) {
             self.reported.retain(|(id, _)| approved(committed).any(|newcomer| newcomer.id == *id));
         }
-        if self.try_all(driver, committed, acts) { TRY_EVERY } else { LOOK_EVERY }
+        if self.try_all(driver, committed, acts) { TRY_EVERY } else { POLL_EVERY }
     }
 
     /// Returns whether any members are left.
@@ -53,7 +53,7 @@ impl Promotions {
             log::warn!("{words}");
         }
         if !acts {
-            return self.look_at_own_links(driver, committed);
+            return self.log_own_wait(driver, committed);
         }
         for newcomer in approved(committed) {
             match promote(driver, committed, newcomer) {
@@ -71,7 +71,7 @@ impl Promotions {
 
     /// If this node itself is waiting for its vote, its log also says why: the person who set it up
     /// looks there. Returns whether it is waiting.
-    fn look_at_own_links(&mut self, driver: &Driver, committed: &Document) -> bool {
+    fn log_own_wait(&mut self, driver: &Driver, committed: &Document) -> bool {
         let own = driver.name();
         if !approved(committed).any(|newcomer| newcomer.id == *own) {
             return false;
@@ -110,7 +110,7 @@ fn promote(driver: &Driver, committed: &Document, newcomer: &PendingMember) -> R
             let link = member.and_then(|it| obstacle(it, &driver.status(), &driver.connections()));
             link.unwrap_or_else(|| refusal.to_string())
         }
-        EditFailure::Hopeless(_) | EditFailure::Rejected(_) | EditFailure::Unknown => {
+        EditFailure::Permanent(_) | EditFailure::Rejected(_) | EditFailure::Unknown => {
             why.to_string()
         }
     })?;

@@ -16,7 +16,7 @@ use crate::membership::author;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum EditFailure {
     /// The text cannot be changed in this way; only another text can.
-    Hopeless(String),
+    Permanent(String),
     /// The master refused it, or there is none.
     Rejected(Rejection),
     /// It may have been committed nevertheless.
@@ -26,7 +26,7 @@ pub(crate) enum EditFailure {
 impl fmt::Display for EditFailure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Hopeless(why) => f.write_str(why),
+            Self::Permanent(why) => f.write_str(why),
             Self::Rejected(why) => why.fmt(f),
             Self::Unknown => f.write_str("the outcome of the edit is unknown"),
         }
@@ -42,7 +42,7 @@ pub(crate) fn propose(
     action: &str,
 ) -> Result<u64, EditFailure> {
     let body = yaml_edit::write(&document.body, yaml_edits)
-        .map_err(|error| EditFailure::Hopeless(error.to_string()))?;
+        .map_err(|error| EditFailure::Permanent(error.to_string()))?;
     propose_body(driver, document, &body, action).map(|document| document.revision)
 }
 
@@ -55,7 +55,7 @@ pub(crate) fn propose_body(
 ) -> Result<Document, EditFailure> {
     let Document { position, revision, .. } = *old;
     let mut document = cluster::document(body, "cluster.yaml", position, revision)
-        .map_err(|problem| EditFailure::Hopeless(problem.to_string()))?;
+        .map_err(|problem| EditFailure::Permanent(problem.to_string()))?;
     document.byline = author::of_daemon(driver.name(), action);
     match driver.propose(revision, &mut document) {
         Some(ClientReply::Edited(EditOutcome::Committed { position, revision })) => {

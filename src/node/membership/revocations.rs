@@ -40,7 +40,7 @@ pub(crate) struct Revocations {
 
 impl Revocations {
     /// Returns the time until the next attempt, if one is needed.
-    pub(crate) fn look(&mut self, driver: &Driver, document: &Document, decides: bool) -> Duration {
+    pub(crate) fn poll(&mut self, driver: &Driver, document: &Document, decides: bool) -> Duration {
         if self.accepted.as_ref().is_none_or(|(revision, _)| *revision != document.revision) {
             self.compare(document);
         }

@@ -140,7 +140,7 @@ pub(crate) fn accept(
     }
     let former = shared.identity_checks.former(|id| Ticket::of_cluster(id) == ticket);
     let former = former.ok_or("a callback that is late, or was not requested")?;
-    let proved = tls::calling_anybody(&shared.keyring.present_keys()).map_err(SessionError::Tls);
+    let proved = tls::calling_any_key(&shared.keyring.present_keys()).map_err(SessionError::Tls);
     let proved = proved.and_then(|config| {
         let mut session = Session::calling(socket, tls::for_asking(config))?;
         let pin = pin_of(&session.handshake(deadline)?).map_err(SessionError::Tls)?;

@@ -106,7 +106,8 @@ impl OwnCluster {
     /// By the documents alone, before any peer has sent its hello.
     pub(crate) fn of(accepted: &Document, committed: &Document) -> Self {
         let recovery = Recovery::of(accepted);
-        let is_complete = !recovery.is_unled() && ClusterDocument::of(&committed).forced.is_none();
+        let is_complete =
+            !recovery.has_had_no_master() && ClusterDocument::of(&committed).forced.is_none();
         Self {
             cluster: accepted.config.cluster,
             generation: accepted.config.generation,
@@ -176,7 +177,7 @@ impl Question {
             return found;
         }
         match called(&config, address, &origin.sources) {
-            Ok((session, deadline)) => self.converse(member, session, deadline),
+            Ok((session, deadline)) => self.exchange(member, session, deadline),
             Err(found) => *found,
         }
     }
@@ -193,7 +194,7 @@ impl Question {
             let (socket, _) = callback::request(network, &member.id).ok()?;
             proved(config, socket, Deadline::after(ANSWER_WITHIN)).ok()
         })?;
-        let found = self.converse(member, session, Deadline::after(ANSWER_WITHIN));
+        let found = self.exchange(member, session, Deadline::after(ANSWER_WITHIN));
         matches!(found, Found::Answers(_)).then_some(found)
     }
 
@@ -208,13 +209,13 @@ impl Question {
     ) -> Option<ClusterAnswer> {
         let (session, deadline) = called(&config, address, sources).ok()?;
         let proof = disk_named(self.storage, &session.number().ok()?);
-        let found = self.converse(member, session, deadline);
+        let found = self.exchange(member, session, deadline);
         let Found::Answers(answer) = found else { return None };
         matches!(answer, ClusterAnswer::Recovered { yours, .. } if yours == Some(proof))
             .then_some(answer)
     }
 
-    fn converse(&self, member: &Member, mut session: Session, deadline: Deadline) -> Found {
+    fn exchange(&self, member: &Member, mut session: Session, deadline: Deadline) -> Found {
         let Self { cluster, node, storage, document, successor, lineage, ended, yielded_to } = self;
         let answered = session.number().and_then(|number| {
             let query = ClusterQuery {
@@ -239,7 +240,7 @@ impl Question {
             };
             Ok(if is_fellow { Reply::Answer(ClusterAnswer::Other) } else { reply })
         });
-        session.goodbye();
+        session.send_close_notify();
         match answered {
             Ok(Reply::Answer(answer)) => Found::Answers(answer),
             Ok(Reply::Greeting) => Found::Older { takes_our_key: true },
@@ -389,7 +390,7 @@ pub(crate) fn receive(
         ClusterAnswer::Other
     };
     let sent = session.answer_cluster_query(&answer, deadline);
-    session.goodbye();
+    session.send_close_notify();
     if let ClusterAnswer::Same(SameCluster { lists_you: false, document, .. }) = answer
         && lists_us
     {
@@ -459,11 +460,11 @@ pub(crate) fn refused_by(
 /// A key other than that of `peer` answered at its address. It may still be `peer`, having
 /// recovered the cluster by force under a new key, unless `peer` is connected as a member.
 pub(crate) fn other_key_of(shared: &Arc<NetworkState>, peer: &NodeId, address: &str) {
-    let Some(state) = shared.delivery.cluster_state().filter(|_| !shared.is_here(peer)) else {
+    let Some(state) = shared.delivery.cluster_state().filter(|_| !shared.has_session(peer)) else {
         return;
     };
     let Some((listed, question)) = question_of_voter(shared, &state, peer) else { return };
-    let Ok(config) = tls::calling_anybody(&shared.keyring.present_keys()) else { return };
+    let Ok(config) = tls::calling_any_key(&shared.keyring.present_keys()) else { return };
     let Some(answer) = question.ask_any_key(listed, config, address, &shared.sources()) else {
         return;
     };

@@ -83,7 +83,7 @@ impl AddressHistory {
     }
 
     /// Another key answered at that address. When all addresses have done so, they are equal again.
-    pub(crate) fn met_stranger(&mut self, at: SocketAddr) {
+    pub(crate) fn note_wrong_key(&mut self, at: SocketAddr) {
         if self.strangers.contains(&at) {
             self.strangers.clear();
         }

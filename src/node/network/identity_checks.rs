@@ -160,7 +160,7 @@ impl IdentityChecks {
     /// `peer` is accepted, so its number of records counts from now on. It must not count earlier:
     /// a copy that only tried to connect must not make the original disk look rolled back.
     pub(crate) fn entered(&self, peer: &NodeId, theirs: &Hello) {
-        self.disk_metadata.saw(peer, theirs.storage, theirs.sequence);
+        self.disk_metadata.note_sequence(peer, theirs.storage, theirs.sequence);
     }
 
     /// Whether two processes are alive as `peer`.
@@ -170,7 +170,7 @@ impl IdentityChecks {
 
     /// `peer` reported before a message how many records its disk has written.
     pub(crate) fn progress(&self, peer: &NodeId, theirs: &Hello, sequence: u64) {
-        self.disk_metadata.saw(peer, theirs.storage, sequence);
+        self.disk_metadata.note_sequence(peer, theirs.storage, sequence);
     }
 
     /// Checks a hello of our cluster. `floor` is the number of records known before it, `place` the

@@ -34,16 +34,16 @@ pub struct JoinAttempt {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum JoinRefusal {
     /// The client proved neither a token nor a member's key: only the log has the reason.
-    Untold(String),
+    Unauthenticated(String),
     /// The client proved one, and is told the reason.
-    Told(String),
+    Authenticated(String),
     /// Not possible now; the client may retry.
     Later(String),
 }
 
 impl fmt::Display for JoinRefusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (Self::Untold(why) | Self::Told(why) | Self::Later(why)) = self;
+        let (Self::Unauthenticated(why) | Self::Authenticated(why) | Self::Later(why)) = self;
         write!(f, "join request: {why}")
     }
 }
@@ -52,8 +52,8 @@ impl JoinRefusal {
     /// The answer for the client.
     pub fn answer(&self) -> JoinAnswer {
         match self {
-            Self::Untold(_) => JoinAnswer::No(REFUSED.to_owned()),
-            Self::Told(why) => JoinAnswer::No(why.clone()),
+            Self::Unauthenticated(_) => JoinAnswer::No(REFUSED.to_owned()),
+            Self::Authenticated(why) => JoinAnswer::No(why.clone()),
             Self::Later(why) => JoinAnswer::Later(why.clone()),
         }
     }
@@ -88,7 +88,7 @@ pub(crate) fn receive(
     };
     let answer = decided.as_ref().map_or_else(JoinRefusal::answer, JoinAnswer::clone);
     let sent = session.answer_request(&answer);
-    session.goodbye();
+    session.send_close_notify();
     match (decided, sent) {
         (Err(refusal), _) => Err(refusal.to_string()),
         (Ok(_), Err(ending)) => Err(format!(

@@ -24,7 +24,7 @@ struct Shown {
 }
 
 /// How to connect to a member, and the key that is presented to it.
-pub(crate) type Way = (Pin, Arc<ClientConfig>);
+pub(crate) type DialConfig = (Pin, Arc<ClientConfig>);
 
 impl Keyring {
     /// Presents `keys` to nodes that `trust` knows.
@@ -62,12 +62,12 @@ impl Keyring {
     }
 
     /// How to connect to `peer`: as for the last connection, if that used the right key.
-    pub(crate) fn way_to(
+    pub(crate) fn dial_config_for(
         &self,
         peer: &NodeId,
         refuses_next: bool,
-        last: Option<Way>,
-    ) -> Result<Way, rustls::Error> {
+        last: Option<DialConfig>,
+    ) -> Result<DialConfig, rustls::Error> {
         let Shown { present, next, .. } = self.shown();
         let keys = next.filter(|_| !refuses_next).unwrap_or(present);
         match last.filter(|(pin, _)| *pin == keys.pin()) {

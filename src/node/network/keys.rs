@@ -140,7 +140,7 @@ impl Keys {
     ///
     /// # Errors
     /// The key is missing or unusable, or the certificate cannot be written.
-    pub fn mend(dir: &Path, node: &NodeId) -> Result<Self, KeyError> {
+    pub fn restore_certificate(dir: &Path, node: &NodeId) -> Result<Self, KeyError> {
         let keys = Self::of_file(&dir.join(KEY_FILE), node)?;
         keys.write_certificate(dir)?;
         Ok(keys)

@@ -186,7 +186,7 @@ impl ListenSockets {
             missing.into_iter().for_each(|address| self.try_one(address));
         }
         let may_look = self.is_name && self.lookup.is_none() && self.next_lookup.has_passed();
-        if may_look && (!self.is_open() || self.open.iter().any(|one| !is_here(one.asked))) {
+        if may_look && (!self.is_open() || self.open.iter().any(|one| !is_local(one.asked))) {
             self.look_up();
         }
         let words = self.failure.as_ref().map(ToString::to_string).unwrap_or_default();
@@ -243,7 +243,7 @@ impl ListenSockets {
     fn follow(&mut self, found: io::Result<Vec<SocketAddr>>) {
         match found {
             Ok(found) => {
-                self.open.retain(|one| found.contains(&one.asked) || is_here(one.asked));
+                self.open.retain(|one| found.contains(&one.asked) || is_local(one.asked));
                 self.missing.clear();
                 self.failure = None;
                 found.into_iter().for_each(|address| self.try_one(address));
@@ -281,7 +281,7 @@ impl fmt::Display for ListenSockets {
 
 /// Whether this machine has that address now. The kernel says nothing when an address goes: its
 /// sockets stay, and no connection arrives.
-fn is_here(mut address: SocketAddr) -> bool {
+fn is_local(mut address: SocketAddr) -> bool {
     address.set_port(0);
     let probe = UdpSocket::bind(address);
     !probe.is_err_and(|error| error.kind() == io::ErrorKind::AddrNotAvailable)

@@ -38,14 +38,14 @@ pub(crate) fn run(shared: &Arc<NetworkState>, mut sockets: ListenSockets) {
     let mut spare = Spare::new();
     while !shared.is_closing() {
         if let Err(error) = wait_for_caller(shared, &sockets) {
-            rest(shared, &error);
+            back_off(shared, &error);
         }
         if sockets.check() {
             shared.listens_at(&sockets);
             // The last address may just have gone.
             if sockets.is_open() {
                 log::info!("this machine has the address {sockets} now, and is listening on it");
-                shared.hurry_all();
+                shared.retry_all_now();
             }
         }
         sockets.listeners().for_each(|listener| accept(shared, listener, &mut spare));
@@ -71,13 +71,13 @@ fn accept(shared: &Arc<NetworkState>, listener: &TcpListener, spare: &mut Spare)
                 if is_out_of_files(&error) {
                     spare.refuse_one(listener);
                 }
-                return rest(shared, &error);
+                return back_off(shared, &error);
             }
         }
     }
 }
 
-fn rest(shared: &NetworkState, error: &io::Error) {
+fn back_off(shared: &NetworkState, error: &io::Error) {
     if let Some(suppressed) = shared.lines.admit(IpAddr::from([0; 4])) {
         log::error!("cannot accept connections: {error}; {suppressed} similar failures not shown");
     }
@@ -202,7 +202,7 @@ fn handshake(
     } else if session.is_for_asking() {
         cluster_query::receive(shared, session, &certificate, deadline).or_else(failed)
     } else {
-        let (session, caller) = greeted(shared, session, &certificate, call)?;
+        let (session, caller) = accept_session(shared, session, &certificate, call)?;
         enter(shared, session, caller, slot);
         Ok(())
     }
@@ -218,7 +218,7 @@ fn is_port_check(socket: &TcpStream, deadline: Deadline) -> bool {
 
 /// Makes this the session of its peer, unless another process has its name.
 fn enter(shared: &Arc<NetworkState>, session: Session, caller: Arc<InboundSession>, slot: Slot) {
-    if shared.is_doubtful(&caller) {
+    if shared.may_be_duplicate(&caller) {
         let is_over = session.pause(Deadline::after(PROBATION)).unwrap_or(true);
         if is_over || !shared.identity_checks.is_the_one(&caller.peer, caller.instance) {
             return;
@@ -263,7 +263,7 @@ pub(crate) fn arrived(shared: &NetworkState, caller: &InboundSession) {
     let InboundSession { peer, source, .. } = caller;
     shared.peer_directory.called(peer, format!("connected from {source}"));
     shared.log_peer(Level::Info, peer, &format_args!("{peer} is connected from {source}"));
-    shared.hurry(peer);
+    shared.retry_now(peer);
 }
 
 /// A peer's session has ended.
@@ -294,7 +294,7 @@ fn proved(
 }
 
 /// A session whose other side has a pinned key and sent an acceptable hello; or why not.
-fn greeted(
+fn accept_session(
     shared: &NetworkState,
     mut session: Session,
     certificate: &CertificateDer<'_>,
@@ -306,8 +306,8 @@ fn greeted(
         .map_err(|error| SessionError::Tls(error).to_string())?;
     let floor = shared.identity_checks.floor(&peer);
     let ours = shared.hello_to(&peer, None, None);
-    let hello = session.greet_as_called(&ours, &peer, deadline).map_err(|ending| {
-        shared.turned_away(&peer, source, &ending);
+    let hello = session.exchange_hellos_as_acceptor(&ours, &peer, deadline).map_err(|ending| {
+        shared.note_refused(&peer, source, &ending);
         format!("it has the key of {peer}, but: {ending}")
     })?;
     let hello_verdict = shared.check_hello(&peer, (&hello, &ours), floor, source.to_string());

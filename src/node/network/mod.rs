@@ -234,7 +234,7 @@ impl Network {
     }
 
     /// All current identity problems, for people.
-    pub fn doubts(&self) -> Vec<String> {
+    pub fn identity_problems(&self) -> Vec<String> {
         self.shared.identity_checks.in_words()
     }
 

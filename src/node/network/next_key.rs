@@ -62,7 +62,7 @@ impl SpareKeys {
         Keys::sync(&self.directory)?;
         fs::rename(&next, &present).map_err(|error| wrong(&present, error))?;
         Keys::sync(&self.directory)?;
-        Keys::mend(&self.directory, &self.node)
+        Keys::restore_certificate(&self.directory, &self.node)
     }
 
     /// Whether a former key is kept, because other members may not know yet that it is obsolete.
@@ -79,7 +79,7 @@ impl SpareKeys {
             Ok(_) | Err(_) => false,
         };
         if needs_certificate {
-            Keys::mend(&self.directory, &self.node)?;
+            Keys::restore_certificate(&self.directory, &self.node)?;
         }
         Ok(())
     }

@@ -104,24 +104,24 @@ impl ObserverPool {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Wake {
     Socket,
-    Bell,
+    Waker,
     Time,
 }
 
 /// One session, or the attempt to open one, and what it waits for.
 struct ObserverSlot {
-    who: Who,
+    endpoint: Endpoint,
     socket: Option<(Arc<TcpStream>, Wants)>,
     has_waker: bool,
     due: Option<Deadline>,
 }
 
-enum Who {
+enum Endpoint {
     Reader(Reader),
     Writer(Writer),
 }
 
-impl Who {
+impl Endpoint {
     fn peer(&self) -> &NodeId {
         match self {
             Self::Reader(reader) => &reader.caller.peer,
@@ -167,15 +167,15 @@ impl ObserverLoop {
                 if number == OWN_WAKER {
                     self.observer_pool.waker.clear_wakeups();
                 } else {
-                    let wake = if number % 2 == 0 { Wake::Bell } else { Wake::Socket };
-                    self.turn(number / 2, wake);
+                    let wake = if number % 2 == 0 { Wake::Waker } else { Wake::Socket };
+                    self.step(number / 2, wake);
                 }
             }
             let commands = self.observer_pool.commands();
             commands.into_iter().for_each(|command| self.run_command(command));
             let now = Deadline::now();
             while let Some((_, number)) = self.alarms.first().filter(|(due, _)| *due <= now) {
-                self.turn(*number, Wake::Time);
+                self.step(*number, Wake::Time);
             }
             self.call_more();
             self.copied.end_of_round();
@@ -183,11 +183,11 @@ impl ObserverLoop {
     }
 
     /// Runs a slot, then registers what it waits for next.
-    fn turn(&mut self, number: u64, wake: Wake) {
+    fn step(&mut self, number: u64, wake: Wake) {
         let Some(mut slot) = self.slots.remove(&number) else { return };
-        let next = match &mut slot.who {
-            Who::Reader(reader) => reader.turn(&self.shared, wake),
-            Who::Writer(writer) => writer.turn(&self.shared, &mut self.copied, wake),
+        let next = match &mut slot.endpoint {
+            Endpoint::Reader(reader) => reader.step(&self.shared, wake),
+            Endpoint::Writer(writer) => writer.step(&self.shared, &mut self.copied, wake),
         };
         match next {
             Next::Stay => {}
@@ -201,9 +201,9 @@ impl ObserverLoop {
     fn settle(&mut self, number: u64, mut slot: ObserverSlot) {
         if let Err(error) = self.watch(number, &mut slot) {
             // An unregistered slot would never run again, so the failure ends it.
-            let next = match &mut slot.who {
-                Who::Reader(reader) => reader.fail(&self.shared, error),
-                Who::Writer(writer) => writer.fail(&self.shared, error),
+            let next = match &mut slot.endpoint {
+                Endpoint::Reader(reader) => reader.fail(&self.shared, error),
+                Endpoint::Writer(writer) => writer.fail(&self.shared, error),
             };
             match next {
                 Next::Stay => {}
@@ -211,7 +211,7 @@ impl ObserverLoop {
                 Next::End => return self.close_slot(number, slot),
             }
         }
-        let due = slot.who.due();
+        let due = slot.endpoint.due();
         if due != slot.due {
             slot.due.map(|was| self.alarms.remove(&(was, number)));
             due.map(|due| self.alarms.insert((due, number)));
@@ -221,7 +221,7 @@ impl ObserverLoop {
     }
 
     fn watch(&self, number: u64, slot: &mut ObserverSlot) -> io::Result<()> {
-        let (was, is) = (slot.socket.take(), slot.who.socket());
+        let (was, is) = (slot.socket.take(), slot.endpoint.socket());
         match (&was, &is) {
             (Some((old, had)), Some((new, wants))) if Arc::ptr_eq(old, new) => {
                 if had != wants {
@@ -238,7 +238,7 @@ impl ObserverLoop {
             }
         }
         slot.socket = is;
-        if let Who::Writer(writer) = &slot.who {
+        if let Endpoint::Writer(writer) = &slot.endpoint {
             let wants_bell = writer.sees_its_waker();
             if wants_bell && !slot.has_waker {
                 self.epoll.add(writer.link.outbox.waker(), number * 2, Wants::READING)?;
@@ -252,7 +252,7 @@ impl ObserverLoop {
 
     fn close_slot(&mut self, number: u64, mut slot: ObserverSlot) {
         self.give_up(number, &mut slot);
-        if let Who::Writer(_) = slot.who {
+        if let Endpoint::Writer(_) = slot.endpoint {
             self.shared.sender_has_ended();
         }
     }
@@ -262,7 +262,7 @@ impl ObserverLoop {
         if let Some((socket, _)) = slot.socket.take() {
             self.epoll.forget(&*socket);
         }
-        if let Who::Writer(writer) = &slot.who {
+        if let Endpoint::Writer(writer) = &slot.endpoint {
             self.epoll.forget(writer.link.outbox.waker());
         }
         slot.has_waker = false;
@@ -272,15 +272,16 @@ impl ObserverLoop {
     fn run_command(&mut self, command: PoolCommand) {
         match command {
             PoolCommand::Reach(link) => {
-                let number = self.slot(Who::Writer(Writer::new(&self.shared, link)));
+                let number = self.slot(Endpoint::Writer(Writer::new(&self.shared, link)));
                 self.to_call.push_back(number);
             }
             PoolCommand::Called(number, outcome) => self.called(number, outcome),
             PoolCommand::Read(caller, session) if self.shared.is_observer(&caller.peer) => {
                 listener::arrived(&self.shared, &caller);
-                let number = self.slot(Who::Reader(Reader::new(&self.shared, caller, session)));
+                let number =
+                    self.slot(Endpoint::Reader(Reader::new(&self.shared, caller, session)));
                 // Data that arrived together with the hello is already buffered.
-                self.turn(number, Wake::Socket);
+                self.step(number, Wake::Socket);
             }
             PoolCommand::Read(caller, session) => {
                 listener::serve_on_own_thread(&self.shared, *session, &caller);
@@ -289,20 +290,20 @@ impl ObserverLoop {
                 self.slots_of(&peer).into_iter().for_each(|number| self.move_to_thread(number));
             }
             PoolCommand::Wake(peer) => {
-                self.slots_of(&peer).into_iter().for_each(|number| self.turn(number, Wake::Bell));
+                self.slots_of(&peer).into_iter().for_each(|number| self.step(number, Wake::Waker));
             }
         }
     }
 
     fn slots_of(&self, peer: &NodeId) -> Vec<u64> {
-        let of_peer = self.slots.iter().filter(|(_, slot)| slot.who.peer() == peer);
+        let of_peer = self.slots.iter().filter(|(_, slot)| slot.endpoint.peer() == peer);
         of_peer.map(|(number, _)| *number).collect()
     }
 
-    fn slot(&mut self, who: Who) -> u64 {
+    fn slot(&mut self, endpoint: Endpoint) -> u64 {
         let number = self.next;
         self.next += 1;
-        let slot = ObserverSlot { who, socket: None, has_waker: false, due: None };
+        let slot = ObserverSlot { endpoint, socket: None, has_waker: false, due: None };
         self.settle(number, slot);
         number
     }
@@ -312,7 +313,7 @@ impl ObserverLoop {
         while self.calls < CALLS_MAX {
             let Some(number) = self.to_call.pop_front() else { return };
             let Some(mut slot) = self.slots.remove(&number) else { continue };
-            if let Who::Writer(writer) = &mut slot.who {
+            if let Endpoint::Writer(writer) = &mut slot.endpoint {
                 let observer_pool = Arc::clone(&self.observer_pool);
                 let on_outcome =
                     move |outcome| observer_pool.put(PoolCommand::Called(number, outcome));
@@ -326,7 +327,7 @@ impl ObserverLoop {
         self.calls -= 1;
         let Some(mut slot) = self.slots.remove(&number) else { return };
         let mut rises = false;
-        if let Who::Writer(writer) = &mut slot.who {
+        if let Endpoint::Writer(writer) = &mut slot.endpoint {
             writer.called(&self.shared, outcome);
             let peer = &writer.link.peer;
             rises = !writer.link.outbox.is_closed() && !self.shared.is_observer(peer);
@@ -337,14 +338,14 @@ impl ObserverLoop {
         } else {
             // There may be messages to send, data that arrived with the hello, or the end of the
             // session.
-            self.turn(number, Wake::Socket);
+            self.step(number, Wake::Socket);
         }
     }
 
     /// Moves the session of a node that votes to a thread of its own.
     fn move_to_thread(&mut self, number: u64) {
         let Some(mut slot) = self.slots.remove(&number) else { return };
-        if let Who::Writer(writer) = &mut slot.who
+        if let Endpoint::Writer(writer) = &mut slot.endpoint
             && writer.is_calling()
         {
             // It moves when the connection attempt has ended.
@@ -352,11 +353,11 @@ impl ObserverLoop {
             return;
         }
         self.give_up(number, &mut slot);
-        match slot.who {
-            Who::Reader(reader) => reader.move_to_thread(&self.shared),
-            Who::Writer(writer) => {
+        match slot.endpoint {
+            Endpoint::Reader(reader) => reader.move_to_thread(&self.shared),
+            Endpoint::Writer(writer) => {
                 if let Some(writer) = writer.move_to_thread(&self.shared) {
-                    self.slot(Who::Writer(writer));
+                    self.slot(Endpoint::Writer(writer));
                 }
             }
         }

@@ -58,6 +58,6 @@ pub(crate) fn receive(
 fn refuse(mut session: Session, greeting: Greeting, why: String) -> Result<(), String> {
     // A client that does not get it still notices the end of the stream.
     session.send_greeting(greeting).ok();
-    session.goodbye();
+    session.send_close_notify();
     Err(why)
 }

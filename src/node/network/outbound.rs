@@ -20,7 +20,7 @@ use quorate_system::thread::{lock, spawn};
 
 use crate::network::backoff::{BACKOFF_MAX, DialBackoff};
 use crate::network::connect::{AddressHistory, ConnectError, ConnectOptions, Dialer};
-use crate::network::keyring::{Keyring, Way};
+use crate::network::keyring::{DialConfig, Keyring};
 use crate::network::link_condition::LinkCondition;
 use crate::network::outbox::Outbox;
 use crate::network::sending::Sending;
@@ -96,7 +96,7 @@ struct Inner {
     history: AddressHistory,
     pins: Vec<Pin>,
     /// How the last connection was made.
-    way: Option<Way>,
+    way: Option<DialConfig>,
     /// The last key of ours that it accepted.
     taken: Option<Pin>,
     /// Whether it refused our next key when that was last presented.
@@ -163,7 +163,7 @@ impl PeerLink {
     }
 
     /// The key of the current connection, for a second one.
-    pub(crate) fn current_way(&self) -> Option<Way> {
+    pub(crate) fn current_dial_config(&self) -> Option<DialConfig> {
         self.with(|inner| inner.connected.as_ref().and(inner.way.clone()))
     }
 
@@ -206,7 +206,7 @@ impl PeerLink {
     pub(crate) fn cut_callback(&self) {
         if self.is_by_callback() {
             self.cut();
-            self.outbox.hurry();
+            self.outbox.retry_now();
         }
     }
 
@@ -235,7 +235,7 @@ impl PeerLink {
             inner.connected.is_none()
         });
         if is_worth_a_call {
-            self.outbox.hurry();
+            self.outbox.retry_now();
         }
     }
 
@@ -245,9 +245,9 @@ impl PeerLink {
             let elsewhere = inner.elsewhere.iter().map(|(_, place)| place);
             let places: Vec<&Label> = [&inner.address].into_iter().chain(elsewhere).collect();
             let last = places.iter().position(|place| **place == inner.tried);
-            let by_turns = places[last.map_or(0, |last| (last + 1) % places.len())];
+            let interleave_families = places[last.map_or(0, |last| (last + 1) % places.len())];
             let next = inner.next.as_ref().filter(|next| places.contains(next));
-            let next = Arc::clone(next.unwrap_or(by_turns));
+            let next = Arc::clone(next.unwrap_or(interleave_families));
             inner.next = None;
             inner.tried = Arc::clone(&next);
             next
@@ -268,9 +268,9 @@ impl PeerLink {
     }
 
     /// How to connect now.
-    fn way(&self, keyring: &Keyring) -> Result<Way, rustls::Error> {
+    fn dial_config(&self, keyring: &Keyring) -> Result<DialConfig, rustls::Error> {
         self.with(|inner| {
-            let way = keyring.way_to(&self.peer, inner.refuses_next, inner.way.take())?;
+            let way = keyring.dial_config_for(&self.peer, inner.refuses_next, inner.way.take())?;
             inner.way = Some(way.clone());
             Ok(way)
         })
@@ -278,8 +278,8 @@ impl PeerLink {
 
     /// Another key answered at that resolved address. The others are tried first from now on, until
     /// all of them have failed.
-    fn met_stranger(&self, at: SocketAddr) {
-        self.with(|inner| inner.history.met_stranger(at));
+    fn note_wrong_key(&self, at: SocketAddr) {
+        self.with(|inner| inner.history.note_wrong_key(at));
     }
 
     /// It accepted a session with that key, or with none; then the other key, if there are two, is
@@ -305,7 +305,7 @@ impl PeerLink {
         });
         if is_worth_it {
             self.cut();
-            self.outbox.hurry();
+            self.outbox.retry_now();
         }
     }
 
@@ -338,7 +338,7 @@ impl PeerLink {
         });
         if has_changed {
             self.cut();
-            self.outbox.hurry();
+            self.outbox.retry_now();
         }
     }
 
@@ -392,7 +392,7 @@ pub(crate) fn run(
         let found = match handed_over.take() {
             Some(found) => Ok(found),
             None => {
-                link.outbox.calm();
+                link.outbox.clear_retry_request();
                 opened_apart(shared, link).map(|reached| {
                     begun(shared, link, &reached);
                     (reached, PartialWrite::default())
@@ -449,7 +449,7 @@ pub(crate) fn disconnected(
     backoff: &mut DialBackoff,
 ) {
     let (peer, route) = (&link.peer, &reached.route);
-    reached.session.goodbye();
+    reached.session.send_close_notify();
     link.connected(None);
     if let Some(ending) = ending {
         link.note(ending.into());
@@ -560,7 +560,7 @@ fn opened(shared: &Arc<NetworkState>, link: &PeerLink) -> Result<OutboundSession
             }
         }
         // A peer that is just stopping fails both ways, which is no news.
-        let callback_failure = callback_failure.filter(|_| shared.is_here(&link.peer));
+        let callback_failure = callback_failure.filter(|_| shared.has_session(&link.peer));
         let and_callback = callback_failure.map(|failure| format!("; callback: {failure}"));
         return Err(LinkCondition { words: why.words + &and_callback.unwrap_or_default(), ..why });
     }
@@ -569,7 +569,7 @@ fn opened(shared: &Arc<NetworkState>, link: &PeerLink) -> Result<OutboundSession
 fn by_callback(shared: &Arc<NetworkState>, link: &PeerLink) -> Result<OutboundSession, OpenError> {
     let requested = callback::request(shared, &link.peer).map_err(LinkCondition::other);
     let (socket, source) = requested.map_err(OpenError::Unreachable)?;
-    greet(shared, link, socket, Route::Callback(source))
+    open_session(shared, link, socket, Route::Callback(source))
 }
 
 fn by_dialing(
@@ -588,7 +588,7 @@ fn by_dialing(
     let dialer = Dialer::new(&address, &history, options);
     match dialer.and_then(|mut dialer| dialer.connect_unless(is_obsolete)) {
         Ok((socket, target)) => {
-            greet(shared, link, Arc::new(socket), Route::Dialed(address, target))
+            open_session(shared, link, Arc::new(socket), Route::Dialed(address, target))
         }
         Err(why) if link.outbox.is_closed() => Err(OpenError::Final(why.into())),
         Err(ConnectError::Closed) => Err(OpenError::Obsolete),
@@ -597,13 +597,13 @@ fn by_dialing(
 }
 
 /// The handshake and the hellos on a new connection.
-fn greet(
+fn open_session(
     shared: &Arc<NetworkState>,
     link: &PeerLink,
     socket: Arc<TcpStream>,
     route: Route,
 ) -> Result<OutboundSession, OpenError> {
-    let way = link.way(&shared.keyring);
+    let way = link.dial_config(&shared.keyring);
     let (pin, config) = way.map_err(|it| {
         OpenError::Final(LinkCondition::other(format!("our key cannot be used: {it}")))
     })?;
@@ -620,7 +620,7 @@ fn greet(
     let greeted = Session::calling(socket, Arc::clone(&config)).and_then(|mut session| {
         session.handshake(deadline)?;
         is_proved = true;
-        let theirs = session.greet_as_caller(&ours, &link.peer, deadline)?;
+        let theirs = session.exchange_hellos_as_caller(&ours, &link.peer, deadline)?;
         Ok((session, theirs))
     });
     link.answered(greeted.is_ok().then_some(pin));
@@ -640,11 +640,11 @@ fn greet(
         Err(ending) => ending,
     };
     if let SessionError::Hello(error) = &ending {
-        shared.identity_checks.turned_away(&link.peer, error);
+        shared.identity_checks.note_refused(&link.peer, error);
     }
     if let Route::Dialed(address, target) = &route {
         if !is_proved {
-            link.met_stranger(*target);
+            link.note_wrong_key(*target);
         }
         shared.learn_from_wrong_key(&ending, *target);
         // It may have been recovered from ours more often than a hello can list.

@@ -34,7 +34,7 @@ struct Inner {
     fresh_for: Duration,
     dropped: u64,
     is_closed: bool,
-    is_hurried: bool,
+    is_retry_requested: bool,
 }
 
 impl Outbox {
@@ -116,26 +116,26 @@ impl Outbox {
     }
 
     /// Ends a pause, because the peer has just shown that it is reachable.
-    pub fn hurry(&self) {
-        self.lock().is_hurried = true;
+    pub fn retry_now(&self) {
+        self.lock().is_retry_requested = true;
         self.waker.wake();
     }
 
     /// Whether the peer has shown that it is reachable since the last attempt began.
-    pub(crate) fn is_hurried(&self) -> bool {
-        self.lock().is_hurried
+    pub(crate) fn is_retry_requested(&self) -> bool {
+        self.lock().is_retry_requested
     }
 
-    /// Forgets earlier calls of `hurry`: the attempt that begins now serves them.
-    pub(crate) fn calm(&self) {
-        self.lock().is_hurried = false;
+    /// Forgets earlier calls of `retry_now`: the attempt that begins now serves them.
+    pub(crate) fn clear_retry_request(&self) {
+        self.lock().is_retry_requested = false;
     }
 
-    /// Waits until `deadline`, a call of `hurry` or the close.
+    /// Waits until `deadline`, a call of `retry_now` or the close.
     pub(crate) fn pause(&self, deadline: Deadline) -> io::Result<()> {
         loop {
             let inner = self.lock();
-            if inner.is_closed || inner.is_hurried {
+            if inner.is_closed || inner.is_retry_requested {
                 return Ok(());
             }
             drop(inner);
@@ -145,7 +145,7 @@ impl Outbox {
         }
     }
 
-    /// Wakes the sender for a message, a call of `hurry` or the close.
+    /// Wakes the sender for a message, a call of `retry_now` or the close.
     pub(crate) fn waker(&self) -> &Waker {
         &self.waker
     }

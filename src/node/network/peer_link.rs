@@ -50,8 +50,10 @@ impl Network {
     pub(crate) fn open_peer_link(&self, peer: &NodeId) -> Result<Session, String> {
         let shared = &self.shared;
         let link = shared.link_to(peer).ok_or("it is not connected")?;
-        let ((_, mut config), instance) =
-            link.current_way().zip(shared.instance_of(peer)).ok_or("it is not connected")?;
+        let ((_, mut config), instance) = link
+            .current_dial_config()
+            .zip(shared.instance_of(peer))
+            .ok_or("it is not connected")?;
         let unable = || lock(&shared.peer_links.unable);
         if unable().get(peer) == Some(&instance) {
             return Err(OLD_RELEASE.into());
@@ -116,7 +118,7 @@ fn serve(
         if let Some(answer) = handler(peer, &frame) {
             return session.send_bytes(&answer);
         }
-        if let Some(until) = allowance.pay(frame.len()) {
+        if let Some(until) = allowance.charge(frame.len()) {
             session.pause(until)?;
         }
     }

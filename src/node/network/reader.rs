@@ -48,7 +48,7 @@ impl Reader {
         self.paused.or(self.frame).unwrap_or(self.idle)
     }
 
-    pub(super) fn turn(&mut self, shared: &NetworkState, wake: Wake) -> Next {
+    pub(super) fn step(&mut self, shared: &NetworkState, wake: Wake) -> Next {
         match self.read(shared, wake) {
             Ok(()) => Next::Stay,
             Err(ending) => {
@@ -100,7 +100,7 @@ impl Reader {
             listener::deliver_message(shared, &self.caller, &mut self.session, received);
             self.frame = None;
             self.idle = Deadline::after(shared.idle_limit());
-            self.paused = self.allowance.pay(size);
+            self.paused = self.allowance.charge(size);
         }
         Ok(())
     }
@@ -123,12 +123,12 @@ impl Reader {
         let (caller, socket, waker) =
             (Arc::clone(&self.caller), self.session.socket(), Waker::new()?);
         let waker = caller.waker.get_or_init(|| waker);
-        let mut wake = Wake::Bell;
+        let mut wake = Wake::Waker;
         loop {
             self.read(shared, wake)?;
             let interest = if self.paused.is_some() { Interest::Ending } else { Interest::Reading };
             let ready = wait_with_waker(&*socket, interest, waker, Some(self.due()))?;
-            wake = if ready.socket { Wake::Socket } else { Wake::Bell };
+            wake = if ready.socket { Wake::Socket } else { Wake::Waker };
         }
     }
 }

@@ -38,7 +38,7 @@ pub(crate) fn run(shared: &Arc<NetworkState>) {
     let checks = &shared.identity_checks;
     let (started, mut wait) = (Deadline::now(), DecisionWait::default());
     while !shared.is_closing() && !checks.is_silenced() {
-        let next = look(shared, &mut wait, started).unwrap_or_else(|failure| {
+        let next = poll(shared, &mut wait, started).unwrap_or_else(|failure| {
             log::warn!("cannot query the former cluster: {}", failure.message);
             NextRound::Later
         });
@@ -59,7 +59,7 @@ pub(crate) fn run(shared: &Arc<NetworkState>) {
 }
 
 /// One round.
-fn look(
+fn poll(
     shared: &Arc<NetworkState>,
     wait: &mut DecisionWait,
     started: Deadline,
@@ -82,16 +82,17 @@ fn look(
             }
         }
         // Former clusters that it just learnt of are asked at once.
-        let is_done = !own.recovery.is_unled() && checks.formers().is_empty();
+        let is_done = !own.recovery.has_had_no_master() && checks.formers().is_empty();
         return Ok(if is_done { NextRound::Later } else { NextRound::Soon });
     }
     for Former { keys, addresses, .. } in &mut formers {
         // A machine that has joined this cluster, and is connected as a member, has nothing to say.
         let has_joined = |pin| state.has_key(pin);
-        addresses
-            .retain(|id, _| !(keys.get(id).copied().is_some_and(has_joined) && shared.is_here(id)));
+        addresses.retain(|id, _| {
+            !(keys.get(id).copied().is_some_and(has_joined) && shared.has_session(id))
+        });
     }
-    let timeout = if own.recovery.is_unled() { PAUSE_MIN } else { ROUND_MAX };
+    let timeout = if own.recovery.has_had_no_master() { PAUSE_MIN } else { ROUND_MAX };
     let found = ask_former_voters(&keys, (&identity, document), own, &formers, &origin, timeout)?;
     // Read again: of two recoveries that get their first masters at once, only one may end.
     let own = shared.delivery.cluster_state().map_or(own, |now| OwnCluster::running(shared, &now));
@@ -100,7 +101,11 @@ fn look(
         None => checks.report_rivals(&found),
     }
     let is_undecided = found.iter().any(|(_, found)| verdict(found) == Some(Verdict::Undecided));
-    Ok(if own.recovery.is_unled() || is_undecided { NextRound::Soon } else { NextRound::Later })
+    Ok(if own.recovery.has_had_no_master() || is_undecided {
+        NextRound::Soon
+    } else {
+        NextRound::Later
+    })
 }
 
 /// Asks each voter of `formers`, on behalf of the node `identity` of `own` with that document.

@@ -93,7 +93,7 @@ enum Next {
     /// Waits for a message.
     Idle,
     /// Also waits until the socket has room for the next part of a patch.
-    Room,
+    Writable,
     /// Encodes a message as a patch of that base.
     Encode(Box<(Message, Option<Document>)>),
 }
@@ -103,7 +103,7 @@ impl Next {
         let (interest, deadline) = match self {
             Self::Encode(job) => return Ok(Some(patches::encode(&job.0, job.1.as_ref())?)),
             Self::Idle => (Interest::Reading, None),
-            Self::Room => (Interest::Writing, Some(Deadline::after(FRAME_LIMIT))),
+            Self::Writable => (Interest::Writing, Some(Deadline::after(FRAME_LIMIT))),
         };
         let ready = wait_with_waker(socket, interest, outbox.waker(), deadline)?;
         let is_late = !ready.socket && !ready.waker && deadline.is_some();
@@ -154,7 +154,7 @@ impl Writer {
                 None if self.session.queue_findings(shared)? => {}
                 None => match self.session.next_part()? {
                     Some(part) => self.partial_write = part,
-                    None => return Ok(if has_parts { Next::Room } else { Next::Idle }),
+                    None => return Ok(if has_parts { Next::Writable } else { Next::Idle }),
                 },
             }
         }

@@ -182,7 +182,7 @@ impl PartialWrite {
         Self { outgoing_frame: Some(outgoing_frame), at: 0 }
     }
 
-    fn rest(&self) -> &[u8] {
+    fn unwritten(&self) -> &[u8] {
         self.outgoing_frame.as_deref().map_or(&[], |outgoing_frame| &outgoing_frame[self.at..])
     }
 }
@@ -271,7 +271,7 @@ impl Session {
     }
 
     /// The caller's hellos: receives the other's, which proves trust in our key, then sends ours.
-    pub(crate) fn greet_as_caller(
+    pub(crate) fn exchange_hellos_as_caller(
         &mut self,
         ours: &Hello,
         proved: &NodeId,
@@ -283,7 +283,7 @@ impl Session {
     }
 
     /// The accepting side's part of the hellos: it sends first.
-    pub(crate) fn greet_as_called(
+    pub(crate) fn exchange_hellos_as_acceptor(
         &mut self,
         ours: &Hello,
         proved: &NodeId,
@@ -415,7 +415,7 @@ impl Session {
     }
 
     /// Announces the end of the stream, as far as the socket accepts data.
-    pub(crate) fn goodbye(&mut self) {
+    pub(crate) fn send_close_notify(&mut self) {
         self.tls.send_close_notify();
         self.write_alert();
     }
@@ -581,7 +581,7 @@ impl Session {
         partial_write: &mut PartialWrite,
     ) -> Result<bool, SessionError> {
         while self.write_some()? {
-            let rest = partial_write.rest();
+            let rest = partial_write.unwritten();
             if rest.is_empty() {
                 partial_write.outgoing_frame = None;
                 return Ok(true);
@@ -829,7 +829,7 @@ impl Session {
             }
             self.flush(Deadline::after(FRAME_LIMIT), "sending")?;
         }
-        self.goodbye();
+        self.send_close_notify();
         Ok(())
     }
 

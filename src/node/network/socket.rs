@@ -20,12 +20,12 @@ pub fn resolved(address: &str) -> io::Result<Vec<SocketAddr>> {
         .map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))?;
     // Without brackets, the resolver also finds the interface in `fe80::1%eth0`.
     let found = (host, port).to_socket_addrs()?;
-    Ok(by_turns(found.collect()).into_iter().take(ADDRESSES_MAX).collect())
+    Ok(interleave_families(found.collect()).into_iter().take(ADDRESSES_MAX).collect())
 }
 
 /// Addresses of both families in turn (RFC 8305, section 4), otherwise in the resolver's order.
 /// A name with many addresses of one family would hide the other one.
-pub fn by_turns(found: Vec<SocketAddr>) -> Vec<SocketAddr> {
+pub fn interleave_families(found: Vec<SocketAddr>) -> Vec<SocketAddr> {
     let first_is_v6 = found.first().is_some_and(SocketAddr::is_ipv6);
     let (first, second): (Vec<_>, Vec<_>) =
         found.into_iter().partition(|address| address.is_ipv6() == first_is_v6);

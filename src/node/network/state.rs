@@ -449,14 +449,14 @@ impl NetworkState {
     }
 
     /// Whether `peer` has a session with this node.
-    pub(crate) fn is_here(&self, peer: &NodeId) -> bool {
+    pub(crate) fn has_session(&self, peer: &NodeId) -> bool {
         lock(&self.inbound).contains_key(peer)
     }
 
     /// A call of `peer`, whose key is trusted, was refused.
-    pub(crate) fn turned_away(&self, peer: &NodeId, source: SocketAddr, why: &SessionError) {
+    pub(crate) fn note_refused(&self, peer: &NodeId, source: SocketAddr, why: &SessionError) {
         if let SessionError::Hello(error) = why {
-            self.identity_checks.turned_away(peer, error);
+            self.identity_checks.note_refused(peer, error);
         } else {
             self.identity_checks.left_at_hello(peer);
         }
@@ -481,15 +481,15 @@ impl NetworkState {
     }
 
     /// `peer` has just called, so it is reachable again.
-    pub(crate) fn hurry(&self, peer: &NodeId) {
+    pub(crate) fn retry_now(&self, peer: &NodeId) {
         if let Some(link) = lock(&self.links).get(peer) {
-            link.outbox.hurry();
+            link.outbox.retry_now();
         }
     }
 
     /// This node can connect again: retries all peers that it could not reach.
-    pub(crate) fn hurry_all(&self) {
-        lock(&self.links).values().for_each(|link| link.outbox.hurry());
+    pub(crate) fn retry_all_now(&self) {
+        lock(&self.links).values().for_each(|link| link.outbox.retry_now());
     }
 
     /// Logs one line about a member that connected or disconnected. The number of lines is limited,
@@ -527,7 +527,7 @@ impl NetworkState {
         if hello_verdict.is_ok() && ours.doubled {
             // Only a hello tells that, and the other side would believe it as long as this session
             // lasts.
-            self.hurry(peer);
+            self.retry_now(peer);
             return Err(
                 "the duplicate of its process is gone; reconnecting to report that".to_owned()
             );
@@ -538,7 +538,7 @@ impl NetworkState {
     /// Whether another process with the newcomer's name may be alive: one with an open session,
     /// which is closed here, or one that said hello between two of its hellos. If it is alive, it
     /// calls again at once.
-    pub(crate) fn is_doubtful(&self, newcomer: &InboundSession) -> bool {
+    pub(crate) fn may_be_duplicate(&self, newcomer: &InboundSession) -> bool {
         let InboundSession { peer, instance, source, has_returned, .. } = newcomer;
         let inbound = lock(&self.inbound);
         let older = inbound.get(peer).filter(|older| older.instance != *instance);

@@ -89,7 +89,7 @@ enum ExpectedKey {
     /// One of those in an operator's key file.
     OfKeyFile(Vec<Pin>),
     /// Any key: the caller wants to join.
-    Anybody,
+    Any,
 }
 
 impl fmt::Display for WrongKey {
@@ -112,7 +112,7 @@ impl fmt::Display for WrongKey {
                  new or has a new key, run `quorate operator update` with another node as --host",
                 self.presented
             ),
-            ExpectedKey::AnyMember | ExpectedKey::Anybody => write!(
+            ExpectedKey::AnyMember | ExpectedKey::Any => write!(
                 f,
                 "unknown key: it presented SHA256:{}, which is not in cluster.yaml",
                 self.presented
@@ -188,8 +188,8 @@ pub(crate) fn for_asking(mut config: Arc<ClientConfig>) -> Arc<ClientConfig> {
 }
 
 /// The configuration for a connection to a node whose key is not yet known.
-pub(crate) fn calling_anybody(keys: &Keys) -> Result<Arc<ClientConfig>, Error> {
-    caller(keys, PinVerifier::new(&Arc::default(), ExpectedKey::Anybody))
+pub(crate) fn calling_any_key(keys: &Keys) -> Result<Arc<ClientConfig>, Error> {
+    caller(keys, PinVerifier::new(&Arc::default(), ExpectedKey::Any))
 }
 
 fn caller(keys: &Keys, check: PinVerifier) -> Result<Arc<ClientConfig>, Error> {
@@ -221,7 +221,7 @@ pub struct Listening {
 impl Listening {
     /// With this node's keys, for nodes that `trust` knows.
     pub fn new(keys: &Keys, trust: &Arc<PinnedKeys>) -> Result<Self, Error> {
-        let mut newcomers = called(keys, PinVerifier::new(trust, ExpectedKey::Anybody))?;
+        let mut newcomers = called(keys, PinVerifier::new(trust, ExpectedKey::Any))?;
         Arc::make_mut(&mut newcomers).alpn_protocols = OF_ANYBODY.map(<[u8]>::to_vec).to_vec();
         let members = listening(keys, trust)?;
         let mut monitors = Arc::clone(&members);
@@ -277,7 +277,7 @@ impl PinVerifier {
             ExpectedKey::AnyMember => self.trust.holder(&pin).is_some(),
             ExpectedKey::OfToken(seeds) => seeds.iter().any(|seed| seed.is(&pin)),
             ExpectedKey::OfKeyFile(pins) => pins.contains(&pin),
-            ExpectedKey::Anybody => true,
+            ExpectedKey::Any => true,
         };
         if is_good { Ok(()) } else { Err(refusal(pin, self.wanted.clone())) }
     }

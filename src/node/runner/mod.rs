@@ -56,7 +56,7 @@ use quorate_config::wire::services::{RunnerMessage, RunnerOrder, RunnerReport, S
 use quorate_protocol::runner::effects::{
     DaemonOrder, Effects, FileOrder, Input, Observations, RunId, ServiceFiles,
 };
-use quorate_protocol::runner::machine::{Duty, EnvironmentOf, Machine};
+use quorate_protocol::runner::machine::{EnvironmentOf, Machine, RoleContext};
 use quorate_protocol::runner::record::{Environment, FoundRecord};
 use quorate_protocol::types::Moment;
 use quorate_supervisor::child_limits;
@@ -65,7 +65,7 @@ use quorate_supervisor::resume_timer::ResumeTimer;
 use quorate_supervisor::signals::SignalFlags;
 use quorate_system::routes::Gateway;
 use quorate_system::thread::spawn;
-use quorate_system::timer::{BootTimer, ring_at};
+use quorate_system::timer::{BootTimer, expiry_for};
 use quorate_system::{clock, trusted_path};
 use record_file::Applied;
 use rustix::event::{PollFd, PollFlags, poll};
@@ -134,7 +134,7 @@ fn base_environment(node: &str, cluster: &str, socket: &Path) -> Environment {
 /// Adds what only steps get.
 fn step_environment(socket: &Path) -> Box<EnvironmentOf> {
     let socket = socket.to_owned();
-    Box::new(move |situation: &Situation, service: &str, Duty { term, master, .. }| {
+    Box::new(move |situation: &Situation, service: &str, RoleContext { term, master, .. }| {
         let address = situation.members.get(master).cloned().unwrap_or_default();
         let own = [
             (environment::SERVICE, service.to_owned()),
@@ -427,9 +427,9 @@ impl Runner {
             self.host.addresses.next_wake(now, self.lifetime()),
         ];
         let wake = wakes.into_iter().flatten().reduce(Moment::earliest);
-        self.alarm.arm(wake.map(|wake| ring_at(now, wake)));
+        self.alarm.arm(wake.map(|wake| expiry_for(now, wake)));
         if let Some(deadline) = self.machine.lease_deadline(now) {
-            self.resume.arm(ring_at(now, deadline));
+            self.resume.arm(expiry_for(now, deadline));
         }
         let streams = [&self.link.hold, &self.link.orders]
             .map(|it| it.as_ref().map_or(self.alarm.as_fd(), AsFd::as_fd));

@@ -30,7 +30,7 @@ pub fn keys_or_new(directory: &StateDir, node: &NodeId) -> Result<Keys, Failure>
     let path = directory.path().join(KEYS_DIRECTORY);
     match Keys::load(&path) {
         Err(KeyError::Missing(_)) if Keys::is_in(&path) => {
-            Keys::mend(&path, node).map_err(|error| failure_of(&error))
+            Keys::restore_certificate(&path, node).map_err(|error| failure_of(&error))
         }
         Err(KeyError::Missing(_)) if directory.has(STATE_FILE) => Err(lost_key(&path)),
         Err(KeyError::Missing(_)) => {

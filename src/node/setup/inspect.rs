@@ -142,10 +142,10 @@ pub fn files(paths: &Paths) -> Vec<FileFacts> {
         (Purpose::Key, identity::key_file(directory)),
         (Purpose::Socket, paths.socket.path.clone()),
     ];
-    all.into_iter().map(|(purpose, path)| look(purpose, path)).collect()
+    all.into_iter().map(|(purpose, path)| inspect(purpose, path)).collect()
 }
 
-fn look(purpose: Purpose, path: PathBuf) -> FileFacts {
+fn inspect(purpose: Purpose, path: PathBuf) -> FileFacts {
     // node.yaml may be a symbolic link; our own files never are.
     let looked = match purpose {
         Purpose::Config => fs::metadata(&path),
@@ -215,11 +215,11 @@ fn private(path: &Path) -> Result<(), String> {
 
 /// Whether this binary resolves `host` soon.
 pub fn resolves(host: &str) -> bool {
-    resolved_soon(format!("{host}:1")).is_some()
+    resolve_with_timeout(format!("{host}:1")).is_some()
 }
 
 /// The addresses of `host:port`; none if the resolver fails or is slow.
-pub fn resolved_soon(address: String) -> Option<Vec<std::net::SocketAddr>> {
+pub fn resolve_with_timeout(address: String) -> Option<Vec<std::net::SocketAddr>> {
     let (sender, found) = bounded(1);
     // The receiver may have stopped waiting.
     spawn("lookup", move || sender.send(resolved(&address).ok()).ok()).ok()?;

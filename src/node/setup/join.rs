@@ -320,7 +320,7 @@ impl<'a> JoinClient<'a> {
             Ok(address) => address,
             Err(why) => return Ok(Outcome::Nothing(why)),
         };
-        Ok(match self.converse(socket, &address)? {
+        Ok(match self.exchange(socket, &address)? {
             JoinAnswer::Welcome(document) => Outcome::Welcome(document, address),
             JoinAnswer::Later(why) => Outcome::Later(why),
             JoinAnswer::No(why) => Outcome::No(why),
@@ -382,7 +382,7 @@ impl<'a> JoinClient<'a> {
         self.sources.listening.iter().any(|address| !address.ip().is_unspecified())
     }
 
-    fn converse(&self, socket: TcpStream, address: &str) -> Result<JoinAnswer, SessionError> {
+    fn exchange(&self, socket: TcpStream, address: &str) -> Result<JoinAnswer, SessionError> {
         let Self { token, plan, .. } = self;
         let mut session = Session::calling(Arc::new(socket), Arc::clone(&self.config))?;
         session.handshake(Deadline::after(HANDSHAKE_LIMIT))?;

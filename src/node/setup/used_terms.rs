@@ -60,12 +60,12 @@ pub(crate) fn propose_term(driver: &Driver, disk_metadata: &DiskMetadata, used: 
             return disk_metadata.forget_used_term();
         }
         let edited = naming(&document.body, used)
-            .map_err(|error| EditFailure::Hopeless(error.to_string()))
+            .map_err(|error| EditFailure::Permanent(error.to_string()))
             .and_then(|body| {
                 propose::propose_body(driver, &document, &body, "named a term that was used")
             });
         match edited {
-            Ok(Document { revision, .. }) => say(
+            Ok(Document { revision, .. }) => report_term(
                 driver,
                 Severity::Info,
                 format!(
@@ -73,8 +73,8 @@ pub(crate) fn propose_term(driver: &Driver, disk_metadata: &DiskMetadata, used: 
                      revision {revision}; the next master has a higher one"
                 ),
             ),
-            Err(EditFailure::Hopeless(why)) => {
-                return say(
+            Err(EditFailure::Permanent(why)) => {
+                return report_term(
                     driver,
                     Severity::Warning,
                     format!(
@@ -104,6 +104,6 @@ pub fn naming(body: &str, term: Term) -> Result<String, YamlEditError> {
     Ok(body.replacen(NODES, &format!("\nterm: {term}{NODES}"), 1))
 }
 
-fn say(driver: &Driver, severity: Severity, message: String) {
+fn report_term(driver: &Driver, severity: Severity, message: String) {
     driver.report_event(DaemonEvent::new(Code::TermRaised, message).with_severity(severity));
 }

@@ -20,7 +20,7 @@ use quorate_system::thread::lock;
 #[derive(Debug)]
 pub struct DiskMetadata {
     kept: Mutex<Kept>,
-    hurry: (Sender<()>, Receiver<()>),
+    urgent: (Sender<()>, Receiver<()>),
     written: Condvar,
 }
 
@@ -46,7 +46,7 @@ impl DiskMetadata {
     /// Starts with the content of a state file.
     pub fn new(marks: StateMetadata) -> Self {
         let kept = Mutex::new(Kept { marks, ..Kept::default() });
-        Self { kept, hurry: bounded(1), written: Condvar::new() }
+        Self { kept, urgent: bounded(1), written: Condvar::new() }
     }
 
     /// A copy for reading.
@@ -82,8 +82,8 @@ impl DiskMetadata {
     }
 
     /// Gets a message when something has to be written at once.
-    pub(crate) fn hurry(&self) -> &Receiver<()> {
-        &self.hurry.1
+    pub(crate) fn urgent_writes(&self) -> &Receiver<()> {
+        &self.urgent.1
     }
 
     /// Binds this state to that machine and directory.
@@ -111,7 +111,7 @@ impl DiskMetadata {
 
     /// Notes how many records a node's disk has written. A lower number for the same disk is
     /// ignored here.
-    pub fn saw(&self, node: &NodeId, storage: StorageId, sequence: u64) {
+    pub fn note_sequence(&self, node: &NodeId, storage: StorageId, sequence: u64) {
         let mut kept = self.lock();
         let known = kept.marks.seen.get(node).filter(|seen| seen.storage == storage);
         let is_voter = kept.voters.contains(&(node.clone(), storage));
@@ -250,7 +250,7 @@ impl DiskMetadata {
     fn write_at_once(&self, kept: &mut Kept) {
         kept.has_changed = true;
         // One slot is enough: the store thread writes the latest state.
-        self.hurry.0.try_send(()).ok();
+        self.urgent.0.try_send(()).ok();
     }
 
     fn lock(&self) -> MutexGuard<'_, Kept> {

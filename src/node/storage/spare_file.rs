@@ -31,7 +31,7 @@ const EXTRA_ROOM: usize = 8 << 10;
 
 /// Whether the file `unfinished` may be overwritten.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-enum Standing {
+enum SpareState {
     /// An earlier process may have exchanged the names without waiting for the disk.
     #[default]
     Unsure,
@@ -43,7 +43,7 @@ enum Standing {
 
 #[derive(Debug, Default)]
 pub struct SpareFile {
-    standing: Standing,
+    standing: SpareState,
     /// The records that this process has written since its last failure. From two on, it has
     /// flushed both files itself. Before that, a failed fsync may have left blocks in the cache
     /// that the disk lacks, so none is skipped.
@@ -82,12 +82,12 @@ impl SpareFile {
             file.set_len(kept).map_err(at(Step::Write, "cannot shorten a new"))?;
         }
         // If anything fails from here on, the next record gets a new file.
-        self.standing = Standing::Unreliable;
+        self.standing = SpareState::Unreliable;
         file.sync_data().map_err(at(Step::SyncFile, "cannot fsync a new"))?;
         exchange(directory, name)
             .map_err(|errno| at(Step::Rename, "cannot rename the new")(errno.into()))?;
         directory.sync_names()?;
-        self.standing = Standing::Free;
+        self.standing = SpareState::Free;
         self.records_in_a_row = records_in_a_row.saturating_add(1);
         Ok(())
     }
@@ -105,7 +105,7 @@ impl SpareFile {
         // The length stays, so that no metadata has to be written.
         let block = vec![b'\n'; length.clamp(1, BLOCK)];
         file.write_all(&block).map_err(at(Step::Write, "cannot write"))?;
-        let before = std::mem::replace(&mut self.standing, Standing::Unreliable);
+        let before = std::mem::replace(&mut self.standing, SpareState::Unreliable);
         file.sync_data().map_err(at(Step::SyncFile, "cannot fsync"))?;
         self.standing = before;
         Ok(())
@@ -114,9 +114,9 @@ impl SpareFile {
     /// Checks that the directory is still in its place, and that its names are on disk.
     fn prepare(&mut self, directory: &StateDir) -> Result<(), WriteError> {
         directory.check_still_there().map_err(WriteError::lasting)?;
-        if self.standing == Standing::Unsure {
+        if self.standing == SpareState::Unsure {
             directory.sync_names()?;
-            self.standing = Standing::Free;
+            self.standing = SpareState::Free;
         }
         Ok(())
     }
@@ -124,7 +124,7 @@ impl SpareFile {
     /// The file to write to, and its length.
     fn open(&self, directory: &StateDir) -> std::io::Result<(File, usize)> {
         let flags = OFlags::RDWR | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
-        if self.standing == Standing::Free {
+        if self.standing == SpareState::Free {
             match openat(directory, UNFINISHED_FILE, flags, Mode::empty()) {
                 Ok(file) => {
                     if let Some(length) = usable_length(&file)? {

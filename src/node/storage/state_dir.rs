@@ -22,7 +22,7 @@ pub(crate) const UNFINISHED_FILE: &str = "unfinished";
 const LOCK_FILE: &str = "lock";
 /// How long the lock may outlive its owner: a child inherits it between fork and exec.
 const LINGERS: Duration = Duration::from_millis(500);
-const LOOK_AGAIN: Duration = Duration::from_millis(10);
+const POLL_AGAIN: Duration = Duration::from_millis(10);
 
 /// A state directory, locked for as long as this value exists if it was opened with a lock.
 #[derive(Debug)]
@@ -275,7 +275,7 @@ fn lock(directory: &Path, handle: &OwnedFd) -> Result<OwnedFd, Failure> {
     loop {
         match flock(&file, FlockOperation::NonBlockingLockExclusive) {
             Ok(()) => break,
-            Err(Errno::WOULDBLOCK) if !until.has_passed() => pause(LOOK_AGAIN),
+            Err(Errno::WOULDBLOCK) if !until.has_passed() => pause(POLL_AGAIN),
             Err(Errno::WOULDBLOCK) => return Err(already_served(directory, file)),
             Err(errno) => return Err(system("cannot lock", &path, errno)),
         }

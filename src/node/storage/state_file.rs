@@ -25,7 +25,7 @@ use crate::input_sink::InputSink;
 use crate::storage::disk_metadata::DiskMetadata;
 use crate::storage::spare_file::SpareFile;
 use crate::storage::state_dir::{StateDir, UNFINISHED_FILE};
-use crate::storage::volume::News;
+use crate::storage::volume::SpaceChange;
 use crate::storage::write_error::{DiskVerdict, Step, WriteError};
 use crate::storage::write_timeout::WriteInProgress;
 
@@ -52,13 +52,13 @@ pub type ParseConfig = fn(&str) -> Result<ClusterConfig, String>;
 
 /// What depends on the disk of a node, and so how often it is probed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum DiskDuty {
+pub enum DiskRole {
     Master,
     Voter,
     Observer,
 }
 
-impl DiskDuty {
+impl DiskRole {
     /// Asked after each [`PROBE_EVERY`] without a write; `idle` is the time since the last one.
     fn needs_probe(self, idle: Duration) -> bool {
         match self {
@@ -324,7 +324,7 @@ impl StateFile {
         mut self,
         records: &Receiver<Durable>,
         node: &dyn InputSink,
-        duty: impl Fn() -> DiskDuty,
+        duty: impl Fn() -> DiskRole,
         report: impl Fn(DaemonEvent),
     ) {
         let mut idle = Stopwatch::start();
@@ -335,9 +335,9 @@ impl StateFile {
                     let Ok(record) = record else { return };
                     (true, self.write(record))
                 }
-                recv(self.disk_metadata.hurry()) -> _ => (false, self.probe()),
+                recv(self.disk_metadata.urgent_writes()) -> _ => (false, self.probe()),
                 default(if was_refused { RETRY_EVERY } else { PROBE_EVERY }) => {
-                    self.look_at_room(&report);
+                    self.check_free_space(&report);
                     let is_due = was_refused
                         || duty().needs_probe(idle.elapsed())
                         || self.disk_metadata.has_changed();
@@ -349,7 +349,7 @@ impl StateFile {
             };
             idle = Stopwatch::start();
             // A disk that is written all the time fills up too, and this explains a refusal.
-            self.look_at_room(&report);
+            self.check_free_space(&report);
             self.report_refusal(&written, &report);
             let sequence = self.last.sequence;
             match written {
@@ -394,14 +394,14 @@ impl StateFile {
     }
 
     /// Measures the free space, and reports when it becomes scarce or sufficient.
-    pub(crate) fn look_at_room(&self, report: &impl Fn(DaemonEvent)) {
+    pub(crate) fn check_free_space(&self, report: &impl Fn(DaemonEvent)) {
         let path = self.directory.path().display();
         let (severity, message) = match self.writing.volume().check_space(&self.directory) {
-            Ok(Some(News::Scarce(words))) => {
+            Ok(Some(SpaceChange::Scarce(words))) => {
                 let message = format!("the disk with {path} is nearly full: {words}; make room");
                 (Severity::Warning, message)
             }
-            Ok(Some(News::Enough)) => {
+            Ok(Some(SpaceChange::Enough)) => {
                 (Severity::Info, format!("the disk with {path} has room again"))
             }
             // If the disk has a problem, the next write detects it.

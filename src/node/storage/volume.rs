@@ -60,7 +60,7 @@ struct Seen {
 
 /// A change.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum News {
+pub enum SpaceChange {
     /// Space became scarce; with the amount that is left.
     Scarce(String),
     /// There is enough space again.
@@ -69,17 +69,17 @@ pub enum News {
 
 impl Volume {
     /// Checks the free space of `directory`.
-    pub fn check_space(&self, directory: &impl AsFd) -> Result<Option<News>, Errno> {
+    pub fn check_space(&self, directory: &impl AsFd) -> Result<Option<SpaceChange>, Errno> {
         Ok(self.note_space(rustix::fs::fstatvfs(directory)?.into()))
     }
 
     /// Notes the free space.
-    pub fn note_space(&self, space: Space) -> Option<News> {
+    pub fn note_space(&self, space: Space) -> Option<SpaceChange> {
         let mut seen = self.lock();
         let before = seen.space.replace(space).and_then(Space::scarcity);
         match (before, space.scarcity()) {
-            (None, Some(words)) => Some(News::Scarce(words)),
-            (Some(_), None) => Some(News::Enough),
+            (None, Some(words)) => Some(SpaceChange::Scarce(words)),
+            (Some(_), None) => Some(SpaceChange::Enough),
             (None, None) | (Some(_), Some(_)) => None,
         }
     }

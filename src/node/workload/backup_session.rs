@@ -23,9 +23,9 @@ use crate::core::lease_holders::HolderId;
 use crate::workload::connection::{Limited, send};
 
 /// The interval at which this node's role is checked.
-const LOOK_AGAIN: Duration = Duration::from_millis(250);
+const POLL_AGAIN: Duration = Duration::from_millis(250);
 /// A running program is told that it may continue after this many checks.
-const LOOKS_TO_EXTEND: u32 = 4;
+const POLLS_TO_EXTEND: u32 = 4;
 /// A program that hears nothing continues for this long.
 const UNTOLD: Duration = Duration::from_secs(4);
 /// The longest grace period: no lease is at stake.
@@ -51,11 +51,11 @@ impl BackupSession {
 
     /// Serves the client until it disconnects.
     pub(crate) fn serve(&mut self, stream: &UnixStream) -> Result<(), ControlFrameError> {
-        if !self.look(stream)? {
+        if !self.poll(stream)? {
             send(stream, &Response::NotMaster)?;
         }
         loop {
-            let heard = wait(stream, Interest::Reading, Deadline::after(LOOK_AGAIN));
+            let heard = wait(stream, Interest::Reading, Deadline::after(POLL_AGAIN));
             if heard.map_err(ControlFrameError::Stream)? {
                 match control_frame::read(&mut Limited::new(stream)) {
                     Ok(Request::Gone { term }) => self.gone(Term(term)),
@@ -64,7 +64,7 @@ impl BackupSession {
                     Err(error) => return Err(error),
                 }
             }
-            self.look(stream)?;
+            self.poll(stream)?;
         }
     }
 
@@ -74,7 +74,7 @@ impl BackupSession {
     }
 
     /// Tells the client what changed. Returns whether the program may run.
-    fn look(&mut self, stream: &UnixStream) -> Result<bool, ControlFrameError> {
+    fn poll(&mut self, stream: &UnixStream) -> Result<bool, ControlFrameError> {
         let status = self.driver.status();
         let follows = followed(&status);
         if self.follows != follows
@@ -93,7 +93,7 @@ impl BackupSession {
             self.looks = 0;
             let grant = grant(&status, term, master.clone());
             send(stream, &Response::Granted(Box::new(grant)))?;
-        } else if self.looks.is_multiple_of(LOOKS_TO_EXTEND) {
+        } else if self.looks.is_multiple_of(POLLS_TO_EXTEND) {
             send(stream, &Response::Extended(span(clock::now(), term)))?;
         }
         self.follows = Some((term, master));

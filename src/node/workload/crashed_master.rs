@@ -26,7 +26,7 @@ use crate::workload::run_record::{RecordedMaster, RunRecord};
 use crate::workload::survivors::Survivors;
 
 /// The shortest interval between checks.
-const LOOK_AGAIN: Duration = Duration::from_millis(2);
+const POLL_AGAIN: Duration = Duration::from_millis(2);
 
 /// The previous daemon of this node, which was master when it ended.
 #[derive(Debug)]
@@ -59,7 +59,7 @@ impl CrashedMaster {
             if status.term != term || status.quiet_left.is_none() {
                 return log::info!("term {term} was not released early: {obstacle}");
             }
-            clock::pause(LOOK_AGAIN.max(waited.elapsed() / 20));
+            clock::pause(POLL_AGAIN.max(waited.elapsed() / 20));
         }
         log::info!("the previous daemon ended as master, and nothing of term {term} is alive");
         driver.deliver(Input::CrashCleared { term });

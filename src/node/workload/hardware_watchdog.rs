@@ -69,7 +69,7 @@ impl HardwareWatchdog {
     }
 
     /// Waits until the device is disarmed, if it can be, at most `timeout`. Returns whether it is.
-    pub fn rest(&self, timeout: Duration) -> bool {
+    pub fn await_disarmed(&self, timeout: Duration) -> bool {
         let seen = self.lock();
         let is_busy = |seen: &mut Seen| seen.is_armed && !seen.is_for_good;
         let waited = self.changed.wait_timeout_while(seen, timeout, is_busy);
@@ -116,11 +116,11 @@ impl WatchdogThread {
         loop {
             let core_state = self.driver.core_state();
             let now = clock::now();
-            match self.policy.turn(now, &core_state) {
-                WatchdogAction::Rest(span) => self.pause(span),
-                WatchdogAction::Look => self.look(now, &core_state),
+            match self.policy.next_action(now, &core_state) {
+                WatchdogAction::Idle(span) => self.pause(span),
+                WatchdogAction::Inspect => self.inspect(now, &core_state),
                 WatchdogAction::Arm => self.arm(now),
-                WatchdogAction::Pet => self.ping(now),
+                WatchdogAction::Ping => self.ping(now),
                 WatchdogAction::Grant(term) => self.driver.let_act(ActivationGate::Watchdog, term),
                 WatchdogAction::Disarm => self.disarm(),
                 WatchdogAction::End(term) => {
@@ -141,7 +141,7 @@ impl WatchdogThread {
     }
 
     /// Checks whether the device can be armed, by arming it if that does no harm.
-    fn look(&mut self, now: Moment, core_state: &CoreState) {
+    fn inspect(&mut self, now: Moment, core_state: &CoreState) {
         let facts = match self.try_out(now) {
             Ok(facts) => facts,
             Err(fault) => return self.refuse(now, fault),

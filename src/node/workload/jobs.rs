@@ -218,7 +218,7 @@ pub(crate) struct JobUpkeep {
 impl JobUpkeep {
     /// Logs the changes of the record, and commits what is due. Returns the time until the next
     /// pass, if neither the document nor the local jobs change.
-    pub(crate) fn look(&mut self, driver: &Driver, local: &LocalJobs) -> Duration {
+    pub(crate) fn poll(&mut self, driver: &Driver, local: &LocalJobs) -> Duration {
         // A run ends after its start is committed, so a record that is read later has that start.
         let ended: Vec<RunId> = {
             let entries = &lock(&local.table).entries;

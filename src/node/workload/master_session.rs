@@ -159,8 +159,8 @@ impl MasterSession {
             {
                 self.record();
             }
-            let next_look = self.tracked_run.as_ref().and_then(TrackedRun::next_look);
-            let left = [end, next_look].into_iter().flatten().map(left_until).min();
+            let next_poll = self.tracked_run.as_ref().and_then(TrackedRun::next_poll);
+            let left = [end, next_poll].into_iter().flatten().map(left_until).min();
             // The clocks may differ; the one that is behind is read again soon.
             let wake = left.map(|left| Deadline::after(left.max(process_search::CHECK_EVERY)));
             let woken = wait_with_waker(stream, Interest::Reading, self.mailbox.waker(), wake);

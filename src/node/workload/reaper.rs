@@ -58,7 +58,7 @@ pub struct TrackedRun {
     spared: Vec<Process>,
     processes: RunProcesses,
     /// When the processes are observed next, and the pause before that.
-    next_look: Option<(Moment, Duration)>,
+    next_poll: Option<(Moment, Duration)>,
 }
 
 impl TrackedRun {
@@ -73,7 +73,7 @@ impl TrackedRun {
             was_contained: false,
             spared,
             processes,
-            next_look: None,
+            next_poll: None,
         }
     }
 
@@ -89,7 +89,7 @@ impl TrackedRun {
 
     /// A program is being started, so there will soon be something new to observe.
     pub fn observe_soon(&mut self) {
-        self.next_look = Some((clock::now().after(OBSERVATIONS.first), OBSERVATIONS.first));
+        self.next_poll = Some((clock::now().after(OBSERVATIONS.first), OBSERVATIONS.first));
     }
 
     /// Finds the youngest supervisor below the client. The kernel shows no command line while a
@@ -103,19 +103,19 @@ impl TrackedRun {
         let Some(supervisor) = youngest.and_then(|one| PidFd::of(one).ok()) else { return };
         self.cgroups.retain(|group| group.belongs_to(self.client.user));
         let maker = inner_pid(supervisor.pid);
-        self.cgroups.extend(maker.and_then(|maker| Cgroup::of_maker(maker, self.client.pid)));
+        self.cgroups.extend(maker.and_then(|maker| Cgroup::of_creator(maker, self.client.pid)));
         self.supervisor = Some(supervisor);
     }
 
     /// When `observe` has something to do, if ever.
-    pub fn next_look(&self) -> Option<Moment> {
-        self.next_look.map(|(at, _)| at)
+    pub fn next_poll(&self) -> Option<Moment> {
+        self.next_poll.map(|(at, _)| at)
     }
 
     /// Remembers all processes below client and supervisor, if it is time, so that they can be
     /// found when both are dead. Returns whether it was time.
     pub fn observe(&mut self, machine: &SharedSnapshot, now: Moment) -> bool {
-        let Some((at, pause)) = self.next_look else { return false };
+        let Some((at, pause)) = self.next_poll else { return false };
         if !now.has_surely_reached(at) {
             return false;
         }
@@ -127,7 +127,7 @@ impl TrackedRun {
         // Many runs may be observed at once, and reading all processes costs milliseconds.
         let snapshot = machine.recent(now, pause / 4);
         let pause = OBSERVATIONS.after(pause);
-        self.next_look = Some((now.after(pause), pause));
+        self.next_poll = Some((now.after(pause), pause));
         let (Some(root), Ok(snapshot)) = (self.root(), snapshot) else { return true };
         let supervisor = self.supervisor.as_ref().map(|supervisor| supervisor.pid);
         let mut living = snapshot.below(&[root.pid], |one| self.spares(one));
@@ -141,7 +141,7 @@ impl TrackedRun {
 
     /// The client, if its program was looked at and no control group of it was found.
     pub fn uncontained(&self) -> Option<String> {
-        let was_observed = self.next_look.is_some_and(|(_, pause)| pause > OBSERVATIONS.first);
+        let was_observed = self.next_poll.is_some_and(|(_, pause)| pause > OBSERVATIONS.first);
         let is_known = was_observed && self.supervisor.is_some();
         (is_known && !self.was_contained).then(|| self.client.to_string())
     }

@@ -123,7 +123,7 @@ pub(crate) struct ProgramWatch {
 impl ProgramWatch {
     /// Brings the record up to date, if this node acts as master. Returns the time until the next
     /// check, if neither the document nor the clients change.
-    pub(crate) fn look(
+    pub(crate) fn poll(
         &mut self,
         driver: &Driver,
         document: &Document,

@@ -24,7 +24,7 @@ use crate::core::lease_holders::MastershipPhase;
 /// The longest time between two pings.
 pub const PERIOD_MAX: Duration = Duration::from_secs(1);
 /// The interval between checks of a device that is not armed.
-pub const LOOK_EVERY: Duration = Duration::from_secs(10);
+pub const POLL_EVERY: Duration = Duration::from_secs(10);
 /// How long acting may be held back before mastership is given up.
 pub const HELD_MAX: Duration = Duration::from_secs(5);
 /// The assumed timeout of a device that does not report one.
@@ -40,13 +40,13 @@ const LAST: Duration = Duration::from_millis(5);
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum WatchdogAction {
     /// Do nothing for this long, or until the core gives orders.
-    Rest(Duration),
+    Idle(Duration),
     /// Check whether the device could be armed.
-    Look,
+    Inspect,
     /// Arm the device.
     Arm,
     /// Ping the device.
-    Pet,
+    Ping,
     /// Let this node act.
     Grant(Term),
     /// Disarm the device.
@@ -125,15 +125,15 @@ impl WatchdogPolicy {
     }
 
     /// The next action.
-    pub fn turn(&mut self, now: Moment, core_state: &CoreState) -> WatchdogAction {
+    pub fn next_action(&mut self, now: Moment, core_state: &CoreState) -> WatchdogAction {
         if !matches!(core_state.task, MastershipPhase::Held { .. }) {
             self.held_since = None;
         }
         match (core_state.task, self.pinged) {
-            (MastershipPhase::Idle, None) => self.look(now),
+            (MastershipPhase::Idle, None) => self.inspect(now),
             (MastershipPhase::Idle, Some(last)) if self.is_for_good => {
                 let room = (!is_stalled(now, core_state)).then_some(Duration::MAX);
-                room.map_or(WatchdogAction::Rest(SOON), |room| self.ping(now, last, room))
+                room.map_or(WatchdogAction::Idle(SOON), |room| self.ping(now, last, room))
             }
             (MastershipPhase::Idle, Some(_)) => WatchdogAction::Disarm,
             (MastershipPhase::Held { term, limit }, _) => self.hold(now, core_state, term, limit),
@@ -141,26 +141,26 @@ impl WatchdogPolicy {
             (MastershipPhase::Acting { term, limit }, Some(last)) => {
                 let spare = self.timeout.saturating_sub(now.held_since(last));
                 let spare = spare.saturating_sub(core_state.stop);
-                match self.room(now, core_state, limit) {
+                match self.ping_allowance(now, core_state, limit) {
                     Some(room) if !self.has_failed_ping || !spare.is_zero() => {
                         self.ping(now, last, room)
                     }
                     _ if spare.is_zero() => WatchdogAction::End(term),
-                    _ => WatchdogAction::Rest(spare.min(SOON)),
+                    _ => WatchdogAction::Idle(spare.min(SOON)),
                 }
             }
             (MastershipPhase::Stopping { limit }, Some(last)) => self
-                .room(now, core_state, limit)
-                .map_or(WatchdogAction::Rest(SOON), |room| self.ping(now, last, room)),
-            (MastershipPhase::Stopping { .. }, None) => WatchdogAction::Rest(LOOK_EVERY),
+                .ping_allowance(now, core_state, limit)
+                .map_or(WatchdogAction::Idle(SOON), |room| self.ping(now, last, room)),
+            (MastershipPhase::Stopping { .. }, None) => WatchdogAction::Idle(POLL_EVERY),
         }
     }
 
-    fn look(&self, now: Moment) -> WatchdogAction {
+    fn inspect(&self, now: Moment) -> WatchdogAction {
         let waited = self.looked.map(|looked| now.waited_since(looked));
-        match waited.filter(|waited| *waited < LOOK_EVERY) {
-            None => WatchdogAction::Look,
-            Some(waited) => WatchdogAction::Rest(LOOK_EVERY - waited),
+        match waited.filter(|waited| *waited < POLL_EVERY) {
+            None => WatchdogAction::Inspect,
+            Some(waited) => WatchdogAction::Idle(POLL_EVERY - waited),
         }
     }
 
@@ -174,7 +174,7 @@ impl WatchdogPolicy {
     ) -> WatchdogAction {
         let since = *self.held_since.get_or_insert(now);
         let left = HELD_MAX.saturating_sub(now.held_since(since));
-        let Some(looked) = self.looked else { return WatchdogAction::Look };
+        let Some(looked) = self.looked else { return WatchdogAction::Inspect };
         // A problem that was known before is waited for: a node that wins nevertheless is the last
         // resort, and would only win again and again.
         let is_news = self.is_refused && looked.has_surely_reached(since);
@@ -182,21 +182,26 @@ impl WatchdogPolicy {
             return WatchdogAction::End(term);
         }
         if self.is_refused {
-            let look = self.look(now);
-            return if look == WatchdogAction::Look { look } else { WatchdogAction::Rest(left) };
+            let look = self.inspect(now);
+            return if look == WatchdogAction::Inspect { look } else { WatchdogAction::Idle(left) };
         }
-        match (self.room(now, core_state, limit), self.pinged) {
-            (None, _) => WatchdogAction::Rest(SOON),
+        match (self.ping_allowance(now, core_state, limit), self.pinged) {
+            (None, _) => WatchdogAction::Idle(SOON),
             (Some(_), None) => WatchdogAction::Arm,
             (Some(_), Some(last)) if now.held_since(last) < self.period() => {
                 WatchdogAction::Grant(term)
             }
-            (Some(_), Some(_)) => WatchdogAction::Pet,
+            (Some(_), Some(_)) => WatchdogAction::Ping,
         }
     }
 
     /// How much longer the device may be pinged; none if it may not be pinged now.
-    fn room(&self, now: Moment, core_state: &CoreState, limit: Moment) -> Option<Duration> {
+    fn ping_allowance(
+        &self,
+        now: Moment,
+        core_state: &CoreState,
+        limit: Moment,
+    ) -> Option<Duration> {
         let is_in_time = self.is_in_time(core_state);
         let needed = if is_in_time { fires_within(self.timeout) } else { Duration::ZERO };
         let room = limit.waited_since(now).checked_sub(needed)?;
@@ -208,10 +213,10 @@ impl WatchdogPolicy {
         let since = now.held_since(last);
         let is_last = room <= LAST && since > LAST;
         if is_last || since >= self.period() {
-            return WatchdogAction::Pet;
+            return WatchdogAction::Ping;
         }
         let to_last = if room > LAST { room - LAST } else { LAST };
-        WatchdogAction::Rest((self.period() - since).min(to_last))
+        WatchdogAction::Idle((self.period() - since).min(to_last))
     }
 
     fn period(&self) -> Duration {

@@ -127,11 +127,12 @@ impl<'a> Reader<'a> {
             let word = match field {
                 b'n' => self.name()?,
                 b's' => text(self.string()?),
-                b'r' => text(self.rest()?),
-                b'x' => {
-                    self.rest()?.iter().fold(String::new(), |all, it| all + &format!("{it:02X}"))
-                }
-                b'b' => Base64::encode_string(self.rest()?),
+                b'r' => text(self.take_remaining()?),
+                b'x' => self
+                    .take_remaining()?
+                    .iter()
+                    .fold(String::new(), |all, it| all + &format!("{it:02X}")),
+                b'b' => Base64::encode_string(self.take_remaining()?),
                 b'p' => {
                     while self.at < self.message.len() {
                         words.push(self.parameter()?);
@@ -159,16 +160,16 @@ impl<'a> Reader<'a> {
                 1 => text(value.string()?),
                 3 => value.short()?.to_string(),
                 4 => IpAddr::from(value.array::<4>()?).to_string(),
-                5 => Base64::encode_string(value.rest()?),
+                5 => Base64::encode_string(value.take_remaining()?),
                 6 => IpAddr::from(value.array::<16>()?).to_string(),
-                _ => text(value.rest()?),
+                _ => text(value.take_remaining()?),
             });
         }
         let name = parameter_name(key);
         Some(if items.is_empty() { name } else { format!("{name}={}", items.join(",")) })
     }
 
-    fn rest(&mut self) -> Option<&'a [u8]> {
+    fn take_remaining(&mut self) -> Option<&'a [u8]> {
         self.bytes(self.message.len().checked_sub(self.at)?)
     }
 

@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::Path;
 
 use quorate_config::settings::address::Address;
-use quorate_node::network::socket::{by_turns, resolved};
+use quorate_node::network::socket::{interleave_families, resolved};
 use quorate_node::probes::files::system_file;
 use quorate_system::poll::Deadline;
 
@@ -30,7 +30,7 @@ pub fn resolve(client: Client<'_>, host: &str, port: u16) -> Result<Vec<SocketAd
             ..error
         })?,
     };
-    Ok(by_turns(found.into_iter().map(|ip| SocketAddr::new(ip, port)).collect()))
+    Ok(interleave_families(found.into_iter().map(|ip| SocketAddr::new(ip, port)).collect()))
 }
 
 fn look_up(client: Client<'_>, host: &str) -> Result<Vec<IpAddr>, ClientError> {

@@ -147,7 +147,7 @@ impl Verification<'_> {
             Ok(end) => Ok(end?),
             Err(_) if is_root && own.is_for_servers() => Ok(ChainEnd::own(own.validity())),
             Err(error @ (Error::UnsupportedCertVersion | Error::CaUsedAsEndEntity)) => {
-                Ok(self.home_made(&own).ok_or_else(|| self.explain(&error, &own))??)
+                Ok(self.directly_signed(&own).ok_or_else(|| self.explain(&error, &own))??)
             }
             Err(error) => {
                 Err(self.limit(&error, &own).ok_or_else(|| self.explain(&error, &own))?)
@@ -156,7 +156,7 @@ impl Verification<'_> {
         let text = name.to_str();
         let is_named = if own.has_alternative_names() {
             parsed.map_or(end.is_err(), |it| it.verify_is_valid_for_subject_name(name).is_ok())
-        } else if is_root || self.home_made(&own).is_some() {
+        } else if is_root || self.directly_signed(&own).is_some() {
             own.has_common_name(&text)
         } else {
             return Err("the certificate has no subjectAltName, which browsers require too; \
@@ -232,7 +232,7 @@ impl Verification<'_> {
     /// The end of a certificate that one in `ca` has signed directly. By default `openssl x509
     /// -req` makes version 1 and `openssl req -x509` an authority, neither with a subjectAltName.
     /// curl accepts these, and webpki does not. Name constraints cannot be applied to them.
-    fn home_made(&self, own: &Certificate<'_>) -> Option<Result<ChainEnd, String>> {
+    fn directly_signed(&self, own: &Certificate<'_>) -> Option<Result<ChainEnd, String>> {
         (self.roots.is_private && own.is_for_servers()).then_some(())?;
         let (mut fitting, mut best) = (self.algorithms.to_vec(), None);
         fitting.retain(|it| own.has_signature_algorithm(&it.signature_alg_id()));

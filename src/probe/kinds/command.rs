@@ -44,7 +44,7 @@ pub(super) fn probe(
             if code == 1 && evidence.probe.warning != Some(WarningIs::Up) {
                 evidence.warn(or_code(code));
             }
-            evidence.judge_answer().map(|()| or_code(code))
+            evidence.check_answer().map(|()| or_code(code))
         }
         ExitStatus::Code(3) if plugin.is_unknown_down => Err(ClientError::remote(or_code(3))),
         // UNKNOWN, and a shell's or the dynamic linker's codes for what it cannot start.

@@ -18,7 +18,7 @@ impl Evidence<'_> {
     }
 
     /// Applies the conditions on the text and on the JSON of the answer.
-    pub(super) fn judge_answer(&mut self) -> Result<(), ClientError> {
+    pub(super) fn check_answer(&mut self) -> Result<(), ClientError> {
         let expect = &self.probe.expect;
         if !expect.reads_body() {
             return Ok(());
@@ -36,7 +36,7 @@ impl Evidence<'_> {
         }
         match &self.unread {
             Some(why) if !expect.json.is_empty() => return Err(why.clone()),
-            Some(_) | None => json::judge(self)?,
+            Some(_) | None => json::check_values(self)?,
         }
         unmet.pop().map_or(Ok(()), Err)
     }

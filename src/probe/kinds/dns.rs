@@ -88,7 +88,7 @@ pub(super) fn probe(
     if let Some(part) = evidence.probe.expect.absent.iter().find(|part| has_names && has(part)) {
         return Err(evidence.refute(format!("the answer contains {part:?}")));
     }
-    evidence.judge_answer().map(|()| found)
+    evidence.check_answer().map(|()| found)
 }
 
 /// Whether `wanted` is a way to write `record`, such as that of dig. For MX and SRV the host alone

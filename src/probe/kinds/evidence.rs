@@ -150,7 +150,7 @@ impl<'a> Evidence<'a> {
 
     /// Applies `expires_in` to the accepted chain. Other certificates that the server sends do not
     /// count. `other_host` is the server, if a redirect has led away from that of the check.
-    pub(super) fn judge_expiry(
+    pub(super) fn check_expiry(
         &mut self,
         trace: &ConnectionTrace,
         other_host: Option<&str>,

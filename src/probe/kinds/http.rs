@@ -67,7 +67,7 @@ pub(super) fn probe(
             let is_withheld = visit.has_dropped_credentials && matches!(response.status, 401 | 403);
             let obstacle = unmet_login(client, first, &response).or(visit.cookies.overflow());
             let obstacle = obstacle.filter(|_| response.status < 500 && !is_withheld);
-            return judge(url, response, evidence).map_err(|mut error| {
+            return check_response(url, response, evidence).map_err(|mut error| {
                 if let Some(obstacle) = obstacle.filter(|_| evidence.is_refuted) {
                     return obstacle;
                 }
@@ -168,7 +168,7 @@ fn begin<'a>(
     evidence.measure("probe_http_version", if response.minor_version == 0 { 1.0 } else { 1.1 });
     evidence.transcript.push(format!("< HTTP/1.{} {}", response.minor_version, response.status));
     let other_host = Some(&*request.url.host).filter(|host| *host != first.host);
-    evidence.judge_expiry(&trace, other_host, client.context.now())?;
+    evidence.check_expiry(&trace, other_host, client.context.now())?;
     Ok(exchange)
 }
 
@@ -239,7 +239,7 @@ fn location(url: &Url, response: &HttpResponse) -> Option<Result<Url, ClientErro
     Some(url.join(next).map_err(invalid))
 }
 
-fn judge(url: &Url, response: HttpResponse, evidence: &mut Evidence<'_>) -> ProbeFinding {
+fn check_response(url: &Url, response: HttpResponse, evidence: &mut Evidence<'_>) -> ProbeFinding {
     let (expect, status) = (&evidence.probe.expect, response.status);
     let default = [if expect.redirect.is_some() { (300, 399) } else { (200, 299) }];
     let good = if expect.status.is_empty() { &default[..] } else { &expect.status };
@@ -272,6 +272,6 @@ fn judge(url: &Url, response: HttpResponse, evidence: &mut Evidence<'_>) -> Prob
             return Err(evidence.refute(format!("the response has no header {name} with {text:?}")));
         }
     }
-    evidence.judge_answer()?;
+    evidence.check_answer()?;
     Ok(format!("status {status}"))
 }

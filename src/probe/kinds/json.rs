@@ -16,7 +16,7 @@ struct Mismatch {
     expected: String,
 }
 
-pub(super) fn judge(evidence: &mut Evidence<'_>) -> Result<(), ClientError> {
+pub(super) fn check_values(evidence: &mut Evidence<'_>) -> Result<(), ClientError> {
     let tests = &evidence.probe.expect.json;
     if tests.is_empty() {
         return Ok(());

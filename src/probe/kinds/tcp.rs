@@ -14,7 +14,7 @@ use crate::settings::probes::{StartTls, TcpProbe};
 /// How much is read in search of the expected text.
 const ANSWER_BYTES_MAX: usize = 64 << 10;
 /// How long a server that keeps the connection open has for the rest of its answer.
-const REST_WITHIN: Duration = Duration::from_secs(1);
+const REMAINDER_WITHIN: Duration = Duration::from_secs(1);
 
 pub(super) fn probe(
     client: Client<'_>,
@@ -37,7 +37,7 @@ pub(super) fn probe(
             ask_for_tls(&mut stream, to, evidence).map(|()| stream)
         }));
     }
-    evidence.judge_expiry(&stream.trace, None, client.context.now())?;
+    evidence.check_expiry(&stream.trace, None, client.context.now())?;
     if let Some(text) = send {
         evidence.hide_words(&text);
         evidence.transcript.push(format!("> {} bytes", text.len()));
@@ -54,7 +54,7 @@ pub(super) fn probe(
 }
 
 /// Reads until all expected texts are there; without any, until the end of a line. If more text
-/// could fail a condition, it then reads what follows within [`REST_WITHIN`].
+/// could fail a condition, it then reads what follows within [`REMAINDER_WITHIN`].
 fn await_answer(
     stream: &mut Stream<'_>,
     (watch, deadline): (Stopwatch, Deadline),
@@ -66,7 +66,7 @@ fn await_answer(
             Ok(more) => more,
             Err(error) if is_complete && !error.is_local => Vec::new(),
             Err(error) if error.is_local || evidence.answer.is_empty() => return Err(error),
-            Err(error) => return Err(evidence.judge_answer().err().unwrap_or(error)),
+            Err(error) => return Err(evidence.check_answer().err().unwrap_or(error)),
         };
         evidence.answer.extend_from_slice(&more);
         // A search after each part would use up the time for reading the rest.
@@ -80,7 +80,7 @@ fn await_answer(
         let has_expected = conditions::has_expected_text(expect, &text);
         let is_met = has_expected && expect.ignores_end();
         if is_met || conditions::has_forbidden_text(expect, &text) || more.is_empty() {
-            return evidence.judge_answer().map(|()| "the answer is as expected".into());
+            return evidence.check_answer().map(|()| "the answer is as expected".into());
         }
         if evidence.answer.len() >= ANSWER_BYTES_MAX {
             let what = "the answer is longer than the 64 KiB that quorate reads";
@@ -88,7 +88,7 @@ fn await_answer(
         }
         if !is_complete && has_expected && (expect.requires_text() || text.contains('\n')) {
             (is_complete, evidence.round_trip) = (true, Some(watch.elapsed()));
-            stream.set_deadline(Deadline::after(REST_WITHIN).min(deadline));
+            stream.set_deadline(Deadline::after(REMAINDER_WITHIN).min(deadline));
         }
     }
 }

@@ -53,7 +53,7 @@ pub(super) fn probe(
     evidence.has_answer = true;
     let reason = format!("reply of {} bytes from {address}", answer.len());
     evidence.answer = if to.is_hex { udp::to_hex(&answer).into_bytes() } else { answer };
-    evidence.judge_answer().map(|()| reason)
+    evidence.check_answer().map(|()| reason)
 }
 
 /// The first reply of any address, if one arrives in time.

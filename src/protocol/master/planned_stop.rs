@@ -410,7 +410,7 @@ impl Master {
         self.has_begun_to_leave = voter.fitness.unfitness == Some(Unfitness::Leaving);
         if self.has_begun_to_leave && self.planned_stop.is_none() && self.plan.is_none() {
             self.plan = self.consider_fitness(voter, now);
-            self.ask_everybody(voter, now);
+            self.heartbeat_all_peers(voter, now);
         }
     }
 

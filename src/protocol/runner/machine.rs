@@ -34,14 +34,14 @@ const STORE_AGAIN: Duration = Duration::from_secs(1);
 
 /// What the role of this node asks for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Duty<'a> {
+pub struct RoleContext<'a> {
     pub role: Role,
     pub term: u64,
     pub master: &'a str,
 }
 
 /// Gives the environment of the steps of a service.
-pub type EnvironmentOf = dyn Fn(&Situation, &str, Duty<'_>) -> Environment;
+pub type EnvironmentOf = dyn Fn(&Situation, &str, RoleContext<'_>) -> Environment;
 
 pub struct Machine {
     environment_of: Box<EnvironmentOf>,
@@ -134,7 +134,7 @@ impl Machine {
             (Input::Extended { .. }, _) => {}
             (Input::Stop { term, kill }, Some(lease)) if lease.term == term => lease.stop(kill),
             // Nothing was started in that term.
-            (Input::Stop { term, .. }, _) => self.tell(DaemonOrder::EndLease { term }),
+            (Input::Stop { term, .. }, _) => self.order_daemon(DaemonOrder::EndLease { term }),
             (Input::Disconnected, lease) => {
                 lease.iter_mut().for_each(|it| it.lose(now));
                 self.session = None;
@@ -338,10 +338,10 @@ impl Machine {
             _ if self.exit == Some(Exit::Now) => None,
             (Some(lease), _) if lease.is_ending || lease.is_lost(now) => None,
             (Some(lease), _) => {
-                Some(Duty { role: Role::Master, term: lease.term, master: &situation.node })
+                Some(RoleContext { role: Role::Master, term: lease.term, master: &situation.node })
             }
             (None, Some((term, master))) if self.is_holding() => {
-                Some(Duty { role: Role::Backup, term: *term, master })
+                Some(RoleContext { role: Role::Backup, term: *term, master })
             }
             (None, _) => None,
         };
@@ -412,7 +412,7 @@ impl Machine {
             && (is_noted || now.may_have_reached(lease.limits.kill))
         {
             self.lease = None;
-            self.tell(DaemonOrder::EndLease { term: lease.term });
+            self.order_daemon(DaemonOrder::EndLease { term: lease.term });
         }
         let is_ready = is_noted
             && self.exit.is_none()
@@ -503,7 +503,7 @@ impl Machine {
         self.session.as_ref().is_some_and(|it| it.is_holding)
     }
 
-    fn tell(&mut self, order: DaemonOrder) {
+    fn order_daemon(&mut self, order: DaemonOrder) {
         self.effects.daemon.push(order);
     }
 }

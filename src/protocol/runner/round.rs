@@ -5,14 +5,14 @@ use alloc::sync::Arc;
 use crate::runner::definition::{Definition, Role};
 use crate::runner::effects::{Effects, Observations, RunId, StepOrder};
 use crate::runner::lease::Limits;
-use crate::runner::machine::{Duty, EnvironmentOf};
+use crate::runner::machine::{EnvironmentOf, RoleContext};
 use crate::runner::messages::Situation;
 use crate::runner::record::{AppliedStep, StepContext};
 use crate::types::Moment;
 
 pub(super) struct Round<'a> {
     pub(super) now: Moment,
-    pub(super) duty: Option<Duty<'a>>,
+    pub(super) duty: Option<RoleContext<'a>>,
     /// The limits of the lease, also while mastership ends.
     pub(super) lease: Option<Limits>,
     pub(super) situation: &'a Situation,
@@ -38,7 +38,7 @@ impl Round<'_> {
         &self,
         service: &str,
         definition: &Definition,
-        duty: Duty<'_>,
+        duty: RoleContext<'_>,
     ) -> Arc<StepContext> {
         Arc::new(StepContext {
             service: service.to_owned(),
@@ -57,7 +57,7 @@ impl Round<'_> {
         definition: &Definition,
         (role, term): (Role, u64),
     ) -> Vec<AppliedStep> {
-        let context = self.context(service, definition, Duty { role, term, master: "" });
+        let context = self.context(service, definition, RoleContext { role, term, master: "" });
         context.apply(definition.steps(role))
     }
 }

@@ -124,7 +124,7 @@ impl ServiceRun {
             }
         }
         self.observed = observed;
-        self.follow_duty(round);
+        self.follow_role(round);
         if let Some(sequence) = self.sequence.take() {
             self.advance_sequence(sequence, round);
         }
@@ -137,7 +137,7 @@ impl ServiceRun {
         self.note_recovery(round.now);
     }
 
-    fn follow_duty(&mut self, round: &Round<'_>) {
+    fn follow_role(&mut self, round: &Round<'_>) {
         self.is_stopped = round.situation.stopped.contains(&self.name);
         let duty = round.duty.filter(|_| self.definition.is_some() && !self.is_stopped);
         let wanted = duty.map(|duty| (duty.role, duty.term));
@@ -173,7 +173,7 @@ impl ServiceRun {
             self.note_failed_run(&why, now);
         }
         if !sequence.is_stopping() {
-            self.judge(&mut sequence, round);
+            self.stop_if_failed(&mut sequence, round);
         }
         sequence.advance(limits, round);
         if sequence.has_ended() {
@@ -184,7 +184,7 @@ impl ServiceRun {
     }
 
     /// Stops a sequence that has failed, unless an operator may have stopped it by hand (R144).
-    fn judge(&mut self, sequence: &mut Sequence, round: &mut Round<'_>) {
+    fn stop_if_failed(&mut self, sequence: &mut Sequence, round: &mut Round<'_>) {
         let failed_check = match &self.observed.checks {
             Some(ProbeState::Fails(why)) => Some(format!("check {why}")),
             Some(ProbeState::Passes | ProbeState::Inconclusive(_) | ProbeState::Unknown) | None => {
@@ -543,7 +543,7 @@ impl ServiceRun {
     /// `store_failure` says why nothing new can be recorded.
     pub(super) fn report(&mut self, store_failure: Option<&str>, wall_ms: u64) -> LocalService {
         let role = self.wanted.map(|it| it.0);
-        let hindrance = self.hindrance();
+        let hindrance = self.obstacle();
         let unrecorded = store_failure.filter(|_| !self.works()).map(str::to_owned);
         let failure = self.left_down.clone().or(match role {
             Some(Role::Master) => {
@@ -614,7 +614,7 @@ impl ServiceRun {
     }
 
     /// Why it could not work on this node.
-    fn hindrance(&self) -> Option<String> {
+    fn obstacle(&self) -> Option<String> {
         let failed_stop = self.cleanup.failed().next().map(|(_, why)| why.to_owned());
         if failed_stop.is_some() || self.is_stopped {
             return failed_stop;

@@ -33,15 +33,15 @@ use rustix::fs::{FlockOperation, flock};
 
 use crate::base::SupervisorBase;
 use crate::channel::{Channel, ChannelMessage};
+use crate::expiry_for;
 use crate::hooks::messages::{HookCommand, HookExit, HookReport, HookSpec, StopNotice};
 use crate::hooks::output::Output;
 use crate::hooks::run::{Run, not_begun};
 use crate::inherited_fds;
 use crate::kill_backoff::KillBackoff;
 use crate::process_tree::Left;
-use crate::ring_at;
 use crate::signals::SignalFlags;
-use crate::stop_schedule::{Act, StopSchedule};
+use crate::stop_schedule::{StopAction, StopSchedule};
 
 /// The name of this process on the command line.
 pub const NAME: &str = "guard";
@@ -260,16 +260,16 @@ impl<'a> HookSupervisor<'a> {
             if self.missed >= BEATS_MISSED_MAX || self.daemon_is_gone {
                 grant.schedule.end(now);
             }
-            match grant.schedule.turn(now) {
-                Act::Rest => {}
-                Act::Ask => {
+            match grant.schedule.next_action(now) {
+                StopAction::Idle => {}
+                StopAction::Ask => {
                     grant.stage = Stage::Undoing;
                     self.run.iter_mut().for_each(|run| run.end_as(HookExit::Stopped));
                     if self.run.is_none() {
                         self.undo(now);
                     }
                 }
-                Act::Kill => {
+                StopAction::Kill => {
                     grant.stage = Stage::Clearing;
                     self.run.iter_mut().for_each(|run| run.end_as(HookExit::Stopped));
                 }
@@ -387,7 +387,7 @@ impl<'a> HookSupervisor<'a> {
         let timeout = self.run.as_ref().map(Run::timeout);
         let beat = self.is_busy().then_some(self.next_beat);
         let all = [schedule, timeout, beat].into_iter().flatten();
-        all.min_by_key(|wake| ring_at(now, *wake))
+        all.min_by_key(|wake| expiry_for(now, *wake))
     }
 
     /// Waits for `wake`, a command, a death, output, or the end of `pause`.

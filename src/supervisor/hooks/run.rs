@@ -10,7 +10,7 @@ use quorate_protocol::types::Moment;
 use rustix::fs::{MemfdFlags, memfd_create};
 use rustix::process::{Pid, Signal, WaitStatus, kill_process};
 
-use crate::exec::{self, Apart, Room, StartLine};
+use crate::exec::{self, Apart, ExecEnvironment, StartLine};
 use crate::hooks::messages::{HookExit, HookReport, HookSpec};
 use crate::hooks::output::{Lines, Output};
 use crate::process_tree::ProcessTree;
@@ -40,7 +40,7 @@ impl Run {
         stdin.rewind()?;
         let (heard, stdout) = io::pipe()?;
         let output = [OwnedFd::from(stdout.try_clone()?), OwnedFd::from(stdout)];
-        let room = Room { environment: &spec.environment, score };
+        let room = ExecEnvironment { environment: &spec.environment, score };
         let apart = Apart { room, stdin: OwnedFd::from(stdin), output };
         let (main, start) = exec::start_apart(&spec.cmd, until, apart)?;
         Ok(Self {

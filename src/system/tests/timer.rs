@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_protocol::types::Moment;
 use quorate_system::clock;
-use quorate_system::timer::{BootTimer, DELAY_MIN, RETRY_MAX, ring_at};
+use quorate_system::timer::{BootTimer, DELAY_MIN, RETRY_MAX, expiry_for};
 
 const NOW: Moment = Moment { boot_ns: 50_000_000_000, raw_ns: 40_000_000_000 };
 
@@ -12,7 +12,7 @@ const NOW: Moment = Moment { boot_ns: 50_000_000_000, raw_ns: 40_000_000_000 };
 fn delay(boot_us: u64, raw_us: u64) -> Duration {
     let wake =
         Moment { boot_ns: NOW.boot_ns + boot_us * 1_000, raw_ns: NOW.raw_ns + raw_us * 1_000 };
-    Duration::from_nanos(ring_at(NOW, wake) - NOW.boot_ns)
+    Duration::from_nanos(expiry_for(NOW, wake) - NOW.boot_ns)
 }
 
 #[test]
@@ -34,7 +34,7 @@ fn a_deadline_that_one_clock_passed_is_asked_for_again_without_spinning() {
 
 #[test]
 fn a_deadline_in_the_past_is_served_soon_and_not_at_once() {
-    assert_eq!(ring_at(NOW, Moment::default()), NOW.after(DELAY_MIN).boot_ns);
+    assert_eq!(expiry_for(NOW, Moment::default()), NOW.after(DELAY_MIN).boot_ns);
 }
 
 #[test]

@@ -242,7 +242,7 @@ impl PublicCheck {
             state = PublicState::Maintenance;
         }
         let (earlier, recent) = days.split_at(days.len().saturating_sub(RECENT_DAYS));
-        let unmonitored = earlier.iter().take_while(|day| day.judged_s() == 0).count();
+        let unmonitored = earlier.iter().take_while(|day| day.decided_s() == 0).count();
         let report = Some(Box::new(PublicCheckReport {
             name: name.to_string(),
             group: check.group.as_deref().map(str::to_owned),

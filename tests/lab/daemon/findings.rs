@@ -109,7 +109,7 @@ fn a_contact_whose_server_is_gone_is_found_before_there_is_an_alert() {
     await_cause(node, "contact-unreachable on alpha");
     let _server = TcpListener::bind(&address).unwrap();
     cluster.until("the contact is reached again", |view| {
-        view["alpha"].as_ref()?.findings.iter().all(|it| !it.is_trouble()).then_some(())
+        view["alpha"].as_ref()?.findings.iter().all(|it| !it.needs_action()).then_some(())
     });
 }
 

@@ -200,7 +200,7 @@ impl EditedCluster {
 }
 
 /// Leaves the record where somebody can look at it if it is not what it should be.
-fn judge(record: &Record) {
+fn assert_linearizable(record: &Record) {
     if record.is_linearizable() {
         return;
     }
@@ -230,7 +230,7 @@ fn edits_from_all_nodes_under_faults_have_one_order() {
     scene.kill(&follower);
     scene.commits_more(20);
     let record = scene.record();
-    judge(&record);
+    assert_linearizable(&record);
     assert!(record.commits() > 100);
 
     // The checker can say no: an edit that was not taken, told as one that was.

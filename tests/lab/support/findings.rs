@@ -20,7 +20,7 @@ pub(crate) fn await_all_is_well(node: &Node) {
 pub(crate) fn await_cause(node: &Node, id: &str) -> Finding {
     eventually(&format!("the only cause on {} is {id}", node.name), || {
         let findings = status(node)?.findings.into_iter();
-        let mut causes = findings.filter(|it| it.cause.is_none() && it.is_trouble());
+        let mut causes = findings.filter(|it| it.cause.is_none() && it.needs_action());
         causes.next().filter(|it| it.id == id && causes.next().is_none())
     })
 }

@@ -191,7 +191,7 @@ fn a_node_that_was_founded_alone_stays_silent_beside_a_cluster_that_came_further
     eventually("alpha says why it is silent", || {
         let report = told(cluster.node("alpha"))?;
         report
-            .doubts
+            .identity_problems
             .iter()
             .any(|doubt| doubt.contains("this cluster") && doubt.contains("file"))
             .then_some(())
@@ -226,7 +226,7 @@ fn a_cluster_that_was_founded_beside_an_older_one_ends_when_they_meet() {
         eventually(&format!("{name} says why it is silent"), || {
             let report = told(cluster.node(name))?;
             report
-                .doubts
+                .identity_problems
                 .iter()
                 .any(|doubt| doubt.contains("this cluster") && doubt.contains("file"))
                 .then_some(())

@@ -68,7 +68,7 @@ pub(super) fn run_seed(seed: u64) -> [usize; 4] {
         run.run_job();
         run.world.run_for(1);
         run.read_messages();
-        (0..TARGETS).for_each(|target| run.judge(target));
+        (0..TARGETS).for_each(|target| run.check_target(target));
     }
     run.counts
 }
@@ -197,7 +197,7 @@ impl Run {
         }
     }
 
-    fn judge(&mut self, index: usize) {
+    fn check_target(&mut self, index: usize) {
         let (now, name, is_failing) =
             (self.world.second, check_name(index), self.is_failing(index));
         let (world, gateway) = (&self.world, &self.truths[GATEWAY]);

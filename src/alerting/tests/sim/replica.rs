@@ -31,13 +31,13 @@ impl Replica {
         self.confirmation = Some(Confirmation { master, at: now.local, heartbeat });
     }
 
-    pub(super) fn look(&mut self, now: Now) {
+    pub(super) fn observe(&mut self, now: Now) {
         let confirmation = self.confirmation.as_ref().filter(|it| it.is_current(now.local));
         self.shown = confirmation.map(|_| self.copy.clone());
         self.counted.clear();
         match confirmation {
             Some(it) => {
-                self.counted = self.counter.look(&self.copy, it.at, now).unwrap_or_default()
+                self.counted = self.counter.observe(&self.copy, it.at, now).unwrap_or_default()
             }
             None => self.counter.interrupt(),
         }

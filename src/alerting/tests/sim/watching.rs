@@ -187,7 +187,7 @@ impl WatchedWorld {
         let knows_all = self.watchers[node].greeted.count_ones() as usize == nodes.len();
         let sample = ClusterSample {
             voters: nodes.filter(|other| *other != node).map(voter).collect(),
-            judge: master.clone(),
+            lease_holder: master.clone(),
             master: master.filter(|_| !self.has_caretaker),
             is_upgraded: knows_all.then(|| self.watchers.iter().all(|it| !it.is_outdated)),
             knows_warnings: knows_all.then(|| self.watchers.iter().all(|it| !it.is_outdated)),

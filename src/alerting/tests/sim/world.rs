@@ -329,7 +329,7 @@ impl World {
                 machine.replica.confirm(&self.committed, now);
             }
             if !machine.is_stopped {
-                machine.replica.look(now);
+                machine.replica.observe(now);
             }
         }
     }
@@ -388,7 +388,7 @@ impl World {
                 receiver.clocks_heard |= 1 << from;
                 for (check, outcome) in receiver.reports.receive(&name, batch.clone(), now) {
                     let schedule = &mut receiver.schedules[index_of(&check)];
-                    schedule.iter_mut().for_each(|it| it.hurry_unless(outcome, now));
+                    schedule.iter_mut().for_each(|it| it.probe_early_unless(outcome, now));
                 }
             }
         }

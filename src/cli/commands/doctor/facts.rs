@@ -31,7 +31,7 @@ pub enum Daemon {
     /// Nothing listens there. What a daemon would find at its start.
     Down(String, Box<Start>),
     /// There may be one, but it did not answer as expected.
-    Odd(String),
+    Unexpected(String),
 }
 
 impl Facts {
@@ -39,7 +39,7 @@ impl Facts {
     pub fn report(&self) -> Option<&FactsReport> {
         match &self.daemon {
             Daemon::Up(report) => Some(report),
-            Daemon::Down(..) | Daemon::Odd(_) => None,
+            Daemon::Down(..) | Daemon::Unexpected(_) => None,
         }
     }
 
@@ -48,7 +48,7 @@ impl Facts {
         match &self.daemon {
             Daemon::Up(report) => timing(&report.timing),
             Daemon::Down(_, start) => start.state.as_ref().ok().map(|state| state.timing),
-            Daemon::Odd(_) => None,
+            Daemon::Unexpected(_) => None,
         }
     }
 }

@@ -65,7 +65,7 @@ impl Diagnosis {
                 why,
                 "start it with your service manager, or with quorate serve",
             )),
-            Daemon::Odd(why) => findings.push(Finding::new(
+            Daemon::Unexpected(why) => findings.push(Finding::new(
                 Weight::Problem,
                 Code::DaemonOdd,
                 why,

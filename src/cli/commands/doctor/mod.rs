@@ -138,7 +138,7 @@ fn gather(paths: &Paths) -> Facts {
             let start = inspect::start(paths, listen, may_move);
             Daemon::Down(error.to_string(), Box::new(start))
         }
-        Err(error) => Daemon::Odd(error.to_string()),
+        Err(error) => Daemon::Unexpected(error.to_string()),
     };
     let mut machine = if IS_MUSL { unresolved(&daemon) } else { Vec::new() };
     // Without /proc, nothing can run under mastership either.
@@ -167,7 +167,9 @@ fn unresolved(daemon: &Daemon) -> Vec<Finding> {
     let read = |file: &str| std::fs::read_to_string(file).unwrap_or_default();
     let setup = ResolverSetup::of(&read("/etc/resolv.conf"), &read("/etc/nsswitch.conf"));
     let peers = report.status.peers.iter().filter(|peer| peer.link_state == LinkState::Unresolved);
-    peers.filter_map(|peer| setup.judge(&peer.id, &peer.address, inspect::resolves)).collect()
+    peers
+        .filter_map(|peer| setup.why_unresolved(&peer.id, &peer.address, inspect::resolves))
+        .collect()
 }
 
 /// The init system starts the service runner after the daemon. Right after a restart, as in an

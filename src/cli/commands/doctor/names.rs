@@ -48,7 +48,7 @@ impl ResolverSetup {
 
     /// Why this binary does not resolve the name in `address`, where other programs of this machine
     /// may. `resolves` says whether it resolves another name.
-    pub fn judge(
+    pub fn why_unresolved(
         &self,
         id: &str,
         address: &str,

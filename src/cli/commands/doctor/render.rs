@@ -76,7 +76,7 @@ pub fn page(facts: &Facts, diagnosis: &Diagnosis, style: Style) -> String {
 fn headline(facts: &Facts, diagnosis: &Diagnosis, style: Style) -> String {
     let who = match &facts.daemon {
         Daemon::Up(report) => format!("{} of {}", report.status.node, report.status.cluster),
-        Daemon::Down(..) | Daemon::Odd(_) => match &facts.settings {
+        Daemon::Down(..) | Daemon::Unexpected(_) => match &facts.settings {
             Ok(settings) => settings.id.to_string(),
             Err(_) => "this node".to_owned(),
         },

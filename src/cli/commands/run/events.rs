@@ -9,7 +9,7 @@ use quorate_protocol::types::Moment;
 use quorate_supervisor::handle::{RunSupervisorHandle, SupervisorEvent};
 use quorate_supervisor::process_tree::ProcessTree;
 use quorate_supervisor::signals::SignalFlags;
-use quorate_supervisor::{BootTimer, ring_at};
+use quorate_supervisor::{BootTimer, expiry_for};
 use rustix::event::{PollFd, PollFlags, poll};
 use signal_hook::consts::{
     SIGCHLD, SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGTSTP, SIGUSR1, SIGUSR2, SIGWINCH,
@@ -86,7 +86,7 @@ impl EventSource {
         if let Some(event) = self.at_once(supervisor) {
             return event;
         }
-        self.alarm.arm(wake.map(|wake| ring_at(quorate_supervisor::now(), wake)));
+        self.alarm.arm(wake.map(|wake| expiry_for(quorate_supervisor::now(), wake)));
         let mut all =
             vec![PollFd::new(&self.flags, PollFlags::IN), PollFd::new(&self.alarm, PollFlags::IN)];
         all.extend(

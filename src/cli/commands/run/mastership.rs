@@ -33,7 +33,7 @@ use crate::commands::run::{Ending, print, refuse};
 /// How long a start is retried if the machine is too busy for it.
 const START_WITHIN: Duration = Duration::from_secs(10);
 /// The interval between checks whether mastership lasts.
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
+const POLL_AGAIN: Duration = Duration::from_millis(20);
 
 /// How long the result of a job waits for the end of its output, if the reader of that is slow.
 const OUTPUT_WITHIN: Duration = Duration::from_secs(1);
@@ -62,7 +62,7 @@ pub(super) enum Outcome {
     /// The run waits for mastership again.
     Again,
     /// CMD keeps failing on this node. The connection to the daemon is closed.
-    Hopeless,
+    KeepsFailing,
 }
 
 /// How the run of a job ended.
@@ -140,16 +140,16 @@ impl<'a> MasterRun<'a> {
                 continue;
             }
             let has_failed = !matches!(end, CommandEnd::Own { code: 0, leaves: false });
-            let code = self.judge(end);
+            let code = self.report_end(end);
             if ending == Ending::Leave || self.asked.is_some() {
                 break code;
             }
             match restarts.ended(quorate_supervisor::now().waited_since(started), has_failed) {
-                After::Pause(pause) => self.rest(client, pause),
+                After::Pause(pause) => self.pause(client, pause),
                 After::GiveAway => {
                     self.report_gone(client);
                     *client = None;
-                    return Outcome::Hopeless;
+                    return Outcome::KeepsFailing;
                 }
             }
             if let Some(number) = self.asked {
@@ -219,7 +219,7 @@ impl<'a> MasterRun<'a> {
             );
         }
         let code = match end {
-            CommandEnd::Own { .. } | CommandEnd::Failed(_) => self.judge(end),
+            CommandEnd::Own { .. } | CommandEnd::Failed(_) => self.report_end(end),
             CommandEnd::Late | CommandEnd::NotBegun => Exit::TryAgain.code(),
         };
         JobExit { code, is_interrupted: own_code.is_none(), was_asked }
@@ -272,7 +272,7 @@ impl<'a> MasterRun<'a> {
     }
 
     /// Prints what CMD's own exit code does not tell, and returns the exit code of the run.
-    fn judge(&self, end: CommandEnd) -> u8 {
+    fn report_end(&self, end: CommandEnd) -> u8 {
         match (end, self.asked) {
             (CommandEnd::Own { code: 0, leaves: true }, None) => refuse(
                 "CMD exited and left processes behind, which were stopped: run it in the \
@@ -326,7 +326,7 @@ impl<'a> MasterRun<'a> {
             log::debug!("{trouble}");
         }
         let end = self.watch(&mut supervisor, client);
-        let rest = supervisor.rest();
+        let rest = supervisor.leftovers();
         drop(supervisor);
         self.clear(client, &rest);
         end
@@ -338,13 +338,13 @@ impl<'a> MasterRun<'a> {
             && self.asked.is_none()
             && quorate_supervisor::now().may_have_reached(self.span.until.into())
         {
-            self.listen(client, quorate_supervisor::now().after(LOOK_AGAIN));
+            self.listen(client, quorate_supervisor::now().after(POLL_AGAIN));
         }
     }
 
     /// Starts CMD with the prepared supervisor if that is still alive, otherwise with a new one.
     fn begin(&mut self) -> io::Result<RunSupervisorHandle> {
-        let ready = self.waiting.take().filter(ReadySupervisor::is_here);
+        let ready = self.waiting.take().filter(ReadySupervisor::shares_cgroup);
         if let Some(Ok(supervisor)) = ready.map(|ready| ready.begin(&self.run_spec, &self.span)) {
             return Ok(supervisor);
         }
@@ -474,7 +474,7 @@ impl<'a> MasterRun<'a> {
     }
 
     /// Waits for `span` while nothing is running, unless the run ends in the meantime.
-    fn rest(&mut self, client: &mut Option<Client>, span: Duration) {
+    fn pause(&mut self, client: &mut Option<Client>, span: Duration) {
         let end = quorate_supervisor::now().after(span);
         while !quorate_supervisor::now().has_surely_reached(end)
             && !self.is_lost

@@ -56,7 +56,7 @@ enum Next {
 }
 
 pub(super) const RUN: CommandSpec = CommandSpec {
-    operand: Operand::Rest("CMD"),
+    operand: Operand::Trailing("CMD"),
     flags: &[
         option("wait", "TIME", "how long to wait for mastership (default: no limit)"),
         switch("no-wait", "exit with 75 at once if this node is not master"),
@@ -121,7 +121,7 @@ fn parse(args: &mut Args) -> Parsed {
 }
 
 pub(super) const KEEPER: CommandSpec = CommandSpec {
-    operand: Operand::Rest("CMD"),
+    operand: Operand::Trailing("CMD"),
     ..spec("run-keeper", Internal, "supervise a program that runs under mastership", keeper)
 };
 
@@ -131,7 +131,7 @@ fn keeper(args: &mut Args) -> Parsed {
 }
 
 pub(super) const LAUNCH: CommandSpec = CommandSpec {
-    operand: Operand::Rest("CMD"),
+    operand: Operand::Trailing("CMD"),
     ..spec("run-launch", Internal, "become a program that runs under mastership", launch)
 };
 
@@ -403,7 +403,7 @@ impl<'a> RunClient<'a> {
             match mastership.run(&mut client, self.options.ending, &mut self.restarts) {
                 Outcome::Over(code) => return Next::Exit(code),
                 Outcome::Again => stand_by.begin(),
-                Outcome::Hopeless => return self.give_away(),
+                Outcome::KeepsFailing => return self.give_away(),
             }
         }
     }
@@ -451,7 +451,7 @@ impl<'a> RunClient<'a> {
         end: Option<Moment>,
     ) -> Result<GrantReport, Next> {
         loop {
-            stand_by.look(&self.event_source.tree, &self.options.cmd);
+            stand_by.poll(&self.event_source.tree, &self.options.cmd);
             let wakes = [end.filter(|_| !self.has_begun), stand_by.at];
             let wake = wakes.into_iter().flatten().reduce(Moment::earliest);
             match self.event_source.next_event(Some(client), None, wake) {

@@ -31,7 +31,7 @@ impl PrestartedSupervisor {
 
     /// Reaps processes that have ended, and starts a supervisor for `cmd` when it is time. If that
     /// fails, or the supervisor ends, the grant starts another one.
-    pub(super) fn look(&mut self, tree: &ProcessTree, cmd: &[OsString]) {
+    pub(super) fn poll(&mut self, tree: &ProcessTree, cmd: &[OsString]) {
         // CMD is not running, and what is left of earlier supervisors ends by itself.
         let _ = tree.reap(|pid, status| {
             let has_ended = status.exited() || status.signaled();

@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_alerting::observation::{ProbeOutcome, ProbeResult};
 use quorate_alerting::record::{CheckState, ContactState, Subject};
 use quorate_config::wire::prometheus::Kind::{Counter, Gauge};
-use quorate_config::wire::prometheus::{PrometheusText, seconds, truth};
+use quorate_config::wire::prometheus::{PrometheusText, bool_value, seconds};
 use quorate_protocol::time::WallTime;
 
 use crate::daemon::{MonitorView, report};
@@ -33,7 +33,7 @@ pub(super) fn write(view: &MonitorView, text: &mut PrometheusText) {
     write_states(view, text);
     let help =
         "Whether this node has the cluster's current verdicts; if not, their series are absent.";
-    text.one("quorate_record_current", Gauge, help, truth(view.master.is_some()));
+    text.one("quorate_record_current", Gauge, help, bool_value(view.master.is_some()));
     if view.master.is_some() {
         write_contacts(view, text);
         write_incidents(view, text);
@@ -51,7 +51,7 @@ fn write_incidents(view: &MonitorView, text: &mut PrometheusText) {
     text.one("quorate_incidents_unacknowledged", Gauge, help, &new.to_string());
     let help = "Whether this node's own network is down, so that its probes do not count.";
     let is_isolated = view.record.isolated.contains(&view.node);
-    text.one("quorate_probe_isolated", Gauge, help, truth(is_isolated));
+    text.one("quorate_probe_isolated", Gauge, help, bool_value(is_isolated));
 }
 
 fn write_states(view: &MonitorView, text: &mut PrometheusText) {
@@ -115,11 +115,11 @@ fn write_contacts(view: &MonitorView, text: &mut PrometheusText) {
 pub(super) fn write_results(results: &[LabelledResult<'_>], text: &mut PrometheusText) {
     text.family("probe_success", Gauge, "Whether this node finds that the target works.");
     for (labels, result) in results {
-        text.sample(labels, truth(result.outcome.is_up()));
+        text.sample(labels, bool_value(result.outcome.is_up()));
     }
     text.family("probe_warning", Gauge, "Whether it works, but this node warns of it.");
     for (labels, result) in results {
-        text.sample(labels, truth(result.outcome == ProbeOutcome::Warning));
+        text.sample(labels, bool_value(result.outcome == ProbeOutcome::Warning));
     }
     text.family("probe_duration_seconds", Gauge, "Duration of the probe.");
     for (labels, result) in results {

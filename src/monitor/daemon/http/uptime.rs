@@ -63,7 +63,7 @@ pub(super) fn answer(
 /// The downtime of each sample in milliseconds; `None` where the check was not monitored.
 pub fn downtimes(series: &[Uptime]) -> Vec<Option<u32>> {
     let down_ms = |it: &Uptime| u32::try_from(it.down_s * 1000).unwrap_or(u32::MAX);
-    series.iter().map(|it| (it.judged_s() > 0).then(|| down_ms(it))).collect()
+    series.iter().map(|it| (it.decided_s() > 0).then(|| down_ms(it))).collect()
 }
 
 pub fn total(series: &[Uptime]) -> Uptime {

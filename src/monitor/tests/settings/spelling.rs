@@ -363,8 +363,8 @@ fn what_is_valid_but_hardly_meant_is_refused_only_when_it_is_new() {
         ("name: b", 2026, "the window until 2026-01-02T00:00:00Z is in the past"),
     ] {
         let text = document(check, year);
-        assert!(review::new_doubt(&plain, &text, now_ms).unwrap().starts_with(doubt));
-        assert_eq!(review::new_doubt(&text, &text, now_ms), None);
+        assert!(review::new_warning(&plain, &text, now_ms).unwrap().starts_with(doubt));
+        assert_eq!(review::new_warning(&text, &text, now_ms), None);
     }
     assert_eq!(review::meant("shop", &["Shop", "db"]), "Shop");
     assert_eq!(review::meant("shop", &["Shop", "SHOP"]), "shop");

@@ -169,7 +169,7 @@ impl IdentityChecks {
     }
 
     /// A hello was refused: perhaps because our cluster was recovered by force elsewhere.
-    pub(crate) fn turned_away(&self, peer: &NodeId, error: &HelloError) {
+    pub(crate) fn note_refused(&self, peer: &NodeId, error: &HelloError) {
         if let HelloError::Recovered { theirs, .. } = error {
             self.report_recovery(peer, error);
             self.stay_out(peer, Some(tag_of(*theirs)), Proved::MemberKey);

@@ -90,7 +90,7 @@ impl Writer {
         !self.is_calling()
     }
 
-    pub(super) fn turn(
+    pub(super) fn step(
         &mut self,
         shared: &Arc<NetworkState>,
         copied: &mut Copied,
@@ -110,7 +110,7 @@ impl Writer {
             State::Waiting | State::Pausing(_) if self.link.outbox.is_closed() => Next::End,
             State::Waiting => Next::Stay,
             State::Pausing(until) => {
-                if !until.has_passed() && !self.link.outbox.is_hurried() {
+                if !until.has_passed() && !self.link.outbox.is_retry_requested() {
                     return Next::Stay;
                 }
                 self.state = State::Waiting;
@@ -137,7 +137,7 @@ impl Writer {
         }
         if self.link.outbox.is_closed() {
             Next::End
-        } else if self.link.outbox.is_hurried() {
+        } else if self.link.outbox.is_retry_requested() {
             // The wake-up may have come while the session was still open.
             self.state = State::Waiting;
             Next::Call
@@ -155,7 +155,7 @@ impl Writer {
         if !matches!(self.state, State::Waiting) || self.link.outbox.is_closed() {
             return false;
         }
-        self.link.outbox.calm();
+        self.link.outbox.clear_retry_request();
         match outbound::call(shared, &self.link, on_outcome) {
             Ok(_) => {
                 self.state = State::Calling;
@@ -187,7 +187,7 @@ impl Writer {
     }
 
     fn next_call(&mut self, shared: &NetworkState) -> Deadline {
-        self.backoff.next_for_observer(shared.is_here(&self.link.peer))
+        self.backoff.next_for_observer(shared.has_session(&self.link.peer))
     }
 
     /// Continues on a thread of its own; returns itself if there is none.

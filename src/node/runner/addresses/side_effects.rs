@@ -32,7 +32,7 @@ impl Addresses {
         label: Option<&str>,
         lifetime_s: Option<u32>,
     ) -> io::Result<()> {
-        if self.are_only_ones(address, &[]) {
+        if self.is_sole_ipv4(address, &[]) {
             self.save_routes(address.index);
         }
         // The kernel may be the one that removes it.
@@ -68,7 +68,7 @@ impl Addresses {
     /// Saves the routes that would go with `addresses`, which another process may have added.
     pub(in crate::runner) fn prepare_removal(&mut self, addresses: &[AssignedAddress]) {
         for address in addresses {
-            if self.are_only_ones(address, addresses) {
+            if self.is_sole_ipv4(address, addresses) {
                 self.save_routes(address.index);
             }
         }
@@ -150,7 +150,7 @@ impl Addresses {
     }
 
     /// Whether `address` is an IPv4 address, and its interface has none beside `all`.
-    fn are_only_ones(&self, address: &AssignedAddress, all: &[AssignedAddress]) -> bool {
+    fn is_sole_ipv4(&self, address: &AssignedAddress, all: &[AssignedAddress]) -> bool {
         let is_beside = |it: &&AssignedAddress| it.ip.is_ipv4() && it.index == address.index;
         let mut beside = self.view.addresses.iter().filter(is_beside);
         address.ip.is_ipv4() && beside.all(|it| all.iter().any(|one| one.is_same(it)))

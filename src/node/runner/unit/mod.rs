@@ -252,7 +252,7 @@ fn cannot_run(program: &str, error: &io::Error) -> String {
 }
 
 /// What a program has said about its failure.
-fn complaint(program: &str, output: &Output) -> String {
+fn failure_text(program: &str, output: &Output) -> String {
     let text = String::from_utf8_lossy(&output.stderr) + String::from_utf8_lossy(&output.stdout);
     let line = text.lines().next().map(|line| format!(": {}", line.trim())).unwrap_or_default();
     format!("{program} ended with {}{line}", output.status)

@@ -13,7 +13,7 @@ use rustix::fs::{FlockOperation, flock};
 use rustix::process::Signal;
 
 use super::{
-    OWN_UNITS, UnitState, UnitStop, cannot_run, capture, command, complaint, depends_on_quorate,
+    OWN_UNITS, UnitState, UnitStop, cannot_run, capture, command, depends_on_quorate, failure_text,
     has_no_parts, missing, outlives, processes_in, signal_all, starts_at_boot, stdout, succeeds,
 };
 
@@ -229,7 +229,7 @@ fn state(name: &str) -> Result<UnitState, String> {
 
 fn status(name: &str) -> Result<i32, String> {
     let output = capture(&["rc-service", name, "status"])?;
-    let code = output.status.code().ok_or_else(|| complaint("rc-service", &output))?;
+    let code = output.status.code().ok_or_else(|| failure_text("rc-service", &output))?;
     // A script that was uninstalled while its service was stopped has no status.
     let is_gone = code == ERROR
         && Path::new("/run/openrc/started").join(name).symlink_metadata().is_err()

@@ -10,7 +10,7 @@ use quorate_system::procfs::{Process, Snapshot, name_of};
 use rustix::process::Signal;
 
 use super::{
-    RUNIT_DIRECTORIES, UnitState, UnitStop, capture, complaint, missing, signal_all,
+    RUNIT_DIRECTORIES, UnitState, UnitStop, capture, failure_text, missing, signal_all,
     starts_at_boot, stdout, succeeds,
 };
 
@@ -103,7 +103,7 @@ fn status(name: &str) -> Result<String, String> {
     let output = capture(&["sv", "status", name])?;
     let shown = stdout(&output).split(';').next().unwrap_or_default().to_owned();
     let is_known = ["run:", "down:", "finish:"].iter().any(|it| shown.starts_with(it));
-    is_known.then_some(shown).ok_or_else(|| complaint("sv status", &output))
+    is_known.then_some(shown).ok_or_else(|| failure_text("sv status", &output))
 }
 
 fn state_in(shown: &str) -> UnitState {

@@ -17,8 +17,8 @@ use quorate_system::procfs::Snapshot;
 use rustix::process::Signal;
 
 use super::{
-    JobOrder, OWN_UNITS, UnitState, UnitStop, capture, complaint, depends_on_quorate, has_no_parts,
-    missing, outlives, processes_in, signal_all, starts_at_boot, stdout, succeeds,
+    JobOrder, OWN_UNITS, UnitState, UnitStop, capture, depends_on_quorate, failure_text,
+    has_no_parts, missing, outlives, processes_in, signal_all, starts_at_boot, stdout, succeeds,
 };
 use crate::runner::examination::may_be_on_volume;
 
@@ -342,7 +342,7 @@ fn show(names: impl IntoIterator<Item = String>) -> Result<Vec<Member>, String> 
     let text = stdout(&output);
     let blocks: Vec<_> = text.split("\n\n").filter(|it| it.contains("ActiveState=")).collect();
     if !output.status.success() || blocks.len() != names.len() {
-        return Err(complaint("systemctl show", &output));
+        return Err(failure_text("systemctl show", &output));
     }
     Ok(names.into_iter().zip(blocks).map(|(name, block)| Member::parse(name, block)).collect())
 }

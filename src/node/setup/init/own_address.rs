@@ -26,7 +26,7 @@ pub enum OwnAddress {
 /// Looks up `address`, a host name and a port.
 pub(super) fn of(address: &str) -> OwnAddress {
     let found = resolved(address).unwrap_or_default();
-    judge(address, &found, routed)
+    classify(address, &found, routed)
 }
 
 /// The address on the default route, or else the only one that this machine has, with `port`.
@@ -54,7 +54,7 @@ fn routed() -> Option<IpAddr> {
 
 /// What `found`, the addresses of the host name in `address`, mean; `route` returns the address of
 /// this machine on the default route.
-pub fn judge(
+pub fn classify(
     address: &str,
     found: &[SocketAddr],
     route: impl FnOnce() -> Option<IpAddr>,

@@ -33,14 +33,14 @@ pub(super) fn read(path: &Path) -> Result<Backup, Failure> {
     file.take(STATE_FILE_MAX * 2).read_to_end(&mut bytes).map_err(failed)?;
     if Backup::is_in(&bytes) {
         return Backup::decode(&bytes, &parse_config)
-            .map_err(|error| spoilt(path, "backup", &error));
+            .map_err(|error| unreadable(path, "backup", &error));
     }
     let (durable, marks) = record::decode_marked(&bytes, &parse_config)
-        .map_err(|error| spoilt(path, "state file", &error))?;
+        .map_err(|error| unreadable(path, "state file", &error))?;
     Ok(Backup::of(&durable, &marks, String::new()))
 }
 
-fn spoilt(path: &Path, kind: &str, error: &RecordError) -> Failure {
+fn unreadable(path: &Path, kind: &str, error: &RecordError) -> Failure {
     let why = match error {
         RecordError::NotAState => "it is neither a backup nor a state file of quorate".to_owned(),
         RecordError::NewerVersion(_)

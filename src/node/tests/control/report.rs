@@ -35,7 +35,7 @@ fn report_of_a_newcomer() -> StatusReport {
         uptime: Duration::from_secs(3),
         fitness: FitnessReport::default(),
         newcomers: Vec::new(),
-        doubts: Vec::new(),
+        identity_problems: Vec::new(),
         needs_restart: Vec::new(),
         forced: None,
         uncontained: 0,

@@ -25,7 +25,7 @@ fn after(from: Reading, boot_ms: u64, raw_ms: u64, wall_ms: u64) -> Reading {
     }
 }
 
-fn judge(now: Reading) -> Vec<ClockFault> {
+fn clock_faults(now: Reading) -> Vec<ClockFault> {
     ClockWatch::new(START).observe(now, None, DEAD_AFTER)
 }
 
@@ -54,11 +54,11 @@ fn a_wake_up_later_than_a_quarter_of_dead_after_is_a_stall() {
 fn a_wall_clock_that_jumps_either_way_is_noticed() {
     let forward = after(START, 100, 100, 100 + 251);
     let by = Duration::from_millis(251);
-    assert_eq!(judge(forward), [ClockFault::WallClockJump(by)]);
+    assert_eq!(clock_faults(forward), [ClockFault::WallClockJump(by)]);
     let mut backward = after(START, 100, 100, 100);
     backward.wall_ns -= 251_000_000;
-    assert_eq!(judge(backward), [ClockFault::WallClockJump(by)]);
-    assert_eq!(judge(after(START, 100, 100, 350)), []);
+    assert_eq!(clock_faults(backward), [ClockFault::WallClockJump(by)]);
+    assert_eq!(clock_faults(after(START, 100, 100, 350)), []);
 }
 
 #[test]

@@ -6,9 +6,10 @@ use std::time::Duration;
 use quorate_config::wire::control::EventReport;
 use quorate_node::core::driver::Driver;
 use quorate_node::input_sink::InputSink;
-use quorate_node::storage::state_file::{DiskDuty, StateWriter};
+use quorate_node::storage::state_file::{DiskRole, StateWriter};
 use quorate_protocol::durable::Durable;
 use quorate_protocol::effects::{ClientReply, ClientRequest, Input};
+use quorate_protocol::message::HandoverRefusal;
 use quorate_protocol::node::Node;
 use quorate_protocol::status::CurrentRole;
 use quorate_protocol::types::Term;
@@ -43,7 +44,7 @@ pub(crate) fn running_from(
     let [disk, alarm] = [Arc::clone(&driver), Arc::clone(&driver)];
     let builder = |name: &str| std::thread::Builder::new().name(name.to_owned());
     builder("store")
-        .spawn(move || store.run(&records, disk.as_ref(), || DiskDuty::Voter, |_| {}))
+        .spawn(move || store.run(&records, disk.as_ref(), || DiskRole::Voter, |_| {}))
         .unwrap();
     builder("election").spawn(move || alarm.run_alarm()).unwrap();
     driver
@@ -112,13 +113,13 @@ fn a_failed_disk_raises_an_alarm() {
 }
 
 #[test]
-fn a_wish_is_answered_to_who_asked() {
+fn a_lone_voter_refuses_a_transfer_for_lack_of_an_electable_successor() {
     let test_dir = TestDir::new();
     let driver = running(&test_dir);
     wait_for(&driver, "elected");
     let (_, answer) = driver.ask(ClientRequest::Transfer { to: None });
     let answer = answer.recv_timeout(PATIENCE).unwrap();
-    assert!(matches!(answer, ClientReply::HandoverRefused(_)), "{answer:?}");
+    assert_eq!(answer, ClientReply::HandoverRefused(HandoverRefusal::NotElectable));
 }
 
 #[test]

@@ -8,7 +8,7 @@ const SECOND: u64 = 1_000_000_000;
 fn verdicts(turns: &[Marks]) -> Vec<StallVerdict> {
     let mut watchdog = StallDetector::default();
     let at = |turn: usize| u64::try_from(turn).unwrap() * SECOND + 100 * SECOND;
-    turns.iter().enumerate().map(|(turn, marks)| watchdog.turn(*marks, at(turn))).collect()
+    turns.iter().enumerate().map(|(turn, marks)| watchdog.step(*marks, at(turn))).collect()
 }
 
 fn idle(turns: u64, due_boot_ns: u64) -> Marks {
@@ -27,7 +27,7 @@ fn a_tick_overdue_for_two_seconds_is_a_dead_core() {
     let overdue = idle(5, 50 * SECOND);
     assert_eq!(
         verdicts(&[overdue; 3]),
-        [StallVerdict::Standing, StallVerdict::Standing, StallVerdict::Dead]
+        [StallVerdict::Stalled, StallVerdict::Stalled, StallVerdict::Dead]
     );
 }
 
@@ -37,23 +37,23 @@ fn a_lock_held_for_two_seconds_is_a_dead_core() {
     let inside = Marks { begun: 6, ended: 5, due_boot_ns: 0 };
     assert_eq!(
         verdicts(&[inside; 3]),
-        [StallVerdict::Standing, StallVerdict::Standing, StallVerdict::Dead]
+        [StallVerdict::Stalled, StallVerdict::Stalled, StallVerdict::Dead]
     );
 }
 
 #[test]
 fn a_slow_core_that_makes_turns_is_not_dead() {
     let turns: Vec<Marks> = (5..10).map(|turn| idle(turn, 50 * SECOND)).collect();
-    assert_eq!(verdicts(&turns), [StallVerdict::Standing; 5]);
+    assert_eq!(verdicts(&turns), [StallVerdict::Stalled; 5]);
 }
 
 /// F108
 #[test]
 fn a_process_that_was_stopped_for_an_hour_is_not_dead() {
     let mut watchdog = StallDetector::default();
-    assert_eq!(watchdog.turn(idle(5, 101 * SECOND), 100 * SECOND), StallVerdict::Alive);
-    assert_eq!(watchdog.turn(idle(5, 101 * SECOND), 3_700 * SECOND), StallVerdict::Standing);
-    assert_eq!(watchdog.turn(idle(9, 3_702 * SECOND), 3_701 * SECOND), StallVerdict::Alive);
+    assert_eq!(watchdog.step(idle(5, 101 * SECOND), 100 * SECOND), StallVerdict::Alive);
+    assert_eq!(watchdog.step(idle(5, 101 * SECOND), 3_700 * SECOND), StallVerdict::Stalled);
+    assert_eq!(watchdog.step(idle(9, 3_702 * SECOND), 3_701 * SECOND), StallVerdict::Alive);
 }
 
 #[test]

@@ -1,9 +1,11 @@
 //! The exported cluster.yaml: how it is reconciled with the last export and the committed document.
 
 use quorate_node::documents::reconcile::ReconcileAction::{
-    Export, Note, Propose, Rest, SetAside, Tell,
+    Export, Note, Nothing, Propose, ReportInvalid, SetAside,
 };
-use quorate_node::documents::reconcile::{DocumentVersion, FileContent, ReconcileAction, judge};
+use quorate_node::documents::reconcile::{
+    DocumentVersion, FileContent, ReconcileAction, next_action,
+};
 use quorate_protocol::types::{Hash, Position, Term};
 
 const NONE: Option<u8> = None;
@@ -27,7 +29,7 @@ fn on(
     committed: u8,
     told: Option<u8>,
 ) -> ReconcileAction {
-    judge(found, exported.map(mark), mark(committed), told.map(hash))
+    next_action(found, exported.map(mark), mark(committed), told.map(hash))
 }
 
 fn valid(number: u8) -> FileContent {
@@ -47,20 +49,20 @@ fn a_file_that_is_not_there_is_written_whatever_was_before() {
 
 #[test]
 fn the_committed_document_in_the_file_is_left_and_noted_once() {
-    assert_eq!(on(valid(5), Some(5), 5, NONE), Rest);
+    assert_eq!(on(valid(5), Some(5), 5, NONE), Nothing);
     for exported in [None, Some(4), Some(6)] {
         assert_eq!(on(valid(5), exported, 5, NONE), Note, "after {exported:?}");
     }
     // The same content came back as a later revision.
     let again = DocumentVersion { revision: 7, ..mark(5) };
-    assert_eq!(judge(valid(5), Some(mark(5)), again, None), Note);
+    assert_eq!(next_action(valid(5), Some(mark(5)), again, None), Note);
 }
 
 #[test]
 fn what_was_exported_gives_way_to_a_newer_document_and_to_no_older_one() {
     assert_eq!(on(valid(4), Some(4), 5, NONE), Export);
     assert_eq!(on(invalid(4), Some(4), 5, NONE), Export, "a later release wrote it");
-    assert_eq!(on(valid(6), Some(6), 5, NONE), Rest, "it was committed, and is on its way here");
+    assert_eq!(on(valid(6), Some(6), 5, NONE), Nothing, "it was committed, and is on its way here");
 }
 
 #[test]
@@ -71,9 +73,9 @@ fn an_edit_of_the_committed_document_is_proposed() {
 
 #[test]
 fn a_mistake_is_told_once_and_left_alone_until_it_changes() {
-    assert_eq!(on(invalid(99), Some(5), 5, NONE), Tell);
-    assert_eq!(on(invalid(99), Some(5), 5, Some(99)), Rest);
-    assert_eq!(on(invalid(98), Some(5), 5, Some(99)), Tell);
+    assert_eq!(on(invalid(99), Some(5), 5, NONE), ReportInvalid);
+    assert_eq!(on(invalid(99), Some(5), 5, Some(99)), Nothing);
+    assert_eq!(on(invalid(98), Some(5), 5, Some(99)), ReportInvalid);
 }
 
 #[test]

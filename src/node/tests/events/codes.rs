@@ -93,11 +93,11 @@ fn a_follower_gets_the_kept_events_and_every_later_one() {
     let (kept, mut news) = ring.follow(&node("alpha"));
     tell(&mut ring, 1);
     assert_eq!(kept.len(), 2);
-    assert_eq!(rest(&mut news), [(3, 0)]);
+    assert_eq!(remaining(&mut news), [(3, 0)]);
 }
 
 /// All that is there now: each one's sequence, and how many are missing.
-fn rest(news: &mut EventStream) -> Vec<(u64, u64)> {
+fn remaining(news: &mut EventStream) -> Vec<(u64, u64)> {
     let next = || news.next(Duration::ZERO, String::new).ok();
     std::iter::from_fn(next).map(|event| (event.seq, event.lost)).collect()
 }
@@ -112,7 +112,7 @@ fn a_follower_that_does_not_read_holds_nobody_up() {
     let (_, mut quick) = ring.follow(&node("alpha"));
     for seq in 1..=QUEUE * 2 {
         tell(&mut ring, 1);
-        assert_eq!(rest(&mut quick), [(seq, 0)]);
+        assert_eq!(remaining(&mut quick), [(seq, 0)]);
     }
 }
 
@@ -125,11 +125,11 @@ fn a_slow_follower_is_told_how_many_events_are_missing_where_they_are_missing() 
     let first = slow.next(Duration::ZERO, String::new).unwrap();
     assert_eq!((first.seq, first.lost), (1, 0));
     tell(&mut ring, 1);
-    let told = rest(&mut slow);
+    let told = remaining(&mut slow);
     assert_eq!(told.len(), FOLLOWER_QUEUE_MAX + 1);
     assert_eq!(told[FOLLOWER_QUEUE_MAX - 2..], [(QUEUE, 0), (QUEUE + 3, 3), (QUEUE + 4, 0)]);
     tell(&mut ring, 1);
-    assert_eq!(rest(&mut slow), [(QUEUE + 5, 0)]);
+    assert_eq!(remaining(&mut slow), [(QUEUE + 5, 0)]);
 }
 
 #[test]
@@ -138,10 +138,10 @@ fn events_that_were_lost_last_are_counted_without_waiting_for_another() {
     tell(&mut ring, 2);
     let (_, mut slow) = ring.follow(&node("alpha"));
     tell(&mut ring, FOLLOWER_QUEUE_MAX + 5);
-    let told = rest(&mut slow);
+    let told = remaining(&mut slow);
     assert_eq!(told.last(), Some(&(QUEUE + 7, 5)));
     assert_eq!(told.len(), FOLLOWER_QUEUE_MAX + 1);
-    assert_eq!(rest(&mut slow), []);
+    assert_eq!(remaining(&mut slow), []);
 }
 
 #[test]
@@ -208,7 +208,7 @@ fn what_the_daemon_says_of_itself_is_counted_and_passed_on_like_an_event_of_its_
         .with_severity(Severity::Warning)
         .with_reason(Code::EndedHookFailed);
     ring.push_daemon_event(daemon_event, &node("alpha"), Term(4), at("now"));
-    assert_eq!(rest(&mut news), [(1, 0), (2, 0)]);
+    assert_eq!(remaining(&mut news), [(1, 0), (2, 0)]);
     let said = ring.kept()[1].clone();
     assert_eq!((said.node.as_str(), said.term, said.time.as_str()), ("alpha", 4, "now"));
     assert_eq!([&*said.code, &said.level, &said.message], ["daemon-started", "warning", "it runs"]);

@@ -5,7 +5,7 @@ use quorate_config::wire::environment;
 use quorate_node::hooks::context::{HookContext, HookRole};
 use serde_json::{Value, json};
 
-use test_common::schema::{Judge, schema};
+use test_common::schema::{Validator, schema};
 
 fn hook_context() -> HookContext {
     HookContext {
@@ -82,9 +82,9 @@ fn the_same_is_one_line_of_json_with_lower_case_keys() {
     let (end, line) = bytes.split_last().unwrap();
     assert_eq!(*end, b'\n');
     assert!(!line.contains(&b'\n'));
-    let mut judge = Judge::by(schema());
-    judge.judge("Hook", &serde_json::from_slice(line).unwrap());
-    assert!(judge.wrong.is_empty(), "{:#?}", judge.wrong);
+    let mut validator = Validator::by(schema());
+    validator.validate("Hook", &serde_json::from_slice(line).unwrap());
+    assert!(validator.wrong.is_empty(), "{:#?}", validator.wrong);
     let wanted = json!({
         "schema": 1, "event": "master", "role": "master", "prev_role": "backup",
         "node": "alpha", "cluster": "shop", "cluster_id": "7d1c", "master": "alpha",

@@ -182,8 +182,8 @@ impl SchedulerHarness {
 
     fn play(&mut self) {
         for _ in 0..100 {
-            let verdict = self.scheduler.turn(self.now);
-            if let SchedulerAction::Rest { wake } = verdict {
+            let verdict = self.scheduler.next_action(self.now);
+            if let SchedulerAction::Idle { wake } = verdict {
                 self.wake = wake;
                 return;
             }
@@ -194,7 +194,7 @@ impl SchedulerHarness {
 
     fn perform(&mut self, verdict: SchedulerAction) {
         match verdict {
-            SchedulerAction::Rest { .. } => {}
+            SchedulerAction::Idle { .. } => {}
             SchedulerAction::Arm { term, undo } => {
                 assert_eq!(self.armed, None, "one guard guards one mastership");
                 (self.armed, self.undo) = (Some(term), undo);

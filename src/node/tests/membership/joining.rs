@@ -5,7 +5,7 @@ use quorate_config::settings::pending_members::{INVITES_MAX, parse_pending_membe
 use quorate_config::wire::join::{JoinAnswer, JoinRequest};
 use quorate_config::wire::proof::{Proof, kept};
 use quorate_config::wire::token::{InviteId, Secret, Seed, Token, TokenError};
-use quorate_node::membership::admission::{Admission, judge};
+use quorate_node::membership::admission::{Admission, decide_admission};
 use quorate_node::network::join_handler::{JoinAttempt, JoinRefusal};
 use quorate_protocol::durable::Document;
 use quorate_protocol::types::{ClusterId, NodeId, Pin, Position, StorageId, Term};
@@ -69,7 +69,7 @@ fn delta(token: &Token) -> JoinAttempt {
 }
 
 fn admitted(invites: &str, attempt: &JoinAttempt) -> String {
-    match judge(&document(invites), attempt, NOW) {
+    match decide_admission(&document(invites), attempt, NOW) {
         Ok(Admission::By(body)) => body,
         other => panic!("not let in: {other:?}"),
     }
@@ -77,9 +77,9 @@ fn admitted(invites: &str, attempt: &JoinAttempt) -> String {
 
 /// Why it is refused, and whether it is told.
 fn refused(invites: &str, attempt: &JoinAttempt) -> (String, bool) {
-    match judge(&document(invites), attempt, NOW) {
-        Err(JoinRefusal::Untold(why)) => (why, false),
-        Err(JoinRefusal::Told(why)) => (why, true),
+    match decide_admission(&document(invites), attempt, NOW) {
+        Err(JoinRefusal::Unauthenticated(why)) => (why, false),
+        Err(JoinRefusal::Authenticated(why)) => (why, true),
         other => panic!("not refused: {other:?}"),
     }
 }
@@ -97,12 +97,12 @@ fn whoever_shows_an_open_invitation_comes_in_as_an_observer_and_uses_it_up() {
     let left = parse_pending_members(&body).unwrap();
     assert_eq!((left.invites.len(), left.invites[0].id.as_str()), (1, "01010101"));
     assert!(left.newcomers[0].is_approved);
-    let (why, is_told) = match judge(
+    let (why, is_told) = match decide_admission(
         &cluster::document(&body, "cluster.yaml", Position::default(), 6).unwrap(),
         &JoinAttempt { pin: Pin([5; 32]), ..delta(&token(2)) },
         NOW,
     ) {
-        Err(JoinRefusal::Untold(why)) => (why, false),
+        Err(JoinRefusal::Unauthenticated(why)) => (why, false),
         other => panic!("{other:?}"),
     };
     assert!(why.contains("no invitation 02020202 is open") && !is_told, "{why}");
@@ -125,7 +125,7 @@ fn a_wrong_old_or_foreign_token_is_refused_and_only_the_log_knows_why() {
     ] {
         let (why, is_told) = refused(invites, &attempt);
         assert!(why.contains(words) && !is_told, "{words}: {why}");
-        let answer = JoinRefusal::Untold(why).answer();
+        let answer = JoinRefusal::Unauthenticated(why).answer();
         assert_eq!(answer, JoinAnswer::No(String::new()), "all are told the same");
     }
 }
@@ -161,15 +161,18 @@ fn a_newcomer_that_was_let_in_and_not_told_is_told_again_and_no_other() {
         attempt.pin = Pin([2; 32]);
         attempt.request.node = NodeId::new(node).unwrap();
         attempt.request.storage = StorageId([storage; 16]);
-        judge(&document(""), &attempt, NOW)
+        decide_admission(&document(""), &attempt, NOW)
     };
     assert_eq!(asks("desk", 2), Ok(Admission::Already));
-    assert!(matches!(asks("desk", 3), Err(JoinRefusal::Told(_))), "another disk");
-    assert!(matches!(asks("table", 2), Err(JoinRefusal::Told(_))), "another name");
+    assert!(matches!(asks("desk", 3), Err(JoinRefusal::Authenticated(_))), "another disk");
+    assert!(matches!(asks("table", 2), Err(JoinRefusal::Authenticated(_))), "another name");
     let mut voter = delta(&token(1));
     (voter.pin, voter.request.storage) = (Pin([1; 32]), StorageId([1; 16]));
     voter.request.node = NodeId::new("alpha").unwrap();
-    assert!(matches!(judge(&document(""), &voter, NOW), Err(JoinRefusal::Told(_))), "a voter");
+    assert!(
+        matches!(decide_admission(&document(""), &voter, NOW), Err(JoinRefusal::Authenticated(_))),
+        "a voter"
+    );
 }
 
 #[test]

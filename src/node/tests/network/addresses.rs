@@ -7,8 +7,8 @@ use quorate_node::network::connect::{
 };
 use quorate_node::network::listen_sockets::instead;
 use quorate_node::network::outbox::Outbox;
-use quorate_node::network::socket::by_turns;
-use quorate_node::setup::init::own_address::{OwnAddress, judge};
+use quorate_node::network::socket::interleave_families;
+use quorate_node::setup::init::own_address::{OwnAddress, classify};
 use rustix::io::Errno;
 use rustix::net::{AddressFamily, SocketType, bind, listen, socket};
 
@@ -26,8 +26,8 @@ fn all(addresses: &[&str]) -> Vec<SocketAddr> {
 fn the_addresses_of_both_families_are_used_in_turn() {
     let found = all(&["[2001:db8::1]:1", "[2001:db8::2]:1", "[2001:db8::3]:1", "10.0.0.1:1"]);
     let turns = all(&["[2001:db8::1]:1", "10.0.0.1:1", "[2001:db8::2]:1", "[2001:db8::3]:1"]);
-    assert_eq!(by_turns(found), turns);
-    assert_eq!(by_turns(Vec::new()), Vec::new());
+    assert_eq!(interleave_families(found), turns);
+    assert_eq!(interleave_families(Vec::new()), Vec::new());
 }
 
 #[test]
@@ -98,7 +98,7 @@ fn without_ipv6_in_the_kernel_every_address_means_those_of_ipv4() {
 #[test]
 fn a_host_name_that_leads_to_loopback_only_is_replaced_by_the_address_on_the_default_route() {
     let judged = |found: &[&str], route: Option<&str>| {
-        judge("raspberrypi:9901", &all(found), || route.map(|ip| ip.parse().unwrap()))
+        classify("raspberrypi:9901", &all(found), || route.map(|ip| ip.parse().unwrap()))
     };
     let routed = |address: &str| OwnAddress::Routed(address.to_owned());
     assert_eq!(judged(&["127.0.1.1:9901"], Some("10.0.0.1")), routed("10.0.0.1:9901"));

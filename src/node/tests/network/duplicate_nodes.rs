@@ -38,7 +38,7 @@ fn the_process_that_is_left_of_two_counts_only_once_it_was_told_that_it_is_alone
     let (alpha, bravo) = alpha_and_the_key_of_bravo();
     wait_until("alpha knows of both", || {
         (1..=2).for_each(|instance| drop(call(&bravo, &alpha, instance)));
-        !alpha.network.doubts().is_empty()
+        !alpha.network.identity_problems().is_empty()
     });
     let mut was_told = Vec::new();
     wait_until("one that is left is heard", || {

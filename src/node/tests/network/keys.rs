@@ -109,7 +109,7 @@ fn a_lost_certificate_is_made_again_from_its_key() {
     let saved = Saved::new();
     fs::remove_file(saved.certificate()).unwrap();
     assert!(matches!(saved.refusal(), KeyError::Missing(_)));
-    let mended = Keys::mend(&saved.dir, &id("alpha")).unwrap();
+    let mended = Keys::restore_certificate(&saved.dir, &id("alpha")).unwrap();
     assert_eq!(mended.pin(), saved.keys.pin());
     assert_eq!(Keys::load(&saved.dir).unwrap().pin(), saved.keys.pin());
 }

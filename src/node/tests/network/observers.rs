@@ -117,7 +117,11 @@ fn an_observer_is_told_how_far_a_voters_disk_has_come_and_tells_it_too() {
     alpha.restart();
     alpha.knows(&[&watcher]);
     wait_until("the doubt", || {
-        watcher.network.doubts().iter().any(|words| words.contains("write 8 of it was seen"))
+        watcher
+            .network
+            .identity_problems()
+            .iter()
+            .any(|words| words.contains("write 8 of it was seen"))
     });
 }
 

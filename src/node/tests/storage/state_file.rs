@@ -9,8 +9,8 @@ use quorate_config::wire::state_metadata::StateMetadata;
 use quorate_node::input_sink::InputSink;
 use quorate_node::setup::identity;
 use quorate_node::storage::state_dir::StateDir;
-use quorate_node::storage::state_file::{DiskDuty, STATE_FILE_MAX, StateFile, StateWriter};
-use quorate_node::storage::volume::{News, Space, Volume};
+use quorate_node::storage::state_file::{DiskRole, STATE_FILE_MAX, StateFile, StateWriter};
+use quorate_node::storage::volume::{Space, SpaceChange, Volume};
 use quorate_node::storage::write_error::{DiskVerdict, Step, verdict};
 use quorate_protocol::effects::Input;
 use quorate_system::failure::{Exit, Failure};
@@ -273,7 +273,7 @@ fn a_newer_record_replaces_one_that_was_not_written_yet() {
     queue.put(third.clone());
     drop(queue);
     let listener = Listener::default();
-    store.run(&records, &listener, || DiskDuty::Voter, |_| {});
+    store.run(&records, &listener, || DiskRole::Voter, |_| {});
     let sequence = third.sequence;
     assert_eq!(*listener.0.lock().unwrap(), [Input::Persisted { sequence }]);
     assert_eq!(*load(&test_dir).unwrap().last(), third);
@@ -288,7 +288,7 @@ fn free_space_is_measured_after_each_write() {
     queue.put(later(&alone()));
     drop(queue);
     assert!(writing.volume().report().is_none());
-    store.run(&records, &Listener::default(), || DiskDuty::Voter, |_| {});
+    store.run(&records, &Listener::default(), || DiskRole::Voter, |_| {});
     assert!(writing.volume().report().is_some());
 }
 
@@ -301,7 +301,7 @@ fn a_failed_write_is_told_to_the_node_in_words() {
     queue.put(later(&alone()));
     drop(queue);
     let listener = Listener::default();
-    store.run(&records, &listener, || DiskDuty::Voter, |_| {});
+    store.run(&records, &listener, || DiskRole::Voter, |_| {});
     let told = listener.0.lock().unwrap();
     assert!(matches!(&told[..], [Input::PersistFailed { error }] if error.contains("is gone")));
 }
@@ -430,10 +430,10 @@ fn scarce_room_is_news_once_and_so_is_its_end() {
     assert_eq!(volume.report(), None);
     assert_eq!(volume.note_space(plenty), None);
     let news = volume.note_space(scarce);
-    assert_eq!(news, Some(News::Scarce("only 3072 KiB are free".to_owned())));
+    assert_eq!(news, Some(SpaceChange::Scarce("only 3072 KiB are free".to_owned())));
     assert_eq!(volume.note_space(no_files), None);
     assert_eq!(volume.report().unwrap().scarcity.unwrap(), "only 3 more files can be created");
-    assert_eq!(volume.note_space(plenty), Some(News::Enough));
+    assert_eq!(volume.note_space(plenty), Some(SpaceChange::Enough));
 }
 
 /// F48

@@ -174,12 +174,12 @@ fn only_what_is_known_at_both_times_tells_places_apart() {
 fn only_the_disks_that_vote_are_remembered_and_never_by_less_than_before() {
     let disk_metadata = DiskMetadata::default();
     let (bravo, disk, other) = (node("bravo"), StorageId([1; 16]), StorageId([2; 16]));
-    disk_metadata.saw(&bravo, disk, 5);
+    disk_metadata.note_sequence(&bravo, disk, 5);
     assert_eq!(disk_metadata.seen(&bravo), None, "it has no vote");
     disk_metadata.set_voters([(bravo.clone(), disk)].into());
-    disk_metadata.saw(&bravo, disk, 5);
-    disk_metadata.saw(&bravo, disk, 4);
-    disk_metadata.saw(&bravo, other, 90);
+    disk_metadata.note_sequence(&bravo, disk, 5);
+    disk_metadata.note_sequence(&bravo, disk, 4);
+    disk_metadata.note_sequence(&bravo, other, 90);
     assert_eq!(disk_metadata.seen(&bravo), Some(DiskProgress { storage: disk, sequence: 5 }));
     assert!(disk_metadata.has_changed());
     disk_metadata.set_voters([(bravo.clone(), other)].into());

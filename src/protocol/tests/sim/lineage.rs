@@ -126,7 +126,7 @@ impl Lineage {
     }
 
     /// What this fact breaks, if anything.
-    pub(crate) fn judge(&self, machines: &[Machine], fact: &Fact<'_>) -> Option<Breach> {
+    pub(crate) fn breach_by(&self, machines: &[Machine], fact: &Fact<'_>) -> Option<Breach> {
         match fact {
             Fact::TimePassed => self.two_act(machines, None),
             Fact::Began { node, term, .. } => {

@@ -14,7 +14,7 @@ use super::random::Draw;
 use crate::mutant::Rule;
 use crate::tests::sim::missing::Missing;
 use crate::tests::sim::plan::Plan;
-use crate::tests::sim::replay::{Verdict, judge, missing_as_asked};
+use crate::tests::sim::replay::{Verdict, missing_as_asked, seed_verdict};
 use crate::tests::sim::scripts::{SCRIPTS, Script};
 
 /// The table of the last search.
@@ -73,7 +73,7 @@ impl Soundness {
     fn of(&self, seed: u64) -> bool {
         let known = self.0.lock().expect("no hunter panics").get(&seed).copied();
         known.unwrap_or_else(|| {
-            let is_sound = matches!(judge(seed, None), Verdict::Held(_));
+            let is_sound = matches!(seed_verdict(seed, None), Verdict::Held(_));
             self.0.lock().expect("no hunter panics").insert(seed, is_sound);
             is_sound
         })
@@ -82,7 +82,7 @@ impl Soundness {
 
 /// How `seed` ends if something is `missing`, and not otherwise.
 fn try_seed(missing: Missing, seed: u64, soundness: &Soundness) -> Option<Kill> {
-    let oracle = match judge(seed, Some(missing)) {
+    let oracle = match seed_verdict(seed, Some(missing)) {
         Verdict::Held(_) => return None,
         Verdict::Broken(broken) => format!("{} {}", broken.promise, broken.sentence),
         Verdict::Panicked(words) => format!("panic: {words}"),

@@ -159,9 +159,9 @@ static ORACLES: [Oracle; COUNT] = [
 ];
 
 /// For each topic the oracles that judge it, a bit each.
-static JUDGES: [u32; COMMANDS] = judges();
+static JUDGES: [u32; COMMANDS] = oracles_by_topic();
 
-const fn judges() -> [u32; COMMANDS] {
+const fn oracles_by_topic() -> [u32; COMMANDS] {
     let mut judges = [0; COMMANDS];
     let mut which = 0;
     while which < COUNT {

@@ -24,7 +24,7 @@ pub(crate) enum Verdict {
 }
 
 /// Runs one seed, quietly.
-pub(crate) fn judge(seed: u64, missing: Option<Missing>) -> Verdict {
+pub(crate) fn seed_verdict(seed: u64, missing: Option<Missing>) -> Verdict {
     verdict_of(|| run_seed(seed, missing, Detail::Silent))
 }
 
@@ -115,10 +115,11 @@ fn replay_file(file: &str, detail: Detail) {
         return;
     };
     if env::var_os("SIM_REDUCE").is_some() {
-        let judge = |script: &Script| verdict_of(|| script.run(Detail::Silent));
-        let small = script.reduced(|script| judge(script).sentence().as_ref() == Some(&sentence));
+        let replayed = |script: &Script| verdict_of(|| script.run(Detail::Silent));
+        let small =
+            script.reduced(|script| replayed(script).sentence().as_ref() == Some(&sentence));
         let to = format!("{file}.small");
-        keep(Path::new(&to), &script::with_verdict(&small, &judge(&small).words()));
+        keep(Path::new(&to), &script::with_verdict(&small, &replayed(&small).words()));
         println!("{} strikes of {} are enough: {to}", small.strikes.len(), script.strikes.len());
     }
     panic!("{file}: {}", verdict.words());
@@ -161,7 +162,7 @@ fn one_seed_can_be_replayed() {
         assert_eq!(world.broken, None, "seed {seed}");
         return;
     }
-    match judge(seed, missing) {
+    match seed_verdict(seed, missing) {
         Verdict::Held(counters) => println!("seed {seed} holds:\n{counters}"),
         Verdict::Broken(_) | Verdict::Panicked(_) => panic!("\n{}", report(seed, missing)),
     }

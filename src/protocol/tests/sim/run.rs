@@ -59,7 +59,7 @@ impl World {
             self.run_for(limit);
             self.operators.iter_mut().for_each(|operators| operators.lineage.meet());
             self.run_for(limit);
-            self.judge_meeting();
+            self.check_meeting();
             self.counters.add(Count::ClustersOperated);
             self.counters.lived = self.now.since(TrueTime::default());
             return;
@@ -68,7 +68,7 @@ impl World {
             self.put_in_order();
             self.end();
         }
-        self.judge_edits();
+        self.check_linearizability();
         if self.plan.churns {
             self.counters.add(Count::ClustersThatChurned);
         }
@@ -96,7 +96,7 @@ impl World {
     }
 
     /// What the clients saw of their edits has an explanation, says a checker that is not ours.
-    fn judge_edits(&mut self) {
+    fn check_linearizability(&mut self) {
         self.look_at_document();
         if self.broken.is_none() && !self.editing.record().is_linearizable() {
             let detail = format!("{:?}", self.editing.record());

@@ -10,7 +10,7 @@ use std::{env, fs, thread};
 use super::random::Draw;
 use crate::tests::sim::counters::Counters;
 use crate::tests::sim::plan::Plan;
-use crate::tests::sim::replay::{Verdict, judge, report, seeds_or};
+use crate::tests::sim::replay::{Verdict, report, seed_verdict, seeds_or};
 use crate::tests::sim::run::run_seed;
 use crate::tests::sim::trace::Detail;
 
@@ -46,7 +46,7 @@ fn sweep(seeds: Range<u64>) -> (Counters, Breaks) {
             if is_left_out(seed) {
                 continue;
             }
-            let verdict = judge(seed, None);
+            let verdict = seed_verdict(seed, None);
             let mut totals = totals.lock().expect("no worker panics");
             match verdict {
                 Verdict::Held(counters) => totals.0.merge(&counters),

@@ -270,7 +270,7 @@ impl World {
         }
         if let Some(operators) = self.operators.as_mut() {
             // Each generation has a history of its own; what must hold over all of them is less.
-            match operators.lineage.judge(&self.machines, fact) {
+            match operators.lineage.breach_by(&self.machines, fact) {
                 None => operators.lineage.absorb(&self.machines, fact),
                 Some((promise, sentence, detail)) => self.fail(promise, sentence, detail),
             }

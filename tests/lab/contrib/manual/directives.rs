@@ -41,7 +41,7 @@ impl Lab {
                 eventually("it is told", || {
                     let report = told(self.node(name))?;
                     report
-                        .doubts
+                        .identity_problems
                         .iter()
                         .any(|doubt| doubt.contains("created by a forced recovery"))
                         .then_some(())
@@ -104,7 +104,11 @@ impl Lab {
         self.start(name);
         eventually("it knows that it was rolled back", || {
             let report = told(self.node(name))?;
-            report.doubts.iter().any(|doubt| doubt.contains("was rolled back")).then_some(())
+            report
+                .identity_problems
+                .iter()
+                .any(|doubt| doubt.contains("was rolled back"))
+                .then_some(())
         });
     }
 
@@ -121,7 +125,11 @@ impl Lab {
         let other = self.running.iter().find(|n| *n != name && *n != "copy").unwrap().clone();
         eventually("the others name both", || {
             let report = told(self.node(&other))?;
-            report.doubts.iter().any(|doubt| doubt.contains("two processes")).then_some(())
+            report
+                .identity_problems
+                .iter()
+                .any(|doubt| doubt.contains("two processes"))
+                .then_some(())
         });
     }
 
@@ -134,7 +142,8 @@ impl Lab {
                 let report = told(self.node(name))?;
                 let (have, needed) = (report.quorum.have, report.quorum.need);
                 let mut voters = report.peers.iter().filter(|peer| peer.role.as_str() == "voter");
-                let is_well = report.doubts.is_empty() && (have, needed) == (names.len(), need);
+                let is_well =
+                    report.identity_problems.is_empty() && (have, needed) == (names.len(), need);
                 (is_well && voters.all(|peer| peer.vote_ready == Some(true))).then_some(())
             });
         }

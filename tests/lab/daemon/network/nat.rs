@@ -244,8 +244,10 @@ fn two_copies_of_a_node_behind_one_nat_are_detected() {
     cluster.until("alpha counts neither", |view| {
         let alpha = report(view, "alpha")?;
         let is_heard = alpha.peers.iter().any(|peer| peer.id == "charlie" && peer.heard);
-        let is_named =
-            alpha.doubts.iter().any(|it| it.contains("two processes use the key of charlie"));
+        let is_named = alpha
+            .identity_problems
+            .iter()
+            .any(|it| it.contains("two processes use the key of charlie"));
         (is_named && !is_heard).then_some(())
     });
     clone.end(Signal::KILL);

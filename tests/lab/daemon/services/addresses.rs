@@ -89,7 +89,7 @@ impl AddressCluster {
     fn await_causes(&self, index: usize, code: &str, count: usize) -> Vec<String> {
         eventually(code, || {
             let mut found = self.services.status(index)?.findings;
-            found.retain(|it| it.cause.is_none() && it.is_trouble());
+            found.retain(|it| it.cause.is_none() && it.needs_action());
             let is_so = found.len() == count && found.iter().all(|it| it.code.as_str() == code);
             is_so.then(|| found.into_iter().map(|it| it.message).collect())
         })

@@ -60,7 +60,7 @@ fn a_deleted_program_is_found_without_a_reload_and_does_not_interrupt_the_master
     fs::remove_file(&program).unwrap();
     eventually("every node has found it", || {
         let findings = scene.status(master)?.findings;
-        let causes = findings.iter().filter(|it| it.cause.is_none() && it.is_trouble());
+        let causes = findings.iter().filter(|it| it.cause.is_none() && it.needs_action());
         let codes: Vec<_> = causes.map(|it| it.code.as_str()).collect();
         (codes == ["start-would-fail"; 3]).then_some(())
     });

@@ -15,7 +15,7 @@ use crate::support::polling::eventually;
 
 const TEXT: &str = "<p>Störung der Datenbank</p>";
 
-fn judged(headers: &str, body: &[u8], expect: &str) -> Probed {
+fn probed(headers: &str, body: &[u8], expect: &str) -> Probed {
     probe(&format!("http: http://{}, expect: {expect}", answering(page(headers, body))))
 }
 
@@ -50,17 +50,17 @@ fn a_compressed_body_is_judged_by_its_text_and_must_be_complete() {
         ("identity, zstd,gzip\r\nContent-Encoding: zstd", through("zstd | gzip | zstd", &text)),
     ] {
         let header = format!("Content-Encoding: {coding}");
-        let whole = judged(&header, &body, "Störung der Datenbank").up("200");
+        let whole = probed(&header, &body, "Störung der Datenbank").up("200");
         assert_eq!(whole.measured("probe_http_uncompressed_body_length"), text.len() as f64);
-        judged(&header, &body, "{absent: Störung}").down("contains");
-        judged(&header, &body, "{absent: other}").up("200");
-        judged(&header, &body[..body.len() - 3], "{absent: other}").down("corrupt or cut off");
-        judged(&header, b"", "{absent: other}").up("200");
+        probed(&header, &body, "{absent: Störung}").down("contains");
+        probed(&header, &body, "{absent: other}").up("200");
+        probed(&header, &body[..body.len() - 3], "{absent: other}").down("corrupt or cut off");
+        probed(&header, b"", "{absent: other}").up("200");
     }
     let mut altered = through("gzip", &text);
     let checksum = altered.len() - 8;
     altered[checksum] ^= 1;
-    judged("Content-Encoding: gzip", &altered, "filler").down("corrupt");
+    probed("Content-Encoding: gzip", &altered, "filler").down("corrupt");
     let head = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: gzip\r\n\r\n";
     let at = answering([&head[..], &through("gzip", &text)].concat());
     probe(&format!("http: http://{at}, expect: Störung")).up("200");
@@ -89,8 +89,8 @@ fn a_small_body_that_expands_to_gigabytes_is_read_only_to_the_limit() {
         assert!(cut.measured("probe_http_uncompressed_body_length") <= 8_388_608.0);
     }
     let wide = through("zstd --long=27", b"a");
-    judged("Content-Encoding: zstd", &wide, "a").error("8 MiB");
-    judged("Content-Encoding: zstd", &wide, "{status: 200}").up("200");
+    probed("Content-Encoding: zstd", &wide, "a").error("8 MiB");
+    probed("Content-Encoding: zstd", &wide, "{status: 200}").up("200");
 }
 
 #[test]
@@ -132,23 +132,23 @@ fn only_four_probes_of_a_node_decode_with_a_large_window_at_a_time() {
 #[test]
 fn what_was_not_read_or_decoded_proves_no_absence() {
     let long = |megabytes: usize| ["a".repeat(megabytes << 20), TEXT.into()].concat().into_bytes();
-    judged("A: b", &long(2), "Störung").up("200");
-    judged("A: b", &long(2), "{absent: Störung}").down("contains");
-    judged("A: b", &long(8), "{absent: Störung}").error("8 MiB");
-    judged("A: b", &long(8), "aaa").up("200");
-    judged("Content-Encoding: compress", b"\x1f\x9d", "{absent: a}").error("cannot decode");
-    judged("Content-Encoding: br", &[6], "{absent: a}").error("ask for gzip");
-    judged("Content-Encoding: compress", b"\x1f\x9d", "{status: 200}").up("200");
-    judged("Content-Encoding: UTF-8", b"b", "{absent: a}").up("200");
-    judged("Content-Encoding: gzip, gzip, gzip, gzip, gzip", b"b", "{absent: a}")
+    probed("A: b", &long(2), "Störung").up("200");
+    probed("A: b", &long(2), "{absent: Störung}").down("contains");
+    probed("A: b", &long(8), "{absent: Störung}").error("8 MiB");
+    probed("A: b", &long(8), "aaa").up("200");
+    probed("Content-Encoding: compress", b"\x1f\x9d", "{absent: a}").error("cannot decode");
+    probed("Content-Encoding: br", &[6], "{absent: a}").error("ask for gzip");
+    probed("Content-Encoding: compress", b"\x1f\x9d", "{status: 200}").up("200");
+    probed("Content-Encoding: UTF-8", b"b", "{absent: a}").up("200");
+    probed("Content-Encoding: gzip, gzip, gzip, gzip, gzip", b"b", "{absent: a}")
         .error("more often");
-    judged("Content-Type: text/plain; charset=utf-32", b"\0\0\0a\0\0\0b", "{absent: ab}")
+    probed("Content-Type: text/plain; charset=utf-32", b"\0\0\0a\0\0\0b", "{absent: ab}")
         .error("charset");
-    judged("Content-Type: text/html; charset=utf-8", b"St\xf6rung", "{absent: Störung}")
+    probed("Content-Type: text/html; charset=utf-8", b"St\xf6rung", "{absent: Störung}")
         .error("charset");
-    judged("Content-Type: text/html", b"\xb4\xed\xce\xf3", "{absent: 错误}").error("charset");
-    judged("A: b", b"", "{absent: a}, method: HEAD").error("HEAD");
-    judged("Content-Length: 1", b"ba", "{absent: a}").down("different lengths");
+    probed("Content-Type: text/html", b"\xb4\xed\xce\xf3", "{absent: 错误}").error("charset");
+    probed("A: b", b"", "{absent: a}, method: HEAD").error("HEAD");
+    probed("Content-Length: 1", b"ba", "{absent: a}").down("different lengths");
 }
 
 #[test]
@@ -183,12 +183,12 @@ fn a_page_that_is_not_encoded_as_declared_proves_no_absence() {
         ("Content-Type: text/plain; charset=utf-16", b"error!".to_vec()),
         ("Content-Type: text/plain", [b"\xff\xfe\0\0".to_vec(), wide(0, 3)].concat()),
     ] {
-        judged(headers, &body, "{absent: 'errorerror', not_matches: '^error'}").error("not text");
-        judged(headers, &body, "{matches: '^error'}, invert: true").error("not text");
-        judged(headers, &body, "{matches: '^error'}").down("does not match");
+        probed(headers, &body, "{absent: 'errorerror', not_matches: '^error'}").error("not text");
+        probed(headers, &body, "{matches: '^error'}, invert: true").error("not text");
+        probed(headers, &body, "{matches: '^error'}").down("does not match");
     }
-    judged("Content-Type: image/png", b"\x89PNG\0", "{absent: error}").up("200");
-    judged("Content-Type: text/plain; charset=utf-16", &wide(0, 1), "{absent: other}").up("200");
+    probed("Content-Type: image/png", b"\x89PNG\0", "{absent: error}").up("200");
+    probed("Content-Type: text/plain; charset=utf-16", &wide(0, 1), "{absent: other}").up("200");
 }
 
 #[test]
@@ -215,8 +215,8 @@ fn the_charset_is_chosen_by_mark_then_header_then_document() {
     ] {
         let (header, body) =
             (format!("Content-Type: {media_type}"), [start.as_bytes(), bytes].concat());
-        judged(&header, &body, text).up("200");
-        judged(&header, &body, &format!("{{absent: {text}}}")).down("contains");
+        probed(&header, &body, text).up("200");
+        probed(&header, &body, &format!("{{absent: {text}}}")).down("contains");
     }
 }
 

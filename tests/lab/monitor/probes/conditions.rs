@@ -18,13 +18,13 @@ fn serving(status: u16, body: &str) -> SocketAddr {
     answering(format!("HTTP/1.1 {status} X\r\nContent-Length: {}\r\n\r\n{body}", body.len()))
 }
 
-fn judged(body: &str, keys: &str) -> Probed {
+fn probed(body: &str, keys: &str) -> Probed {
     probe(&format!("http: http://{}, {keys}", serving(200, body)))
 }
 
 #[test]
 fn values_in_json_are_compared_counted_and_looked_for() {
-    let json = |tests: &str| judged(HEALTH, &format!("expect: {{json: {{{tests}}}}}"));
+    let json = |tests: &str| probed(HEALTH, &format!("expect: {{json: {{{tests}}}}}"));
     for (pointer, good, bad, reason) in [
         ("/status", "[OK, UP]", "[OK, up]", r#"/status is "UP", expected "OK" or "up""#),
         ("/status", "{not: DOWN}", "{not: [DOWN, UP]}", "expected another value"),
@@ -58,17 +58,17 @@ fn values_in_json_are_compared_counted_and_looked_for() {
         json(&format!("{pointer}: {bad}")).down(reason);
     }
     let pools =
-        |test: &str| judged(r#"[["up"], [], {}]"#, &format!("expect: {{json: {{/*/*: {test}}}}}"));
+        |test: &str| probed(r#"[["up"], [], {}]"#, &format!("expect: {{json: {{/*/*: {test}}}}}"));
     pools("up").down("the body has no /1/*");
     pools("{is: up, any: true}").up("");
     pools("{not: down}").up("");
-    judged("7", "expect: {json: {'': {below: 5}}}").down(r#"the body is "7""#);
-    judged("<html>", "expect: {json: {/error: {exists: false}}}").down("not JSON");
+    probed("7", "expect: {json: {'': {below: 5}}}").down(r#"the body is "7""#);
+    probed("<html>", "expect: {json: {/error: {exists: false}}}").down("not JSON");
 }
 
 #[test]
 fn regular_expressions_apply_to_bodies_and_to_streams() {
-    let page = |expect: &str| judged("version 2.14\nready", &format!("expect: {expect}"));
+    let page = |expect: &str| probed("version 2.14\nready", &format!("expect: {expect}"));
     page(r"{matches: ['version 2\.\d+', '(?m)^ready$'], not_matches: '(?i)error'}").up("");
     page(r"{matches: 'version 3'}").down("does not match `version 3`");
     page(r"{not_matches: '\d{2}'}").down(r"the answer matches `\d{2}`");
@@ -93,12 +93,12 @@ fn a_body_that_was_not_read_to_its_end_meets_no_condition_and_fails_no_inverted_
         "expect: {matches: 'x$|y{400}'}",
         "expect: {not_matches: 'x$|y{400}'}, invert: true",
     ] {
-        judged(&long(257 << 10), keys).error("search only 256 KiB");
+        probed(&long(257 << 10), keys).error("search only 256 KiB");
     }
-    judged(&long(255 << 10), "expect: {not_matches: 'end|y{400}'}").down("matches");
-    judged(&long(257 << 10), "expect: {not_matches: '^start|y{400}'}").down("matches");
-    judged(&long(257 << 10), "expect: {matches: '^start|y{400}'}").up("");
-    judged(&long(9 << 20), "expect: end, invert: true").error("");
+    probed(&long(255 << 10), "expect: {not_matches: 'end|y{400}'}").down("matches");
+    probed(&long(257 << 10), "expect: {not_matches: '^start|y{400}'}").down("matches");
+    probed(&long(257 << 10), "expect: {matches: '^start|y{400}'}").up("");
+    probed(&long(9 << 20), "expect: end, invert: true").error("");
 }
 
 #[test]
@@ -110,14 +110,14 @@ fn an_inverted_check_is_up_only_if_its_target_is_known_to_fail() {
     let http = |at: SocketAddr| inverted(format!("http: http://{at}"));
     http(serving(403, "")).up("fails as expected: status 403");
     http(serving(200, "")).down("expected a failure, but: status 200");
-    judged(HEALTH, "expect: {json: {/status: DOWN}}, invert: true").up("/status is");
+    probed(HEALTH, "expect: {json: {/status: DOWN}}, invert: true").up("/status is");
     inverted("tcp: 127.0.0.1:1".into()).up("cannot connect");
     inverted("http: http://127.0.0.1:1".into()).up("cannot connect");
     inverted(format!("tcp: {}", answering(""))).down("connected");
     inverted("process: no-such-process".into()).up("no process");
     http(answering("SSH-2.0\r\n")).error("does not speak HTTP");
     http(answering("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nhalf")).error("incomplete body");
-    judged("{", "expect: {json: {/a: b}}, invert: true").error("not JSON");
+    probed("{", "expect: {json: {/a: b}}, invert: true").error("not JSON");
     let silent = server(|stream| {
         request(&stream);
         std::io::copy(&mut &stream, &mut std::io::sink()).map(drop)

@@ -19,7 +19,7 @@ use crate::support::command::must;
 use crate::support::polling::eventually;
 use crate::support::services::ServiceCluster;
 
-fn judged(body: impl AsRef<[u8]>, expect: &str) -> Probed {
+fn probed(body: impl AsRef<[u8]>, expect: &str) -> Probed {
     let at = answering(page("Content-Type: text/plain", body.as_ref()));
     probe(&format!("http: http://{at}, expect: {expect}"))
 }
@@ -35,7 +35,7 @@ fn json_is_limited_only_in_the_values_that_are_compared() {
     let body = format!(
         r#"{{"many": [{many}8], "deep": {deep}, "odd": [1e999, "\ud800", 1], "a/\u0062" : true}}"#
     );
-    let json = |tests: &str| judged(&body, &format!("{{json: {{{tests}}}}}"));
+    let json = |tests: &str| probed(&body, &format!("{{json: {{{tests}}}}}"));
     json("/a~1b: true, /many: {length: 30001}, /many/30000: 8, /deep: {exists: true}").up("");
     json("/many/*: {below: 9}, /odd/*: {is: 1, any: true}").up("");
     json("/many/*: 7").down("/many/30000");
@@ -43,22 +43,22 @@ fn json_is_limited_only_in_the_values_that_are_compared() {
     for tests in ["/many: {contains: x}", "/deep: x", "/odd/*: 1", "/odd/*: {is: 2, any: true}"] {
         json(tests).error("cannot compare");
     }
-    judged(&body[..body.len() - 1], "{json: {/many/0: 7}}").down("not JSON");
+    probed(&body[..body.len() - 1], "{json: {/many/0: 7}}").down("not JSON");
 }
 
 #[test]
 fn the_limit_of_regular_expressions_leaves_other_conditions_whole() {
     let body = format!(r#"{{"long": "{}", "last": "fine"}}"#, "é".repeat(150_000));
-    judged(&body, "{matches: 'long|y{400}', body: fine, absent: broken}").up("");
-    judged(&body, "{not_matches: 'y{400}', body: other}").down("other");
-    judged(&body, "{json: {/last: {matches: 'fine|y{400}'}}}").up("");
-    judged(&body, "{json: {/long: {not_matches: 'y{400}'}}}").error("256 KiB");
+    probed(&body, "{matches: 'long|y{400}', body: fine, absent: broken}").up("");
+    probed(&body, "{not_matches: 'y{400}', body: other}").down("other");
+    probed(&body, "{json: {/last: {matches: 'fine|y{400}'}}}").up("");
+    probed(&body, "{json: {/long: {not_matches: 'y{400}'}}}").error("256 KiB");
 }
 
 #[test]
 fn a_text_that_may_be_in_what_was_not_read_or_decoded_is_not_missing() {
-    judged(b"\xb4\xed\xce\xf3", "错误").error("charset");
-    judged(b"\xb4\xed\xce\xf3", "other").down("other");
+    probed(b"\xb4\xed\xce\xf3", "错误").error("charset");
+    probed(b"\xb4\xed\xce\xf3", "other").down("other");
     let at = server(|mut stream| write!(stream, "{}ready", "a".repeat(100_000)));
     probe(&format!("tcp: {at}, expect: ready")).error("64 KiB");
     let at = server(|mut stream| write!(stream, "220 {}\r\n", "a".repeat(300_000)));
@@ -209,7 +209,7 @@ fn a_service_whose_probes_meet_a_limit_keeps_running_and_is_a_finding() {
             .status(master)?
             .findings
             .into_iter()
-            .find(|it| it.is_trouble() && it.message.contains("cannot probe"))
+            .find(|it| it.needs_action() && it.message.contains("cannot probe"))
     });
     stage.store(0, Relaxed);
     scene.until(master, "none does", |it| it.nodes.iter().all(|node| node.probe_limit.is_none()));

@@ -10,7 +10,7 @@ use serde_json::Value;
 use super::{door, founded_with, get, row};
 use crate::support::cluster::Cluster;
 use crate::support::polling::eventually;
-use crate::support::schema::{Judge, judged, schema};
+use crate::support::schema::{Validator, schema, validate_lines};
 
 /// What has no value here, and why: a field, or all of a definition.
 const ELSEWHERE: &[(&str, &str)] = &[
@@ -115,25 +115,25 @@ fn cluster() -> Cluster {
 }
 
 /// Has everything told by that node.
-fn hear_all(judge: &mut Judge<'_>, cluster: &mut Cluster, name: &str) {
+fn hear_all(validator: &mut Validator<'_>, cluster: &mut Cluster, name: &str) {
     for words in QUESTIONS {
         let told = cluster.node(name).ask(words).stdout;
         assert!(!told.is_empty() || words.contains(&"--list"), "{name} says nothing to {words:?}");
-        judged(judge, words, &told);
+        validate_lines(validator, words, &told);
     }
     let address = door(cluster, name);
     for page in PAGES {
         let reply = get(&address, page);
-        judged(judge, &["GET", row(page, &reply)], &reply.body);
+        validate_lines(validator, &["GET", row(page, &reply)], &reply.body);
     }
-    assert_eq!(judge.wrong, Vec::<String>::new(), "{name}");
+    assert_eq!(validator.wrong, Vec::<String>::new(), "{name}");
 }
 
 /// Does one thing that answers with JSON.
-fn deed(judge: &mut Judge<'_>, cluster: &mut Cluster, words: &[&str]) {
+fn deed(validator: &mut Validator<'_>, cluster: &mut Cluster, words: &[&str]) {
     let words = [words, &["--json"]].concat();
     let told = cluster.node("alpha").ask(&words).printed();
-    judged(judge, &words, &told);
+    validate_lines(validator, &words, &told);
 }
 
 fn status(cluster: &mut Cluster, name: &str) -> Value {
@@ -161,7 +161,7 @@ fn described() -> BTreeSet<String> {
 #[test]
 fn what_every_program_reads_is_described_and_every_field_has_a_value_somewhere() {
     let mut cluster = cluster();
-    let mut judge = Judge::by(schema());
+    let mut validator = Validator::by(schema());
     let node = cluster.node("charlie");
     node.ask(&["set-position", "7"]).printed();
     eventually("bravo knows why it is not fit", || {
@@ -172,27 +172,27 @@ fn what_every_program_reads_is_described_and_every_field_has_a_value_somewhere()
     let body = cluster.node("alpha").ask(&["show"]).printed();
     let file = cluster.place().join("next.yaml");
     fs::write(&file, body.replace("failback: never", "failback: 9m")).unwrap();
-    deed(&mut judge, &mut cluster, &["apply", file.to_str().unwrap()]);
-    deed(&mut judge, &mut cluster, &["apply", file.to_str().unwrap()]);
-    deed(&mut judge, &mut cluster, &["standby", "bravo", "--for", "1h"]);
+    deed(&mut validator, &mut cluster, &["apply", file.to_str().unwrap()]);
+    deed(&mut validator, &mut cluster, &["apply", file.to_str().unwrap()]);
+    deed(&mut validator, &mut cluster, &["standby", "bravo", "--for", "1h"]);
     cluster.node("alpha").ask(&["invite", "--name", "delta"]).printed();
     eventually("charlie has the newest document", || {
         let [alpha, charlie] = ["alpha", "charlie"].map(|name| status(&mut cluster, name));
         (alpha["committed"] == charlie["committed"]).then_some(())
     });
-    deed(&mut judge, &mut cluster, &["transfer", "charlie"]);
+    deed(&mut validator, &mut cluster, &["transfer", "charlie"]);
     cluster.settles_on("charlie", &["alpha", "bravo"]);
     cluster.node("charlie").ask(&["step-down", "--for", "1h"]).printed();
     cluster.settles_on("alpha", &["bravo", "charlie"]);
     for name in ["alpha", "bravo", "charlie"] {
-        hear_all(&mut judge, &mut cluster, name);
+        hear_all(&mut validator, &mut cluster, name);
     }
     cluster.stop("charlie");
     cluster.crash("bravo");
     eventually("alpha is alone", || {
         (status(&mut cluster, "alpha")["quorum"]["ok"] == false).then_some(())
     });
-    hear_all(&mut judge, &mut cluster, "alpha");
+    hear_all(&mut validator, &mut cluster, "alpha");
     // With checks or jobs only: the tests of their commands read these.
     let monitoring = concat!(
         include_str!("../../../../src/monitor/formats.rs"),
@@ -205,9 +205,10 @@ fn what_every_program_reads_is_described_and_every_field_has_a_value_somewhere()
             || monitoring.contains(&format!("struct {owner}Report "))
     };
     let all = described();
-    let unseen: Vec<_> = all.difference(&judge.seen).filter(|field| !is_elsewhere(field)).collect();
+    let unseen: Vec<_> =
+        all.difference(&validator.seen).filter(|field| !is_elsewhere(field)).collect();
     assert!(unseen.is_empty(), "never seen with a value: {unseen:#?}");
-    assert!(judge.seen.len() > 150, "{}", judge.seen.len());
+    assert!(validator.seen.len() > 150, "{}", validator.seen.len());
     let owners: BTreeMap<&str, ()> =
         all.iter().map(|field| (field.split('.').next().unwrap(), ())).collect();
     for &(known, _) in ELSEWHERE {
@@ -224,8 +225,12 @@ fn a_path_that_is_no_text_is_told_all_the_same() {
         let line = line.map(std::ffi::OsString::from);
         let places = ["--state-dir".into(), place.to_owned()];
         let told = crate::support::command::run(&[], line.chain(places)).stdout;
-        let mut judge = Judge::by(schema());
-        judged(&mut judge, words, &told);
-        assert!(told.contains('\u{fffd}') && judge.wrong.is_empty(), "{:?} {told}", judge.wrong);
+        let mut validator = Validator::by(schema());
+        validate_lines(&mut validator, words, &told);
+        assert!(
+            told.contains('\u{fffd}') && validator.wrong.is_empty(),
+            "{:?} {told}",
+            validator.wrong
+        );
     }
 }

@@ -84,7 +84,8 @@ fn a_removed_node_is_told_so_and_a_machine_in_its_place_how_it_gets_in() {
     cluster.node(&master).ask(&["node", "remove", other]).printed();
     let words = format!("{other} was removed from cluster");
     eventually("it knows that it was removed", || {
-        told(cluster.node(other)).filter(|report| report.doubts.iter().any(|d| d.contains(&words)))
+        told(cluster.node(other))
+            .filter(|report| report.identity_problems.iter().any(|d| d.contains(&words)))
     });
     let doctor = cluster.node(other).ask(&["doctor", "--all"]).stdout;
     assert!(!doctor.contains("cloned"), "{doctor}");

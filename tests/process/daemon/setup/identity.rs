@@ -102,7 +102,7 @@ fn of_two_live_instances_neither_counts_until_one_is_gone() {
         eventually("both are named, and neither is heard", || {
             let report = told(cluster.node(name))?;
             let charlie = report.peers.iter().find(|peer| peer.id == "charlie")?;
-            let is_named = report.doubts.iter().any(|doubt| {
+            let is_named = report.identity_problems.iter().any(|doubt| {
                 doubt.contains("two processes use the key of charlie") && doubt.contains(" and ")
             });
             (is_named && !charlie.heard).then_some(())
@@ -113,9 +113,9 @@ fn of_two_live_instances_neither_counts_until_one_is_gone() {
     let copies = [told(cluster.node("charlie")).unwrap(), told(&clone).unwrap()];
     for copy in copies {
         assert!(
-            copy.doubts.iter().any(|doubt| doubt.contains("stop the one")),
+            copy.identity_problems.iter().any(|doubt| doubt.contains("stop the one")),
             "{:?}",
-            copy.doubts
+            copy.identity_problems
         );
     }
     cluster.settles_on("alpha", &["bravo"]);
@@ -128,14 +128,14 @@ fn of_two_live_instances_neither_counts_until_one_is_gone() {
     clone.end(rustix::process::Signal::KILL);
     cluster.until("charlie counts again, alone", |view| {
         let alpha = report(view, "alpha")?;
-        (alpha.master.is_some() && alpha.doubts.is_empty()).then_some(())
+        (alpha.master.is_some() && alpha.identity_problems.is_empty()).then_some(())
     });
     let events = cluster.node("alpha").ask(&["events"]).printed();
     assert!(events.contains("only one process uses the key of charlie now"), "{events}");
     cluster.until("charlie knows that alpha hears only one", |view| {
         let charlie = report(view, "charlie")?;
         let is_told = |doubt: &String| doubt.starts_with("alpha sees two");
-        (!charlie.doubts.iter().any(is_told)).then_some(())
+        (!charlie.identity_problems.iter().any(is_told)).then_some(())
     });
 }
 
@@ -168,13 +168,15 @@ fn a_disk_that_was_rolled_back_is_known_even_to_those_who_restarted_meanwhile() 
     cluster.node("charlie").start();
     let suspended = cluster.until("charlie knows, and is mute", |view| {
         let charlie = report(view, "charlie")?;
-        charlie.storage_failed.then(|| charlie.doubts.clone())
+        charlie.storage_failed.then(|| charlie.identity_problems.clone())
     });
     assert!(suspended.iter().any(|doubt| doubt.contains("was rolled back")), "{suspended:?}");
     cluster.until("whoever saw it says so", |view| {
-        let told = |name| report(view, name).map(|one| one.doubts.join(" ")).unwrap_or_default();
-        let doubts = format!("{} {}", told("alpha"), told("bravo"));
-        doubts.contains("the disk of charlie was rolled back").then_some(())
+        let told = |name| {
+            report(view, name).map(|one| one.identity_problems.join(" ")).unwrap_or_default()
+        };
+        let identity_problems = format!("{} {}", told("alpha"), told("bravo"));
+        identity_problems.contains("the disk of charlie was rolled back").then_some(())
     });
     // It is silent at once, and writes that down afterwards.
     eventually("its state says so", || {

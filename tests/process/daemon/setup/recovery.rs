@@ -26,7 +26,7 @@ fn stays_out(node: &Node) {
     eventually(&format!("{} stays out", node.name), || {
         let report = told(node).filter(|report| report.storage_failed)?;
         report
-            .doubts
+            .identity_problems
             .iter()
             .any(|doubt| doubt.contains("created by a forced recovery"))
             .then_some(())
@@ -126,7 +126,7 @@ fn of_two_recovered_clusters_that_meet_the_later_one_ends() {
         assert_ne!(cluster.node("alpha").ask(&["is-master"]).code, 0, "bravo may act still");
         let report =
             told(cluster.node("bravo")).filter(|report| report.role.as_str() != "master")?;
-        report.doubts.iter().any(|doubt| doubt.contains(words)).then_some(())
+        report.identity_problems.iter().any(|doubt| doubt.contains(words)).then_some(())
     });
     leads(cluster.node("alpha"));
     cluster.stop("bravo");
@@ -149,7 +149,11 @@ fn a_recovered_master_ends_when_it_reaches_an_old_majority_with_a_master() {
     eventually("alpha ends", || {
         let report =
             told(cluster.node("alpha")).filter(|report| report.role.as_str() != "master")?;
-        report.doubts.iter().any(|doubt| doubt.contains("its old majority lives")).then_some(())
+        report
+            .identity_problems
+            .iter()
+            .any(|doubt| doubt.contains("its old majority lives"))
+            .then_some(())
     });
     assert!(told(cluster.node("bravo")).unwrap().master.is_some());
 }

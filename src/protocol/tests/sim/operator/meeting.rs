@@ -209,7 +209,7 @@ impl World {
         let from = self.staff().origins[self.generation(node)].complete_from;
         let revision = self.record(node).expect("it runs").committed.revision;
         let is_complete = from.is_some_and(|from| revision >= from);
-        if is_complete && !self.recovery(node).is_unled() {
+        if is_complete && !self.recovery(node).has_had_no_master() {
             Completion::Complete
         } else {
             Completion::Incomplete
@@ -235,7 +235,8 @@ impl World {
             }
         }
         let now = self.now;
-        let is_soon = self.recovery(node).is_unled() || verdicts.contains(&Verdict::Undecided);
+        let is_soon =
+            self.recovery(node).has_had_no_master() || verdicts.contains(&Verdict::Undecided);
         let watch = self.watch_of(node);
         watch.next_round = now.after(if is_soon { PAUSE_MIN } else { ASK_EVERY });
         if watch.wait.ends_for(&verdicts, completion, now.since(TrueTime::default())).is_some() {
@@ -351,7 +352,7 @@ impl World {
 
     /// Every link works. Soon at most one node acts, and no two clusters have given way to each
     /// other.
-    pub(crate) fn judge_meeting(&mut self) {
+    pub(crate) fn check_meeting(&mut self) {
         let running = || (0..self.plan.size).filter(|node| self.machines[*node].node.is_some());
         if running().all(|node| self.generation(node) == 0) {
             return;

@@ -341,7 +341,7 @@ impl Small {
         self.record_written(node, &before);
         let machine = &mut self.machines[node];
         let record = machine.disk.record().clone();
-        let started = Node::evened(record, machine.clocks.read(self.now), seed);
+        let started = Node::without_jitter(record, machine.clocks.read(self.now), seed);
         machine.node = Some(Arc::new(match self.rule {
             Some(rule) => started.without(rule),
             None => started,

@@ -13,36 +13,36 @@ use quorate_protocol::time::as_ms;
 use quorate_protocol::types::Term;
 use quorate_system::thread::{lock, spawn};
 
-use crate::daemon::link::{Errand, LinkAnswer, LinkRequest};
+use crate::daemon::link::{LinkAnswer, LinkRequest, PeriodicSend};
 use crate::daemon::requests::failure_of;
 use crate::daemon::service::Monitor;
 
-/// How long the master waits for another voter to do an errand.
+/// How long the master waits for another voter to make a periodic send.
 pub(super) const ANSWER_LIMIT: Duration = Duration::from_secs(15);
-/// Most threads for one errand. Further ones would hang as these do.
+/// Most threads for one periodic send. Further ones would hang as these do.
 const RUNNING_MAX: usize = 4;
 
-/// The errands of one mastership.
+/// The periodic sends of one mastership.
 #[derive(Default)]
-pub(super) struct Errands {
+pub(super) struct PeriodicSends {
     /// The voters that have failed at each, the latest last. Each of its threads holds a copy.
-    failed: BTreeMap<Errand, Arc<Mutex<Vec<Name>>>>,
+    failed: BTreeMap<PeriodicSend, Arc<Mutex<Vec<Name>>>>,
 }
 
-impl Errands {
-    /// Starts `errand` on a thread of its own. `senders` are the voters that can be asked.
+impl PeriodicSends {
+    /// Starts `periodic` on a thread of its own. `senders` are the voters that can be asked.
     pub(super) fn start(
         &mut self,
         monitor: &Arc<Monitor>,
         term: Term,
         senders: &[Name],
-        errand: Errand,
+        periodic: PeriodicSend,
     ) {
-        let what = match &errand {
-            Errand::Heartbeat => "`heartbeat` was not sent".to_owned(),
-            Errand::Refresh(contact) => format!("the alerts of {contact} were not refreshed"),
+        let what = match &periodic {
+            PeriodicSend::Heartbeat => "`heartbeat` was not sent".to_owned(),
+            PeriodicSend::Refresh(contact) => format!("the alerts of {contact} were not refreshed"),
         };
-        let failed = Arc::clone(self.failed.entry(errand.clone()).or_default());
+        let failed = Arc::clone(self.failed.entry(periodic.clone()).or_default());
         if Arc::strong_count(&failed) > RUNNING_MAX + 1 {
             return repeated(Level::Warn, format!("{what}: earlier requests are still running"));
         }
@@ -57,9 +57,9 @@ impl Errands {
                 lock(&failed).push(node.clone());
                 let limit =
                     (index + 1 < senders.len()).then(|| dispatch::reach_within(senders.len()));
-                let request = LinkRequest::Errand {
+                let request = LinkRequest::PeriodicSend {
                     term,
-                    errand: errand.clone(),
+                    periodic: periodic.clone(),
                     reach_within_ms: limit.map(as_ms),
                 };
                 match ask(&monitor, node, &request) {

@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 
 use serde_json::{Map, Value};
 
-/// A judge, and what it saw.
+/// A validator, and the fields that it saw.
 #[derive(Debug)]
-pub struct Judge<'a> {
+pub struct Validator<'a> {
     definitions: &'a Map<String, Value>,
     /// What is wrong, each with its place.
     pub wrong: Vec<String>,
@@ -17,14 +17,14 @@ pub struct Judge<'a> {
     pub seen: BTreeSet<String>,
 }
 
-impl<'a> Judge<'a> {
+impl<'a> Validator<'a> {
     pub fn by(schema: &'a Value) -> Self {
         let definitions = schema["$defs"].as_object().expect("a schema has definitions");
         Self { definitions, wrong: Vec::new(), seen: BTreeSet::new() }
     }
 
-    /// Judges `value`, which should be what that definition describes.
-    pub fn judge(&mut self, definition: &str, value: &Value) {
+    /// Validates `value`, which should be what that definition describes.
+    pub fn validate(&mut self, definition: &str, value: &Value) {
         match self.definitions.get(definition) {
             Some(rules) => self.follow(rules, value, definition, definition),
             None => self.wrong.push(format!("there is no definition of {definition}")),
@@ -126,8 +126,11 @@ impl<'a> Judge<'a> {
     fn choose(&mut self, choices: &'a [Value], value: &Value, owner: &str, place: &str) {
         let mut complaints = Vec::new();
         for rules in choices {
-            let mut other =
-                Judge { definitions: self.definitions, wrong: Vec::new(), seen: BTreeSet::new() };
+            let mut other = Validator {
+                definitions: self.definitions,
+                wrong: Vec::new(),
+                seen: BTreeSet::new(),
+            };
             other.follow(rules, value, owner, place);
             if other.wrong.is_empty() {
                 self.seen.append(&mut other.seen);
