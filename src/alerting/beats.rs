@@ -25,7 +25,7 @@ use quorate_protocol::time::{LocalTime, WallTime};
 use crate::config::CheckPolicy;
 use crate::identity::{Renames, rename_keys};
 use crate::mutant::{MonitorRule, keeps};
-use crate::record::{CheckState, Record, SubjectState};
+use crate::record::{CheckState, SubjectState};
 use crate::reports::SILENT_AFTER;
 use crate::roster::Roster;
 use crate::time::{Now, in_words};
@@ -117,15 +117,6 @@ pub(super) fn reason(check: &CheckPolicy) -> String {
     }
 }
 
-/// The check `name` with its state, which is added if it is new.
-pub(super) fn job<'a>(
-    record: &'a mut Record,
-    name: &'a Name,
-    now: WallTime,
-) -> (&'a Name, &'a mut SubjectState) {
-    (name, record.state_mut(name, now))
-}
-
 /// The beats that have arrived during this mastership.
 #[derive(Clone, Debug)]
 pub(super) struct Beats {
@@ -198,7 +189,8 @@ impl Beats {
     /// A beat has arrived, possibly with a failure of the job.
     pub(super) fn arrive(
         &mut self,
-        (name, state): (&Name, &mut SubjectState),
+        name: &Name,
+        state: &mut SubjectState,
         check: &CheckPolicy,
         failure: Option<Arc<str>>,
         now: Now,
@@ -223,7 +215,7 @@ impl Beats {
 
     /// The job has started. Once a result is late, further starts gain no time: the job may be
     /// crashing again and again.
-    pub(super) fn start(&mut self, (name, state): (&Name, &mut SubjectState), now: Now) {
+    pub(super) fn start(&mut self, name: &Name, state: &mut SubjectState, now: Now) {
         let run = self.run(name, state, now);
         if run.started.is_none() || !run.is_late || !keeps(MonitorRule::LateStartsGainNothing) {
             (run.started, run.log) = (Some(Wait { from: now.wall, seen: now }), None);
@@ -234,12 +226,7 @@ impl Beats {
     }
 
     /// The job has sent a line, which changes no verdict.
-    pub(super) fn log(
-        &mut self,
-        (name, state): (&Name, &mut SubjectState),
-        line: Arc<str>,
-        now: Now,
-    ) {
+    pub(super) fn log(&mut self, name: &Name, state: &mut SubjectState, line: Arc<str>, now: Now) {
         let run = self.run(name, state, now);
         run.log = Some(line);
         run.record(state, now);
@@ -248,8 +235,10 @@ impl Beats {
     /// The verdict on a check whose beats may be `limit` apart, or so long after their schedule.
     pub(super) fn verdict(
         &mut self,
-        (name, state): (&Name, &mut SubjectState),
-        (check, limit): (&CheckPolicy, Duration),
+        name: &Name,
+        state: &mut SubjectState,
+        check: &CheckPolicy,
+        limit: Duration,
         now: Now,
     ) -> CheckVerdict {
         // Nodes deliver the beats that they took while there was no master.

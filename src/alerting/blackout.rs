@@ -40,8 +40,10 @@ pub(super) fn began(roster: &Roster) -> Option<WallTime> {
 /// Adds the incident, which has `ended` with the start of this mastership.
 pub(super) fn report(
     record: &mut Record,
-    (config, windows): (&MonitorConfig, &BTreeSet<Name>),
-    (roster, ended): (&Roster, WallTime),
+    config: &MonitorConfig,
+    windows: &BTreeSet<Name>,
+    roster: &Roster,
+    ended: WallTime,
     now: Now,
 ) {
     let Some((since, delay)) = began(roster).zip(config.watch.quorum) else { return };

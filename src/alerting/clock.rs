@@ -119,7 +119,7 @@ impl ClusterClock {
         let peers = self.peers.iter().map(|it| (it.started, &it.node, it.cluster));
         let oldest = peers.chain([(i128::from(started.0), &self.node, last)]).min();
         let previous = oldest.map_or(last, |(_, _, cluster)| cluster).max(recorded);
-        let chosen = self.choose(own, (previous, recorded), local);
+        let chosen = self.choose(own, previous, recorded, local);
         let is_held = if chosen < recorded {
             let is_unset = time(chosen, local) < UNSET_BEFORE && self.recorded >= UNSET_BEFORE;
             local.since(*self.behind_since.get_or_insert(local)) < BEHIND_RECORD_MAX || is_unset
@@ -150,12 +150,7 @@ impl ClusterClock {
     }
 
     /// The clock to follow. The own one is read most exactly, and is preferred if it agrees.
-    fn choose(
-        &self,
-        own: Offset,
-        (previous, recorded): (Offset, Offset),
-        now: LocalTime,
-    ) -> Offset {
+    fn choose(&self, own: Offset, previous: Offset, recorded: Offset, now: LocalTime) -> Offset {
         if self.peers.iter().all(|peer| agree(peer.machine, own)) {
             return own;
         }

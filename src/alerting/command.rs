@@ -7,7 +7,7 @@ use std::time::Duration;
 use quorate_protocol::text::{Name, REASON_BYTES_MAX, one_line};
 use serde::{Deserialize, Serialize};
 
-use crate::beats::{self, Beats};
+use crate::beats::Beats;
 use crate::config::{CheckMode, MonitorConfig};
 use crate::record::{Incident, Note, Record, Silence};
 use crate::roster::Roster;
@@ -129,7 +129,8 @@ impl MonitorCommand {
 
     pub(super) fn apply(
         self,
-        (record, config): (&mut Record, &MonitorConfig),
+        record: &mut Record,
+        config: &MonitorConfig,
         beats: &mut Beats,
         moment: Now,
     ) -> Result<(), CommandRefusal> {
@@ -137,12 +138,12 @@ impl MonitorCommand {
         let line = |text: &str| one_line(text, REASON_BYTES_MAX).into();
         match self {
             Self::Beat { check, failure } => {
-                let (job, policy) = (beats::job(record, &check, now), &config.checks[&check]);
-                beats.arrive(job, policy, failure.as_deref().map(line), moment);
+                let (state, policy) = (record.state_mut(&check, now), &config.checks[&check]);
+                beats.arrive(&check, state, policy, failure.as_deref().map(line), moment);
             }
-            Self::JobStart(check) => beats.start(beats::job(record, &check, now), moment),
+            Self::JobStart(check) => beats.start(&check, record.state_mut(&check, now), moment),
             Self::JobLog { check, line: text } if !text.is_empty() => {
-                beats.log(beats::job(record, &check, now), line(&text), moment);
+                beats.log(&check, record.state_mut(&check, now), line(&text), moment);
             }
             Self::JobLog { .. } => {}
             Self::Acknowledge { name, by } => {
@@ -162,7 +163,7 @@ impl MonitorCommand {
             Self::SilenceGroup { group, for_ms, by } => {
                 for check in config.checks_in(&group).cloned().map(Some) {
                     let one = Self::Silence { check, for_ms, by: by.clone() };
-                    one.apply((record, config), beats, moment)?;
+                    one.apply(record, config, beats, moment)?;
                 }
             }
             Self::AddNote { check, text } => {

@@ -127,8 +127,10 @@ impl Coordinator {
         let had_no_uplink = uplink::is_down(record, config);
         self.tracker.update_incidents(
             record,
-            (config, reports),
-            (&self.voter_tracker.roster, windows),
+            config,
+            reports,
+            &self.voter_tracker.roster,
+            windows,
             now,
         );
         if had_no_uplink && !uplink::is_down(record, config) {
@@ -136,8 +138,8 @@ impl Coordinator {
         }
         uplink::clear_sender_failures(record, config);
         notify::add_recipients(record, config, windows, now.wall);
-        self.dispatcher.follow_voters(&self.voters, (reports, &self.voter_tracker.roster), now);
-        self.dispatcher.step(record, (config, windows), now);
+        self.dispatcher.follow_voters(&self.voters, reports, &self.voter_tracker.roster, now);
+        self.dispatcher.step(record, config, windows, now);
         let mut active = config.contacts.iter().filter(|(_, it)| !it.is_paused).peekable();
         self.is_mute = active.peek().is_some() && active.all(|(name, _)| record.is_failing(name));
         notify::prune(record, config);
@@ -167,7 +169,7 @@ impl Coordinator {
         }
         self.voter_tracker.note_vacancy(&mut self.draft, config, now);
         self.follow_edits(config, now);
-        command.apply((&mut self.draft, config), &mut self.tracker.beats, now)
+        command.apply(&mut self.draft, config, &mut self.tracker.beats, now)
     }
 
     /// Brings the names in the draft in line with `config`, before anything looks one up (M16).
@@ -228,10 +230,8 @@ impl Coordinator {
     pub fn release(&mut self, now: Now) -> Vec<(SendAttempt, ContactMessage)> {
         let record = if keeps(MonitorRule::CommitFirst) { &*self.committed } else { &self.draft };
         let own = record.attempts().filter(|(.., it)| self.dispatcher.release(it.id, now.local));
-        own.map(|(state, open, it)| {
-            (it.clone(), delivery::message(record, (state, open), now.wall))
-        })
-        .collect()
+        own.map(|(state, open, it)| (it.clone(), delivery::message(record, state, open, now.wall)))
+            .collect()
     }
 
     /// This mastership is about to end: no further attempt begins. Returns whether the outcome of

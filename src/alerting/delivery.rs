@@ -393,7 +393,8 @@ impl<'a> Outbox<'a> {
 /// What is sent for `open`. Every voter derives the same from the committed record (N8).
 pub fn message(
     record: &Record,
-    (state, open): (&ContactState, &OpenMessage),
+    state: &ContactState,
+    open: &OpenMessage,
     now: WallTime,
 ) -> ContactMessage {
     let notices = open.notices.iter().filter_map(|(number, kind)| {

@@ -94,7 +94,8 @@ impl Dispatcher {
     pub(super) fn follow_voters(
         &mut self,
         voters: &[Name],
-        (reports, roster): (&ReportTable, &Roster),
+        reports: &ReportTable,
+        roster: &Roster,
         now: Now,
     ) {
         self.senders.truncate(1);
@@ -111,14 +112,15 @@ impl Dispatcher {
     pub(super) fn step(
         &mut self,
         record: &mut Record,
-        (config, windows): (&MonitorConfig, &BTreeSet<Name>),
+        config: &MonitorConfig,
+        windows: &BTreeSet<Name>,
         now: Now,
     ) {
         let uplink_outage = uplink::last_outage(record, config);
         let uplink_outage = uplink_outage.filter(|it| it.ended.is_none()).map(|it| it.number);
         for (index, contact) in config.contacts.values().enumerate() {
             record.contacts[index].unable.retain(|it| now.wall.since(it.at) < UNABLE_FOR);
-            self.end_lost(record, (index, contact), now);
+            self.end_lost(record, index, contact, now);
             let outbox = Outbox {
                 record,
                 state: &record.contacts[index],
@@ -146,12 +148,7 @@ impl Dispatcher {
         self.assignments.retain(|id, _| open.contains(id));
     }
 
-    fn end_lost(
-        &mut self,
-        record: &mut Record,
-        (index, contact): (usize, &ContactPolicy),
-        now: Now,
-    ) {
+    fn end_lost(&mut self, record: &mut Record, index: usize, contact: &ContactPolicy, now: Now) {
         let is_lost = |message: &mut OpenMessage| {
             message.attempt.as_ref().is_some_and(|attempt| self.is_lost(attempt, now.local))
         };

@@ -49,7 +49,8 @@ pub(super) fn is_flapping(state: &SubjectState, is_warning: bool) -> bool {
 /// Whether a flapping outage or warning has stayed away for twice as long as its latest changes took
 /// together, or has lasted twice as long as it did before.
 pub(super) fn has_settled(
-    (state, check): (&SubjectState, &CheckPolicy),
+    state: &SubjectState,
+    check: &CheckPolicy,
     is_warning: bool,
     now: WallTime,
 ) -> bool {

@@ -45,6 +45,14 @@ pub(super) struct Ballot<'a> {
     pub(super) reports: Vec<&'a NodeReport>,
 }
 
+/// A subject in one pass.
+struct TrackedSubject<'a> {
+    subject: &'a Subject,
+    check: &'a CheckPolicy,
+    /// The indices of its open outage and of its open warning.
+    incidents: [Option<usize>; 2],
+}
+
 impl IncidentTracker {
     pub(super) fn new(now: Now) -> Self {
         Self {
@@ -68,8 +76,10 @@ impl IncidentTracker {
     pub(super) fn update_incidents(
         &mut self,
         record: &mut Record,
-        (config, reports): (&MonitorConfig, &ReportTable),
-        (roster, windows): (&Roster, &BTreeSet<Name>),
+        config: &MonitorConfig,
+        reports: &ReportTable,
+        roster: &Roster,
+        windows: &BTreeSet<Name>,
         now: Now,
     ) {
         self.withdraw(record, config, now.wall);
@@ -79,7 +89,7 @@ impl IncidentTracker {
         let is_outage = record.warnings_are_outages && keeps(MonitorRule::WarningsAfterUpgrade)
             || !keeps(MonitorRule::WarningIsUp);
         let warning_is = if is_outage { ProbeOutcome::Down } else { ProbeOutcome::Up };
-        let outsiders = &reach::follow_reports(record, (config, reports), now);
+        let outsiders = &reach::follow_reports(record, config, reports, now);
         let evidence = Evidence {
             config,
             reports,
@@ -111,20 +121,33 @@ impl IncidentTracker {
                 let incidents = [false, true].map(|is_warning| find(&subject, is_warning));
                 let before = record.state_of(&subject);
                 let node = subject.node().cloned();
-                let is_blocked = is_blocked((record, config), (check, &node), windows, now.wall);
-                let judged = (&subject, check, incidents);
-                let ballots = self.decide(record, &evidence, judged, is_blocked, now);
+                let is_blocked = is_blocked(record, config, check, &node, windows, now.wall);
+                let tracked = TrackedSubject { subject: &subject, check, incidents };
+                let ballots = self.decide(record, &evidence, tracked, is_blocked, now);
                 let monitoring = Subject::Unwatched(name.clone(), node.clone());
                 match (find(&monitoring, false), unwatched::is_unwatched(record, &subject)) {
                     (Some(index), false) => record.incidents[index].ended = Some(now.wall),
                     (None, true) if room > 0 => {
                         let is_silenced =
                             |node: &Name| notify::is_name_silenced(record, node, windows, now.wall);
-                        let (known, judged) = ((&*record, &evidence, roster), (&subject, check));
                         let is_explained = is_blocked
-                            || unwatched::are_nodes_away(known, judged, is_silenced, now);
-                        let reason =
-                            self.unseen.overdue((record, &evidence), judged, is_explained, now);
+                            || unwatched::are_nodes_away(
+                                record,
+                                &evidence,
+                                roster,
+                                &subject,
+                                check,
+                                is_silenced,
+                                now,
+                            );
+                        let reason = self.unseen.overdue(
+                            record,
+                            &evidence,
+                            &subject,
+                            check,
+                            is_explained,
+                            now,
+                        );
                         if let Some(reason) = reason {
                             room -= 1;
                             let since = record.states[&subject].since;
@@ -139,14 +162,15 @@ impl IncidentTracker {
                     record.states.get_mut(&subject).into_iter().for_each(flapping::forget_changes);
                 }
                 for (is_warning, room) in [(false, &mut room), (true, &mut room_for_warnings)] {
-                    let (what, place) = ((&subject, check, is_warning), usize::from(is_warning));
+                    let place = usize::from(is_warning);
                     let (ballot, state) = (&ballots[place], &record.states[&subject]);
+                    let votes = SubjectVotes { subject: &subject, check, is_warning, ballot };
                     if let Some(index) = incidents[place] {
-                        continue_incident(record, index, (what, ballot), is_planned, now.wall);
+                        continue_incident(record, index, votes, is_planned, now.wall);
                     } else if state.state_changes(is_warning).0 && *room > 0 {
                         *room -= 1;
                         let is_flapping = flapping::is_flapping(state, is_warning);
-                        let incident = open_incident(record, (what, ballot), is_planned, now.wall);
+                        let incident = open_incident(record, votes, is_planned, now.wall);
                         (incident.is_flapping, incident.state_before) =
                             (is_flapping, unless_up(before));
                     }
@@ -156,13 +180,12 @@ impl IncidentTracker {
         record.isolated = isolated;
     }
 
-    /// Updates the state of one subject, whose open outage and warning are at those indices if it
-    /// has them. Returns the votes on both.
+    /// Updates the state of one subject. Returns the votes on its outage and on its warning.
     fn decide<'a>(
         &mut self,
         record: &mut Record,
         evidence: &Evidence<'a>,
-        (subject, check, incidents): (&Subject, &CheckPolicy, [Option<usize>; 2]),
+        TrackedSubject { subject, check, incidents }: TrackedSubject<'_>,
         is_blocked: bool,
         now: Now,
     ) -> [Ballot<'a>; 2] {
@@ -179,19 +202,19 @@ impl IncidentTracker {
         let (verdict, outage, is_seen_down) = match check.mode {
             _ if check.is_paused => return Default::default(),
             CheckMode::Beat(limit) => {
-                let verdict = self.beats.verdict((name, state), (check, limit), now);
+                let verdict = self.beats.verdict(name, state, check, limit, now);
                 (verdict, Ballot::default(), verdict == CheckVerdict::Down)
             }
             CheckMode::Majority | CheckMode::EachNode => {
                 let nodes = subject.nodes(check);
                 let decided = self.decided.get(subject).copied().unwrap_or(self.took_over);
-                let (tally, reports) = evidence.tally((name, check), nodes, (decided, witnesses));
-                is_unseen = self.unseen.count((subject, check), &tally, now.local);
+                let (tally, reports) = evidence.tally(name, check, nodes, decided, witnesses);
+                is_unseen = self.unseen.count(subject, check, &tally, now.local);
                 let ballot = Ballot { tally, reports };
                 let verdict = if state.is_failing {
                     tally.verdict_if_down(check)
                 } else {
-                    self.verdict_if_up(evidence, (name, check, state), &ballot, decided)
+                    self.verdict_if_up(evidence, name, check, state, &ballot, decided)
                 };
                 (verdict, ballot, tally.down > 0)
             }
@@ -216,7 +239,7 @@ impl IncidentTracker {
         }
         let outage_decided = self.decided.get(subject).copied().unwrap_or(self.took_over);
         let context = WarningContext { witnesses: warned_by, outage_decided, is_blocked };
-        let warning = self.warnings.decide(state, evidence, (subject, check), &context, now);
+        let warning = self.warnings.decide(state, evidence, subject, check, &context, now);
         let shown = match shown {
             CheckState::Partly if is_unseen && is_failing => CheckState::Down,
             CheckState::Up | CheckState::Warning | CheckState::Partly if is_unseen => {
@@ -246,15 +269,17 @@ impl IncidentTracker {
     fn verdict_if_up(
         &mut self,
         evidence: &Evidence<'_>,
-        (name, check, state): (&Name, &CheckPolicy, &SubjectState),
+        name: &Name,
+        check: &CheckPolicy,
+        state: &SubjectState,
         ballot: &Ballot<'_>,
         decided: LocalTime,
     ) -> CheckVerdict {
         let verdict = ballot.tally.verdict_if_up(check);
         let is_outage = matches!(verdict, CheckVerdict::Down | CheckVerdict::PartlyDown);
-        let waits = reach::awaits_first_probe((state, check), ballot, evidence.now)
+        let waits = reach::awaits_first_probe(state, check, ballot, evidence.now)
             || ballot.tally.fresh_down == 1
-                && reach::awaits_outsider(evidence, (name, check), decided)
+                && reach::awaits_outsider(evidence, name, check, decided)
             || is_outage && evidence.dependencies(check).any(|it| self.postponed.contains(it));
         if waits && is_outage {
             self.postponed.insert(name.clone());
@@ -300,8 +325,10 @@ impl IncidentTracker {
 /// Whether something that `check` needs is down, for all nodes or on `node`, and that outage is
 /// reported in its place: to the same contacts, or to any that has got it (M5, R255).
 fn is_blocked(
-    (record, config): (&Record, &MonitorConfig),
-    (check, node): (&CheckPolicy, &Option<Name>),
+    record: &Record,
+    config: &MonitorConfig,
+    check: &CheckPolicy,
+    node: &Option<Name>,
     windows: &BTreeSet<Name>,
     now: WallTime,
 ) -> bool {
@@ -335,11 +362,19 @@ fn unless_up(state: CheckState) -> Option<CheckState> {
 }
 
 /// The outage or the warning of a subject, and the votes on it.
-type Judgement<'a> = ((&'a Subject, &'a CheckPolicy, bool), &'a Ballot<'a>);
+#[derive(Clone, Copy)]
+struct SubjectVotes<'a> {
+    subject: &'a Subject,
+    check: &'a CheckPolicy,
+    is_warning: bool,
+    ballot: &'a Ballot<'a>,
+}
 
 fn open_incident<'a>(
     record: &'a mut Record,
-    ((subject, check, is_warning), Ballot { tally, reports }): Judgement<'_>,
+    SubjectVotes { subject, check, is_warning, ballot: Ballot { tally, reports } }: SubjectVotes<
+        '_,
+    >,
     is_planned: bool,
     now: WallTime,
 ) -> &'a mut Incident {
@@ -377,7 +412,7 @@ pub(super) fn begin(
 fn continue_incident(
     record: &mut Record,
     index: usize,
-    judgement @ ((subject, check, is_warning), ballot): Judgement<'_>,
+    votes @ SubjectVotes { subject, check, is_warning, ballot }: SubjectVotes<'_>,
     is_planned: bool,
     now: WallTime,
 ) {
@@ -395,7 +430,7 @@ fn continue_incident(
         true => check.nodes.is_empty() || !ballot.reports.is_empty(),
         false => !matches!(state.state, CheckState::Unknown | CheckState::Unreachable),
     };
-    let has_settled = || is_known && flapping::has_settled((state, check), is_warning, now);
+    let has_settled = || is_known && flapping::has_settled(state, check, is_warning, now);
     incident.recovered = (incident.is_flapping && !goes_on).then_some(changed);
     let is_over = if incident.is_flapping { has_settled() } else { !goes_on };
     if !is_over {
@@ -409,7 +444,7 @@ fn continue_incident(
         let acknowledged = incident.acknowledged.clone();
         let acknowledged =
             acknowledged.filter(|(_, at)| *at >= changed || !keeps(MonitorRule::OneOutage));
-        let lasting = open_incident(record, judgement, is_planned, now);
+        let lasting = open_incident(record, votes, is_planned, now);
         (lasting.since, lasting.acknowledged) = (changed, acknowledged);
     }
 }

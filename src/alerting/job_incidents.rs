@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use quorate_protocol::jobs::{JobOutcome, JobRecord, JobRun};
 use quorate_protocol::text::Name;
 
-use crate::beats::{self, Beats};
+use crate::beats::Beats;
 use crate::config::{CheckMode, CheckPolicy, MonitorConfig};
 use crate::incidents;
 use crate::record::{Record, Subject};
@@ -46,7 +46,7 @@ pub(super) fn report_changes(
         }
         failed.extend(run.failure().map(|_| name));
         if has_beat(config, name) {
-            beat(record, beats, (name, &config.checks[name]), run, now);
+            beat(record, beats, name, &config.checks[name], run, now);
         } else if config.watch.covers_cluster() {
             report(record, name, run, now);
         }
@@ -62,20 +62,21 @@ fn has_beat(config: &MonitorConfig, name: &Name) -> bool {
 fn beat(
     record: &mut Record,
     beats: &mut Beats,
-    (name, check): (&Name, &CheckPolicy),
+    name: &Name,
+    check: &CheckPolicy,
     run: &JobRun,
     now: Now,
 ) {
-    let (_, state) = beats::job(record, name, now.wall);
+    let state = record.state_mut(name, now.wall);
     let is_running = run.outcome == JobOutcome::Running;
     let failure = if is_running {
         state.beat_failure.clone()
     } else {
         run.failure_with_output().map(Into::into)
     };
-    beats.arrive((name, state), check, failure, now);
+    beats.arrive(name, state, check, failure, now);
     if is_running && check.beat.is_run_max_stated {
-        beats.start((name, state), now);
+        beats.start(name, state, now);
     }
 }
 

@@ -86,12 +86,7 @@ pub(super) fn add_recipients(
             let is_time =
                 now.since(incident.since) >= contact.after || !keeps(MonitorRule::Escalation);
             let is_held = |outage: usize| {
-                uplink::holds_back(
-                    (record, config),
-                    &record.incidents[outage],
-                    (incident, name),
-                    now,
-                )
+                uplink::holds_back(record, config, &record.incidents[outage], incident, name, now)
             };
             if is_concerned && is_time && !contact.is_paused && !uplink.is_some_and(is_held) {
                 add_recipient(&mut record.incidents[index], name, now);

@@ -23,7 +23,8 @@ use crate::verdict::Evidence;
 /// Records the nodes that have reached each target. Returns the nodes without a vote, by check.
 pub(super) fn follow_reports(
     record: &mut Record,
-    (config, table): (&MonitorConfig, &ReportTable),
+    config: &MonitorConfig,
+    table: &ReportTable,
     now: Now,
 ) -> BTreeMap<Name, Vec<Name>> {
     let mut outsiders = BTreeMap::new();
@@ -65,7 +66,8 @@ pub fn is_outsider(state: &SubjectState, check: &CheckPolicy, report: &NodeRepor
 /// Whether no node has reached the target yet, but a first probe that is still running may do so.
 /// A name that does not resolve fails sooner than the one node that knows it gets its answer.
 pub(super) fn awaits_first_probe(
-    (state, check): (&SubjectState, &CheckPolicy),
+    state: &SubjectState,
+    check: &CheckPolicy,
     Ballot { tally, reports }: &Ballot<'_>,
     now: LocalTime,
 ) -> bool {
@@ -80,7 +82,8 @@ pub(super) fn awaits_first_probe(
 /// a target that node only lags behind, and the quickest node must not decide alone.
 pub(super) fn awaits_outsider(
     evidence: &Evidence<'_>,
-    (name, check): (&Name, &CheckPolicy),
+    name: &Name,
+    check: &CheckPolicy,
     decided: LocalTime,
 ) -> bool {
     evidence.reports.of(name).iter().any(|report| {

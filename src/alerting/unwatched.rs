@@ -40,7 +40,8 @@ impl UnseenTargets {
     /// Takes the votes on `subject`. Returns whether it must not be shown as up.
     pub(super) fn count(
         &mut self,
-        (subject, check): (&Subject, &CheckPolicy),
+        subject: &Subject,
+        check: &CheckPolicy,
         tally: &Tally,
         now: LocalTime,
     ) -> bool {
@@ -69,8 +70,10 @@ impl UnseenTargets {
     /// `is_explained` means that another incident reports the cause.
     pub(super) fn overdue(
         &mut self,
-        (record, evidence): (&Record, &Evidence<'_>),
-        (subject, check): (&Subject, &CheckPolicy),
+        record: &Record,
+        evidence: &Evidence<'_>,
+        subject: &Subject,
+        check: &CheckPolicy,
         is_explained: bool,
         now: Now,
     ) -> Option<Arc<str>> {
@@ -89,7 +92,7 @@ impl UnseenTargets {
             && now.local >= unseen.not_before.after(probes)
             && keeps(MonitorRule::UnwatchedCheck);
         let name = subject.check()?;
-        is_due.then(|| reason(evidence, (name, check), subject.nodes(check)))
+        is_due.then(|| reason(evidence, name, check, subject.nodes(check)))
     }
 }
 
@@ -101,8 +104,11 @@ pub(super) fn is_unwatched(record: &Record, subject: &Subject) -> bool {
 /// Whether all nodes of `subject` are silent voters, and its contacts are told of that or need not
 /// be.
 pub(super) fn are_nodes_away(
-    (record, evidence, roster): (&Record, &Evidence<'_>, &Roster),
-    (subject, check): (&Subject, &CheckPolicy),
+    record: &Record,
+    evidence: &Evidence<'_>,
+    roster: &Roster,
+    subject: &Subject,
+    check: &CheckPolicy,
     is_silenced: impl Fn(&Name) -> bool,
     now: Now,
 ) -> bool {
@@ -121,11 +127,7 @@ pub(super) fn are_nodes_away(
     })
 }
 
-fn reason(
-    evidence: &Evidence<'_>,
-    (name, check): (&Name, &CheckPolicy),
-    nodes: &[Name],
-) -> Arc<str> {
+fn reason(evidence: &Evidence<'_>, name: &Name, check: &CheckPolicy, nodes: &[Name]) -> Arc<str> {
     let nodes: Vec<_> = nodes.iter().filter(|it| evidence.has_vote(name, it)).cloned().collect();
     let with = |outcome| {
         evidence.reports.of(name).iter().find(|it| {

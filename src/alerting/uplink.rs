@@ -29,9 +29,11 @@ pub(super) fn last_outage<'a>(record: &'a Record, config: &MonitorConfig) -> Opt
 
 /// Whether `outage` of the uplink keeps `incident` from `contact`.
 pub(super) fn holds_back(
-    (record, config): (&Record, &MonitorConfig),
+    record: &Record,
+    config: &MonitorConfig,
     outage: &Incident,
-    (incident, contact): (&Incident, &Name),
+    incident: &Incident,
+    contact: &Name,
     now: WallTime,
 ) -> bool {
     let is_behind = match incident.subject.check() {

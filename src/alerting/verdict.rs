@@ -157,9 +157,11 @@ impl<'a> Evidence<'a> {
     /// the open incident begin.
     pub(super) fn tally(
         &self,
-        (name, check): (&Name, &CheckPolicy),
+        name: &Name,
+        check: &CheckPolicy,
         nodes: &[Name],
-        (decided, witnesses): (LocalTime, &[Name]),
+        decided: LocalTime,
+        witnesses: &[Name],
     ) -> (Tally, Vec<&'a NodeReport>) {
         let reports = self.reports.of(name);
         let mut tally = Tally::default();

@@ -106,7 +106,7 @@ impl VoterTracker {
         {
             self.awaits_blackout = Some(false);
             let ended = now.wall_at(self.roster.vacancy(self.took_over).1);
-            blackout::report(record, (config, windows), (&self.roster, ended), now);
+            blackout::report(record, config, windows, &self.roster, ended, now);
         }
     }
 

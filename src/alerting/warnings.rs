@@ -55,7 +55,8 @@ impl WarningTracker {
         &mut self,
         state: &mut SubjectState,
         evidence: &Evidence<'a>,
-        (subject, check): (&Subject, &CheckPolicy),
+        subject: &Subject,
+        check: &CheckPolicy,
         context: &WarningContext<'_>,
         now: Now,
     ) -> Ballot<'a> {
@@ -69,7 +70,7 @@ impl WarningTracker {
         let decided = self.0.get(subject).copied().unwrap_or(evidence.took_over);
         let strict = Evidence { warning_is: ProbeOutcome::Down, ..*evidence };
         let (mut tally, mut reports) =
-            strict.tally((name, check), subject.nodes(check), (decided, context.witnesses));
+            strict.tally(name, check, subject.nodes(check), decided, context.witnesses);
         // A failure from before a recovery only lags behind it.
         reports.retain(|it| {
             it.outcome() == ProbeOutcome::Warning
@@ -78,7 +79,7 @@ impl WarningTracker {
         });
         tally.fresh_down = reports.len();
         reports.retain(|it| it.outcome() == ProbeOutcome::Warning);
-        let awaits_node = reach::awaits_outsider(evidence, (name, check), context.outage_decided);
+        let awaits_node = reach::awaits_outsider(evidence, name, check, context.outage_decided);
         let is_held =
             awaits_node || context.is_blocked || evidence.warning_is == ProbeOutcome::Down;
         let is_raised = match was_raised {

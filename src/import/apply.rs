@@ -76,7 +76,8 @@ impl ApplyFlags {
     pub(super) fn add_checks(
         self,
         socket: &ResolvedPath,
-        (lines, name): (&str, &str),
+        lines: &str,
+        name: &str,
         console: &mut Console<'_>,
     ) -> Outcome {
         self.await_master(socket)?;
@@ -87,20 +88,20 @@ impl ApplyFlags {
         if merged.text == before.body {
             let report = propose::unchanged(socket, &before, self.timeout)?;
             if is_moved(&report) {
-                return self.add_checks(socket, (lines, name), console);
+                return self.add_checks(socket, lines, name, console);
             }
             conclude(report, Format::Text, console)?;
             return kept(&merged.differences);
         }
         let document = ClusterDocument::parse(&merged.text, name).map_err(invalid)?;
-        let warnings = propose::check(&before.body, &document, ("", name)).map_err(invalid)?;
+        let warnings = propose::check(&before.body, &document, "", name).map_err(invalid)?;
         console.print(&difference(&before.body, &merged.text, ["committed", "wanted"]))?;
         let known = ClusterDocument::committed(&before.body).map_err(invalid)?;
         let known = propose::warnings(&known);
         warnings.iter().filter(|it| !known.contains(it)).for_each(|it| console.note(it));
         propose::warn_of_outdated_voters(socket, &merged.text, console)?;
         if let Some(settings) = &FullSections::of(&document).monitoring {
-            self.try_checks(socket, (&merged.text, settings), &merged.checks, console)?;
+            self.try_checks(socket, &merged.text, settings, &merged.checks, console)?;
         }
         let [checks, contacts] = [(&merged.checks, "check"), (&merged.contacts, "contact")]
             .map(|(names, noun)| count(names.len(), noun));
@@ -229,7 +230,8 @@ impl ApplyFlags {
     fn try_checks(
         self,
         socket: &ResolvedPath,
-        (body, settings): (&str, &Monitoring),
+        body: &str,
+        settings: &Monitoring,
         names: &[String],
         console: &mut Console<'_>,
     ) -> Result<(), Failure> {
@@ -250,7 +252,7 @@ impl ApplyFlags {
             console.note(&format!("probing {} from all nodes{limit}", count(total, "check")));
         }
         let timeout_max = if is_many { TIMEOUT_OF_MANY } else { Duration::MAX };
-        let bodies = fragment::for_probes((body, settings), &probed, timeout_max);
+        let bodies = fragment::for_probes(body, settings, &probed, timeout_max);
         let (mut failing, mut not_up, mut done) = (Vec::new(), 0, 0);
         let mut proposals = Vec::new();
         let checks = probed.into_iter().zip(bodies.into_iter().map(Some)).collect();

@@ -126,7 +126,7 @@ fn import(files: &[OsString], to: Destination<'_>, console: &mut Console<'_>) ->
             let name = input::name_of(&only.path);
             let why = format!("{name} needs no conversion: add it with --apply");
             let (flags, paths) = to.ok_or(Failure::new(Exit::BadData, why))?;
-            flags.add_checks(&paths.socket, (&only.text, &name), console)
+            flags.add_checks(&paths.socket, &only.text, &name, console)
         }
         sources => {
             let names: Vec<_> = files.iter().map(|it| input::name_of(Path::new(it))).collect();
@@ -167,7 +167,7 @@ fn import_checks(
     let summary = conversion.summary(tool);
     if let Some((flags, paths)) = to {
         console.note(&summary);
-        return flags.add_checks(&paths.socket, (&lines, "the converted file"), console);
+        return flags.add_checks(&paths.socket, &lines, "the converted file", console);
     }
     console.print(&format!("# {summary}\n{lines}"))?;
     console.note(&format!("{summary} Review the output, and add it with --apply."));

@@ -261,7 +261,7 @@ impl<'a> UrlTable<'a> {
                 unread.push(column);
             }
         }
-        urls::convert_entry(row.line, &targets.join(" "), (&name, &options), conversion);
+        urls::convert_entry(row.line, &targets.join(" "), &name, &options, conversion);
         unread
     }
 

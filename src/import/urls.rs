@@ -53,7 +53,7 @@ pub(super) fn is_words(text: &str) -> bool {
 
 pub(super) fn convert_line(number: u64, line: &str, conversion: &mut Conversion) {
     if !content(line).is_empty() {
-        convert_entry(number, content(line), ("", &EntryDraft::default()), conversion);
+        convert_entry(number, content(line), "", &EntryDraft::default(), conversion);
     }
 }
 
@@ -62,7 +62,8 @@ pub(super) fn convert_line(number: u64, line: &str, conversion: &mut Conversion)
 pub(super) fn convert_entry(
     number: u64,
     text: &str,
-    (name, options): (&str, &EntryDraft),
+    name: &str,
+    options: &EntryDraft,
     conversion: &mut Conversion,
 ) {
     let guessed = is_host(unquoted(text)).then(|| format!("https://{}", unquoted(text)));

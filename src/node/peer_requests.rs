@@ -117,7 +117,8 @@ impl PeerRequests {
     pub fn ask<A: DeserializeOwned>(
         &self,
         node: &str,
-        (request, bytes): (&impl Serialize, &[u8]),
+        request: &impl Serialize,
+        bytes: &[u8],
         limit: Duration,
     ) -> Result<(A, Vec<u8>), String> {
         let no_answer = |why: String| format!("{node} is not responding: {why}");
@@ -139,7 +140,7 @@ impl PeerRequests {
             let (peers, request) = (Arc::clone(self), Arc::clone(&request));
             let (name, answers) = (node.clone(), answers.clone());
             let started = spawn("ask", move || {
-                let answer = peers.ask(&name, (&*request, &[]), limit).map(|(answer, _)| answer);
+                let answer = peers.ask(&name, &*request, &[], limit).map(|(answer, _)| answer);
                 // This fails only if the answer is too late.
                 answers.send((name, answer)).ok();
             });
@@ -154,7 +155,7 @@ impl PeerRequests {
 
     /// Asks the master, which may be this node.
     pub fn ask_master<A: DeserializeOwned>(&self, request: &impl Serialize) -> Result<A, String> {
-        let answer = self.ask(&self.master()?, (request, &[]), ANSWER_LIMIT);
+        let answer = self.ask(&self.master()?, request, &[], ANSWER_LIMIT);
         answer.map(|(answer, _)| answer)
     }
 

@@ -142,7 +142,8 @@ fn run(options: &ServeOptions) -> Result<(), Failure> {
         hook_lock: prepared_hooks.is_none().then(|| lock_file(&paths.state_dir.path)),
     });
     load_state::ask_other_voters(&mut store, &settings, &keys)?;
-    let mut parts = start(options, &settings, keys, store, signals, (started, limits, origin))?;
+    let startup = Startup { started, limits, origin };
+    let mut parts = start(options, &settings, keys, store, signals, startup)?;
     if let Some(prepared_hooks) = prepared_hooks {
         let survivors = Arc::clone(parts.fitness.survivors());
         parts.hooks = Some(prepared_hooks.perform(&parts.driver, survivors)?);
@@ -158,6 +159,13 @@ fn run(options: &ServeOptions) -> Result<(), Failure> {
     last.and_then(|()| check_undone(&parts))
 }
 
+/// The circumstances in which this process began.
+struct Startup {
+    started: Moment,
+    limits: ChildLimits,
+    origin: StateOrigin,
+}
+
 /// Starts the parts in order: no messages are received before the state is verified on disk,
 /// clients get no answers before the node runs, and the first tick comes last.
 fn start(
@@ -166,7 +174,7 @@ fn start(
     keys: Keys,
     store: StateFile,
     signals: Receiver<Signal>,
-    (started, limits, origin): (Moment, ChildLimits, StateOrigin),
+    Startup { started, limits, origin }: Startup,
 ) -> Result<Parts, Failure> {
     let durable = store.last().clone();
     let node = restored_node(settings, &store, origin)?;

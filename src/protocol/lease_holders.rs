@@ -386,7 +386,8 @@ impl LeaseHolders {
     pub fn drain(
         &mut self,
         term: Term,
-        (kill, limit): (Moment, Option<StopLimit>),
+        kill: Moment,
+        limit: Option<StopLimit>,
         timing: &Timing,
         now: Moment,
     ) {

@@ -119,8 +119,8 @@ impl WebThread {
             HttpRouter::new(driver, control, self.web.state_dir.clone(), &self.web.settings);
         let router = WebRouter::new(&self.web, pages, plan.clone(), Arc::clone(&self.sign_in));
         let sockets = ListenSockets::open(&plan.address);
-        let names = ("web-call", "serving the web interface");
-        let callers = EventLoop::new(sockets, names, Service::Answer(Arc::new(router)))?;
+        let service = Service::Answer(Arc::new(router));
+        let callers = EventLoop::new(sockets, "web-call", "serving the web interface", service)?;
         let callers = callers.with_tls(certificate.as_ref().map(WebCertificate::server_config));
         callers.run_while(&self.waker, &|sockets| {
             let (revision, wanted) = self.plan();

@@ -126,7 +126,7 @@ fn apply(socket: &ResolvedPath, options: &ApplyOptions, console: &mut Console<'_
     let document = ClusterDocument::parse(&text, &name)
         .map_err(|problem| invalid(refuse_fragment(&text, &name).err().unwrap_or(problem)))?;
     let _lock = EditLock::take(socket, options.timeout);
-    apply_text(socket, options, &document, (&text, name), console)
+    apply_text(socket, options, &document, &text, name, console)
 }
 
 /// `given` is the text of `document`.
@@ -134,11 +134,12 @@ fn apply_text(
     socket: &ResolvedPath,
     options: &ApplyOptions,
     document: &ClusterDocument,
-    (given, name): (&str, String),
+    given: &str,
+    name: String,
     console: &mut Console<'_>,
 ) -> Outcome {
     let mut now = comparable(committed(socket)?);
-    let notes = check(&now.body, document, (given, &name)).map_err(invalid)?;
+    let notes = check(&now.body, document, given, &name).map_err(invalid)?;
     let mut base = base(socket, &options.text, &now);
     let text = masks::restored(given, &base.as_ref().unwrap_or(&now).body);
     if masks::has_masks(&text) {
@@ -157,7 +158,7 @@ fn apply_text(
     if text == now.body {
         let report = unchanged(socket, &now, options.timeout)?;
         if is_moved(&report) {
-            return apply_text(socket, options, document, (given, name), console);
+            return apply_text(socket, options, document, given, name, console);
         }
         return conclude(report, options.format, console);
     }

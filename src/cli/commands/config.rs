@@ -76,7 +76,7 @@ fn check(
             [node_check(&node), refused_programs(&node), watchdog_notes(&node)].concat()
         }),
         FileKind::Cluster => ClusterDocument::parse(text, &name).and_then(|document| {
-            document.zones.check(before, (text, &name), time_zone::is_unknown)?;
+            document.zones.check(before, text, &name, time_zone::is_unknown)?;
             Ok(propose::notes(&document))
         }),
     };

@@ -177,7 +177,7 @@ fn edited_text(
         let shown = input::read(&buffer.file())?;
         let text = unmarked(&shown);
         let checked =
-            ClusterDocument::parse(&text, NAME).and_then(|it| check(before, &it, (&text, NAME)));
+            ClusterDocument::parse(&text, NAME).and_then(|it| check(before, &it, &text, NAME));
         let problem = match checked.and_then(|notes| Ok((notes, stored(&text)?))) {
             Ok((notes, text)) => {
                 notes.iter().for_each(|note| console.note(note));

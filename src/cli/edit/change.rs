@@ -410,7 +410,7 @@ fn added(socket: &ResolvedPath, line: YamlValue) -> Result<Vec<YamlEdit>, Failur
 
 /// Prints the warnings about `text` that do not apply to the text `before`.
 fn warn(before: &str, text: &str, console: &mut Console<'_>) -> Result<(), ConfigError> {
-    let notes = check(before, &ClusterDocument::parse(text, NAME)?, (text, NAME))?;
+    let notes = check(before, &ClusterDocument::parse(text, NAME)?, text, NAME)?;
     let known = ClusterDocument::parse(before, NAME).map(|it| warnings(&it)).unwrap_or_default();
     notes.iter().filter(|note| !known.contains(note)).for_each(|note| console.note(note));
     Ok(())

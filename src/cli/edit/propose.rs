@@ -52,9 +52,10 @@ pub(crate) fn comparable(document: DocumentReport) -> DocumentReport {
 pub fn check(
     before: &str,
     document: &ClusterDocument,
-    (text, name): (&str, &str),
+    text: &str,
+    name: &str,
 ) -> Result<Vec<String>, ConfigError> {
-    document.zones.check(before, (text, name), time_zone::is_unknown)?;
+    document.zones.check(before, text, name, time_zone::is_unknown)?;
     Ok(warnings(document))
 }
 

@@ -220,7 +220,8 @@ pub fn has_unread_sections(document: &ClusterDocument) -> bool {
 /// `before`: nothing else would check them, since other nodes tolerate errors in what they receive.
 pub(super) fn refuse_unread_changes(
     before: &str,
-    (text, file): (&str, &str),
+    text: &str,
+    file: &str,
 ) -> Result<(), ConfigError> {
     // Without a document before, nothing is committed: the file is only checked, or all nodes of a
     // new cluster get it.
@@ -232,7 +233,7 @@ pub(super) fn refuse_unread_changes(
         let path = [Step::Key(key.name.into())];
         if old.at(&path) != new.at(&path) {
             let message = format!("setting or changing `{}` {NEEDS_FULL_BUILD}", key.name);
-            return Err(located(&message, (text, file), &path).hint(
+            return Err(located(&message, text, file, &path).hint(
                 "make this change on a node that has the full build; a small node can then join \
                  that cluster, or stay in it",
             ));

@@ -46,12 +46,12 @@ impl Respelling {
     /// The error if the value cannot be replaced automatically.
     pub(super) fn problem(&self, text: &str, file: &str) -> ConfigError {
         let message = "earlier releases do not accept this spelling of the value";
-        located(message, (text, file), &self.path).hint(format!("write `{}`", self.value.to_yaml()))
+        located(message, text, file, &self.path).hint(format!("write `{}`", self.value.to_yaml()))
     }
 }
 
 /// An error at `path` of a text that was parsed earlier.
-pub(super) fn located(message: &str, (text, file): (&str, &str), path: &[Step]) -> ConfigError {
+pub(super) fn located(message: &str, text: &str, file: &str, path: &[Step]) -> ConfigError {
     let location = |tree| Spans::scan(text, &tree)?.location(&spelling::typed_path(&tree, path));
     ConfigError::new(file, message).at(yaml::read(text, file).ok().and_then(location))
 }

@@ -17,10 +17,11 @@ impl NamedZones {
     pub fn check(
         &self,
         before: &str,
-        (text, file): (&str, &str),
+        text: &str,
+        file: &str,
         is_unknown: fn(&str) -> bool,
     ) -> Result<(), ConfigError> {
-        extension::refuse_unread_changes(before, (text, file))?;
+        extension::refuse_unread_changes(before, text, file)?;
         let is_separator = |c: char| !c.is_ascii_alphanumeric() && !"/_+-".contains(c);
         // An unknown zone in small letters gets capitals too.
         let is_known = |zone: &str| {
@@ -31,7 +32,7 @@ impl NamedZones {
         let is_refused = |zone: &str| is_unknown(zone) && !is_known(zone);
         let Some((path, zone)) = self.0.iter().find(|it| is_refused(&it.1)) else { return Ok(()) };
         let message = format!("there is no time zone `{}`", zone.escape_debug());
-        Err(located(&message, (text, file), path)
+        Err(located(&message, text, file, path)
             .hint("write a name from /usr/share/zoneinfo, such as Europe/Berlin, or UTC"))
     }
 }

@@ -37,7 +37,8 @@ pub struct JoinRequest {
 impl JoinRequest {
     /// The request of `node`, with that disk and address.
     pub fn new(
-        (cluster, invite): (ClusterId, InviteId),
+        cluster: ClusterId,
+        invite: InviteId,
         node: NodeId,
         address: String,
         storage: StorageId,

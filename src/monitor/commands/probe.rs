@@ -86,7 +86,9 @@ fn probe(socket: &ResolvedPath, word: &Path, format: Format, console: &mut Conso
         settings.as_ref().and_then(|all| all.check(name)).is_some_and(|it| it.probe.is_none())
     };
     let mut bodies = match body.as_deref().zip(settings.as_ref()) {
-        Some(document) => fragment::for_probes(document, &names, Duration::MAX).into_iter(),
+        Some((body, settings)) => {
+            fragment::for_probes(body, settings, &names, Duration::MAX).into_iter()
+        }
         None => Vec::new().into_iter(),
     };
     let (checks, mut exit) =

@@ -46,7 +46,8 @@ impl Rehearsal {
     /// The notices about the last change, for a message that `node` sends.
     pub fn notices(
         &self,
-        (check, policy): (&Name, &CheckPolicy),
+        check: &Name,
+        policy: &CheckPolicy,
         node: &Name,
         purpose: SendPurpose,
     ) -> Vec<Notice> {

@@ -40,7 +40,8 @@ pub(super) struct ShownState {
 
 impl ShownState {
     fn new(
-        (position, revision): (Position, u64),
+        position: Position,
+        revision: u64,
         settings: Option<(Arc<Monitoring>, Arc<Windows>)>,
         mut record: Arc<Record>,
         now: WallTime,
@@ -73,14 +74,15 @@ impl ShownState {
         };
         let attached = (!attached.is_empty()).then(|| attached.into());
         let record = Arc::new(decode_record(attached.as_ref())?);
-        Ok(Self::new((copy.position, copy.revision), settings, record, now))
+        Ok(Self::new(copy.position, copy.revision, settings, record, now))
     }
 }
 
 impl CommittedState {
     /// Decodes the parts of `document` that differ from `before`.
     pub(super) fn of(
-        (document, small): (Document, Arc<[Name]>),
+        document: Document,
+        small: Arc<[Name]>,
         before: Option<&Self>,
         driver: &Driver,
         now: WallTime,
@@ -92,8 +94,14 @@ impl CommittedState {
         let settings = same_text.map_or_else(anew, |it| it.settings.clone());
         let same_record = before.filter(|it| it.document.attached() == document.attached());
         let record = same_record.map_or_else(|| decode(&document, driver), |it| it.record.clone());
-        let place = (document.position, document.revision);
-        let shown = Arc::new(ShownState::new(place, settings.clone(), Arc::clone(&record), now));
+        let Document { position, revision, .. } = document;
+        let shown = Arc::new(ShownState::new(
+            position,
+            revision,
+            settings.clone(),
+            Arc::clone(&record),
+            now,
+        ));
         Self { document, small, settings, record, shown }
     }
 

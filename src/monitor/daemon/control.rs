@@ -113,7 +113,7 @@ impl Monitor {
                 None => IncidentsReport { schema: SCHEMA, master: master(), ..Default::default() },
             }),
             MonitorRequest::Uptimes(from, until) => json::of(&match view {
-                Some(view) => report::uptimes(view, history, (WallTime(from), WallTime(until))),
+                Some(view) => report::uptimes(view, history, WallTime(from), WallTime(until)),
                 None => {
                     let [from, until] = [from, until].map(|ms| report::time(WallTime(ms)));
                     UptimesReport { schema: SCHEMA, from, until, checks: Vec::new() }

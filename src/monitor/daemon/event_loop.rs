@@ -152,7 +152,8 @@ impl MonitorLoop<'_> {
             LoopInput::Probed(check, result) => {
                 if self.prober.finish(
                     &self.committed,
-                    (&check, result),
+                    &check,
+                    result,
                     &self.links,
                     self.monitor.now(),
                 ) {

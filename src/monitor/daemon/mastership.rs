@@ -200,7 +200,7 @@ impl MonitorMastership {
                 self.coordinator.proposal_committed();
                 for (attempt, message) in self.coordinator.release(now) {
                     let master = self.monitor.driver.name();
-                    sending::begin(&self.monitor, &committed.shown, master, (&attempt, message));
+                    sending::begin(&self.monitor, &committed.shown, master, &attempt, message);
                 }
             }
             Ok(_) | Err(TryRecvError::Disconnected) => {

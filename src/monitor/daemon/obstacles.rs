@@ -214,7 +214,7 @@ fn unwatched_nodes(view: &MonitorView) -> Option<(Effect, String)> {
 fn add_probe_errors(view: &MonitorView, found: &mut Vec<ObstacleReport>) {
     let mut reasons: Vec<(&str, [Vec<&str>; 2])> = Vec::new();
     for (name, policy) in &view.settings.config.checks {
-        let reports = policy.nodes.iter().filter_map(|it| current(view, (name, policy), it).ok());
+        let reports = policy.nodes.iter().filter_map(|it| current(view, name, policy, it).ok());
         for report in reports.filter(|report| report.outcome() == ProbeOutcome::Error) {
             let reason = report.observation.result.reason.as_str();
             if reasons.len() < PER_CODE_MAX && reasons.iter().all(|(known, _)| *known != reason) {

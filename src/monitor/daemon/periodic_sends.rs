@@ -86,10 +86,10 @@ fn ask(
     drop(roster);
     let mut answer = None;
     for peer in peers {
-        let last = answer.insert(monitor.ask_via((&peer, node), request, ANSWER_LIMIT));
+        let last = answer.insert(monitor.ask_via(&peer, node, request, ANSWER_LIMIT));
         if matches!(last, Ok((LinkAnswer::Done, _))) {
             break;
         }
     }
-    answer.unwrap_or_else(|| monitor.ask(node, (request, &[]), ANSWER_LIMIT))
+    answer.unwrap_or_else(|| monitor.ask(node, request, &[], ANSWER_LIMIT))
 }

@@ -137,7 +137,8 @@ impl Prober {
     pub(super) fn finish(
         &mut self,
         committed: &CommittedState,
-        (check, result): (&Arc<Check>, ProbeResult),
+        check: &Arc<Check>,
+        result: ProbeResult,
         links: &ReportLinks,
         now: Now,
     ) -> bool {

@@ -115,8 +115,8 @@ impl Recording {
                     let at = WallTime(span.seconds.start * 1000);
                     let windows = view.windows.active(at);
                     let planned = span.record.planned_work(&view.settings.config, windows, at);
-                    let verdicts = (&*span.record, &planned);
-                    history.count(span.seconds, verdicts, &|it| latency_us(&view, it));
+                    history
+                        .count(span.seconds, &span.record, &planned, &|it| latency_us(&view, it));
                 }),
             }
         }

@@ -60,7 +60,7 @@ fn fetch(monitor: &Monitor, peer: &Name) -> Result<RelayedState, String> {
     let known = monitor.shown();
     let request = LinkRequest::Record { position: known.position, revision: known.revision };
     let asked = monitor.now().local;
-    let (copy, bytes) = match monitor.ask(peer, (&request, &[]), ANSWER_LIMIT)? {
+    let (copy, bytes) = match monitor.ask(peer, &request, &[], ANSWER_LIMIT)? {
         (LinkAnswer::Record(copy), bytes) => (copy, bytes),
         (other, _) => return Err(other.into_failure()),
     };

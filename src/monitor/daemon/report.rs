@@ -31,7 +31,7 @@ const DOWN_NAMES_MAX: usize = 5;
 
 pub fn checks(view: &MonitorView, history: &UptimeHistory) -> ChecksReport {
     let planned = planned_work(view);
-    let rows = subjects(view).map(|(check, it)| row(view, history, (check, &it), &planned));
+    let rows = subjects(view).map(|(check, it)| row(view, history, check, &it, &planned));
     ChecksReport {
         schema: SCHEMA,
         master: text(view.master.as_ref()),
@@ -46,10 +46,10 @@ pub fn check(view: &MonitorView, history: &UptimeHistory, name: &str) -> Option<
     let policy = config.checks.get(name)?;
     let planned = planned_work(view);
     let states = Subject::all_of(&check.name, policy);
-    let states = states.map(|it| row(view, history, (check, &it), &planned));
+    let states = states.map(|it| row(view, history, check, &it, &planned));
     let mut notify = texts(&policy.notify);
     notify.retain(|name| config.contacts.get(name.as_str()).is_some_and(|it| !it.is_paused));
-    let latest = |node: &Name| match current(view, (name, policy), node) {
+    let latest = |node: &Name| match current(view, name, policy, node) {
         Ok(report) if is_outsider(view, name, report) => ProbeReport {
             reason: format!(
                 "{} (no vote: it has never reached the target)",
@@ -151,7 +151,8 @@ pub fn incident(view: &MonitorView, incident: &Incident) -> IncidentReport {
 pub fn uptimes(
     view: &MonitorView,
     history: &UptimeHistory,
-    (from, until): (WallTime, WallTime),
+    from: WallTime,
+    until: WallTime,
 ) -> UptimesReport {
     let mut incidents = view.all_incidents(history);
     incidents.retain(|it| {
@@ -244,7 +245,8 @@ pub fn time(time: WallTime) -> String {
 /// The report of `node` about a check, or why it has none that counts (M3).
 pub(super) fn current<'a>(
     view: &'a MonitorView,
-    (name, policy): (&str, &CheckPolicy),
+    name: &str,
+    policy: &CheckPolicy,
     node: &Name,
 ) -> Result<&'a NodeReport, &'static str> {
     let is_isolated = view.master.is_some() && view.record.isolated.contains(node);
@@ -277,7 +279,8 @@ fn subjects(view: &MonitorView) -> impl Iterator<Item = (&Check, Subject)> {
 fn row(
     view: &MonitorView,
     history: &UptimeHistory,
-    (check, subject): (&Check, &Subject),
+    check: &Check,
+    subject: &Subject,
     planned: &BTreeSet<Name>,
 ) -> CheckReport {
     let (now, state) = (view.now.wall, state(view, subject));
@@ -329,7 +332,7 @@ fn add_results(view: &MonitorView, name: &str, row: &mut CheckReport) {
     let is_concerned = |node: &&Name| row.node.as_deref().is_none_or(|own| *own == ***node);
     let (mut total_us, mut warning) = (0_u64, None);
     for node in policy.nodes.iter().filter(is_concerned) {
-        let Ok(report) = current(view, (name, policy), node) else {
+        let Ok(report) = current(view, name, policy, node) else {
             row.unknown_at.push(node.to_string());
             continue;
         };

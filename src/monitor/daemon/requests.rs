@@ -80,7 +80,7 @@ impl Monitor {
         loop {
             let limit = deadline.left().min(ANSWER_LIMIT);
             let answer = match self.relaying_peer() {
-                Some(peer) => self.ask(&peer, (&LinkRequest::Forward(command.clone()), &[]), limit),
+                Some(peer) => self.ask(&peer, &LinkRequest::Forward(command.clone()), &[], limit),
                 None => self.ask_master(&LinkRequest::Command(command.clone()), limit),
             };
             let why = match answer {
@@ -118,7 +118,7 @@ impl Monitor {
         let start = |node: &Name| {
             let (monitor, node, body) = (Arc::clone(self), node.clone(), Arc::clone(&body));
             let request = LinkRequest::Probe(check.into());
-            spawn("probe", move || monitor.ask(&node, (&request, body.as_bytes()), limit))
+            spawn("probe", move || monitor.ask(&node, &request, body.as_bytes(), limit))
         };
         let threads: Vec<_> = policy.nodes.iter().map(start).collect();
         let results = threads.into_iter().map(|thread| {
@@ -146,7 +146,7 @@ impl Monitor {
 
     /// Asks the uptime history of another node.
     pub fn ask_history(&self, node: &str, request: &[u8]) -> Result<Vec<u8>, String> {
-        match self.ask(node, (&LinkRequest::History, request), ANSWER_LIMIT) {
+        match self.ask(node, &LinkRequest::History, request, ANSWER_LIMIT) {
             Ok((LinkAnswer::History, bytes)) => Ok(bytes),
             other => Err(failure_of(other)),
         }
@@ -198,7 +198,7 @@ impl Monitor {
         request: &LinkRequest,
         limit: Duration,
     ) -> Result<(LinkAnswer, Vec<u8>), String> {
-        self.ask(&self.peers.master()?, (request, &[]), limit)
+        self.ask(&self.peers.master()?, request, &[], limit)
     }
 
     /// The peer through which this node reaches the master, if it needs one.
@@ -214,7 +214,8 @@ impl Monitor {
     pub(super) fn ask(
         &self,
         node: &str,
-        (request, bytes): (&LinkRequest, &[u8]),
+        request: &LinkRequest,
+        bytes: &[u8],
         limit: Duration,
     ) -> Result<(LinkAnswer, Vec<u8>), String> {
         // Without encoding, which would drop the measurements of a probe.
@@ -223,7 +224,7 @@ impl Monitor {
                 .answer(self.driver.name(), request.clone(), bytes)
                 .expect("it is a question"));
         }
-        self.peers.ask(node, (request, bytes), limit)
+        self.peers.ask(node, request, bytes, limit)
     }
 
     /// Takes a request of `peer`, and returns the answer with its bytes if it is a question.
@@ -254,7 +255,7 @@ impl Monitor {
             LinkRequest::Permit { term, attempt } => self.permit(peer, term, attempt),
             LinkRequest::PeriodicSend { term, periodic, reach_within_ms } => {
                 let limit = reach_within_ms.map(Duration::from_millis);
-                let done = self.send_periodic((term, peer), &periodic, limit);
+                let done = self.send_periodic(term, peer, &periodic, limit);
                 done.map_or_else(LinkAnswer::Unavailable, |()| LinkAnswer::Done)
             }
             LinkRequest::Probe(name) => {
@@ -293,17 +294,18 @@ impl Monitor {
     /// Asks `node` by way of `peer`.
     pub(super) fn ask_via(
         &self,
-        (peer, node): (&str, &str),
+        peer: &str,
+        node: &str,
         request: &LinkRequest,
         limit: Duration,
     ) -> Result<(LinkAnswer, Vec<u8>), String> {
         let request = LinkRequest::Via { to: node.into(), request: Box::new(request.clone()) };
-        self.ask(peer, (&request, &[]), limit)
+        self.ask(peer, &request, &[], limit)
     }
 
     fn pass_on(&self, from: &NodeId, to: &str, request: Box<LinkRequest>) -> LinkAnswer {
         let request = LinkRequest::PassedOn { node: from.as_str().into(), request };
-        let answer = self.ask(to, (&request, &[]), periodic_sends::ANSWER_LIMIT);
+        let answer = self.ask(to, &request, &[], periodic_sends::ANSWER_LIMIT);
         answer.map_or_else(LinkAnswer::Unavailable, |(answer, _)| answer)
     }
 

@@ -250,7 +250,8 @@ impl QuorumAlerter {
             }
             match self.monitor.ask(
                 &peer,
-                (&LinkRequest::Quorum(Box::new(own.clone())), &[]),
+                &LinkRequest::Quorum(Box::new(own.clone())),
+                &[],
                 WAIT_MAX,
             ) {
                 Ok((LinkAnswer::Quorum(Some(theirs)), _)) => {

@@ -49,7 +49,7 @@ struct Permit {
 }
 
 impl Permit {
-    fn new(monitor: &Monitor, (term, master): (Term, &NodeId), attempt: Option<AttemptId>) -> Self {
+    fn new(monitor: &Monitor, term: Term, master: &NodeId, attempt: Option<AttemptId>) -> Self {
         let master = Some(master).filter(|it| *it != monitor.driver.name()).cloned();
         Self { term, master, attempt, until: Mutex::default() }
     }
@@ -72,7 +72,7 @@ impl Permit {
     fn pass_on(&self, monitor: &Monitor, receipt: Receipt) {
         let Some((peer, master)) = self.peer(monitor).zip(self.master.as_ref()) else { return };
         let request = LinkRequest::Receipt(receipt);
-        let ask = || monitor.ask_via((&peer, master.as_str()), &request, PERMIT_MAX);
+        let ask = || monitor.ask_via(&peer, master.as_str(), &request, PERMIT_MAX);
         if !(0..PERMIT_TRIES).any(|_| matches!(ask(), Ok((LinkAnswer::Noted, _)))) {
             log::warn!("cannot report the outcome of a message to {master}, which may repeat it");
         }
@@ -89,7 +89,7 @@ impl Permit {
         let answer = match self.peer(monitor) {
             Some(peer) => {
                 let asked = monitor.now().local;
-                let answer = monitor.ask_via((&peer, master.as_str()), &request, PERMIT_MAX);
+                let answer = monitor.ask_via(&peer, master.as_str(), &request, PERMIT_MAX);
                 answer.map(|(answer, _)| (asked, answer))
             }
             None => ask_directly(monitor, master, &request),
@@ -138,8 +138,8 @@ pub(super) fn follow(
         let is_own = attempt.sender == monitor.node && master != monitor.driver.name();
         let is_new = || before.record.attempts().all(|(.., known)| known.id != attempt.id);
         if is_own && attempt.id.0 == term.0 && is_new() {
-            let message = delivery::message(record, (state, open), monitor.now().wall);
-            begin(monitor, committed, master, (attempt, message));
+            let message = delivery::message(record, state, open, monitor.now().wall);
+            begin(monitor, committed, master, attempt, message);
         }
     }
 }
@@ -149,10 +149,11 @@ pub(super) fn begin(
     monitor: &Arc<Monitor>,
     committed: &ShownState,
     master: &NodeId,
-    (attempt, message): (&SendAttempt, ContactMessage),
+    attempt: &SendAttempt,
+    message: ContactMessage,
 ) {
     let (id, attempt) = (attempt.id, attempt.clone());
-    let permit = Arc::new(Permit::new(monitor, (Term(id.0), master), Some(id)));
+    let permit = Arc::new(Permit::new(monitor, Term(id.0), master, Some(id)));
     let started = committed.monitoring().ok_or("it was removed".to_owned()).and_then(|settings| {
         let (monitor, settings) = (Arc::clone(monitor), Arc::clone(settings));
         let started = spawn("alert", move || {
@@ -310,7 +311,8 @@ impl Monitor {
     /// Makes a periodic send for `master`, which may be this node.
     pub(super) fn send_periodic(
         &self,
-        (term, master): (Term, &NodeId),
+        term: Term,
+        master: &NodeId,
         periodic: &PeriodicSend,
         reach_within: Option<Duration>,
     ) -> Result<(), String> {
@@ -321,7 +323,7 @@ impl Monitor {
             return Err(format!("{} does not follow {master}", self.node));
         }
         let settings = committed.monitoring().ok_or("cluster.yaml has no monitoring")?;
-        let permit = Permit::new(self, (term, master), None);
+        let permit = Permit::new(self, term, master, None);
         let sending =
             Sending { monitor: self, settings, may_send: &|| permit.holds(self), reach_within };
         match periodic {

@@ -283,8 +283,7 @@ impl Monitor {
             }
             before => {
                 let now = machine_time().wall;
-                let new =
-                    CommittedState::of((document, small), before.as_deref(), &self.driver, now);
+                let new = CommittedState::of(document, small, before.as_deref(), &self.driver, now);
                 self.clock().follow(new.voters(), new.record.latest_time());
                 Arc::new(new)
             }

@@ -34,7 +34,7 @@ impl Monitor {
             Some(change) => (self.rehearse(settings, contact, change)?, SendPurpose::Rehearsal),
             None => (self.test_notices(), SendPurpose::Test),
         };
-        let sent = self.send_now((settings, contact), notices, purpose);
+        let sent = self.send_now(settings, contact, notices, purpose);
         self.note_test(&contact.name, sent.as_ref().err().map(String::as_str));
         sent?;
         let mut states = committed.record.contacts.iter().filter(|it| it.name == contact.name);
@@ -60,20 +60,20 @@ impl Monitor {
     ) -> Result<(), String> {
         let body = masks::restored(body, &self.committed().document.body);
         let settings = settings::parse(&body).map_err(|problem| problem.to_string())?;
-        let found = find(settings.as_ref(), name)?;
+        let (settings, contact) = find(settings.as_ref(), name)?;
         // It leaves no revision, and its client has chosen server and files (N16).
-        let files = found.0.files_named_by(&SecretOwner::Contact(name.into()));
+        let files = settings.files_named_by(&SecretOwner::Contact(name.into()));
         if !files.is_empty() {
             log::warn!("{author} tests the unsaved contact {name}, which reads {files:?}");
         }
-        self.send_now(found, self.test_notices(), SendPurpose::Test)
+        self.send_now(settings, contact, self.test_notices(), SendPurpose::Test)
     }
 
     fn test_notices(&self) -> Vec<Notice> {
         let mut outage = Rehearsal::default();
         outage.push(ProbeOutcome::Down, self.now().wall);
         let policy = CheckPolicy::new([self.node.clone()].into());
-        outage.notices((&"test".into(), &policy), &self.node, SendPurpose::Test)
+        outage.notices(&"test".into(), &policy, &self.node, SendPurpose::Test)
     }
 
     fn rehearse(
@@ -83,13 +83,13 @@ impl Monitor {
         (check, outcome): (&str, ProbeOutcome),
     ) -> Result<Vec<Notice>, String> {
         let unknown = || review::unknown_name("check", check, &review::check_names(Some(settings)));
-        let check = settings.config.checks.get_key_value(check).ok_or_else(unknown)?;
-        let (key, now) = ([contact.name.clone(), check.0.clone()], self.now().wall);
+        let (check, policy) = settings.config.checks.get_key_value(check).ok_or_else(unknown)?;
+        let (key, now) = ([contact.name.clone(), check.clone()], self.now().wall);
         let mut rehearsals = lock(&self.rehearsals);
         let begun = rehearsals.iter().position(|it| it.0 == key);
         let mut rehearsal = begun.map(|index| rehearsals.remove(index).1).unwrap_or_default();
         rehearsal.push(outcome, now);
-        let mut notices = rehearsal.notices(check, &self.node, SendPurpose::Rehearsal);
+        let mut notices = rehearsal.notices(check, policy, &self.node, SendPurpose::Rehearsal);
         rehearsals.truncate(REHEARSALS_KEPT - 1);
         rehearsals.insert(0, (key, rehearsal));
         let wants_recovery = settings.config.contacts[&contact.name].wants_recovery;
@@ -102,7 +102,8 @@ impl Monitor {
 
     fn send_now(
         &self,
-        (settings, contact): (&Monitoring, &Contact),
+        settings: &Monitoring,
+        contact: &Contact,
         notices: Vec<Notice>,
         purpose: SendPurpose,
     ) -> Result<(), String> {

@@ -97,7 +97,8 @@ impl UptimeHistory {
     pub fn series(
         &self,
         subject: &Subject,
-        (step, count): (SampleStep, u64),
+        step: SampleStep,
+        count: u64,
         now: WallTime,
     ) -> Vec<Uptime> {
         let end = now.0 / 1000 / step as u64 + 1;
@@ -132,7 +133,8 @@ impl UptimeHistory {
     pub fn count(
         &self,
         seconds: Range<u64>,
-        (record, planned): (&Record, &BTreeSet<Name>),
+        record: &Record,
+        planned: &BTreeSet<Name>,
         latency_us: &dyn Fn(&Subject) -> Option<u64>,
     ) {
         let mut store = self.store();

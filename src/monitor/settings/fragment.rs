@@ -86,7 +86,8 @@ pub fn merge(committed: &str, text: &str, file: &str) -> Result<Merged, ConfigEr
 /// For each of these checks of `body`, the smallest document from which it can be probed, within
 /// `timeout_max`. Each node parses that once for each probe.
 pub fn for_probes(
-    (body, settings): (&str, &Monitoring),
+    body: &str,
+    settings: &Monitoring,
     names: &[String],
     timeout_max: Duration,
 ) -> Vec<String> {

@@ -142,23 +142,24 @@ fn members(field: &Field<'_>, config: &MonitorConfig) -> Result<Vec<Name>, Confi
 fn read_monthly(field: &Field<'_>) -> Result<WindowTime, ConfigError> {
     let hint = "write \"1,15 02:00-04:00 Europe/Berlin\", \"last 22:00-23:00\" or \
                 \"second Fri 18:00-Mon 08:00\"";
-    recurring(field, Recurrence::monthly, ("a monthly window", hint))
+    recurring(field, Recurrence::monthly, "a monthly window", hint)
 }
 
 fn read_weekly(field: &Field<'_>) -> Result<WindowTime, ConfigError> {
     let hint = "write \"Sun 02:00-04:00 Europe/Berlin\", \"Mon-Fri,Sun 23:00-01:00 UTC\" or \
                 \"Fri 18:00-Mon 08:00\"";
-    recurring(field, Recurrence::weekly, ("a weekly window", hint))
+    recurring(field, Recurrence::weekly, "a weekly window", hint)
 }
 
 fn read_daily(field: &Field<'_>) -> Result<WindowTime, ConfigError> {
-    recurring(field, Recurrence::daily, ("a daily window", "write \"02:00-04:00 Europe/Berlin\""))
+    recurring(field, Recurrence::daily, "a daily window", "write \"02:00-04:00 Europe/Berlin\"")
 }
 
 fn recurring(
     field: &Field<'_>,
     parse: fn(&str) -> Option<Recurrence>,
-    (what, hint): (&str, &'static str),
+    what: &str,
+    hint: &'static str,
 ) -> Result<WindowTime, ConfigError> {
     let recurrence = parse(field.text()?).ok_or_else(|| field.invalid(what, hint))?;
     if !recurrence.is_short() {

@@ -45,7 +45,7 @@ impl Node {
 
     fn counts(&self, seconds: Range<u64>, state: CheckState) {
         let seconds = START + seconds.start..START + seconds.end;
-        self.history.count(seconds, (&record(state), &[].into()), &|_| Some(900));
+        self.history.count(seconds, &record(state), &[].into(), &|_| Some(900));
     }
 
     fn saves(&self, seconds: Range<u64>, state: CheckState) {
@@ -63,7 +63,7 @@ impl Node {
     }
 
     fn series(&self, step: SampleStep, count: u64, now: u64) -> Vec<(u64, u64)> {
-        let series = self.history.series(&subject("shop"), (step, count), at(now));
+        let series = self.history.series(&subject("shop"), step, count, at(now));
         series.iter().map(|it| (it.up_s, it.down_s)).collect()
     }
 
@@ -107,8 +107,8 @@ fn time_without_a_verdict_is_neither_up_nor_down_before_and_after_a_restart() {
 fn latency_is_the_mean_over_the_time_in_which_a_check_was_up() {
     for us in [100, 4095, 123_456, 60_000_000] {
         let node = Node::new();
-        node.history.count(START..START + 90, (&record(Up), &[].into()), &|_| Some(us));
-        node.history.count(START + 90..START + 120, (&record(Up), &[].into()), &|_| Some(5 * us));
+        node.history.count(START..START + 90, &record(Up), &[].into(), &|_| Some(us));
+        node.history.count(START + 90..START + 120, &record(Up), &[].into(), &|_| Some(5 * us));
         node.counts(120..500, Down);
         let Uptime { latency_us, .. } = node.history.uptime(&subject("db"), at(0), at(DAY));
         assert!(latency_us.unwrap().abs_diff(2 * us) <= us / 200, "{us}: {latency_us:?}");

@@ -533,7 +533,7 @@ impl Control {
         let parsed =
             cluster::document_and_zones(body, "cluster.yaml", committed.position, revision);
         let checked = parsed.and_then(|(document, zones)| {
-            zones.check(&committed.body, (body, "cluster.yaml"), time_zone::is_unknown)?;
+            zones.check(&committed.body, body, "cluster.yaml", time_zone::is_unknown)?;
             Ok(document)
         });
         let mut document = match checked {

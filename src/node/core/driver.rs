@@ -889,7 +889,7 @@ impl Driver {
                 ActivityOrder::Drain { term, kill, limit } => {
                     let timing = core.node.committed().config.timing;
                     log.inspect(|log| log.extend(now, term, kill.before(timing.stop())));
-                    core.holders.drain(term, (kill, limit), &timing, now);
+                    core.holders.drain(term, kill, limit, &timing, now);
                     if core.holders.awaits_jobs() {
                         self.awaiting_jobs.open(term, kill.before(timing.stop()));
                     }

@@ -201,7 +201,7 @@ impl ManualEdits {
         let parsed = cluster::document_and_zones(&restored, &shown, position, revision);
         let hash = self.identity(bytes, &text, parsed.as_ref().ok().map(|it| &it.0));
         let checked = parsed.and_then(|(document, zones)| {
-            zones.check(&self.committed.body, (&restored, &shown), time_zone::is_unknown)?;
+            zones.check(&self.committed.body, &restored, &shown, time_zone::is_unknown)?;
             Ok(document)
         });
         let document = checked.map_err(|problem| problem.to_string()).and_then(|document| {

@@ -115,7 +115,8 @@ impl EventLoop {
     /// The system has no file descriptor left.
     pub fn new(
         sockets: ListenSockets,
-        (name, what): (&'static str, &'static str),
+        name: &'static str,
+        what: &'static str,
         service: Service,
     ) -> io::Result<Self> {
         let epoll = Epoll::new()?;
@@ -339,7 +340,8 @@ impl EventLoop {
             return refuse_client(&mut stream);
         };
         let spawned = spawn(name, move || {
-            if let Err(error) = serve_request(&mut stream, source, bytes.split_at(end), &*handler) {
+            let (head, rest) = bytes.split_at(end);
+            if let Err(error) = serve_request(&mut stream, source, head, rest, &*handler) {
                 log::debug!("{name}: dropped {source}: {error}");
             }
             drop(slot);
@@ -435,7 +437,8 @@ fn encoded(answer: &HttpResponse, method: Option<Method>) -> Outgoing {
 fn serve_request(
     stream: &mut ClientStream,
     source: IpAddr,
-    (head, rest): (&[u8], &[u8]),
+    head: &[u8],
+    rest: &[u8],
     handler: &dyn Handler,
 ) -> io::Result<()> {
     let answer = match http::request(head) {

@@ -387,7 +387,7 @@ fn serve(
     service: Service,
 ) -> io::Result<()> {
     let [thread, name] = names;
-    let body = move || match EventLoop::new(sockets, (name, what), service) {
+    let body = move || match EventLoop::new(sockets, name, what, service) {
         Ok(callers) => callers.run(),
         Err(error) => {
             log::error!("not {what}: {error}; check the limits of this process and restart");

@@ -62,7 +62,7 @@ pub fn decide_admission(
         return unauthenticated(format!("invitation {name} ended at {}", invite.until));
     }
     check(document, attempt, invite)?;
-    let body = admitted(document, attempt, pending_members, (index, now));
+    let body = admitted(document, attempt, pending_members, index, now);
     body.map(Admission::By).map_err(|error| JoinRefusal::Authenticated(error.to_string()))
 }
 
@@ -139,7 +139,8 @@ fn admitted(
     document: &Document,
     attempt: &JoinAttempt,
     pending_members: &PendingMembers,
-    (used, now): (usize, &str),
+    used: usize,
+    now: &str,
 ) -> Result<String, yaml_edit::YamlEditError> {
     let request = &attempt.request;
     let invite = &pending_members.invites[used];

@@ -400,7 +400,7 @@ pub(crate) fn receive(
         let is_theirs = |id| theirs.cluster == named(id, &number);
         // A cluster from which ours was recovered is no rival: its voters are asked (R105).
         if !is_theirs(own.cluster) && checks.former(is_theirs).is_none() {
-            checks.meet_other_recovery((&query.node, pin), former, theirs, &own);
+            checks.meet_other_recovery(&query.node, pin, former, theirs, &own);
         }
     }
     // Voters that missed the notice may have elected a master that the recovery cannot reach.
@@ -437,7 +437,7 @@ fn evaluate(
     }
     let is_complete = theirs.is_complete && !has_older_voter(shared, state);
     let claim = Claim { tag: theirs.tag, is_complete, has_member_key };
-    Some(checks.answer_recovery((peer, theirs.generation), state.standing, claim))
+    Some(checks.answer_recovery(peer, theirs.generation, state.standing, claim))
 }
 
 /// `peer` proved its key and refused ours. Asks it why, since it may belong to a cluster that was

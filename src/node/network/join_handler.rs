@@ -73,10 +73,11 @@ pub(crate) fn receive(
     shared: &NetworkState,
     mut session: Session,
     certificate: &CertificateDer<'_>,
-    (source, deadline): (SocketAddr, Deadline),
+    source: SocketAddr,
+    deadline: Deadline,
     slot: Slot,
 ) -> Result<(), String> {
-    let outcome = heard(&mut session, certificate, (source, deadline));
+    let outcome = heard(&mut session, certificate, source, deadline);
     let attempt = outcome.map_err(|ending| format!("invalid join request: {ending}"))?;
     let decided = match shared.join_handler.get() {
         Some(join_handler) => join_handler.check(&attempt).and_then(|()| {
@@ -102,7 +103,8 @@ pub(crate) fn receive(
 fn heard(
     session: &mut Session,
     certificate: &CertificateDer<'_>,
-    (source, deadline): (SocketAddr, Deadline),
+    source: SocketAddr,
+    deadline: Deadline,
 ) -> Result<JoinAttempt, SessionError> {
     let pin = pin_of(certificate).map_err(SessionError::Tls)?;
     let number = session.number()?;

@@ -192,7 +192,7 @@ fn handshake(
         Err(ending) => return failed(ending),
     };
     if session.is_for_joining() {
-        join_handler::receive(shared, session, &certificate, (source, deadline), slot)
+        join_handler::receive(shared, session, &certificate, source, deadline, slot)
     } else if session.is_peer_link() {
         let outcome = peer_link::receive(shared, session, &certificate, deadline, slot);
         outcome.unwrap_or_else(|why| log::debug!("monitoring from {source}: {why}"));
@@ -310,7 +310,7 @@ fn accept_session(
         shared.note_refused(&peer, source, &ending);
         format!("it has the key of {peer}, but: {ending}")
     })?;
-    let hello_verdict = shared.check_hello(&peer, (&hello, &ours), floor, source.to_string());
+    let hello_verdict = shared.check_hello(&peer, &hello, &ours, floor, source.to_string());
     let hello_verdict = hello_verdict.inspect_err(|why| {
         shared.peer_directory.called(&peer, format!("its connection was refused: {why}"));
     })?;

@@ -402,7 +402,7 @@ pub(crate) fn run(
         match found {
             Ok((reached, partial_write)) => {
                 let (session, ending) =
-                    link.sending.run((reached.session, partial_write), link, shared);
+                    link.sending.run(reached.session, partial_write, link, shared);
                 let mut reached = OutboundSession { session, ..reached };
                 disconnected(shared, link, &mut reached, ending.as_ref(), &mut backoff);
                 if ending.is_none() {
@@ -626,7 +626,7 @@ fn open_session(
     link.answered(greeted.is_ok().then_some(pin));
     let ending = match greeted {
         Ok((session, theirs)) => {
-            let checked = shared.check_hello(&link.peer, (&theirs, &ours), floor, place);
+            let checked = shared.check_hello(&link.peer, &theirs, &ours, floor, place);
             checked.map_err(|why| {
                 OpenError::Final(LinkCondition::refused(LinkState::OtherNode, why))
             })?;

@@ -52,8 +52,8 @@ pub(crate) fn run(shared: &Arc<NetworkState>) {
     // Nodes that are down or cut off have to hear it, too, whenever they return.
     while !shared.is_closing() && checks.has_ended() {
         let Some(state) = shared.delivery.cluster_state() else { return };
-        let (keys, sender) = (shared.keyring.present_keys(), (&shared.identity(), &state.accepted));
-        announce_end(&keys, sender, &checks.formers(), &Origin::of(shared));
+        let (keys, identity) = (shared.keyring.present_keys(), shared.identity());
+        announce_end(&keys, &identity, &state.accepted, &checks.formers(), &Origin::of(shared));
         pause(NOTICE_EVERY);
     }
 }
@@ -93,7 +93,7 @@ fn poll(
         });
     }
     let timeout = if own.recovery.has_had_no_master() { PAUSE_MIN } else { ROUND_MAX };
-    let found = ask_former_voters(&keys, (&identity, document), own, &formers, &origin, timeout)?;
+    let found = ask_former_voters(&keys, &identity, document, own, &formers, &origin, timeout)?;
     // Read again: of two recoveries that get their first masters at once, only one may end.
     let own = shared.delivery.cluster_state().map_or(own, |now| OwnCluster::running(shared, &now));
     match ends_for(&found, &own, wait, Deadline::now().since(started)) {
@@ -111,7 +111,8 @@ fn poll(
 /// Asks each voter of `formers`, on behalf of the node `identity` of `own` with that document.
 pub(crate) fn ask_former_voters(
     keys: &Keys,
-    (identity, document): (&Identity, &Document),
+    identity: &Identity,
+    document: &Document,
     own: OwnCluster,
     formers: &[Former],
     origin: &Origin,
@@ -136,7 +137,8 @@ pub(crate) fn ask_former_voters(
 /// Tells the other voters of this cluster, and those of `formers`, that it has ended.
 pub(crate) fn announce_end(
     keys: &Keys,
-    (identity, document): (&Identity, &Document),
+    identity: &Identity,
+    document: &Document,
     formers: &[Former],
     origin: &Origin,
 ) {

@@ -64,7 +64,8 @@ impl Sending {
     /// it has failed, or when the outbox is closed and everything is sent.
     pub(crate) fn run(
         &self,
-        (session, partial_write): (Box<Session>, PartialWrite),
+        session: Box<Session>,
+        partial_write: PartialWrite,
         link: &PeerLink,
         shared: &Arc<NetworkState>,
     ) -> (Box<Session>, Option<SessionError>) {

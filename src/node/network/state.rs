@@ -509,7 +509,8 @@ impl NetworkState {
     pub(crate) fn check_hello(
         &self,
         peer: &NodeId,
-        (theirs, ours): (&Hello, &Hello),
+        theirs: &Hello,
+        ours: &Hello,
         floor: Option<DiskProgress>,
         place: String,
     ) -> Result<HelloVerdict, String> {

@@ -31,7 +31,7 @@ impl Services {
             comparison::send_report(self, None)?;
         }
         let request = PeerServiceRequest::ServiceFiles(query);
-        let (answer, _) = self.peers.ask(node, (&request, &[]), ANSWER_LIMIT)?;
+        let (answer, _) = self.peers.ask(node, &request, &[], ANSWER_LIMIT)?;
         if let PeerAnswer::ServiceFiles(answer) = answer {
             return Ok(answer);
         }

@@ -296,7 +296,7 @@ fn read_document(file: &Path) -> Result<From, Failure> {
     let invalid = |problem: ConfigError| Failure::new(Exit::BadData, problem.to_string());
     let (document, zones) =
         cluster::document_and_zones(&text, &shown, FOUNDING, FIRST_REVISION).map_err(invalid)?;
-    zones.check("", (&text, &shown), time_zone::is_unknown).map_err(invalid)?;
+    zones.check("", &text, &shown, time_zone::is_unknown).map_err(invalid)?;
     Ok(From { document, shown })
 }
 
@@ -556,12 +556,12 @@ fn check_other_voters(
     let question = Question::of(identity, document);
     let found = question.ask_all(keys, &others, &Origin::dialing(sources(settings)), PATIENCE)?;
     let votes = document.config.members.voter(&identity.node, identity.storage).is_some();
-    found.iter().try_for_each(|(voter, found)| fits(voter, found, (&question.document, votes)))
+    found.iter().try_for_each(|(voter, found)| fits(voter, found, &question.document, votes))
 }
 
 /// Whether the answer of one voter permits initializing this node with the document `ours`, in
 /// which it may have a vote.
-fn fits(voter: &Member, found: &Found, ours: (&Lineage, bool)) -> Result<(), Failure> {
+fn fits(voter: &Member, found: &Found, ours: &Lineage, votes: bool) -> Result<(), Failure> {
     let Member { id, address, .. } = voter;
     match found {
         Found::Silent(_) | Found::OtherKey | Found::Older { takes_our_key: true } => Ok(()),
@@ -581,14 +581,15 @@ fn fits(voter: &Member, found: &Found, ours: (&Lineage, bool)) -> Result<(), Fai
             "this cluster was recovered by force and continues on {id} as generation {generation}. \
              {JOIN_INSTEAD}"
         )),
-        Found::Answers(ClusterAnswer::Same(theirs)) => fits_same(voter, theirs, ours),
+        Found::Answers(ClusterAnswer::Same(theirs)) => fits_same(voter, theirs, ours, votes),
     }
 }
 
 fn fits_same(
     voter: &Member,
     theirs: &SameCluster,
-    (ours, votes): (&Lineage, bool),
+    ours: &Lineage,
+    votes: bool,
 ) -> Result<(), Failure> {
     let id = &voter.id;
     if theirs.storage != voter.storage {

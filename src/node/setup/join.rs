@@ -387,7 +387,8 @@ impl<'a> JoinClient<'a> {
         let mut session = Session::calling(Arc::new(socket), Arc::clone(&self.config))?;
         session.handshake(Deadline::after(HANDSHAKE_LIMIT))?;
         let request = JoinRequest::new(
-            (token.cluster, token.invite),
+            token.cluster,
+            token.invite,
             plan.settings.id.clone(),
             address.to_owned(),
             self.storage,

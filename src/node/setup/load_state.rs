@@ -91,12 +91,7 @@ pub(crate) fn ask_other_voters(
     if ended_for_another(&marks).is_some() {
         let Durable { identity, accepted, .. } = store.last();
         let formers: Vec<Former> = marks.formers().cloned().collect();
-        announce_end(
-            keys,
-            (identity, accepted),
-            &formers,
-            &Origin::dialing(init::sources(settings)),
-        );
+        announce_end(keys, identity, accepted, &formers, &Origin::dialing(init::sources(settings)));
     }
     outcome
 }
@@ -115,8 +110,8 @@ fn check_other_voters(
     let formers = store.disk_metadata().formers();
     if !formers.is_empty() {
         let timeout = if is_new { init::PATIENCE } else { AT_RESTART };
-        let (asker, own) = ((identity, accepted), OwnCluster::of(accepted, committed));
-        let found = ask_former_voters(keys, asker, own, &formers, &origin, timeout)?;
+        let own = OwnCluster::of(accepted, committed);
+        let found = ask_former_voters(keys, identity, accepted, own, &formers, &origin, timeout)?;
         return check_former_voters(store, &own, &found);
     }
     if !is_new {

@@ -54,7 +54,7 @@ fn failure(
             ..ValueTest::default()
         };
     let (mut passed, mut first, mut limit, mut bytes) = (0, None, None, 0);
-    select(Some(body), (&steps, test), &mut Vec::new(), &mut |path, value| {
+    select(Some(body), &steps, test, &mut Vec::new(), &mut |path, value| {
         bytes += value.map_or(0, |it| it.as_str().len());
         let outcome = match value {
             _ if test.optional && value.is_none_or(|it| it.as_str() == "null") => Ok(Ok(())),
@@ -97,14 +97,15 @@ fn failure(
 /// empty list that is a missing value, unless `test` only excludes values.
 fn select(
     value: Option<JsonText<'_>>,
-    (steps, test): (&[&str], &ValueTest),
+    steps: &[&str],
+    test: &ValueTest,
     path: &mut Vec<String>,
     visit: &mut dyn FnMut(&[String], Option<JsonText<'_>>),
 ) {
     let Some((&step, rest)) = steps.split_first() else { return visit(path, value) };
     let mut descend = |name: String, child: Option<JsonText<'_>>| {
         path.push(name);
-        select(child, (rest, test), path, visit);
+        select(child, rest, test, path, visit);
         path.pop();
     };
     let named = value.and_then(|it| it.child(&step.replace("~1", "/").replace("~0", "~")));

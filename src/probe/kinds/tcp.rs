@@ -44,7 +44,7 @@ pub(super) fn probe(
         stream.write_all(text.as_bytes())?;
     }
     if evidence.probe.expect.has_text_conditions() {
-        return await_answer(&mut stream, (watch, client.deadline), evidence);
+        return await_answer(&mut stream, watch, client.deadline, evidence);
     }
     stream.finish()?;
     Ok(match &stream.trace.chain_end {
@@ -57,7 +57,8 @@ pub(super) fn probe(
 /// could fail a condition, it then reads what follows within [`REMAINDER_WITHIN`].
 fn await_answer(
     stream: &mut Stream<'_>,
-    (watch, deadline): (Stopwatch, Deadline),
+    watch: Stopwatch,
+    deadline: Deadline,
     evidence: &mut Evidence<'_>,
 ) -> ProbeFinding {
     let (expect, mut is_complete) = (&evidence.probe.expect, false);

@@ -55,7 +55,8 @@ impl Round<'_> {
         &self,
         service: &str,
         definition: &Definition,
-        (role, term): (Role, u64),
+        role: Role,
+        term: u64,
     ) -> Vec<AppliedStep> {
         let context = self.context(service, definition, RoleContext { role, term, master: "" });
         context.apply(definition.steps(role))

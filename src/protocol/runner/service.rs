@@ -100,7 +100,7 @@ impl ServiceRun {
         // The init may have started a unit, as it does after the installation of a package (R142).
         for applied in [Role::Backup, Role::Master]
             .into_iter()
-            .flat_map(|role| round.foreign_steps(&self.name, &new, (role, 0)))
+            .flat_map(|role| round.foreign_steps(&self.name, &new, role, 0))
         {
             let AppliedStep { step, context, .. } = &applied;
             let is_known = old.as_ref().is_some_and(|old| old.steps(context.role).contains(step))
@@ -299,7 +299,7 @@ impl ServiceRun {
             Some(_) if units.is_empty() => ServiceOrder::StopWatchingUnits,
             Some(running) if !running.is_empty() => {
                 let term = round.situation.follows.as_ref().map_or(0, |(term, _)| *term);
-                for applied in round.foreign_steps(&self.name, &definition, (Role::Master, term)) {
+                for applied in round.foreign_steps(&self.name, &definition, Role::Master, term) {
                     if running.iter().any(|name| applied.step.unit() == Some(name)) {
                         round.effects.warnings.push(format!(
                             "service {}: {} runs although this node is not master; stopping it",
@@ -428,7 +428,7 @@ impl ServiceRun {
         else {
             return;
         };
-        for applied in round.foreign_steps(&self.name, definition, (Role::Master, 0)) {
+        for applied in round.foreign_steps(&self.name, definition, Role::Master, 0) {
             if applied.step.has_stop() && self.cleanup.steps().all(|it| it.step != applied.step) {
                 self.cleanup.add(applied);
             }

@@ -45,7 +45,7 @@ impl Master {
 
     /// Begins a planned end at the time zero.
     fn drain(&mut self, limit: Option<StopLimit>) -> [Option<LeaseUpdate>; 4] {
-        self.holders.drain(TERM, (at(FAR), limit), &TIMING, at(0));
+        self.holders.drain(TERM, at(FAR), limit, &TIMING, at(0));
         self.updates(at(0))
     }
 

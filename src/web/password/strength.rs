@@ -46,10 +46,10 @@ pub fn weakness(password: &str, names: &[&str]) -> Option<String> {
     if !(CHARS_MIN..=CHARS_MAX).contains(&password.chars().count()) {
         return Some(format!("a password has {CHARS_MIN} to {CHARS_MAX} characters"));
     }
-    let text = normalized(&password);
+    let text = folded(&password);
     let has_period = |period: usize| text.len() >= 2 * period && text.starts_with(&text[period..]);
     let names = names.iter().flat_map(|name| name.split(is_separator).chain([*name]));
-    let words: Vec<_> = WORDS.split(' ').chain(names).map(normalized).collect();
+    let words: Vec<_> = WORDS.split(' ').chain(names).map(folded).collect();
     let why = if BTreeSet::from_iter(&text).len() < DISTINCT_CHARS_MIN {
         "it has too few different characters"
     } else if (1..CHARS_MIN).any(has_period) {
@@ -67,7 +67,7 @@ fn is_separator(character: char) -> bool {
 }
 
 /// `text` in lower case, and without blanks and other separators.
-fn normalized(text: &str) -> Vec<char> {
+fn folded(text: &str) -> Vec<char> {
     text.to_lowercase().chars().filter(|it| !is_separator(*it)).collect()
 }
 

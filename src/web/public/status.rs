@@ -102,7 +102,7 @@ impl<'a> PublicFacts<'a> {
     fn check(&mut self, check: &Check) -> Option<PublicCheck> {
         let policy = self.view.settings.config.checks.get(&check.name)?;
         let is_planned = self.planned.contains(&check.name);
-        let assess = || PublicCheck::of((check, policy), is_planned, self.view, self.history);
+        let assess = || PublicCheck::of(check, policy, is_planned, self.view, self.history);
         Some(self.checks.entry(check.name.clone()).or_insert_with(assess).clone())
     }
 }
@@ -209,7 +209,8 @@ impl PublicStatus {
 impl PublicCheck {
     /// A check with `on: each` is one entry, with the worst state and day of any of its nodes.
     fn of(
-        (check, policy): (&Check, &CheckPolicy),
+        check: &Check,
+        policy: &CheckPolicy,
         is_planned: bool,
         view: &MonitorView,
         history: &UptimeHistory,
@@ -225,7 +226,7 @@ impl PublicCheck {
                 CheckState::Paused => PublicState::Paused,
                 CheckState::Unknown => PublicState::Unknown,
             });
-            let own = history.series(&view.history_of(&subject), (SampleStep::Day, DAYS), now);
+            let own = history.series(&view.history_of(&subject), SampleStep::Day, DAYS, now);
             days.resize(own.len(), Uptime::default());
             for (day, own) in days.iter_mut().zip(own) {
                 *day = core::cmp::max_by_key(*day, own, |it| (it.down_s, it.up_s));

@@ -81,7 +81,8 @@ fn check(bytes: &[u8]) -> bool {
 fn seeds() -> Vec<Vec<u8>> {
     let token = super::token::token(None, 1);
     let request = JoinRequest::new(
-        (ClusterId([7; 16]), token.invite),
+        ClusterId([7; 16]),
+        token.invite,
         NodeId::new("delta").expect("a name"),
         "10.0.0.4:9901".to_owned(),
         StorageId([4; 16]),

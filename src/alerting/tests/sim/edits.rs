@@ -28,7 +28,7 @@ impl World {
         let (new, fingerprint) = (self.next_name(&old), self.next_fingerprint());
         self.edit(|config| {
             move_entry(&mut config.checks, &old, &new);
-            redefine(&mut config.definitions.checks, (&old, &new), how, fingerprint);
+            redefine(&mut config.definitions.checks, &old, &new, how, fingerprint);
             config.checks.values_mut().for_each(|check| replace(&mut check.needs, &old, &new));
         });
     }
@@ -38,7 +38,7 @@ impl World {
         let (new, fingerprint) = (self.next_name(&old), self.next_fingerprint());
         self.edit(|config| {
             move_entry(&mut config.contacts, &old, &new);
-            redefine(&mut config.definitions.contacts, (&old, &new), how, fingerprint);
+            redefine(&mut config.definitions.contacts, &old, &new, how, fingerprint);
             config.checks.values_mut().for_each(|check| replace(&mut check.notify, &old, &new));
         });
     }
@@ -71,7 +71,8 @@ fn move_entry<T>(entries: &mut BTreeMap<Name, T>, old: &Name, new: &Name) {
 
 fn redefine(
     definitions: &mut BTreeMap<Name, Definition>,
-    (old, new): (&Name, &Name),
+    old: &Name,
+    new: &Name,
     how: Rename,
     fingerprint: u32,
 ) {

@@ -176,7 +176,7 @@ impl World {
             let is_new =
                 attempt.sender == machine.name && machine.sender.claimed.insert(attempt.id);
             if is_new && self.permit(node, PermitRequest::Claim(attempt.id)) {
-                let message = delivery::message(&record, (state, open), self.now(node).wall);
+                let message = delivery::message(&record, state, open, self.now(node).wall);
                 self.machines[node].sender.outgoing.push((attempt.clone(), message));
             }
         }

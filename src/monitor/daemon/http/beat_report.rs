@@ -24,7 +24,8 @@ struct Fields(Vec<(&'static str, String)>);
 /// The command for a request with this end of its path, this query and this body.
 pub fn command(
     check: Name,
-    (suffix, query): (&str, &str),
+    suffix: &str,
+    query: &str,
     body: &str,
 ) -> Result<MonitorCommand, &'static str> {
     let in_query = Fields::of_form(query);

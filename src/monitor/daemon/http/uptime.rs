@@ -32,7 +32,7 @@ pub(super) fn answer(
     let one = |subject: Subject| {
         let Subject::Check(name, node) = &subject else { return None };
         let count = if only.is_some() { long } else { short };
-        let series = history.series(&view.history_of(&subject), (step, count), view.now.wall);
+        let series = history.series(&view.history_of(&subject), step, count, view.now.wall);
         let latencies = if only.is_some() { &series[..] } else { &[] };
         Some(CheckSeriesReport {
             name: name.to_string(),

@@ -172,9 +172,9 @@ fn a_failure_in_the_form_of_any_monitor_is_never_a_success() {
         ("255", "", "a\x1b", Some("exit code 255: a ")),
     ] {
         let expected = MonitorCommand::Beat { check: "a".into(), failure: failure.map(Into::into) };
-        assert_eq!(beat_command("a".into(), (suffix, query), body), Ok(expected), "{query}{body}");
+        assert_eq!(beat_command("a".into(), suffix, query, body), Ok(expected), "{query}{body}");
     }
-    let command = |suffix| beat_command("a".into(), (suffix, ""), "status=down");
+    let command = |suffix| beat_command("a".into(), suffix, "", "status=down");
     assert_eq!(command("start"), Ok(MonitorCommand::JobStart("a".into())));
     let line = "status=down".to_owned();
     assert_eq!(command("log"), Ok(MonitorCommand::JobLog { check: "a".into(), line }));

@@ -257,8 +257,7 @@ fn a_misspelt_zone_is_refused_unless_the_document_has_it_already() {
 
 pub(super) fn check_zones(before: &str, text: &str) -> Result<(), String> {
     let zones = cluster::ClusterDocument::parse(text, "cluster.yaml").unwrap().zones;
-    let outcome =
-        zones.check(before, (text, "cluster.yaml"), quorate_system::time_zone::is_unknown);
+    let outcome = zones.check(before, text, "cluster.yaml", quorate_system::time_zone::is_unknown);
     outcome.map_err(|problem| problem.to_string())
 }
 

@@ -115,7 +115,7 @@ fn a_probe_gets_only_its_check_the_nodes_and_the_name_servers() {
     let body = fragment::merge(&format!("{SHOP}{OLD}"), FRAGMENT, "f").unwrap().text;
     let all = settings::parse(&body).unwrap().unwrap();
     let names = ["shop", "db"].map(String::from);
-    let documents = fragment::for_probes((&body, &all), &names, Duration::from_secs(3));
+    let documents = fragment::for_probes(&body, &all, &names, Duration::from_secs(3));
     for (name, document) in names.iter().zip(documents) {
         let own = settings::parse(&document).unwrap().unwrap();
         assert_eq!((own.checks.len(), own.contacts.len()), (1, 0));

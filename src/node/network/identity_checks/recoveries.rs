@@ -195,7 +195,8 @@ impl IdentityChecks {
     /// `peer` asks on behalf of that generation whether our cluster continues.
     pub(crate) fn answer_recovery(
         &self,
-        (peer, generation): (&NodeId, u64),
+        peer: &NodeId,
+        generation: u64,
         ours: Standing,
         claim: Claim,
     ) -> Verdict {
@@ -286,7 +287,8 @@ impl IdentityChecks {
     /// is one.
     pub(crate) fn meet_other_recovery(
         &self,
-        (other, pin): (&NodeId, Pin),
+        other: &NodeId,
+        pin: Pin,
         former: &Former,
         theirs: &Successor,
         ours: &OwnCluster,

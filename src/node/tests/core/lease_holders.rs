@@ -267,13 +267,13 @@ fn in_a_planned_end_each_holder_gets_its_own_time_and_hooks_follow_slow_programs
     holders.start(LeaseSpan { term, until: at(3), kill: at(4) });
     assert!(matches!(holders.read(&hooks.1), Some(LeaseUpdate::Granted(_))));
     assert_eq!(holders.stop_time(), second * 90);
-    holders.drain(term, (at(4), None), &timing, at(1));
+    holders.drain(term, at(4), None, &timing, at(1));
     assert_eq!(
         holders.read(&plain.1),
         Some(LeaseUpdate::Stop { term, kill: at(1).after(timing.stop()) })
     );
     holders.gone(plain.0, term);
-    holders.drain(term, (at(63), None), &timing, at(60));
+    holders.drain(term, at(63), None, &timing, at(60));
     assert_eq!(holders.read(&slow.1), Some(LeaseUpdate::Drain { term, kill: at(61) }));
     assert!(matches!(holders.read(&hooks.1), Some(LeaseUpdate::Extended(_))));
     holders.gone(slow.0, term);
@@ -291,7 +291,7 @@ fn the_watchdog_follows_the_lease_during_a_planned_end() {
     let mut holders = Connected::default();
     holders.start(LeaseSpan { term, until: at(3), kill: at(4) });
     for kill in [at(4), at(9)] {
-        holders.drain(term, (kill, Some(StopLimit::All(at(6)))), &timing, at(1));
+        holders.drain(term, kill, Some(StopLimit::All(at(6))), &timing, at(1));
         let limit = kill.after(timing.kill());
         assert_eq!(holders.task(timing.kill()), MastershipPhase::Stopping { limit });
     }

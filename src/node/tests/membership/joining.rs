@@ -59,9 +59,15 @@ fn delta(token: &Token) -> JoinAttempt {
     let node = NodeId::new("delta").unwrap();
     let proof = Proof::of(token, &NUMBER);
     let place = "10.0.0.4:9901".to_owned();
-    let of = (token.cluster, token.invite);
     JoinAttempt {
-        request: JoinRequest::new(of, node, place, StorageId([4; 16]), proof),
+        request: JoinRequest::new(
+            token.cluster,
+            token.invite,
+            node,
+            place,
+            StorageId([4; 16]),
+            proof,
+        ),
         pin: Pin([4; 32]),
         number: NUMBER,
         source: "10.0.0.4:40000".parse().unwrap(),

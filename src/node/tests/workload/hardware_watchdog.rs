@@ -51,7 +51,8 @@ fn armed() -> WatchdogPolicy {
 /// Does what the leash says from `from` until `to`, each millisecond: what it said but to rest.
 fn drive(
     policy: &mut WatchdogPolicy,
-    (from, to): (u64, u64),
+    from: u64,
+    to: u64,
     core_state: &CoreState,
 ) -> Vec<(u64, WatchdogAction)> {
     let mut said = Vec::new();
@@ -133,7 +134,7 @@ fn mastership_ends_where_the_device_would_never_fire_in_time() {
 
 #[test]
 fn it_is_petted_four_times_within_its_timeout() {
-    let pets = drive(&mut armed(), (0, 1_900), &acting(60_000));
+    let pets = drive(&mut armed(), 0, 1_900, &acting(60_000));
     assert_eq!(pets, [500, 1_000, 1_500].map(|ms| (ms, WatchdogAction::Ping)));
 }
 
@@ -141,7 +142,7 @@ fn it_is_petted_four_times_within_its_timeout() {
 /// Promises: P6
 #[test]
 fn it_fires_by_the_limit_unless_the_lease_is_renewed() {
-    let said = drive(&mut armed(), (0, 3_000), &acting(5_300));
+    let said = drive(&mut armed(), 0, 3_000, &acting(5_300));
     let pets: Vec<u64> =
         said.iter().filter(|(_, what)| *what == WatchdogAction::Ping).map(|(ms, _)| *ms).collect();
     let last = *pets.last().unwrap();
@@ -157,7 +158,7 @@ fn it_fires_by_the_limit_unless_the_lease_is_renewed() {
 #[test]
 fn what_outlives_its_limit_is_not_petted_for() {
     let mut policy = armed();
-    let said = drive(&mut policy, (0, 9_000), &stopping(4_900));
+    let said = drive(&mut policy, 0, 9_000, &stopping(4_900));
     assert!(said.iter().all(|(_, what)| *what == WatchdogAction::Ping));
     let last = said.last().unwrap().0;
     assert!(last + FIRES_MS <= 4_900 && last + FIRES_MS > 4_880, "{said:?}");
@@ -183,14 +184,14 @@ fn one_that_fires_too_late_for_a_lease_is_petted_until_the_limit() {
     let mut policy = usable(Duration::from_secs(60), false);
     assert_eq!(policy.next_action(at(0), &held(3_000)), WatchdogAction::Arm);
     policy.pinged(at(0));
-    let pets = drive(&mut policy, (0, 9_000), &stopping(3_000));
+    let pets = drive(&mut policy, 0, 9_000, &stopping(3_000));
     assert!(pets.len() >= 3 && pets.iter().all(|(ms, _)| *ms < 3_000), "{pets:?}");
 }
 
 #[test]
 fn a_core_that_is_overdue_is_not_petted_for() {
     let late = CoreState { due_boot_ns: Some(1_000_000), ..acting(60_000) };
-    let said = drive(&mut armed(), (600, 2_000), &late);
+    let said = drive(&mut armed(), 600, 2_000, &late);
     assert_eq!(said, [(1_200, WatchdogAction::End(TERM))]);
 }
 
@@ -209,7 +210,7 @@ fn acting_ends_when_the_device_takes_no_pet() {
 fn one_that_cannot_be_disarmed_is_petted_while_nothing_is_done() {
     let mut policy = usable(TIMEOUT, true);
     policy.pinged(at(0));
-    let pets = drive(&mut policy, (0, 1_100), &core_state(MastershipPhase::Idle));
+    let pets = drive(&mut policy, 0, 1_100, &core_state(MastershipPhase::Idle));
     assert_eq!(pets, [500, 1_000].map(|ms| (ms, WatchdogAction::Ping)));
 }
 

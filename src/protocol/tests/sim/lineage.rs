@@ -107,7 +107,8 @@ impl Lineage {
         &mut self,
         parent: usize,
         is_beside_majority: bool,
-        (wall_ms, first_term): (u64, Term),
+        wall_ms: u64,
+        first_term: Term,
     ) -> usize {
         self.generations.push(Generation {
             parent: Some(parent),

@@ -168,7 +168,7 @@ impl Plan {
         }
         let beat = timing.dead_after();
         let long_watch = (beat * 15).clamp(Duration::from_secs(10), Duration::from_secs(60));
-        let kinds = any_kinds((churns, is_harsh, is_operated), draw);
+        let kinds = any_kinds(churns, is_harsh, is_operated, draw);
         // Only a recovery reads the time of day.
         let days = if is_operated { draw.pick(&[1, 3]) } else { 0 };
         let days_ahead = roles.iter().filter(|_| is_operated).map(|_| draw.below(days)).collect();
@@ -260,10 +260,7 @@ impl Plan {
 }
 
 /// Which faults exist at all; more where people edit, where it is harsh, and where operators type.
-fn any_kinds(
-    (churns, is_harsh, is_operated): (bool, bool, bool),
-    draw: &mut Draw,
-) -> BTreeSet<Kind> {
+fn any_kinds(churns: bool, is_harsh: bool, is_operated: bool, draw: &mut Draw) -> BTreeSet<Kind> {
     let all = Kind::ALL.into_iter().filter(|kind| *kind != Kind::Operator);
     let mut kinds: BTreeSet<Kind> = all.filter(|_| draw.percent(35)).collect();
     if churns {

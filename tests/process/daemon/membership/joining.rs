@@ -252,7 +252,8 @@ fn a_join_whose_answer_got_lost_is_answered_again() {
     session.say(&[]).unwrap();
     let number = session.shaken(EXPORT_LABEL);
     let request = JoinRequest::new(
-        (token.cluster, token.invite),
+        token.cluster,
+        token.invite,
         NodeId::new("delta").unwrap(),
         others[0].clone(),
         storage,

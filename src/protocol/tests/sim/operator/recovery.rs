@@ -94,7 +94,7 @@ impl World {
         };
         let term = term.unwrap_or_default();
         let lineage = &mut self.operators.as_mut().expect("somebody types").lineage;
-        let cluster = configs::cluster(lineage.fork(old, is_beside_majority, (wall_ms, term)));
+        let cluster = configs::cluster(lineage.fork(old, is_beside_majority, wall_ms, term));
         let me = self.machines[node].id.clone();
         let mut seats = vec![Seat { role: None, disk: 0 }; self.plan.size];
         let role = Some(MemberRole::Voter);

@@ -295,7 +295,7 @@ impl Daemon {
             }
             ActivityOrder::Stop { term, kill } => self.holders.stop(term, kill, timing.kill()),
             ActivityOrder::Drain { term, kill, limit } => {
-                self.holders.drain(term, (kill, limit), &timing, bus.moment());
+                self.holders.drain(term, kill, limit, &timing, bus.moment());
             }
         }
     }
