@@ -21,7 +21,7 @@ use crate::mutant::{MonitorRule, keeps};
 use crate::time::Now;
 
 /// Clocks that differ by at most this much agree.
-pub const TOLERANCE: Duration = Duration::from_secs(2);
+pub(crate) const TOLERANCE: Duration = Duration::from_secs(2);
 /// How long a node that has just started waits for the clocks of a majority. Releases before 0.7
 /// send none.
 const STARTUP_WAIT: Duration = Duration::from_secs(3);
@@ -29,7 +29,7 @@ const STARTUP_WAIT: Duration = Duration::from_secs(3);
 const SET_BACK_AFTER: Duration = Duration::from_secs(3);
 /// After this long, clocks that are behind the record are believed, and the record is taken to come
 /// from a clock that was ahead.
-pub const BEHIND_RECORD_MAX: Duration = Duration::from_secs(3600);
+pub(crate) const BEHIND_RECORD_MAX: Duration = Duration::from_secs(3600);
 /// 2020-01-01. A clock that shows an earlier time has not been set, and is never believed.
 const UNSET_BEFORE: WallTime = WallTime(1_577_836_800_000);
 

@@ -15,11 +15,11 @@ use crate::time::Now;
 use crate::{outcome, quorum};
 
 /// How many notes are kept.
-pub const NOTES_MAX: usize = 30;
+pub(crate) const NOTES_MAX: usize = 30;
 /// Longest note, in bytes.
 pub const NOTE_BYTES_MAX: usize = 1000;
 /// Longest silence.
-pub const SILENCE_MAX: Duration = Duration::from_secs(366 * 24 * 3600);
+pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(366 * 24 * 3600);
 
 /// A change of the record.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

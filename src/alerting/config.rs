@@ -55,7 +55,7 @@ impl MonitorConfig {
     }
 
     /// Whether a silence may name it: a check or a voter.
-    pub fn can_silence(&self, name: &Name) -> bool {
+    pub(crate) fn can_silence(&self, name: &Name) -> bool {
         self.checks.contains_key(name) || self.watch.voters.contains(name)
     }
 }

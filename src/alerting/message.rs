@@ -7,7 +7,7 @@ use crate::record::{AttemptId, CheckState, Incident, NoticeKind};
 
 /// Most notices in one attempt for a contact that gets them one by one. If the sender dies, this
 /// many may be repeated.
-pub const SEPARATE_MAX: usize = 50;
+pub(crate) const SEPARATE_MAX: usize = 50;
 
 /// What a contact is told about one incident.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -20,11 +20,11 @@ use crate::observation::ProbeOutcome;
 use crate::voters::WatchRecord;
 
 /// Most open outages, and most open warnings. A further one is opened when there is room.
-pub const OPEN_MAX: usize = 1000;
+pub(crate) const OPEN_MAX: usize = 1000;
 /// Most ended incidents whose notices still wait for a contact.
-pub const UNDELIVERED_MAX: usize = 1000;
+pub(crate) const UNDELIVERED_MAX: usize = 1000;
 /// How many ended incidents are kept beyond those, for people.
-pub const ENDED_KEPT: usize = 50;
+pub(crate) const ENDED_KEPT: usize = 50;
 
 /// Stands for the cluster itself where silences name checks and nodes. No name is empty, so only a
 /// silence of everything covers it.
@@ -165,7 +165,7 @@ impl Subject {
     }
 
     /// Whether it is the contact of that name.
-    pub fn is_contact(&self, name: &Name) -> bool {
+    pub(crate) fn is_contact(&self, name: &Name) -> bool {
         matches!(self, Self::Contact(own) if own == name)
     }
 }
@@ -455,7 +455,7 @@ impl Incident {
     }
 
     /// Makes it an outage or a warning of `check`, with the severity that follows.
-    pub fn classify(&mut self, check: &CheckPolicy, is_warning: bool) {
+    pub(crate) fn classify(&mut self, check: &CheckPolicy, is_warning: bool) {
         let highest = if is_warning { Severity::Warning } else { Severity::Critical };
         (self.is_warning, self.severity) = (is_warning, check.severity.min(highest));
     }

@@ -18,7 +18,7 @@ use crate::observation::{Observation, ProbeOutcome, ProbeResult};
 /// A node sends a batch at least this often, even an empty one.
 pub const BATCH_INTERVAL: Duration = Duration::from_secs(1);
 /// A node from which no batch has come for this long is cut off.
-pub const SILENT_AFTER: Duration = Duration::from_secs(5);
+pub(crate) const SILENT_AFTER: Duration = Duration::from_secs(5);
 
 /// What a node has observed since its last batch.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]

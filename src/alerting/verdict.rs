@@ -16,14 +16,14 @@ use crate::reports::{NodeReport, ReportTable, SILENT_AFTER};
 const ISOLATION_CHECKS_MIN: usize = 2;
 
 /// How long a node that cannot judge may hold up a recovery: the time of a reboot.
-pub const MISSING_FOR: Duration = Duration::from_secs(600);
+pub(crate) const MISSING_FOR: Duration = Duration::from_secs(600);
 
 /// How long a failure waits at most for the probes of its dependencies (R255).
 const DEPENDENCIES_WITHIN: Duration = Duration::from_secs(120);
 
 /// The verdict of the reports on a subject.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum CheckVerdict {
+pub(crate) enum CheckVerdict {
     /// No node sees it down.
     Up,
     /// Some see it down, but that is no incident (M4).
@@ -40,7 +40,7 @@ pub enum CheckVerdict {
 
 /// The votes on one subject. A vote is *fresh* if it may reverse the last decision.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Tally {
+pub(crate) struct Tally {
     /// The nodes that are assigned to it.
     pub assigned: usize,
     /// Those that are able to judge, including those whose report is still expected.
@@ -62,7 +62,7 @@ pub struct Tally {
 
 impl Tally {
     /// The verdict on a subject that was not failing.
-    pub fn verdict_if_up(&self, check: &CheckPolicy) -> CheckVerdict {
+    pub(crate) fn verdict_if_up(&self, check: &CheckPolicy) -> CheckVerdict {
         if self.able == 0 {
             if keeps(MonitorRule::UnknownIsSilent) {
                 CheckVerdict::Unknown
@@ -85,7 +85,7 @@ impl Tally {
     /// The verdict on a subject that was failing. The loss of a node that saw the failure is no
     /// recovery: that takes a majority of its own, or half of the nodes if a witness sees it up.
     /// Missing nodes count against it, unless a witness sees it up and no node disagrees.
-    pub fn verdict_if_down(&self, check: &CheckPolicy) -> CheckVerdict {
+    pub(crate) fn verdict_if_down(&self, check: &CheckPolicy) -> CheckVerdict {
         let has_recovered = if check.alerts_if_partly {
             self.fresh_up == self.able + self.missing
         } else {

@@ -126,7 +126,7 @@ impl Args {
     }
 
     /// Takes the last operand, as the name of a node.
-    pub fn optional_node(&mut self) -> Result<Option<NodeId>, UsageError> {
+    pub(crate) fn optional_node(&mut self) -> Result<Option<NodeId>, UsageError> {
         let Some(word) = self.operands.pop() else { return Ok(None) };
         let word = word.to_string_lossy();
         match NodeId::new(&word) {
@@ -154,7 +154,7 @@ pub struct UsageError {
 }
 
 impl UsageError {
-    pub fn suggesting(self, suggestion: Option<impl Into<String>>) -> Self {
+    pub(crate) fn suggesting(self, suggestion: Option<impl Into<String>>) -> Self {
         Self { suggestion: suggestion.map(Into::into), ..self }
     }
 

@@ -135,7 +135,7 @@ impl ClientError {
 
 /// What happened first.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Awaited {
+pub(crate) enum Awaited {
     /// An answer arrived, or the connection ended.
     Answer,
     /// Nothing reads our output any more.
@@ -175,7 +175,7 @@ impl Client {
     }
 
     /// The process of the daemon, if it is visible here.
-    pub fn daemon_pid(&self) -> Option<i32> {
+    pub(crate) fn daemon_pid(&self) -> Option<i32> {
         Credentials::of_peer(&self.stream).ok()?.pid
     }
 
@@ -224,7 +224,7 @@ impl Client {
     }
 
     /// Receives the next answer, which must be an `A`.
-    pub fn receive_as<A: Answer>(&mut self) -> Result<A, ClientError> {
+    pub(crate) fn receive_as<A: Answer>(&mut self) -> Result<A, ClientError> {
         A::from_response(self.receive()?).ok_or_else(|| self.unexpected_reply())
     }
 
@@ -235,7 +235,7 @@ impl Client {
     }
 
     /// Sends `request`, and receives answers up to `Response::EndOfHistory`.
-    pub fn call_for_history<A: Answer>(
+    pub(crate) fn call_for_history<A: Answer>(
         &mut self,
         request: &Request,
     ) -> Result<(Vec<A>, HistoryEnd), ClientError> {
@@ -271,7 +271,10 @@ impl Client {
     }
 
     /// Waits for an answer, or until nothing reads our output any more.
-    pub fn await_answer(&self, outlet: Option<BorrowedFd<'_>>) -> Result<Awaited, ClientError> {
+    pub(crate) fn await_answer(
+        &self,
+        outlet: Option<BorrowedFd<'_>>,
+    ) -> Result<Awaited, ClientError> {
         let answer = PollFd::new(&self.stream, PollFlags::IN);
         // Errors and hang-ups are always reported.
         let reader = outlet.map(|outlet| PollFd::from_borrowed_fd(outlet, PollFlags::empty()));

@@ -20,7 +20,7 @@ impl Group {
 }
 
 /// The group called `name`.
-pub fn find_group(name: &str) -> Option<&'static Group> {
+pub(crate) fn find_group(name: &str) -> Option<&'static Group> {
     commands::groups().find(|group| group.name == name)
 }
 
@@ -104,7 +104,7 @@ fn spelled(flag: &Flag) -> String {
 }
 
 /// Summary of the program.
-pub const IN_SHORT: &str = "exactly one master among a handful of machines, and never two";
+pub(crate) const IN_SHORT: &str = "exactly one master among a handful of machines, and never two";
 
 pub fn version() -> String {
     let build = if extension::is_full() { "" } else { " (small build)" };

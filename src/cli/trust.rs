@@ -15,7 +15,7 @@ use rustix::fs::FileType;
 
 /// A directory on the path to a socket, or what exists in its place.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct PathComponent {
+pub(crate) struct PathComponent {
     pub path: PathBuf,
     /// Whether it is a directory, and not a symlink to one.
     pub is_directory: bool,
@@ -36,7 +36,7 @@ impl PathComponent {
 
 /// The current user, the server's user, and the path of the socket.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct SocketFacts {
+pub(crate) struct SocketFacts {
     /// The current user.
     pub us: u32,
     /// The user whose process listens.
@@ -48,7 +48,7 @@ pub struct SocketFacts {
 }
 
 /// Examines the path to `socket`, where a process of user `answers` listens.
-pub fn facts_of(socket: &Path, answers: u32, us: u32) -> io::Result<SocketFacts> {
+pub(crate) fn facts_of(socket: &Path, answers: u32, us: u32) -> io::Result<SocketFacts> {
     let named = std::path::absolute(socket)?;
     let real = named.parent().unwrap_or(Path::new("/")).canonicalize()?;
     let named = named.ancestors().skip(1).map(component).collect::<io::Result<_>>()?;
@@ -64,7 +64,7 @@ fn component(path: &Path) -> io::Result<PathComponent> {
 }
 
 /// Why the server is not trusted; `None` if it is.
-pub fn why_untrusted(facts: &SocketFacts) -> Option<String> {
+pub(crate) fn why_untrusted(facts: &SocketFacts) -> Option<String> {
     match untrusted_directory(facts) {
         Some(doubt) => Some(doubt),
         None if [0, facts.us].contains(&facts.answers) => None,

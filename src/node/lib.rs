@@ -33,7 +33,7 @@ pub mod extension;
 pub mod health;
 pub mod hooks;
 pub mod http;
-pub mod input_sink;
+pub(crate) mod input_sink;
 pub mod membership;
 pub mod network;
 pub mod probes;

@@ -86,12 +86,12 @@ impl Supervisor {
 
     /// Reports that node.yaml is being read again. The timestamp lets systemd match the message to
     /// its signal.
-    pub fn reloading(&self) {
+    pub(crate) fn reloading(&self) {
         self.notify(&format!("RELOADING=1\nMONOTONIC_USEC={}", clock::monotonic_us()));
     }
 
     /// Reports that it has been read, and applied or rejected.
-    pub fn reloaded(&self) {
+    pub(crate) fn reloaded(&self) {
         self.notify(READY);
     }
 
@@ -172,7 +172,7 @@ fn serve(line: &Line, driver: &Driver, watchdog: Option<Duration>) {
 }
 
 /// A node's status in a few words, for a list of many services.
-pub fn in_short(status: &Status) -> String {
+pub(crate) fn in_short(status: &Status) -> String {
     let role = status.current_role.word();
     let whose = match &status.master {
         Some(master) if master.id != status.node => format!(" of {}", master.id),

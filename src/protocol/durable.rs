@@ -13,7 +13,7 @@ use crate::membership::{ClusterConfig, OpaqueDocument};
 use crate::types::{self, ClusterId, Label, NodeId, Position, StorageId, Term};
 
 /// The maximum length of an author, in bytes.
-pub const AUTHOR_BYTES_MAX: usize = 128;
+pub(crate) const AUTHOR_BYTES_MAX: usize = 128;
 
 /// Who requested a change of the document, and when. For people only: no decision and no hash
 /// depends on it.

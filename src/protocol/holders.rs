@@ -100,7 +100,7 @@ impl HolderRecord {
 
     /// The same for a winner with a `fence` hook, which also fences a master that left no trace in
     /// the record. It won with a document of the term `inherited`.
-    pub fn take_over_to_fence(
+    pub(crate) fn take_over_to_fence(
         &mut self,
         reports: &HolderReports<'_>,
         inherited: Term,
@@ -176,7 +176,7 @@ impl HolderRecord {
 
     /// Removes the nodes that have reported a successful stop. Unless a fence is due, the removal
     /// of a member counts as a confirmation.
-    pub fn clear_by_reports(&mut self, reports: &HolderReports<'_>) {
+    pub(crate) fn clear_by_reports(&mut self, reports: &HolderReports<'_>) {
         let is_cleared = |(node, term): &(&NodeId, &Term)| {
             let is_holder = |storage| self.is_held_by(node, storage, reports);
             reports.has_cleaned_up(node, **term) && reports.sender(node).is_none_or(is_holder)

@@ -24,13 +24,13 @@ use crate::time::{WallTime, as_ms};
 /// Its name among the named records (R94).
 pub const JOB_RECORD: &str = "jobs";
 pub const JOBS_MAX: usize = 50;
-pub const JOB_NAME_BYTES_MAX: usize = 40;
+pub(crate) const JOB_NAME_BYTES_MAX: usize = 40;
 /// How many runs are kept of one job, and of all together.
-pub const RUNS_PER_JOB_MAX: usize = 10;
+pub(crate) const RUNS_PER_JOB_MAX: usize = 10;
 pub const RUNS_MAX: usize = 2 * JOBS_MAX;
 /// How much output is kept of the last failed run of each job.
 pub const OUTPUT_LINES_MAX: usize = 5;
-pub const OUTPUT_BYTES_MAX: usize = 300;
+pub(crate) const OUTPUT_BYTES_MAX: usize = 300;
 /// How often one slot starts with `--again`. A job may itself be what brings its machine down.
 pub const ATTEMPTS_MAX: u8 = 3;
 /// A job makes room for a new one when its last slot ended this long ago.

@@ -14,7 +14,7 @@ use crate::types::{Moment, NodeId, StorageId, Term};
 
 /// A voter's promise to vote for no other node until both of its clocks reach `until`.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
-pub struct Promise {
+pub(crate) struct Promise {
     /// The node to which it was given. It survives that node's step-downs and later terms (R26).
     pub holder: NodeId,
     /// The holder's term when it last renewed the promise.
@@ -29,7 +29,7 @@ pub struct Promise {
 
 impl Promise {
     /// The time left at `now`, by the clock that advanced less (R21), or `None` if it has ended.
-    pub fn remaining(&self, now: Moment) -> Option<Duration> {
+    pub(crate) fn remaining(&self, now: Moment) -> Option<Duration> {
         let boot = self.until.boot_ns.saturating_sub(now.boot_ns);
         let raw = self.until.raw_ns.saturating_sub(now.raw_ns);
         (!now.has_surely_reached(self.until)).then(|| Duration::from_nanos(boot.max(raw)))

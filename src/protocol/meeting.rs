@@ -29,9 +29,9 @@ use crate::recovery::Recovery;
 use crate::types::{Hash, Moment};
 
 /// An old cluster with a daemon that has run for this long did not merely come back.
-pub const ESTABLISHED_AFTER: Duration = Duration::from_secs(3600);
+pub(crate) const ESTABLISHED_AFTER: Duration = Duration::from_secs(3600);
 /// How long a complete recovery waits for an old master to yield.
-pub const DECISION_WITHIN: Duration = Duration::from_secs(10);
+pub(crate) const DECISION_WITHIN: Duration = Duration::from_secs(10);
 /// The longest pause between two questions of a recovered cluster.
 pub const ASK_EVERY: Duration = Duration::from_secs(5);
 /// The pause between two notices of a node whose cluster has ended.
@@ -111,7 +111,7 @@ pub enum Verdict {
 
 /// Why a node of the old cluster stays out for a recovery. A later variant lasts longer (R160).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Ground {
+pub(crate) enum Ground {
     /// It had no master, and no member's key was proved. This lasts as long as the process.
     MetStranger,
     /// It had no master, and a member's key was proved. This lasts until the daemon is restarted.

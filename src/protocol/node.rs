@@ -83,7 +83,7 @@ impl Node {
 
     /// The same as `new`, but without randomness: every random span is the middle of its range.
     #[cfg(test)]
-    pub fn without_jitter(durable: Durable, now: Moment, seed: u64) -> Self {
+    pub(crate) fn without_jitter(durable: Durable, now: Moment, seed: u64) -> Self {
         let mut node = Self::new(durable, now, seed);
         node.voter.rng = node.voter.rng.without_jitter();
         node.role = Role::Follower(Follower::new(&mut node.voter, StandDelay::from(now)));

@@ -11,7 +11,11 @@ pub fn majority(voters: usize) -> usize {
 
 /// The `rank`-th largest `key` in `values`, counted from 1: the largest that at least `rank` values
 /// reach. `None` if there are fewer values.
-pub fn nth_largest<T, K: Ord>(values: &[T], rank: usize, key: impl Fn(&T) -> K) -> Option<K> {
+pub(crate) fn nth_largest<T, K: Ord>(
+    values: &[T],
+    rank: usize,
+    key: impl Fn(&T) -> K,
+) -> Option<K> {
     let reaching = |least: &K| values.iter().filter(|value| key(value) >= *least).count();
     let is_counted = rank > 0;
     values.iter().map(&key).filter(|key| is_counted && reaching(key) >= rank).max()
@@ -19,7 +23,7 @@ pub fn nth_largest<T, K: Ord>(values: &[T], rank: usize, key: impl Fn(&T) -> K) 
 
 /// The state of a count.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum VoteResult {
+pub(crate) enum VoteResult {
     /// Not decided yet.
     Pending,
     /// A majority granted its vote.
@@ -30,28 +34,28 @@ pub enum VoteResult {
 
 /// The votes for and against one request. Only the first reply of each voter counts.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
-pub struct VoteTally {
+pub(crate) struct VoteTally {
     yes: BTreeSet<NodeId>,
     no: BTreeSet<NodeId>,
 }
 
 impl VoteTally {
     /// Counts a vote in favour, unless `voter` has already replied.
-    pub fn grant(&mut self, voter: NodeId) {
+    pub(crate) fn grant(&mut self, voter: NodeId) {
         if !self.no.contains(&voter) {
             self.yes.insert(voter);
         }
     }
 
     /// Counts a refusal, unless `voter` has already replied.
-    pub fn refuse(&mut self, voter: NodeId) {
+    pub(crate) fn refuse(&mut self, voter: NodeId) {
         if !self.yes.contains(&voter) {
             self.no.insert(voter);
         }
     }
 
     /// The number of votes in favour.
-    pub fn grants(&self) -> usize {
+    pub(crate) fn grants(&self) -> usize {
         self.yes.len()
     }
 
@@ -66,7 +70,7 @@ impl VoteTally {
     }
 
     /// The state of the count, out of `voters` voters.
-    pub fn outcome(&self, voters: usize) -> VoteResult {
+    pub(crate) fn outcome(&self, voters: usize) -> VoteResult {
         if self.yes.len() >= majority(voters) {
             VoteResult::Won
         } else if voters.saturating_sub(self.no.len()) < majority(voters) {

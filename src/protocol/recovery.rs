@@ -37,7 +37,7 @@ impl Recovery {
 
     /// Whether this cluster does not rank before `other`: one that has had no master yet ranks
     /// last, otherwise the one with the higher first term. Both sides see the same numbers.
-    pub fn ends_beside(&self, other: &Self) -> bool {
+    pub(crate) fn ends_beside(&self, other: &Self) -> bool {
         let age = |one: &Self| (one.has_had_no_master(), one.began);
         age(self) >= age(other)
     }

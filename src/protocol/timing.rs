@@ -284,7 +284,7 @@ impl Timing {
     }
 
     /// How long a candidate waits for replies that need no disk write, such as pre-votes.
-    pub fn round_limit(&self) -> Duration {
+    pub(crate) fn round_limit(&self) -> Duration {
         self.reply_time().max(self.stagger * 2)
     }
 }

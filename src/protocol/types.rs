@@ -11,7 +11,7 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 /// How far a peer's term may exceed ours before its message is refused with an alarm (R6).
-pub const TERM_JUMP_MAX: u64 = 1 << 20;
+pub(crate) const TERM_JUMP_MAX: u64 = 1 << 20;
 
 /// A node name: 1 to 64 characters of `[A-Za-z0-9._-]`, ordered by bytes.
 #[derive(Clone)]
@@ -24,7 +24,7 @@ pub struct NodeId {
 
 impl NodeId {
     /// The maximum length of a name, in bytes.
-    pub const LENGTH_MAX: usize = 64;
+    pub(crate) const LENGTH_MAX: usize = 64;
 
     /// Returns `None` if `text` is empty, too long or contains a forbidden character.
     pub fn new(text: &str) -> Option<Self> {
@@ -162,7 +162,7 @@ impl Term {
     }
 
     /// Whether `other`, a peer's term, is too far above ours to be plausible (R6).
-    pub fn is_jump_to(self, other: Self) -> bool {
+    pub(crate) fn is_jump_to(self, other: Self) -> bool {
         other.0.saturating_sub(self.0) > TERM_JUMP_MAX
     }
 }

@@ -30,7 +30,7 @@
 mod base;
 pub mod signals;
 pub mod hooks;
-pub mod stop_schedule;
+pub(crate) mod stop_schedule;
 mod inherited_fds;
 pub mod child_limits;
 pub mod resume_timer;

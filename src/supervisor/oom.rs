@@ -44,7 +44,7 @@ fn change_score() -> io::Result<String> {
 }
 
 /// Restores `score` for this process.
-pub fn restore_score(score: &str) -> io::Result<()> {
+pub(crate) fn restore_score(score: &str) -> io::Result<()> {
     fs::write(SCORE, score)
 }
 

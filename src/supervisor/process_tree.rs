@@ -85,7 +85,7 @@ impl ProcessTree {
     }
 
     /// Kills all descendants of other processes, which are stopped meanwhile.
-    pub fn kill_below(roots: &[i32]) {
+    pub(crate) fn kill_below(roots: &[i32]) {
         kill_all(|| living_below(roots, |_| false));
     }
 

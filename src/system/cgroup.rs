@@ -61,7 +61,7 @@ impl Own {
 
     /// A new group in `parent`, named after the process `maker`. Leftovers of dead processes there
     /// are removed.
-    pub fn make_in(parent: &Path, maker: u32) -> io::Result<Self> {
+    pub(crate) fn make_in(parent: &Path, maker: u32) -> io::Result<Self> {
         let path = parent.join(format!("{NAME}{maker}"));
         let mut tries = 0;
         let claim = loop {

@@ -86,7 +86,7 @@ pub fn http_date() -> String {
 }
 
 /// The same for that many seconds since 1970.
-pub fn http_date_of(seconds: u64) -> String {
+pub(crate) fn http_date_of(seconds: u64) -> String {
     // The first day of 1970 was a Thursday.
     const DAYS: [&str; 7] = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"];
     let time = SystemTime::UNIX_EPOCH + Duration::from_secs(seconds);

@@ -31,7 +31,7 @@ pub fn program() -> Option<PathBuf> {
 
 /// The directory with the manual of `program`: that of a package, of `contrib/install` or of the
 /// image, that of an unpacked archive, or that of its sources. Words if there is none.
-pub fn manual_of(program: &Path, sources: Option<&Path>) -> String {
+pub(crate) fn manual_of(program: &Path, sources: Option<&Path>) -> String {
     let directory = program.parent();
     let places = [
         (directory.and_then(Path::parent), "share/doc/quorate"),

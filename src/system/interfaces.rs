@@ -369,7 +369,7 @@ impl AsFd for InterfaceEvents {
     }
 }
 
-pub fn forwards_ipv6(interface: &str) -> bool {
+pub(crate) fn forwards_ipv6(interface: &str) -> bool {
     is_set("ipv6", interface, "forwarding")
 }
 

@@ -6,7 +6,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use crate::failure::{Exit, Failure};
 
 /// With fewer, peers and local programs would take file descriptors from each other.
-pub const FILES_MIN: u64 = 64;
+pub(crate) const FILES_MIN: u64 = 64;
 /// A peer needs three: the session that it opened, ours, and our waker for that. Two thousand
 /// observers, all callers and all local programs together need less than this.
 pub const FILES_WANTED: u64 = 8192;
@@ -32,7 +32,7 @@ pub fn raise_open_files() -> Result<(), Failure> {
 
 /// The soft limit to set: the wanted one if the hard limit permits it, and never less than the
 /// current one. None means unlimited.
-pub fn soft_limit(limit: Rlimit) -> Option<u64> {
+pub(crate) fn soft_limit(limit: Rlimit) -> Option<u64> {
     let wanted = limit.maximum.map_or(FILES_WANTED, |maximum| maximum.min(FILES_WANTED));
     limit.current.map(|current| current.max(wanted))
 }

@@ -22,7 +22,7 @@ pub const RETRY_MAX: Duration = Duration::from_millis(5);
 /// If two clocks reach a deadline within this time of each other, the timer waits for the later
 /// one. Otherwise each deadline that needs both would cost two ticks. It is well within the 2 ms by
 /// which every lease is shortened (R22).
-pub const CLOCKS_TOGETHER: Duration = Duration::from_micros(500);
+pub(crate) const CLOCKS_TOGETHER: Duration = Duration::from_micros(500);
 
 /// The delay for a deadline that has already passed, so that no fault can make the loop spin.
 pub const DELAY_MIN: Duration = Duration::from_micros(100);

@@ -8,7 +8,10 @@ use quorate_monitor::settings::FullSections;
 use quorate_protocol::membership::Member;
 
 /// The first grant of the edit from `old` to the text `after`, in words that follow "to".
-pub fn first_grant(old: &ClusterDocument, after: &str) -> Result<Option<String>, ConfigError> {
+pub(crate) fn first_grant(
+    old: &ClusterDocument,
+    after: &str,
+) -> Result<Option<String>, ConfigError> {
     let new = ClusterDocument::committed(after)?;
     let is_new_member = |member: &&Member| {
         let mut promotions = new.pending.newcomers.iter().filter(|it| it.id == member.id);

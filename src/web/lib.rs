@@ -21,7 +21,7 @@ pub mod session;
 pub mod throttle;
 pub mod password;
 mod login;
-pub mod grants;
+pub(crate) mod grants;
 mod edits;
 mod declarations;
 mod static_files;

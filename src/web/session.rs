@@ -22,7 +22,7 @@ const HOUR_MS: u64 = 3_600_000;
 const SKEW_MS_MAX: u64 = HOUR_MS;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum CookieKind {
+pub(crate) enum CookieKind {
     /// A session that ends with the browser at the latest.
     Brief,
     Remembered,
@@ -34,7 +34,7 @@ impl CookieKind {
     const ALL: [Self; 3] = [Self::Brief, Self::Remembered, Self::Device];
 
     /// How long it is valid without a renewal, and at most, in milliseconds.
-    pub const fn limits_ms(self) -> (u64, u64) {
+    pub(crate) const fn limits_ms(self) -> (u64, u64) {
         match self {
             Self::Brief => (2 * HOUR_MS, 12 * HOUR_MS),
             Self::Remembered => (7 * 24 * HOUR_MS, SESSION_MS_MAX),
@@ -44,7 +44,7 @@ impl CookieKind {
 
     /// Browsers accept a `__Host-` cookie only from this very host, over HTTPS. They do not tell
     /// ports apart, so the name includes the cluster.
-    pub fn name(self, config: &ClusterConfig) -> String {
+    pub(crate) fn name(self, config: &ClusterConfig) -> String {
         let prefix = if self == Self::Device { "device" } else { "id" };
         format!("__Host-{prefix}-{}", &config.cluster.to_string()[..8])
     }
@@ -63,7 +63,7 @@ impl CookieKind {
 
 /// The content of a cookie. Times are milliseconds since 1970.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct WebSession {
+pub(crate) struct WebSession {
     pub operator: String,
     /// Random, and known only to the browser.
     pub id: u128,
@@ -74,7 +74,12 @@ pub struct WebSession {
 
 impl WebSession {
     /// The value of its cookie.
-    pub fn signed(&self, keys: &Keys, config: &ClusterConfig, password: &PasswordHash) -> String {
+    pub(crate) fn signed(
+        &self,
+        keys: &Keys,
+        config: &ClusterConfig,
+        password: &PasswordHash,
+    ) -> String {
         let Self { operator, id, began_ms, renewed_ms, kind } = self;
         let fields = format!("{operator}~{id:032x}~{began_ms}~{renewed_ms}~{}", *kind as u8);
         let proof = keys.sign(&message(&fields, config, password));
@@ -83,7 +88,7 @@ impl WebSession {
 
     /// The session in `cookie`, if a member has signed it and it has not expired. `password_of`
     /// returns the hash of an operator.
-    pub fn verified(
+    pub(crate) fn verified(
         cookie: &str,
         config: &ClusterConfig,
         password_of: &dyn Fn(&str) -> Option<PasswordHash>,

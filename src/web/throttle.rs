@@ -26,7 +26,7 @@ const WAIT_LIMIT: Duration = Duration::from_secs(30);
 
 /// Who is charged for an attempt.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Guesser {
+pub(crate) enum Guesser {
     /// A browser with a device cookie or a session, by the id in that.
     Known(u128),
     Address(IpAddr),
@@ -34,7 +34,7 @@ pub enum Guesser {
 
 impl Guesser {
     /// One IPv6 subscriber has at least a /64.
-    pub fn at(address: IpAddr) -> Self {
+    pub(crate) fn at(address: IpAddr) -> Self {
         Self::Address(match address.to_canonical() {
             IpAddr::V6(long) => Ipv6Addr::from_bits(long.to_bits() >> 64 << 64).into(),
             short @ IpAddr::V4(_) => short,
@@ -43,7 +43,7 @@ impl Guesser {
 }
 
 #[derive(Debug, Default)]
-pub struct LoginThrottle {
+pub(crate) struct LoginThrottle {
     state: Mutex<State>,
     changed: Condvar,
 }
@@ -61,7 +61,7 @@ struct State {
 impl LoginThrottle {
     /// Runs `hash` when it is the turn of `client`, who is charged unless that returns true. The
     /// error says when to try again.
-    pub fn attempt(
+    pub(crate) fn attempt(
         &self,
         client: Guesser,
         hash: &mut dyn FnMut() -> bool,

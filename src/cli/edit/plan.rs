@@ -51,7 +51,7 @@ pub fn arithmetic(before: &Membership, after: &Membership) -> String {
 }
 
 /// Whether some node gets, loses or changes its vote.
-pub fn changes_voters(before: &Membership, after: &Membership) -> bool {
+pub(crate) fn changes_voters(before: &Membership, after: &Membership) -> bool {
     !Moves::between(before, after).all().is_empty()
 }
 

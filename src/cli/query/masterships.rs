@@ -21,7 +21,7 @@ use quorate_config::wire::control::{EventReport, HistoryEnd, ReignReport, SCHEMA
 pub const MASTER: &str = "master";
 const NO_MASTER: &str = "no-master";
 /// The daemon was not running.
-pub const NOT_WATCHED: &str = "not-watched";
+pub(crate) const NOT_WATCHED: &str = "not-watched";
 
 /// Why a mastership ended that was directly followed by another one.
 const SUPERSEDED: &str = "ended-superseded";
@@ -71,7 +71,7 @@ struct MastershipBuilder {
 
 /// The periods that `events` describe, oldest first. The last one lasts until `end`, or until the
 /// last event.
-pub fn periods(events: &[EventReport], end: Option<&HistoryEnd>) -> Vec<ReignReport> {
+pub(crate) fn periods(events: &[EventReport], end: Option<&HistoryEnd>) -> Vec<ReignReport> {
     let mut builder = MastershipBuilder::of(events);
     let now =
         end.map(|end| builder.instant(&end.time, end.uptime_ms)).or(builder.last_event.take());
@@ -79,7 +79,7 @@ pub fn periods(events: &[EventReport], end: Option<&HistoryEnd>) -> Vec<ReignRep
 }
 
 /// The same for a daemon that does not answer `now`, and last wrote to its disk at `last_write`.
-pub fn periods_without_daemon(
+pub(crate) fn periods_without_daemon(
     events: &[EventReport],
     last_write: Option<&str>,
     now: &str,

@@ -56,7 +56,7 @@ impl Console<'_> {
 }
 
 /// The style of standard output.
-pub fn style_of_stdout() -> Style {
+pub(crate) fn style_of_stdout() -> Style {
     let size = io::stdout().is_terminal().then(screen::size);
     Style::decide(|name| std::env::var(name).ok(), size)
 }

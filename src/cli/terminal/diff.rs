@@ -88,7 +88,7 @@ fn compared<'a>(old: &'a str, new: &'a str) -> Vec<(char, &'a str)> {
 }
 
 /// Pairs of lines that `old` and `new` have in common, in order.
-pub fn common_lines(old: &[&str], new: &[&str]) -> Vec<(usize, usize)> {
+pub(crate) fn common_lines(old: &[&str], new: &[&str]) -> Vec<(usize, usize)> {
     let alike = old.iter().zip(new).take_while(|(one, other)| one == other).count();
     let [old_rest, new_rest] = [&old[alike..], &new[alike..]];
     let pairs = old_rest.iter().rev().zip(new_rest.iter().rev());

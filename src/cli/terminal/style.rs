@@ -70,7 +70,7 @@ impl Style {
     }
 
     /// `text` in a column of `width`: filled with spaces, or cut with an ellipsis.
-    pub fn fit(self, text: &str, width: usize) -> String {
+    pub(crate) fn fit(self, text: &str, width: usize) -> String {
         let cut = self.cut(text, width);
         let rest = width.saturating_sub(width::width(&cut));
         format!("{cut}{}", " ".repeat(rest))

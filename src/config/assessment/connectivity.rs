@@ -50,7 +50,7 @@ impl Connectivity {
     }
 
     /// Whether both are known to hear each other.
-    pub fn is_both_ways(&self, one: &str, other: &str) -> bool {
+    pub(crate) fn is_both_ways(&self, one: &str, other: &str) -> bool {
         self.receives(one, other) == Some(true) && self.receives(other, one) == Some(true)
     }
 

@@ -6,7 +6,7 @@ use super::suggest::is_same;
 
 pub const ROLES: [MemberRole; 3] = [MemberRole::Voter, MemberRole::Witness, MemberRole::Observer];
 
-pub const POLICIES: [Policy; 5] =
+pub(crate) const POLICIES: [Policy; 5] =
     [Policy::LowestId, Policy::Priority, Policy::Seniority, Policy::Freshest, Policy::Sticky];
 
 /// The name of a role.

@@ -20,7 +20,8 @@ use super::spans::Spans;
 use super::yaml::{self, YamlNode};
 use super::{extension, probe_kinds, spelling};
 
-pub use quorate_protocol::runner::definition::{ScriptStep, Step};
+pub(crate) use quorate_protocol::runner::definition::ScriptStep;
+pub use quorate_protocol::runner::definition::Step;
 use quorate_system::interfaces::is_link_local;
 
 pub const SERVICES_MAX: usize = 64;

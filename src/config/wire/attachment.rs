@@ -36,7 +36,7 @@ const NO_INCIDENTS: &str = "eJyrrgUAAXUA+QAA";
 type NamedRecords = BTreeMap<String, serde_json::Value>;
 
 /// The text that is hashed, stored and sent: the body, followed by the line of the attachment.
-pub fn replicated_text(document: &Document) -> Cow<'_, str> {
+pub(crate) fn replicated_text(document: &Document) -> Cow<'_, str> {
     match document.attached() {
         Some(content) => format!("{}\n{ATTACHMENT_MARK}{content}\n", document.body).into(),
         None => Cow::Borrowed(&document.body),

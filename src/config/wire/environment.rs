@@ -3,16 +3,16 @@
 /// Search path of hooks.
 pub const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 /// Locale of hooks.
-pub const LANG: &str = "C.UTF-8";
+pub(crate) const LANG: &str = "C.UTF-8";
 /// Home directory of hooks.
-pub const HOME: &str = "/";
+pub(crate) const HOME: &str = "/";
 
 /// Why it was started: `master`, `backup`, `no_quorum`, or an event code.
 pub const EVENT: &str = "QUORATE_EVENT";
 /// This node's role: `master`, `backup` or `no_quorum`.
 pub const ROLE: &str = "QUORATE_ROLE";
 /// The previous role.
-pub const PREV_ROLE: &str = "QUORATE_PREV_ROLE";
+pub(crate) const PREV_ROLE: &str = "QUORATE_PREV_ROLE";
 /// This node's name.
 pub const NODE: &str = "QUORATE_NODE";
 /// The cluster's name.
@@ -24,19 +24,19 @@ pub const MASTER: &str = "QUORATE_MASTER";
 /// The address at which peers reach the master.
 pub const MASTER_ADDRESS: &str = "QUORATE_MASTER_ADDRESS";
 /// The previous master's name.
-pub const PREV_MASTER: &str = "QUORATE_PREV_MASTER";
+pub(crate) const PREV_MASTER: &str = "QUORATE_PREV_MASTER";
 /// The fencing token (R35).
 pub const TERM: &str = "QUORATE_TERM";
 /// Sequence number of hook calls, for each node.
-pub const SEQ: &str = "QUORATE_SEQ";
+pub(crate) const SEQ: &str = "QUORATE_SEQ";
 /// The reason code.
-pub const REASON: &str = "QUORATE_REASON";
+pub(crate) const REASON: &str = "QUORATE_REASON";
 /// How many events the `event` hook missed before this one.
 pub const LOST: &str = "QUORATE_LOST";
 /// Rest of the lease, in milliseconds.
 pub const LEASE_MS: &str = "QUORATE_LEASE_MS";
 /// Time of the event: RFC 3339, UTC.
-pub const TIMESTAMP: &str = "QUORATE_TIMESTAMP";
+pub(crate) const TIMESTAMP: &str = "QUORATE_TIMESTAMP";
 /// Path of the control socket.
 pub const SOCKET: &str = "QUORATE_SOCKET";
 /// The daemon's version.

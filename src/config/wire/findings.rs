@@ -147,7 +147,7 @@ impl Finding {
     }
 
     /// Whether it has that code, and that topic of [`Self::about`].
-    pub fn is_about(&self, code: Code, topic: &str) -> bool {
+    pub(crate) fn is_about(&self, code: Code, topic: &str) -> bool {
         self.id.starts_with(&format!("{code}/{topic} "))
     }
 

@@ -7,14 +7,14 @@ use std::borrow::Cow;
 /// sign-on proxy can need it.
 pub const HEAD_BYTES_MAX: usize = 32 << 10;
 /// Most header fields in a request.
-pub const HEADERS_MAX: usize = 64;
+pub(crate) const HEADERS_MAX: usize = 64;
 
 /// The paths that take beats, and with them POST and PUT.
 pub const BEAT_PREFIX: &str = "/beat/";
 /// The paths of the web interface's API, which take POST too.
 pub const API_PREFIX: &str = "/api/";
 /// Longest body of a call of that API, in bytes.
-pub const API_BODY_BYTES_MAX: usize = 256 << 10;
+pub(crate) const API_BODY_BYTES_MAX: usize = 256 << 10;
 
 /// Supported methods, for the `Allow` header.
 const ALLOWED: &str = "GET, HEAD, OPTIONS";

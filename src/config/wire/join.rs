@@ -16,7 +16,7 @@ use crate::wire::token::InviteId;
 /// ALPN protocol id of such a request, with its version.
 pub const PROTOCOL: &[u8] = b"quorate-join/1";
 /// Longest address of a joining node: a DNS name and a port.
-pub const ADDRESS_MAX: usize = 262;
+pub(crate) const ADDRESS_MAX: usize = 262;
 
 /// A request to join. The node's key is the one that the TLS session verified.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

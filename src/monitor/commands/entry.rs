@@ -243,7 +243,7 @@ fn parse(args: &mut Args) -> Parsed {
 }
 
 /// The command line of one of these commands.
-pub struct EntryCommand {
+pub(crate) struct EntryCommand {
     list: &'static List,
     /// The second word of its name.
     verb: &'static str,
@@ -255,7 +255,7 @@ pub struct EntryCommand {
 }
 
 impl EntryCommand {
-    pub fn parse(args: &mut Args) -> Result<Self, UsageError> {
+    pub(crate) fn parse(args: &mut Args) -> Result<Self, UsageError> {
         let (noun, verb) = args.command.and_then(|name| name.split_once(' ')).unwrap_or_default();
         let list = [&CONTACTS, &PAGES].into_iter().find(|it| it.noun == noun).unwrap_or(&CHECKS);
         let is_default = match (args.has("default"), args.has("no-default")) {
@@ -286,7 +286,7 @@ impl EntryCommand {
     }
 
     /// Its edits of a document with these `settings`.
-    pub fn edits(&self, settings: Option<&Monitoring>) -> Result<Vec<YamlEdit>, String> {
+    pub(crate) fn edits(&self, settings: Option<&Monitoring>) -> Result<Vec<YamlEdit>, String> {
         let (list, name) = (self.list, self.name_in(settings));
         let paused = |value| YamlEdit::at(&[list.key, name, "paused"], value);
         let mut edits = match self.verb {

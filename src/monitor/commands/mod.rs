@@ -202,7 +202,7 @@ fn period(args: &mut Args) -> Result<ReportPeriod, UsageError> {
 
 /// The period of `quorate report`. Months are those of UTC.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum ReportPeriod {
+pub(crate) enum ReportPeriod {
     /// The last 30 days.
     Recent,
     /// The current month.
@@ -215,13 +215,13 @@ pub enum ReportPeriod {
 
 impl ReportPeriod {
     /// The month `YYYY-MM`.
-    pub fn month(text: &str) -> Option<Self> {
+    pub(crate) fn month(text: &str) -> Option<Self> {
         start_of(text).map(Self::Month)
     }
 
     /// Its start and its end, in milliseconds since 1970, as far as it has passed at `now_ms`; none
     /// if it has not begun.
-    pub fn bounds(self, now_ms: u64) -> Option<(u64, u64)> {
+    pub(crate) fn bounds(self, now_ms: u64) -> Option<(u64, u64)> {
         const DAY_MS: u64 = 86_400_000;
         let month_of =
             |ms: u64| start_of(quorate_system::clock::wall_text_of_seconds(ms).get(..7)?);

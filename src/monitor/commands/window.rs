@@ -89,7 +89,7 @@ fn end(
 }
 
 /// A zone that only one of the `dates` names applies to both.
-pub fn in_one_zone(mut dates: [Option<String>; 2]) -> [Option<String>; 2] {
+pub(crate) fn in_one_zone(mut dates: [Option<String>; 2]) -> [Option<String>; 2] {
     let zone_of = |text: &str| {
         let (_, name) = text.trim().rsplit_once(' ')?;
         time_zone::named(spelling::zone(name).as_deref().unwrap_or(name)).map(|_| name.to_owned())
@@ -131,7 +131,7 @@ fn with_offset(text: &str) -> Option<u64> {
 
 /// `now`, or `[DATE|today|tomorrow] TIME [ZONE]`. Without a day, it is the next such time after
 /// `after_ms`. None for a time that daylight saving time skips.
-pub fn local_date(text: &str, now_ms: u64, after_ms: u64) -> Option<u64> {
+pub(crate) fn local_date(text: &str, now_ms: u64, after_ms: u64) -> Option<u64> {
     let text = text.trim();
     if text.eq_ignore_ascii_case("now") {
         return Some(now_ms);

@@ -23,7 +23,7 @@ mod smtp;
 mod webhook;
 mod alerts;
 mod command;
-pub mod rehearsal;
+pub(crate) mod rehearsal;
 pub mod routes;
 pub mod dependence;
 

@@ -27,11 +27,11 @@ const CHANGE_INTERVAL: Duration = Duration::from_secs(10);
 /// The changes of a check that was up at first. They are kept so that an end has the key of its
 /// beginning.
 #[derive(Clone, Debug, Default)]
-pub struct Rehearsal(Vec<(ProbeOutcome, WallTime)>);
+pub(crate) struct Rehearsal(Vec<(ProbeOutcome, WallTime)>);
 
 impl Rehearsal {
     /// Adds a change. Repeating the last one begins a new incident.
-    pub fn push(&mut self, outcome: ProbeOutcome, now: WallTime) {
+    pub(crate) fn push(&mut self, outcome: ProbeOutcome, now: WallTime) {
         let is_end = outcome == ProbeOutcome::Up;
         let is_over = self.0.last().is_some_and(|it| [ProbeOutcome::Up, outcome].contains(&it.0));
         if is_over || self.0.len() == CHANGES_MAX && !is_end {
@@ -44,7 +44,7 @@ impl Rehearsal {
     }
 
     /// The notices about the last change, for a message that `node` sends.
-    pub fn notices(
+    pub(crate) fn notices(
         &self,
         check: &Name,
         policy: &CheckPolicy,

@@ -20,7 +20,7 @@ pub struct ContactRoute {
 
 impl ContactRoute {
     /// The host that this node resolves and connects to.
-    pub fn first_hop(&self) -> &str {
+    pub(crate) fn first_hop(&self) -> &str {
         &self.proxy.as_ref().unwrap_or(&self.server).host
     }
 }

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 /// A message of the caller.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum LinkRequest {
+pub(crate) enum LinkRequest {
     /// Its observations. Not answered.
     Observations(ObservationBatch),
     /// The outcome of an attempt that it made, as master or for one. Not answered.
@@ -59,7 +59,7 @@ pub enum LinkRequest {
 /// A request to a provider that the record does not announce.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum PeriodicSend {
+pub(crate) enum PeriodicSend {
     Heartbeat,
     /// Send the open alerts to this contact again.
     Refresh(Name),
@@ -69,7 +69,7 @@ pub enum PeriodicSend {
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[expect(clippy::large_enum_variant, reason = "answers are rare, and never stored")]
-pub enum LinkAnswer {
+pub(crate) enum LinkAnswer {
     /// The document at this position has the effect of the command.
     Recorded(Position),
     Probed(ProbeResult),
@@ -97,7 +97,7 @@ pub enum LinkAnswer {
 
 impl LinkAnswer {
     /// Why it is not the expected answer.
-    pub fn into_failure(self) -> String {
+    pub(crate) fn into_failure(self) -> String {
         if let Self::Refused(why) | Self::Unavailable(why) = self {
             return why;
         }
@@ -107,7 +107,7 @@ impl LinkAnswer {
 
 /// A node's committed document, and how it knows that this is the latest.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct RecordCopy {
+pub(crate) struct RecordCopy {
     pub position: Position,
     pub revision: u64,
     /// The master that has confirmed it.

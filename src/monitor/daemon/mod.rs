@@ -26,12 +26,12 @@ mod relay;
 pub mod windows;
 pub mod check;
 pub mod report;
-pub mod obstacles;
+pub(crate) mod obstacles;
 mod contact_watch;
 mod preparation;
 mod delivery_risks;
 mod test_messages;
 
 pub use extension::EXTENSION;
-pub use requests::CommandError;
+pub(crate) use requests::CommandError;
 pub use service::{Monitor, MonitorView};

@@ -26,7 +26,7 @@ use crate::settings::{Monitoring, review};
 const PER_CODE_MAX: usize = 10;
 
 /// What the machine of `node` lacks for `settings`.
-pub fn of_machine(
+pub(crate) fn of_machine(
     settings: &Monitoring,
     members: &Membership,
     node: &str,
@@ -78,7 +78,7 @@ pub(super) fn of_secrets(
 }
 
 /// What is wrong with monitoring in the whole cluster.
-pub fn of_cluster(view: &MonitorView) -> Vec<ObstacleReport> {
+pub(crate) fn of_cluster(view: &MonitorView) -> Vec<ObstacleReport> {
     let mut found = Vec::new();
     if let Some(message) = review::without_contacts(&view.settings) {
         // Beside a default contact, or without any contact, silence is a choice.

@@ -56,7 +56,7 @@ impl Recorder {
 
 impl Monitor {
     /// Before this daemon stops: writes the history, and waits at most `limit` for the disk.
-    pub fn save_history(self: &Arc<Self>, limit: Duration) {
+    pub(crate) fn save_history(self: &Arc<Self>, limit: Duration) {
         if self.view().is_none() {
             return;
         }

@@ -148,7 +148,7 @@ pub fn incident(view: &MonitorView, incident: &Incident) -> IncidentReport {
 }
 
 /// The uptime of all checks in a period.
-pub fn uptimes(
+pub(crate) fn uptimes(
     view: &MonitorView,
     history: &UptimeHistory,
     from: WallTime,

@@ -100,7 +100,7 @@ impl Monitor {
 
     /// Probes a check from all of its nodes at once. `body` is a cluster.yaml to take it from, in
     /// place of the committed one. A node that does not answer has an error as its result.
-    pub fn probe_now(
+    pub(crate) fn probe_now(
         self: &Arc<Self>,
         body: Option<&str>,
         check: &str,
@@ -145,7 +145,7 @@ impl Monitor {
     }
 
     /// Asks the uptime history of another node.
-    pub fn ask_history(&self, node: &str, request: &[u8]) -> Result<Vec<u8>, String> {
+    pub(crate) fn ask_history(&self, node: &str, request: &[u8]) -> Result<Vec<u8>, String> {
         match self.ask(node, &LinkRequest::History, request, ANSWER_LIMIT) {
             Ok((LinkAnswer::History, bytes)) => Ok(bytes),
             other => Err(failure_of(other)),
@@ -172,13 +172,13 @@ impl Monitor {
     }
 
     /// Whether `command` is the start or a log line of a job, and a voter is too old for it.
-    pub fn lacks_support(&self, command: &MonitorCommand) -> bool {
+    pub(crate) fn lacks_support(&self, command: &MonitorCommand) -> bool {
         matches!(command, MonitorCommand::JobStart(_) | MonitorCommand::JobLog { .. })
             && self.driver.lowest_known_level() < FeatureLevel::WARNINGS
     }
 
     /// Whether `command` acknowledges or silences a service.
-    pub fn is_about_service(&self, command: &MonitorCommand) -> bool {
+    pub(crate) fn is_about_service(&self, command: &MonitorCommand) -> bool {
         command.names_service(&self.watch.roster())
     }
 

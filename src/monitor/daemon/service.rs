@@ -267,7 +267,7 @@ impl Monitor {
     }
 
     /// What probes need from this node's settings.
-    pub fn probe_context(&self) -> Arc<ProbeContext> {
+    pub(crate) fn probe_context(&self) -> Arc<ProbeContext> {
         Arc::clone(&self.probe_context)
     }
 

@@ -22,7 +22,7 @@ const BLOCK_BITS: u32 = 13;
 const EMPTY_BLOCK: [u8; 5] = [0, 0, 0, 0xff, 0xff];
 
 /// The encoding of `record`; none for an empty one.
-pub fn encode_record(record: &Record) -> Option<Label> {
+pub(crate) fn encode_record(record: &Record) -> Option<Label> {
     (*record != Record::default()).then(|| {
         let json = serde_json::to_vec(record).expect("a record always serializes");
         Base64::encode_string(&compress_in_blocks(&json)).into()

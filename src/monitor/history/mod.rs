@@ -33,7 +33,7 @@ use crate::history::incident_log::{INCIDENTS_FILE, IncidentLog};
 pub use sample::Uptime;
 
 /// The folder within the state directory.
-pub const UPTIME_FOLDER: &str = "uptime";
+pub(crate) const UPTIME_FOLDER: &str = "uptime";
 /// History is not written with less free space, which the state file needs more.
 const FREE_BYTES_MIN: u64 = 8 << 20;
 const HOUR_MS: u64 = 3_600_000;
@@ -166,7 +166,7 @@ impl UptimeHistory {
     }
 
     /// Keeps the incidents that have ended between the record `before` and `record`.
-    pub fn note_incidents(&self, before: &Record, record: &Record, now: WallTime) {
+    pub(crate) fn note_incidents(&self, before: &Record, record: &Record, now: WallTime) {
         self.store().incidents.follow(before, record, now);
     }
 

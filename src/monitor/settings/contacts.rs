@@ -23,7 +23,7 @@ use super::window_time::is_zone;
 use super::{ENTRY_NAME, NAME, definition};
 
 /// The time limit of one request, unless a contact sets another.
-pub const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
+pub(crate) const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
 /// The same for a mail. Servers delay their greeting on purpose, and look up the addresses.
 const MAIL_TIMEOUT_DEFAULT: Duration = Duration::from_secs(60);
 
@@ -31,7 +31,7 @@ pub(super) const KEY: Key =
     entries(&CONTACT, CONTACTS_MAX).key("contacts", "The recipients of alerts.");
 
 /// An entry of `contacts`.
-pub const CONTACT: Mapping = Mapping::new(
+pub(crate) const CONTACT: Mapping = Mapping::new(
     "contacts",
     &[
         &[CONTACT_NAME, definition::WAS],
@@ -170,13 +170,13 @@ impl Contact {
     }
 
     /// Whether it is a program of the operator's that gets each notice.
-    pub fn is_program(&self) -> bool {
+    pub(crate) fn is_program(&self) -> bool {
         matches!(self.channel, ContactChannel::Webhook(_) | ContactChannel::Command(_))
             && !self.is_combined
     }
 
     /// Whether its receiver forgets open incidents unless they are sent again each minute.
-    pub fn needs_refresh(&self) -> bool {
+    pub(crate) fn needs_refresh(&self) -> bool {
         matches!(self.channel, ContactChannel::Alertmanager(_))
     }
 }

@@ -58,7 +58,10 @@ pub(super) fn read(
 
 /// Gives each schedule its calendar, with the zones that `find` returns for their names. Returns
 /// the names for which it has none.
-pub fn set_zones(config: &mut MonitorConfig, find: fn(&str) -> Option<TimeZone>) -> Vec<String> {
+pub(crate) fn set_zones(
+    config: &mut MonitorConfig,
+    find: fn(&str) -> Option<TimeZone>,
+) -> Vec<String> {
     let mut zones = BTreeMap::new();
     for schedule in config.checks.values_mut().filter_map(|it| it.beat.schedule.as_mut()) {
         let name = &schedule.zone;

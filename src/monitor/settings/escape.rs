@@ -110,7 +110,7 @@ fn inert_in_shell(before: &str, c: char) -> char {
 
 /// `text` as the value of a header: as it is if that is safe, else as encoded words with
 /// `separator` between them (RFC 2047).
-pub fn header_text(mut text: &str, separator: &str) -> String {
+pub(crate) fn header_text(mut text: &str, separator: &str) -> String {
     if text.bytes().all(|byte| (b' '..=b'~').contains(&byte)) && !text.contains("=?") {
         return text.to_owned();
     }

@@ -6,7 +6,7 @@ pub mod modules;
 mod beats;
 pub mod cron;
 pub mod silences;
-pub mod window_time;
+pub(crate) mod window_time;
 mod window_spelling;
 mod uplink;
 mod watch;
@@ -41,7 +41,8 @@ use quorate_protocol::durable::Document;
 use quorate_protocol::text::{Name, one_line};
 
 pub use checks::{CHECK, Check};
-pub use contacts::{CONTACT, Contact, Heartbeat};
+pub(crate) use contacts::CONTACT;
+pub use contacts::{Contact, Heartbeat};
 pub use public::{PublicLink, PublicPage};
 pub use quorate_config::settings::command_policy::CommandPolicy;
 pub use quorate_probe::settings::probes::Probe;

@@ -12,10 +12,10 @@ use quorate_protocol::text::{Name, one_line};
 use super::Monitoring;
 use super::silences::WindowTime;
 
-pub use quorate_config::settings::suggest::meant;
+pub(crate) use quorate_config::settings::suggest::meant;
 
 /// One of the functions that list names.
-pub type NameList = fn(Option<&Monitoring>) -> Vec<&str>;
+pub(crate) type NameList = fn(Option<&Monitoring>) -> Vec<&str>;
 
 /// The names of the checks, in the order of the document.
 pub fn check_names(settings: Option<&Monitoring>) -> Vec<&str> {
@@ -28,12 +28,12 @@ pub fn contact_names(settings: Option<&Monitoring>) -> Vec<&str> {
 }
 
 /// The names of the voters and witnesses.
-pub fn voter_names(settings: Option<&Monitoring>) -> Vec<&str> {
+pub(crate) fn voter_names(settings: Option<&Monitoring>) -> Vec<&str> {
     settings.iter().flat_map(|all| &all.config.watch.voters).map(|name| &**name).collect()
 }
 
 /// The groups of the checks, each once.
-pub fn group_names(settings: Option<&Monitoring>) -> Vec<&str> {
+pub(crate) fn group_names(settings: Option<&Monitoring>) -> Vec<&str> {
     let mut groups = Vec::new();
     for group in settings.iter().flat_map(|all| &all.checks).filter_map(|it| it.group.as_deref()) {
         if !groups.contains(&group) {
@@ -44,13 +44,13 @@ pub fn group_names(settings: Option<&Monitoring>) -> Vec<&str> {
 }
 
 /// The names in the top-level `notify` of `body`, which is valid.
-pub fn default_contacts(body: &str) -> Vec<String> {
+pub(crate) fn default_contacts(body: &str) -> Vec<String> {
     let tree = yaml::read(body, "").unwrap_or(YamlNode::Nothing);
     entries::named(&tree, "notify").into_iter().map(|(name, _)| name.to_owned()).collect()
 }
 
 /// The error for a name that is not among the `known` ones. `noun` is `check` or `contact`.
-pub fn unknown_name(noun: &str, name: &str, known: &[&str]) -> String {
+pub(crate) fn unknown_name(noun: &str, name: &str, known: &[&str]) -> String {
     let name = one_line(name, NAME_BYTES_MAX);
     let hint = match suggest::nearest(&name, known.iter().copied()) {
         Some(meant) => format!("did you mean `{meant}`?"),
@@ -121,7 +121,7 @@ pub(crate) fn warning(settings: &Monitoring) -> Option<String> {
 }
 
 /// Names the checks whose incidents no contact would get, if there are any.
-pub fn without_contacts(settings: &Monitoring) -> Option<String> {
+pub(crate) fn without_contacts(settings: &Monitoring) -> Option<String> {
     let config = &settings.config;
     let is_active = |name: &Name| config.contacts.get(name).is_some_and(|it| !it.is_paused);
     let mut checks = check_names(Some(settings));

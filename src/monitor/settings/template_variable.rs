@@ -55,7 +55,7 @@ variables! {
 pub type Values<'a> = &'a dyn Fn(Variable, usize) -> String;
 
 /// The values of `verb`, the most urgent first.
-pub const VERBS: [&str; 8] = [
+pub(crate) const VERBS: [&str; 8] = [
     "down",
     "flapping",
     "still down",

@@ -150,12 +150,12 @@ impl TextTemplate {
     }
 
     /// Whether it is the same text for every notice.
-    pub fn is_literal(&self) -> bool {
+    pub(crate) fn is_literal(&self) -> bool {
         self.0.iter().all(|part| matches!(part, TemplatePart::Literal(_)))
     }
 
     /// Whether a condition compares a variable with `word`.
-    pub fn tests_for(&self, word: &str) -> bool {
+    pub(crate) fn tests_for(&self, word: &str) -> bool {
         self.0.iter().any(|part| {
             matches!(part, TemplatePart::If(it) | TemplatePart::Else(Some(it)) if it.has_word(word))
         })

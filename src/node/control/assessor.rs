@@ -24,7 +24,7 @@ const SETTLE: Duration = Duration::from_millis(100);
 
 impl Control {
     /// Runs the thread; never returns.
-    pub fn run_assessor(&self) {
+    pub(crate) fn run_assessor(&self) {
         // The election goes first.
         child_limits::restore_priority();
         let [(on_event, events), (on_change, changes)] = [bounded(1), bounded(1)];

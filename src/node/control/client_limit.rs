@@ -8,11 +8,11 @@ use quorate_system::poll::Deadline;
 use quorate_system::thread::lock;
 
 /// How many clients are served at once.
-pub const CLIENTS_MAX: usize = 32;
+pub(crate) const CLIENTS_MAX: usize = 32;
 /// How many of them may follow events.
-pub const FOLLOWERS_MAX: usize = 16;
+pub(crate) const FOLLOWERS_MAX: usize = 16;
 /// How long the next client waits while all slots are taken.
-pub const SEAT_WITHIN: Duration = Duration::from_secs(2);
+pub(crate) const SEAT_WITHIN: Duration = Duration::from_secs(2);
 
 /// The slots for local clients.
 #[derive(Debug, Default)]

@@ -1,8 +1,8 @@
 //! The control socket's protocol: serves local clients on the unix socket. Frame lengths are
 //! checked, each client has deadlines, and their number is limited (H43, H44).
 
-pub mod assessor;
-pub mod client_limit;
+pub(crate) mod assessor;
+pub(crate) mod client_limit;
 pub mod doctor;
 pub mod operators;
 pub mod permissions;
@@ -128,22 +128,22 @@ impl Control {
     }
 
     /// The same, with a node.yaml that is examined for mistakes.
-    pub fn with_config(self, path: PathBuf) -> Self {
+    pub(crate) fn with_config(self, path: PathBuf) -> Self {
         Self { config: Some(path), ..self }
     }
 
     /// The same, with the services of this node.
-    pub fn with_services(self, services: &Arc<Services>) -> Self {
+    pub(crate) fn with_services(self, services: &Arc<Services>) -> Self {
         Self { services: Some(Arc::clone(services)), ..self }
     }
 
     /// The same, with the extensions of this build.
-    pub fn with_extensions(self, extensions: Vec<Arc<dyn Extension>>) -> Self {
+    pub(crate) fn with_extensions(self, extensions: Vec<Arc<dyn Extension>>) -> Self {
         Self { extensions, ..self }
     }
 
     /// Sets the keys of node.yaml that were changed and take effect only at the next start.
-    pub fn set_needs_restart(&self, keys: Vec<&'static str>) {
+    pub(crate) fn set_needs_restart(&self, keys: Vec<&'static str>) {
         *self.needs_restart.lock().unwrap_or_else(PoisonError::into_inner) = keys;
     }
 
@@ -223,7 +223,7 @@ impl Control {
     }
 
     /// The facts for `quorate doctor`.
-    pub fn doctor_facts(&self) -> &DoctorFacts {
+    pub(crate) fn doctor_facts(&self) -> &DoctorFacts {
         &self.doctor_facts
     }
 

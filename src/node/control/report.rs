@@ -404,7 +404,7 @@ pub fn edit(answer: Option<&ClientReply>) -> EditReport {
 }
 
 /// The same with the true reason, if there is a master that is stopping.
-pub fn edit_advised(mut report: EditReport, view: impl Fn() -> View) -> EditReport {
+pub(crate) fn edit_advised(mut report: EditReport, view: impl Fn() -> View) -> EditReport {
     if report.is_rejected_as(Code::RejectedNotMaster)
         && let Some(stopping) = stopping(&view())
     {

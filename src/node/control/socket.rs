@@ -148,7 +148,7 @@ impl ControlSocket {
     /// Whether the process at the other end of `stream` may use it. The permissions of the socket
     /// ensure that already. If they admit only one user, the user is checked again, since a umask
     /// or mount options may have opened the directory.
-    pub fn admits(&self, stream: &UnixStream) -> io::Result<bool> {
+    pub(crate) fn admits(&self, stream: &UnixStream) -> io::Result<bool> {
         match self.access {
             SocketAccess::Group(_) => Ok(true),
             SocketAccess::Owner => {

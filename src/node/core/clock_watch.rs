@@ -11,30 +11,30 @@ use quorate_protocol::effects::ClockFault;
 use quorate_system::clock::Reading;
 
 /// The largest tolerated change of the wall clock against boot time between two readings.
-pub const WALL_JUMP_MAX: Duration = Duration::from_millis(250);
+pub(crate) const WALL_JUMP_MAX: Duration = Duration::from_millis(250);
 
 /// The window over which the rates of the two clocks are compared.
-pub const RATE_WINDOW: Duration = Duration::from_secs(10);
+pub(crate) const RATE_WINDOW: Duration = Duration::from_secs(10);
 
 /// The two clocks may differ by one part in this many over a window: 1 %.
 const RATE_DIFFERENCE_PARTS: u64 = 100;
 
 /// The last reading, and the start of the current rate window.
 #[derive(Clone, Debug)]
-pub struct ClockWatch {
+pub(crate) struct ClockWatch {
     last: Reading,
     window: Reading,
 }
 
 impl ClockWatch {
     /// Starts with a first reading, from which nothing follows yet.
-    pub fn new(first: Reading) -> Self {
+    pub(crate) fn new(first: Reading) -> Self {
         Self { last: first, window: first }
     }
 
     /// Checks the reading `now`. `due_boot_ns` is the latest time at which the core should have
     /// run, by boot time; `dead_after` is the one in force.
-    pub fn observe(
+    pub(crate) fn observe(
         &mut self,
         now: Reading,
         due_boot_ns: Option<u64>,

@@ -20,7 +20,7 @@ const FAILOVER_STEPS_US: &[u64] = &[
 
 /// All counters.
 #[derive(Clone, Debug)]
-pub struct Counts {
+pub(crate) struct Counts {
     /// Events by their codes, and changes of the known master by their reasons.
     codes: Vec<(Code, u64)>,
     /// Each time it became master: from the last sign of the previous master until it acted.
@@ -40,7 +40,7 @@ pub struct Counts {
 
 /// The runs of one hook with one result.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Runs {
+pub(crate) struct Runs {
     pub hook: HookName,
     pub result: &'static str,
     /// The number of runs.
@@ -51,7 +51,7 @@ pub struct Runs {
 
 impl Counts {
     /// How often `code` occurred.
-    pub fn of(&self, code: Code) -> u64 {
+    pub(crate) fn of(&self, code: Code) -> u64 {
         let found = self.codes.iter().find(|(known, _)| *known == code);
         found.map_or(0, |(_, count)| *count)
     }
@@ -66,7 +66,7 @@ impl Counts {
 
 /// The counters, behind a lock.
 #[derive(Debug)]
-pub struct Counters(Mutex<Counts>);
+pub(crate) struct Counters(Mutex<Counts>);
 
 impl Default for Counters {
     fn default() -> Self {
@@ -84,12 +84,12 @@ impl Default for Counters {
 
 impl Counters {
     /// A copy of all counters.
-    pub fn read(&self) -> Counts {
+    pub(crate) fn read(&self) -> Counts {
         self.lock().clone()
     }
 
     /// Counts events of the node.
-    pub fn note(&self, events: &[Event]) {
+    pub(crate) fn note(&self, events: &[Event]) {
         for event in events {
             let DaemonEvent { code, reason, .. } = describe(event);
             let mut counts = self.lock();
@@ -105,12 +105,12 @@ impl Counters {
     }
 
     /// Counts an event of the daemon.
-    pub fn count(&self, code: Code) {
+    pub(crate) fn count(&self, code: Code) {
         self.lock().bump(code);
     }
 
     /// Counts a clock or scheduling fault.
-    pub fn count_clock_fault(&self, clock_fault: &ClockFault) {
+    pub(crate) fn count_clock_fault(&self, clock_fault: &ClockFault) {
         if let ClockFault::Stall(by) = clock_fault {
             let mut counts = self.lock();
             counts.stalls += 1;
@@ -119,7 +119,7 @@ impl Counters {
     }
 
     /// Counts a completed run of a hook.
-    pub fn ran(&self, hook: HookName, result: &'static str, took_ms: u64) {
+    pub(crate) fn ran(&self, hook: HookName, result: &'static str, took_ms: u64) {
         let took = Duration::from_millis(took_ms);
         let mut counts = self.lock();
         let is_it = |runs: &&mut Runs| runs.hook == hook && runs.result == result;
@@ -133,13 +133,13 @@ impl Counters {
     }
 
     /// Notes that node.yaml was read again and applied, at `now_ns` since 1970.
-    pub fn taken(&self, now_ns: u64) {
+    pub(crate) fn taken(&self, now_ns: u64) {
         let mut counts = self.lock();
         (counts.is_sound, counts.read_at_ns) = (true, now_ns);
     }
 
     /// Notes that node.yaml was read again and rejected.
-    pub fn refused(&self) {
+    pub(crate) fn refused(&self) {
         self.lock().is_sound = false;
     }
 

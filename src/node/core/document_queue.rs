@@ -8,19 +8,19 @@ use quorate_system::poll::Waker;
 
 /// Where the driver puts each committed document with new content.
 #[derive(Debug)]
-pub struct DocumentQueue {
+pub(crate) struct DocumentQueue {
     documents: (Sender<Document>, Receiver<Document>),
     waker: Waker,
 }
 
 impl DocumentQueue {
     /// An empty queue.
-    pub fn new() -> io::Result<Self> {
+    pub(crate) fn new() -> io::Result<Self> {
         Ok(Self { documents: bounded(WAITING_MAX), waker: Waker::new()? })
     }
 
     /// Adds `document` without blocking. If the queue is full, the oldest document is dropped.
-    pub fn put(&self, document: Document) {
+    pub(crate) fn put(&self, document: Document) {
         let (sender, receiver) = &self.documents;
         if let Err(full) = sender.try_send(document) {
             drop(receiver.try_recv());

@@ -52,7 +52,8 @@ use crate::network::{ConnectionStatus, Network};
 use crate::storage::disk_metadata::DiskMetadata;
 use crate::storage::state_file::StateWriter;
 
-pub use attachments::{CachedRecord, RecordUpdateError};
+pub use attachments::CachedRecord;
+pub(crate) use attachments::RecordUpdateError;
 
 /// How long a request may take beyond two `dead_after` before its outcome counts as unknown.
 const ANSWER_EXTRA: Duration = Duration::from_secs(5);
@@ -248,12 +249,12 @@ impl Driver {
     }
 
     /// Sets the acting log. Called once, before the first `deliver`.
-    pub fn log_acting(&self, log: ActingLog) {
+    pub(crate) fn log_acting(&self, log: ActingLog) {
         assert!(self.acting_log.set(log).is_ok(), "a driver has one acting log");
     }
 
     /// Waits until the acting log is written, at most `timeout`.
-    pub fn flush_acting_log(&self, timeout: Duration) {
+    pub(crate) fn flush_acting_log(&self, timeout: Duration) {
         if let Some(log) = self.acting_log.get() {
             log.flush(timeout);
         }
@@ -268,12 +269,12 @@ impl Driver {
     }
 
     /// Sets the event history.
-    pub fn start_history(&self, history: History) {
+    pub(crate) fn start_history(&self, history: History) {
         self.lock().event_ring.keep_in(history);
     }
 
     /// Waits until the history is written, at most `timeout`.
-    pub fn flush_history(&self, timeout: Duration) {
+    pub(crate) fn flush_history(&self, timeout: Duration) {
         let history = self.lock().event_ring.history().cloned();
         if let Some(history) = history {
             history.line_writer().flush(timeout);
@@ -281,13 +282,13 @@ impl Driver {
     }
 
     /// The current time, as events are stamped with it.
-    pub fn stamp(&self) -> Stamp {
+    pub(crate) fn stamp(&self) -> Stamp {
         self.lock().stamp()
     }
 
     /// The election loop: sends the node a tick at each of its deadlines. Never returns without an
     /// error.
-    pub fn run_alarm(&self) -> io::Result<()> {
+    pub(crate) fn run_alarm(&self) -> io::Result<()> {
         loop {
             self.deliver(Input::Tick);
             self.alarm.wait()?;
@@ -307,7 +308,7 @@ impl Driver {
 
     /// Sends the request `client_request` and waits for its outcome; none if that is not known in
     /// time.
-    pub fn outcome_of(&self, client_request: ClientRequest) -> Option<ClientReply> {
+    pub(crate) fn outcome_of(&self, client_request: ClientRequest) -> Option<ClientReply> {
         let dead_after = self.committed().config.timing.dead_after();
         let (request, answer) = self.ask(client_request);
         let mut outcome = answer.recv_timeout(dead_after * 2 + ANSWER_EXTRA).ok();
@@ -356,7 +357,7 @@ impl Driver {
     }
 
     /// The same for `daemon-started`: see [`EventReport::previous_write`].
-    pub fn report_start(&self, daemon_event: DaemonEvent, previous_write: Option<String>) {
+    pub(crate) fn report_start(&self, daemon_event: DaemonEvent, previous_write: Option<String>) {
         let core = &mut *self.lock();
         let (term, stamp) = (core.node.durable().term, core.stamp());
         core.event_ring.push_start(daemon_event, previous_write, &core.name, term, stamp);
@@ -368,14 +369,14 @@ impl Driver {
     }
 
     /// The events in the ring buffer, and all later ones.
-    pub fn follow_events(&self) -> (Vec<Arc<EventReport>>, EventStream) {
+    pub(crate) fn follow_events(&self) -> (Vec<Arc<EventReport>>, EventStream) {
         let mut core = self.lock();
         let name = core.name.clone();
         core.event_ring.follow(&name)
     }
 
     /// What the hardware watchdog has to know. Takes the lock briefly.
-    pub fn core_state(&self) -> CoreState {
+    pub(crate) fn core_state(&self) -> CoreState {
         let core = self.lock();
         let timing = core.node.committed().config.timing;
         CoreState {
@@ -388,7 +389,7 @@ impl Driver {
 
     /// Ends mastership of `term` at once, in favour of any node that is ready, because nothing
     /// could end the programs that act in it any more (R33).
-    pub fn end_acting(&self, term: Term) {
+    pub(crate) fn end_acting(&self, term: Term) {
         let mut core = self.lock();
         if core.holders.may_go_on(term) {
             let request = core.next_request();
@@ -422,7 +423,7 @@ impl Driver {
     }
 
     /// The progress of the election loop, readable without the lock.
-    pub fn loop_progress(&self) -> &LoopProgress {
+    pub(crate) fn loop_progress(&self) -> &LoopProgress {
         &self.loop_progress
     }
 
@@ -440,7 +441,7 @@ impl Driver {
 
     /// Whether this node decides about edits now: as the acting master, or while maintenance stops
     /// everything, as the master that does not act (R77).
-    pub fn is_in_charge(&self) -> bool {
+    pub(crate) fn is_in_charge(&self) -> bool {
         let snapshot = self.snapshot();
         let is_acting = self.acting().term_at(clock::now()).is_some();
         is_acting
@@ -485,7 +486,7 @@ impl Driver {
 
     /// Whether named records may be committed: no voter is known to run a release that would drop
     /// them. A voter that is away does not prevent it, since a record may be about that very voter.
-    pub fn voters_keep_records(&self) -> bool {
+    pub(crate) fn voters_keep_records(&self) -> bool {
         self.voters_level().is_none_or(|level| level >= FeatureLevel::RECORDS)
     }
 
@@ -522,7 +523,7 @@ impl Driver {
 
     /// How long this node may still act as master. The lock keeps the only writer of the acting
     /// window out, so the answer is never a no for lack of a consistent value.
-    pub fn acting_left(&self) -> Option<Duration> {
+    pub(crate) fn acting_left(&self) -> Option<Duration> {
         let _core = self.lock();
         self.acting.left_at(clock::now()).map(|(_, left)| left)
     }
@@ -535,12 +536,12 @@ impl Driver {
     }
 
     /// The counters. Takes no lock.
-    pub fn counters(&self) -> &Counters {
+    pub(crate) fn counters(&self) -> &Counters {
         &self.counters
     }
 
     /// What is known of the hooks. Does not take the lock of the node.
-    pub fn hook_results(&self) -> &HookResults {
+    pub(crate) fn hook_results(&self) -> &HookResults {
         &self.hook_results
     }
 
@@ -578,7 +579,7 @@ impl Driver {
 
     /// Nothing acts from now on until `let_act` is called for this gate; orders wake `waker`.
     /// Called once for each gate, before the first `deliver`.
-    pub fn hold_back(&self, gate: ActivationGate, waker: &Arc<Waker>) {
+    pub(crate) fn hold_back(&self, gate: ActivationGate, waker: &Arc<Waker>) {
         let waker = Arc::clone(waker);
         self.subscribe(move |notice| {
             if matches!(notice, Notice::Activity) {
@@ -591,19 +592,19 @@ impl Driver {
     }
 
     /// The term that this gate is holding back. Takes the lock briefly.
-    pub fn held_by(&self, gate: ActivationGate) -> Option<Term> {
+    pub(crate) fn held_by(&self, gate: ActivationGate) -> Option<Term> {
         self.lock().holders.held_by(gate)
     }
 
     /// The term of the document with which this node won `term`, before it got a new position
     /// (R18). Whoever acted before did so in that term or in an earlier one. None if `term` is
     /// over.
-    pub fn inherited_term(&self, term: Term) -> Option<Term> {
+    pub(crate) fn inherited_term(&self, term: Term) -> Option<Term> {
         self.lock().won.filter(|(won, _)| *won == term).map(|(_, inherited)| inherited)
     }
 
     /// Opens this gate for `term`.
-    pub fn let_act(&self, gate: ActivationGate, term: Term) {
+    pub(crate) fn let_act(&self, gate: ActivationGate, term: Term) {
         let mut core = self.lock();
         if let Some(span) = core.holders.let_act(gate, term) {
             self.acting.open(term, span.until);
@@ -628,18 +629,18 @@ impl Driver {
     }
 
     /// Registers a program that gets nothing from mastership; none if there is no room.
-    pub fn join_backup(&self) -> Option<HolderId> {
+    pub(crate) fn join_backup(&self) -> Option<HolderId> {
         let kill_time = self.kill_time();
         self.lock().holders.join_idle(clock::now(), kill_time)
     }
 
     /// How long killing may take.
-    pub fn kill_time(&self) -> Duration {
+    pub(crate) fn kill_time(&self) -> Duration {
         self.lock().node.committed().config.timing.kill()
     }
 
     /// Sets how long a holder may take to stop in a planned end (R83).
-    pub fn set_stop_time(&self, id: HolderId, stop_time: Option<StopTime>) {
+    pub(crate) fn set_stop_time(&self, id: HolderId, stop_time: Option<StopTime>) {
         let mut core = self.lock();
         core.holders.set_stop_time(id, stop_time);
         core.announce_jobs();
@@ -647,12 +648,12 @@ impl Driver {
 
     /// How long a planned end would wait for the jobs that run on this node; none without jobs
     /// (R181).
-    pub fn job_wait(&self) -> Option<Duration> {
+    pub(crate) fn job_wait(&self) -> Option<Duration> {
         self.lock().holders.job_wait()
     }
 
     /// Whether this master has planned a handover that has not begun yet.
-    pub fn plans_handover(&self) -> bool {
+    pub(crate) fn plans_handover(&self) -> bool {
         self.lock().node.plans_handover()
     }
 
@@ -670,17 +671,17 @@ impl Driver {
     }
 
     /// A program has disconnected, and its processes are watched until they are gone.
-    pub fn disconnected(&self, id: HolderId) {
+    pub(crate) fn disconnected(&self, id: HolderId) {
         self.lock().holders.disconnected(id);
     }
 
     /// The hooks report whether the last mastership is undone (R84).
-    pub fn set_hook_undo(&self, report: UndoReport) {
+    pub(crate) fn set_hook_undo(&self, report: UndoReport) {
         self.change_undo(|undo| undo.0 = report);
     }
 
     /// The same for the services.
-    pub fn set_service_undo(&self, state: UndoState) {
+    pub(crate) fn set_service_undo(&self, state: UndoState) {
         self.change_undo(|undo| undo.1 = state);
     }
 
@@ -695,7 +696,7 @@ impl Driver {
     }
 
     /// A program has disconnected.
-    pub fn left_holder(&self, id: HolderId) {
+    pub(crate) fn left_holder(&self, id: HolderId) {
         let mut core = self.lock();
         core.holders.leave(id);
         self.take(core, Input::Tick);
@@ -704,14 +705,14 @@ impl Driver {
     // ---- data positions and hold-offs ---------------------------------------------------------
 
     /// Sets whether a service provides the `position` command.
-    pub fn set_position_command(&self, has_command: bool) {
+    pub(crate) fn set_position_command(&self, has_command: bool) {
         let mut core = self.lock();
         core.node.set_position_command(has_command);
         self.take(core, Input::Tick);
     }
 
     /// Gets a message when the `position` command has to run at once (R96).
-    pub fn sample_requests(&self) -> Receiver<()> {
+    pub(crate) fn sample_requests(&self) -> Receiver<()> {
         self.sample_requests.1.clone()
     }
 
@@ -731,7 +732,7 @@ impl Driver {
     }
 
     /// Sets where hold-offs are stored. Called once, before the first `deliver`.
-    pub fn persist_hold_offs(&self, disk_metadata: &Arc<DiskMetadata>) {
+    pub(crate) fn persist_hold_offs(&self, disk_metadata: &Arc<DiskMetadata>) {
         assert!(
             self.disk_metadata.set(Arc::clone(disk_metadata)).is_ok(),
             "a driver has one store for hold-offs"

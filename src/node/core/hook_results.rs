@@ -7,7 +7,7 @@ use quorate_system::thread::lock;
 
 /// The state of the hooks at one moment.
 #[derive(Clone, Debug, Default)]
-pub struct HookState {
+pub(crate) struct HookState {
     /// The last term for which `master` has succeeded; none without that hook.
     pub applied_term: Option<u64>,
     /// The hooks whose last run has failed, and how.
@@ -18,15 +18,15 @@ pub struct HookState {
 
 /// Its lock is held for one change or one copy.
 #[derive(Debug, Default)]
-pub struct HookResults(Mutex<HookState>);
+pub(crate) struct HookResults(Mutex<HookState>);
 
 impl HookResults {
-    pub fn read(&self) -> HookState {
+    pub(crate) fn read(&self) -> HookState {
         lock(&self.0).clone()
     }
 
     /// Notes the present settings, and the term that `master` has set up.
-    pub fn follow(&self, hooks: &Hooks, applied_term: u64) {
+    pub(crate) fn follow(&self, hooks: &Hooks, applied_term: u64) {
         let program = |hook| Some((hook, hooks.command(hook)?.first()?.clone()));
         let mut state = lock(&self.0);
         state.applied_term = hooks.master.as_ref().map(|_| applied_term);
@@ -34,14 +34,14 @@ impl HookResults {
     }
 
     /// Notes how a run has ended.
-    pub fn note(&self, hook: HookName, failure: Option<String>) {
+    pub(crate) fn note(&self, hook: HookName, failure: Option<String>) {
         let failures = &mut lock(&self.0).failures;
         failures.retain(|(known, _)| *known != hook);
         failures.extend(failure.map(|why| (hook, why)));
     }
 
     /// A reload says that the hooks were repaired. Some cannot run again before the next failover.
-    pub fn forget_failures(&self) {
+    pub(crate) fn forget_failures(&self) {
         lock(&self.0).failures.clear();
     }
 }

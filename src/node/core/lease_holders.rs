@@ -10,23 +10,23 @@ use quorate_protocol::types::Term;
 use quorate_system::poll::Waker;
 use quorate_system::thread::lock;
 
-pub use quorate_protocol::lease_holders::{
+pub(crate) use quorate_protocol::lease_holders::{
     ActivationGate, HOLDERS_MAX, HolderId, KillDeadline, LeaseHolders, LeaseSpan, LeaseUpdate,
     MastershipPhase, StopTime,
 };
 
 /// The mailbox of each holder.
 #[derive(Debug, Default)]
-pub struct Mailboxes(BTreeMap<HolderId, Arc<Mailbox>>);
+pub(crate) struct Mailboxes(BTreeMap<HolderId, Arc<Mailbox>>);
 
 impl Mailboxes {
     /// Sets the mailbox of a holder that has just joined.
-    pub fn insert(&mut self, id: HolderId, mailbox: &Arc<Mailbox>) {
+    pub(crate) fn insert(&mut self, id: HolderId, mailbox: &Arc<Mailbox>) {
         self.0.insert(id, Arc::clone(mailbox));
     }
 
     /// Delivers the new updates of `holders`, and drops the mailboxes of those that have left.
-    pub fn deliver(&mut self, holders: &mut LeaseHolders) {
+    pub(crate) fn deliver(&mut self, holders: &mut LeaseHolders) {
         self.0.retain(|id, _| holders.contains(*id));
         for (id, lease_update) in holders.take_updates() {
             self.0.get(&id).inspect(|mailbox| mailbox.put(lease_update));
@@ -58,7 +58,10 @@ impl Mailbox {
     }
 
     /// As [`Self::take`], but a grant stays unread unless `admits` accepts its term.
-    pub fn take_admitted(&self, mut admits: impl FnMut(Term) -> bool) -> Option<LeaseUpdate> {
+    pub(crate) fn take_admitted(
+        &self,
+        mut admits: impl FnMut(Term) -> bool,
+    ) -> Option<LeaseUpdate> {
         self.lock().take_if(|it| !matches!(it, LeaseUpdate::Granted(span) if !admits(span.term)))
     }
 
@@ -84,7 +87,7 @@ impl Mailbox {
 
 /// The core at one moment, as the hardware watchdog sees it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct CoreState {
+pub(crate) struct CoreState {
     pub task: MastershipPhase,
     /// How long ending and killing take.
     pub stop: Duration,

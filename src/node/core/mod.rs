@@ -1,12 +1,12 @@
 //! The node's state behind the daemon's one lock, and everything that must change together with it.
 
-pub mod acting_window;
-pub mod clock_watch;
-pub mod counters;
-pub mod hook_results;
-pub mod document_queue;
+pub(crate) mod acting_window;
+pub(crate) mod clock_watch;
+pub(crate) mod counters;
+pub(crate) mod hook_results;
+pub(crate) mod document_queue;
 pub mod driver;
-pub mod lease_holders;
+pub(crate) mod lease_holders;
 pub mod objections;
 pub mod snapshot;
-pub mod stall_detector;
+pub(crate) mod stall_detector;

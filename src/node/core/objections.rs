@@ -14,7 +14,7 @@ pub use quorate_config::wire::objections::ObjectionSource;
 
 /// One objection to this node as master.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Objection {
+pub(crate) struct Objection {
     /// What it means for the election.
     pub unfitness: Unfitness,
     /// The reason, for people.
@@ -49,19 +49,19 @@ impl Objections {
     }
 
     /// Sets the objection of `source`, by which this node is broken as a whole.
-    pub fn object(&self, source: ObjectionSource, reason: impl Into<String>) {
+    pub(crate) fn object(&self, source: ObjectionSource, reason: impl Into<String>) {
         self.object_as(source, Objection { unfitness: Unfitness::Broken, reason: reason.into() });
     }
 
     /// Sets the objection of `source`, and replaces its earlier one.
-    pub fn object_as(&self, source: ObjectionSource, objection: Objection) {
+    pub(crate) fn object_as(&self, source: ObjectionSource, objection: Objection) {
         let mut state = self.lock();
         state.objections.insert(source, objection);
         self.pass_on(state);
     }
 
     /// Sets the services of this node, and sets or removes their objections, as one change.
-    pub fn set_services(
+    pub(crate) fn set_services(
         &self,
         services: BTreeMap<Label, ServiceFitness>,
         objections: impl IntoIterator<Item = (ObjectionSource, Option<Objection>)>,
@@ -78,7 +78,7 @@ impl Objections {
     }
 
     /// Removes the objection of `source`.
-    pub fn withdraw(&self, source: ObjectionSource) {
+    pub(crate) fn withdraw(&self, source: ObjectionSource) {
         let mut state = self.lock();
         state.objections.remove(&source);
         self.pass_on(state);
@@ -98,12 +98,12 @@ impl Objections {
     }
 
     /// What the objection of `source` means for the election, if it has one.
-    pub fn unfitness_by(&self, source: ObjectionSource) -> Option<Unfitness> {
+    pub(crate) fn unfitness_by(&self, source: ObjectionSource) -> Option<Unfitness> {
         self.lock().objections.get(&source).map(|objection| objection.unfitness.clone())
     }
 
     /// Sets the freshness of the data; none if it is unknown.
-    pub fn set_freshness(&self, freshness: Option<u64>) {
+    pub(crate) fn set_freshness(&self, freshness: Option<u64>) {
         let mut state = self.lock();
         state.freshness = freshness;
         self.pass_on(state);
@@ -117,7 +117,7 @@ impl Objections {
     }
 
     /// The reason of each source that objects.
-    pub fn by_source(&self) -> Vec<(ObjectionSource, String)> {
+    pub(crate) fn by_source(&self) -> Vec<(ObjectionSource, String)> {
         self.lock().objections.iter().map(|(source, it)| (*source, it.reason.clone())).collect()
     }
 

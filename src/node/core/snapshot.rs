@@ -61,21 +61,21 @@ impl Snapshot {
 
 /// The published snapshot. Its lock is held only while a pointer is copied.
 #[derive(Debug)]
-pub struct SnapshotCell(Mutex<Arc<Snapshot>>);
+pub(crate) struct SnapshotCell(Mutex<Arc<Snapshot>>);
 
 impl SnapshotCell {
     /// Starts with a first snapshot.
-    pub fn new(first: Snapshot) -> Self {
+    pub(crate) fn new(first: Snapshot) -> Self {
         Self(Mutex::new(Arc::new(first)))
     }
 
     /// The latest snapshot.
-    pub fn read(&self) -> Arc<Snapshot> {
+    pub(crate) fn read(&self) -> Arc<Snapshot> {
         Arc::clone(&lock(&self.0))
     }
 
     /// Replaces the snapshot, if the new one differs.
-    pub fn put(&self, snapshot: Snapshot) {
+    pub(crate) fn put(&self, snapshot: Snapshot) {
         if *self.read() != snapshot {
             let newest = Arc::new(snapshot);
             *lock(&self.0) = newest;

@@ -12,14 +12,14 @@ use crossbeam_channel::{Receiver, RecvTimeoutError};
 use quorate_system::clock;
 
 /// The time between two turns: three turns that see the same standstill span two seconds.
-pub const TURN: Duration = Duration::from_secs(1);
+pub(crate) const TURN: Duration = Duration::from_secs(1);
 
 /// How many turns must see the same standstill.
-pub const STRIKES_MAX: u32 = 3;
+pub(crate) const STRIKES_MAX: u32 = 3;
 
 /// The progress of the core, readable without the lock.
 #[derive(Debug, Default)]
-pub struct LoopProgress {
+pub(crate) struct LoopProgress {
     begun: AtomicU64,
     ended: AtomicU64,
     due_boot_ns: AtomicU64,
@@ -28,7 +28,7 @@ pub struct LoopProgress {
 
 /// The progress at one moment.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Marks {
+pub(crate) struct Marks {
     /// Steps of the core begun so far.
     pub begun: u64,
     /// Steps completed so far.
@@ -39,19 +39,19 @@ pub struct Marks {
 
 impl LoopProgress {
     /// A step of the core begins: the lock has been acquired.
-    pub fn begin(&self) {
+    pub(crate) fn begin(&self) {
         self.begun.fetch_add(1, SeqCst);
     }
 
     /// A step ends; the next one is due at `due_boot_ns`.
-    pub fn end(&self, now_boot_ns: u64, due_boot_ns: Option<u64>) {
+    pub(crate) fn end(&self, now_boot_ns: u64, due_boot_ns: Option<u64>) {
         self.last_boot_ns.store(now_boot_ns, SeqCst);
         self.due_boot_ns.store(due_boot_ns.unwrap_or(0), SeqCst);
         self.ended.fetch_add(1, SeqCst);
     }
 
     /// The current progress.
-    pub fn marks(&self) -> Marks {
+    pub(crate) fn marks(&self) -> Marks {
         Marks {
             begun: self.begun.load(SeqCst),
             ended: self.ended.load(SeqCst),
@@ -60,14 +60,14 @@ impl LoopProgress {
     }
 
     /// The time since the last step.
-    pub fn age(&self, now_boot_ns: u64) -> Duration {
+    pub(crate) fn age(&self, now_boot_ns: u64) -> Duration {
         Duration::from_nanos(now_boot_ns.saturating_sub(self.last_boot_ns.load(SeqCst)))
     }
 }
 
 /// The result of one turn of the detector.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum StallVerdict {
+pub(crate) enum StallVerdict {
     /// There was progress, or nothing was due.
     Alive,
     /// There was no progress since the last turn, although something was due.
@@ -78,14 +78,14 @@ pub enum StallVerdict {
 
 /// Counts the turns that saw the same standstill.
 #[derive(Debug, Default)]
-pub struct StallDetector {
+pub(crate) struct StallDetector {
     last: Marks,
     strikes: u32,
 }
 
 impl StallDetector {
     /// One turn: checks the progress at `now_boot_ns`.
-    pub fn step(&mut self, marks: Marks, now_boot_ns: u64) -> StallVerdict {
+    pub(crate) fn step(&mut self, marks: Marks, now_boot_ns: u64) -> StallVerdict {
         let is_inside = marks.begun != marks.ended;
         let is_overdue = marks.due_boot_ns != 0 && marks.due_boot_ns < now_boot_ns;
         let has_moved = marks.ended != self.last.ended;
@@ -102,7 +102,7 @@ impl StallDetector {
 
 /// Watches `loop_progress` until `stop` closes. Calls `dead` when the core makes no progress; that
 /// must not return to a running daemon.
-pub fn watch(loop_progress: &LoopProgress, stop: &Receiver<()>, dead: impl Fn()) {
+pub(crate) fn watch(loop_progress: &LoopProgress, stop: &Receiver<()>, dead: impl Fn()) {
     let mut watchdog = StallDetector::default();
     while let Err(RecvTimeoutError::Timeout) = stop.recv_timeout(TURN) {
         if watchdog.step(loop_progress.marks(), clock::now().boot_ns) == StallVerdict::Dead {

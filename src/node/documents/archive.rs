@@ -37,7 +37,7 @@ pub(super) fn keep(state: &Folder, document: &DocumentReport) -> io::Result<()> 
 
 /// Which of the revisions with these sizes have to be removed so that the others fit: the oldest
 /// first, and `newest` never.
-pub fn surplus(mut kept: Vec<(u64, u64)>, newest: u64) -> Vec<u64> {
+pub(crate) fn surplus(mut kept: Vec<(u64, u64)>, newest: u64) -> Vec<u64> {
     let mut bytes: u64 = kept.iter().map(|(_, size)| size).sum();
     let mut count = kept.len();
     kept.retain(|(revision, _)| *revision != newest);

@@ -17,11 +17,11 @@ use super::files::{FileText, Folder};
 use super::reconcile::DocumentVersion;
 
 /// The exported document, in the state directory.
-pub const FILE: &str = "cluster.yaml";
+pub(crate) const FILE: &str = "cluster.yaml";
 /// A text that was proposed and refused.
-pub const REJECTED: &str = "cluster.yaml.rejected";
+pub(crate) const REJECTED: &str = "cluster.yaml.rejected";
 /// A text that was not proposed, because the document had been changed before.
-pub const MINE: &str = "cluster.yaml.mine";
+pub(crate) const MINE: &str = "cluster.yaml.mine";
 /// How many texts of either kind are kept.
 const ASIDES_MAX: usize = 10;
 

@@ -6,12 +6,12 @@
 //! editor ── saves cluster.yaml ──► inotify ──► 1 s without changes ──► reconcile ──► master
 //! ```
 
-pub mod export;
+pub(crate) mod export;
 pub(crate) mod files;
 pub(crate) mod manual_edit;
 pub(crate) mod file_watch;
 pub mod archive;
-pub mod reconcile;
+pub(crate) mod reconcile;
 pub mod voter_support;
 
 use std::io;
@@ -44,7 +44,7 @@ use crate::storage::state_dir::StateDir;
 const QUIET: Duration = Duration::from_secs(1);
 
 /// The state of the thread.
-pub struct DocumentFiles {
+pub(crate) struct DocumentFiles {
     document_queue: Arc<DocumentQueue>,
     state: Folder,
     file_watch: Option<FileWatch>,
@@ -60,7 +60,7 @@ impl DocumentFiles {
     ///
     /// # Errors
     /// The system has no file descriptor left.
-    pub fn of(
+    pub(crate) fn of(
         driver: &Arc<Driver>,
         directory: &StateDir,
         document_queue: &Arc<DocumentQueue>,
@@ -79,7 +79,7 @@ impl DocumentFiles {
     }
 
     /// Runs the thread; never returns.
-    pub fn run(mut self) {
+    pub(crate) fn run(mut self) {
         let committed = self.manual_edits.committed().clone();
         self.keep([committed]);
         self.poll();
@@ -171,7 +171,7 @@ fn warn_unwatched(error: &io::Error) {
 }
 
 /// The content of `Response::Document`.
-pub fn document_report(document: &Document) -> DocumentReport {
+pub(crate) fn document_report(document: &Document) -> DocumentReport {
     let byline = document.byline.as_ref();
     DocumentReport {
         schema: SCHEMA,

@@ -16,7 +16,7 @@ use quorate_protocol::types::{Hash, Position};
 
 /// Identifies a document: its content, and its place in history.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct DocumentVersion {
+pub(crate) struct DocumentVersion {
     /// The position at which it was committed.
     pub position: Position,
     /// Its content revision.
@@ -27,14 +27,14 @@ pub struct DocumentVersion {
 
 impl DocumentVersion {
     /// The version of `document`.
-    pub fn of(document: &Document) -> Self {
+    pub(crate) fn of(document: &Document) -> Self {
         let Document { position, revision, .. } = *document;
         Self { position, revision, hash: document.body_hash() }
     }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum FileContent {
+pub(crate) enum FileContent {
     /// The file does not exist, or a power failure left it empty.
     Nothing,
     /// A valid cluster.yaml.
@@ -45,7 +45,7 @@ pub enum FileContent {
 
 /// What to do about the file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum ReconcileAction {
+pub(crate) enum ReconcileAction {
     /// Nothing.
     Nothing,
     /// Note that the file contains the committed document.
@@ -62,7 +62,7 @@ pub enum ReconcileAction {
 
 /// Decides what to do. `reported` is the content that was last reported as invalid; `exported` is
 /// none if the last export is unknown.
-pub fn next_action(
+pub(crate) fn next_action(
     found: FileContent,
     exported: Option<DocumentVersion>,
     committed: DocumentVersion,

@@ -9,7 +9,7 @@ use std::time::Duration;
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
 
 /// How many lines may wait for the writer.
-pub const LINES_MAX: usize = 1024;
+pub(crate) const LINES_MAX: usize = 1024;
 /// How often the writer tries to report lost lines if no new ones arrive.
 const OWN_UP_AGAIN: Duration = Duration::from_secs(1);
 
@@ -25,7 +25,7 @@ enum Line {
 }
 
 /// What a file contains, and how it reports missing lines.
-pub trait LineFormat: Send {
+pub(crate) trait LineFormat: Send {
     /// A name for people, such as `the acting log`.
     fn name(&self) -> &'static str;
 
@@ -51,7 +51,10 @@ pub struct Writer<F> {
     has_complained: bool,
 }
 
-pub fn into<F: Write>(file: F, matter: impl LineFormat + 'static) -> (LineWriter, Writer<F>) {
+pub(crate) fn into<F: Write>(
+    file: F,
+    matter: impl LineFormat + 'static,
+) -> (LineWriter, Writer<F>) {
     let (sender, lines) = bounded(LINES_MAX);
     let lost = Arc::new(AtomicU64::new(0));
     let line_writer = LineWriter { lines: sender, lost: Arc::clone(&lost) };
@@ -79,7 +82,7 @@ impl LineWriter {
 
 impl<F: Write> Writer<F> {
     /// The same, for a file in which an earlier process may have left an incomplete last line.
-    pub fn after_another(mut self) -> Self {
+    pub(crate) fn after_another(mut self) -> Self {
         self.is_torn = true;
         self
     }

@@ -99,7 +99,7 @@ pub fn repeated(level: Level, message: String) {
 
 /// Repeated messages that were logged recently.
 #[derive(Debug)]
-pub struct Repeats(LogThrottle<String>);
+pub(crate) struct Repeats(LogThrottle<String>);
 
 impl Default for Repeats {
     fn default() -> Self {
@@ -109,7 +109,7 @@ impl Default for Repeats {
 
 impl Repeats {
     /// The line for `message`, if it is due. Other messages in between make no difference.
-    pub fn due(&self, message: String) -> Option<String> {
+    pub(crate) fn due(&self, message: String) -> Option<String> {
         match self.0.admit(message.clone())? {
             0 => Some(message),
             suppressed => {
@@ -132,7 +132,7 @@ pub fn flush(timeout: Duration) {
 
 /// Writes `message` at once, bypassing the queue and the log level: the error of a command, or a
 /// note. It is lost if stderr is closed, or not read within a second.
-pub fn write_now(message: &str) {
+pub(crate) fn write_now(message: &str) {
     let backend = BACKEND.get().filter(|backend| backend.is_json.load(Relaxed));
     let text = match backend {
         Some(Backend { node, .. }) => {

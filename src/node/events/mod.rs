@@ -3,7 +3,7 @@
 //! full, events are dropped for that follower, and their number is reported to it.
 
 pub mod acting_log;
-pub mod async_writer;
+pub(crate) mod async_writer;
 pub mod history;
 pub mod logger;
 
@@ -24,10 +24,10 @@ use quorate_protocol::types::{NodeId, Term};
 use crate::events::history::History;
 
 /// How many events are kept for later readers.
-pub const EVENTS_KEPT: usize = 256;
+pub(crate) const EVENTS_KEPT: usize = 256;
 
 /// How many events a follower may lag behind before it loses some.
-pub const FOLLOWER_QUEUE_MAX: usize = 256;
+pub(crate) const FOLLOWER_QUEUE_MAX: usize = 256;
 
 /// An event as the log and the followers get it.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -46,18 +46,18 @@ impl DaemonEvent {
     }
 
     /// For a code that reports both good and bad outcomes.
-    pub fn with_severity(self, severity: Severity) -> Self {
+    pub(crate) fn with_severity(self, severity: Severity) -> Self {
         Self { severity, ..self }
     }
 
-    pub fn with_reason(self, reason: Code) -> Self {
+    pub(crate) fn with_reason(self, reason: Code) -> Self {
         Self { reason: Some(reason), ..self }
     }
 }
 
 /// When an event happened.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Stamp {
+pub(crate) struct Stamp {
     /// By the wall clock.
     pub time: String,
     /// Milliseconds since the daemon started.
@@ -200,7 +200,7 @@ fn failure(term: Term, refusals: &[(NodeId, VoteRefusal)], silent: &[NodeId]) ->
 /// All events from now on, for one follower. If it lags too far behind, events are dropped, and
 /// their number is reported in their place.
 #[derive(Debug)]
-pub struct EventStream {
+pub(crate) struct EventStream {
     events: Receiver<Arc<EventReport>>,
     /// The latest event that was dropped; the ring buffer holds the only other reference.
     newest_lost: Arc<AtomicU64>,
@@ -215,7 +215,7 @@ pub struct EventStream {
 
 impl EventStream {
     /// The next event, or the number of missing events before it, with the current `time`.
-    pub fn next(
+    pub(crate) fn next(
         &mut self,
         timeout: Duration,
         time: impl Fn() -> String,
@@ -278,7 +278,7 @@ impl EventSubscriber {
 
 /// The latest events, and the followers of the next ones.
 #[derive(Debug, Default)]
-pub struct EventRing {
+pub(crate) struct EventRing {
     last_seq: u64,
     kept: VecDeque<Arc<EventReport>>,
     followers: Vec<EventSubscriber>,
@@ -288,7 +288,7 @@ pub struct EventRing {
 
 impl EventRing {
     /// Stores and forwards `event`, which happened to `node` in `term`. Never blocks.
-    pub fn push_event(&mut self, event: &Event, node: &NodeId, term: Term, stamp: Stamp) {
+    pub(crate) fn push_event(&mut self, event: &Event, node: &NodeId, term: Term, stamp: Stamp) {
         let described = describe(event);
         let DaemonEvent { code, severity, reason, .. } = described;
         let (refusals, change, positions) = (refusals(event), change(event), positions(event));
@@ -301,7 +301,7 @@ impl EventRing {
     }
 
     /// Stores and forwards an event of the daemon of `node`, in `term`. Never blocks.
-    pub fn push_daemon_event(
+    pub(crate) fn push_daemon_event(
         &mut self,
         event: DaemonEvent,
         node: &NodeId,
@@ -312,7 +312,7 @@ impl EventRing {
     }
 
     /// The same for `daemon-started`, with the time of the last write before that start.
-    pub fn push_start(
+    pub(crate) fn push_start(
         &mut self,
         event: DaemonEvent,
         previous_write: Option<String>,
@@ -329,12 +329,12 @@ impl EventRing {
     }
 
     /// Also stores events in `history` from now on.
-    pub fn keep_in(&mut self, history: History) {
+    pub(crate) fn keep_in(&mut self, history: History) {
         self.history = Some(history);
     }
 
     /// The event history.
-    pub fn history(&self) -> Option<&History> {
+    pub(crate) fn history(&self) -> Option<&History> {
         self.history.as_ref()
     }
 
@@ -367,13 +367,13 @@ impl EventRing {
     }
 
     /// The stored events, oldest first.
-    pub fn kept(&self) -> Vec<Arc<EventReport>> {
+    pub(crate) fn kept(&self) -> Vec<Arc<EventReport>> {
         self.kept.iter().cloned().collect()
     }
 
     /// The stored events, and all later ones. Followers that left are also removed here, so that
     /// they do not accumulate while there are no events.
-    pub fn follow(&mut self, node: &NodeId) -> (Vec<Arc<EventReport>>, EventStream) {
+    pub(crate) fn follow(&mut self, node: &NodeId) -> (Vec<Arc<EventReport>>, EventStream) {
         self.followers.retain(|follower| follower.newest_lost.strong_count() > 0);
         let (sender, events) = bounded(FOLLOWER_QUEUE_MAX);
         let newest_lost = Arc::new(AtomicU64::new(0));

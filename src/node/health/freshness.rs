@@ -63,7 +63,7 @@ impl Freshness {
     }
 
     /// Processes the result of one run: the value, or why it is unknown.
-    pub fn record_result(&self, result: Result<u64, String>) {
+    pub(crate) fn record_result(&self, result: Result<u64, String>) {
         let (value, reason) = match result {
             Ok(value) => (Some(value), None),
             Err(reason) => (None, Some(reason)),
@@ -82,7 +82,7 @@ impl Freshness {
     }
 
     /// Makes the `position` of a service the source, or ends that. The value is unknown then.
-    pub fn set_command(&self, command: Option<String>) {
+    pub(crate) fn set_command(&self, command: Option<String>) {
         let origin = command.map_or(Origin::None, Origin::Command);
         *self.state() = State { origin, value: None, at: clock::now(), reason: None };
         self.objections.set_freshness(None);
@@ -126,7 +126,7 @@ impl Freshness {
 
 /// Parses the integer that a program printed, possibly in quotes, and in the encoding and with the
 /// line ends of any system.
-pub fn parse_position(printed: &[u8]) -> Result<u64, String> {
+pub(crate) fn parse_position(printed: &[u8]) -> Result<u64, String> {
     let text = settings::text(printed, "output").unwrap_or_default();
     let text = text.trim();
     let in_quotes = |quote| text.strip_prefix(quote)?.strip_suffix(quote);

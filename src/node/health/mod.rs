@@ -17,7 +17,7 @@ use crate::core::objections::{Objection, ObjectionSource, Objections};
 use crate::events::DaemonEvent;
 use crate::health::command::PeriodicCommand;
 
-pub mod rise_fall;
+pub(crate) mod rise_fall;
 pub mod fitness;
 pub mod freshness;
 pub mod command;
@@ -29,7 +29,7 @@ const NOT_CHECKED: &str = "not checked yet";
 
 /// The current health, for `status`.
 #[derive(Debug)]
-pub struct HealthWatch {
+pub(crate) struct HealthWatch {
     command: String,
     objections: Arc<Objections>,
     state: Mutex<State>,
@@ -45,7 +45,7 @@ struct State {
 
 impl HealthWatch {
     /// The health of `command` is unknown at first, which is an objection.
-    pub fn new(command: String, tally: RiseFall, objections: Arc<Objections>) -> Self {
+    pub(crate) fn new(command: String, tally: RiseFall, objections: Arc<Objections>) -> Self {
         let not_checked =
             Objection { unfitness: Unfitness::Starting, reason: NOT_CHECKED.to_owned() };
         objections.object_as(ObjectionSource::Health, not_checked);
@@ -54,7 +54,7 @@ impl HealthWatch {
     }
 
     /// Runs the command until `stop` closes. `on_event` is called for each change.
-    pub fn run(
+    pub(crate) fn run(
         &self,
         command: &PeriodicCommand,
         stop: &Receiver<()>,
@@ -69,7 +69,7 @@ impl HealthWatch {
 
     /// Processes the result of one run: success, or the reason of a failure. Returns an event if
     /// the health changed.
-    pub fn record_result(&self, reason: Option<String>) -> Option<DaemonEvent> {
+    pub(crate) fn record_result(&self, reason: Option<String>) -> Option<DaemonEvent> {
         let mut state = self.state();
         let changed = state.tally.count(reason.is_none());
         let (against, need) = state.tally.against();
@@ -108,7 +108,7 @@ impl HealthWatch {
     }
 
     /// The report for `status`.
-    pub fn report(&self, now: Moment) -> HealthReport {
+    pub(crate) fn report(&self, now: Moment) -> HealthReport {
         let state = self.state();
         let (against, need) = state.tally.against();
         HealthReport {

@@ -1,11 +1,11 @@
 //! Decides from successive good and bad runs whether a node is healthy (R68): a number of good runs
 //! in a row makes it healthy, a number of bad ones unhealthy.
 
-pub use quorate_config::wire::words::Health;
+pub(crate) use quorate_config::wire::words::Health;
 
 /// Counts the runs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct RiseFall {
+pub(crate) struct RiseFall {
     rise: u32,
     fall: u32,
     health: Health,
@@ -15,17 +15,17 @@ pub struct RiseFall {
 
 impl RiseFall {
     /// Unknown at first; the first run decides alone.
-    pub fn new(rise: u32, fall: u32) -> Self {
+    pub(crate) fn new(rise: u32, fall: u32) -> Self {
         Self { rise, fall, health: Health::Unknown, against: 0 }
     }
 
     /// The current health.
-    pub fn health(&self) -> Health {
+    pub(crate) fn health(&self) -> Health {
         self.health
     }
 
     /// How many successive runs contradict it, and how many would change it.
-    pub fn against(&self) -> (u32, u32) {
+    pub(crate) fn against(&self) -> (u32, u32) {
         let need = match self.health {
             Health::Unknown => 1,
             Health::Healthy => self.fall,
@@ -35,7 +35,7 @@ impl RiseFall {
     }
 
     /// Counts one more run; returns the health if it changed.
-    pub fn count(&mut self, is_good: bool) -> Option<Health> {
+    pub(crate) fn count(&mut self, is_good: bool) -> Option<Health> {
         let says = if is_good { Health::Healthy } else { Health::Unhealthy };
         if says == self.health {
             self.against = 0;

@@ -18,7 +18,7 @@ use crate::hooks::scheduler::HookPolicy;
 
 /// The current hooks, and the mailbox of the thread that runs them.
 #[derive(Debug)]
-pub struct HookConfig {
+pub(crate) struct HookConfig {
     newest: Mutex<Arc<Hooks>>,
     mailbox: Arc<Mailbox>,
     limits: ChildLimits,
@@ -28,7 +28,7 @@ pub struct HookConfig {
 
 impl HookConfig {
     /// Starts with these hooks; their programs have `limits`.
-    pub fn new(hooks: Hooks, mailbox: Arc<Mailbox>, limits: ChildLimits) -> Self {
+    pub(crate) fn new(hooks: Hooks, mailbox: Arc<Mailbox>, limits: ChildLimits) -> Self {
         let gates_fence = AtomicBool::new(false);
         Self {
             newest: Mutex::new(Arc::new(hooks)),
@@ -40,13 +40,13 @@ impl HookConfig {
     }
 
     /// Replaces the hooks, from the next run on.
-    pub fn set(&self, hooks: Hooks) {
+    pub(crate) fn set(&self, hooks: Hooks) {
         *lock(&self.newest) = Arc::new(hooks);
         self.mailbox.waker().wake();
     }
 
     /// The current hooks.
-    pub fn read(&self) -> Arc<Hooks> {
+    pub(crate) fn read(&self) -> Arc<Hooks> {
         Arc::clone(&lock(&self.newest))
     }
 
@@ -57,7 +57,7 @@ impl HookConfig {
 
     /// Whether this node waits for the `fence` hook before it acts. That is decided when the daemon
     /// starts.
-    pub fn gates_fence(&self) -> bool {
+    pub(crate) fn gates_fence(&self) -> bool {
         self.gates_fence.load(SeqCst)
     }
 
@@ -103,6 +103,6 @@ pub(crate) fn first_report(settings: &NodeSettings) -> UndoReport {
 }
 
 /// The lock file that allows one hook supervisor per state directory.
-pub fn lock_file(state_dir: &Path) -> PathBuf {
+pub(crate) fn lock_file(state_dir: &Path) -> PathBuf {
     state_dir.join("hooks.lock")
 }

@@ -28,7 +28,7 @@ const IDLE: Duration = Duration::from_secs(3600);
 
 /// The thread that runs the `event` hook.
 #[derive(Debug)]
-pub struct EventHook {
+pub(crate) struct EventHook {
     driver: Arc<Driver>,
     hook_config: Arc<HookConfig>,
     invocation_builder: InvocationBuilder,
@@ -40,7 +40,7 @@ pub struct EventHook {
 
 impl EventHook {
     /// Reports events from now on. Hooks reach the daemon at `socket`.
-    pub fn new(driver: Arc<Driver>, hook_config: Arc<HookConfig>, socket: &Path) -> Self {
+    pub(crate) fn new(driver: Arc<Driver>, hook_config: Arc<HookConfig>, socket: &Path) -> Self {
         let (kept, news) = driver.follow_events();
         let invocation_builder = InvocationBuilder::new(socket, None);
         let hook_runner = HookRunner::new(hook_config.limits());
@@ -48,7 +48,7 @@ impl EventHook {
     }
 
     /// Runs the thread, until no event can come any more.
-    pub fn run(mut self) {
+    pub(crate) fn run(mut self) {
         for event in std::mem::take(&mut self.kept) {
             self.run_hook(&event);
         }

@@ -13,7 +13,7 @@ mod applied_state;
 mod runner;
 
 mod fence;
-pub mod event_hook;
+pub(crate) mod event_hook;
 pub mod role_hooks;
 mod replaced;
 pub mod start;

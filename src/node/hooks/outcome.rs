@@ -32,7 +32,7 @@ pub fn result(end: HookExit) -> &'static str {
 }
 
 /// All results: success; failure; timeout; mastership ended first.
-pub const RESULTS: [&str; 4] = ["ok", "failed", "timed-out", "cut-short"];
+pub(crate) const RESULTS: [&str; 4] = ["ok", "failed", "timed-out", "cut-short"];
 
 /// Logs a line of a hook's output.
 pub fn line(hook: HookName, text: &str) {
@@ -96,7 +96,7 @@ pub fn daemon_event(hook: HookName, ran: &HookOutcome) -> Option<DaemonEvent> {
 }
 
 /// Reports a hook that could not be started, and why.
-pub fn report_not_started(driver: &Driver, hook: HookName, why: String) {
+pub(crate) fn report_not_started(driver: &Driver, hook: HookName, why: String) {
     let ran = HookOutcome { end: HookExit::NotStarted, last: Some(why), dropped: 0, took_ms: 0 };
     report(driver, hook, &ran);
 }

@@ -51,7 +51,7 @@ const NOT_UNDONE: &str = "hook backup has not cleaned up after hook master yet";
 const LOST: &str = "hook check still fails after hook master ran again";
 
 /// What the role hooks need from the rest of the daemon.
-pub struct RoleHookContext {
+pub(crate) struct RoleHookContext {
     pub driver: Arc<Driver>,
     pub hook_config: Arc<HookConfig>,
     /// The directory of the record and the lock.
@@ -76,7 +76,7 @@ enum Guard {
 }
 
 /// The role hooks, and everything that runs them.
-pub struct RoleHooks {
+pub(crate) struct RoleHooks {
     driver: Arc<Driver>,
     holder: HolderId,
     hook_config: Arc<HookConfig>,
@@ -114,7 +114,7 @@ pub struct RoleHooks {
 impl RoleHooks {
     /// Uses a supervisor that was started before any thread; none if this node has no room for
     /// another holder of mastership.
-    pub fn open(
+    pub(crate) fn open(
         around: RoleHookContext,
         supervisor: HookSupervisorHandle,
     ) -> std::io::Result<Option<Self>> {
@@ -165,7 +165,7 @@ impl RoleHooks {
     }
 
     /// Runs the thread; never returns.
-    pub fn run(mut self) {
+    pub(crate) fn run(mut self) {
         loop {
             self.collect_changes();
             self.follow_links();

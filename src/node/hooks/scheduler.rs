@@ -23,7 +23,7 @@ use quorate_protocol::undo::UndoState;
 use quorate_supervisor::hooks::messages::HookExit;
 
 /// The interval between runs of `check`.
-pub const CHECK_EVERY: Duration = Duration::from_secs(3);
+pub(crate) const CHECK_EVERY: Duration = Duration::from_secs(3);
 /// The pauses before `master` runs again while `check` goes on failing.
 const REPAIRS: Backoff = Backoff { first: CHECK_EVERY, ..HOOK_RETRIES };
 /// How many pauses in a row are skipped for links that came up during a run. The hook itself may
@@ -72,13 +72,13 @@ pub struct HookPolicy {
 
 impl HookPolicy {
     /// Whether a mastership counts as undone only once `backup` has succeeded.
-    pub fn must_undo(&self) -> bool {
+    pub(crate) fn must_undo(&self) -> bool {
         self.has_backup && self.on_fail != OnFail::Ignore
     }
 
     /// How long `backup` may take with all its retries and the pauses between them, if one run
     /// takes `timeout` at most.
-    pub fn undo_time(&self, timeout: Duration) -> Duration {
+    pub(crate) fn undo_time(&self, timeout: Duration) -> Duration {
         // Each run also has to be started, and what it leaves behind to be killed.
         let runs = (timeout + Duration::from_secs(1)) * (self.retries + 1);
         runs + (1..=self.retries).map(pause).sum::<Duration>()
@@ -87,7 +87,7 @@ impl HookPolicy {
 
 /// An event for the scheduler.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum SchedulerInput {
+pub(crate) enum SchedulerInput {
     /// A supervisor is ready; nothing else of hooks is alive.
     Ready,
     /// The supervisor is dead, silent or useless. What it ran may be alive.
@@ -131,7 +131,7 @@ pub enum SchedulerInput {
 
 /// An action for the thread of the role hooks.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum SchedulerAction {
+pub(crate) enum SchedulerAction {
     /// Do nothing until there is an event, or until `wake`.
     Idle {
         /// When to call `turn` again.
@@ -259,7 +259,7 @@ struct Tries {
 
 /// The scheduler's knowledge of hooks and of this machine.
 #[derive(Debug)]
-pub struct HookScheduler {
+pub(crate) struct HookScheduler {
     policy: HookPolicy,
     supervisor: Guard,
     grant: Option<Grant>,
@@ -286,7 +286,7 @@ pub struct HookScheduler {
 impl HookScheduler {
     /// Starts with an unknown state of this machine; `seq` and `last_term` are the last recorded
     /// ones.
-    pub fn new(policy: HookPolicy, seq: u64, last_term: Term) -> Self {
+    pub(crate) fn new(policy: HookPolicy, seq: u64, last_term: Term) -> Self {
         Self {
             policy,
             supervisor: Guard::Absent,
@@ -310,22 +310,22 @@ impl HookScheduler {
     }
 
     /// Changes the settings, from the next run on.
-    pub fn set_policy(&mut self, policy: HookPolicy) {
+    pub(crate) fn set_policy(&mut self, policy: HookPolicy) {
         self.policy = policy;
     }
 
     /// The state that the last successful hook set up, if it is known.
-    pub fn applied(&self) -> Option<State> {
+    pub(crate) fn applied(&self) -> Option<State> {
         self.applied
     }
 
     /// The term that `backup` undoes: the last one in which hooks acted here, or zero.
-    pub fn last_term(&self) -> Term {
+    pub(crate) fn last_term(&self) -> Term {
         self.last_term
     }
 
     /// Whether that term is undone (R84).
-    pub fn undo_state(&self) -> UndoState {
+    pub(crate) fn undo_state(&self) -> UndoState {
         match self.pending_undo {
             _ if !self.policy.must_undo() => UndoState::Done,
             PendingUndo::Nothing => UndoState::Done,
@@ -335,32 +335,32 @@ impl HookScheduler {
     }
 
     /// Whether `master` may run, so that `LinkUp` matters.
-    pub fn needs_links(&self) -> bool {
+    pub(crate) fn needs_links(&self) -> bool {
         self.policy.has_master && self.grant.is_some_and(|grant| !grant.is_over)
     }
 
     /// Whether `master` waits for its next attempt.
-    pub fn pauses_master(&self) -> bool {
+    pub(crate) fn pauses_master(&self) -> bool {
         self.tries.is_some_and(|it| it.next.is_some() && matches!(it.state, State::Master(_)))
     }
 
     /// Whether `backup` is running outside of a mastership.
-    pub fn runs_backup(&self) -> bool {
+    pub(crate) fn runs_backup(&self) -> bool {
         self.run.is_some_and(|run| run.state == State::Backup)
     }
 
     /// Whether the supervisor has anything to do; its silence is then a fault.
-    pub fn is_busy(&self) -> bool {
+    pub(crate) fn is_busy(&self) -> bool {
         self.run.is_some() || self.is_armed()
     }
 
     /// Whether the supervisor acts for mastership.
-    pub fn is_armed(&self) -> bool {
+    pub(crate) fn is_armed(&self) -> bool {
         self.armed.is_some_and(|armed| !armed.is_lost)
     }
 
     /// The hook of the run `id`.
-    pub fn hook_of(&self, id: u64) -> Option<HookName> {
+    pub(crate) fn hook_of(&self, id: u64) -> Option<HookName> {
         let is_undo = self.armed.is_some_and(|armed| armed.undo == Some(id));
         let run = self.run.filter(|run| run.id == id);
         let run = run.map(|run| if run.is_check { HookName::Check } else { run.state.hook() });
@@ -368,12 +368,12 @@ impl HookScheduler {
     }
 
     /// The run that undoes what was done as master, and its sequence number.
-    pub fn undo(&self) -> Option<(u64, u64)> {
+    pub(crate) fn undo(&self) -> Option<(u64, u64)> {
         self.armed.and_then(|armed| armed.undo).map(|id| (id, self.seq + 1))
     }
 
     /// Processes an event.
-    pub fn on_input(&mut self, now: Moment, heard: SchedulerInput) {
+    pub(crate) fn on_input(&mut self, now: Moment, heard: SchedulerInput) {
         let known = self.grant.map(|grant| grant.term);
         match heard {
             SchedulerInput::Ready => self.supervisor = Guard::Ready,
@@ -420,7 +420,7 @@ impl HookScheduler {
     }
 
     /// The next action, which then counts as done.
-    pub fn next_action(&mut self, now: Moment) -> SchedulerAction {
+    pub(crate) fn next_action(&mut self, now: Moment) -> SchedulerAction {
         if let Some(due) = self.due.pop_front() {
             return due;
         }

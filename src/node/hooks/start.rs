@@ -23,7 +23,7 @@ use crate::workload::survivors::Survivors;
 
 /// Hooks that wait for the rest of the daemon to start.
 #[derive(Debug)]
-pub struct PreparedHooks {
+pub(crate) struct PreparedHooks {
     supervisor: HookSupervisorHandle,
     hook_config: Arc<HookConfig>,
     state_dir: PathBuf,
@@ -36,7 +36,7 @@ impl PreparedHooks {
     /// Starts the supervisor, if `settings` name hooks; their programs have `limits`. When the
     /// daemon starts, this is called before any thread exists, since the supervisor must be able to
     /// start programs whatever becomes of the daemon.
-    pub fn gather(
+    pub(crate) fn gather(
         settings: &NodeSettings,
         paths: &Paths,
         limits: ChildLimits,

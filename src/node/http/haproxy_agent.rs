@@ -6,7 +6,7 @@ use crate::http::role_check::{ProbeQuestion, ProbeSnapshot};
 
 /// The line for this state. It never contains `ready`, which would cancel a maintenance or drain
 /// that an operator set in HAProxy. HAProxy shows the text after `#` on its statistics page.
-pub fn line(probe_snapshot: &ProbeSnapshot) -> String {
+pub(crate) fn line(probe_snapshot: &ProbeSnapshot) -> String {
     let verdict = probe_snapshot.answer(ProbeQuestion::Master);
     if verdict.is_yes { "up\n".to_owned() } else { format!("down #{}\n", verdict.reason) }
 }

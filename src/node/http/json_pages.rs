@@ -18,7 +18,7 @@ use quorate_protocol::membership::{Failback, Member};
 use crate::events::Stamp;
 
 /// The most events on the history page: the latest.
-pub const EVENTS_MAX: usize = 256;
+pub(crate) const EVENTS_MAX: usize = 256;
 
 /// Events about peers. The history on disk omits them, since a bad link could fill it.
 const LINK_CODES: [Code; 4] =

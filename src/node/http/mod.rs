@@ -15,7 +15,7 @@
 //! | `agent` | answers HAProxy's agent-check | sockets |
 //! | `web`, `web-call` | the same as `http` and `http-call` for the web interface | the same |
 
-pub mod haproxy_agent;
+pub(crate) mod haproxy_agent;
 pub(crate) mod stream;
 pub(crate) mod sockets;
 mod body_excerpt;
@@ -23,7 +23,7 @@ pub mod event_loop;
 pub(crate) mod process_stats;
 pub mod host_header;
 pub(crate) mod metrics;
-pub mod json_pages;
+pub(crate) mod json_pages;
 pub mod cache;
 pub mod role_check;
 

@@ -19,7 +19,7 @@ use crate::core::snapshot::Snapshot;
 const LATE_HEARTBEATS: u32 = 2;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum ProbeQuestion {
+pub(crate) enum ProbeQuestion {
     /// Whether this node acts as master.
     Master,
     /// Whether it follows a master and can serve readers.
@@ -36,7 +36,7 @@ pub enum ProbeQuestion {
 
 /// Everything on which an answer depends, at one moment.
 #[derive(Clone, Debug)]
-pub struct ProbeSnapshot {
+pub(crate) struct ProbeSnapshot {
     /// The node after its last step.
     pub snapshot: Arc<Snapshot>,
     /// The term in which it acts at this moment, and for how much longer it may.
@@ -48,7 +48,7 @@ pub struct ProbeSnapshot {
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct ProbeAnswer {
+pub(crate) struct ProbeAnswer {
     /// Yes or no.
     pub is_yes: bool,
     pub reason: Cow<'static, str>,
@@ -56,7 +56,7 @@ pub struct ProbeAnswer {
 
 impl ProbeSnapshot {
     /// The current state of `driver`'s node. Takes no lock.
-    pub fn of(driver: &Driver) -> Self {
+    pub(crate) fn of(driver: &Driver) -> Self {
         let snapshot = driver.snapshot();
         let now = clock::now();
         let marks = driver.loop_progress().marks();
@@ -74,12 +74,12 @@ impl ProbeSnapshot {
     }
 
     /// Whether the core is stalled: then nothing that it published counts.
-    pub fn is_stalled(&self) -> bool {
+    pub(crate) fn is_stalled(&self) -> bool {
         self.core_late > self.snapshot.place.heartbeat * LATE_HEARTBEATS
     }
 
     /// What the node is doing, as in `quorate status`.
-    pub fn role(&self) -> &'static str {
+    pub(crate) fn role(&self) -> &'static str {
         let role = match (self.acting, self.snapshot.summary.current_role) {
             (Some(_), _) => CurrentRole::Master,
             (None, CurrentRole::Master) => CurrentRole::Stopping,
@@ -89,11 +89,11 @@ impl ProbeSnapshot {
     }
 
     /// The current term; while the node acts, the one in which it acts.
-    pub fn term(&self) -> Term {
+    pub(crate) fn term(&self) -> Term {
         self.acting.map_or(self.snapshot.summary.term, |(term, _)| term)
     }
 
-    pub fn answer(&self, question: ProbeQuestion) -> ProbeAnswer {
+    pub(crate) fn answer(&self, question: ProbeQuestion) -> ProbeAnswer {
         if self.is_stalled() {
             let late = self.core_late.as_millis();
             return no(format!("the election loop is stalled, {late} ms late"));

@@ -46,7 +46,7 @@ pub type Moves = BTreeMap<NodeId, String>;
 
 /// The changes in `due` that the document can contain together. An address that another member
 /// keeps, or to which two members moved, is left out.
-pub fn writable(members: &Membership, mut due: Moves) -> Moves {
+pub(crate) fn writable(members: &Membership, mut due: Moves) -> Moves {
     loop {
         let is_taken = |id: &NodeId, address: &str| {
             let mut others = members.all().filter(|member| member.id != *id);

@@ -18,7 +18,7 @@ use crate::network::join_handler::{JoinAttempt, JoinRefusal};
 
 /// How a node is admitted.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Admission {
+pub(crate) enum Admission {
     /// With this body of the document, once it is committed.
     By(String),
     /// It is already a member: it asked before, and the answer was lost.
@@ -26,7 +26,7 @@ pub enum Admission {
 }
 
 /// Whether the node may join now; `now` is a time in the format of the document.
-pub fn decide_admission(
+pub(crate) fn decide_admission(
     document: &Document,
     attempt: &JoinAttempt,
     now: &str,

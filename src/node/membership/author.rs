@@ -20,7 +20,7 @@ pub fn of(user: u32, node: &NodeId) -> Option<Byline> {
 }
 
 /// The byline of an edit that `node` makes by itself now: `quorate: alpha promoted pi`.
-pub fn of_daemon(node: &NodeId, action: &str) -> Option<Byline> {
+pub(crate) fn of_daemon(node: &NodeId, action: &str) -> Option<Byline> {
     let at_ms = clock::read().wall_ns / 1_000_000;
     let whole = Byline::new(&format!("quorate: {node} {action}"), at_ms);
     // Two long names may not fit; the node alone does.
@@ -29,7 +29,7 @@ pub fn of_daemon(node: &NodeId, action: &str) -> Option<Byline> {
 
 /// The byline of an edit that a remote operator requests from `node` now: `operator:anna@alpha`. No
 /// user's name contains a colon.
-pub fn of_operator(name: &NodeId, node: &NodeId) -> Option<Byline> {
+pub(crate) fn of_operator(name: &NodeId, node: &NodeId) -> Option<Byline> {
     let at_ms = clock::read().wall_ns / 1_000_000;
     let whole = Byline::new(&format!("operator:{name}@{node}"), at_ms);
     whole.or_else(|| Byline::new(&format!("operator:{name}"), at_ms))

@@ -2,7 +2,7 @@
 //! rotation, overrides that expire.
 
 pub mod address_change;
-pub mod admission;
+pub(crate) mod admission;
 pub mod author;
 pub mod revocations;
 pub(crate) mod automatic_edits;
@@ -12,5 +12,5 @@ pub(crate) mod propose;
 pub(crate) mod join_service;
 pub(crate) mod joining_members;
 pub mod key_rotation;
-pub mod override_expiry;
+pub(crate) mod override_expiry;
 pub(crate) mod promotion;

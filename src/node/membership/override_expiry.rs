@@ -28,7 +28,7 @@ const IDLE: Duration = Duration::from_secs(60);
 
 /// The entries that have expired: how to remove them, and descriptions.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Over {
+pub(crate) struct Over {
     /// The changes of the document.
     pub yaml_edits: Vec<YamlEdit>,
     /// What expired, for people.
@@ -39,7 +39,7 @@ pub struct Over {
 
 /// When this process first saw an entry.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct FirstSeen {
+pub(crate) struct FirstSeen {
     /// By the wall clock, in milliseconds since 1970.
     pub wall_ms: u64,
     /// By boot time, which cannot be set, in milliseconds.
@@ -51,7 +51,7 @@ impl FirstSeen {
     /// prolongs an override, because the time since the entry was first seen counts. The wall clock
     /// is only used again if it was behind `since` at that time, as after a start without a
     /// battery.
-    pub fn now_ms(self, entry: &Override, now: Self) -> u64 {
+    pub(crate) fn now_ms(self, entry: &Override, now: Self) -> u64 {
         if entry.since.is_some_and(|since| self.wall_ms < since) {
             return now.wall_ms;
         }
@@ -81,7 +81,7 @@ impl Seen {
 
 /// All entries of `config` that have expired by the time that `now_ms` returns for them, in
 /// milliseconds since 1970.
-pub fn over(config: &ClusterConfig, now_ms: impl Fn(&str, &Override) -> u64) -> Over {
+pub(crate) fn over(config: &ClusterConfig, now_ms: impl Fn(&str, &Override) -> u64) -> Over {
     let mut over = Over::default();
     for (what, entry, yaml_edit) in entries(config) {
         if entry.until.is_some_and(|until| until <= now_ms(&what, entry)) {
@@ -94,7 +94,7 @@ pub fn over(config: &ClusterConfig, now_ms: impl Fn(&str, &Override) -> u64) -> 
 }
 
 /// Whether any entry can expire.
-pub fn has_end(config: &ClusterConfig) -> bool {
+pub(crate) fn has_end(config: &ClusterConfig) -> bool {
     entries(config).iter().any(|(_, entry, _)| entry.until.is_some())
 }
 

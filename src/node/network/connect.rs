@@ -19,7 +19,7 @@ pub(crate) const CONNECT_LIMIT: Duration = Duration::from_secs(3);
 
 /// Why a connection failed.
 #[derive(Debug)]
-pub enum ConnectError {
+pub(crate) enum ConnectError {
     /// The name cannot be resolved.
     Name(io::Error),
     /// No address could be reached; this is the error of one of them.
@@ -65,7 +65,7 @@ fn scope_of(address: &SocketAddr) -> Option<u32> {
 
 /// What earlier connections to a peer showed about its resolved addresses.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct AddressHistory {
+pub(crate) struct AddressHistory {
     /// The address that worked last; it is tried first.
     pub worked: Option<SocketAddr>,
     /// Addresses at which another key answered; they are tried last (H29).
@@ -75,7 +75,7 @@ pub struct AddressHistory {
 impl AddressHistory {
     /// The order in which `found` is tried: first those that may race each other, then those that
     /// are tried one by one, since a stranger that answers quickly must not win.
-    pub fn order(&self, found: Vec<SocketAddr>) -> (Vec<SocketAddr>, Vec<SocketAddr>) {
+    pub(crate) fn order(&self, found: Vec<SocketAddr>) -> (Vec<SocketAddr>, Vec<SocketAddr>) {
         let is_stranger = |address: &SocketAddr| self.strangers.contains(address);
         let (strangers, mut others): (Vec<_>, Vec<_>) = found.into_iter().partition(is_stranger);
         others.sort_by_key(|address| Some(*address) != self.worked);
@@ -93,7 +93,7 @@ impl AddressHistory {
 
 /// The local addresses that decide the source of a connection.
 #[derive(Clone, Debug, Default)]
-pub struct Sources {
+pub(crate) struct Sources {
     /// The addresses at which this node listens; none if it does not.
     pub listening: Vec<SocketAddr>,
     /// The addresses of services. A connection from one would break when the service moves.
@@ -104,7 +104,7 @@ pub struct Sources {
 
 impl Sources {
     /// The address to bind for a connection to `target`; none leaves the choice to the kernel.
-    pub fn for_target(&self, target: SocketAddr) -> io::Result<Option<SocketAddr>> {
+    pub(crate) fn for_target(&self, target: SocketAddr) -> io::Result<Option<SocketAddr>> {
         let is_fixed = |source: &SocketAddr| !self.floating.contains(&source.ip());
         let source = source_for(&target, &self.listening).filter(is_fixed);
         if source.is_some() || self.floating.is_empty() {
@@ -138,7 +138,7 @@ pub(crate) fn routed_source(target: SocketAddr) -> io::Result<SocketAddr> {
 
 /// The local address for a connection to `target`: the only one of the same kind at which this node
 /// listens. Relays and firewalls tell nodes apart by it. If there are several, the system chooses.
-pub fn source_for(target: &SocketAddr, listening: &[SocketAddr]) -> Option<SocketAddr> {
+pub(crate) fn source_for(target: &SocketAddr, listening: &[SocketAddr]) -> Option<SocketAddr> {
     let kind = |address: &SocketAddr| {
         (address.is_ipv4(), address.ip().is_loopback(), scope_of(address).is_some())
     };
@@ -156,7 +156,7 @@ fn with_any_port(mut address: SocketAddr) -> SocketAddr {
 
 /// A link-local address is the same on every interface. Other nodes leave the interface out, since
 /// its name is another on each machine: it is the one on which this node listens.
-pub fn with_interface(target: SocketAddr, listening: &[SocketAddr]) -> SocketAddr {
+pub(crate) fn with_interface(target: SocketAddr, listening: &[SocketAddr]) -> SocketAddr {
     let own = listening.iter().filter_map(scope_of).find(|scope| *scope != 0);
     match (target, own) {
         (SocketAddr::V6(mut address), Some(scope)) if scope_of(&target) == Some(0) => {
@@ -169,7 +169,7 @@ pub fn with_interface(target: SocketAddr, listening: &[SocketAddr]) -> SocketAdd
 
 /// Everything that attempts to connect to one `host:port` have in common.
 #[derive(Clone, Copy, Debug)]
-pub struct ConnectOptions<'a> {
+pub(crate) struct ConnectOptions<'a> {
     pub sources: &'a Sources,
     /// After what time unacknowledged data ends the connection.
     pub user_timeout: Duration,
@@ -179,7 +179,7 @@ pub struct ConnectOptions<'a> {
 
 /// Connections to the addresses of one `host:port`, as they are established.
 #[derive(Debug)]
-pub struct Dialer<'a> {
+pub(crate) struct Dialer<'a> {
     options: ConnectOptions<'a>,
     race: Race,
     /// Tried one by one when all others have failed.
@@ -189,7 +189,7 @@ pub struct Dialer<'a> {
 
 impl<'a> Dialer<'a> {
     /// Resolves `address`, on this thread.
-    pub fn new(
+    pub(crate) fn new(
         address: &str,
         history: &AddressHistory,
         options: ConnectOptions<'a>,
@@ -199,7 +199,7 @@ impl<'a> Dialer<'a> {
     }
 
     /// Connects to one of `found`.
-    pub fn among(
+    pub(crate) fn among(
         found: Vec<SocketAddr>,
         history: &AddressHistory,
         options: ConnectOptions<'a>,
@@ -211,7 +211,7 @@ impl<'a> Dialer<'a> {
     }
 
     /// The next connection. If another key answers there, a further call continues with the rest.
-    pub fn connect(&mut self) -> Result<(TcpStream, SocketAddr), ConnectError> {
+    pub(crate) fn connect(&mut self) -> Result<(TcpStream, SocketAddr), ConnectError> {
         self.connect_unless(&|| false)
     }
 

@@ -20,7 +20,7 @@ const REFUSED: &str = "";
 
 /// A join request, with its connection.
 #[derive(Debug)]
-pub struct JoinAttempt {
+pub(crate) struct JoinAttempt {
     pub request: JoinRequest,
     /// The key that the session proved.
     pub pin: Pin,
@@ -32,7 +32,7 @@ pub struct JoinAttempt {
 
 /// Why a join request is refused.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum JoinRefusal {
+pub(crate) enum JoinRefusal {
     /// The client proved neither a token nor a member's key: only the log has the reason.
     Unauthenticated(String),
     /// The client proved one, and is told the reason.
@@ -50,7 +50,7 @@ impl fmt::Display for JoinRefusal {
 
 impl JoinRefusal {
     /// The answer for the client.
-    pub fn answer(&self) -> JoinAnswer {
+    pub(crate) fn answer(&self) -> JoinAnswer {
         match self {
             Self::Unauthenticated(_) => JoinAnswer::No(REFUSED.to_owned()),
             Self::Authenticated(why) => JoinAnswer::No(why.clone()),
@@ -60,7 +60,7 @@ impl JoinRefusal {
 }
 
 /// Decides about join requests.
-pub trait JoinHandler: Send + Sync {
+pub(crate) trait JoinHandler: Send + Sync {
     /// Whether the node may join, as far as this node can decide it alone.
     fn check(&self, attempt: &JoinAttempt) -> Result<(), JoinRefusal>;
 

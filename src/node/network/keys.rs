@@ -140,7 +140,7 @@ impl Keys {
     ///
     /// # Errors
     /// The key is missing or unusable, or the certificate cannot be written.
-    pub fn restore_certificate(dir: &Path, node: &NodeId) -> Result<Self, KeyError> {
+    pub(crate) fn restore_certificate(dir: &Path, node: &NodeId) -> Result<Self, KeyError> {
         let keys = Self::of_file(&dir.join(KEY_FILE), node)?;
         keys.write_certificate(dir)?;
         Ok(keys)
@@ -171,7 +171,7 @@ impl Keys {
     }
 
     /// The path of the private key in the directory `dir`.
-    pub fn file_in(dir: &Path) -> PathBuf {
+    pub(crate) fn file_in(dir: &Path) -> PathBuf {
         dir.join(KEY_FILE)
     }
 

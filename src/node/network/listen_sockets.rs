@@ -307,7 +307,7 @@ fn bound(address: SocketAddr) -> io::Result<TcpListener> {
 }
 
 /// What to listen on if the system answers `error` to the wish for a socket for `address`.
-pub fn instead(address: SocketAddr, error: Errno) -> Option<SocketAddr> {
+pub(crate) fn instead(address: SocketAddr, error: Errno) -> Option<SocketAddr> {
     let is_everywhere = address.is_ipv6() && address.ip().is_unspecified();
     let has_no_ipv6 = error == Errno::AFNOSUPPORT;
     let everywhere = SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), address.port());

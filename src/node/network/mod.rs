@@ -36,7 +36,7 @@ mod dial_check;
 mod document_parser;
 pub(crate) mod handshake_limit;
 pub(crate) mod identity_checks;
-pub mod join_handler;
+pub(crate) mod join_handler;
 pub(crate) mod keyring;
 pub mod keys;
 pub mod listen_sockets;
@@ -48,7 +48,7 @@ pub mod operator_client;
 pub(crate) mod operator_handler;
 pub(crate) mod outbound;
 mod link_condition;
-pub mod outbox;
+pub(crate) mod outbox;
 pub(crate) mod peer_info;
 mod reader;
 mod recent_documents;
@@ -72,8 +72,7 @@ use crate::input_sink::InputSink;
 use crate::network::join_handler::JoinHandler;
 use crate::network::listen_sockets::{ListenFailure, ListenSockets};
 use crate::network::operator_handler::OperatorHandler;
-pub use crate::network::peer_info::PeerInfo;
-pub use crate::network::state::ConnectionStatus;
+pub(crate) use crate::network::state::ConnectionStatus;
 use crate::network::state::NetworkState;
 use crate::network::tls::Keys;
 use crate::storage::disk_metadata::DiskMetadata;
@@ -210,13 +209,13 @@ impl Network {
     }
 
     /// This node has accepted `document`, so patches may be based on it.
-    pub fn note_accepted(&self, document: &Document) {
+    pub(crate) fn note_accepted(&self, document: &Document) {
         self.shared.recent_documents.note(document);
     }
 
     /// The document changed: trusts and connects to exactly these members from now on. A removed
     /// member still gets the messages that wait for it, but is no longer heard.
-    pub fn set_members(&self, members: Vec<Member>) {
+    pub(crate) fn set_members(&self, members: Vec<Member>) {
         if let Err(error) = self.shared.set_members(&members) {
             log::error!("cannot reach every member: {error}; check the limits of this process");
         }
@@ -229,7 +228,7 @@ impl Network {
 
     /// This node's disk has written the record `sequence`. Must be called before a message that
     /// relies on that record is sent.
-    pub fn wrote(&self, sequence: u64) {
+    pub(crate) fn wrote(&self, sequence: u64) {
         self.shared.identity_checks.wrote(sequence);
     }
 
@@ -249,12 +248,12 @@ impl Network {
     }
 
     /// Sends the findings of this node about itself to all peers, if they have changed.
-    pub fn share_findings(&self, report: &SelfReport) {
+    pub(crate) fn share_findings(&self, report: &SelfReport) {
         self.shared.share_findings(report);
     }
 
     /// What the connected peers report about themselves.
-    pub fn self_reports(&self) -> BTreeMap<String, SelfReport> {
+    pub(crate) fn self_reports(&self) -> BTreeMap<String, SelfReport> {
         self.shared.self_reports()
     }
 
@@ -265,12 +264,12 @@ impl Network {
     }
 
     /// Sets the addresses of services. No connection to a peer comes from one of them.
-    pub fn set_floating_addresses(&self, addresses: Vec<IpAddr>) {
+    pub(crate) fn set_floating_addresses(&self, addresses: Vec<IpAddr>) {
         self.shared.set_floating(addresses);
     }
 
     /// While this is set, a peer whose release has no services counts as unhealthy.
-    pub fn require_services(&self, is_required: bool) {
+    pub(crate) fn require_services(&self, is_required: bool) {
         self.shared.requires_services.store(is_required, Ordering::Relaxed);
     }
 
@@ -296,33 +295,33 @@ impl Network {
     }
 
     /// The pin of the key that this node presents to callers.
-    pub fn present_pin(&self) -> Pin {
+    pub(crate) fn present_pin(&self) -> Pin {
         self.shared.keyring.present()
     }
 
     /// From now on, this node's connections present this key first, and the current one where it is
     /// refused.
-    pub fn offer_key(&self, next: Keys) {
+    pub(crate) fn offer_key(&self, next: Keys) {
         self.shared.keyring.offer(next);
     }
 
     /// From now on, this node presents only this key. Open sessions continue.
-    pub fn show_key(&self, keys: Keys) -> Result<(), rustls::Error> {
+    pub(crate) fn show_key(&self, keys: Keys) -> Result<(), rustls::Error> {
         self.shared.keyring.show(keys)
     }
 
     /// Whether `peer` has shown that it trusts that key of ours, by accepting a session with it.
-    pub fn has_taken(&self, peer: &NodeId, pin: Pin) -> bool {
+    pub(crate) fn has_taken(&self, peer: &NodeId, pin: Pin) -> bool {
         self.shared.has_taken(peer, pin)
     }
 
     /// Reconnects to `peer` with the next key, if the current connection uses another one.
-    pub fn offer_next(&self, peer: &NodeId, next: Pin) {
+    pub(crate) fn offer_next(&self, peer: &NodeId, next: Pin) {
         self.shared.offer_next(peer, next);
     }
 
     /// Sets the handler of join requests. Called once.
-    pub fn set_join_handler(&self, join_handler: Arc<dyn JoinHandler>) {
+    pub(crate) fn set_join_handler(&self, join_handler: Arc<dyn JoinHandler>) {
         let is_first = self.shared.join_handler.set(join_handler).is_ok();
         assert!(is_first, "the join handler is set once");
     }

@@ -42,7 +42,7 @@ impl SpareKeys {
     }
 
     /// Creates the next key, unless there is one.
-    pub fn make_next(&self) -> Result<Keys, KeyError> {
+    pub(crate) fn make_next(&self) -> Result<Keys, KeyError> {
         if let Some(keys) = self.next()? {
             return Ok(keys);
         }
@@ -66,7 +66,7 @@ impl SpareKeys {
     }
 
     /// Whether a former key is kept, because other members may not know yet that it is obsolete.
-    pub fn has_old(&self) -> bool {
+    pub(crate) fn has_old(&self) -> bool {
         fs::symlink_metadata(self.path(OLD_FILE)).is_ok()
     }
 
@@ -85,14 +85,14 @@ impl SpareKeys {
     }
 
     /// Removes the former key, which no member needs any more.
-    pub fn forget_old(&self) -> Result<(), KeyError> {
+    pub(crate) fn forget_old(&self) -> Result<(), KeyError> {
         let old = self.path(OLD_FILE);
         gone(fs::remove_file(&old)).map_err(|error| KeyError::Write(old, error))?;
         Keys::sync(&self.directory)
     }
 
     /// When the current key was created, in milliseconds since 1970, according to its file.
-    pub fn made_ms(&self) -> Option<u64> {
+    pub(crate) fn made_ms(&self) -> Option<u64> {
         let about = fs::symlink_metadata(Keys::file_in(&self.directory)).ok()?;
         u64::try_from(about.mtime()).ok()?.checked_mul(1000)
     }

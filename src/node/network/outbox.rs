@@ -18,11 +18,11 @@ use quorate_system::poll::{Deadline, Waker, wait_for_waker};
 use quorate_system::thread::lock;
 
 /// The most messages that wait for one peer.
-pub const CAPACITY: usize = 64;
+pub(crate) const CAPACITY: usize = 64;
 
 /// The queue for one peer.
 #[derive(Debug)]
-pub struct Outbox {
+pub(crate) struct Outbox {
     inner: Mutex<Inner>,
     waker: Waker,
 }
@@ -39,19 +39,19 @@ struct Inner {
 
 impl Outbox {
     /// An empty outbox, whose messages are worth sending for `fresh_for`.
-    pub fn new(fresh_for: Duration) -> io::Result<Self> {
+    pub(crate) fn new(fresh_for: Duration) -> io::Result<Self> {
         let inner = Mutex::new(Inner { fresh_for, ..Inner::default() });
         Ok(Self { inner, waker: Waker::new()? })
     }
 
     /// Messages that are posted from now on are worth sending for `span`.
-    pub fn keep_fresh_for(&self, span: Duration) {
+    pub(crate) fn keep_fresh_for(&self, span: Duration) {
         self.lock().fresh_for = span;
     }
 
     /// Adds `message`. It replaces an older one of its kind, or the least important one if the
     /// outbox is full.
-    pub fn post(&self, message: Message) {
+    pub(crate) fn post(&self, message: Message) {
         let mut inner = self.lock();
         if inner.is_closed {
             inner.dropped += 1;
@@ -73,12 +73,12 @@ impl Outbox {
     }
 
     /// Takes the oldest message that is still worth sending.
-    pub fn take(&self) -> Option<Message> {
+    pub(crate) fn take(&self) -> Option<Message> {
         self.take_first(|_| true)
     }
 
     /// The same, but documents stay.
-    pub fn take_small(&self) -> Option<Message> {
+    pub(crate) fn take_small(&self) -> Option<Message> {
         self.take_first(|message| !carries_document(message))
     }
 
@@ -95,17 +95,17 @@ impl Outbox {
     }
 
     /// How many messages were never sent: too old, dropped from a full outbox, or left at the end.
-    pub fn dropped(&self) -> u64 {
+    pub(crate) fn dropped(&self) -> u64 {
         self.lock().dropped
     }
 
     /// Closes the outbox: it accepts no more messages, but those in it can still be taken.
-    pub fn close(&self) {
+    pub(crate) fn close(&self) {
         self.lock().is_closed = true;
         self.waker.wake();
     }
 
-    pub fn is_closed(&self) -> bool {
+    pub(crate) fn is_closed(&self) -> bool {
         self.lock().is_closed
     }
 
@@ -116,7 +116,7 @@ impl Outbox {
     }
 
     /// Ends a pause, because the peer has just shown that it is reachable.
-    pub fn retry_now(&self) {
+    pub(crate) fn retry_now(&self) {
         self.lock().is_retry_requested = true;
         self.waker.wake();
     }

@@ -19,7 +19,8 @@ use rustls::{
 };
 use webpki::ring::ED25519;
 
-pub use crate::network::keys::{KeyError, Keys};
+pub(crate) use crate::network::keys::KeyError;
+pub use crate::network::keys::Keys;
 
 use crate::network::keys::pin_of;
 use quorate_config::wire::cluster_query;
@@ -60,7 +61,10 @@ impl PinnedKeys {
     ///
     /// # Errors
     /// It is not a certificate, or its key is unknown.
-    pub fn holder_of(&self, certificate: &CertificateDer<'_>) -> Result<(NodeId, Pin), Error> {
+    pub(crate) fn holder_of(
+        &self,
+        certificate: &CertificateDer<'_>,
+    ) -> Result<(NodeId, Pin), Error> {
         let pin = pin_of(certificate)?;
         let holder = self.holder(&pin).ok_or_else(|| refusal(pin, ExpectedKey::AnyMember))?;
         Ok((holder, pin))
@@ -212,7 +216,7 @@ pub fn listening(keys: &Keys, trust: &Arc<PinnedKeys>) -> Result<Arc<ServerConfi
 /// The configurations for incoming connections: callers that want to join or only to ask may have
 /// any key, all others need one of the document's.
 #[derive(Debug)]
-pub struct Listening {
+pub(crate) struct Listening {
     members: Arc<ServerConfig>,
     monitors: Arc<ServerConfig>,
     newcomers: Arc<ServerConfig>,
@@ -220,7 +224,7 @@ pub struct Listening {
 
 impl Listening {
     /// With this node's keys, for nodes that `trust` knows.
-    pub fn new(keys: &Keys, trust: &Arc<PinnedKeys>) -> Result<Self, Error> {
+    pub(crate) fn new(keys: &Keys, trust: &Arc<PinnedKeys>) -> Result<Self, Error> {
         let mut newcomers = called(keys, PinVerifier::new(trust, ExpectedKey::Any))?;
         Arc::make_mut(&mut newcomers).alpn_protocols = OF_ANYBODY.map(<[u8]>::to_vec).to_vec();
         let members = listening(keys, trust)?;

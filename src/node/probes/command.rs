@@ -30,7 +30,7 @@ pub struct ProbeCommand<'a> {
 
 /// The command was not started, because an earlier run of it was killed and has not ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct EarlierRunHangs;
+pub(crate) struct EarlierRunHangs;
 
 /// Runs commands and collects their output. Threads can share it.
 #[derive(Debug, Default)]
@@ -47,7 +47,7 @@ impl CommandRunner {
     }
 
     /// Waits up to `timeout` for an earlier run, and then gives the command all of `timeout`.
-    pub fn run_for(
+    pub(crate) fn run_for(
         &self,
         command: ProbeCommand<'_>,
         timeout: Duration,
@@ -105,6 +105,6 @@ impl CommandRunner {
 }
 
 /// The last line of its standard error after a colon, as the end of a message; or nothing.
-pub fn stderr_suffix(ran: &Ran) -> String {
+pub(crate) fn stderr_suffix(ran: &Ran) -> String {
     last_line(&ran.stderr).map(|line| format!(": {line}")).unwrap_or_default()
 }

@@ -24,7 +24,7 @@ pub fn repeat(requests: &Receiver<()>, mut run: impl FnMut() -> Duration) {
 
 /// When the next run is due, after one that was due at `due` and ended at `now`. Missed runs are
 /// skipped.
-pub fn next_due(due: Moment, now: Moment, interval: Duration) -> Moment {
+pub(crate) fn next_due(due: Moment, now: Moment, interval: Duration) -> Moment {
     let next = due.after(interval);
     if now.may_have_reached(next) { now } else { next }
 }

@@ -15,13 +15,13 @@ use crate::network::socket::resolved;
 /// Connects to one target, whose name the C library resolves. getaddrinfo(3) has no deadline, so it
 /// runs on a thread of its own.
 #[derive(Debug, Default)]
-pub struct TcpConnector {
+pub(crate) struct TcpConnector {
     /// The lookup that an earlier probe has left behind. No other one is started until it ends.
     lookup: Option<Receiver<io::Result<Vec<SocketAddr>>>>,
 }
 
 impl TcpConnector {
-    pub fn probe(&mut self, target: &HostPort, deadline: Deadline) -> ProbeFinding {
+    pub(crate) fn probe(&mut self, target: &HostPort, deadline: Deadline) -> ProbeFinding {
         let addresses = match target.host.parse() {
             Ok(ip) => vec![SocketAddr::new(ip, target.port)],
             Err(_) => self.resolve(target, deadline)?,

@@ -14,7 +14,7 @@
 
 mod link;
 pub mod files;
-pub mod record_file;
+pub(crate) mod record_file;
 mod examination;
 mod examiner;
 mod outside_view;

@@ -21,7 +21,7 @@ use crate::storage::spare_file::SpareFile;
 use crate::storage::state_dir::{StateDir, UNFINISHED_FILE};
 
 /// The record, in the runner's directory. It exists while the node has services, or lists anything.
-pub const RECORD_FILE: &str = "applied.json";
+pub(crate) const RECORD_FILE: &str = "applied.json";
 /// The room for the environment of a step, which is stored with each one.
 const CONTEXT_BYTES: usize = 1536;
 /// The room for the failed run of a service.

@@ -52,7 +52,7 @@ const RUNNER_WITHIN: Duration = Duration::from_secs(10);
 /// The most orders that wait for the runner.
 const ORDERS_MAX: usize = 64;
 /// Other nodes recognize an unread file by this text, so it is the same in all releases.
-pub const NO_RUNNER: &str = "the service runner is not running";
+pub(crate) const NO_RUNNER: &str = "the service runner is not running";
 const OLDER_RUNNER: &str = "the service runner is of an earlier release: restart quorate-services";
 
 #[derive(Debug)]

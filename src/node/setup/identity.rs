@@ -26,7 +26,7 @@ const KEYS_DIRECTORY: &str = "keys";
 
 /// The node's keys, created if there are none. A lost certificate is recreated from its key. A lost
 /// key is not replaced if there is a state, since the cluster would not know the new one.
-pub fn keys_or_new(directory: &StateDir, node: &NodeId) -> Result<Keys, Failure> {
+pub(crate) fn keys_or_new(directory: &StateDir, node: &NodeId) -> Result<Keys, Failure> {
     let path = directory.path().join(KEYS_DIRECTORY);
     match Keys::load(&path) {
         Err(KeyError::Missing(_)) if Keys::is_in(&path) => {
@@ -55,7 +55,7 @@ pub(crate) fn keys_in_need(directory: &StateDir, node: &NodeId) -> Result<Keys, 
 }
 
 /// The node's keys, which must exist.
-pub fn load_keys(directory: &StateDir) -> Result<Keys, Failure> {
+pub(crate) fn load_keys(directory: &StateDir) -> Result<Keys, Failure> {
     let path = directory.path().join(KEYS_DIRECTORY);
     let has_lost_key = !Keys::is_in(&path) && directory.has(STATE_FILE);
     if has_lost_key {
@@ -65,12 +65,12 @@ pub fn load_keys(directory: &StateDir) -> Result<Keys, Failure> {
 }
 
 /// The node's second key, during a key rotation.
-pub fn spare_keys(directory: &Path, node: &NodeId) -> SpareKeys {
+pub(crate) fn spare_keys(directory: &Path, node: &NodeId) -> SpareKeys {
     SpareKeys::new(&directory.join(KEYS_DIRECTORY), node)
 }
 
 /// Replaces a damaged certificate, and completes the step at which a key rotation was interrupted.
-pub fn settle_keys(directory: &StateDir, node: &NodeId) -> Result<(), Failure> {
+pub(crate) fn settle_keys(directory: &StateDir, node: &NodeId) -> Result<(), Failure> {
     spare_keys(directory.path(), node).settle().map_err(|error| failure_of(&error))
 }
 
@@ -105,7 +105,7 @@ fn failure_of(error: &KeyError) -> Failure {
 }
 
 /// The storage id that is reserved for the next state, if there is one.
-pub fn unspent_storage(directory: &StateDir) -> Result<Option<StorageId>, Failure> {
+pub(crate) fn unspent_storage(directory: &StateDir) -> Result<Option<StorageId>, Failure> {
     let Some(bytes) = directory.read(STORAGE_FILE, STORAGE_FILE_MAX)? else { return Ok(None) };
     let text = String::from_utf8_lossy(&bytes);
     let storage = StorageId::from_hex(text.trim()).ok_or_else(|| {
@@ -120,25 +120,25 @@ pub fn unspent_storage(directory: &StateDir) -> Result<Option<StorageId>, Failur
 }
 
 /// A new storage id, which is on disk before it is used anywhere.
-pub fn new_storage(directory: &StateDir) -> Result<StorageId, Failure> {
+pub(crate) fn new_storage(directory: &StateDir) -> Result<StorageId, Failure> {
     let storage = StorageId(random()?);
     store_storage_id(directory, storage)?;
     Ok(storage)
 }
 
 /// Reserves the storage id of a state that is being replaced for the next one.
-pub fn store_storage_id(directory: &StateDir, storage: StorageId) -> Result<(), Failure> {
+pub(crate) fn store_storage_id(directory: &StateDir, storage: StorageId) -> Result<(), Failure> {
     directory.replace(STORAGE_FILE, format!("{storage}\n").as_bytes())
 }
 
 /// Removes the reserved ids, now that there is a state: they must not be used again.
-pub fn spend_storage(directory: &StateDir) -> Result<(), Failure> {
+pub(crate) fn spend_storage(directory: &StateDir) -> Result<(), Failure> {
     directory.remove(STORAGE_FILE)?;
     directory.remove(CLUSTER_FILE)
 }
 
 /// The id of the cluster that this node is about to found: the same until it has a state.
-pub fn reserved_cluster(directory: &StateDir) -> Result<ClusterId, Failure> {
+pub(crate) fn reserved_cluster(directory: &StateDir) -> Result<ClusterId, Failure> {
     let kept = directory.read(CLUSTER_FILE, STORAGE_FILE_MAX)?.unwrap_or_default();
     if let Some(cluster) = ClusterId::from_hex(String::from_utf8_lossy(&kept).trim()) {
         return Ok(cluster);
@@ -148,7 +148,7 @@ pub fn reserved_cluster(directory: &StateDir) -> Result<ClusterId, Failure> {
     Ok(cluster)
 }
 
-pub fn new_cluster() -> Result<ClusterId, Failure> {
+pub(crate) fn new_cluster() -> Result<ClusterId, Failure> {
     random().map(ClusterId)
 }
 

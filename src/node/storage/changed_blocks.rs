@@ -7,7 +7,7 @@ use std::ops::Range;
 use rustix::fs::{Advice, fadvise};
 
 /// The unit in which common file systems write.
-pub const BLOCK: usize = 4 << 10;
+pub(crate) const BLOCK: usize = 4 << 10;
 /// Content up to this length is written whole: reading it first would delay a vote for little gain.
 const SMALL: usize = 2 * BLOCK;
 
@@ -29,7 +29,7 @@ pub(super) fn write(mut file: &File, content: &[u8]) -> io::Result<()> {
 
 /// The parts of `new` that have to be written over `old`. The first block is always among them, so
 /// that every write tests the disk.
-pub fn ranges(old: &[u8], new: &[u8]) -> Vec<Range<usize>> {
+pub(crate) fn ranges(old: &[u8], new: &[u8]) -> Vec<Range<usize>> {
     let mut ranges: Vec<Range<usize>> = Vec::new();
     for start in (0..new.len()).step_by(BLOCK) {
         let end = new.len().min(start + BLOCK);

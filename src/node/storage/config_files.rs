@@ -13,7 +13,7 @@ use quorate_system::failure::{Exit, Failure};
 use rustix::fs::{Access, OFlags};
 
 /// The text of `path`, or `None` if it does not exist.
-pub fn read_if_there(path: &Path) -> Result<Option<String>, Failure> {
+pub(crate) fn read_if_there(path: &Path) -> Result<Option<String>, Failure> {
     // NONBLOCK prevents a FIFO from blocking the open.
     let nonblock = i32::try_from(OFlags::NONBLOCK.bits()).expect("a small flag");
     let file = match OpenOptions::new().read(true).custom_flags(nonblock).open(path) {
@@ -33,7 +33,7 @@ pub fn read_if_there(path: &Path) -> Result<Option<String>, Failure> {
 }
 
 /// The text on stdin.
-pub fn read_stdin() -> Result<String, Failure> {
+pub(crate) fn read_stdin() -> Result<String, Failure> {
     text_of(io::stdin().lock(), &"stdin")
 }
 
@@ -58,12 +58,12 @@ fn cannot_read(shown: &dyn Display, error: &io::Error) -> Failure {
 }
 
 /// Creates `path`, readable by all, with its directory; it must not exist yet.
-pub fn create(path: &Path, text: &str) -> Result<(), Failure> {
+pub(crate) fn create(path: &Path, text: &str) -> Result<(), Failure> {
     write_new(path, text).map_err(|error| cannot_make(path, &error))
 }
 
 /// Fails if this user could not [`create`] `path`, and then shows the settings in `text`.
-pub fn check_creatable(path: &Path, text: &str) -> Result<(), Failure> {
+pub(crate) fn check_creatable(path: &Path, text: &str) -> Result<(), Failure> {
     let Some(folder) = path.ancestors().find(|above| above.is_dir()) else { return Ok(()) };
     let Err(errno) = rustix::fs::access(folder, Access::WRITE_OK) else { return Ok(()) };
     let mut failure = cannot_make(path, &errno.into());

@@ -111,7 +111,7 @@ impl DiskMetadata {
 
     /// Notes how many records a node's disk has written. A lower number for the same disk is
     /// ignored here.
-    pub fn note_sequence(&self, node: &NodeId, storage: StorageId, sequence: u64) {
+    pub(crate) fn note_sequence(&self, node: &NodeId, storage: StorageId, sequence: u64) {
         let mut kept = self.lock();
         let known = kept.marks.seen.get(node).filter(|seen| seen.storage == storage);
         let is_voter = kept.voters.contains(&(node.clone(), storage));
@@ -122,12 +122,12 @@ impl DiskMetadata {
     }
 
     /// Whether that voter was last reached by callback.
-    pub fn is_undialable(&self, node: &NodeId) -> bool {
+    pub(crate) fn is_undialable(&self, node: &NodeId) -> bool {
         self.lock().marks.undialable.contains(node)
     }
 
     /// Records whether a voter is reached by callback; written at once.
-    pub fn set_undialable(&self, node: &NodeId, is_undialable: bool) {
+    pub(crate) fn set_undialable(&self, node: &NodeId, is_undialable: bool) {
         let mut kept = self.lock();
         let is_news = if is_undialable && kept.voters.iter().any(|(voter, _)| voter == node) {
             kept.marks.undialable.insert(node.clone())
@@ -161,7 +161,7 @@ impl DiskMetadata {
     }
 
     /// Sets or clears the position of the last master; written at once.
-    pub fn set_last_master(&self, last_master: Option<MasterPosition>) {
+    pub(crate) fn set_last_master(&self, last_master: Option<MasterPosition>) {
         let mut kept = self.lock();
         kept.marks.last_master = last_master;
         self.write_at_once(&mut kept);
@@ -173,13 +173,13 @@ impl DiskMetadata {
     }
 
     /// The recoveries for which this node stays out, as far as they are stored.
-    pub fn exclusions(&self) -> Exclusions {
+    pub(crate) fn exclusions(&self) -> Exclusions {
         let kept = self.lock();
         Exclusions::new(&kept.marks.stays_out_for, kept.marks.yielded_to)
     }
 
     /// Stores those of `exclusions` that outlast a process; written at once.
-    pub fn set_exclusions(&self, exclusions: &Exclusions) {
+    pub(crate) fn set_exclusions(&self, exclusions: &Exclusions) {
         let (stays_out_for, yielded_to) = (exclusions.met_members(), exclusions.yielded_to());
         let mut kept = self.lock();
         if kept.marks.stays_out_for != stays_out_for || kept.marks.yielded_to != yielded_to {
@@ -189,7 +189,7 @@ impl DiskMetadata {
     }
 
     /// A daemon starts in that boot, and drops the exclusions that end with such a start (R160).
-    pub fn note_start(&self, boot: Option<&str>) {
+    pub(crate) fn note_start(&self, boot: Option<&str>) {
         let cause = self.lock().marks.start_cause(boot);
         self.set_exclusions(&self.exclusions().after(cause));
         let mut kept = self.lock();
@@ -228,18 +228,18 @@ impl DiskMetadata {
     }
 
     /// The cluster has passed that term.
-    pub fn forget_used_term(&self) {
+    pub(crate) fn forget_used_term(&self) {
         let mut kept = self.lock();
         kept.has_changed |= kept.marks.used_term.take().is_some();
     }
 
     /// The clusters from which this one was recovered by force, the latest first.
-    pub fn formers(&self) -> Vec<Former> {
+    pub(crate) fn formers(&self) -> Vec<Former> {
         self.lock().marks.formers().cloned().collect()
     }
 
     /// Stores the former clusters that another member reported; written at once.
-    pub fn learn_formers(&self, formers: Vec<Former>) {
+    pub(crate) fn learn_formers(&self, formers: Vec<Former>) {
         let mut kept = self.lock();
         if kept.marks.former.is_none() && !formers.is_empty() {
             kept.marks = std::mem::take(&mut kept.marks).with_formers(formers);

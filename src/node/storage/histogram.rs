@@ -38,7 +38,7 @@ impl Histogram {
     }
 
     /// The sum of all durations, in microseconds.
-    pub fn sum_us(&self) -> u64 {
+    pub(crate) fn sum_us(&self) -> u64 {
         self.sum_us
     }
 }

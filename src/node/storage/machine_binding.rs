@@ -39,7 +39,7 @@ const STEADY_FILE_SYSTEMS: [u64; 6] =
 const DIGITS: usize = 32;
 
 /// The binding of the disk `storage` to this machine and to `directory`.
-pub fn here(directory: &StateDir, storage: StorageId) -> Binding {
+pub(crate) fn here(directory: &StateDir, storage: StorageId) -> Binding {
     // A file that is missing or unreadable says nothing, which is not an error.
     let read = |file: &str| config_files::read_if_there(Path::new(file)).ok().flatten();
     let of_this_boot = read(BOOT_FILE);
@@ -63,7 +63,7 @@ pub fn here(directory: &StateDir, storage: StorageId) -> Binding {
 }
 
 /// The values that are known at both times and differ, in words.
-pub fn differences(then: &Binding, now: &Binding) -> Vec<&'static str> {
+pub(crate) fn differences(then: &Binding, now: &Binding) -> Vec<&'static str> {
     fn differ<T: PartialEq>(then: Option<&T>, now: Option<&T>) -> bool {
         then.zip(now).is_some_and(|(then, now)| then != now)
     }
@@ -76,7 +76,7 @@ pub fn differences(then: &Binding, now: &Binding) -> Vec<&'static str> {
 }
 
 /// The values known now, completed with those known before.
-pub fn joined(then: Binding, now: Binding) -> Binding {
+pub(crate) fn joined(then: Binding, now: Binding) -> Binding {
     Binding {
         machine: now.machine.or(then.machine),
         product: now.product.or(then.product),

@@ -42,7 +42,7 @@ enum SpareState {
 }
 
 #[derive(Debug, Default)]
-pub struct SpareFile {
+pub(crate) struct SpareFile {
     standing: SpareState,
     /// The records that this process has written since its last failure. From two on, it has
     /// flushed both files itself. Before that, a failed fsync may have left blocks in the cache
@@ -54,7 +54,7 @@ impl SpareFile {
     /// Replaces the content of the file `name` with the result of `encode`. Afterwards that is on
     /// disk, complete, or `name` is unchanged. `encode` gets the length of the spare file: content
     /// of the same length changes only its blocks.
-    pub fn replace(
+    pub(crate) fn replace(
         &mut self,
         directory: &StateDir,
         name: &str,
@@ -93,7 +93,7 @@ impl SpareFile {
     }
 
     /// Overwrites one block of the spare file, and waits until it is on disk.
-    pub fn probe(&mut self, directory: &StateDir) -> Result<(), WriteError> {
+    pub(crate) fn probe(&mut self, directory: &StateDir) -> Result<(), WriteError> {
         let at = |step: Step, what: &'static str| {
             let path = directory.path().join(UNFINISHED_FILE);
             move |error: std::io::Error| {

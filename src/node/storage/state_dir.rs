@@ -46,7 +46,7 @@ impl StateDir {
     }
 
     /// Opens the directory at `path` for reading only, even if another process uses it.
-    pub fn open_read_only(path: &Path) -> Result<Self, Failure> {
+    pub(crate) fn open_read_only(path: &Path) -> Result<Self, Failure> {
         let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
         let handle = rustix::fs::open(path, flags, Mode::empty())
             .map_err(|errno| cannot_open_directory(path, errno))?;
@@ -71,7 +71,7 @@ impl StateDir {
     }
 
     /// Whether this process holds the lock, and may write.
-    pub fn is_locked(&self) -> bool {
+    pub(crate) fn is_locked(&self) -> bool {
         self.lock.is_some()
     }
 
@@ -89,7 +89,7 @@ impl StateDir {
     }
 
     /// Its inode number.
-    pub fn inode(&self) -> u64 {
+    pub(crate) fn inode(&self) -> u64 {
         self.device_and_inode.1
     }
 

@@ -30,9 +30,9 @@ use crate::storage::write_error::{DiskVerdict, Step, WriteError};
 use crate::storage::write_timeout::WriteInProgress;
 
 /// The state file's name in the state directory.
-pub const STATE_FILE: &str = "state";
+pub(crate) const STATE_FILE: &str = "state";
 /// The largest accepted state file.
-pub const STATE_FILE_MAX: u64 = 4 << 20;
+pub(crate) const STATE_FILE_MAX: u64 = 4 << 20;
 
 /// A master that had nothing to write for this long writes one block. Otherwise a dead disk would
 /// go unnoticed until an edit needs it, while heartbeats keep its node in power (F57).
@@ -189,7 +189,7 @@ impl StateFile {
     }
 
     /// The metadata beside the record.
-    pub fn disk_metadata(&self) -> &Arc<DiskMetadata> {
+    pub(crate) fn disk_metadata(&self) -> &Arc<DiskMetadata> {
         &self.disk_metadata
     }
 
@@ -235,7 +235,7 @@ impl StateFile {
 
     /// Writes one block to prove that the disk still works. The whole record is written only
     /// if the state file lacks something.
-    pub fn probe_block(&mut self) -> Result<(), WriteError> {
+    pub(crate) fn probe_block(&mut self) -> Result<(), WriteError> {
         let is_current = self.owed.is_none()
             && !self.disk_metadata.has_changed()
             && self.directory.has(STATE_FILE);

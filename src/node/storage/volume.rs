@@ -11,9 +11,9 @@ use rustix::io::Errno;
 use serde::Serialize;
 
 /// The operator is warned if fewer bytes are free.
-pub const BYTES_WANTED: u64 = 64 << 20;
+pub(crate) const BYTES_WANTED: u64 = 64 << 20;
 /// The operator is warned if fewer files can be created.
-pub const FILES_WANTED: u64 = 100;
+pub(crate) const FILES_WANTED: u64 = 100;
 
 /// The free space of the state directory's file system.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
@@ -50,7 +50,7 @@ impl From<StatVfs> for Space {
 
 /// The last known state of the file system. One writer, any number of readers.
 #[derive(Debug, Default)]
-pub struct Volume(Mutex<Seen>);
+pub(crate) struct Volume(Mutex<Seen>);
 
 #[derive(Clone, Debug, Default)]
 struct Seen {
@@ -60,7 +60,7 @@ struct Seen {
 
 /// A change.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum SpaceChange {
+pub(crate) enum SpaceChange {
     /// Space became scarce; with the amount that is left.
     Scarce(String),
     /// There is enough space again.
@@ -69,12 +69,12 @@ pub enum SpaceChange {
 
 impl Volume {
     /// Checks the free space of `directory`.
-    pub fn check_space(&self, directory: &impl AsFd) -> Result<Option<SpaceChange>, Errno> {
+    pub(crate) fn check_space(&self, directory: &impl AsFd) -> Result<Option<SpaceChange>, Errno> {
         Ok(self.note_space(rustix::fs::fstatvfs(directory)?.into()))
     }
 
     /// Notes the free space.
-    pub fn note_space(&self, space: Space) -> Option<SpaceChange> {
+    pub(crate) fn note_space(&self, space: Space) -> Option<SpaceChange> {
         let mut seen = self.lock();
         let before = seen.space.replace(space).and_then(Space::scarcity);
         match (before, space.scarcity()) {
@@ -85,7 +85,7 @@ impl Volume {
     }
 
     /// Notes why the disk refuses records, or that it accepts them. True if that is new.
-    pub fn note_refusal(&self, refusal: Option<&str>) -> bool {
+    pub(crate) fn note_refusal(&self, refusal: Option<&str>) -> bool {
         let mut seen = self.lock();
         let is_news = seen.refusal.is_some() != refusal.is_some();
         seen.refusal = refusal.map(str::to_owned);
@@ -93,7 +93,7 @@ impl Volume {
     }
 
     /// The report for `status`, once anything is known.
-    pub fn report(&self) -> Option<RoomReport> {
+    pub(crate) fn report(&self) -> Option<RoomReport> {
         let Seen { space, refusal } = self.lock().clone();
         let space = space?;
         Some(RoomReport {

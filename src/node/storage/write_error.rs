@@ -44,7 +44,7 @@ pub enum Step {
 
 impl Step {
     /// Whether the disk may have the new record after this step failed.
-    pub fn may_have_replaced(self) -> bool {
+    pub(crate) fn may_have_replaced(self) -> bool {
         matches!(self, Self::Rename | Self::SyncDirectory)
     }
 }
@@ -81,7 +81,7 @@ pub struct WriteError {
 
 impl WriteError {
     /// The error of the system at `step`; `what` names the step and the file.
-    pub fn of_step(step: Step, what: &str, error: &io::Error) -> Self {
+    pub(crate) fn of_step(step: Step, what: &str, error: &io::Error) -> Self {
         let errno = error.raw_os_error().map(Errno::from_raw_os_error);
         Self {
             verdict: errno.map_or(DiskVerdict::Failed, |errno| verdict(step, errno)),
@@ -91,7 +91,7 @@ impl WriteError {
     }
 
     /// The disk, or its content, can no longer be relied on.
-    pub fn lasting(failure: Failure) -> Self {
+    pub(crate) fn lasting(failure: Failure) -> Self {
         Self { verdict: DiskVerdict::Failed, may_have_replaced: false, failure }
     }
 }

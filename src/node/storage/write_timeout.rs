@@ -14,7 +14,7 @@ use crate::storage::volume::Volume;
 use crate::storage::write_latency::WriteLatency;
 
 /// How long one write may take before a master tries to hand over, and between further attempts.
-pub const WRITE_LIMIT: Duration = Duration::from_secs(5);
+pub(crate) const WRITE_LIMIT: Duration = Duration::from_secs(5);
 
 /// The interval between checks.
 const TURN: Duration = Duration::from_secs(1);
@@ -46,7 +46,7 @@ impl WriteInProgress {
     }
 
     /// The file system of the state directory.
-    pub fn volume(&self) -> &Volume {
+    pub(crate) fn volume(&self) -> &Volume {
         &self.volume
     }
 
@@ -58,7 +58,7 @@ impl WriteInProgress {
 
 /// Counts how often one write has exceeded the limit.
 #[derive(Debug, Default)]
-pub struct WriteTimeout {
+pub(crate) struct WriteTimeout {
     since: Option<u64>,
     ended: u64,
 }
@@ -66,7 +66,7 @@ pub struct WriteTimeout {
 impl WriteTimeout {
     /// Checks the write that has been in progress since `since`, if any, at `now_boot_ns`. Returns
     /// its duration whenever it has exceeded the limit once more.
-    pub fn check(&mut self, since: Option<u64>, now_boot_ns: u64) -> Option<Duration> {
+    pub(crate) fn check(&mut self, since: Option<u64>, now_boot_ns: u64) -> Option<Duration> {
         if since != self.since {
             *self = Self { since, ended: 0 };
         }
@@ -79,7 +79,7 @@ impl WriteTimeout {
 }
 
 /// Watches `writing` until `stop` closes, and calls `is_out` each time the limit is exceeded.
-pub fn watch(writing: &WriteInProgress, stop: &Receiver<()>, is_out: impl Fn(Duration)) {
+pub(crate) fn watch(writing: &WriteInProgress, stop: &Receiver<()>, is_out: impl Fn(Duration)) {
     let mut timeout = WriteTimeout::default();
     while let Err(RecvTimeoutError::Timeout) = stop.recv_timeout(TURN) {
         if let Some(taken) = timeout.check(writing.since(), clock::now().boot_ns) {

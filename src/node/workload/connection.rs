@@ -69,4 +69,4 @@ pub(crate) fn has_left(stream: &UnixStream) -> bool {
 }
 
 /// How long a request may take to arrive completely, and a reply to be accepted.
-pub const FRAME_WITHIN: Duration = Duration::from_secs(5);
+pub(crate) const FRAME_WITHIN: Duration = Duration::from_secs(5);

@@ -50,7 +50,7 @@ impl HardwareWatchdog {
     }
 
     /// Whether it would reset this machine.
-    pub fn is_armed(&self) -> bool {
+    pub(crate) fn is_armed(&self) -> bool {
         self.lock().is_armed
     }
 
@@ -69,7 +69,7 @@ impl HardwareWatchdog {
     }
 
     /// Waits until the device is disarmed, if it can be, at most `timeout`. Returns whether it is.
-    pub fn await_disarmed(&self, timeout: Duration) -> bool {
+    pub(crate) fn await_disarmed(&self, timeout: Duration) -> bool {
         let seen = self.lock();
         let is_busy = |seen: &mut Seen| seen.is_armed && !seen.is_for_good;
         let waited = self.changed.wait_timeout_while(seen, timeout, is_busy);
@@ -83,7 +83,7 @@ impl HardwareWatchdog {
 
 /// The state of the watchdog thread.
 #[derive(Debug)]
-pub struct WatchdogThread {
+pub(crate) struct WatchdogThread {
     reset: Arc<HardwareWatchdog>,
     driver: Arc<Driver>,
     objections: Arc<Objections>,
@@ -100,7 +100,7 @@ impl WatchdogThread {
     ///
     /// # Errors
     /// The system has no file descriptor left.
-    pub fn new(
+    pub(crate) fn new(
         reset: Arc<HardwareWatchdog>,
         driver: Arc<Driver>,
         objections: Arc<Objections>,
@@ -112,7 +112,7 @@ impl WatchdogThread {
     }
 
     /// Runs the thread; never returns.
-    pub fn run(mut self) {
+    pub(crate) fn run(mut self) {
         loop {
             let core_state = self.driver.core_state();
             let now = clock::now();

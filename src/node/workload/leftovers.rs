@@ -36,7 +36,7 @@ const START_LATER: Duration = Duration::from_secs(60);
 /// Ends what earlier daemons of `nodes`, all of which are this node, left behind, and returns when
 /// none of it is alive. Aborted by a signal that ends this daemon. The result is the mastership in
 /// which the last daemon ended, if it did.
-pub fn end_all(
+pub(crate) fn end_all(
     nodes: &[Identity],
     store: &StateFile,
     signals: &Receiver<Signal>,

@@ -88,7 +88,7 @@ impl TrackedRun {
     }
 
     /// A program is being started, so there will soon be something new to observe.
-    pub fn observe_soon(&mut self) {
+    pub(crate) fn observe_soon(&mut self) {
         self.next_poll = Some((clock::now().after(OBSERVATIONS.first), OBSERVATIONS.first));
     }
 
@@ -205,7 +205,7 @@ fn inner_pid(pid: i32) -> Option<i32> {
 
 /// Ends one run.
 #[derive(Debug)]
-pub struct Reaper<'a> {
+pub(crate) struct Reaper<'a> {
     tracked_run: &'a TrackedRun,
     due: KillDeadline,
     search: ProcessSearch,
@@ -222,7 +222,7 @@ pub struct Reaper<'a> {
 
 impl<'a> Reaper<'a> {
     /// Ends `tracked_run` of `node`, whose kill deadline is `due`.
-    pub fn new(tracked_run: &'a TrackedRun, due: KillDeadline, node: &Identity) -> Self {
+    pub(crate) fn new(tracked_run: &'a TrackedRun, due: KillDeadline, node: &Identity) -> Self {
         let selector = Selector::Run {
             term: due.term,
             spared: tracked_run.spared.iter().map(Process::id).collect(),
@@ -243,7 +243,7 @@ impl<'a> Reaper<'a> {
     }
 
     /// Checks once, and acts on the result; true when nothing is alive any more.
-    pub fn kill_and_check(&mut self) -> bool {
+    pub(crate) fn kill_and_check(&mut self) -> bool {
         let now = clock::now();
         let is_abandoned = self.tracked_run.is_abandoned()
             && (now.may_have_reached(self.due.kill) || !self.tracked_run.has_step_supervisor());
@@ -266,7 +266,7 @@ impl<'a> Reaper<'a> {
     }
 
     /// How long to wait before the next check.
-    pub fn pause(&self) -> Duration {
+    pub(crate) fn pause(&self) -> Duration {
         if self.is_stuck(clock::now()) {
             process_search::CHECK_STUCK_EVERY
         } else {
@@ -275,7 +275,7 @@ impl<'a> Reaper<'a> {
     }
 
     /// Processes that do not die although they were killed, for people.
-    pub fn survivors(&self) -> Option<String> {
+    pub(crate) fn survivors(&self) -> Option<String> {
         self.is_stuck(clock::now()).then(|| self.describe())
     }
 

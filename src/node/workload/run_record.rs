@@ -25,7 +25,7 @@ use crate::events::logger::repeated;
 use crate::storage::state_dir::StateDir;
 
 /// The name of the file in the state directory.
-pub const FILE: &str = "processes.json";
+pub(crate) const FILE: &str = "processes.json";
 /// Its name until it is complete.
 const UNFINISHED_FILE: &str = "processes.json.new";
 /// A larger file is not ours: it would list half a million processes.
@@ -54,11 +54,11 @@ pub struct RecordedRun {
 }
 
 /// The process of a `quorate run`; none if the daemon cannot see it.
-pub type ClientId = Option<(i32, u64)>;
+pub(crate) type ClientId = Option<(i32, u64)>;
 
 /// The last mastership of a daemon.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct RecordedMaster {
+pub(crate) struct RecordedMaster {
     pub term: u64,
     /// The daemon's process.
     pub daemon: (i32, u64),
@@ -70,7 +70,7 @@ pub struct RecordedMaster {
 
 /// The content of the file.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub struct Recorded {
+pub(crate) struct Recorded {
     /// The boot and PID namespace in which the process ids are valid.
     numbered_by: String,
     /// The runs that were acting.
@@ -81,7 +81,7 @@ pub struct Recorded {
 
 /// What the file has to list.
 #[derive(Default, Debug)]
-pub struct RunRecord {
+pub(crate) struct RunRecord {
     state: Mutex<State>,
     changed: Condvar,
 }
@@ -98,7 +98,7 @@ struct State {
 
 impl RunRecord {
     /// Sets the record of `holder`; none if none of its processes is alive.
-    pub fn put(&self, holder: HolderId, run: Option<RecordedRun>) {
+    pub(crate) fn put(&self, holder: HolderId, run: Option<RecordedRun>) {
         let mut state = lock(&self.state);
         if state.runs.get(&holder) == run.as_ref() {
             return;
@@ -111,14 +111,14 @@ impl RunRecord {
     }
 
     /// This node begins to act in `term`.
-    pub fn set_term(&self, term: Term) {
+    pub(crate) fn set_term(&self, term: Term) {
         let mut state = lock(&self.state);
         state.term = Some(term);
         self.note_change(&mut state);
     }
 
     /// Adds a client, and waits until the file names no mastership without it.
-    pub fn add_client(&self, client: ClientId) {
+    pub(crate) fn add_client(&self, client: ClientId) {
         let mut state = lock(&self.state);
         state.clients.push(client);
         if state.term.is_some() {
@@ -128,7 +128,7 @@ impl RunRecord {
     }
 
     /// Removes a client that holds no grant any more.
-    pub fn remove_client(&self, client: ClientId) {
+    pub(crate) fn remove_client(&self, client: ClientId) {
         let mut state = lock(&self.state);
         if let Some(index) = state.clients.iter().position(|known| *known == client) {
             state.clients.swap_remove(index);
@@ -139,7 +139,7 @@ impl RunRecord {
     }
 
     /// Whether that process is a client of this daemon.
-    pub fn has_client(&self, client: (i32, u64)) -> bool {
+    pub(crate) fn has_client(&self, client: (i32, u64)) -> bool {
         lock(&self.state).clients.contains(&Some(client))
     }
 
@@ -150,7 +150,7 @@ impl RunRecord {
     }
 
     /// Writes the file in the state directory `directory` after each change; never returns.
-    pub fn run(&self, directory: &OwnedFd) {
+    pub(crate) fn run(&self, directory: &OwnedFd) {
         let daemon = Process::own().ok().map(|own| own.id()).zip(identify(directory));
         let numbered_by = numbered_by();
         let mut pause = Duration::MAX;
@@ -199,7 +199,7 @@ fn write(directory: &OwnedFd, content: &Recorded) -> io::Result<()> {
 
 /// What the last daemon with this state directory recorded, if the process ids still refer to the
 /// same processes.
-pub fn read(directory: &StateDir) -> Result<Recorded, String> {
+pub(crate) fn read(directory: &StateDir) -> Result<Recorded, String> {
     let text = directory.read(FILE, FILE_BYTES_MAX).map_err(|failure| failure.message)?;
     let Some(text) = text else { return Ok(Recorded::default()) };
     let mut content: Recorded = serde_json::from_slice(&text).map_err(|error| {
@@ -214,7 +214,7 @@ pub fn read(directory: &StateDir) -> Result<Recorded, String> {
 }
 
 /// Removes the file, once nothing in it is alive any more.
-pub fn forget(directory: &StateDir) {
+pub(crate) fn forget(directory: &StateDir) {
     if let Err(error) = unlinkat(directory.as_fd(), FILE, AtFlags::empty()) {
         // If it remains, it only names dead processes.
         log::debug!("cannot remove {FILE}: {error}");

@@ -99,7 +99,7 @@ impl ConnectedPrograms {
 }
 
 /// The programs that the master of `term` lacks.
-pub fn missing(document: &Document, term: Term) -> Vec<String> {
+pub(crate) fn missing(document: &Document, term: Term) -> Vec<String> {
     // The master reports a record that cannot be read, and replaces it.
     let record = attachment::named::<ProgramRecord>(document, RECORD).ok().flatten();
     let missing = record.and_then(|record| record.missing);

@@ -22,13 +22,13 @@ use crate::core::lease_holders::CoreState;
 use crate::core::lease_holders::MastershipPhase;
 
 /// The longest time between two pings.
-pub const PERIOD_MAX: Duration = Duration::from_secs(1);
+pub(crate) const PERIOD_MAX: Duration = Duration::from_secs(1);
 /// The interval between checks of a device that is not armed.
-pub const POLL_EVERY: Duration = Duration::from_secs(10);
+pub(crate) const POLL_EVERY: Duration = Duration::from_secs(10);
 /// How long acting may be held back before mastership is given up.
-pub const HELD_MAX: Duration = Duration::from_secs(5);
+pub(crate) const HELD_MAX: Duration = Duration::from_secs(5);
 /// The assumed timeout of a device that does not report one.
-pub const TIMEOUT_UNKNOWN: Duration = Duration::from_secs(60);
+pub(crate) const TIMEOUT_UNKNOWN: Duration = Duration::from_secs(60);
 /// A core that is overdue by this much makes no progress.
 const OVERDUE_NS: u64 = 500_000_000;
 /// When to check again something that may change by itself.
@@ -38,7 +38,7 @@ const LAST: Duration = Duration::from_millis(5);
 
 /// An action for the watchdog thread.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum WatchdogAction {
+pub(crate) enum WatchdogAction {
     /// Do nothing for this long, or until the core gives orders.
     Idle(Duration),
     /// Check whether the device could be armed.
@@ -57,7 +57,7 @@ pub enum WatchdogAction {
 
 /// The known state of the device.
 #[derive(Debug)]
-pub struct WatchdogPolicy {
+pub(crate) struct WatchdogPolicy {
     timeout: Duration,
     is_for_good: bool,
     /// The last ping, if it is armed.
@@ -84,48 +84,48 @@ impl Default for WatchdogPolicy {
 
 impl WatchdogPolicy {
     /// The device can be armed. If it is `for_good`, it cannot be disarmed, and is always pinged.
-    pub fn allow(&mut self, now: Moment, timeout: Duration, is_for_good: bool) {
+    pub(crate) fn allow(&mut self, now: Moment, timeout: Duration, is_for_good: bool) {
         (self.timeout, self.is_for_good) = (timeout, is_for_good);
         (self.looked, self.is_refused) = (Some(now), false);
     }
 
     /// The device cannot be armed, or arming it failed.
-    pub fn refuse(&mut self, now: Moment) {
+    pub(crate) fn refuse(&mut self, now: Moment) {
         (self.looked, self.is_refused) = (Some(now), true);
     }
 
     /// The device was armed or pinged; the call began at `now`.
-    pub fn pinged(&mut self, now: Moment) {
+    pub(crate) fn pinged(&mut self, now: Moment) {
         (self.pinged, self.has_failed_ping) = (Some(now), false);
     }
 
     /// A ping failed.
-    pub fn not_pinged(&mut self) {
+    pub(crate) fn not_pinged(&mut self) {
         self.has_failed_ping = true;
     }
 
     /// The device was disarmed.
-    pub fn disarmed(&mut self) {
+    pub(crate) fn disarmed(&mut self) {
         (self.pinged, self.has_failed_ping) = (None, false);
     }
 
     /// Whether the device is armed.
-    pub fn is_armed(&self) -> bool {
+    pub(crate) fn is_armed(&self) -> bool {
         self.pinged.is_some()
     }
 
     /// Whether the device cannot be armed, or has not been checked.
-    pub fn is_refused(&self) -> bool {
+    pub(crate) fn is_refused(&self) -> bool {
         self.is_refused
     }
 
     /// Whether the device fires before another node may act.
-    pub fn is_in_time(&self, core_state: &CoreState) -> bool {
+    pub(crate) fn is_in_time(&self, core_state: &CoreState) -> bool {
         fits(self.timeout, core_state.reach)
     }
 
     /// The next action.
-    pub fn next_action(&mut self, now: Moment, core_state: &CoreState) -> WatchdogAction {
+    pub(crate) fn next_action(&mut self, now: Moment, core_state: &CoreState) -> WatchdogAction {
         if !matches!(core_state.task, MastershipPhase::Held { .. }) {
             self.held_since = None;
         }

@@ -27,7 +27,7 @@ const BUSY: &str =
 
 /// What the caller needs of a body.
 #[derive(Clone, Copy)]
-pub enum BodyNeed<'a> {
+pub(crate) enum BodyNeed<'a> {
     /// Its beginning.
     Start,
     /// These texts, which may be none. An endless body is left once they have arrived.

@@ -10,7 +10,7 @@ const SCANNED_BYTES_MAX: usize = 16 << 10;
 const SNIFFED_BYTES_MAX: usize = 1445;
 
 /// [`BodyText::uncertain_from`] of a body whose charset was guessed.
-pub const BEYOND_GUESS: char = '\u{100}';
+pub(crate) const BEYOND_GUESS: char = '\u{100}';
 
 /// A body as text.
 pub struct BodyText {

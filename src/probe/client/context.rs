@@ -115,7 +115,7 @@ impl ProbeContext {
     }
 
     /// The value, or the whole text of the file.
-    pub fn contents(&self, secret: &Secret) -> Result<String, String> {
+    pub(crate) fn contents(&self, secret: &Secret) -> Result<String, String> {
         let path = match secret {
             Secret::Value(value) => return Ok(value.clone()),
             Secret::File(path) => path,
@@ -168,7 +168,7 @@ impl ProbeContext {
 }
 
 /// One of the few places for a large body. They limit the memory of all probes together.
-pub struct LargeBodyPermit<'a>(&'a ProbeContext);
+pub(crate) struct LargeBodyPermit<'a>(&'a ProbeContext);
 
 impl Drop for LargeBodyPermit<'_> {
     fn drop(&mut self) {

@@ -49,7 +49,7 @@ impl CookieJar {
     }
 
     /// The error in place of a refusal by the server, which may miss a cookie that was dropped.
-    pub fn overflow(&self) -> Option<ClientError> {
+    pub(crate) fn overflow(&self) -> Option<ClientError> {
         self.has_overflowed.then(|| {
             let what =
                 format!("the redirects set more than the {COOKIES_MAX} cookies that quorate keeps");

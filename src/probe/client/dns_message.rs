@@ -17,9 +17,9 @@ const EDNS_BYTES: u16 = 1232;
 /// The type of IPv4 addresses.
 pub const A: u16 = 1;
 /// The type of IPv6 addresses.
-pub const AAAA: u16 = 28;
+pub(crate) const AAAA: u16 = 28;
 /// The response code for a name that does not exist.
-pub const NXDOMAIN: u8 = 3;
+pub(crate) const NXDOMAIN: u8 = 3;
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct DnsResponse {

@@ -143,7 +143,7 @@ impl<'a> Exchange<'a> {
     }
 
     /// Adds the body to the response.
-    pub fn read_body(&mut self, need: BodyNeed<'_>) {
+    pub(crate) fn read_body(&mut self, need: BodyNeed<'_>) {
         let watch = Stopwatch::start();
         if self.is_head {
             let why = "the response to HEAD has no body to judge; remove `method`";

@@ -4,7 +4,7 @@
 pub(crate) mod context;
 pub mod dns_message;
 pub mod resolver;
-pub mod dns_query;
+pub(crate) mod dns_query;
 pub mod known_addresses;
 pub mod known_files;
 pub(crate) mod addresses;
@@ -19,7 +19,7 @@ pub mod body;
 pub mod coding;
 pub mod charset;
 pub mod cookies;
-pub mod rdap;
+pub(crate) mod rdap;
 pub mod program;
 pub mod redact;
 
@@ -27,8 +27,10 @@ use quorate_system::poll::Deadline;
 
 use crate::settings::transport::Transport;
 
-pub use context::{DeliveryFallbacks, LargeBodyPermit, ProbeContext};
-pub use quorate_node::probes::{ClientError, FailedAttempt};
+pub(crate) use context::LargeBodyPermit;
+pub use context::{DeliveryFallbacks, ProbeContext};
+pub use quorate_node::probes::ClientError;
+pub(crate) use quorate_node::probes::FailedAttempt;
 
 /// What all steps of one probe or one message have in common.
 #[derive(Clone, Copy)]

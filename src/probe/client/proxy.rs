@@ -10,7 +10,7 @@ use super::{Client, ClientError, http};
 use crate::settings::url::ProxyUrl;
 
 /// The header with the login. It is for the proxy, and never goes through a tunnel.
-pub const AUTHORIZATION: &str = "Proxy-Authorization";
+pub(crate) const AUTHORIZATION: &str = "Proxy-Authorization";
 
 pub struct Proxy {
     url: ProxyUrl,

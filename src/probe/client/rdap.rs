@@ -31,7 +31,7 @@ const REDIRECTS_MAX: usize = 5;
 
 /// What a registry publishes about a domain.
 #[derive(Clone, Debug)]
-pub struct Registration {
+pub(crate) struct Registration {
     /// When it expires, in seconds since 1970.
     pub expiry_s: Option<u64>,
     /// Its name in ASCII and lower case, if the registry states that.
@@ -42,7 +42,7 @@ pub struct Registration {
 
 impl Registration {
     /// Whether it has this status, which is given in lower case.
-    pub fn has(&self, status: &str) -> bool {
+    pub(crate) fn has(&self, status: &str) -> bool {
         self.statuses.contains(&status.replace(' ', ""))
     }
 }
@@ -74,7 +74,7 @@ enum RdapAnswer {
 ///
 /// # Errors
 /// There is no server, or no recent answer of it.
-pub fn registration(
+pub(crate) fn registration(
     client: Client<'_>,
     name: &str,
     server: Option<&Url>,

@@ -236,7 +236,7 @@ impl<'a> Stream<'a> {
     }
 
     /// What has arrived, or arrives next; nothing at the end of the connection.
-    pub fn read_some(&mut self) -> Result<Vec<u8>, ClientError> {
+    pub(crate) fn read_some(&mut self) -> Result<Vec<u8>, ClientError> {
         if self.buffer.is_empty() {
             self.fill()?;
         }

@@ -95,18 +95,18 @@ impl Expectation {
     }
 
     /// Whether a condition is about the body.
-    pub fn reads_body(&self) -> bool {
+    pub(crate) fn reads_body(&self) -> bool {
         !self.body.is_empty() || self.needs_whole_body()
     }
 
     /// Whether reading may not stop once the texts of `body` have arrived.
-    pub fn needs_whole_body(&self) -> bool {
+    pub(crate) fn needs_whole_body(&self) -> bool {
         let has_patterns = !self.matches.is_empty() || !self.not_matches.is_empty();
         has_patterns || !self.absent.is_empty() || !self.json.is_empty()
     }
 
     /// Whether the beginning of a body that has all expected text meets it.
-    pub fn ignores_end(&self) -> bool {
+    pub(crate) fn ignores_end(&self) -> bool {
         self.absent.is_empty()
             && self.not_matches.is_empty()
             && self.json.is_empty()
@@ -114,24 +114,24 @@ impl Expectation {
     }
 
     /// How much of an answer its regular expressions may search.
-    pub fn searched_bytes_max(&self) -> usize {
+    pub(crate) fn searched_bytes_max(&self) -> usize {
         let in_json = self.json.iter().flat_map(|(_, it)| it.matches.iter().chain(&it.not_matches));
         let all = self.matches.iter().chain(&self.not_matches).chain(in_json);
         SEARCH_WORK_MAX.checked_div(all.map(|it| it.size_kib).sum()).unwrap_or(usize::MAX)
     }
 
     /// Whether some text has to be in the answer.
-    pub fn requires_text(&self) -> bool {
+    pub(crate) fn requires_text(&self) -> bool {
         !self.body.is_empty() || !self.matches.is_empty()
     }
 
     /// Whether some text has to be in it, or must not be.
-    pub fn has_text_conditions(&self) -> bool {
+    pub(crate) fn has_text_conditions(&self) -> bool {
         self.requires_text() || !self.absent.is_empty() || !self.not_matches.is_empty()
     }
 
     /// Whether only a redirect can meet it.
-    pub fn is_redirect(&self) -> bool {
+    pub(crate) fn is_redirect(&self) -> bool {
         let is_3xx = |(first, last): &(u16, u16)| *first >= 300 && *last < 400;
         self.redirect.is_some() || (!self.status.is_empty() && self.status.iter().all(is_3xx))
     }

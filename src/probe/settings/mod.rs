@@ -8,4 +8,4 @@ pub mod service_probes;
 pub mod transport;
 pub mod udp;
 pub mod url;
-pub mod value_test;
+pub(crate) mod value_test;

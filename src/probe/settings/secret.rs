@@ -8,7 +8,7 @@ use quorate_config::settings::keys::{Key, Mapping, Secrecy, TEXT, Type, keys, te
 use quorate_config::settings::reader::{Field, Table};
 
 /// Longest secret, in bytes: enough for a private key.
-pub const SECRET_BYTES_MAX: usize = 16 * 1024;
+pub(crate) const SECRET_BYTES_MAX: usize = 16 * 1024;
 
 pub const SECRET: Type<Secret> = text("a secret", Secret::read).secrecy(Secrecy::Whole);
 

@@ -68,6 +68,6 @@ pub fn from_hex(text: &str) -> Option<Vec<u8>> {
 }
 
 /// Pairs of digits in lower case. The spaces between them align a search with the bytes.
-pub fn to_hex(bytes: &[u8]) -> String {
+pub(crate) fn to_hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().join(" ")
 }

@@ -95,7 +95,7 @@ impl Url {
     }
 
     /// The path without the query.
-    pub fn path_only(&self) -> &str {
+    pub(crate) fn path_only(&self) -> &str {
         self.path.split('?').next().unwrap_or_default()
     }
 
@@ -121,7 +121,7 @@ fn usual_port(is_https: bool) -> u16 {
 }
 
 /// The URL of an HTTP proxy.
-pub struct ProxyUrl {
+pub(crate) struct ProxyUrl {
     pub host: String,
     pub port: u16,
     /// `USER:PASSWORD`, percent-encoded.
@@ -129,7 +129,7 @@ pub struct ProxyUrl {
 }
 
 impl ProxyUrl {
-    pub fn parse(text: &str) -> Result<Self, String> {
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
         let parsed = absolute(text)?;
         match Url::of(&parsed)? {
             Url { is_https: false, host, port, path } if path == "/" => {

@@ -81,7 +81,7 @@ impl ValueTest {
     }
 
     /// Whether it only excludes values. It then holds for an empty list.
-    pub fn only_excludes(&self) -> bool {
+    pub(crate) fn only_excludes(&self) -> bool {
         let rest = Self { not: Vec::new(), not_matches: Vec::new(), ..self.clone() };
         self.exists == Some(false) || rest == Self::default()
     }
@@ -102,7 +102,7 @@ impl Pattern {
     }
 
     /// Whether a match in the beginning of a text is certainly one in the whole text.
-    pub fn ignores_end(&self) -> bool {
+    pub(crate) fn ignores_end(&self) -> bool {
         !["$", "\\z", "\\b", "\\B", "\\>"].iter().any(|it| self.regex.as_str().contains(it))
     }
 }

@@ -3,7 +3,7 @@
 
 /// A rule that a test can disable.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum RunnerRule {
+pub(crate) enum RunnerRule {
     /// R132: a step is in the runner's record before it starts.
     RecordBeforeStart,
     /// R133: the cluster's record names this node before such a step starts.
@@ -44,7 +44,7 @@ pub enum RunnerRule {
 #[allow(dead_code, reason = "only tests/protocol uses it")]
 impl RunnerRule {
     /// Those that the random seeds have to notice. The others have a scene.
-    pub const ALL: &[Self] = &[
+    pub(crate) const ALL: &[Self] = &[
         Self::RecordBeforeStart,
         Self::HolderBeforeStart,
         Self::UnknownUntilReported,

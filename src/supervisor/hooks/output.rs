@@ -15,7 +15,7 @@ const ROUND_BYTES_MAX: usize = 256 << 10;
 
 /// Splits bytes into lines, up to the limit.
 #[derive(Debug, Default)]
-pub struct Lines {
+pub(crate) struct Lines {
     begun: Vec<u8>,
     spent: usize,
     dropped: u64,
@@ -24,7 +24,7 @@ pub struct Lines {
 
 impl Lines {
     /// Processes `bytes`, and passes on each complete line.
-    pub fn take(&mut self, bytes: &[u8], mut tell: impl FnMut(String)) {
+    pub(crate) fn take(&mut self, bytes: &[u8], mut tell: impl FnMut(String)) {
         for byte in bytes {
             if self.spent >= BYTES_MAX {
                 self.dropped += 1;
@@ -40,24 +40,24 @@ impl Lines {
     }
 
     /// The output ended: an unterminated line counts as a line.
-    pub fn end(&mut self, mut tell: impl FnMut(String)) {
+    pub(crate) fn end(&mut self, mut tell: impl FnMut(String)) {
         if !self.begun.is_empty() {
             self.finish(&mut tell);
         }
     }
 
     /// The last line that was not blank.
-    pub fn last(&self) -> Option<&str> {
+    pub(crate) fn last(&self) -> Option<&str> {
         self.last.as_deref()
     }
 
     /// How many bytes were not passed on.
-    pub fn dropped(&self) -> u64 {
+    pub(crate) fn dropped(&self) -> u64 {
         self.dropped
     }
 
     /// Counts a line that could not be passed on after all.
-    pub fn lost(&mut self, line: &str) {
+    pub(crate) fn lost(&mut self, line: &str) {
         self.dropped += u64::try_from(line.len()).unwrap_or(0) + 1;
     }
 

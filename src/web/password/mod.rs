@@ -3,7 +3,7 @@
 //! Argon2id gets the password in the normalization form NFKC, so that every keyboard produces the same
 //! bytes. PBKDF2 gets it as it was typed, because release 0.9 verifies it so.
 
-pub mod strength;
+pub(crate) mod strength;
 pub(crate) mod upgrade;
 
 use std::collections::BTreeSet;
@@ -16,16 +16,16 @@ use quorate_config::settings::password::{DIGEST_BYTES, HashScheme, MEMORY_KIB_MA
 use ring::digest::{SHA256, digest};
 use ring::pbkdf2::{self, PBKDF2_HMAC_SHA256};
 
-pub const SALT_BYTES: usize = 16;
+pub(crate) const SALT_BYTES: usize = 16;
 
 /// Hashes `password`, which is slow on purpose. It fails if there is not enough memory.
-pub fn hashed(scheme: HashScheme, password: &str, salt: &[u8]) -> io::Result<PasswordHash> {
+pub(crate) fn hashed(scheme: HashScheme, password: &str, salt: &[u8]) -> io::Result<PasswordHash> {
     Ok(PasswordHash::new(scheme, salt, &derive(scheme, password, salt)?))
 }
 
 /// Whether `stored` is a hash of `password`. Every function that one of the `operators` uses is
 /// computed, so that the time does not reveal which operators exist.
-pub fn verify(
+pub(crate) fn verify(
     stored: Option<&PasswordHash>,
     password: &str,
     operators: &[Operator],

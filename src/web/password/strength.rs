@@ -41,7 +41,7 @@ const LOOKALIKES: [(char, &str); 7] =
     [('a', "4@"), ('e', "3"), ('i', "1!"), ('l', "1"), ('o', "0"), ('s', "5$"), ('t', "7")];
 
 /// Why `password` is refused, if it is. `names` are those of its operator and of the cluster.
-pub fn weakness(password: &str, names: &[&str]) -> Option<String> {
+pub(crate) fn weakness(password: &str, names: &[&str]) -> Option<String> {
     let password = super::normalized(password);
     if !(CHARS_MIN..=CHARS_MAX).contains(&password.chars().count()) {
         return Some(format!("a password has {CHARS_MIN} to {CHARS_MAX} characters"));

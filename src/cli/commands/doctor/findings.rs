@@ -83,7 +83,7 @@ impl Diagnosis {
 
     /// The state of the cluster and of this node in one sentence, and how severe it is. Problems of
     /// the cluster come before those that only the doctor sees.
-    pub fn conclusion(&self, facts: &Facts) -> SummaryReport {
+    pub(crate) fn conclusion(&self, facts: &Facts) -> SummaryReport {
         let summary = facts.report().and_then(|report| report.status.summary.as_ref());
         let grave = [SummaryLevel::Warning.into(), SummaryLevel::Alarm.into()];
         if let Some(summary) = summary.filter(|summary| grave.contains(&summary.level)) {
@@ -110,7 +110,7 @@ impl Diagnosis {
     }
 
     /// Whether there is evidence for all that "all is well" means.
-    pub fn has_no_effect(&self) -> bool {
+    pub(crate) fn has_no_effect(&self) -> bool {
         self.findings.iter().all(|it| it.effect == Effect::None)
     }
 }

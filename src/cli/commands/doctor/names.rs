@@ -15,7 +15,7 @@ const OURS: [&str; 2] = ["files", "dns"];
 
 /// How this machine is set up to resolve names.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct ResolverSetup {
+pub(crate) struct ResolverSetup {
     /// The domains to append.
     pub search: Vec<String>,
     /// Services for host names that this binary does not have.
@@ -24,7 +24,7 @@ pub struct ResolverSetup {
 
 impl ResolverSetup {
     /// Reads resolv.conf(5) and nsswitch.conf(5).
-    pub fn of(resolv_conf: &str, nsswitch_conf: &str) -> Self {
+    pub(crate) fn of(resolv_conf: &str, nsswitch_conf: &str) -> Self {
         let words = |line: &str| -> Vec<String> {
             let line = line.split('#').next().unwrap_or_default();
             line.split_whitespace().map(str::to_owned).collect()
@@ -48,7 +48,7 @@ impl ResolverSetup {
 
     /// Why this binary does not resolve the name in `address`, where other programs of this machine
     /// may. `resolves` says whether it resolves another name.
-    pub fn why_unresolved(
+    pub(crate) fn why_unresolved(
         &self,
         id: &str,
         address: &str,

@@ -29,7 +29,7 @@ use crate::command::{
     CommandSpec, DENIED, Operand, Parsed, UNREACHABLE, action, option, spec, switch,
 };
 
-pub use job::JobOptions;
+pub(crate) use job::JobOptions;
 use mastership::{MasterRun, Outcome};
 use prestart::PrestartedSupervisor;
 use restarts::Restarts;

@@ -124,7 +124,7 @@ fn address(field: &Field<'_>) -> Result<String, ConfigError> {
 }
 
 /// The domain of a mail address that needs no quoting in SMTP or in a header; none for other text.
-pub fn domain_of(address: &str) -> Option<&str> {
+pub(crate) fn domain_of(address: &str) -> Option<&str> {
     let is_atom = |part: &str| {
         let is_plain = |c: char| c.is_ascii_graphic() && !"()<>[]:;@\\,\"".contains(c);
         !part.is_empty() && part.chars().all(is_plain)

@@ -15,7 +15,7 @@ mod matrix;
 mod gotify;
 mod pushover;
 pub mod pagerduty;
-pub mod alertmanager;
+pub(crate) mod alertmanager;
 
 use std::any::Any;
 use std::fmt::Debug;
@@ -30,7 +30,7 @@ use super::request::{HttpReceiver, ProviderRequest, RequestHead};
 use super::text_template::TextTemplate;
 
 pub(super) use ntfy::TOPIC;
-pub use ntfy::ntfy_request;
+pub(crate) use ntfy::ntfy_request;
 
 pub(super) const PROVIDERS: &[Provider] = &[
     email::PROVIDER,
@@ -109,7 +109,7 @@ impl ContactChannel {
     }
 
     /// Whether people read its messages, which are then combined (N4).
-    pub fn is_for_people(&self) -> bool {
+    pub(crate) fn is_for_people(&self) -> bool {
         matches!(self, Self::Email(_) | Self::Chat(_))
     }
 }
@@ -175,7 +175,7 @@ impl MessageColor {
         ["red", "amber", "grey", "green"][self as usize]
     }
 
-    pub fn emoji(self) -> &'static str {
+    pub(crate) fn emoji(self) -> &'static str {
         ["🔴", "🟠", "⚪", "🟢"][self as usize]
     }
 }

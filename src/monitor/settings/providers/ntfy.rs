@@ -76,7 +76,7 @@ impl ChatProvider for Ntfy {
     }
 }
 
-pub fn ntfy_request(
+pub(crate) fn ntfy_request(
     head: RequestHead,
     title: &str,
     body: String,

@@ -121,7 +121,7 @@ pub struct WebhookRequest {
 
 impl WebhookRequest {
     /// Whether it has no body unless one is written for it.
-    pub fn is_bare(&self) -> bool {
+    pub(crate) fn is_bare(&self) -> bool {
         matches!(self.method, "GET" | "DELETE")
     }
 

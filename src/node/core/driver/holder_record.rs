@@ -61,18 +61,18 @@ impl Driver {
     }
 
     /// The same by the latest document on this disk, which the committed one may lag behind.
-    pub fn stored_confirmation(&self) -> u64 {
+    pub(crate) fn stored_confirmation(&self) -> u64 {
         decode(&self.accepted()).confirmation(&self.name)
     }
 
     /// Sets whether the services would set up something that outlives the lease. As master, this
     /// node then records itself as a holder.
-    pub fn set_services_need_cleanup(&self, need_cleanup: bool) {
+    pub(crate) fn set_services_need_cleanup(&self, need_cleanup: bool) {
         self.set_need(need_cleanup, |state| &mut state.services_need_cleanup);
     }
 
     /// The same for the hooks.
-    pub fn set_hooks_need_cleanup(&self, need_cleanup: bool) {
+    pub(crate) fn set_hooks_need_cleanup(&self, need_cleanup: bool) {
         self.set_need(need_cleanup, |state| &mut state.hooks_need_cleanup);
     }
 
@@ -85,14 +85,14 @@ impl Driver {
 
     /// The term in which this master may set up something that outlives its lease, because the
     /// record names it, in memory if it cannot be committed. [`Notice::Holders`] announces a change.
-    pub fn recorded_term(&self) -> Option<Term> {
+    pub(crate) fn recorded_term(&self) -> Option<Term> {
         let mut core = self.lock();
         let term = core.holder_record().holders.get(&self.name).copied();
         term.filter(|term| core.holders.may_go_on(*term))
     }
 
     /// Sends [`Notice::Holders`] if the record says something new about this node.
-    pub fn announce_holder_record(&self) {
+    pub(crate) fn announce_holder_record(&self) {
         let mut core = self.lock();
         let record = core.holder_record();
         let own = (record.holders.get(&self.name).copied(), record.confirmation(&self.name));
@@ -102,19 +102,19 @@ impl Driver {
     }
 
     /// The term that this node leads without acting, because maintenance stops everything (R77).
-    pub fn suspended_term(&self) -> Option<Term> {
+    pub(crate) fn suspended_term(&self) -> Option<Term> {
         self.lock().suspended_term()
     }
 
     /// The term that this node leads, unless it waits for a former master.
-    pub fn unblocked_term(&self) -> Option<Term> {
+    pub(crate) fn unblocked_term(&self) -> Option<Term> {
         let core = self.lock();
         let (term, _) = core.node.held_lease().filter(|(term, _)| core.leads(*term))?;
         core.holders.held_by(ActivationGate::Fence).is_none().then_some(term)
     }
 
     /// The term in which this node waits for a former master, if it has no thread for `fence`.
-    pub fn term_held_without_fence(&self) -> Option<Term> {
+    pub(crate) fn term_held_without_fence(&self) -> Option<Term> {
         let core = self.lock();
         core.holders.held_by(ActivationGate::Fence).filter(|_| !core.fence.has_gate)
     }
@@ -127,7 +127,7 @@ impl Driver {
 
     /// Commits what the winner of `term` has to, and returns its next step; none if it is not held
     /// back any more.
-    pub fn advance_takeover(
+    pub(crate) fn advance_takeover(
         &self,
         term: Term,
         takeover: &Takeover,
@@ -141,19 +141,19 @@ impl Driver {
     }
 
     /// Asks for a handover to the holder `to`, whose stop has failed (R221).
-    pub fn hand_back(&self, to: NodeId) {
+    pub(crate) fn hand_back(&self, to: NodeId) {
         self.take(self.lock(), Input::HandBack { to });
     }
 
     /// Whether hooks or services are going to set something up in `term`.
-    pub fn cleanup_need(&self, term: Term) -> CleanupNeed {
+    pub(crate) fn cleanup_need(&self, term: Term) -> CleanupNeed {
         let core = self.lock();
         let is_needed = core.holders.may_go_on(term) && core.fence.needs_cleanup();
         if is_needed { CleanupNeed::Some } else { CleanupNeed::None }
     }
 
     /// The term whose release waits for [`Self::record_end`] (R169).
-    pub fn unrecorded_end(&self) -> Option<Term> {
+    pub(crate) fn unrecorded_end(&self) -> Option<Term> {
         self.lock().node.unrecorded_end(clock::now())
     }
 
@@ -166,34 +166,34 @@ impl Driver {
     }
 
     /// The master for which this node delays its exit (R168).
-    pub fn awaited_master(&self) -> Option<NodeId> {
+    pub(crate) fn awaited_master(&self) -> Option<NodeId> {
         self.lock().node.awaited_master(clock::now()).cloned()
     }
 
     /// What the hooks, and what the services, report about their cleanup.
-    pub fn undo_states(&self) -> (UndoState, UndoState) {
+    pub(crate) fn undo_states(&self) -> (UndoState, UndoState) {
         let (hooks, services) = self.lock().undo;
         (hooks.state, services)
     }
 
     /// The longest time that a program or service of this node may take to stop.
-    pub fn longest_grace(&self) -> Duration {
+    pub(crate) fn longest_grace(&self) -> Duration {
         self.lock().holders.longest_grace()
     }
 
     /// Raises the alarm that `node` may still hold something of `term`.
-    pub fn raise_not_undone(&self, node: &NodeId, term: Term) {
+    pub(crate) fn raise_not_undone(&self, node: &NodeId, term: Term) {
         self.take(self.lock(), Input::LeftBehind { node: node.clone(), term });
     }
 
     /// Whether this master's record still has to be committed.
-    pub fn is_holder_record_local(&self) -> bool {
+    pub(crate) fn is_holder_record_local(&self) -> bool {
         self.lock().local_record().is_some()
     }
 
     /// Commits what `change` makes of the record, as the winner of `term`. The record stays in
     /// memory while a voter runs a release that would not keep it, and if the document has no room.
-    pub fn update_holder_record(
+    pub(crate) fn update_holder_record(
         &self,
         term: Term,
         change: impl Fn(&mut HolderRecord, &HolderReports<'_>),
@@ -239,7 +239,7 @@ impl Driver {
     ///
     /// # Errors
     /// Why nothing was changed, or may not have been, for people.
-    pub fn confirm_fenced(&self, node: &NodeId, author: &str) -> Result<(), String> {
+    pub(crate) fn confirm_fenced(&self, node: &NodeId, author: &str) -> Result<(), String> {
         let (mut status, deadline) = (self.status(), Deadline::after(TAKE_OVER_WITHIN));
         while self.is_taking_over(status.term) {
             if deadline.has_passed() {
@@ -309,7 +309,7 @@ impl Driver {
     }
 
     /// Whether `master` has taken the record over in `term`, and has no node left to fence.
-    pub fn has_fenced_all(&self, master: &NodeId, term: Term) -> bool {
+    pub(crate) fn has_fenced_all(&self, master: &NodeId, term: Term) -> bool {
         let record = self.holder_record();
         record.complete_until == term && record.may_act(master)
     }
