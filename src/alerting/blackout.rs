@@ -33,15 +33,17 @@ pub(super) fn began(roster: &Roster) -> Option<WallTime> {
     let all = &roster.downtimes;
     let began = all.iter().map(|it| it.from).max()?;
     let is_majority = all.len() * 2 > roster.voters.len() + 1;
-    (is_majority && all.iter().all(|it| began <= it.until) && !roster.has_previous_judge())
+    (is_majority && all.iter().all(|it| began <= it.until) && !roster.has_previous_holder())
         .then_some(began)
 }
 
 /// Adds the incident, which has `ended` with the start of this mastership.
 pub(super) fn report(
     record: &mut Record,
-    (config, windows): (&MonitorConfig, &BTreeSet<Name>),
-    (roster, ended): (&Roster, WallTime),
+    config: &MonitorConfig,
+    windows: &BTreeSet<Name>,
+    roster: &Roster,
+    ended: WallTime,
     now: Now,
 ) {
     let Some((since, delay)) = began(roster).zip(config.watch.quorum) else { return };

@@ -21,7 +21,7 @@ use crate::mutant::{MonitorRule, keeps};
 use crate::time::Now;
 
 /// Clocks that differ by at most this much agree.
-pub const TOLERANCE: Duration = Duration::from_secs(2);
+pub(crate) const TOLERANCE: Duration = Duration::from_secs(2);
 /// How long a node that has just started waits for the clocks of a majority. Releases before 0.7
 /// send none.
 const STARTUP_WAIT: Duration = Duration::from_secs(3);
@@ -29,7 +29,7 @@ const STARTUP_WAIT: Duration = Duration::from_secs(3);
 const SET_BACK_AFTER: Duration = Duration::from_secs(3);
 /// After this long, clocks that are behind the record are believed, and the record is taken to come
 /// from a clock that was ahead.
-pub const BEHIND_RECORD_MAX: Duration = Duration::from_secs(3600);
+pub(crate) const BEHIND_RECORD_MAX: Duration = Duration::from_secs(3600);
 /// 2020-01-01. A clock that shows an earlier time has not been set, and is never believed.
 const UNSET_BEFORE: WallTime = WallTime(1_577_836_800_000);
 
@@ -119,7 +119,7 @@ impl ClusterClock {
         let peers = self.peers.iter().map(|it| (it.started, &it.node, it.cluster));
         let oldest = peers.chain([(i128::from(started.0), &self.node, last)]).min();
         let previous = oldest.map_or(last, |(_, _, cluster)| cluster).max(recorded);
-        let chosen = self.choose(own, (previous, recorded), local);
+        let chosen = self.choose(own, previous, recorded, local);
         let is_held = if chosen < recorded {
             let is_unset = time(chosen, local) < UNSET_BEFORE && self.recorded >= UNSET_BEFORE;
             local.since(*self.behind_since.get_or_insert(local)) < BEHIND_RECORD_MAX || is_unset
@@ -150,12 +150,7 @@ impl ClusterClock {
     }
 
     /// The clock to follow. The own one is read most exactly, and is preferred if it agrees.
-    fn choose(
-        &self,
-        own: Offset,
-        (previous, recorded): (Offset, Offset),
-        now: LocalTime,
-    ) -> Offset {
+    fn choose(&self, own: Offset, previous: Offset, recorded: Offset, now: LocalTime) -> Offset {
         if self.peers.iter().all(|peer| agree(peer.machine, own)) {
             return own;
         }

@@ -29,9 +29,11 @@ pub(super) fn last_outage<'a>(record: &'a Record, config: &MonitorConfig) -> Opt
 
 /// Whether `outage` of the uplink keeps `incident` from `contact`.
 pub(super) fn holds_back(
-    (record, config): (&Record, &MonitorConfig),
+    record: &Record,
+    config: &MonitorConfig,
     outage: &Incident,
-    (incident, contact): (&Incident, &Name),
+    incident: &Incident,
+    contact: &Name,
     now: WallTime,
 ) -> bool {
     let is_behind = match incident.subject.check() {
@@ -53,7 +55,7 @@ pub(super) fn holds_back(
 }
 
 /// Forgets that voters could not send before the uplink returned: no fault of theirs is left.
-pub(super) fn excuse_senders(record: &mut Record, config: &MonitorConfig) {
+pub(super) fn clear_sender_failures(record: &mut Record, config: &MonitorConfig) {
     let uplink = state(record, config).filter(|it| !it.is_failing);
     let Some(&recovered) = uplink.and_then(|it| it.changes.last()) else { return };
     for contact in &mut record.contacts {

@@ -22,7 +22,7 @@ pub const RETRY_MAX: Duration = Duration::from_millis(5);
 /// If two clocks reach a deadline within this time of each other, the timer waits for the later
 /// one. Otherwise each deadline that needs both would cost two ticks. It is well within the 2 ms by
 /// which every lease is shortened (R22).
-pub const CLOCKS_TOGETHER: Duration = Duration::from_micros(500);
+pub(crate) const CLOCKS_TOGETHER: Duration = Duration::from_micros(500);
 
 /// The delay for a deadline that has already passed, so that no fault can make the loop spin.
 pub const DELAY_MIN: Duration = Duration::from_micros(100);
@@ -70,7 +70,7 @@ impl BootTimer {
 /// the earlier of both clocks reaches it, since power that ends with either clock must end then
 /// (R21). It is not possible to sleep on raw time. Its remaining time is taken as boot time, and
 /// measured again at each step.
-pub fn ring_at(now: Moment, wake: Moment) -> u64 {
+pub fn expiry_for(now: Moment, wake: Moment) -> u64 {
     let boot = Duration::from_nanos(wake.boot_ns.saturating_sub(now.boot_ns));
     let raw = Duration::from_nanos(wake.raw_ns.saturating_sub(now.raw_ns));
     let [earlier, later] = [boot.min(raw), boot.max(raw)];

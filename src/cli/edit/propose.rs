@@ -52,9 +52,10 @@ pub(crate) fn comparable(document: DocumentReport) -> DocumentReport {
 pub fn check(
     before: &str,
     document: &ClusterDocument,
-    (text, name): (&str, &str),
+    text: &str,
+    name: &str,
 ) -> Result<Vec<String>, ConfigError> {
-    document.zones.check(before, (text, name), time_zone::is_unknown)?;
+    document.zones.check(before, text, name, time_zone::is_unknown)?;
     Ok(warnings(document))
 }
 
@@ -69,8 +70,8 @@ pub fn warnings(document: &ClusterDocument) -> Vec<String> {
 
 /// The warnings that depend on the time.
 fn warnings_now(document: &ClusterDocument) -> Vec<String> {
-    let doubts = document.sections.warnings_at(clock::wall_ms());
-    doubts.iter().map(|doubt| format!("warning: {doubt}")).collect()
+    let warnings = document.sections.warnings_at(clock::wall_ms());
+    warnings.iter().map(|warning| format!("warning: {warning}")).collect()
 }
 
 /// Warns if `text` uses monitoring, and voters run a release that has none.

@@ -21,7 +21,7 @@ use quorate_config::wire::control::{EventReport, HistoryEnd, ReignReport, SCHEMA
 pub const MASTER: &str = "master";
 const NO_MASTER: &str = "no-master";
 /// The daemon was not running.
-pub const NOT_WATCHED: &str = "not-watched";
+pub(crate) const NOT_WATCHED: &str = "not-watched";
 
 /// Why a mastership ended that was directly followed by another one.
 const SUPERSEDED: &str = "ended-superseded";
@@ -71,7 +71,7 @@ struct MastershipBuilder {
 
 /// The periods that `events` describe, oldest first. The last one lasts until `end`, or until the
 /// last event.
-pub fn periods(events: &[EventReport], end: Option<&HistoryEnd>) -> Vec<ReignReport> {
+pub(crate) fn periods(events: &[EventReport], end: Option<&HistoryEnd>) -> Vec<ReignReport> {
     let mut builder = MastershipBuilder::of(events);
     let now =
         end.map(|end| builder.instant(&end.time, end.uptime_ms)).or(builder.last_event.take());
@@ -79,7 +79,7 @@ pub fn periods(events: &[EventReport], end: Option<&HistoryEnd>) -> Vec<ReignRep
 }
 
 /// The same for a daemon that does not answer `now`, and last wrote to its disk at `last_write`.
-pub fn periods_without_daemon(
+pub(crate) fn periods_without_daemon(
     events: &[EventReport],
     last_write: Option<&str>,
     now: &str,
@@ -143,7 +143,7 @@ impl MastershipBuilder {
         let end = written.unwrap_or(last_event);
         self.close(&end, Code::EndedDaemonLost.name());
         self.open(NOT_WATCHED, end, Code::EndedDaemonLost.name());
-        self.doubt_last_change();
+        self.mark_last_change_uncertain();
     }
 
     fn change(&mut self, event: &EventReport) {
@@ -155,7 +155,7 @@ impl MastershipBuilder {
             let why = if change.to.is_some() { SUPERSEDED } else { reason };
             self.close(&last_seen, why);
             self.open(NO_MASTER, last_seen, why);
-            self.doubt_last_change();
+            self.mark_last_change_uncertain();
             if change.to.is_none() {
                 return;
             }
@@ -178,7 +178,7 @@ impl MastershipBuilder {
     }
 
     /// This node did not see when the last period replaced the one before.
-    fn doubt_last_change(&mut self) {
+    fn mark_last_change_uncertain(&mut self) {
         self.periods.iter_mut().rev().take(2).for_each(|(period, _)| period.exact = false);
     }
 

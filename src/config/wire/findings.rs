@@ -147,7 +147,7 @@ impl Finding {
     }
 
     /// Whether it has that code, and that topic of [`Self::about`].
-    pub fn is_about(&self, code: Code, topic: &str) -> bool {
+    pub(crate) fn is_about(&self, code: Code, topic: &str) -> bool {
         self.id.starts_with(&format!("{code}/{topic} "))
     }
 
@@ -173,7 +173,7 @@ impl Finding {
     }
 
     /// Whether somebody has to act.
-    pub fn is_trouble(&self) -> bool {
+    pub fn needs_action(&self) -> bool {
         self.effect >= Effect::Risk
     }
 }

@@ -16,7 +16,7 @@ use crate::wire::token::InviteId;
 /// ALPN protocol id of such a request, with its version.
 pub const PROTOCOL: &[u8] = b"quorate-join/1";
 /// Longest address of a joining node: a DNS name and a port.
-pub const ADDRESS_MAX: usize = 262;
+pub(crate) const ADDRESS_MAX: usize = 262;
 
 /// A request to join. The node's key is the one that the TLS session verified.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -37,7 +37,8 @@ pub struct JoinRequest {
 impl JoinRequest {
     /// The request of `node`, with that disk and address.
     pub fn new(
-        (cluster, invite): (ClusterId, InviteId),
+        cluster: ClusterId,
+        invite: InviteId,
         node: NodeId,
         address: String,
         storage: StorageId,

@@ -36,7 +36,7 @@ const REMOTE_RUNNING_MAX: usize = 4;
 const CONNECTING_MAX: usize = 4;
 /// A probe of this age is taken to wait for its target.
 const CONNECTED_WITHIN: Duration = Duration::from_millis(250);
-const LOOK_EVERY: Duration = Duration::from_millis(2);
+const POLL_EVERY: Duration = Duration::from_millis(2);
 
 pub(crate) const TEST: CommandSpec = CommandSpec {
     operand: Operand::One("FILE|CHECK"),
@@ -86,7 +86,9 @@ fn probe(socket: &ResolvedPath, word: &Path, format: Format, console: &mut Conso
         settings.as_ref().and_then(|all| all.check(name)).is_some_and(|it| it.probe.is_none())
     };
     let mut bodies = match body.as_deref().zip(settings.as_ref()) {
-        Some(document) => fragment::for_probes(document, &names, Duration::MAX).into_iter(),
+        Some((body, settings)) => {
+            fragment::for_probes(body, settings, &names, Duration::MAX).into_iter()
+        }
         None => Vec::new().into_iter(),
     };
     let (checks, mut exit) =
@@ -126,7 +128,7 @@ pub fn probe_all(
                 started.remove(0).1.join().expect("a thread that panics ends the process");
             each(results.map_err(ClientError::into_final)?)?;
         } else {
-            pause(LOOK_EVERY);
+            pause(POLL_EVERY);
         }
     }
     Ok(())

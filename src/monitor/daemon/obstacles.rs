@@ -26,7 +26,7 @@ use crate::settings::{Monitoring, review};
 const PER_CODE_MAX: usize = 10;
 
 /// What the machine of `node` lacks for `settings`.
-pub fn of_machine(
+pub(crate) fn of_machine(
     settings: &Monitoring,
     members: &Membership,
     node: &str,
@@ -78,7 +78,7 @@ pub(super) fn of_secrets(
 }
 
 /// What is wrong with monitoring in the whole cluster.
-pub fn of_cluster(view: &MonitorView) -> Vec<ObstacleReport> {
+pub(crate) fn of_cluster(view: &MonitorView) -> Vec<ObstacleReport> {
     let mut found = Vec::new();
     if let Some(message) = review::without_contacts(&view.settings) {
         // Beside a default contact, or without any contact, silence is a choice.
@@ -214,7 +214,7 @@ fn unwatched_nodes(view: &MonitorView) -> Option<(Effect, String)> {
 fn add_probe_errors(view: &MonitorView, found: &mut Vec<ObstacleReport>) {
     let mut reasons: Vec<(&str, [Vec<&str>; 2])> = Vec::new();
     for (name, policy) in &view.settings.config.checks {
-        let reports = policy.nodes.iter().filter_map(|it| current(view, (name, policy), it).ok());
+        let reports = policy.nodes.iter().filter_map(|it| current(view, name, policy, it).ok());
         for report in reports.filter(|report| report.outcome() == ProbeOutcome::Error) {
             let reason = report.observation.result.reason.as_str();
             if reasons.len() < PER_CODE_MAX && reasons.iter().all(|(known, _)| *known != reason) {

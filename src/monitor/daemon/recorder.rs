@@ -56,7 +56,7 @@ impl Recorder {
 
 impl Monitor {
     /// Before this daemon stops: writes the history, and waits at most `limit` for the disk.
-    pub fn save_history(self: &Arc<Self>, limit: Duration) {
+    pub(crate) fn save_history(self: &Arc<Self>, limit: Duration) {
         if self.view().is_none() {
             return;
         }
@@ -107,7 +107,7 @@ impl Recording {
             let is_master = view.master.as_ref() == Some(&view.node);
             let is_skewed = self.is_skewed.load(Ordering::Relaxed) && !is_master;
             let is_estimated = self.monitor.clock().is_estimated();
-            match counter.look(&record, view.confirmed, view.now) {
+            match counter.observe(&record, view.confirmed, view.now) {
                 // If the channel is full, a round is due already.
                 None => gap.try_send(()).unwrap_or(()),
                 Some(_) if is_skewed || is_estimated => {}
@@ -115,8 +115,8 @@ impl Recording {
                     let at = WallTime(span.seconds.start * 1000);
                     let windows = view.windows.active(at);
                     let planned = span.record.planned_work(&view.settings.config, windows, at);
-                    let verdicts = (&*span.record, &planned);
-                    history.count(span.seconds, verdicts, &|it| latency_us(&view, it));
+                    history
+                        .count(span.seconds, &span.record, &planned, &|it| latency_us(&view, it));
                 }),
             }
         }

@@ -24,7 +24,7 @@ use quorate_system::thread::spawn;
 use crate::daemon::event_loop::LoopInput;
 use crate::daemon::link::{LinkAnswer, LinkRequest};
 use crate::daemon::service::Monitor;
-use crate::daemon::{check, errands, obstacles, relay};
+use crate::daemon::{check, obstacles, periodic_sends, relay};
 use crate::settings::secret_files::SecretOwner;
 use crate::settings::{self, Check, Monitoring};
 
@@ -80,7 +80,7 @@ impl Monitor {
         loop {
             let limit = deadline.left().min(ANSWER_LIMIT);
             let answer = match self.relaying_peer() {
-                Some(peer) => self.ask(&peer, (&LinkRequest::Forward(command.clone()), &[]), limit),
+                Some(peer) => self.ask(&peer, &LinkRequest::Forward(command.clone()), &[], limit),
                 None => self.ask_master(&LinkRequest::Command(command.clone()), limit),
             };
             let why = match answer {
@@ -100,7 +100,7 @@ impl Monitor {
 
     /// Probes a check from all of its nodes at once. `body` is a cluster.yaml to take it from, in
     /// place of the committed one. A node that does not answer has an error as its result.
-    pub fn probe_now(
+    pub(crate) fn probe_now(
         self: &Arc<Self>,
         body: Option<&str>,
         check: &str,
@@ -118,7 +118,7 @@ impl Monitor {
         let start = |node: &Name| {
             let (monitor, node, body) = (Arc::clone(self), node.clone(), Arc::clone(&body));
             let request = LinkRequest::Probe(check.into());
-            spawn("probe", move || monitor.ask(&node, (&request, body.as_bytes()), limit))
+            spawn("probe", move || monitor.ask(&node, &request, body.as_bytes(), limit))
         };
         let threads: Vec<_> = policy.nodes.iter().map(start).collect();
         let results = threads.into_iter().map(|thread| {
@@ -145,8 +145,8 @@ impl Monitor {
     }
 
     /// Asks the uptime history of another node.
-    pub fn ask_history(&self, node: &str, request: &[u8]) -> Result<Vec<u8>, String> {
-        match self.ask(node, (&LinkRequest::History, request), ANSWER_LIMIT) {
+    pub(crate) fn ask_history(&self, node: &str, request: &[u8]) -> Result<Vec<u8>, String> {
+        match self.ask(node, &LinkRequest::History, request, ANSWER_LIMIT) {
             Ok((LinkAnswer::History, bytes)) => Ok(bytes),
             other => Err(failure_of(other)),
         }
@@ -172,13 +172,13 @@ impl Monitor {
     }
 
     /// Whether `command` is the start or a log line of a job, and a voter is too old for it.
-    pub fn lacks_support(&self, command: &MonitorCommand) -> bool {
+    pub(crate) fn lacks_support(&self, command: &MonitorCommand) -> bool {
         matches!(command, MonitorCommand::JobStart(_) | MonitorCommand::JobLog { .. })
             && self.driver.lowest_known_level() < FeatureLevel::WARNINGS
     }
 
     /// Whether `command` acknowledges or silences a service.
-    pub fn is_about_service(&self, command: &MonitorCommand) -> bool {
+    pub(crate) fn is_about_service(&self, command: &MonitorCommand) -> bool {
         command.names_service(&self.watch.roster())
     }
 
@@ -198,7 +198,7 @@ impl Monitor {
         request: &LinkRequest,
         limit: Duration,
     ) -> Result<(LinkAnswer, Vec<u8>), String> {
-        self.ask(&self.peers.master()?, (request, &[]), limit)
+        self.ask(&self.peers.master()?, request, &[], limit)
     }
 
     /// The peer through which this node reaches the master, if it needs one.
@@ -214,7 +214,8 @@ impl Monitor {
     pub(super) fn ask(
         &self,
         node: &str,
-        (request, bytes): (&LinkRequest, &[u8]),
+        request: &LinkRequest,
+        bytes: &[u8],
         limit: Duration,
     ) -> Result<(LinkAnswer, Vec<u8>), String> {
         // Without encoding, which would drop the measurements of a probe.
@@ -223,7 +224,7 @@ impl Monitor {
                 .answer(self.driver.name(), request.clone(), bytes)
                 .expect("it is a question"));
         }
-        self.peers.ask(node, (request, bytes), limit)
+        self.peers.ask(node, request, bytes, limit)
     }
 
     /// Takes a request of `peer`, and returns the answer with its bytes if it is a question.
@@ -252,9 +253,9 @@ impl Monitor {
                 answer.unwrap_or_else(|_| LinkAnswer::Unavailable(NO_MASTER.into()))
             }
             LinkRequest::Permit { term, attempt } => self.permit(peer, term, attempt),
-            LinkRequest::Errand { term, errand, reach_within_ms } => {
+            LinkRequest::PeriodicSend { term, periodic, reach_within_ms } => {
                 let limit = reach_within_ms.map(Duration::from_millis);
-                let done = self.run_errand((term, peer), &errand, limit);
+                let done = self.send_periodic(term, peer, &periodic, limit);
                 done.map_or_else(LinkAnswer::Unavailable, |()| LinkAnswer::Done)
             }
             LinkRequest::Probe(name) => {
@@ -293,17 +294,18 @@ impl Monitor {
     /// Asks `node` by way of `peer`.
     pub(super) fn ask_via(
         &self,
-        (peer, node): (&str, &str),
+        peer: &str,
+        node: &str,
         request: &LinkRequest,
         limit: Duration,
     ) -> Result<(LinkAnswer, Vec<u8>), String> {
         let request = LinkRequest::Via { to: node.into(), request: Box::new(request.clone()) };
-        self.ask(peer, (&request, &[]), limit)
+        self.ask(peer, &request, &[], limit)
     }
 
     fn pass_on(&self, from: &NodeId, to: &str, request: Box<LinkRequest>) -> LinkAnswer {
         let request = LinkRequest::PassedOn { node: from.as_str().into(), request };
-        let answer = self.ask(to, (&request, &[]), errands::ANSWER_LIMIT);
+        let answer = self.ask(to, &request, &[], periodic_sends::ANSWER_LIMIT);
         answer.map_or_else(LinkAnswer::Unavailable, |(answer, _)| answer)
     }
 
@@ -312,7 +314,7 @@ impl Monitor {
         let is_voter = self.other_voters().iter().any(|it| **it == *peer.as_str());
         let is_about_sending = matches!(
             request,
-            LinkRequest::Permit { .. } | LinkRequest::Receipt(_) | LinkRequest::Errand { .. }
+            LinkRequest::Permit { .. } | LinkRequest::Receipt(_) | LinkRequest::PeriodicSend { .. }
         );
         match NodeId::new(node).filter(|_| is_voter && is_about_sending) {
             Some(node) => self.answer(&node, request, &[]).map_or(LinkAnswer::Noted, |it| it.0),

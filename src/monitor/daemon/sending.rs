@@ -1,5 +1,5 @@
 //! Writes to providers for the master, on whichever voter it has chosen (N8, N9): the attempts that
-//! the committed record announces, and errands, which no record does.
+//! the committed record announces, and periodic sends, which no record does.
 
 use std::cell::Cell;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
@@ -26,7 +26,7 @@ use crate::contact::{self, SendContext, SendPurpose, phrases};
 use crate::daemon::committed::ShownState;
 use crate::daemon::event_loop::LoopInput;
 use crate::daemon::events;
-use crate::daemon::link::{Errand, LinkAnswer, LinkRequest};
+use crate::daemon::link::{LinkAnswer, LinkRequest, PeriodicSend};
 use crate::daemon::service::Monitor;
 use crate::settings::Monitoring;
 use crate::settings::contacts::Contact;
@@ -42,14 +42,14 @@ struct Permit {
     term: Term,
     /// The master, if that is another node.
     master: Option<NodeId>,
-    /// None for an errand.
+    /// None for a periodic send.
     attempt: Option<AttemptId>,
     /// Until when it holds, by this node's clock.
     until: Mutex<LocalTime>,
 }
 
 impl Permit {
-    fn new(monitor: &Monitor, (term, master): (Term, &NodeId), attempt: Option<AttemptId>) -> Self {
+    fn new(monitor: &Monitor, term: Term, master: &NodeId, attempt: Option<AttemptId>) -> Self {
         let master = Some(master).filter(|it| *it != monitor.driver.name()).cloned();
         Self { term, master, attempt, until: Mutex::default() }
     }
@@ -72,7 +72,7 @@ impl Permit {
     fn pass_on(&self, monitor: &Monitor, receipt: Receipt) {
         let Some((peer, master)) = self.peer(monitor).zip(self.master.as_ref()) else { return };
         let request = LinkRequest::Receipt(receipt);
-        let ask = || monitor.ask_via((&peer, master.as_str()), &request, PERMIT_MAX);
+        let ask = || monitor.ask_via(&peer, master.as_str(), &request, PERMIT_MAX);
         if !(0..PERMIT_TRIES).any(|_| matches!(ask(), Ok((LinkAnswer::Noted, _)))) {
             log::warn!("cannot report the outcome of a message to {master}, which may repeat it");
         }
@@ -89,7 +89,7 @@ impl Permit {
         let answer = match self.peer(monitor) {
             Some(peer) => {
                 let asked = monitor.now().local;
-                let answer = monitor.ask_via((&peer, master.as_str()), &request, PERMIT_MAX);
+                let answer = monitor.ask_via(&peer, master.as_str(), &request, PERMIT_MAX);
                 answer.map(|(answer, _)| (asked, answer))
             }
             None => ask_directly(monitor, master, &request),
@@ -138,8 +138,8 @@ pub(super) fn follow(
         let is_own = attempt.sender == monitor.node && master != monitor.driver.name();
         let is_new = || before.record.attempts().all(|(.., known)| known.id != attempt.id);
         if is_own && attempt.id.0 == term.0 && is_new() {
-            let message = delivery::message(record, (state, open), monitor.now().wall);
-            begin(monitor, committed, master, (attempt, message));
+            let message = delivery::message(record, state, open, monitor.now().wall);
+            begin(monitor, committed, master, attempt, message);
         }
     }
 }
@@ -149,10 +149,11 @@ pub(super) fn begin(
     monitor: &Arc<Monitor>,
     committed: &ShownState,
     master: &NodeId,
-    (attempt, message): (&SendAttempt, ContactMessage),
+    attempt: &SendAttempt,
+    message: ContactMessage,
 ) {
     let (id, attempt) = (attempt.id, attempt.clone());
-    let permit = Arc::new(Permit::new(monitor, (Term(id.0), master), Some(id)));
+    let permit = Arc::new(Permit::new(monitor, Term(id.0), master, Some(id)));
     let started = committed.monitoring().ok_or("it was removed".to_owned()).and_then(|settings| {
         let (monitor, settings) = (Arc::clone(monitor), Arc::clone(settings));
         let started = spawn("alert", move || {
@@ -307,11 +308,12 @@ impl Monitor {
         }
     }
 
-    /// Does an errand for `master`, which may be this node.
-    pub(super) fn run_errand(
+    /// Makes a periodic send for `master`, which may be this node.
+    pub(super) fn send_periodic(
         &self,
-        (term, master): (Term, &NodeId),
-        errand: &Errand,
+        term: Term,
+        master: &NodeId,
+        periodic: &PeriodicSend,
         reach_within: Option<Duration>,
     ) -> Result<(), String> {
         let committed = self.shown();
@@ -321,15 +323,15 @@ impl Monitor {
             return Err(format!("{} does not follow {master}", self.node));
         }
         let settings = committed.monitoring().ok_or("cluster.yaml has no monitoring")?;
-        let permit = Permit::new(self, (term, master), None);
+        let permit = Permit::new(self, term, master, None);
         let sending =
             Sending { monitor: self, settings, may_send: &|| permit.holds(self), reach_within };
-        match errand {
-            Errand::Heartbeat => {
+        match periodic {
+            PeriodicSend::Heartbeat => {
                 let heartbeat = settings.heartbeat.as_ref().ok_or("it was removed")?;
                 sending.with_context(|context| contact::heartbeat(heartbeat, context))
             }
-            Errand::Refresh(contact) => self.refresh(&sending, contact),
+            PeriodicSend::Refresh(contact) => self.refresh(&sending, contact),
         }
     }
 

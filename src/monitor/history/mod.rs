@@ -33,7 +33,7 @@ use crate::history::incident_log::{INCIDENTS_FILE, IncidentLog};
 pub use sample::Uptime;
 
 /// The folder within the state directory.
-pub const UPTIME_FOLDER: &str = "uptime";
+pub(crate) const UPTIME_FOLDER: &str = "uptime";
 /// History is not written with less free space, which the state file needs more.
 const FREE_BYTES_MIN: u64 = 8 << 20;
 const HOUR_MS: u64 = 3_600_000;
@@ -97,7 +97,8 @@ impl UptimeHistory {
     pub fn series(
         &self,
         subject: &Subject,
-        (step, count): (SampleStep, u64),
+        step: SampleStep,
+        count: u64,
         now: WallTime,
     ) -> Vec<Uptime> {
         let end = now.0 / 1000 / step as u64 + 1;
@@ -132,7 +133,8 @@ impl UptimeHistory {
     pub fn count(
         &self,
         seconds: Range<u64>,
-        (record, planned): (&Record, &BTreeSet<Name>),
+        record: &Record,
+        planned: &BTreeSet<Name>,
         latency_us: &dyn Fn(&Subject) -> Option<u64>,
     ) {
         let mut store = self.store();
@@ -153,7 +155,7 @@ impl UptimeHistory {
                     let key = key_of(&record.history_of(subject));
                     has_changed |= block.update(key, minute % 60, &|old| {
                         // No second counts twice: not after a merge, nor if the clock is set back.
-                        let new = length.min(passed.saturating_sub(old.judged_s()));
+                        let new = length.min(passed.saturating_sub(old.decided_s()));
                         let more = Uptime { up_s: up * new, down_s: down * new, latency_us };
                         if new == 0 { old } else { old.plus(more) }
                     });
@@ -164,7 +166,7 @@ impl UptimeHistory {
     }
 
     /// Keeps the incidents that have ended between the record `before` and `record`.
-    pub fn note_incidents(&self, before: &Record, record: &Record, now: WallTime) {
+    pub(crate) fn note_incidents(&self, before: &Record, record: &Record, now: WallTime) {
         self.store().incidents.follow(before, record, now);
     }
 

@@ -6,7 +6,7 @@ pub mod modules;
 mod beats;
 pub mod cron;
 pub mod silences;
-pub mod window_time;
+pub(crate) mod window_time;
 mod window_spelling;
 mod uplink;
 mod watch;
@@ -41,7 +41,8 @@ use quorate_protocol::durable::Document;
 use quorate_protocol::text::{Name, one_line};
 
 pub use checks::{CHECK, Check};
-pub use contacts::{CONTACT, Contact, Heartbeat};
+pub(crate) use contacts::CONTACT;
+pub use contacts::{Contact, Heartbeat};
 pub use public::{PublicLink, PublicPage};
 pub use quorate_config::settings::command_policy::CommandPolicy;
 pub use quorate_probe::settings::probes::Probe;
@@ -76,7 +77,7 @@ pub static EXTENSION: Extension = Extension {
     read_sections: FullSections::read,
     is_fragment: fragment::is_fragment,
     unrecognized_renames: renames::unrecognized_renames,
-    new_doubt: review::new_doubt,
+    new_warning: review::new_warning,
     service_file: &service_probes::FILE,
     read_service_test: service_probes::read,
     international_name: transport::international_name,
@@ -176,7 +177,7 @@ impl Sections for FullSections {
     }
 
     fn warnings_at(&self, now_ms: u64) -> Vec<String> {
-        review::doubts(self.monitoring.as_deref(), now_ms)
+        review::warnings(self.monitoring.as_deref(), now_ms)
     }
 }
 

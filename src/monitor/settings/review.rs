@@ -12,10 +12,10 @@ use quorate_protocol::text::{Name, one_line};
 use super::Monitoring;
 use super::silences::WindowTime;
 
-pub use quorate_config::settings::suggest::meant;
+pub(crate) use quorate_config::settings::suggest::meant;
 
 /// One of the functions that list names.
-pub type NameList = fn(Option<&Monitoring>) -> Vec<&str>;
+pub(crate) type NameList = fn(Option<&Monitoring>) -> Vec<&str>;
 
 /// The names of the checks, in the order of the document.
 pub fn check_names(settings: Option<&Monitoring>) -> Vec<&str> {
@@ -28,12 +28,12 @@ pub fn contact_names(settings: Option<&Monitoring>) -> Vec<&str> {
 }
 
 /// The names of the voters and witnesses.
-pub fn voter_names(settings: Option<&Monitoring>) -> Vec<&str> {
+pub(crate) fn voter_names(settings: Option<&Monitoring>) -> Vec<&str> {
     settings.iter().flat_map(|all| &all.config.watch.voters).map(|name| &**name).collect()
 }
 
 /// The groups of the checks, each once.
-pub fn group_names(settings: Option<&Monitoring>) -> Vec<&str> {
+pub(crate) fn group_names(settings: Option<&Monitoring>) -> Vec<&str> {
     let mut groups = Vec::new();
     for group in settings.iter().flat_map(|all| &all.checks).filter_map(|it| it.group.as_deref()) {
         if !groups.contains(&group) {
@@ -44,13 +44,13 @@ pub fn group_names(settings: Option<&Monitoring>) -> Vec<&str> {
 }
 
 /// The names in the top-level `notify` of `body`, which is valid.
-pub fn default_contacts(body: &str) -> Vec<String> {
+pub(crate) fn default_contacts(body: &str) -> Vec<String> {
     let tree = yaml::read(body, "").unwrap_or(YamlNode::Nothing);
     entries::named(&tree, "notify").into_iter().map(|(name, _)| name.to_owned()).collect()
 }
 
 /// The error for a name that is not among the `known` ones. `noun` is `check` or `contact`.
-pub fn unknown_name(noun: &str, name: &str, known: &[&str]) -> String {
+pub(crate) fn unknown_name(noun: &str, name: &str, known: &[&str]) -> String {
     let name = one_line(name, NAME_BYTES_MAX);
     let hint = match suggest::nearest(&name, known.iter().copied()) {
         Some(meant) => format!("did you mean `{meant}`?"),
@@ -61,24 +61,24 @@ pub fn unknown_name(noun: &str, name: &str, known: &[&str]) -> String {
 }
 
 /// What is valid, but hardly meant, at the time `now_ms`. In a file these are warnings.
-pub fn doubts(settings: Option<&Monitoring>, now_ms: u64) -> Vec<String> {
+pub fn warnings(settings: Option<&Monitoring>, now_ms: u64) -> Vec<String> {
     let Some(all) = settings else { return Vec::new() };
     let lists = [
         ("check", check_names(settings)),
         ("contact", contact_names(settings)),
         ("group", group_names(settings)),
     ];
-    let mut doubts = Vec::new();
+    let mut warnings = Vec::new();
     for (noun, names) in lists {
         let mut seen = BTreeMap::<String, String>::new();
         for name in names {
             match seen.insert(name.to_lowercase(), name.to_owned()) {
-                Some(other) => doubts.push(format!(
+                Some(other) => warnings.push(format!(
                     "the {noun}s `{other}` and `{name}` differ only in case: use one of these \
                      names, or another one"
                 )),
                 // Browsers and curl remove these parts of a path (RFC 3986, 5.2.4).
-                None if noun == "check" && [".", ".."].contains(&name) => doubts.push(format!(
+                None if noun == "check" && [".", ".."].contains(&name) => warnings.push(format!(
                     "no URL can name the check `{name}`, as its beats and badges need: choose \
                      another name"
                 )),
@@ -91,18 +91,18 @@ pub fn doubts(settings: Option<&Monitoring>, now_ms: u64) -> Vec<String> {
             && until.0 <= now_ms
         {
             let end = time::show(UNIX_EPOCH + Duration::from_millis(until.0));
-            doubts.push(format!("the window until {end} is in the past: check its date"));
+            warnings.push(format!("the window until {end} is in the past: check its date"));
         }
     }
-    doubts
+    warnings
 }
 
-/// The first of the [`doubts`] about the document `after` that does not apply to `before`. A command
+/// The first of the [`warnings`] about the document `after` that does not apply to `before`. A command
 /// or a form is refused for it.
-pub fn new_doubt(before: &str, after: &str, now_ms: u64) -> Option<String> {
+pub fn new_warning(before: &str, after: &str, now_ms: u64) -> Option<String> {
     let [before, after] = [before, after].map(|body| super::parse(body).ok().flatten());
-    let (known, found) = (doubts(before.as_ref(), now_ms), doubts(after.as_ref(), now_ms));
-    let new = found.into_iter().find(|doubt| !known.contains(doubt));
+    let (known, found) = (warnings(before.as_ref(), now_ms), warnings(after.as_ref(), now_ms));
+    let new = found.into_iter().find(|warning| !known.contains(warning));
     new.or_else(|| super::pages::disclosure(&before?, &after?))
 }
 
@@ -121,7 +121,7 @@ pub(crate) fn warning(settings: &Monitoring) -> Option<String> {
 }
 
 /// Names the checks whose incidents no contact would get, if there are any.
-pub fn without_contacts(settings: &Monitoring) -> Option<String> {
+pub(crate) fn without_contacts(settings: &Monitoring) -> Option<String> {
     let config = &settings.config;
     let is_active = |name: &Name| config.contacts.get(name).is_some_and(|it| !it.is_paused);
     let mut checks = check_names(Some(settings));

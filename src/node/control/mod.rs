@@ -1,8 +1,8 @@
 //! The control socket's protocol: serves local clients on the unix socket. Frame lengths are
 //! checked, each client has deadlines, and their number is limited (H43, H44).
 
-pub mod assessor;
-pub mod client_limit;
+pub(crate) mod assessor;
+pub(crate) mod client_limit;
 pub mod doctor;
 pub mod operators;
 pub mod permissions;
@@ -128,22 +128,22 @@ impl Control {
     }
 
     /// The same, with a node.yaml that is examined for mistakes.
-    pub fn with_config(self, path: PathBuf) -> Self {
+    pub(crate) fn with_config(self, path: PathBuf) -> Self {
         Self { config: Some(path), ..self }
     }
 
     /// The same, with the services of this node.
-    pub fn with_services(self, services: &Arc<Services>) -> Self {
+    pub(crate) fn with_services(self, services: &Arc<Services>) -> Self {
         Self { services: Some(Arc::clone(services)), ..self }
     }
 
     /// The same, with the extensions of this build.
-    pub fn with_extensions(self, extensions: Vec<Arc<dyn Extension>>) -> Self {
+    pub(crate) fn with_extensions(self, extensions: Vec<Arc<dyn Extension>>) -> Self {
         Self { extensions, ..self }
     }
 
     /// Sets the keys of node.yaml that were changed and take effect only at the next start.
-    pub fn set_needs_restart(&self, keys: Vec<&'static str>) {
+    pub(crate) fn set_needs_restart(&self, keys: Vec<&'static str>) {
         *self.needs_restart.lock().unwrap_or_else(PoisonError::into_inner) = keys;
     }
 
@@ -154,7 +154,7 @@ impl Control {
                 Ok(Some(stream)) => self.accept_client(socket, stream),
                 Ok(None) => {}
                 Err(error) => {
-                    self.complain(&error);
+                    self.log_failure(&error);
                     pause(ACCEPT_PAUSE);
                 }
             }
@@ -163,7 +163,7 @@ impl Control {
 
     /// Logs one line for many failures, since a connection that was not accepted is still there at
     /// the next attempt.
-    fn complain(&self, error: &io::Error) {
+    fn log_failure(&self, error: &io::Error) {
         if let Some(suppressed) = self.lines.admit(IpAddr::V4(Ipv4Addr::LOCALHOST)) {
             log::warn!(
                 "cannot accept a control connection: {error} ({suppressed} more suppressed)"
@@ -196,7 +196,7 @@ impl Control {
         let View { status, committed, accepted, connections, .. } = view;
         let now = clock::now();
         let removal = joining_members::removal(accepted, &status.node);
-        let of_network = self.driver.network().into_iter().flat_map(|it| it.doubts());
+        let of_network = self.driver.network().into_iter().flat_map(|it| it.identity_problems());
         let needs_restart = self.needs_restart.lock().unwrap_or_else(PoisonError::into_inner);
         let around = StatusInputs {
             services: self.services.as_ref().map(|it| it.report(view)).unwrap_or_default(),
@@ -204,7 +204,11 @@ impl Control {
             uptime: now.waited_since(self.started),
             fitness: self.fitness.report(now),
             newcomers: joining_members::reports(committed, status, connections),
-            doubts: removal.into_iter().chain(status.withdrawn.clone()).chain(of_network).collect(),
+            identity_problems: removal
+                .into_iter()
+                .chain(status.withdrawn.clone())
+                .chain(of_network)
+                .collect(),
             forced: cluster::ClusterDocument::of(committed).forced.clone(),
             room: self.doctor_facts.writing.volume().report(),
             needs_restart: needs_restart.clone(),
@@ -219,7 +223,7 @@ impl Control {
     }
 
     /// The facts for `quorate doctor`.
-    pub fn doctor_facts(&self) -> &DoctorFacts {
+    pub(crate) fn doctor_facts(&self) -> &DoctorFacts {
         &self.doctor_facts
     }
 
@@ -529,7 +533,7 @@ impl Control {
         let parsed =
             cluster::document_and_zones(body, "cluster.yaml", committed.position, revision);
         let checked = parsed.and_then(|(document, zones)| {
-            zones.check(&committed.body, (body, "cluster.yaml"), time_zone::is_unknown)?;
+            zones.check(&committed.body, body, "cluster.yaml", time_zone::is_unknown)?;
             Ok(document)
         });
         let mut document = match checked {

@@ -17,11 +17,11 @@ use super::files::{FileText, Folder};
 use super::reconcile::DocumentVersion;
 
 /// The exported document, in the state directory.
-pub const FILE: &str = "cluster.yaml";
+pub(crate) const FILE: &str = "cluster.yaml";
 /// A text that was proposed and refused.
-pub const REJECTED: &str = "cluster.yaml.rejected";
+pub(crate) const REJECTED: &str = "cluster.yaml.rejected";
 /// A text that was not proposed, because the document had been changed before.
-pub const MINE: &str = "cluster.yaml.mine";
+pub(crate) const MINE: &str = "cluster.yaml.mine";
 /// How many texts of either kind are kept.
 const ASIDES_MAX: usize = 10;
 
@@ -58,7 +58,7 @@ impl Export {
         let Some(page) = self.folder.read(OTHER, BODY_MAX as u64)? else { return Ok(None) };
         let hash = hash_of(&page.bytes);
         let is_ours = self.noted.iter().any(|mark| mark.hash == hash);
-        self.put_away(is_ours.then_some(hash), MINE)
+        self.remove_or_keep_replaced(is_ours.then_some(hash), MINE)
     }
 
     /// The current content of the file.
@@ -105,12 +105,12 @@ impl Export {
         let before = self.noted.first().copied().unwrap_or(next);
         self.set_noted(vec![before, next])?;
         let had_one = self.folder.exchange(OTHER, FILE)?;
-        let kept = if had_one { self.put_away(seen, aside)? } else { None };
+        let kept = if had_one { self.remove_or_keep_replaced(seen, aside)? } else { None };
         self.set_noted(vec![next])?;
         Ok(kept)
     }
 
-    fn put_away(
+    fn remove_or_keep_replaced(
         &self,
         seen: Option<Hash>,
         aside: &'static str,

@@ -23,7 +23,7 @@ use quorate_protocol::undo::UndoState;
 use quorate_supervisor::hooks::messages::HookExit;
 
 /// The interval between runs of `check`.
-pub const CHECK_EVERY: Duration = Duration::from_secs(3);
+pub(crate) const CHECK_EVERY: Duration = Duration::from_secs(3);
 /// The pauses before `master` runs again while `check` goes on failing.
 const REPAIRS: Backoff = Backoff { first: CHECK_EVERY, ..HOOK_RETRIES };
 /// How many pauses in a row are skipped for links that came up during a run. The hook itself may
@@ -72,13 +72,13 @@ pub struct HookPolicy {
 
 impl HookPolicy {
     /// Whether a mastership counts as undone only once `backup` has succeeded.
-    pub fn must_undo(&self) -> bool {
+    pub(crate) fn must_undo(&self) -> bool {
         self.has_backup && self.on_fail != OnFail::Ignore
     }
 
     /// How long `backup` may take with all its retries and the pauses between them, if one run
     /// takes `timeout` at most.
-    pub fn undo_time(&self, timeout: Duration) -> Duration {
+    pub(crate) fn undo_time(&self, timeout: Duration) -> Duration {
         // Each run also has to be started, and what it leaves behind to be killed.
         let runs = (timeout + Duration::from_secs(1)) * (self.retries + 1);
         runs + (1..=self.retries).map(pause).sum::<Duration>()
@@ -87,7 +87,7 @@ impl HookPolicy {
 
 /// An event for the scheduler.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum SchedulerInput {
+pub(crate) enum SchedulerInput {
     /// A supervisor is ready; nothing else of hooks is alive.
     Ready,
     /// The supervisor is dead, silent or useless. What it ran may be alive.
@@ -131,9 +131,9 @@ pub enum SchedulerInput {
 
 /// An action for the thread of the role hooks.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum SchedulerAction {
+pub(crate) enum SchedulerAction {
     /// Do nothing until there is an event, or until `wake`.
-    Rest {
+    Idle {
         /// When to call `turn` again.
         wake: Option<Moment>,
     },
@@ -259,7 +259,7 @@ struct Tries {
 
 /// The scheduler's knowledge of hooks and of this machine.
 #[derive(Debug)]
-pub struct HookScheduler {
+pub(crate) struct HookScheduler {
     policy: HookPolicy,
     supervisor: Guard,
     grant: Option<Grant>,
@@ -272,7 +272,7 @@ pub struct HookScheduler {
     pending_undo: PendingUndo,
     /// Whether an operator has confirmed that nothing is left, and `master` has not run since.
     is_confirmed: bool,
-    upkeep: Upkeep,
+    check_results: CheckResults,
     /// The last run during which a link came up.
     overtaken_run: Option<u64>,
     skipped_pauses: u32,
@@ -286,7 +286,7 @@ pub struct HookScheduler {
 impl HookScheduler {
     /// Starts with an unknown state of this machine; `seq` and `last_term` are the last recorded
     /// ones.
-    pub fn new(policy: HookPolicy, seq: u64, last_term: Term) -> Self {
+    pub(crate) fn new(policy: HookPolicy, seq: u64, last_term: Term) -> Self {
         Self {
             policy,
             supervisor: Guard::Absent,
@@ -298,7 +298,7 @@ impl HookScheduler {
             last_term,
             pending_undo: PendingUndo::Due,
             is_confirmed: false,
-            upkeep: Upkeep::default(),
+            check_results: CheckResults::default(),
             overtaken_run: None,
             skipped_pauses: 0,
             has_quorum: true,
@@ -310,22 +310,22 @@ impl HookScheduler {
     }
 
     /// Changes the settings, from the next run on.
-    pub fn set_policy(&mut self, policy: HookPolicy) {
+    pub(crate) fn set_policy(&mut self, policy: HookPolicy) {
         self.policy = policy;
     }
 
     /// The state that the last successful hook set up, if it is known.
-    pub fn applied(&self) -> Option<State> {
+    pub(crate) fn applied(&self) -> Option<State> {
         self.applied
     }
 
     /// The term that `backup` undoes: the last one in which hooks acted here, or zero.
-    pub fn last_term(&self) -> Term {
+    pub(crate) fn last_term(&self) -> Term {
         self.last_term
     }
 
     /// Whether that term is undone (R84).
-    pub fn undo_state(&self) -> UndoState {
+    pub(crate) fn undo_state(&self) -> UndoState {
         match self.pending_undo {
             _ if !self.policy.must_undo() => UndoState::Done,
             PendingUndo::Nothing => UndoState::Done,
@@ -335,32 +335,32 @@ impl HookScheduler {
     }
 
     /// Whether `master` may run, so that `LinkUp` matters.
-    pub fn needs_links(&self) -> bool {
+    pub(crate) fn needs_links(&self) -> bool {
         self.policy.has_master && self.grant.is_some_and(|grant| !grant.is_over)
     }
 
     /// Whether `master` waits for its next attempt.
-    pub fn pauses_master(&self) -> bool {
+    pub(crate) fn pauses_master(&self) -> bool {
         self.tries.is_some_and(|it| it.next.is_some() && matches!(it.state, State::Master(_)))
     }
 
     /// Whether `backup` is running outside of a mastership.
-    pub fn runs_backup(&self) -> bool {
+    pub(crate) fn runs_backup(&self) -> bool {
         self.run.is_some_and(|run| run.state == State::Backup)
     }
 
     /// Whether the supervisor has anything to do; its silence is then a fault.
-    pub fn is_busy(&self) -> bool {
+    pub(crate) fn is_busy(&self) -> bool {
         self.run.is_some() || self.is_armed()
     }
 
     /// Whether the supervisor acts for mastership.
-    pub fn is_armed(&self) -> bool {
+    pub(crate) fn is_armed(&self) -> bool {
         self.armed.is_some_and(|armed| !armed.is_lost)
     }
 
     /// The hook of the run `id`.
-    pub fn hook_of(&self, id: u64) -> Option<HookName> {
+    pub(crate) fn hook_of(&self, id: u64) -> Option<HookName> {
         let is_undo = self.armed.is_some_and(|armed| armed.undo == Some(id));
         let run = self.run.filter(|run| run.id == id);
         let run = run.map(|run| if run.is_check { HookName::Check } else { run.state.hook() });
@@ -368,12 +368,12 @@ impl HookScheduler {
     }
 
     /// The run that undoes what was done as master, and its sequence number.
-    pub fn undo(&self) -> Option<(u64, u64)> {
+    pub(crate) fn undo(&self) -> Option<(u64, u64)> {
         self.armed.and_then(|armed| armed.undo).map(|id| (id, self.seq + 1))
     }
 
     /// Processes an event.
-    pub fn on_input(&mut self, now: Moment, heard: SchedulerInput) {
+    pub(crate) fn on_input(&mut self, now: Moment, heard: SchedulerInput) {
         let known = self.grant.map(|grant| grant.term);
         match heard {
             SchedulerInput::Ready => self.supervisor = Guard::Ready,
@@ -420,7 +420,7 @@ impl HookScheduler {
     }
 
     /// The next action, which then counts as done.
-    pub fn turn(&mut self, now: Moment) -> SchedulerAction {
+    pub(crate) fn next_action(&mut self, now: Moment) -> SchedulerAction {
         if let Some(due) = self.due.pop_front() {
             return due;
         }
@@ -450,11 +450,11 @@ impl HookScheduler {
         // process.
         let end = kill.after(self.policy.kill_time / 2);
         match self.supervisor {
-            Guard::Broken => SchedulerAction::Rest { wake: None },
-            Guard::Absent if !is_hopeless => SchedulerAction::Rest { wake: Some(kill) },
+            Guard::Broken => SchedulerAction::Idle { wake: None },
+            Guard::Absent if !is_hopeless => SchedulerAction::Idle { wake: Some(kill) },
             Guard::Ready if armed.is_lost && !is_hopeless => {
                 if let Some(at) = armed.retry_at.filter(|at| !now.has_surely_reached(*at)) {
-                    return SchedulerAction::Rest { wake: Some(at.earliest(kill)) };
+                    return SchedulerAction::Idle { wake: Some(at.earliest(kill)) };
                 }
                 armed.is_lost = false;
                 SchedulerAction::Arm { term, undo: armed.undo }
@@ -474,7 +474,7 @@ impl HookScheduler {
                 SchedulerAction::Postpone { kill }
             }
             Guard::Ready if now.may_have_reached(end) => SchedulerAction::Abandon,
-            Guard::Ready => SchedulerAction::Rest { wake: Some(end) },
+            Guard::Ready => SchedulerAction::Idle { wake: Some(end) },
         }
     }
 
@@ -482,7 +482,7 @@ impl HookScheduler {
     fn give_up_undo(&mut self, now: Moment) -> SchedulerAction {
         let is_late = self.armed.take().is_some_and(|armed| self.needs_undo(armed));
         if !is_late {
-            return self.turn(now);
+            return self.next_action(now);
         }
         self.pending_undo = PendingUndo::Failed;
         SchedulerAction::UndoneLate
@@ -507,10 +507,10 @@ impl HookScheduler {
     fn proceed(&mut self, now: Moment) -> SchedulerAction {
         let is_over = self.grant.is_some_and(|grant| grant.is_over);
         if self.supervisor != Guard::Ready || self.run.is_some() || is_over {
-            return SchedulerAction::Rest { wake: None };
+            return SchedulerAction::Idle { wake: None };
         }
         let wanted = self.wanted();
-        if self.applied == Some(wanted) && !self.upkeep.is_broken() {
+        if self.applied == Some(wanted) && !self.check_results.is_broken() {
             return self.schedule_check(now, wanted);
         }
         if let (State::Master(term), None) = (wanted, self.armed)
@@ -528,11 +528,11 @@ impl HookScheduler {
         }
         if !self.has_hook(wanted) {
             self.apply(wanted);
-            return self.turn(now);
+            return self.next_action(now);
         }
         let next = self.tries.and_then(|tries| tries.next);
         if let Some(next) = next.filter(|next| !now.has_surely_reached(*next)) {
-            return SchedulerAction::Rest { wake: Some(next) };
+            return SchedulerAction::Idle { wake: Some(next) };
         }
         let id = self.next_id();
         self.run = Some(Run { id, state: wanted, is_check: false });
@@ -558,7 +558,7 @@ impl HookScheduler {
     }
 
     fn apply(&mut self, state: State) {
-        self.upkeep.restored();
+        self.check_results.restored();
         if state == State::Backup {
             self.skipped_pauses = 0;
             self.pending_undo = PendingUndo::Nothing;
@@ -632,7 +632,7 @@ impl HookScheduler {
     fn gone(&mut self, now: Moment) {
         let Some(armed) = self.armed.take_if(|armed| !armed.is_lost) else { return };
         (self.run, self.tries) = (None, None);
-        self.end_upkeep();
+        self.end_checks();
         let failed = armed.failed.saturating_add(1);
         let retry_at = Some(now.after(pause(failed)));
         let has_failed = armed.undo.is_some() && !armed.is_undone;
@@ -660,7 +660,7 @@ impl HookScheduler {
             return;
         }
         self.supervisor = Guard::Broken;
-        self.end_upkeep();
+        self.end_checks();
         if self.run.take().is_some() || self.armed.is_some() {
             self.tries = None;
             self.invalidate();
@@ -683,12 +683,12 @@ impl HookScheduler {
     fn schedule_check(&mut self, now: Moment, state: State) -> SchedulerAction {
         let is_kept = matches!(state, State::Master(_)) && self.policy.has_check && self.is_armed();
         if !is_kept {
-            self.end_upkeep();
-            return self.due.pop_front().unwrap_or(SchedulerAction::Rest { wake: None });
+            self.end_checks();
+            return self.due.pop_front().unwrap_or(SchedulerAction::Idle { wake: None });
         }
-        let next = self.upkeep.next(now);
+        let next = self.check_results.next(now);
         if !now.has_surely_reached(next) {
-            return SchedulerAction::Rest { wake: Some(next) };
+            return SchedulerAction::Idle { wake: Some(next) };
         }
         let id = self.next_id();
         self.run = Some(Run { id, state, is_check: true });
@@ -700,11 +700,13 @@ impl HookScheduler {
         if end == HookExit::Stopped {
             return;
         }
-        let was_lost = self.upkeep.is_lost();
-        if let CheckOutcome::RunAgain { at } = self.upkeep.judge(now, end.is_success()) {
+        let was_lost = self.check_results.is_lost();
+        if let CheckOutcome::RunAgain { at } =
+            self.check_results.record_check(now, end.is_success())
+        {
             self.tries = Some(Tries { state, failed: 0, next: at });
         }
-        let is_lost = self.upkeep.is_lost();
+        let is_lost = self.check_results.is_lost();
         if self.policy.on_fail != OnFail::StepDown {
             return;
         }
@@ -717,8 +719,8 @@ impl HookScheduler {
     }
 
     /// Ends the checks.
-    fn end_upkeep(&mut self) {
-        if std::mem::take(&mut self.upkeep).is_lost() {
+    fn end_checks(&mut self) {
+        if std::mem::take(&mut self.check_results).is_lost() {
             self.due.push_back(SchedulerAction::Lost { is_lost: false });
         }
     }
@@ -743,14 +745,14 @@ enum CheckOutcome {
 
 /// The results of all checks in one mastership.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
-struct Upkeep {
+struct CheckResults {
     next: Option<Moment>,
     /// How many checks in a row failed.
     failed: u32,
     is_broken: bool,
 }
 
-impl Upkeep {
+impl CheckResults {
     /// When the next check is due.
     fn next(&mut self, now: Moment) -> Moment {
         // After `master` ran again, its work is checked at once.
@@ -759,7 +761,7 @@ impl Upkeep {
     }
 
     /// Processes the result of a check.
-    fn judge(&mut self, now: Moment, is_well: bool) -> CheckOutcome {
+    fn record_check(&mut self, now: Moment, is_well: bool) -> CheckOutcome {
         self.next = None;
         self.is_broken = !is_well;
         if is_well {

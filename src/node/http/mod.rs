@@ -15,7 +15,7 @@
 //! | `agent` | answers HAProxy's agent-check | sockets |
 //! | `web`, `web-call` | the same as `http` and `http-call` for the web interface | the same |
 
-pub mod haproxy_agent;
+pub(crate) mod haproxy_agent;
 pub(crate) mod stream;
 pub(crate) mod sockets;
 mod body_excerpt;
@@ -23,7 +23,7 @@ pub mod event_loop;
 pub(crate) mod process_stats;
 pub mod host_header;
 pub(crate) mod metrics;
-pub mod json_pages;
+pub(crate) mod json_pages;
 pub mod cache;
 pub mod role_check;
 
@@ -172,7 +172,7 @@ impl HttpRouter {
     fn page(&self, page: DataPage) -> HttpResponse {
         let probe_snapshot = ProbeSnapshot::of(&self.driver);
         // A request that takes the lock now would wait with the core.
-        if probe_snapshot.stands_still() {
+        if probe_snapshot.is_stalled() {
             return later("the election loop is stalled");
         }
         let edition = probe_snapshot.acting.map_or(0, |(term, _)| term.0);
@@ -387,7 +387,7 @@ fn serve(
     service: Service,
 ) -> io::Result<()> {
     let [thread, name] = names;
-    let body = move || match EventLoop::new(sockets, (name, what), service) {
+    let body = move || match EventLoop::new(sockets, name, what, service) {
         Ok(callers) => callers.run(),
         Err(error) => {
             log::error!("not {what}: {error}; check the limits of this process and restart");

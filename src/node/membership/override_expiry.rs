@@ -22,13 +22,13 @@ use crate::events::logger::repeated;
 use crate::membership::propose::{self, EditFailure};
 
 /// The interval between checks of the clock.
-const LOOK_EVERY: Duration = Duration::from_secs(2);
+const POLL_EVERY: Duration = Duration::from_secs(2);
 /// The time until the next call if nothing can expire. A new document is an event.
 const IDLE: Duration = Duration::from_secs(60);
 
 /// The entries that have expired: how to remove them, and descriptions.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Over {
+pub(crate) struct Over {
     /// The changes of the document.
     pub yaml_edits: Vec<YamlEdit>,
     /// What expired, for people.
@@ -39,7 +39,7 @@ pub struct Over {
 
 /// When this process first saw an entry.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct FirstSeen {
+pub(crate) struct FirstSeen {
     /// By the wall clock, in milliseconds since 1970.
     pub wall_ms: u64,
     /// By boot time, which cannot be set, in milliseconds.
@@ -51,7 +51,7 @@ impl FirstSeen {
     /// prolongs an override, because the time since the entry was first seen counts. The wall clock
     /// is only used again if it was behind `since` at that time, as after a start without a
     /// battery.
-    pub fn now_ms(self, entry: &Override, now: Self) -> u64 {
+    pub(crate) fn now_ms(self, entry: &Override, now: Self) -> u64 {
         if entry.since.is_some_and(|since| self.wall_ms < since) {
             return now.wall_ms;
         }
@@ -69,7 +69,7 @@ impl FirstSeen {
 struct Seen(BTreeMap<String, (Override, FirstSeen)>);
 
 impl Seen {
-    fn look(&mut self, config: &ClusterConfig, now: FirstSeen) {
+    fn poll(&mut self, config: &ClusterConfig, now: FirstSeen) {
         let before = std::mem::take(&mut self.0);
         for (what, entry, _) in entries(config) {
             let known = before.get(&what).filter(|(known, _)| known == entry);
@@ -81,7 +81,7 @@ impl Seen {
 
 /// All entries of `config` that have expired by the time that `now_ms` returns for them, in
 /// milliseconds since 1970.
-pub fn over(config: &ClusterConfig, now_ms: impl Fn(&str, &Override) -> u64) -> Over {
+pub(crate) fn over(config: &ClusterConfig, now_ms: impl Fn(&str, &Override) -> u64) -> Over {
     let mut over = Over::default();
     for (what, entry, yaml_edit) in entries(config) {
         if entry.until.is_some_and(|until| until <= now_ms(&what, entry)) {
@@ -94,7 +94,7 @@ pub fn over(config: &ClusterConfig, now_ms: impl Fn(&str, &Override) -> u64) -> 
 }
 
 /// Whether any entry can expire.
-pub fn has_end(config: &ClusterConfig) -> bool {
+pub(crate) fn has_end(config: &ClusterConfig) -> bool {
     entries(config).iter().any(|(_, entry, _)| entry.until.is_some())
 }
 
@@ -128,13 +128,13 @@ pub(crate) struct ExpiredOverrides {
 impl ExpiredOverrides {
     /// Removes what has expired, if this node acts as master. Returns the time until the next
     /// check.
-    pub(crate) fn look(&mut self, driver: &Driver, document: &Document, acts: bool) -> Duration {
+    pub(crate) fn poll(&mut self, driver: &Driver, document: &Document, acts: bool) -> Duration {
         // The master may have been lost before this node learned of the commit (R13).
         let accepted = driver.accepted();
         let is_unconfirmed =
             !acts && document.config.maintenance.is_none() && accepted.config.maintenance.is_some();
         let config = if is_unconfirmed { &accepted.config } else { &document.config };
-        self.seen.look(config, FirstSeen::at(clock::read()));
+        self.seen.poll(config, FirstSeen::at(clock::read()));
         if acts && self.hopeless != Some(document.body_hash()) {
             self.hopeless = end(driver, document, &self.seen);
         }
@@ -151,7 +151,7 @@ impl ExpiredOverrides {
             let to = Some(driver.name().clone());
             self.candidacy = Some(driver.ask(ClientRequest::Transfer { to }).1);
         }
-        if has_end(config) { LOOK_EVERY } else { IDLE }
+        if has_end(config) { POLL_EVERY } else { IDLE }
     }
 
     /// Whether only an expired maintenance keeps mastership from moving.
@@ -196,7 +196,7 @@ fn end(driver: &Driver, document: &Document, seen: &Seen) -> Option<Hash> {
         Ok(revision) => {
             report(driver, Severity::Info, format!("{words}: removed as revision {revision}"));
         }
-        Err(EditFailure::Hopeless(why)) => {
+        Err(EditFailure::Permanent(why)) => {
             report(driver, Severity::Warning, format!("{words}, and cannot be removed: {why}"));
             return Some(document.body_hash());
         }

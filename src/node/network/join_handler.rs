@@ -20,7 +20,7 @@ const REFUSED: &str = "";
 
 /// A join request, with its connection.
 #[derive(Debug)]
-pub struct JoinAttempt {
+pub(crate) struct JoinAttempt {
     pub request: JoinRequest,
     /// The key that the session proved.
     pub pin: Pin,
@@ -32,35 +32,35 @@ pub struct JoinAttempt {
 
 /// Why a join request is refused.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum JoinRefusal {
+pub(crate) enum JoinRefusal {
     /// The client proved neither a token nor a member's key: only the log has the reason.
-    Untold(String),
+    Unauthenticated(String),
     /// The client proved one, and is told the reason.
-    Told(String),
+    Authenticated(String),
     /// Not possible now; the client may retry.
     Later(String),
 }
 
 impl fmt::Display for JoinRefusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (Self::Untold(why) | Self::Told(why) | Self::Later(why)) = self;
+        let (Self::Unauthenticated(why) | Self::Authenticated(why) | Self::Later(why)) = self;
         write!(f, "join request: {why}")
     }
 }
 
 impl JoinRefusal {
     /// The answer for the client.
-    pub fn answer(&self) -> JoinAnswer {
+    pub(crate) fn answer(&self) -> JoinAnswer {
         match self {
-            Self::Untold(_) => JoinAnswer::No(REFUSED.to_owned()),
-            Self::Told(why) => JoinAnswer::No(why.clone()),
+            Self::Unauthenticated(_) => JoinAnswer::No(REFUSED.to_owned()),
+            Self::Authenticated(why) => JoinAnswer::No(why.clone()),
             Self::Later(why) => JoinAnswer::Later(why.clone()),
         }
     }
 }
 
 /// Decides about join requests.
-pub trait JoinHandler: Send + Sync {
+pub(crate) trait JoinHandler: Send + Sync {
     /// Whether the node may join, as far as this node can decide it alone.
     fn check(&self, attempt: &JoinAttempt) -> Result<(), JoinRefusal>;
 
@@ -73,10 +73,11 @@ pub(crate) fn receive(
     shared: &NetworkState,
     mut session: Session,
     certificate: &CertificateDer<'_>,
-    (source, deadline): (SocketAddr, Deadline),
+    source: SocketAddr,
+    deadline: Deadline,
     slot: Slot,
 ) -> Result<(), String> {
-    let outcome = heard(&mut session, certificate, (source, deadline));
+    let outcome = heard(&mut session, certificate, source, deadline);
     let attempt = outcome.map_err(|ending| format!("invalid join request: {ending}"))?;
     let decided = match shared.join_handler.get() {
         Some(join_handler) => join_handler.check(&attempt).and_then(|()| {
@@ -88,7 +89,7 @@ pub(crate) fn receive(
     };
     let answer = decided.as_ref().map_or_else(JoinRefusal::answer, JoinAnswer::clone);
     let sent = session.answer_request(&answer);
-    session.goodbye();
+    session.send_close_notify();
     match (decided, sent) {
         (Err(refusal), _) => Err(refusal.to_string()),
         (Ok(_), Err(ending)) => Err(format!(
@@ -102,7 +103,8 @@ pub(crate) fn receive(
 fn heard(
     session: &mut Session,
     certificate: &CertificateDer<'_>,
-    (source, deadline): (SocketAddr, Deadline),
+    source: SocketAddr,
+    deadline: Deadline,
 ) -> Result<JoinAttempt, SessionError> {
     let pin = pin_of(certificate).map_err(SessionError::Tls)?;
     let number = session.number()?;

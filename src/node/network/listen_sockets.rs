@@ -186,7 +186,7 @@ impl ListenSockets {
             missing.into_iter().for_each(|address| self.try_one(address));
         }
         let may_look = self.is_name && self.lookup.is_none() && self.next_lookup.has_passed();
-        if may_look && (!self.is_open() || self.open.iter().any(|one| !is_here(one.asked))) {
+        if may_look && (!self.is_open() || self.open.iter().any(|one| !is_local(one.asked))) {
             self.look_up();
         }
         let words = self.failure.as_ref().map(ToString::to_string).unwrap_or_default();
@@ -243,7 +243,7 @@ impl ListenSockets {
     fn follow(&mut self, found: io::Result<Vec<SocketAddr>>) {
         match found {
             Ok(found) => {
-                self.open.retain(|one| found.contains(&one.asked) || is_here(one.asked));
+                self.open.retain(|one| found.contains(&one.asked) || is_local(one.asked));
                 self.missing.clear();
                 self.failure = None;
                 found.into_iter().for_each(|address| self.try_one(address));
@@ -281,7 +281,7 @@ impl fmt::Display for ListenSockets {
 
 /// Whether this machine has that address now. The kernel says nothing when an address goes: its
 /// sockets stay, and no connection arrives.
-fn is_here(mut address: SocketAddr) -> bool {
+fn is_local(mut address: SocketAddr) -> bool {
     address.set_port(0);
     let probe = UdpSocket::bind(address);
     !probe.is_err_and(|error| error.kind() == io::ErrorKind::AddrNotAvailable)
@@ -307,7 +307,7 @@ fn bound(address: SocketAddr) -> io::Result<TcpListener> {
 }
 
 /// What to listen on if the system answers `error` to the wish for a socket for `address`.
-pub fn instead(address: SocketAddr, error: Errno) -> Option<SocketAddr> {
+pub(crate) fn instead(address: SocketAddr, error: Errno) -> Option<SocketAddr> {
     let is_everywhere = address.is_ipv6() && address.ip().is_unspecified();
     let has_no_ipv6 = error == Errno::AFNOSUPPORT;
     let everywhere = SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), address.port());

@@ -42,7 +42,7 @@ impl SpareKeys {
     }
 
     /// Creates the next key, unless there is one.
-    pub fn make_next(&self) -> Result<Keys, KeyError> {
+    pub(crate) fn make_next(&self) -> Result<Keys, KeyError> {
         if let Some(keys) = self.next()? {
             return Ok(keys);
         }
@@ -62,11 +62,11 @@ impl SpareKeys {
         Keys::sync(&self.directory)?;
         fs::rename(&next, &present).map_err(|error| wrong(&present, error))?;
         Keys::sync(&self.directory)?;
-        Keys::mend(&self.directory, &self.node)
+        Keys::restore_certificate(&self.directory, &self.node)
     }
 
     /// Whether a former key is kept, because other members may not know yet that it is obsolete.
-    pub fn has_old(&self) -> bool {
+    pub(crate) fn has_old(&self) -> bool {
         fs::symlink_metadata(self.path(OLD_FILE)).is_ok()
     }
 
@@ -79,20 +79,20 @@ impl SpareKeys {
             Ok(_) | Err(_) => false,
         };
         if needs_certificate {
-            Keys::mend(&self.directory, &self.node)?;
+            Keys::restore_certificate(&self.directory, &self.node)?;
         }
         Ok(())
     }
 
     /// Removes the former key, which no member needs any more.
-    pub fn forget_old(&self) -> Result<(), KeyError> {
+    pub(crate) fn forget_old(&self) -> Result<(), KeyError> {
         let old = self.path(OLD_FILE);
         gone(fs::remove_file(&old)).map_err(|error| KeyError::Write(old, error))?;
         Keys::sync(&self.directory)
     }
 
     /// When the current key was created, in milliseconds since 1970, according to its file.
-    pub fn made_ms(&self) -> Option<u64> {
+    pub(crate) fn made_ms(&self) -> Option<u64> {
         let about = fs::symlink_metadata(Keys::file_in(&self.directory)).ok()?;
         u64::try_from(about.mtime()).ok()?.checked_mul(1000)
     }

@@ -18,11 +18,11 @@ use quorate_system::poll::{Deadline, Waker, wait_for_waker};
 use quorate_system::thread::lock;
 
 /// The most messages that wait for one peer.
-pub const CAPACITY: usize = 64;
+pub(crate) const CAPACITY: usize = 64;
 
 /// The queue for one peer.
 #[derive(Debug)]
-pub struct Outbox {
+pub(crate) struct Outbox {
     inner: Mutex<Inner>,
     waker: Waker,
 }
@@ -34,24 +34,24 @@ struct Inner {
     fresh_for: Duration,
     dropped: u64,
     is_closed: bool,
-    is_hurried: bool,
+    is_retry_requested: bool,
 }
 
 impl Outbox {
     /// An empty outbox, whose messages are worth sending for `fresh_for`.
-    pub fn new(fresh_for: Duration) -> io::Result<Self> {
+    pub(crate) fn new(fresh_for: Duration) -> io::Result<Self> {
         let inner = Mutex::new(Inner { fresh_for, ..Inner::default() });
         Ok(Self { inner, waker: Waker::new()? })
     }
 
     /// Messages that are posted from now on are worth sending for `span`.
-    pub fn keep_fresh_for(&self, span: Duration) {
+    pub(crate) fn keep_fresh_for(&self, span: Duration) {
         self.lock().fresh_for = span;
     }
 
     /// Adds `message`. It replaces an older one of its kind, or the least important one if the
     /// outbox is full.
-    pub fn post(&self, message: Message) {
+    pub(crate) fn post(&self, message: Message) {
         let mut inner = self.lock();
         if inner.is_closed {
             inner.dropped += 1;
@@ -73,12 +73,12 @@ impl Outbox {
     }
 
     /// Takes the oldest message that is still worth sending.
-    pub fn take(&self) -> Option<Message> {
+    pub(crate) fn take(&self) -> Option<Message> {
         self.take_first(|_| true)
     }
 
     /// The same, but documents stay.
-    pub fn take_small(&self) -> Option<Message> {
+    pub(crate) fn take_small(&self) -> Option<Message> {
         self.take_first(|message| !carries_document(message))
     }
 
@@ -95,17 +95,17 @@ impl Outbox {
     }
 
     /// How many messages were never sent: too old, dropped from a full outbox, or left at the end.
-    pub fn dropped(&self) -> u64 {
+    pub(crate) fn dropped(&self) -> u64 {
         self.lock().dropped
     }
 
     /// Closes the outbox: it accepts no more messages, but those in it can still be taken.
-    pub fn close(&self) {
+    pub(crate) fn close(&self) {
         self.lock().is_closed = true;
         self.waker.wake();
     }
 
-    pub fn is_closed(&self) -> bool {
+    pub(crate) fn is_closed(&self) -> bool {
         self.lock().is_closed
     }
 
@@ -116,26 +116,26 @@ impl Outbox {
     }
 
     /// Ends a pause, because the peer has just shown that it is reachable.
-    pub fn hurry(&self) {
-        self.lock().is_hurried = true;
+    pub(crate) fn retry_now(&self) {
+        self.lock().is_retry_requested = true;
         self.waker.wake();
     }
 
     /// Whether the peer has shown that it is reachable since the last attempt began.
-    pub(crate) fn is_hurried(&self) -> bool {
-        self.lock().is_hurried
+    pub(crate) fn is_retry_requested(&self) -> bool {
+        self.lock().is_retry_requested
     }
 
-    /// Forgets earlier calls of `hurry`: the attempt that begins now serves them.
-    pub(crate) fn calm(&self) {
-        self.lock().is_hurried = false;
+    /// Forgets earlier calls of `retry_now`: the attempt that begins now serves them.
+    pub(crate) fn clear_retry_request(&self) {
+        self.lock().is_retry_requested = false;
     }
 
-    /// Waits until `deadline`, a call of `hurry` or the close.
+    /// Waits until `deadline`, a call of `retry_now` or the close.
     pub(crate) fn pause(&self, deadline: Deadline) -> io::Result<()> {
         loop {
             let inner = self.lock();
-            if inner.is_closed || inner.is_hurried {
+            if inner.is_closed || inner.is_retry_requested {
                 return Ok(());
             }
             drop(inner);
@@ -145,7 +145,7 @@ impl Outbox {
         }
     }
 
-    /// Wakes the sender for a message, a call of `hurry` or the close.
+    /// Wakes the sender for a message, a call of `retry_now` or the close.
     pub(crate) fn waker(&self) -> &Waker {
         &self.waker
     }

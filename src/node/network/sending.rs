@@ -64,7 +64,8 @@ impl Sending {
     /// it has failed, or when the outbox is closed and everything is sent.
     pub(crate) fn run(
         &self,
-        (session, partial_write): (Box<Session>, PartialWrite),
+        session: Box<Session>,
+        partial_write: PartialWrite,
         link: &PeerLink,
         shared: &Arc<NetworkState>,
     ) -> (Box<Session>, Option<SessionError>) {
@@ -93,7 +94,7 @@ enum Next {
     /// Waits for a message.
     Idle,
     /// Also waits until the socket has room for the next part of a patch.
-    Room,
+    Writable,
     /// Encodes a message as a patch of that base.
     Encode(Box<(Message, Option<Document>)>),
 }
@@ -103,7 +104,7 @@ impl Next {
         let (interest, deadline) = match self {
             Self::Encode(job) => return Ok(Some(patches::encode(&job.0, job.1.as_ref())?)),
             Self::Idle => (Interest::Reading, None),
-            Self::Room => (Interest::Writing, Some(Deadline::after(FRAME_LIMIT))),
+            Self::Writable => (Interest::Writing, Some(Deadline::after(FRAME_LIMIT))),
         };
         let ready = wait_with_waker(socket, interest, outbox.waker(), deadline)?;
         let is_late = !ready.socket && !ready.waker && deadline.is_some();
@@ -154,7 +155,7 @@ impl Writer {
                 None if self.session.queue_findings(shared)? => {}
                 None => match self.session.next_part()? {
                     Some(part) => self.partial_write = part,
-                    None => return Ok(if has_parts { Next::Room } else { Next::Idle }),
+                    None => return Ok(if has_parts { Next::Writable } else { Next::Idle }),
                 },
             }
         }

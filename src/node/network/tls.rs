@@ -19,7 +19,8 @@ use rustls::{
 };
 use webpki::ring::ED25519;
 
-pub use crate::network::keys::{KeyError, Keys};
+pub(crate) use crate::network::keys::KeyError;
+pub use crate::network::keys::Keys;
 
 use crate::network::keys::pin_of;
 use quorate_config::wire::cluster_query;
@@ -60,7 +61,10 @@ impl PinnedKeys {
     ///
     /// # Errors
     /// It is not a certificate, or its key is unknown.
-    pub fn holder_of(&self, certificate: &CertificateDer<'_>) -> Result<(NodeId, Pin), Error> {
+    pub(crate) fn holder_of(
+        &self,
+        certificate: &CertificateDer<'_>,
+    ) -> Result<(NodeId, Pin), Error> {
         let pin = pin_of(certificate)?;
         let holder = self.holder(&pin).ok_or_else(|| refusal(pin, ExpectedKey::AnyMember))?;
         Ok((holder, pin))
@@ -89,7 +93,7 @@ enum ExpectedKey {
     /// One of those in an operator's key file.
     OfKeyFile(Vec<Pin>),
     /// Any key: the caller wants to join.
-    Anybody,
+    Any,
 }
 
 impl fmt::Display for WrongKey {
@@ -112,7 +116,7 @@ impl fmt::Display for WrongKey {
                  new or has a new key, run `quorate operator update` with another node as --host",
                 self.presented
             ),
-            ExpectedKey::AnyMember | ExpectedKey::Anybody => write!(
+            ExpectedKey::AnyMember | ExpectedKey::Any => write!(
                 f,
                 "unknown key: it presented SHA256:{}, which is not in cluster.yaml",
                 self.presented
@@ -188,8 +192,8 @@ pub(crate) fn for_asking(mut config: Arc<ClientConfig>) -> Arc<ClientConfig> {
 }
 
 /// The configuration for a connection to a node whose key is not yet known.
-pub(crate) fn calling_anybody(keys: &Keys) -> Result<Arc<ClientConfig>, Error> {
-    caller(keys, PinVerifier::new(&Arc::default(), ExpectedKey::Anybody))
+pub(crate) fn calling_any_key(keys: &Keys) -> Result<Arc<ClientConfig>, Error> {
+    caller(keys, PinVerifier::new(&Arc::default(), ExpectedKey::Any))
 }
 
 fn caller(keys: &Keys, check: PinVerifier) -> Result<Arc<ClientConfig>, Error> {
@@ -212,7 +216,7 @@ pub fn listening(keys: &Keys, trust: &Arc<PinnedKeys>) -> Result<Arc<ServerConfi
 /// The configurations for incoming connections: callers that want to join or only to ask may have
 /// any key, all others need one of the document's.
 #[derive(Debug)]
-pub struct Listening {
+pub(crate) struct Listening {
     members: Arc<ServerConfig>,
     monitors: Arc<ServerConfig>,
     newcomers: Arc<ServerConfig>,
@@ -220,8 +224,8 @@ pub struct Listening {
 
 impl Listening {
     /// With this node's keys, for nodes that `trust` knows.
-    pub fn new(keys: &Keys, trust: &Arc<PinnedKeys>) -> Result<Self, Error> {
-        let mut newcomers = called(keys, PinVerifier::new(trust, ExpectedKey::Anybody))?;
+    pub(crate) fn new(keys: &Keys, trust: &Arc<PinnedKeys>) -> Result<Self, Error> {
+        let mut newcomers = called(keys, PinVerifier::new(trust, ExpectedKey::Any))?;
         Arc::make_mut(&mut newcomers).alpn_protocols = OF_ANYBODY.map(<[u8]>::to_vec).to_vec();
         let members = listening(keys, trust)?;
         let mut monitors = Arc::clone(&members);
@@ -277,7 +281,7 @@ impl PinVerifier {
             ExpectedKey::AnyMember => self.trust.holder(&pin).is_some(),
             ExpectedKey::OfToken(seeds) => seeds.iter().any(|seed| seed.is(&pin)),
             ExpectedKey::OfKeyFile(pins) => pins.contains(&pin),
-            ExpectedKey::Anybody => true,
+            ExpectedKey::Any => true,
         };
         if is_good { Ok(()) } else { Err(refusal(pin, self.wanted.clone())) }
     }

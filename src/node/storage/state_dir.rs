@@ -22,7 +22,7 @@ pub(crate) const UNFINISHED_FILE: &str = "unfinished";
 const LOCK_FILE: &str = "lock";
 /// How long the lock may outlive its owner: a child inherits it between fork and exec.
 const LINGERS: Duration = Duration::from_millis(500);
-const LOOK_AGAIN: Duration = Duration::from_millis(10);
+const POLL_AGAIN: Duration = Duration::from_millis(10);
 
 /// A state directory, locked for as long as this value exists if it was opened with a lock.
 #[derive(Debug)]
@@ -46,7 +46,7 @@ impl StateDir {
     }
 
     /// Opens the directory at `path` for reading only, even if another process uses it.
-    pub fn open_read_only(path: &Path) -> Result<Self, Failure> {
+    pub(crate) fn open_read_only(path: &Path) -> Result<Self, Failure> {
         let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
         let handle = rustix::fs::open(path, flags, Mode::empty())
             .map_err(|errno| cannot_open_directory(path, errno))?;
@@ -71,7 +71,7 @@ impl StateDir {
     }
 
     /// Whether this process holds the lock, and may write.
-    pub fn is_locked(&self) -> bool {
+    pub(crate) fn is_locked(&self) -> bool {
         self.lock.is_some()
     }
 
@@ -89,7 +89,7 @@ impl StateDir {
     }
 
     /// Its inode number.
-    pub fn inode(&self) -> u64 {
+    pub(crate) fn inode(&self) -> u64 {
         self.device_and_inode.1
     }
 
@@ -275,7 +275,7 @@ fn lock(directory: &Path, handle: &OwnedFd) -> Result<OwnedFd, Failure> {
     loop {
         match flock(&file, FlockOperation::NonBlockingLockExclusive) {
             Ok(()) => break,
-            Err(Errno::WOULDBLOCK) if !until.has_passed() => pause(LOOK_AGAIN),
+            Err(Errno::WOULDBLOCK) if !until.has_passed() => pause(POLL_AGAIN),
             Err(Errno::WOULDBLOCK) => return Err(already_served(directory, file)),
             Err(errno) => return Err(system("cannot lock", &path, errno)),
         }

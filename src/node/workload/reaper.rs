@@ -58,7 +58,7 @@ pub struct TrackedRun {
     spared: Vec<Process>,
     processes: RunProcesses,
     /// When the processes are observed next, and the pause before that.
-    next_look: Option<(Moment, Duration)>,
+    next_poll: Option<(Moment, Duration)>,
 }
 
 impl TrackedRun {
@@ -73,7 +73,7 @@ impl TrackedRun {
             was_contained: false,
             spared,
             processes,
-            next_look: None,
+            next_poll: None,
         }
     }
 
@@ -88,8 +88,8 @@ impl TrackedRun {
     }
 
     /// A program is being started, so there will soon be something new to observe.
-    pub fn observe_soon(&mut self) {
-        self.next_look = Some((clock::now().after(OBSERVATIONS.first), OBSERVATIONS.first));
+    pub(crate) fn observe_soon(&mut self) {
+        self.next_poll = Some((clock::now().after(OBSERVATIONS.first), OBSERVATIONS.first));
     }
 
     /// Finds the youngest supervisor below the client. The kernel shows no command line while a
@@ -103,19 +103,19 @@ impl TrackedRun {
         let Some(supervisor) = youngest.and_then(|one| PidFd::of(one).ok()) else { return };
         self.cgroups.retain(|group| group.belongs_to(self.client.user));
         let maker = inner_pid(supervisor.pid);
-        self.cgroups.extend(maker.and_then(|maker| Cgroup::of_maker(maker, self.client.pid)));
+        self.cgroups.extend(maker.and_then(|maker| Cgroup::of_creator(maker, self.client.pid)));
         self.supervisor = Some(supervisor);
     }
 
     /// When `observe` has something to do, if ever.
-    pub fn next_look(&self) -> Option<Moment> {
-        self.next_look.map(|(at, _)| at)
+    pub fn next_poll(&self) -> Option<Moment> {
+        self.next_poll.map(|(at, _)| at)
     }
 
     /// Remembers all processes below client and supervisor, if it is time, so that they can be
     /// found when both are dead. Returns whether it was time.
     pub fn observe(&mut self, machine: &SharedSnapshot, now: Moment) -> bool {
-        let Some((at, pause)) = self.next_look else { return false };
+        let Some((at, pause)) = self.next_poll else { return false };
         if !now.has_surely_reached(at) {
             return false;
         }
@@ -127,7 +127,7 @@ impl TrackedRun {
         // Many runs may be observed at once, and reading all processes costs milliseconds.
         let snapshot = machine.recent(now, pause / 4);
         let pause = OBSERVATIONS.after(pause);
-        self.next_look = Some((now.after(pause), pause));
+        self.next_poll = Some((now.after(pause), pause));
         let (Some(root), Ok(snapshot)) = (self.root(), snapshot) else { return true };
         let supervisor = self.supervisor.as_ref().map(|supervisor| supervisor.pid);
         let mut living = snapshot.below(&[root.pid], |one| self.spares(one));
@@ -141,7 +141,7 @@ impl TrackedRun {
 
     /// The client, if its program was looked at and no control group of it was found.
     pub fn uncontained(&self) -> Option<String> {
-        let was_observed = self.next_look.is_some_and(|(_, pause)| pause > OBSERVATIONS.first);
+        let was_observed = self.next_poll.is_some_and(|(_, pause)| pause > OBSERVATIONS.first);
         let is_known = was_observed && self.supervisor.is_some();
         (is_known && !self.was_contained).then(|| self.client.to_string())
     }
@@ -205,7 +205,7 @@ fn inner_pid(pid: i32) -> Option<i32> {
 
 /// Ends one run.
 #[derive(Debug)]
-pub struct Reaper<'a> {
+pub(crate) struct Reaper<'a> {
     tracked_run: &'a TrackedRun,
     due: KillDeadline,
     search: ProcessSearch,
@@ -222,7 +222,7 @@ pub struct Reaper<'a> {
 
 impl<'a> Reaper<'a> {
     /// Ends `tracked_run` of `node`, whose kill deadline is `due`.
-    pub fn new(tracked_run: &'a TrackedRun, due: KillDeadline, node: &Identity) -> Self {
+    pub(crate) fn new(tracked_run: &'a TrackedRun, due: KillDeadline, node: &Identity) -> Self {
         let selector = Selector::Run {
             term: due.term,
             spared: tracked_run.spared.iter().map(Process::id).collect(),
@@ -243,7 +243,7 @@ impl<'a> Reaper<'a> {
     }
 
     /// Checks once, and acts on the result; true when nothing is alive any more.
-    pub fn kill_and_check(&mut self) -> bool {
+    pub(crate) fn kill_and_check(&mut self) -> bool {
         let now = clock::now();
         let is_abandoned = self.tracked_run.is_abandoned()
             && (now.may_have_reached(self.due.kill) || !self.tracked_run.has_step_supervisor());
@@ -266,7 +266,7 @@ impl<'a> Reaper<'a> {
     }
 
     /// How long to wait before the next check.
-    pub fn pause(&self) -> Duration {
+    pub(crate) fn pause(&self) -> Duration {
         if self.is_stuck(clock::now()) {
             process_search::CHECK_STUCK_EVERY
         } else {
@@ -275,7 +275,7 @@ impl<'a> Reaper<'a> {
     }
 
     /// Processes that do not die although they were killed, for people.
-    pub fn survivors(&self) -> Option<String> {
+    pub(crate) fn survivors(&self) -> Option<String> {
         self.is_stuck(clock::now()).then(|| self.describe())
     }
 

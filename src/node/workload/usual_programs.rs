@@ -99,7 +99,7 @@ impl ConnectedPrograms {
 }
 
 /// The programs that the master of `term` lacks.
-pub fn missing(document: &Document, term: Term) -> Vec<String> {
+pub(crate) fn missing(document: &Document, term: Term) -> Vec<String> {
     // The master reports a record that cannot be read, and replaces it.
     let record = attachment::named::<ProgramRecord>(document, RECORD).ok().flatten();
     let missing = record.and_then(|record| record.missing);
@@ -123,7 +123,7 @@ pub(crate) struct ProgramWatch {
 impl ProgramWatch {
     /// Brings the record up to date, if this node acts as master. Returns the time until the next
     /// check, if neither the document nor the clients change.
-    pub(crate) fn look(
+    pub(crate) fn poll(
         &mut self,
         driver: &Driver,
         document: &Document,

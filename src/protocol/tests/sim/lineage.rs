@@ -107,7 +107,8 @@ impl Lineage {
         &mut self,
         parent: usize,
         is_beside_majority: bool,
-        (wall_ms, first_term): (u64, Term),
+        wall_ms: u64,
+        first_term: Term,
     ) -> usize {
         self.generations.push(Generation {
             parent: Some(parent),
@@ -126,7 +127,7 @@ impl Lineage {
     }
 
     /// What this fact breaks, if anything.
-    pub(crate) fn judge(&self, machines: &[Machine], fact: &Fact<'_>) -> Option<Breach> {
+    pub(crate) fn breach_by(&self, machines: &[Machine], fact: &Fact<'_>) -> Option<Breach> {
         match fact {
             Fact::TimePassed => self.two_act(machines, None),
             Fact::Began { node, term, .. } => {
