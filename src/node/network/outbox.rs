@@ -95,6 +95,7 @@ impl Outbox {
     }
 
     /// How many messages were never sent: too old, dropped from a full outbox, or left at the end.
+    #[cfg(test)]
     pub(crate) fn dropped(&self) -> u64 {
         self.lock().dropped
     }
