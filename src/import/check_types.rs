@@ -1,5 +1,7 @@
 //! The words in a spreadsheet's column of types, such as `Ping` and `Port`.
 
+use std::net::Ipv6Addr;
+
 use super::foreign::is_among;
 use super::urls;
 
@@ -57,9 +59,17 @@ impl CheckType {
         let address = address.split('/').next().unwrap_or_default();
         let split =
             address.rsplit_once(':').filter(|(host, _)| !host.contains(':') || host.ends_with(']'));
-        let (host, port) = split.map_or((address, port), |(host, own)| (host, port.or(Some(own))));
+        let (host, own) = split.map_or((address, None), |(host, own)| (host, Some(own)));
+        if port.is_some_and(|it| it.parse::<u16>().is_err()) {
+            return Err("its port is not one number: write a row for each port");
+        }
+        if port.zip(own).is_some_and(|(port, own)| port != own) {
+            return Err("its target and the column of ports have different ports: remove one");
+        }
+        let bracketed =
+            host.parse::<Ipv6Addr>().map_or_else(|_| host.into(), |_| format!("[{host}]"));
         let has_scheme = target.contains("://");
-        match (self, port) {
+        match (self, port.or(own)) {
             _ if target.is_empty() => Ok(String::new()),
             (Self::Http, _) if !has_scheme && !target.contains(' ') => {
                 Ok(format!("http://{target}"))
@@ -69,9 +79,9 @@ impl CheckType {
             }
             (Self::Web | Self::Http | Self::Keyword | Self::Unknown, _) => Ok(target.to_owned()),
             (Self::Ping, _) => Ok(format!("ping://{host}")),
-            (Self::Tcp, Some(port)) => Ok(format!("tcp://{host}:{port}")),
+            (Self::Tcp, Some(port)) => Ok(format!("tcp://{bracketed}:{port}")),
             (Self::Tcp, None) => Err("its type needs a port: write HOST:PORT"),
-            (Self::Tls, port) => Ok(format!("tls://{host}:{}", port.unwrap_or("443"))),
+            (Self::Tls, port) => Ok(format!("tls://{bracketed}:{}", port.unwrap_or("443"))),
             (Self::Unsupported, _) => {
                 Err("its type needs more settings than a list has: use quorate check add")
             }

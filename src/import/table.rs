@@ -149,7 +149,17 @@ impl<'a> UrlTable<'a> {
         };
         let named =
             self.header.as_ref().and_then(|it| it.column_named(TYPE_WORDS, columns.clone()));
-        columns.clone().find(has_types).or(named)
+        // Beside a bare host, `Ping` or `Port` is a type, even if the other types are unknown.
+        let has_clear_type = |column: &usize| {
+            self.header.is_none()
+                && entries.iter().any(|row| {
+                    let cell = row.cell(*column);
+                    check_types::is_type(cell)
+                        && matches!(CheckType::of(cell), CheckType::Ping | CheckType::Tcp)
+                        && !row.cell(self.url_column).contains("://")
+                })
+        };
+        columns.clone().find(has_types).or(named).or_else(|| columns.clone().find(has_clear_type))
     }
 
     /// Names are public, so a column of passwords never has them.

@@ -61,7 +61,12 @@ fn repaired(text: String) -> String {
     let is_yaml = |text: &str| yaml::read(text, "").is_ok();
     // As indentation, a no-break space is a valid part of the key.
     let is_broken = || text.contains("\n\u{a0}") || !is_yaml(&text);
-    if other != text && is_broken() && is_yaml(&other) { other } else { text }
+    // In a table with tabs between its columns, a tab at the start of a line ends an empty cell.
+    let is_table = || {
+        text.lines().any(|line| line.trim().contains('\t'))
+            && matches!(yaml::read(&other, ""), Ok(yaml::YamlNode::Text(_)))
+    };
+    if other != text && is_broken() && is_yaml(&other) && !is_table() { other } else { text }
 }
 
 /// The text of `bytes` with the line ends and spaces that it has.

@@ -86,6 +86,20 @@ fn a_column_of_types_selects_the_kind_of_each_check() {
 }
 
 #[test]
+fn a_row_with_a_type_becomes_no_other_check_than_it_describes() {
+    let ports = import(
+        "Type,URL,Port\nPort,a.example,\"22,80\"\nPort,b.example:80,22\nPort,2001:db8::1,22",
+    );
+    assert_has(&ports.stderr, &["not one number", "different ports"]);
+    assert_has(&ports.stdout, &["1 check ", "tcp: \"[2001:db8::1]:22\""]);
+    let rare = import("Nas,Ping,192.0.2.1\nMail,SMTP,mail.example\nDb,MySQL,db.example");
+    assert_has(&rare.stderr, &["lines `2` and `3`", "is not HTTP"]);
+    assert_has(&rare.stdout, &["1 check ", "ping: 192.0.2.1"]);
+    let unnamed = "\tPing\t192.0.2.1\nNas\tPing\t192.0.2.2\n\tHTTP\tc.example\n";
+    assert_eq!(import(unnamed).printed(), import(unnamed.replace('\t', ",")).printed());
+}
+
+#[test]
 fn a_column_of_passwords_does_not_become_the_public_names() {
     for heading in ["Password", "Site password", "API key", "Credentials"] {
         let imported = import(format!("URL,{heading}\nhttps://a.example,hunter2"));
