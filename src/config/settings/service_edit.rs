@@ -3,6 +3,7 @@
 use super::keys::{Key, Mapping, Shape};
 use super::merge::{get, items, merge, put};
 use super::service::{ServiceAddress, file, probe_keys};
+use super::spans::{Spans, Step};
 use super::spelling::Entries;
 use super::yaml::{self, YamlNode};
 use super::yaml_edit::{self, YamlValue, changes};
@@ -28,9 +29,24 @@ pub fn changed(text: &str, pairs: &[(String, String)]) -> Result<String, String>
             None => merge(file().top, &mut stored, &own)?,
         }
     }
-    yaml_edit::update(text, &YamlNode::Table(stored)).ok_or_else(|| {
-        "edit the service file by hand: its layout is unusual, or a comment would be lost".into()
-    })
+    let wanted = YamlNode::Table(stored);
+    let updated = yaml_edit::update(text, &wanted);
+    updated.or_else(|| yaml_edit::update(&with_addresses_of(text, &wanted)?, &wanted)).ok_or_else(
+        || {
+            "edit the service file by hand: its layout is unusual, or a comment would be lost"
+                .into()
+        },
+    )
+}
+
+/// `text` with the addresses of `wanted`, if those are others. The comments between the old
+/// addresses are removed with them.
+fn with_addresses_of(text: &str, wanted: &YamlNode) -> Option<String> {
+    let (tree, key) = (yaml::read(text, "").ok()?, [Step::Key("address".into())]);
+    let new = YamlValue::of(wanted.at(&key).filter(|new| tree.at(&key) != Some(new))?)?;
+    let spans = Spans::scan(text, &tree)?;
+    let (before, after) = (&text[..spans.key(&key)?.start], &text[spans.value(&key)?.end..]);
+    Some(format!("{before}address: {}{after}", new.without_needless_quotes().to_yaml()))
 }
 
 /// Changes the only item of a list, or replaces the list. Steps and probes are replaced only if

@@ -217,3 +217,10 @@ fn a_comment_stays_with_its_key() {
     assert_eq!(set("stop= grace=1s"), text.replace("stop: 5m  # long", "grace: 1s"));
     assert_eq!(set("run=[{unit:~a,~timeout:~5s},~{unit:~b}]").matches('#').count(), 4);
 }
+
+#[test]
+fn a_list_of_addresses_is_replaced_although_it_has_comments() {
+    let text = "# web\naddress:\n  - 192.0.2.1  # one\n  - 192.0.2.2\nstop: 5s  # long\n";
+    let changed = service_after(text, "address=192.0.2.2 stop=6s").unwrap();
+    assert_eq!(changed, "# web\naddress: [192.0.2.2]\nstop: 6s  # long\n");
+}
