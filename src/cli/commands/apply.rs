@@ -8,7 +8,7 @@ use quorate_config::settings::extension::refuse_fragment;
 use quorate_config::settings::extension::unrecognized_renames;
 use quorate_config::settings::operators::with_logins_of;
 use quorate_config::settings::paths::ResolvedPath;
-use quorate_config::settings::{cluster, masks};
+use quorate_config::settings::{cluster, destination, masks};
 use quorate_config::wire::control::DocumentReport;
 use quorate_system::failure::{Exit, Failure};
 
@@ -140,10 +140,12 @@ fn apply_text(
     let mut now = comparable(committed(socket)?);
     let notes = check(&now.body, document, (given, &name)).map_err(invalid)?;
     let mut base = base(socket, &options.text, &now);
-    let text = masks::restored(given, &base.as_ref().unwrap_or(&now).body);
+    let known = &base.as_ref().unwrap_or(&now).body;
+    let text = masks::restored(given, known);
     if masks::has_masks(&text) {
         require_secrets(&now.body)?;
     }
+    destination::refuse_moved_masks(given, known, &name).map_err(invalid)?;
     let mut text = cluster::usual_spelling(&text, &name).map_err(invalid)?;
     let guarded = |present: &DocumentReport, text: String, console: &mut Console<'_>| {
         let text = with_logins_of(&text, &present.body)

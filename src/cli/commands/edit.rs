@@ -12,7 +12,7 @@ use std::time::Duration;
 use quorate_config::settings::cluster::ClusterDocument;
 use quorate_config::settings::extension::unrecognized_renames;
 use quorate_config::settings::paths::ResolvedPath;
-use quorate_config::settings::{ConfigError, cluster, masks};
+use quorate_config::settings::{ConfigError, cluster, destination, masks};
 use quorate_config::wire::control::DocumentReport;
 use quorate_system::failure::{Exit, Failure};
 
@@ -170,7 +170,10 @@ fn edited_text(
     before: &str,
     console: &mut Console<'_>,
 ) -> Result<String, Failure> {
-    let stored = |text: &str| cluster::usual_spelling(&masks::restored(text, before), NAME);
+    let stored = |text: &str| {
+        destination::refuse_moved_masks(text, before, NAME)?;
+        cluster::usual_spelling(&masks::restored(text, before), NAME)
+    };
     let mut last = masks::masked(before);
     loop {
         open_editor(&buffer.file())?;

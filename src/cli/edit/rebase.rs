@@ -6,6 +6,7 @@ use std::io::{self, BufRead, IsTerminal};
 use std::time::Duration;
 
 use quorate_config::settings::cluster;
+use quorate_config::settings::destination::refuse_merged_secrets;
 use quorate_config::settings::masks::masked_beside;
 use quorate_config::settings::paths::ResolvedPath;
 use quorate_config::wire::control::DocumentReport;
@@ -63,7 +64,10 @@ pub(crate) fn offer(
         console.note(shown(&merge(&was, &theirs, &mine).err().unwrap_or_default()).trim_end());
         return Ok(None);
     };
-    if let Err(problem) = cluster::parse(&merged, name) {
+    let sides = [&theirs.body, text];
+    if let Err(problem) =
+        cluster::parse(&merged, name).and_then(|_| refuse_merged_secrets(&merged, sides, name))
+    {
         console.note(&format!(
             "No line was changed by both edits, but the merged cluster.yaml is not valid: \
              {problem}"

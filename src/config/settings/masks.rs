@@ -127,7 +127,8 @@ pub fn restored_service(text: &str, known: &str) -> Option<String> {
 }
 
 /// `text` with the secrets of `known` in place of their masks. Other masks stay, and
-/// `refuse_masks` reports them.
+/// `refuse_masks` reports them. A text that a user has edited must also pass
+/// [`refuse_moved_masks`](super::destination::refuse_moved_masks).
 pub fn restored(text: &str, known: &str) -> String {
     restored_by(scalars, text, known)
 }
@@ -196,9 +197,13 @@ pub fn has_secrets(body: &str) -> bool {
 }
 
 fn find_mask(text: &str) -> Option<&str> {
+    masks_in(text).next()
+}
+
+pub(super) fn masks_in(text: &str) -> impl Iterator<Item = &str> {
     let starts = text.match_indices(PREFIX);
-    let mut masks = starts.filter_map(|(at, _)| text.get(at..at + PREFIX.len() + DIGITS));
-    masks.find(|mask| mask[PREFIX.len()..].bytes().all(|byte| byte.is_ascii_hexdigit()))
+    let masks = starts.filter_map(|(at, _)| text.get(at..at + PREFIX.len() + DIGITS));
+    masks.filter(|mask| mask[PREFIX.len()..].bytes().all(|byte| byte.is_ascii_hexdigit()))
 }
 
 fn secret_of<'a>(scalars: &'a [Scalar], mask: &str) -> Option<&'a str> {
@@ -304,16 +309,11 @@ pub(super) struct SecretFinder<'a> {
 impl SecretFinder<'_> {
     /// The parts of `value`, which is at `path`, that are secret, in order.
     fn secrets_in(self, path: &[Step], value: &str) -> Vec<Range<usize>> {
-        let start = match secrecy_at(self.top, path) {
-            Secrecy::Shown => return Vec::new(),
-            Secrecy::Plain | Secrecy::Public => None,
-            Secrecy::Whole | Secrecy::Headers => Some(0),
-            Secrecy::IfSensitive => is_sensitive(value).then_some(0),
-            Secrecy::UrlPath => path_start(value),
-            Secrecy::UnguessableUrlPath => path_start(value).filter(|at| !is_word(&value[*at..])),
-            Secrecy::Arguments => return in_argument(&previous_items(self.tree, path), value),
-        };
-        secrets_from(start, value)
+        let secrecy = secrecy_at(self.top, path);
+        if secrecy == Secrecy::Arguments {
+            return in_argument(&previous_items(self.tree, path), value);
+        }
+        in_value(secrecy, value)
     }
 
     /// The secrets at and below `path`, for redaction.
@@ -384,6 +384,20 @@ fn key_of(step: &Step) -> Option<&str> {
 /// Whether the value of a header of this name is no secret.
 pub fn is_public_header(name: &str) -> bool {
     PUBLIC_HEADERS.iter().any(|public| public.eq_ignore_ascii_case(name))
+}
+
+/// The secret parts of a `value` that has no arguments before it, in order.
+pub(super) fn in_value(secrecy: Secrecy, value: &str) -> Vec<Range<usize>> {
+    let start = match secrecy {
+        Secrecy::Shown => return Vec::new(),
+        Secrecy::Plain | Secrecy::Public => None,
+        Secrecy::Whole | Secrecy::Headers => Some(0),
+        Secrecy::IfSensitive => is_sensitive(value).then_some(0),
+        Secrecy::UrlPath => path_start(value),
+        Secrecy::UnguessableUrlPath => path_start(value).filter(|at| !is_word(&value[*at..])),
+        Secrecy::Arguments => return in_argument(&[], value),
+    };
+    secrets_from(start, value)
 }
 
 /// All from `start` on, and the secrets of a URL before that.

@@ -50,7 +50,7 @@ pub(super) fn merge(
         }
         assign(Some(mapping), entries, &path, value)?;
     }
-    refuse_moved_secrets(mapping, [&before, entries], &given, "")
+    refuse_moved_secrets(mapping, [&before, entries], &given)
 }
 
 /// The value of `name`, unless it is missing or null.

@@ -25,7 +25,7 @@ pub mod keys;
 pub mod spelling;
 pub mod assignment;
 mod merge;
-mod destination;
+pub mod destination;
 pub mod service_edit;
 pub mod spans;
 pub mod masks;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use quorate_config::settings::cluster::ClusterDocument;
 use quorate_config::settings::credentials::{self, Credentials};
-use quorate_config::settings::{self, cluster, masks};
+use quorate_config::settings::{self, cluster, destination, masks};
 use quorate_config::wire::codec::hash_of;
 use quorate_config::wire::codes::{self, Code};
 use quorate_config::wire::document_archive::Archive;
@@ -201,6 +201,7 @@ impl ManualEdits {
         let parsed = cluster::document_and_zones(&restored, &shown, position, revision);
         let hash = self.identity(bytes, &text, parsed.as_ref().ok().map(|it| &it.0));
         let checked = parsed.and_then(|(document, zones)| {
+            destination::refuse_moved_masks(&text, &self.committed.body, &shown)?;
             zones.check(&self.committed.body, (&restored, &shown), time_zone::is_unknown)?;
             Ok(document)
         });

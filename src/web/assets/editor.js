@@ -106,7 +106,7 @@ export async function cloneCheck(original) {
   const text = JSON.stringify({ ...entryOf(draft.tree, 'checks', original), name, was: undefined, token: undefined },
     (key, value) => value ?? (value === null && /^(\/|\d|is$|not$)/.test(key) ? 'null' : undefined));
   const note = /REDACTED-|\{"file":/.test(text)
-    && h('p.warning', `The copy uses the secrets of ${original}, and sends them to the target that you enter. Replace or clear those that it must not get.`);
+    && h('p.warning', `The copy uses the secrets of ${original}, and sends its secret files to the target that you enter. For another host, replace or clear each secret.`);
   openCheckForm(draft, JSON.parse(text), `Clone ${original}`, note);
 }
 

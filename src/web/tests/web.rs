@@ -284,3 +284,23 @@ fn a_change_keeps_a_secret_through_a_rename_and_cannot_uncover_it() {
         assert!(error.message.contains("secret") && !error.message.contains("hunter2"));
     }
 }
+
+#[test]
+fn a_form_keeps_a_secret_for_another_host_only_if_it_is_entered_again() {
+    let text = text(&new_keys(), "checks: [{name: a, http: 'http://a/', bearer: hunter2}]\n");
+    let set = |key, value| json!({"path": ["checks", "a", key], "set": value});
+    let masked: Value = serde_json::from_str(&changes::as_json(&masks::masked(&text))).unwrap();
+    let clone = json!({"name": "b", "http": "http://b/", "bearer": masked["checks"][0]["bearer"]});
+    for (change, field) in [
+        (set("http", "http://b/"), "checks a bearer"),
+        (json!({"path": ["checks"], "add": clone}), "checks b bearer"),
+    ] {
+        let error = changed(json!([change]), &text, &text).unwrap_err();
+        assert!(error.message.ends_with("not meant for b"), "{error:?}");
+        assert_eq!(error.path, path(field));
+    }
+    let entered = json!([set("http", "http://b/"), set("bearer", "hunter2")]);
+    for changes in [entered, json!([set("http", "http://a:81/x")])] {
+        assert!(changed(changes, &text, &text).unwrap().contains("hunter2"));
+    }
+}

@@ -2,7 +2,7 @@
 //! changed since the form was filled, and an error names the path of its field.
 //!
 //! ```text
-//! newest text ─ mask ─► changes ─► restore secrets ─► no secret uncovered? ─► valid? ─► text
+//! newest text ─ mask ─► changes ─► restore secrets ─► no secret uncovered or moved? ─► valid? ─► text
 //! ```
 
 use serde::{Deserialize, Deserializer};
@@ -14,7 +14,7 @@ use super::{
 use crate::settings::error::ConfigError;
 use crate::settings::spans::{Spans, Step};
 use crate::settings::yaml::{self, YamlNode};
-use crate::settings::{cluster, masks};
+use crate::settings::{cluster, destination, masks};
 
 /// Most changes at once: one for each check that a cluster can have.
 const CHANGES_MAX: usize = 1000;
@@ -79,6 +79,10 @@ pub fn apply(changes: &[PathChange], base: &str, now: &str) -> Result<EditedText
         let message = "this would put a stored secret where it is shown: enter the value itself";
         return Err(ChangeError::new(&[], message.to_owned()));
     }
+    destination::refuse_moved_masks(&text, now, FILE).map_err(|problem| ChangeError {
+        path: path_at(&text, &problem).unwrap_or_default(),
+        ..problem.into()
+    })?;
     let text = cluster::usual_spelling(&restored, FILE).map_err(|problem| ChangeError {
         path: path_at(&restored, &problem).unwrap_or_default(),
         ..places::name_if_unchanged(&before, &restored, problem).into()

@@ -6,7 +6,7 @@ use crate::settings::kind::FileKind;
 use crate::settings::masks::restored;
 use crate::settings::spans::Step;
 use crate::settings::yaml::{self, YamlNode};
-use crate::settings::{ConfigError, cluster};
+use crate::settings::{ConfigError, cluster, destination};
 
 /// The entries of a list with their names. A text is its own name, and may stand for a list of one.
 pub fn named<'a>(tree: &'a YamlNode, list: &str) -> Vec<(&'a str, &'a YamlNode)> {
@@ -99,6 +99,7 @@ pub fn complete(
             body = apply_edit(&body, &edit).map_err(refusal)?;
         }
     }
+    destination::refuse_moved_masks(&body, committed, file)?;
     Ok((cluster::usual_spelling(&restored(&body, committed), file)?, names))
 }
 

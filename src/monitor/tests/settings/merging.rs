@@ -2,7 +2,7 @@
 
 use quorate_config::settings::keys::{Mapping, Shape};
 use quorate_config::settings::yaml_edit::{self, YamlEdit};
-use quorate_config::settings::{assignment, cluster, service, service_edit};
+use quorate_config::settings::{assignment, cluster, destination, masks, service, service_edit};
 use quorate_monitor::settings::pages::PAGE;
 use quorate_monitor::settings::{CHECK, CONTACT};
 use serde_json::{Value, json};
@@ -78,7 +78,14 @@ fn setting_or_removing_any_declared_key_changes_no_other_key() {
                     "{typed}: {value}"
                 );
                 assert_eq!(changed, others, "{typed}=old/new");
-                assert_eq!(set(&before, &format!("{meant}=")), others, "{meant}=");
+                // The default server is another host, for which the secrets have to be named.
+                let secrets = match &*meant {
+                    "telegram.server" => " telegram.token=old",
+                    "pushover.server" => " pushover.token=old pushover.user=old",
+                    "pagerduty.server" => " pagerduty.key=old",
+                    _ => "",
+                };
+                assert_eq!(set(&before, &format!("{meant}={secrets}")), others, "{meant}=");
             }
         }
     }
@@ -198,15 +205,92 @@ const MOVES: &str = r#"
     contact webhook: {url: "http://a", token: hunter2} | webhook.recovery.url=http://b => !`webhook.token`
     contact alertmanager: {url: "http://a", token: hunter2} | alertmanager.url=["http://a","http://b"] => !`alertmanager.token`
     service health: {http: "http://a", bearer: hunter2} | health.http=http://b => !`bearer`
+    check http: "http://a/?token=hunter2" | proxy=http://b:1 => !`http` has a secret that was not meant for b
+    check http: "http://a/?page=1" | proxy=http://b:1 => http: "http://a/?page=1", proxy: "http://b:1"
+    check tcp: "a:1", send: "AUTH hunter2" | proxy=http://b:1 => !`send`
+    check tcp: "a:1", tls: true, send: "AUTH hunter2" | proxy=http://b:1 => tcp: "a:1", tls: true, send: "AUTH hunter2", proxy: "http://b:1"
+    contact gotify: {server: "http://a", token: hunter2} | proxy=http://b:1 => !`gotify.token` has a secret that was not meant for b
+    contact gotify: {server: "https://a", token: hunter2}, proxy: "http://b:1" | server=http://a => !`gotify.token` has a secret that was not meant for b
+    contact slack: "http://a/hunter2" | proxy=http://b:1 => !`slack`
+    contact slack: "https://a/hunter2" | proxy=http://b:1 => slack: "https://a/hunter2", proxy: "http://b:1"
+    contact slack: {file: /s} | proxy=http://b:1 => !`slack`
+    contact slack: {file: /s} | proxy=http://b:1 slack.file=/s => slack: {file: /s}, proxy: "http://b:1"
+    contact ntfy: "http://a/hunter2" | ntfy=http://b/hunter3 => ntfy: "http://b/hunter3"
+    contact webhook: {url: "http://a", body: "token=hunter2"} | webhook.url=http://b => !`webhook.body`
+    contact webhook: {url: "http://a", token: hunter2, recovery: {url: "https://a"}} | proxy=http://b:1 => !`webhook.token`
+    contact telegram: {token: "1:hunter2", chat: "1"} | proxy=http://b:1 => telegram: {token: "1:hunter2", chat: "1"}, proxy: "http://b:1"
+    contact telegram: {token: "1:hunter2", chat: "1", server: "https://a"} | telegram.server= => !not meant for api.telegram.org
+    contact email: {to: a@a.test, server: "a:25", user: u, password: hunter2} | email.tls=implicit proxy=http://b:1 => email: {to: a@a.test, server: "a:25", user: u, password: hunter2, tls: implicit}, proxy: "http://b:1"
+    contact email: {to: a@a.test, server: "a:25", user: u, password: hunter2} | proxy=http://b:1 => email: {to: a@a.test, server: "a:25", user: u, password: hunter2}, proxy: "http://b:1"
+    contact email: {to: a@a.test, server: "a:25", user: u, password: hunter2} | email.tls=off proxy=http://b:1 => !`email.password`
+    contact email: {to: a@a.test, server: "[::1]:25", user: u, password: hunter2} | proxy=http://b:1 => !`email.password`
 "#;
 
 #[test]
 fn a_secret_goes_to_another_host_only_if_the_command_names_it() {
     assert_changes(MOVES);
-    let pairs = assignment::usual_pairs(cluster::file().top, &words("heartbeat=http://b"), None);
-    let edit = YamlEdit::Merge(Vec::new(), pairs.unwrap());
-    let refusal = yaml_edit::apply_edit("heartbeat: {url: 'http://a', token: t}\n", &edit);
-    assert!(refusal.unwrap_err().to_string().contains("`heartbeat.token`"));
+    for (stored, word, key) in [
+        ("{url: 'http://a', token: t}", "heartbeat=http://b", "`heartbeat.token`"),
+        ("{ntfy: 'http://a/t', token: t}", "heartbeat.ntfy=http://b/t", "`heartbeat.token`"),
+        ("http://a/hunter2", "heartbeat.proxy=http://b:1", "`heartbeat.url`"),
+    ] {
+        let pairs = assignment::usual_pairs(cluster::file().top, &words(word), None);
+        let edit = YamlEdit::Merge(Vec::new(), pairs.unwrap());
+        let refusal = yaml_edit::apply_edit(&format!("heartbeat: {stored}\n"), &edit);
+        assert!(refusal.expect_err(word).to_string().contains(key), "{word}");
+    }
+}
+
+/// The stored text, a replacement in its masked form, and the key whose secret would move.
+const MOVED_MASKS: &str = r#"
+    checks: [{name: c, http: "http://a", bearer: hunter2}] | //a | //b => checks.c.bearer
+    checks: [{name: c, http: "http://a", bearer: hunter2}] | c, http: "http://a | d, url: "b => checks.d.bearer
+    checks: [{name: c, http: "http://a", bearer: hunter2}] | c, http: "http://a | d, url: "a:81/x => fine
+    checks: [{name: c, http: "http://a", bearer: hunter2}] | c, | c, proxy: "http://b:1", => checks.c.bearer
+    checks: [{name: c, http: "https://a", bearer: hunter2}] | c, | c, proxy: "http://b:1", => fine
+    checks: [{name: c, http: "http://a", bearer: {file: /s}}, {name: d, beat: 1h, token: hunter2}] | //a | //b => fine
+    checks: [{name: c, http: "http://a/?token=hunter2"}] | //a | //b => checks.c.http
+    checks: [{name: c, http: "http://u:hunter2@a/"}] | @a | @b => checks.c.http
+    checks: [{name: c, http: "http://a", bearer: hunter2}] | //a", bearer | //b", user => checks.c.user
+    checks: [{name: c, http: "http://a", proxy: "http://u:hunter2@p:1"}] | //a | //b => fine
+    checks: [{name: c, http: "http://a", proxy: "http://u:hunter2@p:1"}] | @p | @b => checks.c.proxy
+    checks: [{name: c, http: "http://a", runbook: "http://w/?key=hunter2"}] | //a | //b => fine
+    checks: [{name: c, beat: 1h, token: hunter2}] | beat: 1h, token | http: "http://b", bearer => checks.c.bearer
+    contacts: [{name: c, slack: "https://a/hunter2"}] | //a | //b => contacts.c.slack
+    contacts: [{name: c, webhook: {url: "http://a", body: "token=hunter2"}}] | //a | //b => contacts.c.webhook.body
+    contacts: [{name: c, webhook: {url: "http://a/hunter2"}}] | {url | {recovery: {url: "http://b"}, url => fine
+    heartbeat: http://a/hunter2 | //a | //b => heartbeat.url
+"#;
+
+#[test]
+fn a_mask_stands_for_its_secret_only_at_the_hosts_of_its_entry() {
+    for (row, key) in rows(MOVED_MASKS) {
+        let [stored, old, new] = row.split(" | ").collect::<Vec<_>>()[..] else { panic!("{row}") };
+        let (stored, shown) = (format!("{stored}\n"), masks::masked(&format!("{stored}\n")));
+        assert!(shown.contains(old) && !shown.contains("hunter2"), "{row}: {shown}");
+        let checked = destination::refuse_moved_masks(&shown.replace(old, new), &stored, "f");
+        let expected = format!("`{key}` has a secret that was not meant for b");
+        assert_eq!(
+            checked.err().map(|it| it.message),
+            (key != "fine").then_some(expected),
+            "{row}"
+        );
+    }
+}
+
+#[test]
+fn a_mask_of_an_argument_or_of_an_unknown_place_does_not_move_a_secret_either() {
+    let refusal = |text: &str, stored: &str| {
+        destination::refuse_moved_masks(text, stored, "f").unwrap_err().to_string()
+    };
+    let stored = "checks: [{name: c, http: 'http://a', bearer: hunter2}]\n";
+    let renamed = masks::masked(stored).replace("c,", "d,").replace("//a", "//b");
+    assert!(
+        refusal(&renamed, &stored.replace("c,", "d,")).starts_with("f:1:46: `checks.d.bearer`")
+    );
+    let stored = "checks: [{name: c, command: [/bin/x, -p, hunter2]}]\n";
+    let sent = masks::masked(stored).replace("command: [/bin/x, -p,", "http: 'http://b', bearer:");
+    assert!(refusal(&sent.replace("]}", "}"), stored).contains("`checks.c.bearer`"));
 }
 
 #[test]

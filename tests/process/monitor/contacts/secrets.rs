@@ -311,6 +311,54 @@ fn a_check_that_gets_another_host_sends_its_secrets_there_only_if_the_command_na
 }
 
 #[test]
+fn no_edited_text_takes_a_masked_secret_to_another_host() {
+    let scene = CanaryCluster::new();
+    let (node, words) =
+        (&scene.cluster.nodes[0], ["has a secret that was not meant for localhost"]);
+    let moved = scene.ask(&["show"]).printed().replace("http://127.0.0.1", "http://localhost");
+    scene.apply(&moved, &[]).refused(65, &words);
+    let file = scene.cluster.place().join("applied.yaml");
+    scene.ask(&["check", "test", file.to_str().unwrap()]).refused(65, &words);
+    let (socket, editor) = (node.socket(), format!("VISUAL=cp {}", file.display()));
+    let drafts = format!("TMPDIR={}", scene.cluster.place().display());
+    run(&[], ["env", &editor, &drafts, QUORATE, "edit", "--socket", socket.to_str().unwrap()])
+        .refused(65, &words);
+    fs::write(node.state().join("new"), &moved).unwrap();
+    fs::rename(node.state().join("new"), node.state().join("cluster.yaml")).unwrap();
+    eventually("the hand edit is rejected", || node.log().contains(words[0]).then_some(()));
+    assert!(!scene.ask(&["show"]).printed().contains("http://localhost"));
+}
+
+#[test]
+fn neither_an_old_file_nor_a_merge_takes_a_secret_to_another_host() {
+    let scene = CanaryCluster::new();
+    let check = |name, host, more| {
+        format!(
+            "  - name: {name}\n    http: http://{host}:1/\n    paused: true\n    fails: 3\n{more}"
+        )
+    };
+    let with =
+        |checks: &[String]| scene.text.replace("contacts:", &(checks.concat() + "contacts:"));
+    let (first, second) = ("    bearer: c4n4ry-a\n", "    bearer: c4n4ry-b\n");
+    let stored = with(&[check("one", "127.0.0.2", first), check("two", "127.0.0.3", second)]);
+    scene.apply(&stored, &[]).printed();
+    let old = scene.ask(&["show"]).printed();
+    let swapped = |text: &str| {
+        text.replace(": one", ": other").replace(": two", ": one").replace(": other", ": two")
+    };
+    scene.apply(&swapped(&old), &[]).printed();
+    scene.stores(&swapped(&stored));
+    scene.apply(&old, &[]).refused(65, &["`checks.one.bearer`", "127.0.0.2"]);
+
+    scene.apply(&with(&[check("one", "127.0.0.2", "")]), &[]).printed();
+    let theirs = with(&[check("one", "127.0.0.2", first)]);
+    scene.apply(&theirs, &[]).printed();
+    let mine = with(&[check("one", "127.0.0.3", "")]);
+    scene.apply(&mine, &["--revision", "5", "--rebase"]).refused(1, &["not meant for 127.0.0.3"]);
+    scene.stores(&theirs);
+}
+
+#[test]
 fn a_password_with_a_slash_is_hidden_although_it_reads_as_a_path() {
     use quorate_probe::settings::url::Url;
     for url in
