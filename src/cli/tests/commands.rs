@@ -317,7 +317,7 @@ fn a_request_that_an_older_daemon_does_not_know_is_explained() {
         bytes.extend(frame.as_bytes());
         let message = control_frame::read::<Request>(&mut &bytes[..]).unwrap_err().to_string();
         let refusal = Response::Error(ErrorReport { message, retry: false, denied: false });
-        for line in ["web status", "checks"] {
+        for line in ["job list", "job show nightly"] {
             let (ran, _) = World::new().ask(line, refusal.clone());
             assert!(ran.message.contains("older release"), "{ran:?}");
         }
