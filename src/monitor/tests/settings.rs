@@ -6,5 +6,6 @@ mod fragments;
 mod merging;
 mod references;
 mod spelling;
+mod yaml_edit;
 
 use test_common::documents::{SHOP, assert_refused, refusal};

@@ -47,8 +47,8 @@ fn later() -> String {
 }
 
 #[track_caller]
-fn assert_written(body: &str, strokes: &[YamlEdit], after: &str) {
-    assert_eq!(write(body, strokes).as_deref(), Ok(after));
+fn assert_written(body: &str, edits: &[YamlEdit], after: &str) {
+    assert_eq!(write(body, edits).as_deref(), Ok(after));
 }
 
 #[test]
@@ -167,38 +167,4 @@ fn what_cannot_be_written_safely_or_would_be_wrong_is_left_to_a_person() {
     let last = ["alpha", "bravo", "charlie"].map(|name| YamlEdit::RemoveNode(id(name)));
     let last = write(SHOP, &last).unwrap_err().to_string();
     assert!(last.contains("would be invalid"), "{last}");
-}
-
-fn at(path: &str, value: Option<&str>) -> YamlEdit {
-    let value = value.map(|text| YamlValue::parse(text).unwrap());
-    YamlEdit::At(path.split('.').map(str::to_owned).collect(), value)
-}
-
-#[test]
-fn a_key_of_a_named_entry_changes_without_its_neighbours_and_comments() {
-    let body = format!(
-        "{SHOP}checks:\n  - name: shop   # ours\n    http: http://shop/\n    expect:\n      \
-         # the proxy\n      status: 200\n      body: ok   # the page\n  - {{name: db, tcp: \"db:1\"}}\n"
-    );
-    let changed = body.replace("status: 200", "status: 204");
-    assert_written(&body, &[at("checks.shop.expect.status", Some("204"))], &changed);
-    assert_written(&body, &[at("checks.shop.expect", Some("{body: ok, status: 204}"))], &changed);
-    let without = body.replace("      body: ok   # the page\n", "");
-    assert_written(&body, &[at("checks.shop.expect.body", None)], &without);
-    let alone = body.replace("  - {name: db, tcp: \"db:1\"}\n", "");
-    assert_written(&body, &[at("checks.db", None)], &alone);
-    for body in [&body, SHOP] {
-        let absent = write(body, &[at("checks.mail.every", Some("5s"))]).unwrap_err();
-        assert_eq!(absent.to_string(), "cluster.yaml has no `mail` in `checks`");
-    }
-}
-
-#[test]
-fn a_short_form_becomes_a_mapping_when_it_gets_a_second_key() {
-    let with =
-        |expect: &str| format!("{SHOP}checks:\n  - {{name: a, http: \"http://a/\"{expect}}}\n");
-    let short = with(", expect: ok");
-    let both = with(", expect: {body: ok, status: 204}");
-    assert_written(&short, &[at("checks.a.expect.status", Some("204"))], &both);
-    assert_written(&short, &[at("checks.a.expect.body", None)], &with(""));
 }
