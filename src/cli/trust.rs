@@ -1,5 +1,5 @@
 //! Trust in the server at a control socket: whoever can create that socket could claim to be the
-//! master. `facts_of` gathers facts about users and directories, and `doubt` judges them.
+//! master. `facts_of` gathers facts about users and directories, and `why_untrusted` checks them.
 //!
 //! Root and the current user are trusted. Another user, such as one for the daemon, is trusted only
 //! if nobody but root and that user could have created the socket: nobody else may have write

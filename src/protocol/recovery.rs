@@ -31,14 +31,14 @@ impl Recovery {
     }
 
     /// Whether the cluster has not had a master since.
-    pub fn has_had_no_master(&self) -> bool {
+    pub fn awaits_first_master(&self) -> bool {
         self.newest <= self.began
     }
 
     /// Whether this cluster does not rank before `other`: one that has had no master yet ranks
     /// last, otherwise the one with the higher first term. Both sides see the same numbers.
     pub(crate) fn ends_beside(&self, other: &Self) -> bool {
-        let age = |one: &Self| (one.has_had_no_master(), one.began);
+        let age = |one: &Self| (one.awaits_first_master(), one.began);
         age(self) >= age(other)
     }
 }

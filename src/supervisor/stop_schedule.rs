@@ -104,7 +104,7 @@ impl StopSchedule {
         }
     }
 
-    /// When to call `turn` again if nothing happens.
+    /// When to call `next_action` again if nothing happens.
     pub(crate) fn wake(&self) -> Moment {
         if self.phase == Phase::Running { self.until } else { self.kill }
     }

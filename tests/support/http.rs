@@ -89,7 +89,7 @@ pub(crate) fn connect(address: &str) -> TcpStream {
 }
 
 /// Everything that still comes; nothing if the connection was reset.
-pub(crate) fn rest(mut stream: TcpStream) -> String {
+pub(crate) fn read_to_end(mut stream: TcpStream) -> String {
     let mut bytes = Vec::new();
     match stream.read_to_end(&mut bytes) {
         Ok(_) => {}
@@ -105,7 +105,7 @@ pub(crate) fn sent(address: &str, bytes: &[u8]) -> Option<Reply> {
     // It may be refused before all of it was said.
     stream.write_all(bytes).ok();
     stream.shutdown(Shutdown::Write).ok();
-    Reply::of(&rest(stream))
+    Reply::of(&read_to_end(stream))
 }
 
 /// What comes back for a sound request.

@@ -134,7 +134,7 @@ pub(crate) enum SchedulerInput {
 pub(crate) enum SchedulerAction {
     /// Do nothing until there is an event, or until `wake`.
     Idle {
-        /// When to call `turn` again.
+        /// When to call `next_action` again.
         wake: Option<Moment>,
     },
     /// Tell the supervisor until when it may act in `term`, and how to undo that.

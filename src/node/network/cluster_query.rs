@@ -107,7 +107,7 @@ impl OwnCluster {
     pub(crate) fn of(accepted: &Document, committed: &Document) -> Self {
         let recovery = Recovery::of(accepted);
         let is_complete =
-            !recovery.has_had_no_master() && ClusterDocument::of(committed).forced.is_none();
+            !recovery.awaits_first_master() && ClusterDocument::of(committed).forced.is_none();
         Self {
             cluster: accepted.config.cluster,
             generation: accepted.config.generation,

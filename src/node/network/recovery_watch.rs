@@ -82,7 +82,7 @@ fn poll(
             }
         }
         // Former clusters that it just learnt of are asked at once.
-        let is_done = !own.recovery.has_had_no_master() && checks.formers().is_empty();
+        let is_done = !own.recovery.awaits_first_master() && checks.formers().is_empty();
         return Ok(if is_done { NextRound::Later } else { NextRound::Soon });
     }
     for Former { keys, addresses, .. } in &mut formers {
@@ -92,7 +92,7 @@ fn poll(
             !(keys.get(id).copied().is_some_and(has_joined) && shared.has_session(id))
         });
     }
-    let timeout = if own.recovery.has_had_no_master() { PAUSE_MIN } else { ROUND_MAX };
+    let timeout = if own.recovery.awaits_first_master() { PAUSE_MIN } else { ROUND_MAX };
     let found = ask_former_voters(&keys, &identity, document, own, &formers, &origin, timeout)?;
     // Read again: of two recoveries that get their first masters at once, only one may end.
     let own = shared.delivery.cluster_state().map_or(own, |now| OwnCluster::running(shared, &now));
@@ -101,7 +101,7 @@ fn poll(
         None => checks.report_rivals(&found),
     }
     let is_undecided = found.iter().any(|(_, found)| verdict(found) == Some(Verdict::Undecided));
-    Ok(if own.recovery.has_had_no_master() || is_undecided {
+    Ok(if own.recovery.awaits_first_master() || is_undecided {
         NextRound::Soon
     } else {
         NextRound::Later

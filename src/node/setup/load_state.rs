@@ -43,9 +43,10 @@ const AT_RESTART: Duration = Duration::from_secs(2);
 /// The record to start with: that on disk, possibly with a longer quiet period.
 pub(crate) fn first_record(state: &Durable, origin: StateOrigin) -> Durable {
     let ours = Lineage::of(&state.accepted);
-    let has_had_no_master = ours.is_founding() || Recovery::of(&state.accepted).has_had_no_master();
+    let awaits_first_master =
+        ours.is_founding() || Recovery::of(&state.accepted).awaits_first_master();
     // Nobody has a longer version of a document that this process has just made up.
-    let is_alone = ours.voters == 1 && has_had_no_master && origin == StateOrigin::Disk;
+    let is_alone = ours.voters == 1 && awaits_first_master && origin == StateOrigin::Disk;
     let dead_after = state.committed.config.timing.dead_after();
     let least = if is_alone { ALONE_AND_QUIET.max(dead_after) } else { Duration::ZERO };
     Durable { promise_high_water: state.promise_high_water.max(least), ..state.clone() }
@@ -105,7 +106,7 @@ fn check_other_voters(
     if accepted.config.members.voter(&identity.node, identity.storage).is_none() {
         return Ok(());
     }
-    let is_new = Recovery::of(accepted).has_had_no_master();
+    let is_new = Recovery::of(accepted).awaits_first_master();
     let origin = Origin::dialing(init::sources(settings));
     let formers = store.disk_metadata().formers();
     if !formers.is_empty() {
@@ -141,7 +142,7 @@ fn check_former_voters(
     // A voter that cannot be dialed is queried only once it has called.
     let formers = store.disk_metadata().formers();
     let awaits_call =
-        own.recovery.has_had_no_master() && formers.iter().any(|it| !it.undialable.is_empty());
+        own.recovery.awaits_first_master() && formers.iter().any(|it| !it.undialable.is_empty());
     if awaits_call || found.iter().any(|(_, found)| is_rival(found) || may_act(found)) {
         let quiet = last.accepted.config.timing.dead_after() * 2;
         let least = if awaits_call { CALLS_WITHIN + ALONE_AND_QUIET } else { ALONE_AND_QUIET };

@@ -190,7 +190,7 @@ impl Run {
             }
             NoticeKind::Acknowledged => {}
             NoticeKind::Up => {
-                let judged = truth.failing_since.map(|it| true_time(it + judged_within(index)));
+                let judged = truth.failing_since.map(|it| true_time(it + decided_within(index)));
                 assert!(judged.is_none() || incident.ended < judged, "a recovery needs a success");
                 truth.known[contact].remove(&incident.number);
             }
@@ -216,7 +216,7 @@ impl Run {
             return;
         }
         truth.last_failure = now;
-        let limit = judged_within(index) + SENT_WITHIN + BOUND;
+        let limit = decided_within(index) + SENT_WITHIN + BOUND;
         self.counts[0] += usize::from(*truth.failing_since.get_or_insert(now) + limit == now);
         let is_asked_for = truth.is_acknowledged || world.windows.contains(&name) || is_explained;
         for contact in (0..CONTACTS).filter(|it| check.notify.contains(&contact_name(*it))) {
@@ -232,6 +232,6 @@ impl Run {
 }
 
 /// A new master grants the job another period.
-fn judged_within(index: usize) -> u64 {
+fn decided_within(index: usize) -> u64 {
     JUDGED_WITHIN + if index == JOB { 2 * BEAT_LIMIT } else { 0 }
 }

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::process::Signal;
 
-use super::{Reply, connect, door, founded_with, rest};
+use super::{Reply, connect, door, founded_with, read_to_end};
 use crate::support::cluster::{Cluster, loopback_addresses, unused_address};
 use crate::support::command::Running;
 use crate::support::polling::eventually;
@@ -57,7 +57,7 @@ pub(super) fn served_by(address: &str) -> Option<String> {
     stream.set_read_timeout(Some(PATIENCE)).unwrap();
     let request = format!("GET /primary HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
     stream.write_all(request.as_bytes()).ok()?;
-    let reply = Reply::of(&rest(stream))?;
+    let reply = Reply::of(&read_to_end(stream))?;
     let node = reply.head.lines().find_map(|line| {
         let (name, value) = line.split_once(": ")?;
         name.eq_ignore_ascii_case("x-quorate-node").then(|| value.to_owned())
@@ -107,7 +107,7 @@ fn the_agent_says_up_on_the_master_and_down_with_the_reason_elsewhere() {
     let mut cluster = with_agents(agent_port(&unused_address()));
     cluster.start();
     let (master, _) = cluster.settles();
-    let agent = |cluster: &Cluster, name: &str| rest(connect(&agent(cluster, name)));
+    let agent = |cluster: &Cluster, name: &str| read_to_end(connect(&agent(cluster, name)));
     assert_eq!(agent(&cluster, &master), "up\n");
     let follower = cluster.nodes.iter().find(|node| node.name != master).unwrap().name.clone();
     assert_eq!(agent(&cluster, &follower), format!("down #it follows {master}\n"));

@@ -9,7 +9,7 @@ use super::answers;
 use super::balancers::{found, recipe};
 use super::browser;
 use super::nginx::start_nginx;
-use super::{Reply, connect, door, founded, get, rest, shows, start_monitoring};
+use super::{Reply, connect, door, founded, get, read_to_end, shows, start_monitoring};
 use crate::lab::support::host::python;
 use crate::lab::support::namespace_cluster::NamespaceCluster;
 use crate::lab::support::stub_site::StubSite;
@@ -187,7 +187,7 @@ fn planned_work_is_neither_downtime_nor_a_public_incident_until_it_is_over() {
 fn visit(address: &str, path: &str, status: u16) -> Reply {
     let mut stream = connect(address);
     write!(stream, "GET {path} HTTP/1.0\r\nHost: status.example\r\n\r\n").unwrap();
-    let all = rest(stream);
+    let all = read_to_end(stream);
     for private in ["alpha", "bravo", "charlie", "127.", "liveness", "internal", "confidential"] {
         assert!(!all.contains(private), "{path} reveals {private}: {all}");
     }

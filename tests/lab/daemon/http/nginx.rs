@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 use rustix::process::Signal;
 
 use super::balancers::{answer_of, follow_a_failover, found, moved, recipe, served_by, start};
-use super::{Reply, connect, door, founded, rest};
+use super::{Reply, connect, door, founded, read_to_end};
 use crate::support::cluster::{Cluster, loopback_addresses, unused_address};
 use crate::support::command::Running;
 use crate::support::polling::eventually;
@@ -120,7 +120,7 @@ impl Nginx {
 }
 
 fn status(stream: TcpStream) -> u16 {
-    Reply::of(&rest(stream)).expect("nginx answers").status
+    Reply::of(&read_to_end(stream)).expect("nginx answers").status
 }
 
 /// G60

@@ -5,7 +5,7 @@ use std::net::TcpStream;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
-use super::{connect, door, founded, get, rest, sent};
+use super::{connect, door, founded, get, read_to_end, sent};
 use crate::support::cluster::{Cluster, acting};
 use crate::support::node::Node;
 use crate::support::polling::eventually;
@@ -67,7 +67,7 @@ fn a_request_that_trickles_or_never_ends_holds_nobody_up_and_is_ended() {
         is_ended.then_some(())
     });
     for (index, stream) in slow.into_iter().enumerate() {
-        let text = rest(stream);
+        let text = read_to_end(stream);
         let wanted = if index % 2 == 0 { "HTTP/1.1 408 " } else { "" };
         assert!(text.starts_with(wanted) && (index % 2 == 0) != text.is_empty(), "{text}");
     }
@@ -145,7 +145,7 @@ fn a_request_with_a_body_or_two_lengths_is_refused_and_what_follows_is_no_reques
         refused(&address, request.as_bytes(), 400);
         let mut stream = connect(&address);
         stream.write_all(request.as_bytes()).unwrap();
-        assert_eq!(rest(stream).matches("HTTP/1.1 ").count(), 1, "{line}");
+        assert_eq!(read_to_end(stream).matches("HTTP/1.1 ").count(), 1, "{line}");
     }
     let sound = b"GET /master HTTP/1.1\r\nHost: localhost\r\nContent-Length: 0\r\n\r\n";
     assert_eq!(sent(&address, sound).unwrap().status, 200);
@@ -215,7 +215,7 @@ fn other_protocols_and_a_queue_of_requests_get_one_answer_and_the_end() {
     let two = "GET /master HTTP/1.1\r\nHost: localhost\r\n\r\n".repeat(2);
     let mut stream = connect(&address);
     stream.write_all(two.as_bytes()).unwrap();
-    let text = rest(stream);
+    let text = read_to_end(stream);
     assert!(text.starts_with("HTTP/1.1 200 ") && text.matches("HTTP/1.1 ").count() == 1, "{text}");
     is_unmoved(&cluster, &address);
 }

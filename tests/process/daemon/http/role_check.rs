@@ -8,7 +8,7 @@ use rustix::process::Signal;
 
 use super::Reply;
 use super::answers;
-use super::{asked, connect, door, founded, founded_with, get, rest};
+use super::{asked, connect, door, founded, founded_with, get, read_to_end};
 use crate::support::cluster::{Cluster, acting, report};
 use crate::support::polling::eventually;
 
@@ -140,7 +140,7 @@ fn a_master_that_stood_still_answers_no_to_what_it_was_asked_meanwhile() {
     });
     cluster.node(&master).signal(Signal::CONT);
     for call in calls {
-        let text = rest(call);
+        let text = read_to_end(call);
         assert!(text.starts_with("HTTP/1.1 503 "), "{text}");
     }
     cluster.until("it follows", |view| {

@@ -209,7 +209,7 @@ impl World {
         let from = self.staff().origins[self.generation(node)].complete_from;
         let revision = self.record(node).expect("it runs").committed.revision;
         let is_complete = from.is_some_and(|from| revision >= from);
-        if is_complete && !self.recovery(node).has_had_no_master() {
+        if is_complete && !self.recovery(node).awaits_first_master() {
             Completion::Complete
         } else {
             Completion::Incomplete
@@ -236,7 +236,7 @@ impl World {
         }
         let now = self.now;
         let is_soon =
-            self.recovery(node).has_had_no_master() || verdicts.contains(&Verdict::Undecided);
+            self.recovery(node).awaits_first_master() || verdicts.contains(&Verdict::Undecided);
         let watch = self.watch_of(node);
         watch.next_round = now.after(if is_soon { PAUSE_MIN } else { ASK_EVERY });
         if watch.wait.ends_for(&verdicts, completion, now.since(TrueTime::default())).is_some() {
