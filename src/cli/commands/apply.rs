@@ -209,9 +209,8 @@ fn apply_text(
         }
         let next = match (&base, &refused) {
             (Err(unknown), Some(report)) if is_moved(report) => {
-                let number = unknown;
                 console.note(&format!(
-                    "This node does not have revision {number}, so the changes since then cannot \
+                    "This node does not have revision {unknown}, so the changes since then cannot \
                      be shown."
                 ));
                 None
