@@ -89,8 +89,9 @@ impl Takeover {
                 return takeover;
             }
             let open = Some(takeover.awaited()).filter(|it| !it.is_empty());
-            let open = open
-                .or_else(|| Some(format!("{} to outlive the last failure", takeover.on_trial()?)));
+            let open = open.or_else(|| {
+                Some(format!("{} to outlive the last failure", takeover.unstable_services()?))
+            });
             if let Some(open) = open
                 && began.left_of(EXPLAIN_AFTER).is_zero()
                 && !std::mem::replace(&mut is_explained, true)
@@ -158,7 +159,7 @@ impl Takeover {
     }
 
     /// Names the services that run, but not for as long as their last failure requires.
-    fn on_trial(&self) -> Option<String> {
+    fn unstable_services(&self) -> Option<String> {
         Some(self.named(|it| it.is_on_trial(&self.master))).filter(|it| !it.is_empty())
     }
 
@@ -199,7 +200,7 @@ impl Takeover {
         match &self.end {
             Some(EarlyEnd::MovedOn(_)) => None,
             Some(EarlyEnd::NoStatus(why)) => Some(format!("the services are unknown: {why}")),
-            None if open.is_empty() => self.on_trial().map(|names| {
+            None if open.is_empty() => self.unstable_services().map(|names| {
                 format!("the last failure on {master} still counts for {names}; see quorate status")
             }),
             None => Some(format!("not running on {master} yet: {open}; see quorate status")),

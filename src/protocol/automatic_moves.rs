@@ -14,7 +14,7 @@ use core::time::Duration;
 use crate::effects::StopReason;
 use crate::mutant::Rule;
 use crate::node_state::NodeState;
-use crate::outlook::{MoveCount, Outlook};
+use crate::outlook::{Outlook, UnhelpfulMoves};
 use crate::preference;
 use crate::types::{Moment, Term};
 
@@ -35,7 +35,7 @@ pub(crate) struct MoveHistory {
 
 /// The latest count, and when this node learned of it.
 #[derive(Clone, Copy, Hash, Debug, Default)]
-pub(crate) struct SharedCount(Option<(MoveCount, Moment)>);
+pub(crate) struct SharedCount(Option<(UnhelpfulMoves, Moment)>);
 
 impl MoveHistory {
     /// Takes the counts of a peer, where they are later.
@@ -51,7 +51,7 @@ impl MoveHistory {
 }
 
 impl SharedCount {
-    pub(crate) fn report(&self) -> Option<MoveCount> {
+    pub(crate) fn report(&self) -> Option<UnhelpfulMoves> {
         self.0.map(|(moves, _)| moves)
     }
 
@@ -68,7 +68,7 @@ impl SharedCount {
     /// Within one term, a count can only fall.
     fn set(&mut self, term: Term, count: u32, now: Moment) {
         if self.report().map(|it| (it.term, Reverse(it.count))) < Some((term, Reverse(count))) {
-            self.0 = Some((MoveCount { term, count }, now));
+            self.0 = Some((UnhelpfulMoves { term, count }, now));
         }
     }
 
@@ -114,7 +114,7 @@ impl NodeState {
 
     /// The whole wait after the last repair, while it is running.
     pub(crate) fn repair_wait(&self, now: Moment) -> Option<Duration> {
-        let (MoveCount { count, .. }, since) = self.moves.repairs.0?;
+        let (UnhelpfulMoves { count, .. }, since) = self.moves.repairs.0?;
         let wait = self.dead_after().saturating_mul(2_u32.saturating_pow(count)).saturating_mul(2);
         let is_running = count > 0 && now.waited_since(since) < wait;
         (is_running && self.keeps(Rule::RepairsBackOff)).then_some(wait)
@@ -123,7 +123,7 @@ impl NodeState {
     /// How many failbacks in a row have not helped. The one that began this term still may.
     pub(crate) fn failed_failbacks(&self) -> u32 {
         match self.moves.failbacks.report() {
-            Some(MoveCount { term, count }) if self.keeps(Rule::FailedFailbackCounts) => {
+            Some(UnhelpfulMoves { term, count }) if self.keeps(Rule::FailedFailbackCounts) => {
                 count.saturating_sub(u32::from(term == self.term()))
             }
             Some(_) | None => 0,

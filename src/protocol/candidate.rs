@@ -308,7 +308,7 @@ impl Candidate {
     /// When enough of the refusing voters' promises will have expired to free a majority, if
     /// promises are what prevents one.
     fn promises_end(&self, voter: &NodeState) -> Option<Moment> {
-        let bound = self.refusals.values().filter(|(refusal, _)| !is_passing(refusal, voter));
+        let bound = self.refusals.values().filter(|(refusal, _)| !is_transient(refusal, voter));
         let free = self.tally.grants() + self.refusals.len() - bound.clone().count();
         let missing = voter.members().majority().saturating_sub(free);
         let ends = bound.filter_map(|(refusal, answered)| match refusal {
@@ -430,7 +430,7 @@ impl Candidate {
 
 /// Whether the next attempt may get this vote at once (R81): it went to another candidate, a
 /// document is being fetched, or the voter had not received the master's release yet.
-fn is_passing(refusal: &VoteRefusal, voter: &NodeState) -> bool {
+fn is_transient(refusal: &VoteRefusal, voter: &NodeState) -> bool {
     let passes = if let VoteRefusal::Promised { to, .. } = refusal {
         voter.has_released(to, voter.term())
     } else {

@@ -143,7 +143,7 @@ impl Follower {
             base = base.after(timing.dead_after());
         }
         if awaits_better(voter, now) {
-            let settling = self.quorum_since.unwrap_or(now).after(settle_time(voter));
+            let settling = self.quorum_since.unwrap_or(now).after(initial_election_delay(voter));
             base = base.latest(settling);
         }
         base.after(timing.stagger().saturating_mul(rank)).after(self.jitter)
@@ -184,7 +184,7 @@ fn awaits_better(voter: &NodeState, now: Moment) -> bool {
 }
 
 /// How long the first election waits for preferred voters.
-fn settle_time(voter: &NodeState) -> Duration {
+fn initial_election_delay(voter: &NodeState) -> Duration {
     let timing = voter.timing();
     (timing.heartbeat() * 2).min(timing.dead_after() / 4)
 }

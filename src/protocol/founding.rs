@@ -56,7 +56,7 @@ impl Lineage {
     /// which lists this one, under the same cluster id. That node has proved this by naming this
     /// node's disk, which only such documents contain. A document that is merely out of date comes
     /// from a founding one with several voters, and does not stop a node.
-    pub fn stops_for_stranger(&self, theirs: &Self) -> bool {
+    pub fn is_superseded_by_nonmember(&self, theirs: &Self) -> bool {
         self.is_founding()
             && (theirs.is_founded_apart_from(self) || self.voters == 1 && !theirs.is_founding())
             && self.is_younger_than(theirs)

@@ -184,7 +184,7 @@ impl Exclusions {
         match ours.leadership {
             Leadership::Master if !self.is_out() => match claim.tag.filter(|_| may_yield) {
                 Some(tag) if claim.has_member_key => {
-                    self.stay_out(Some(tag), Ground::Yielded);
+                    self.exclude_self(Some(tag), Ground::Yielded);
                     Verdict::Yields
                 }
                 Some(_) => Verdict::Undecided,
@@ -199,7 +199,7 @@ impl Exclusions {
                     self.grounds.len() < RECOVERIES_MAX || self.grounds.contains_key(&claim.tag);
                 let ground =
                     if claim.has_member_key { Ground::MetMember } else { Ground::MetStranger };
-                self.stay_out(claim.tag.filter(|_| has_room), ground);
+                self.exclude_self(claim.tag.filter(|_| has_room), ground);
                 Verdict::NoMaster
             }
         }
@@ -208,7 +208,7 @@ impl Exclusions {
     /// A member reports that the cluster has yielded to that recovery (R101).
     pub fn peer_yielded(&mut self, tag: Tag) {
         if !self.ended.contains(&tag) && self.yielded_to().is_none() {
-            self.stay_out(Some(tag), Ground::Yielded);
+            self.exclude_self(Some(tag), Ground::Yielded);
         }
     }
 
@@ -226,7 +226,7 @@ impl Exclusions {
         self.grounds.retain(|met, ground| (*met, *ground) != (Some(tag), Ground::MetStranger));
     }
 
-    fn stay_out(&mut self, tag: Option<Tag>, ground: Ground) {
+    fn exclude_self(&mut self, tag: Option<Tag>, ground: Ground) {
         let known = self.grounds.entry(tag).or_insert(ground);
         *known = ground.max(*known);
     }

@@ -54,15 +54,15 @@ pub struct Outlook {
     pub doubt: Option<Doubt>,
     /// The latest count of repairs that the sender knows (R200).
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub repairs: Option<MoveCount>,
+    pub repairs: Option<UnhelpfulMoves>,
     /// The latest count of failbacks that the sender knows (R41).
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub failbacks: Option<MoveCount>,
+    pub failbacks: Option<UnhelpfulMoves>,
 }
 
 /// The automatic moves of one kind in a row that have not helped, or not yet.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
-pub struct MoveCount {
+pub struct UnhelpfulMoves {
     /// The term from which on the count holds.
     pub term: Term,
     pub count: u32,

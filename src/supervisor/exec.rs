@@ -330,7 +330,7 @@ impl<'a> ExecPlan<'a> {
                 return refuse("this internal command is started only by `quorate run`", FAILED);
             };
             command.stdin(Stdio::from(stdin));
-            gets_time(line, until)
+            await_start_permission(line, until)
         };
         if !is_in_time {
             return TOO_LATE;
@@ -343,7 +343,10 @@ impl<'a> ExecPlan<'a> {
 }
 
 /// Waits until CMD may begin; false if it may not. The clocks are read last.
-fn gets_time(line: &Channel<StepReport, MomentReport>, mut until: MomentReport) -> bool {
+fn await_start_permission(
+    line: &Channel<StepReport, MomentReport>,
+    mut until: MomentReport,
+) -> bool {
     loop {
         if !line.send(&StepReport::Begins) {
             return false;

@@ -13,8 +13,8 @@ use quorate_protocol::message::{
     VoteReply, VoteRequest,
 };
 use quorate_protocol::outlook::{
-    ExitRule, MasterPosition, MoveCount, MovedByHand, Outlook, PendingFailback, SampleReport,
-    SampleState,
+    ExitRule, MasterPosition, MovedByHand, Outlook, PendingFailback, SampleReport, SampleState,
+    UnhelpfulMoves,
 };
 use quorate_protocol::types::{Hash, Moment, NodeId, Nonce, Position, Rng, StorageId, Term};
 use quorate_protocol::undo::{UndoReport, UndoState};
@@ -254,8 +254,8 @@ impl<'a> Any<'a> {
                 _ => None,
             },
             doubt: self.is_so().then_some(Doubt::Outdated),
-            failbacks: self.is_so().then(|| MoveCount { term: Term(self.number()), count: 2 }),
-            repairs: self.is_so().then(|| MoveCount { term: Term(self.number()), count: 3 }),
+            failbacks: self.is_so().then(|| UnhelpfulMoves { term: Term(self.number()), count: 2 }),
+            repairs: self.is_so().then(|| UnhelpfulMoves { term: Term(self.number()), count: 3 }),
             failed_runs: self.maybe_name().iter().map(|name| name.as_str().into()).collect(),
         }
     }

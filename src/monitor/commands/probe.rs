@@ -35,7 +35,7 @@ const REMOTE_RUNNING_MAX: usize = 4;
 /// Each probe connects to every node, which accepts 8 handshakes of one peer at once.
 const CONNECTING_MAX: usize = 4;
 /// A probe of this age is taken to wait for its target.
-const CONNECTED_WITHIN: Duration = Duration::from_millis(250);
+const ASSUME_CONNECTED_AFTER: Duration = Duration::from_millis(250);
 const POLL_EVERY: Duration = Duration::from_millis(2);
 
 pub(crate) const TEST: CommandSpec = CommandSpec {
@@ -114,7 +114,8 @@ pub fn probe_all(
     let (mut waiting, mut started) = (checks.into_iter(), Vec::<(Stopwatch, JoinHandle<_>)>::new());
     while waiting.len() > 0 || !started.is_empty() {
         let running = || started.iter().filter(|(_, thread)| !thread.is_finished());
-        let connecting = running().filter(|(age, _)| age.elapsed() < CONNECTED_WITHIN).count();
+        let connecting =
+            running().filter(|(age, _)| age.elapsed() < ASSUME_CONNECTED_AFTER).count();
         let has_room = running().count() < running_max && connecting < CONNECTING_MAX;
         if let Some((check, body)) = has_room.then(|| waiting.next()).flatten() {
             let (socket, is_beat) = (socket.clone(), takes_beats(&check));

@@ -263,7 +263,7 @@ fn entry<'a>(
             let (policy, token) = beat(&table, &period)?;
             (None, policy, token)
         }
-        Some(_) | None => (Some(probes::read(&table)?), schedule(&table, scope)?, None),
+        Some(_) | None => (Some(probes::read(&table)?), read_policy(&table, scope)?, None),
     };
     policy.notify = table.tolerate(notify(&table, scope.config, &scope.notify))?;
     policy.is_paused |= paused;
@@ -307,7 +307,7 @@ fn beat(
     beats::read(table, period)
 }
 
-fn schedule(table: &Table<'_>, scope: &Scope<'_>) -> Result<CheckPolicy, ConfigError> {
+fn read_policy(table: &Table<'_>, scope: &Scope<'_>) -> Result<CheckPolicy, ConfigError> {
     let Schedule { every, timeout, fails, rises, confirm, each, alert_partly } =
         Schedule::read(table)?;
     let is_usual_domain = table.find("domain").is_some() && table.find("every").is_none();

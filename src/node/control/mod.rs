@@ -471,7 +471,7 @@ impl Control {
             Some(master) => return refusal(&format!("run this on the master, {}", master.id)),
             None => return busy("there is no master"),
         }
-        match self.fitness.survivors().programs().forget_others(&self.driver) {
+        match self.fitness.survivors().programs().reset_expected(&self.driver) {
             Ok(()) => Response::Taken,
             Err(why) => busy(&format!("cannot forget the programs: {why}")),
         }

@@ -97,8 +97,9 @@ pub fn policy(hooks: &Hooks, kill_time: Duration) -> HookPolicy {
 /// What a node reports until its hooks run: nothing is known to be undone (R84).
 pub(crate) fn first_report(settings: &NodeSettings) -> UndoReport {
     let Some(hooks) = &settings.hooks else { return UndoReport::default() };
-    let must_undo = policy(hooks, Duration::ZERO).must_undo();
-    let state = if must_undo { UndoState::Pending(Term::default()) } else { UndoState::Done };
+    let requires_backup_success = policy(hooks, Duration::ZERO).requires_backup_success();
+    let state =
+        if requires_backup_success { UndoState::Pending(Term::default()) } else { UndoState::Done };
     UndoReport { state, has_fence: hooks.fence.is_some() }
 }
 

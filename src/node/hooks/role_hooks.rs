@@ -134,7 +134,7 @@ impl RoleHooks {
             objections.object(ObjectionSource::Hooks, "the hook supervisor has not started yet");
         }
         let policy = policy(&hook_config.read(), driver.kill_time());
-        driver.set_hooks_need_cleanup(policy.must_undo());
+        driver.set_hooks_need_cleanup(policy.requires_backup_success());
         driver.hook_results().follow(&hook_config.read(), 0);
         let confirmation = driver.stored_confirmation();
         Ok(Some(Self {
@@ -211,7 +211,7 @@ impl RoleHooks {
         self.scheduler.set_policy(policy);
         let undo_time = policy.has_backup.then(|| policy.undo_time(hooks.timeout));
         self.driver.set_stop_time(self.holder, undo_time.map(StopTime::Hooks));
-        self.driver.set_hooks_need_cleanup(policy.must_undo());
+        self.driver.set_hooks_need_cleanup(policy.requires_backup_success());
         let confirmation = self.driver.confirmation();
         if confirmation > self.confirmation {
             self.confirmation = confirmation;
@@ -223,7 +223,7 @@ impl RoleHooks {
         while let Some(lease_update) = self
             .hook_config
             .mailbox()
-            .take_admitted(|term| !policy.must_undo() || recorded == Some(term))
+            .take_admitted(|term| !policy.requires_backup_success() || recorded == Some(term))
         {
             self.lease_update(now, lease_update);
         }

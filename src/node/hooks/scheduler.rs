@@ -72,7 +72,7 @@ pub struct HookPolicy {
 
 impl HookPolicy {
     /// Whether a mastership counts as undone only once `backup` has succeeded.
-    pub(crate) fn must_undo(&self) -> bool {
+    pub(crate) fn requires_backup_success(&self) -> bool {
         self.has_backup && self.on_fail != OnFail::Ignore
     }
 
@@ -327,7 +327,7 @@ impl HookScheduler {
     /// Whether that term is undone (R84).
     pub(crate) fn undo_state(&self) -> UndoState {
         match self.pending_undo {
-            _ if !self.policy.must_undo() => UndoState::Done,
+            _ if !self.policy.requires_backup_success() => UndoState::Done,
             PendingUndo::Nothing => UndoState::Done,
             PendingUndo::Due => UndoState::Pending(self.last_term),
             PendingUndo::Failed => UndoState::Failed(self.last_term),
@@ -415,7 +415,7 @@ impl HookScheduler {
         }
         self.is_confirmed = true;
         if self.pending_undo == PendingUndo::Failed {
-            self.apply(State::Backup);
+            self.mark_applied(State::Backup);
         }
     }
 
@@ -527,7 +527,7 @@ impl HookScheduler {
             self.seq += 1;
         }
         if !self.has_hook(wanted) {
-            self.apply(wanted);
+            self.mark_applied(wanted);
             return self.next_action(now);
         }
         let next = self.tries.and_then(|tries| tries.next);
@@ -557,7 +557,7 @@ impl HookScheduler {
         }
     }
 
-    fn apply(&mut self, state: State) {
+    fn mark_applied(&mut self, state: State) {
         self.check_results.restored();
         if state == State::Backup {
             self.skipped_pauses = 0;
@@ -584,7 +584,7 @@ impl HookScheduler {
         if run.is_check {
             self.checked(now, run.state, end);
         } else if end.is_success() || run.state == State::Backup && self.is_confirmed {
-            self.apply(run.state);
+            self.mark_applied(run.state);
         } else if !is_cut_short {
             self.failed(now, run.state);
         }
@@ -620,7 +620,7 @@ impl HookScheduler {
         }
         match (state, self.policy.on_fail) {
             // Nothing depends on `no_quorum`.
-            (State::NoQuorum, _) | (_, OnFail::Ignore) => self.apply(state),
+            (State::NoQuorum, _) | (_, OnFail::Ignore) => self.mark_applied(state),
             (_, OnFail::StepDown) if self.grant.is_some() => {
                 self.due.push_back(SchedulerAction::StepDown);
             }
@@ -642,7 +642,7 @@ impl HookScheduler {
         }
         self.seq += 1;
         if armed.is_undone || !self.needs_undo(armed) {
-            self.apply(State::Backup);
+            self.mark_applied(State::Backup);
         } else {
             self.invalidate();
             self.pending_undo = PendingUndo::Failed;

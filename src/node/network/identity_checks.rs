@@ -379,7 +379,7 @@ impl IdentityChecks {
 
     /// A node that our document, which is `ours`, does not list belongs to a cluster with our id.
     pub(crate) fn on_second_founding(&self, query: &ClusterQuery, ours: &Lineage) {
-        if ours.stops_for_stranger(&query.document) {
+        if ours.is_superseded_by_nonmember(&query.document) {
             self.stop_for(&query.node, ours, &query.document);
         }
     }

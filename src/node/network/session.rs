@@ -801,7 +801,7 @@ impl Session {
         mut local: &UnixStream,
         is_allowed: &dyn Fn() -> bool,
     ) -> Result<(), SessionError> {
-        self.keep_alive()?;
+        self.enable_keepalive()?;
         let mut chunk = [0; CHUNK];
         loop {
             match self.tls.reader().read(&mut chunk) {
@@ -834,7 +834,7 @@ impl Session {
     }
 
     /// A client that follows events sends nothing, and may vanish without closing its connection.
-    fn keep_alive(&self) -> io::Result<()> {
+    fn enable_keepalive(&self) -> io::Result<()> {
         sockopt::set_socket_keepalive(&*self.socket, true)?;
         sockopt::set_tcp_keepidle(&*self.socket, PROBE_EVERY)?;
         sockopt::set_tcp_keepintvl(&*self.socket, PROBE_EVERY)?;

@@ -40,7 +40,7 @@ struct ProgramRecord {
 
 impl ProgramRecord {
     /// The usual programs that are not among `names`.
-    fn without(&self, names: &[String]) -> Vec<String> {
+    fn missing_from(&self, names: &[String]) -> Vec<String> {
         let mut absent = self.usual.clone();
         for name in names {
             if let Some(index) = absent.iter().position(|usual| usual == name) {
@@ -92,7 +92,7 @@ impl ConnectedPrograms {
     }
 
     /// Accepts the programs that run on this master as the usual ones.
-    pub(crate) fn forget_others(&self, driver: &Driver) -> Result<(), RecordUpdateError> {
+    pub(crate) fn reset_expected(&self, driver: &Driver) -> Result<(), RecordUpdateError> {
         let record = ProgramRecord { usual: self.read().0, missing: None };
         driver.update_record(RECORD, |old: Option<ProgramRecord>| old.map(|_| record.clone()))
     }
@@ -110,7 +110,7 @@ pub(crate) fn missing(document: &Document, term: Term) -> Vec<String> {
 pub(crate) fn absent(document: &Document, connected: &ConnectedPrograms) -> Vec<String> {
     let record = attachment::named::<ProgramRecord>(document, RECORD).ok().flatten();
     let (names, clients) = connected.read();
-    record.filter(|it| clients < it.usual.len()).map_or_else(Vec::new, |it| it.without(&names))
+    record.filter(|it| clients < it.usual.len()).map_or_else(Vec::new, |it| it.missing_from(&names))
 }
 
 #[derive(Default)]
@@ -164,7 +164,10 @@ impl ProgramWatch {
         if !is_short || !self.absence_due.get_or_insert_with(due).1.has_passed() {
             return old.clone();
         }
-        ProgramRecord { usual: old.usual.clone(), missing: Some((term.0, old.without(&names))) }
+        ProgramRecord {
+            usual: old.usual.clone(),
+            missing: Some((term.0, old.missing_from(&names))),
+        }
     }
 }
 

@@ -14,10 +14,10 @@ fn lineage(revision: u64, position: (u64, u64), voters: usize, hash: u8) -> Line
 fn a_cluster_that_is_founded_from_a_longer_file_stops_beside_the_one_that_runs() {
     let alone = lineage(1, (1, 2), 1, 1);
     let grown = lineage(1, (0, 1), 3, 2);
-    assert!(grown.stops_for_voter(&alone) && !alone.stops_for_stranger(&grown));
+    assert!(grown.stops_for_voter(&alone) && !alone.is_superseded_by_nonmember(&grown));
     // The same, but the lone node was off and the others have a master.
     let grown = lineage(1, (4, 5), 3, 2);
-    assert!(!grown.stops_for_voter(&alone) && alone.stops_for_stranger(&grown));
+    assert!(!grown.stops_for_voter(&alone) && alone.is_superseded_by_nonmember(&grown));
 }
 
 /// Promises: P10
@@ -25,7 +25,7 @@ fn a_cluster_that_is_founded_from_a_longer_file_stops_beside_the_one_that_runs()
 fn a_cluster_that_was_edited_stops_for_nobody() {
     let edited = lineage(2, (1, 3), 1, 1);
     for other in [lineage(1, (90, 91), 3, 2), lineage(7, (90, 91), 3, 2)] {
-        assert!(!edited.stops_for_voter(&other) && !edited.stops_for_stranger(&other));
+        assert!(!edited.stops_for_voter(&other) && !edited.is_superseded_by_nonmember(&other));
     }
 }
 
@@ -34,7 +34,7 @@ fn a_cluster_that_was_edited_stops_for_nobody() {
 fn a_member_that_missed_edits_does_not_take_a_new_one_for_another_cluster() {
     let behind = lineage(1, (1, 2), 3, 1);
     let newcomer = lineage(5, (8, 20), 4, 2);
-    assert!(!behind.stops_for_stranger(&newcomer) && !newcomer.stops_for_voter(&behind));
+    assert!(!behind.is_superseded_by_nonmember(&newcomer) && !newcomer.stops_for_voter(&behind));
 }
 
 /// Promises: P1
@@ -48,7 +48,7 @@ fn of_two_founding_documents_exactly_one_side_stops() {
             lineage(1, (draw(3), draw(3)), voters, hash)
         };
         let [caller, called] = [any(1), any(2)];
-        let stops = [caller.stops_for_voter(&called), called.stops_for_stranger(&caller)];
+        let stops = [caller.stops_for_voter(&called), called.is_superseded_by_nonmember(&caller)];
         assert!(stops[0] != stops[1], "{caller:?} and {called:?}");
     }
 }
@@ -59,5 +59,5 @@ fn of_two_founding_documents_exactly_one_side_stops() {
 fn attachments_between_two_questions_do_not_stop_both_sides() {
     let [alone, grown] = [|at| lineage(1, (1, at), 1, 1), |at| lineage(1, (1, at), 3, 2)];
     assert!(grown(5).stops_for_voter(&alone(6)));
-    assert!(!alone(6).stops_for_stranger(&grown(7)));
+    assert!(!alone(6).is_superseded_by_nonmember(&grown(7)));
 }

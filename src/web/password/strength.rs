@@ -83,7 +83,7 @@ fn fewest_pieces(text: &[char], words: &[Vec<char>]) -> usize {
         let longest = repeated.chain([mirrored, run(rest, 1)]).max().unwrap_or(0);
         // Two sequences in turns, as in `a1b2c3`.
         let interleaved = 2 * PATTERN_CHARS_MIN..=run(rest, 2);
-        let words = words.iter().filter(|word| begins_with(rest, word)).map(Vec::len);
+        let words = words.iter().filter(|word| starts_with_variant_of(rest, word)).map(Vec::len);
         let is_year = matches!(rest, ['1', '9', '0'..='9', '0'..='9', ..])
             || matches!(rest, ['2', '0', '0'..='9', '0'..='9', ..]);
         let patterns = (PATTERN_CHARS_MIN..=longest).chain(interleaved);
@@ -112,7 +112,7 @@ fn run(text: &[char], stride: usize) -> usize {
 }
 
 /// Whether `text` begins with `word`, forwards or backwards.
-fn begins_with(text: &[char], word: &[char]) -> bool {
+fn starts_with_variant_of(text: &[char], word: &[char]) -> bool {
     let stands_for = |(typed, letter): (&char, &char)| {
         typed == letter || LOOKALIKES.iter().any(|it| it.0 == *letter && it.1.contains(*typed))
     };

@@ -172,7 +172,7 @@ impl IdentityChecks {
     pub(crate) fn note_refused(&self, peer: &NodeId, error: &HelloError) {
         if let HelloError::Recovered { theirs, .. } = error {
             self.report_recovery(peer, error);
-            self.stay_out(peer, Some(tag_of(*theirs)), Proved::MemberKey);
+            self.exclude_self(peer, Some(tag_of(*theirs)), Proved::MemberKey);
         }
     }
 
@@ -181,12 +181,12 @@ impl IdentityChecks {
         let ClusterAnswer::Recovered { generation, successor, .. } = answer else { return };
         if successor.as_ref().is_none_or(|theirs| !theirs.has_ended) {
             self.report_generation(peer, *generation);
-            self.stay_out(peer, successor.as_ref().and_then(|theirs| theirs.tag), proved);
+            self.exclude_self(peer, successor.as_ref().and_then(|theirs| theirs.tag), proved);
         }
     }
 
     /// Without a question there is no verdict, so only a node without a master is affected.
-    fn stay_out(&self, peer: &NodeId, tag: Option<Tag>, proved: Proved) {
+    fn exclude_self(&self, peer: &NodeId, tag: Option<Tag>, proved: Proved) {
         let Some(state) = self.delivery.cluster_state() else { return };
         let claim = Claim { tag, is_complete: false, has_member_key: proved == Proved::MemberKey };
         self.change_exclusions(peer, |exclusions| exclusions.meet(state.standing, claim));

@@ -115,7 +115,7 @@ impl World {
         }
         let ours = Lineage::of(&ours.accepted);
         let stops = answer.has_listed_disk && ours.stops_for_voter(&answer.document);
-        let makes_stop = answer.document.stops_for_stranger(&ours);
+        let makes_stop = answer.document.is_superseded_by_nonmember(&ours);
         for node in [(from, stops), (to, makes_stop)].into_iter().filter(|one| one.1) {
             self.silence(node.0, Count::SecondFoundingsSilenced);
         }
