@@ -13,8 +13,13 @@ fn postgresql_keeps_every_commit_through_a_crowded_transfer_a_lost_primary_and_m
         return;
     }
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/contrib/lab/postgres");
-    let faults =
-        ["full_connections", "lagging_standby", "promoted_by_hand", "files_beside_tablespace"];
+    let faults = [
+        "full_connections",
+        "lagging_standby",
+        "promoted_by_hand",
+        "files_beside_tablespace",
+        "interrupted_rewind",
+    ];
     let printed = run(&[], [script, QUORATE, "three"].into_iter().chain(faults)).printed();
-    assert!(printed.contains("ok: 4 faults, 0 of "), "{printed}");
+    assert!(printed.contains("ok: 5 faults, 0 of "), "{printed}");
 }
