@@ -91,6 +91,10 @@ pub static GUESSES: &[Guess] = &[
          service|resource move|migrate|failover|relocate|ban, node master",
         "To move mastership, and all services with it: quorate transfer [NODE]",
     ),
+    guess(
+        "promote",
+        "To make a node master: quorate transfer NODE\nTo give a node a vote: quorate node promote NAME",
+    ),
     guess("stepdown|resign", "To give up mastership: quorate step-down"),
     guess(
         "drain|cordon|offline|reboot, node drain|cordon|standby|offline|disable|maintenance",
@@ -130,7 +134,11 @@ pub static GUESSES: &[Guess] = &[
     guess("snapshot", "To save the state of the cluster: quorate backup FILE"),
     // Services and jobs
     guess(
-        "service|check|contact|node|page edit|update|modify|change|rename",
+        "node|service|page rename",
+        "A {} keeps its name. Remove it, and add it under the new name: quorate {} remove NAME",
+    ),
+    guess(
+        "service|check|contact|node|page edit|update|modify|change, check|contact rename",
         "To change keys: quorate {} set NAME KEY=VALUE",
     ),
     guess("service|check|contact|page|operator create|new", "To add one: quorate {} add NAME"),
@@ -149,7 +157,7 @@ pub static GUESSES: &[Guess] = &[
     guess("resource|resources", "A resource is a service: see quorate service --help"),
     guess("vip|ip|address", "A floating address is a service: quorate service add NAME address=IP"),
     guess(
-        "cron|crontab|schedule|exec, job add|create|new|run|start|set|edit",
+        "cron|crontab|schedule|exec, job add|create|new|run|start|set|edit|pause|stop|disable",
         "A job is a line in the crontab of every node, see jobs.md: quorate run --once NAME -- CMD\n\
          For the jobs that have run: quorate job list",
     ),
