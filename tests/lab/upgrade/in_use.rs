@@ -17,7 +17,7 @@ use crate::support::cluster_builder::ClusterBuilder;
 use crate::support::command::{QUORATE, run};
 use crate::support::polling::eventually;
 use crate::support::services::TIMING;
-use crate::support::shop::{Shop, has_recorded_delivery};
+use crate::support::shop::{Shop, edit, has_recorded_delivery};
 
 /// The service notes each start. It holds a lock while it runs, so a second instance notices that.
 const SERVICE: &str = r#"exec 9>"$1/lock"
@@ -169,6 +169,13 @@ fn open_incident(cluster: &Cluster) -> Shop {
     let master = &cluster.nodes[0];
     let shop = Shop::told_by(master, |url| {
         format!("checks:\n  - {{name: shop, http: \"{url}/\", every: 1s, confirm: 200ms}}\n")
+    });
+    // The webhook shares its host with the shop. Without a fallback, `doctor` warns of that.
+    let fallback = shop.url.replace("127.0.0.1", "127.0.0.2");
+    edit(master, |text| {
+        let contacts = format!("contacts:\n  - {{name: spare, webhook: \"{fallback}/hook\"}}\n");
+        text.replace("contacts:\n", &contacts)
+            .replace("name: hook,", "name: hook, otherwise: spare,")
     });
     eventually("both voters have reached the shop", || {
         let report: Value = master.ask(&["checks", "--json"]).stdout.parse().ok()?;
