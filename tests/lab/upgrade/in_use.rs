@@ -100,6 +100,7 @@ impl Site {
 
     /// Waits until the upgrade may go on. Then asserts that the service was started on those nodes,
     /// that the job has started once, that the login works, and that the outage was told once.
+    #[allow(clippy::print_stdout, reason = "the test runner shows it only after a failure")]
     fn is_intact(&self, service_starts: &str) {
         for node in &self.cluster.nodes {
             let mut last = String::new();
