@@ -134,7 +134,9 @@ class Services:
             return lambda _world, _step, _index, node, _peer, seconds: act(who, node, seconds)
 
         def remove(world: Any, step: Any, index: int, *_: Any) -> None:
-            world.machines[index].do("ip", "address", "flush", "to", ADDRESSES[step.group % 2])
+            # ip(8) repeats a flush until it finds no address, and by default fails after ten rounds.
+            # The runner may add the address again faster than that.
+            world.machines[index].do("ip", "-loops", "0", "address", "flush", "to", ADDRESSES[step.group % 2])
 
         def break_service(defect: str) -> Callable[..., None]:
             return lambda _world, _step, _index, node, *_: (self.place / f"fails-{defect.format(node.name)}").touch()
