@@ -23,7 +23,11 @@ impl<'a> Limited<'a> {
 
     fn left(&self) -> io::Result<Duration> {
         match self.until_boot_ns.saturating_sub(clock::now().boot_ns) {
-            0 => Err(io::ErrorKind::TimedOut.into()),
+            0 => Err(io::Error::new(
+                io::ErrorKind::TimedOut,
+                "a message between the daemon and its client timed out: one of them was paused, or \
+                 the machine is overloaded",
+            )),
             left => Ok(Duration::from_nanos(left)),
         }
     }
