@@ -65,7 +65,9 @@ impl fmt::Display for DurationError {
                 "`{}` is not a duration: write one like 250ms, 5s, 2m, 1h or 1m30s",
                 text.escape_debug()
             ),
-            Self::TooLong(text) => write!(f, "`{text}` is longer than {}", show(LONGEST)),
+            Self::TooLong(text) => {
+                write!(f, "`{}` is longer than {}", text.escape_debug(), show(LONGEST))
+            }
         }
     }
 }

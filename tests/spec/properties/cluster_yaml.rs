@@ -232,7 +232,9 @@ fn written_override(set: Option<&Override>) -> String {
         let at = SystemTime::UNIX_EPOCH + Duration::from_millis(*millis);
         format!("\"{}\"", humantime::format_rfc3339_millis(at))
     };
-    let mut keys = vec![format!("by: {}", serde_json::to_string(&**by).expect("text is JSON"))];
+    // Invisible characters are valid only as escapes.
+    let escapes: Vec<String> = by.chars().map(|c| format!("\\U{:08x}", u32::from(c))).collect();
+    let mut keys = vec![format!("by: \"{}\"", escapes.concat())];
     keys.extend(since.iter().map(|since| format!("since: {}", time(since))));
     keys.extend(until.iter().map(|until| format!("until: {}", time(until))));
     keys.extend(stops.then(|| "stop: true".to_owned()));
