@@ -16,7 +16,7 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr};
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use log::Level;
@@ -36,7 +36,7 @@ use quorate_protocol::effects::{ClientRequest, StepDownReason};
 use quorate_protocol::types::{Moment, NodeId};
 use quorate_system::clock::{self, pause};
 use quorate_system::peer_credentials::Credentials;
-use quorate_system::thread::spawn;
+use quorate_system::thread::{lock, spawn};
 use quorate_system::time_zone;
 
 use crate::control::client_limit::{ClientLimit, ClientSlot};
@@ -144,7 +144,7 @@ impl Control {
 
     /// Sets the keys of node.yaml that were changed and take effect only at the next start.
     pub(crate) fn set_needs_restart(&self, keys: Vec<&'static str>) {
-        *self.needs_restart.lock().unwrap_or_else(PoisonError::into_inner) = keys;
+        *lock(&self.needs_restart) = keys;
     }
 
     /// Accepts connections, each of which gets a thread; never returns.
@@ -197,7 +197,7 @@ impl Control {
         let now = clock::now();
         let removal = joining_members::removal(accepted, &status.node);
         let of_network = self.driver.network().into_iter().flat_map(|it| it.identity_problems());
-        let needs_restart = self.needs_restart.lock().unwrap_or_else(PoisonError::into_inner);
+        let needs_restart = lock(&self.needs_restart);
         let around = StatusInputs {
             services: self.services.as_ref().map(|it| it.report(view)).unwrap_or_default(),
             core_age: self.driver.loop_progress().age(now.boot_ns),
