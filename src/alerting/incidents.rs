@@ -164,7 +164,8 @@ impl IncidentTracker {
                 for (is_warning, room) in [(false, &mut room), (true, &mut room_for_warnings)] {
                     let place = usize::from(is_warning);
                     let (ballot, state) = (&ballots[place], &record.states[&subject]);
-                    let votes = SubjectVotes { subject: &subject, check, is_warning, ballot };
+                    let votes =
+                        SubjectVotes { subject: &subject, check, is_warning, is_blocked, ballot };
                     if let Some(index) = incidents[place] {
                         continue_incident(record, index, votes, is_planned, now.wall);
                     } else if state.state_changes(is_warning).0 && *room > 0 {
@@ -332,13 +333,17 @@ fn is_blocked(
     windows: &BTreeSet<Name>,
     now: WallTime,
 ) -> bool {
-    let is_known = |outage: &Incident| {
+    let is_known = |outage: &Incident, state: &SubjectState| {
+        // What was told or acknowledged of earlier flapping says nothing about the present failure.
+        let flapped = state.changes.last().filter(|_| outage.is_flapping);
+        let began = flapped.copied().unwrap_or(outage.since);
+        let is_told = outage.recipients.iter().any(|it| it.told.is_some() && !it.is_given_up);
         let contacts = outage.subject.contacts(config).unwrap_or_default();
         check.notify.iter().all(|it| contacts.contains(it))
-            || outage.recipients.iter().any(|it| it.told.is_some() && !it.is_given_up)
-            || outage.acknowledged.is_some()
+            || is_told && !outage.is_flapping
+            || outage.acknowledged.as_ref().is_some_and(|(_, at)| *at >= began)
             || notify::is_silenced(record, outage, windows, now)
-            || now.since(outage.since) < DEPENDENCY_TOLD_WITHIN
+            || now.since(began) < DEPENDENCY_TOLD_WITHIN
             || !keeps(MonitorRule::DependencyIsTold)
     };
     let explains = |name: &Name, node: &Option<Name>| {
@@ -347,10 +352,8 @@ fn is_blocked(
         else {
             return false;
         };
-        // The flapping that this outage has ended counts too.
-        let is_present = |it: &&Incident| it.ended.is_none_or(|ended| ended > state.since);
-        let own = record.incidents.iter().filter(|it| it.subject == subject && !it.is_warning);
-        own.filter(is_present).any(is_known)
+        let mut open = record.open_incidents();
+        open.any(|it| it.subject == subject && !it.is_warning && is_known(it, state))
     };
     check.needs.iter().any(|name| explains(name, &None) || node.is_some() && explains(name, node))
         && keeps(MonitorRule::Dependencies)
@@ -367,17 +370,18 @@ struct SubjectVotes<'a> {
     subject: &'a Subject,
     check: &'a CheckPolicy,
     is_warning: bool,
+    /// Whether the outage of a dependency is reported in its place.
+    is_blocked: bool,
     ballot: &'a Ballot<'a>,
 }
 
 fn open_incident<'a>(
     record: &'a mut Record,
-    SubjectVotes { subject, check, is_warning, ballot: Ballot { tally, reports } }: SubjectVotes<
-        '_,
-    >,
+    votes: SubjectVotes<'_>,
     is_planned: bool,
     now: WallTime,
 ) -> &'a mut Incident {
+    let SubjectVotes { subject, check, is_warning, ballot: Ballot { tally, reports }, .. } = votes;
     let state = &record.states[subject];
     // While warnings count as outages, the reason of a real failure goes first.
     let worst = reports.iter().min_by_key(|report| report.outcome().is_up());
@@ -412,7 +416,7 @@ pub(super) fn begin(
 fn continue_incident(
     record: &mut Record,
     index: usize,
-    votes @ SubjectVotes { subject, check, is_warning, ballot }: SubjectVotes<'_>,
+    votes @ SubjectVotes { subject, check, is_warning, is_blocked, ballot }: SubjectVotes<'_>,
     is_planned: bool,
     now: WallTime,
 ) {
@@ -425,10 +429,12 @@ fn continue_incident(
         return;
     }
     let changed = changes.last().copied().unwrap_or(now);
-    // Time alone shows neither that a failure goes on, nor that a target works (R255).
+    // Time alone shows neither that a failure goes on, nor that a target works. Flapping ends on
+    // the evidence that begins or ends any other incident (R255).
     let is_known = match goes_on {
-        true => check.nodes.is_empty() || !ballot.reports.is_empty(),
-        false => !matches!(state.state, CheckState::Unknown | CheckState::Unreachable),
+        true => !is_blocked && (check.nodes.is_empty() || !ballot.reports.is_empty()),
+        false if matches!(state.state, CheckState::Unknown | CheckState::Unreachable) => false,
+        false => check.nodes.is_empty() || is_warning || ballot.tally.has_recovered(check),
     };
     let has_settled = || is_known && flapping::has_settled(state, check, is_warning, now);
     incident.recovered = (incident.is_flapping && !goes_on).then_some(changed);

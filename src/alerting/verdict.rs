@@ -82,19 +82,23 @@ impl Tally {
         }
     }
 
-    /// The verdict on a subject that was failing. The loss of a node that saw the failure is no
-    /// recovery: that takes a majority of its own, or half of the nodes if a witness sees it up.
-    /// Missing nodes count against it, unless a witness sees it up and no node disagrees.
-    pub(crate) fn verdict_if_down(&self, check: &CheckPolicy) -> CheckVerdict {
-        let has_recovered = if check.alerts_if_partly {
+    /// The loss of a node that saw the failure is no recovery: that takes a majority of its own, or
+    /// half of the nodes if a witness sees it up. Missing nodes count against it, unless a witness
+    /// sees it up and no node disagrees.
+    pub(super) fn has_recovered(&self, check: &CheckPolicy) -> bool {
+        if check.alerts_if_partly {
             self.fresh_up == self.able + self.missing
         } else {
             let missing = if self.recovered > 0 && self.down == 0 { 0 } else { self.missing };
             self.fresh_up * 2 + usize::from(self.recovered > 0) > self.able + missing
-        };
+        }
+    }
+
+    /// The verdict on a subject that was failing.
+    pub(crate) fn verdict_if_down(&self, check: &CheckPolicy) -> CheckVerdict {
         if self.able == 0 {
             CheckVerdict::Unknown
-        } else if has_recovered {
+        } else if self.has_recovered(check) {
             if self.down == 0 { CheckVerdict::Up } else { CheckVerdict::Partly }
         } else if self.down == 0 {
             CheckVerdict::Undecided

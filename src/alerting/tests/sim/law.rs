@@ -65,6 +65,10 @@ pub(super) fn run_seed(seed: u64) -> [usize; 4] {
             let node = run.below(3) as usize;
             run.world.elect(node);
         }
+        if seed % 15 == 13 && run.world.second == 300 {
+            // The dependency may lose its only contact, after that contact was told of flapping.
+            run.world.providers[0] = Provider::Unreachable;
+        }
         run.run_job();
         run.world.run_for(1);
         run.read_messages();

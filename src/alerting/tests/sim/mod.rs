@@ -222,6 +222,25 @@ fn flapping_does_not_end_behind_a_failed_dependency() {
     law::run_seed(190);
 }
 
+/// R255: a seed in which the acknowledged flapping of a dependency hid its next outage.
+#[test]
+fn earlier_flapping_of_a_dependency_explains_no_outage() {
+    law::run_seed(10_600);
+}
+
+/// R255: a seed in which the first report after an edit ended flapping alone.
+#[test]
+fn the_end_of_flapping_takes_the_votes_of_a_recovery() {
+    law::run_seed(14_092);
+}
+
+/// M5: seeds in which flapping became an outage while a dependency was down.
+#[test]
+fn flapping_does_not_become_an_outage_behind_a_failed_dependency() {
+    faults::run_seed(8_697);
+    faults::run_seed(17_769);
+}
+
 /// R255
 #[test]
 fn every_seed_tells_each_lasting_outage_whatever_suppresses_it() {
