@@ -121,6 +121,8 @@ impl Unit<'_> {
             Init::Runit => Box::new(runit::RunitStop::new(self.name)),
         };
         repeat(within, || stop.ask())
+            // On a busy machine, one attempt can take the whole limit, and it looks before it kills.
+            .or_else(|_| stop.kill())
             .or_else(|_| repeat(KILLED_WITHIN, || stop.kill()))
             .map_err(|why| format!("{} still runs, or may: {why}", self.name))
     }
