@@ -178,6 +178,12 @@ impl Machine {
         all.iter().filter(is_first).count()
     }
 
+    /// The same after a start, which an init reports before its child has executed the program.
+    pub(crate) fn count_started(&self, name: &str) -> usize {
+        eventually(&format!("{name} runs under {}", self.init), || self.count(name) > 0);
+        self.count(name)
+    }
+
     /// Kills all processes whose line is like that, and waits until they are buried.
     pub(crate) fn kill(&self, pattern: &str) {
         let found = self.must(&format!("pgrep -f {pattern}"));

@@ -264,7 +264,9 @@ fn a_restart_of_the_last_voter_of_a_majority_does_not_make_the_master_stop_and_a
             });
             let process = host.process();
             action();
-            assert!(!host.machine.file("proc").join(process).exists(), "{}", host.init);
+            // `sv restart` does not wait for a process that has started in the same second (sv.c).
+            let is_gone = || !host.machine.file("proc").join(&process).exists();
+            eventually(&format!("under {}, alpha's daemon ends", host.init), is_gone);
         };
         let has_stopped_master = || host.endings().contains("ended-voters-leaving");
         end_alpha(&|| drop(host.machine.order("restart", "quorate")));

@@ -25,7 +25,7 @@ fn a_service_of_a_real_init_runs_on_the_master_and_nowhere_else() {
         for event in ["backup", "no_quorum", "what-nobody-knows"] {
             told(machine, "shop master master cluster");
             told(machine, "shop master master cluster");
-            assert_eq!(machine.count("shop"), 1, "{init} {event}");
+            assert_eq!(machine.count_started("shop"), 1, "{init} {event}");
             for _ in 0..2 {
                 // On a busy machine it takes longer to die than a hook of a node may wait.
                 told(machine, &format!("shop within 60000 {event} {event} cluster"));
@@ -40,9 +40,10 @@ fn a_service_of_a_real_init_that_was_killed_is_not_taken_for_one_that_runs() {
     each(|machine, init| {
         machine.define("shop", WILLING);
         told(machine, "shop master master cluster");
+        assert_eq!(machine.count_started("shop"), 1, "{init}");
         machine.kill("^/usr/local/bin/shop");
         told(machine, "shop master master cluster");
-        assert_eq!(machine.count("shop"), 1, "{init}");
+        assert_eq!(machine.count_started("shop"), 1, "{init}");
         machine.kill("^/usr/local/bin/shop");
         told(machine, "shop backup backup cluster");
         assert_eq!(machine.count("shop"), 0, "{init}");
@@ -73,7 +74,7 @@ fn a_service_of_a_real_init_that_does_not_stop_is_killed() {
         machine.define("slow", STUBBORN);
         for _ in 0..2 {
             told(machine, "slow master master cluster");
-            assert_eq!(machine.count("slow"), 1, "{init}");
+            assert_eq!(machine.count_started("slow"), 1, "{init}");
             told(machine, "slow within 50 backup backup cluster");
             assert_eq!(machine.count("slow"), 0, "{init}");
         }
@@ -110,11 +111,11 @@ fn what_a_service_needs_and_was_killed_with_it_is_started_again() {
     let how = "command_background=yes\npidfile=/run/shop.pid\ndepend() { need base; }";
     machine.define_for_openrc("shop", &format!("{how}\n{}", command("shop", WILLING)));
     told(&machine, "shop master master cluster");
-    assert_eq!((machine.count("base"), machine.count("shop")), (1, 1));
+    assert_eq!((machine.count_started("base"), machine.count_started("shop")), (1, 1));
     machine.kill("^/usr/local/bin/");
     told(&machine, "shop backup backup cluster");
     told(&machine, "shop master master cluster");
-    assert_eq!((machine.count("base"), machine.count("shop")), (1, 1));
+    assert_eq!((machine.count_started("base"), machine.count_started("shop")), (1, 1));
 }
 
 #[test]
@@ -125,12 +126,11 @@ fn what_a_killed_supervisor_leaves_running_is_ended_and_never_doubled() {
     machine.define_for_openrc("shop", &how);
     for event in ["master", "backup", "master", "master", "backup"] {
         told(&machine, &format!("shop {event} {event} cluster"));
-        let wanted = usize::from(event == "master");
-        assert_eq!(machine.count("shop"), wanted, "{event}");
         if event == "master" {
+            assert_eq!(machine.count_started("shop"), 1);
             machine.kill("^supervise-daemon");
-            assert_eq!(machine.count("shop"), 1);
         }
+        assert_eq!(machine.count("shop"), usize::from(event == "master"), "{event}");
     }
 }
 
@@ -145,7 +145,7 @@ fn a_service_whose_process_openrc_does_not_know_is_left_to_its_own_stop() {
     machine.define_for_openrc("shop", how);
     told(&machine, "shop master master cluster");
     machine.hook("shop within 50 backup backup cluster").refused(1, &["shop still runs"]);
-    assert_eq!(machine.count("shop"), 1);
+    assert_eq!(machine.count_started("shop"), 1);
     machine.write("run/enough", "");
     told(&machine, "shop within 60000 backup backup cluster");
     assert_eq!(machine.count("shop"), 0);

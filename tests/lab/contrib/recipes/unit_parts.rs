@@ -62,7 +62,7 @@ fn an_umbrella_runs_while_its_part_runs_and_is_stopped_when_that_has_ended() {
     machine.kill("^/usr/local/bin/server");
     eventually("the check fails", || check(&machine, "db").stderr.contains("server.service"));
     start(&machine, "db");
-    assert_eq!(machine.count("server"), 1);
+    assert_eq!(machine.count_started("server"), 1);
 }
 
 #[test]
