@@ -160,7 +160,9 @@ impl VoterTracker {
                 let left = self.consequence();
                 (
                     format!("it was master, and went silent without confirming its stop; {left}"),
-                    format!("bring {name} back; or make sure that it is off, then {confirm}"),
+                    format!(
+                        "bring {name} back; if that has to wait, switch {name} off and {confirm}"
+                    ),
                 )
             } else {
                 (
