@@ -164,8 +164,7 @@ impl IncidentTracker {
                 for (is_warning, room) in [(false, &mut room), (true, &mut room_for_warnings)] {
                     let place = usize::from(is_warning);
                     let (ballot, state) = (&ballots[place], &record.states[&subject]);
-                    let votes =
-                        SubjectVotes { subject: &subject, check, is_warning, is_blocked, ballot };
+                    let votes = SubjectVotes { subject: &subject, check, is_warning, ballot };
                     if let Some(index) = incidents[place] {
                         continue_incident(record, index, votes, is_planned, now.wall);
                     } else if state.state_changes(is_warning).0 && *room > 0 {
@@ -370,8 +369,6 @@ struct SubjectVotes<'a> {
     subject: &'a Subject,
     check: &'a CheckPolicy,
     is_warning: bool,
-    /// Whether the outage of a dependency is reported in its place.
-    is_blocked: bool,
     ballot: &'a Ballot<'a>,
 }
 
@@ -381,7 +378,7 @@ fn open_incident<'a>(
     is_planned: bool,
     now: WallTime,
 ) -> &'a mut Incident {
-    let SubjectVotes { subject, check, is_warning, ballot: Ballot { tally, reports }, .. } = votes;
+    let SubjectVotes { subject, check, is_warning, ballot: Ballot { tally, reports } } = votes;
     let state = &record.states[subject];
     // While warnings count as outages, the reason of a real failure goes first.
     let worst = reports.iter().min_by_key(|report| report.outcome().is_up());
@@ -416,7 +413,7 @@ pub(super) fn begin(
 fn continue_incident(
     record: &mut Record,
     index: usize,
-    votes @ SubjectVotes { subject, check, is_warning, is_blocked, ballot }: SubjectVotes<'_>,
+    votes @ SubjectVotes { subject, check, is_warning, ballot }: SubjectVotes<'_>,
     is_planned: bool,
     now: WallTime,
 ) {
@@ -429,10 +426,10 @@ fn continue_incident(
         return;
     }
     let changed = changes.last().copied().unwrap_or(now);
-    // Time alone shows neither that a failure goes on, nor that a target works. Flapping ends on
-    // the evidence that begins or ends any other incident (R255).
+    // Time alone shows neither that a failure goes on, nor that a target works. A dependency
+    // that fails meanwhile has not caused the failure, and does not lengthen the wait (R255).
     let is_known = match goes_on {
-        true => !is_blocked && (check.nodes.is_empty() || !ballot.reports.is_empty()),
+        true => check.nodes.is_empty() || !ballot.reports.is_empty(),
         false if matches!(state.state, CheckState::Unknown | CheckState::Unreachable) => false,
         false => check.nodes.is_empty() || is_warning || ballot.tally.has_recovered(check),
     };

@@ -234,11 +234,12 @@ fn the_end_of_flapping_takes_the_votes_of_a_recovery() {
     law::run_seed(14_092);
 }
 
-/// M5: seeds in which flapping became an outage while a dependency was down.
+/// R255: seeds in which a flapping check stays down, and its dependency fails later.
 #[test]
-fn flapping_does_not_become_an_outage_behind_a_failed_dependency() {
+fn a_dependency_does_not_hold_back_a_failure_that_began_before_its_own() {
     faults::run_seed(8_697);
     faults::run_seed(17_769);
+    law::run_seed(13_441);
 }
 
 /// R255

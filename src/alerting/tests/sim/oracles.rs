@@ -5,9 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use quorate_protocol::text::Name;
+use quorate_protocol::time::WallTime;
 
 use super::guarantee::Guarantee;
-use super::world::{Arrival, World};
+use super::world::{Arrival, World, index_of};
 use crate::record::{AttemptId, CheckState, NoticeKind, Record};
 
 /// An outage that a stable cluster sees for this many seconds is an incident.
@@ -44,6 +45,8 @@ pub(super) struct Oracles {
     disturbed: u64,
     /// When a master decided that each incident began, and ended.
     decisions: BTreeMap<u64, (u64, Option<u64>)>,
+    /// When each failure of a check began. Flapping reports a failure only once it has lasted.
+    failures: BTreeSet<(Name, WallTime)>,
     last_attempt: AttemptId,
     /// The committed record whose recipients are in `owed`.
     committed: Arc<Record>,
@@ -126,13 +129,28 @@ impl Oracles {
 
     fn check_decisions(&mut self, world: &World, record: &Record) {
         let now = world.second;
+        let has_own_cause = |name: &Name| {
+            self.targets[index_of(name)].suspect.is_some_and(|it| now <= it + FORGOTTEN_AFTER)
+        };
+        for (subject, state) in record.states.iter().filter(|(_, state)| state.is_failing) {
+            let Some((name, began)) = subject.check().zip(state.changes.last()) else { continue };
+            let is_new = self.failures.insert((name.clone(), *began));
+            assert!(
+                !is_new || has_own_cause(name),
+                "no failure begins with one node or a dependency"
+            );
+        }
         for incident in &record.incidents {
             let Some(name) = incident.subject.check() else { continue };
-            let history = self.targets[name[1..].parse::<usize>().unwrap()];
+            let history = self.targets[index_of(name)];
             let known = self.decisions.get(&incident.number).copied();
             if known.is_none() {
-                let is_recent = history.suspect.is_some_and(|it| now <= it + FORGOTTEN_AFTER);
-                assert!(is_recent, "nothing is reported that one node saw, or a dependency caused");
+                let goes_on = self.failures.contains(&(name.clone(), incident.since))
+                    && history.unreachable.is_some_and(|it| now <= it + FORGOTTEN_AFTER);
+                assert!(
+                    has_own_cause(name) || goes_on,
+                    "nothing is reported that one node saw, or a dependency caused"
+                );
                 let same = record.incidents.iter().filter(|it| it.subject == incident.subject);
                 for earlier in same.filter(|it| it.number < incident.number) {
                     let ended = self.decisions.get(&earlier.number).and_then(|it| it.1);
