@@ -1,6 +1,8 @@
 //! The built-in subject of a message: what the users of the services notice, and then what has
 //! happened.
 
+use std::collections::BTreeSet;
+
 use quorate_alerting::message::Notice;
 use quorate_alerting::record::{NoticeKind, Subject};
 use quorate_config::assessment::Impact;
@@ -45,7 +47,12 @@ impl Wording<'_> {
                 | Subject::Finding(_) => false,
             }
         };
-        let news = notices.iter().copied().filter(|it| !adds_nothing(it));
+        let open = notices.iter().map(|it| &it.incident).filter(|it| it.ended.is_none());
+        let down: BTreeSet<_> = open.filter(|it| !it.is_warning).map(|it| &it.subject).collect();
+        // An earlier recovery would read as the latest news of a subject that is down again.
+        let is_outdated =
+            |it: &Notice| it.kind == NoticeKind::Up && down.contains(&it.incident.subject);
+        let news = notices.iter().copied().filter(|it| !adds_nothing(it) && !is_outdated(it));
         // The length of an outage of everything is never lost in a count.
         let (quorums, others): (Vec<_>, Vec<_>) = news.partition(|it| is_about_quorum(it));
         let groups =

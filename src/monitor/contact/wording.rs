@@ -302,7 +302,7 @@ impl<'a> Wording<'a> {
             ("Next step", phrases::next_step(notice)),
             (noun, unless(is_in_subject, name(notice))),
             ("Severity", unless(is_over, value(Variable::Severity))),
-            ("Uplink", unless(!is_uplink, UPLINK_NOTE.to_owned())),
+            ("Uplink", unless(!is_uplink || is_over, UPLINK_NOTE.to_owned())),
             ("Target", value(Variable::Target)),
             ("Seen by", unless(incident.seen_by.is_empty(), value(Variable::SeenBy) + &others)),
             ("Began", value(Variable::LocalSince)),

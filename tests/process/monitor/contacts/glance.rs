@@ -121,6 +121,13 @@ fn an_end_is_green_only_if_the_check_is_known_to_be_well() {
 }
 
 #[test]
+fn the_subject_leaves_out_the_recovery_of_a_check_that_is_down_again() {
+    let request = sent(GOTIFY, &[up(1), down(2)]);
+    assert_eq!(request.text("/title"), "🔴 [prod] shop down");
+    assert_has(&request.text("/message"), &["shop has recovered"]);
+}
+
+#[test]
 fn every_provider_links_to_the_page_of_the_check() {
     let link = |keys, pointer| sent(keys, &[down(1)]).text(pointer);
     for (keys, pointer) in [
