@@ -151,6 +151,8 @@ impl MonitorCommand {
                 let mut open = open.filter(|incident| incident.subject.is_named(&name)).peekable();
                 open.peek().ok_or_else(|| CommandRefusal::NoIncident(name.clone()))?;
                 for incident in open {
+                    // Each failure of a flapping check is acknowledged by itself (N5).
+                    incident.acknowledged.take_if(|_| incident.is_flapping);
                     incident.acknowledged.get_or_insert((line(&by), now));
                 }
             }

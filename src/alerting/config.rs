@@ -209,7 +209,12 @@ impl CheckPolicy {
     /// How long after the start of its probe an observation counts: two intervals, and the time
     /// that this probe and the confirmation of the next one may take (M3).
     pub fn validity(&self) -> Duration {
-        self.every * 2 + (self.timeout + self.confirm) * (self.fails.max(self.rises) + 1)
+        self.every * 2 + self.confirmation_time()
+    }
+
+    /// The longest time in which a node that probes at once confirms a change.
+    pub(crate) fn confirmation_time(&self) -> Duration {
+        (self.timeout + self.confirm) * (self.fails.max(self.rises) + 1)
     }
 }
 

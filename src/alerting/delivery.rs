@@ -22,11 +22,11 @@ use crate::config::{ContactPolicy, MonitorConfig};
 use crate::message::{ContactMessage, Notice, SEPARATE_MAX};
 use crate::mutant::{MonitorRule, keeps};
 use crate::noise::RecentIncidents;
-use crate::notify;
 use crate::outcome::{QUICK_COPIES, RETRY_FOR, TOGETHER_FOR};
 use crate::record::{
     BacklogPlan, ContactState, Incident, NoticeKind, OpenMessage, Recipient, Record, Retry,
 };
+use crate::{notify, spreading};
 
 /// `otherwise` gets what has failed for this long (N12). Of the three minutes in which an alert has
 /// to arrive, the rest is for detection (30 s), the first attempt (15 s), the voters that cannot
@@ -85,7 +85,9 @@ impl Waiting<'_> {
     }
 
     fn is_new_reminder(&self) -> bool {
-        self.kinds[0] == NoticeKind::StillDown && self.retry.is_none()
+        self.kinds[0] == NoticeKind::StillDown
+            && self.retry.is_none()
+            && spreading::untold(self.incident, self.recipient).is_none()
     }
 
     fn is_repetition(&self) -> bool {

@@ -20,7 +20,7 @@ use crate::time::Now;
 use crate::unwatched::{self, UnseenTargets};
 use crate::verdict::{CheckVerdict, Evidence, Tally};
 use crate::warnings::{WarningContext, WarningTracker};
-use crate::{flapping, notify, reach};
+use crate::{flapping, notify, reach, spreading};
 
 /// The time for the alert about a dependency to reach one of its contacts.
 const DEPENDENCY_TOLD_WITHIN: Duration = Duration::from_secs(60);
@@ -120,6 +120,8 @@ impl IncidentTracker {
                 };
                 let incidents = [false, true].map(|is_warning| find(&subject, is_warning));
                 let before = record.state_of(&subject);
+                let partly = record.states.get(&subject).filter(|_| before == CheckState::Partly);
+                let partly_since = partly.map(|state| state.since);
                 let node = subject.node().cloned();
                 let is_blocked = is_blocked(record, config, check, &node, windows, now.wall);
                 let tracked = TrackedSubject { subject: &subject, check, incidents };
@@ -156,6 +158,12 @@ impl IncidentTracker {
                         }
                     }
                     (Some(_), true) | (None, _) => {}
+                }
+                if let Some((index, since)) = incidents[0].zip(partly_since)
+                    && record.state_of(&subject) == CheckState::Down
+                {
+                    let incident = &mut record.incidents[index];
+                    spreading::follow(incident, check, &ballots[0], since, now.wall);
                 }
                 let is_planned = notify::is_name_silenced(record, name, windows, now.wall);
                 if is_planned && keeps(MonitorRule::PlannedChanges) {
@@ -306,6 +314,21 @@ impl IncidentTracker {
                 fits.then_some(check.is_paused)
             }
         };
+        for incident in &mut record.incidents {
+            // Flapping that a lasting failure has ended has not recovered either (R255).
+            let has_not_recovered = |ended| {
+                let state = record.states.get(&incident.subject).filter(|_| incident.is_flapping);
+                state.map(|it| it.state_changes(incident.is_warning)).is_some_and(
+                    |(goes_on, changes)| goes_on && changes.last().is_some_and(|it| *it <= ended),
+                )
+            };
+            if incident.ended.is_none_or(has_not_recovered)
+                && is_paused(&incident.subject) != Some(false)
+            {
+                incident.ended.get_or_insert(now);
+                incident.is_withdrawn = true;
+            }
+        }
         record.states.retain(|subject, _| is_paused(subject).is_some());
         if self.decided.len() > record.states.len() {
             self.decided.retain(|subject, _| record.states.contains_key(subject));
@@ -314,11 +337,6 @@ impl IncidentTracker {
         self.warnings.retain(|subject| is_paused(subject).is_some());
         let is_waiting = |it: &CheckPolicy| matches!(it.mode, CheckMode::Beat(_)) && !it.is_paused;
         self.beats.retain(|name| config.checks.get(name).is_some_and(is_waiting));
-        for incident in &mut record.incidents {
-            if incident.ended.is_none() && is_paused(&incident.subject) != Some(false) {
-                (incident.ended, incident.is_withdrawn) = (Some(now), true);
-            }
-        }
     }
 }
 

@@ -51,6 +51,7 @@ pub mod findings;
 mod incidents;
 mod flapping;
 mod warnings;
+mod spreading;
 mod unwatched;
 pub mod voters;
 pub mod blackout;

@@ -44,6 +44,10 @@ pub enum MonitorRule {
     RecoveryNeedsSuccess,
     /// N5: an acknowledgement covers one outage.
     OneOutage,
+    /// M4: an outage that spreads from some nodes to most is told again.
+    Spreading,
+    /// N4: the recovery of an outage that was told waits for no summary.
+    PromptRecovery,
     /// M22: changes during planned work are no flapping.
     PlannedChanges,
     /// M5: a dependency that has failed even once was not up all the time.

@@ -2,7 +2,7 @@
 //!
 //! Only the incidents of a subject count against it, so no other subject can delay its first alert.
 //! A check rarely reaches the limit, because it flaps first. Nodes, services and jobs do not flap.
-//! An outage that lasts waits for no summary (R255).
+//! An outage that lasts waits for no summary (R255), and neither does further news of one that was told.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -52,6 +52,8 @@ impl<'a> RecentIncidents<'a> {
         let earlier = told.partition_point(|(number, _)| *number < incident.number);
         if earlier < HOURLY_INCIDENTS_MAX
             || self.is_overdue(incident)
+            || told.get(earlier).is_some_and(|(number, _)| *number == incident.number)
+                && keeps(MonitorRule::PromptRecovery)
             || !keeps(MonitorRule::HourlyLimit)
         {
             return None;

@@ -11,7 +11,7 @@ use quorate_protocol::time::WallTime;
 use crate::config::{ContactPolicy, MonitorConfig};
 use crate::mutant::{MonitorRule, keeps};
 use crate::record::{ENDED_KEPT, Incident, NoticeKind, Recipient, Record, UNDELIVERED_MAX};
-use crate::{retention, uplink};
+use crate::{retention, spreading, uplink};
 
 /// Whether nothing may be sent about `incident`. `windows` are the checks that are in a maintenance
 /// window of cluster.yaml (N5).
@@ -156,7 +156,11 @@ pub(super) fn pending(
             let is_wanted = contact.wants_acknowledgement && !recipient.knows_acknowledgement;
             (None, is_wanted.then_some((NoticeKind::Acknowledged, at)))
         }
-        (None, Some(_)) => (None, contact.repeat.map(|it| (NoticeKind::StillDown, at.after(it)))),
+        (None, Some(_)) => {
+            let due = spreading::untold(incident, recipient);
+            let due = due.or(contact.repeat.map(|it| at.after(it)));
+            (None, due.map(|it| (NoticeKind::StillDown, it)))
+        }
     };
     first.into_iter().chain(next)
 }

@@ -401,6 +401,9 @@ pub struct Incident {
     /// When the last failure ended, if it is flapping and no further one is part of it (M5).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovered: Option<WallTime>,
+    /// When it last spread from some nodes to most (M4).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub spread: Option<WallTime>,
 }
 
 /// How many nodes saw the problem of an incident, and how many did not.
@@ -436,6 +439,7 @@ impl Incident {
             is_planned: false,
             overran: None,
             recovered: None,
+            spread: None,
         }
     }
 
@@ -895,6 +899,7 @@ impl Record {
         for incident in &mut self.incidents {
             visit(&mut incident.since);
             incident.ended.iter_mut().chain(&mut incident.overran).for_each(&mut visit);
+            incident.spread.iter_mut().for_each(&mut visit);
             incident.recovered.iter_mut().for_each(&mut visit);
             incident.recipients.iter_mut().flat_map(Recipient::times_mut).for_each(&mut visit);
         }

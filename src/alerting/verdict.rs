@@ -100,10 +100,13 @@ impl Tally {
             CheckVerdict::Unknown
         } else if self.has_recovered(check) {
             if self.down == 0 { CheckVerdict::Up } else { CheckVerdict::Partly }
+        } else if check.alerts_if_partly
+            && self.down + self.fresh_up > 0
+            && !self.is_majority(self.down)
+        {
+            CheckVerdict::PartlyDown
         } else if self.down == 0 {
             CheckVerdict::Undecided
-        } else if check.alerts_if_partly && !self.is_majority(self.down) {
-            CheckVerdict::PartlyDown
         } else {
             CheckVerdict::Down
         }

@@ -49,14 +49,16 @@ fn a_noisy_subject_gets_summaries_and_delays_no_other() {
 /// R255
 #[test]
 fn an_outage_that_lasts_waits_for_no_summary() {
-    shows(&[MonitorRule::LimitIsBounded], || {
+    shows(&[MonitorRule::LimitIsBounded, MonitorRule::PromptRecovery], || {
         let mut world = with_phone(1);
         world.down_for(0, 15);
         (0..HOURLY_INCIDENTS_MAX).for_each(|_| pause_briefly(&mut world));
         world.arrivals.clear();
         world.run_for(180);
         assert_eq!(world.told(0), ["t0000 down"]);
-        assert!(!world.arrivals[0].message.is_summary);
+        world.up_for(0, 15);
+        assert_eq!(world.told(0), ["t0000 down", "t0000 up"]);
+        assert!(world.arrivals.iter().all(|it| !it.message.is_summary));
     });
 }
 
@@ -158,6 +160,30 @@ fn the_acknowledgement_of_flapping_covers_only_the_outage_during_which_it_was_gi
             assert_eq!(world.told(0)[5 + told.len()..], vec!["t0000 up"; 1 + told.len()]);
         }
     });
+}
+
+/// N5
+#[test]
+fn a_later_failure_of_a_flapping_check_can_be_acknowledged_too() {
+    let mut world = restarted(with_phone(1));
+    for _ in 0..2 {
+        world.command(MonitorCommand::Acknowledge { name: check_name(0), by: "anna".into() });
+        world.down_for(0, 15);
+    }
+    world.run_for(600);
+    assert_eq!(world.told(0)[5..], NOTHING);
+}
+
+/// R255
+#[test]
+fn the_pause_of_a_check_that_has_flapped_and_stayed_down_is_no_recovery() {
+    let mut world = restarted(with_phone(1));
+    world.down_for(0, 200);
+    world.arrivals.clear();
+    pause_briefly(&mut world);
+    let ends = &world.arrivals[0].message.notices;
+    let withdrawn: Vec<_> = ends.iter().map(|it| it.incident.is_withdrawn).collect();
+    assert_eq!(withdrawn, [true, true]);
 }
 
 /// R255

@@ -190,6 +190,64 @@ fn a_check_may_ask_for_an_alert_if_any_node_or_each_node_fails() {
     assert_eq!(world.told(0), ["t0000 down", "t0000 up", "t0001 on n1 down", "t0001 on n1 up"]);
 }
 
+/// Three nodes, and a check with `alert_partly`.
+fn alerting_if_partly() -> World {
+    let mut config = config(3, 1, 1);
+    check(&mut config, 0).alerts_if_partly = true;
+    settled(3, config)
+}
+
+fn acknowledge(world: &mut World) {
+    world.command(MonitorCommand::Acknowledge { name: check_name(0), by: "anna".into() });
+}
+
+/// M4
+#[test]
+fn an_outage_that_spreads_to_most_nodes_is_told_again_even_if_it_was_acknowledged() {
+    shows(&[MonitorRule::Spreading], || {
+        for (is_acknowledged, partly_for) in [(false, 60), (true, 60), (true, 6)] {
+            let mut world = alerting_if_partly();
+            world.targets[0].hidden_from = vec![2];
+            world.run_for(partly_for);
+            if is_acknowledged {
+                acknowledge(&mut world);
+            }
+            world.down_for(0, 600);
+            assert_eq!(world.told(0), ["t0000 down", "t0000 still-down"]);
+            assert!(world.arrivals[1].message.notices[0].incident.seen_by.len() > 1);
+        }
+    });
+}
+
+/// M4
+#[test]
+fn a_missing_node_does_not_let_one_acknowledgement_cover_two_outages() {
+    shows(&[MonitorRule::Spreading], || {
+        let mut world = alerting_if_partly();
+        world.down_for(0, 30);
+        acknowledge(&mut world);
+        world.elect(1);
+        world.machines[2].is_stopped = true;
+        world.run_for(60);
+        world.up_for(0, 90);
+        assert_eq!(world.told(0), ["t0000 down"]);
+        world.down_for(0, 20);
+        assert_eq!(world.told(0), ["t0000 down", "t0000 still-down"]);
+    });
+}
+
+/// M4
+#[test]
+fn an_outage_that_keeps_spreading_and_receding_is_told_again_only_now_and_then() {
+    let mut world = alerting_if_partly();
+    world.targets[0].hidden_from = vec![2];
+    for _ in 0..10 {
+        world.up_for(0, 60);
+        world.down_for(0, 60);
+    }
+    assert_eq!(world.told(0), ["t0000 down", "t0000 still-down", "t0000 still-down"]);
+}
+
 /// M5
 #[test]
 fn only_the_dependency_is_reported_although_it_is_probed_less_often() {

@@ -89,6 +89,7 @@ impl Run {
                 let limit = Duration::from_secs(BEAT_LIMIT);
                 (check.mode, check.nodes) = (CheckMode::Beat(limit), [].into());
             }
+            check.alerts_if_partly = index == SHOP && seed % 7 == 3;
             check.needs.extend((index == SHOP && seed % 3 == 1).then(|| check_name(GATEWAY)));
         }
         let mut world = World::new(3, config);
