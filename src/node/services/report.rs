@@ -108,6 +108,10 @@ impl RecordView<'_> {
         let since = service.filter(|it| is_current && it.state == state && it.since_ms > 0);
         let wanted = self.record.wanted.get(name).and_then(|it| it.digest.clone());
         let is_lacking = master.is_some() && service.is_none() && !is_stopped;
+        // Nobody can run or pull a new service whose only file has an error.
+        let is_new = !self.record.required.contains(name);
+        let is_undefined =
+            is_new && wanted.is_none() && all.iter().all(|(_, it)| it.digest.is_none());
         ServiceReport {
             name: name.to_owned(),
             state,
@@ -115,13 +119,14 @@ impl RecordView<'_> {
             since: since.map(|it| clock::wall_text_of(it.since_ms.saturating_mul(1_000_000))),
             addresses: shown.map(|it| it.addresses.clone()).unwrap_or_default(),
             reason,
-            pending: is_lacking && wanted.is_some() && !self.record.required.contains(name),
+            pending: is_lacking && is_new && (wanted.is_some() || is_undefined),
             wanted,
             removed,
             nodes: self
                 .config
                 .members
                 .all()
+                .filter(|member| !is_undefined || self.on(member.id.as_str(), name).is_some())
                 .filter_map(|member| self.node(member, name, service))
                 .collect(),
             warnings: warnings

@@ -66,6 +66,21 @@ fn a_file_with_a_mistake_leaves_the_running_service_alone() {
 }
 
 #[test]
+fn a_new_file_with_a_mistake_on_a_follower_is_no_outage_and_nothing_to_pull() {
+    let mut scene = ServiceCluster::new();
+    let master = scene.start(ONE);
+    let follower = (master + 1) % 3;
+    scene.define(follower, "other", "run: {comand: [STEP]}\n");
+    scene.node(follower).signal(Signal::HUP);
+    let other = eventually("the master knows the file", || {
+        scene.status(master)?.services.into_iter().find(|it| it.name == "other")
+    });
+    assert_eq!(other.outage(), None);
+    let nodes: Vec<_> = other.nodes.iter().map(|it| (&*it.node, it.mistake.is_some())).collect();
+    assert_eq!(nodes, [(scene.name(follower), true)]);
+}
+
+#[test]
 fn a_service_that_fails_its_check_is_restarted_once_and_then_moves() {
     let mut scene = ServiceCluster::new();
     let old = scene.start(
