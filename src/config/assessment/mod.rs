@@ -86,6 +86,8 @@ pub fn assess(status: &mut StatusReport, reports: &SelfReports, obstacles: &[Obs
     let risk = status.findings.iter().find(|it| redundancy::blocks_failover(it));
     if let Some(risk) = risk.filter(|_| status.blockers.is_empty()) {
         status.blockers.push(risk.message.clone());
+        // The election would work, so the cluster can spare a follower for an upgrade.
+        status.ranking.risks.extend(risk.is(Code::FailoverRisk).then(|| risk.message.clone()));
     }
     status.summary = Some(summary::of(status, &predicates));
 }

@@ -432,6 +432,14 @@ fn causes_that_need_different_actions_have_different_remedies() {
 }
 
 #[test]
+fn successors_that_are_not_ready_are_a_risk_and_prevent_no_election() {
+    let outdated = |it: &mut Scene| (1..3).for_each(|index| it.web_on(index).differs = true);
+    let status = Scene::changed(outdated).assessed();
+    assert_eq!(status.blockers, ["a failover is at risk: no other node is ready"]);
+    assert_eq!(status.ranking.risks, status.blockers);
+}
+
+#[test]
 fn the_report_of_a_silent_node_is_not_taken_for_current() {
     let scene = Scene::changed(|it| {
         let stale = Finding::risk(Code::HookBroken, "it failed", "repair it").on("charlie");
