@@ -1,3 +1,4 @@
+# The packages for x86_64. Those for ARM are built by hand: see contrib/doc/internals/build.md.
 name: release
 
 on:
