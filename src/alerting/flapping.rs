@@ -11,7 +11,7 @@ use quorate_protocol::time::WallTime;
 
 use crate::config::CheckPolicy;
 use crate::mutant::{MonitorRule, keeps};
-use crate::noise::HOLD_MAX;
+use crate::noise::{HOLD_MAX, has_waited_for_dependency};
 use crate::record::SubjectState;
 
 /// More changes than this within the window are flapping.
@@ -57,6 +57,7 @@ pub(super) fn has_settled(
     let (goes_on, changes) = state.state_changes(is_warning);
     let usual = if goes_on { longest_failure(changes) } else { durations(changes).sum() };
     let (least, most) = match goes_on && !is_warning && keeps(MonitorRule::FlappingIsBounded) {
+        true if has_waited_for_dependency(state, now) => (HOLD_MIN, HOLD_MIN),
         true => (HOLD_MIN, HOLD_MAX),
         false => (check.every * INTERVALS, window(check)),
     };

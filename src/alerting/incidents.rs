@@ -120,7 +120,10 @@ impl IncidentTracker {
                 };
                 let incidents = [false, true].map(|is_warning| find(&subject, is_warning));
                 let before = record.state_of(&subject);
-                let partly = record.states.get(&subject).filter(|_| before == CheckState::Partly);
+                let partly = record
+                    .states
+                    .get(&subject)
+                    .filter(|it| it.is_failing && before == CheckState::Partly);
                 let partly_since = partly.map(|state| state.since);
                 let node = subject.node().cloned();
                 let is_blocked = is_blocked(record, config, check, &node, windows, now.wall);
@@ -238,6 +241,15 @@ impl IncidentTracker {
             CheckVerdict::Unknown => (CheckState::Unknown, state.is_failing),
             CheckVerdict::Undecided => (state.state, state.is_failing),
         };
+        if shown == CheckState::Unreachable {
+            state.unreachable_since.get_or_insert(now.wall);
+        } else if !is_failing
+            && (state.is_failing
+                || verdict == CheckVerdict::Up
+                || outage.tally.has_recovered(check))
+        {
+            state.unreachable_since = None;
+        }
         if is_failing != state.is_failing || is_blocked && !is_failing {
             self.decided.insert(subject.clone(), now.local);
         }

@@ -48,6 +48,8 @@ pub enum MonitorRule {
     Spreading,
     /// N4: the recovery of an outage that was told waits for no summary.
     PromptRecovery,
+    /// R255: the time behind a dependency counts against the hold of a check's own outage.
+    HoldsOverlap,
     /// M22: changes during planned work are no flapping.
     PlannedChanges,
     /// M5: a dependency that has failed even once was not up all the time.

@@ -11,7 +11,7 @@ use quorate_protocol::text::Name;
 use quorate_protocol::time::WallTime;
 
 use crate::mutant::{MonitorRule, keeps};
-use crate::record::{Incident, Record, Subject};
+use crate::record::{Incident, Record, Subject, SubjectState};
 
 /// Flapping and the hourly limit together hold an outage back for at most this long. The rest of the
 /// five minutes of R255 is for dependencies and the uplink.
@@ -29,6 +29,7 @@ type Source<'a> = (Option<&'a Subject>, bool);
 /// last notice of each.
 pub(super) struct RecentIncidents<'a> {
     told: BTreeMap<Source<'a>, Vec<(u64, WallTime)>>,
+    record: &'a Record,
     contact: &'a Name,
     now: WallTime,
 }
@@ -43,7 +44,7 @@ impl<'a> RecentIncidents<'a> {
                 recent.entry(source(incident)).or_default().push((incident.number, recipient.at));
             }
         }
-        Self { told: recent, contact, now }
+        Self { told: recent, record, contact, now }
     }
 
     /// The time of the summary for which the notices of `incident` wait; none within the limit.
@@ -62,14 +63,23 @@ impl<'a> RecentIncidents<'a> {
     }
 
     fn is_overdue(&self, incident: &Incident) -> bool {
+        let state = self.record.states.get(&incident.subject);
         incident.ended.is_none()
             && !incident.is_warning
-            && self.now.since(incident.since) >= HOLD_MAX
+            && (self.now.since(incident.since) >= HOLD_MAX
+                || state.is_some_and(|it| has_waited_for_dependency(it, self.now)))
             && incident
                 .recipient(self.contact)
                 .is_some_and(|it| it.told.is_none() || it.is_given_up)
             && keeps(MonitorRule::LimitIsBounded)
     }
+}
+
+/// Whether a failure that a dependency explained at first has used up the longest hold. The alert
+/// about that dependency may have been held back too, and holds must not add up (R255).
+pub(super) fn has_waited_for_dependency(state: &SubjectState, now: WallTime) -> bool {
+    state.unreachable_since.is_some_and(|since| now.since(since) >= HOLD_MAX)
+        && keeps(MonitorRule::HoldsOverlap)
 }
 
 fn source(incident: &Incident) -> Source<'_> {

@@ -176,6 +176,24 @@ fn a_later_failure_of_a_flapping_check_can_be_acknowledged_too() {
 
 /// R255
 #[test]
+fn flapping_holds_an_outage_back_only_briefly_after_it_has_waited_behind_a_dependency() {
+    shows(&[MonitorRule::HoldsOverlap], || {
+        let mut world = with_phone(2);
+        world.edit(|config| check(config, 1).needs = vec![check_name(0)]);
+        for _ in 0..2 {
+            world.down_for(1, 100);
+            world.up_for(1, 20);
+        }
+        world.down_for(0, 20);
+        world.down_for(1, 150);
+        world.up_for(0, 45);
+        let last = &world.arrivals.last().unwrap().message.notices[0].incident;
+        assert!(last.subject.is_named(&check_name(1)) && last.ended.is_none() && !last.is_flapping);
+    });
+}
+
+/// R255
+#[test]
 fn the_pause_of_a_check_that_has_flapped_and_stayed_down_is_no_recovery() {
     let mut world = restarted(with_phone(1));
     world.down_for(0, 200);

@@ -242,6 +242,12 @@ fn a_dependency_does_not_hold_back_a_failure_that_began_before_its_own() {
     law::run_seed(13_441);
 }
 
+/// R255: a seed in which the hourly limit held back a dependency, and then the check behind it.
+#[test]
+fn the_hold_of_a_dependency_counts_against_the_hold_of_the_check_behind_it() {
+    super::shows(&[MonitorRule::HoldsOverlap], || _ = law::run_seed(15_910));
+}
+
 /// R255
 #[test]
 fn every_seed_tells_each_lasting_outage_whatever_suppresses_it() {

@@ -119,7 +119,13 @@ impl StabilityOracles {
             assert!(is_kept, "a recorded time never changes");
             assert_eq!(before.key("c"), incident.key("c"), "an incident keeps its key");
             let is_kept = before.acknowledged.is_none() || incident.acknowledged.is_some();
-            assert!(is_kept, "an acknowledgement stays");
+            let check = incident.subject.check().and_then(|name| world.config.checks.get(name));
+            let has_spread =
+                check.is_some_and(|it| it.alerts_if_partly) && before.spread != incident.spread;
+            assert!(
+                is_kept || has_spread,
+                "an acknowledgement stays until a partial outage spreads"
+            );
         } else if !follows_flapping(&world.committed, incident) {
             self.check_time(world, incident.since);
         }
