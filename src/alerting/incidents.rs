@@ -120,11 +120,6 @@ impl IncidentTracker {
                 };
                 let incidents = [false, true].map(|is_warning| find(&subject, is_warning));
                 let before = record.state_of(&subject);
-                let partly = record
-                    .states
-                    .get(&subject)
-                    .filter(|it| it.is_failing && before == CheckState::Partly);
-                let partly_since = partly.map(|state| state.since);
                 let node = subject.node().cloned();
                 let is_blocked = is_blocked(record, config, check, &node, windows, now.wall);
                 let tracked = TrackedSubject { subject: &subject, check, incidents };
@@ -161,12 +156,6 @@ impl IncidentTracker {
                         }
                     }
                     (Some(_), true) | (None, _) => {}
-                }
-                if let Some((index, since)) = incidents[0].zip(partly_since)
-                    && record.state_of(&subject) == CheckState::Down
-                {
-                    let incident = &mut record.incidents[index];
-                    spreading::follow(incident, check, &ballots[0], since, now.wall);
                 }
                 let is_planned = notify::is_name_silenced(record, name, windows, now.wall);
                 if is_planned && keeps(MonitorRule::PlannedChanges) {
@@ -209,6 +198,7 @@ impl IncidentTracker {
         if check.is_paused != (state.state == CheckState::Paused) {
             *state = SubjectState { reach: state.reach.take(), ..new(first) };
         }
+        let was_partly_down = state.is_failing && state.state == CheckState::Partly;
         let mut is_unseen = false;
         let (verdict, outage, is_seen_down) = match check.mode {
             _ if check.is_paused => return Default::default(),
@@ -278,6 +268,9 @@ impl IncidentTracker {
             | CheckState::Paused
             | CheckState::Unknown => shown,
         };
+        if let Some(index) = incidents[0].filter(|_| was_partly_down && shown == CheckState::Down) {
+            spreading::follow(&mut record.incidents[index], check, &outage, state.since, now.wall);
+        }
         if shown != state.state {
             (state.state, state.since) = (shown, now.wall);
         }
