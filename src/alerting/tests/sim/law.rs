@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use quorate_protocol::types::Rng;
 
+use super::pages::TRUE_FOR;
 use super::world::{self, Provider, World, check_name, contact_name, index_of, true_time};
 use crate::command::MonitorCommand;
 use crate::config::CheckMode;
@@ -191,6 +192,9 @@ impl Run {
             // Such a notice has another verb than "down".
             NoticeKind::Down | NoticeKind::StillDown if incident.is_flapping => {}
             NoticeKind::Down | NoticeKind::StillDown => {
+                let is_recent = self.world.second <= truth.last_failure + TRUE_FOR;
+                assert!(truth.last_failure > 0, "what has never failed is not called down");
+                assert!(is_recent || incident.ended.is_some(), "what works is not called down");
                 truth.known[contact].insert(incident.number);
             }
             NoticeKind::Acknowledged => {}

@@ -11,6 +11,7 @@ mod guarantee;
 mod household;
 mod law;
 mod oracles;
+mod pages;
 mod replica;
 mod sending;
 mod stability;
@@ -187,6 +188,19 @@ fn random_faults_alone_show_that_the_bounds_of_suppressions_are_needed() {
     let sweep = || SEEDS.for_each(|seed| _ = law::run_seed(seed));
     let survivors: Vec<_> = rules.into_iter().filter(|rule| !misses(*rule, sweep)).collect();
     assert_eq!(survivors, []);
+}
+
+/// R255, M31
+#[test]
+fn every_seed_pages_for_each_real_outage_and_for_nothing_else() {
+    let mut errors = 0;
+    for (index, situation) in pages::SITUATIONS.iter().enumerate() {
+        let own = seeds().filter(|seed| *seed as usize % pages::SITUATIONS.len() == index);
+        let counts = situation.count(own);
+        println!("{}: {counts:?}", situation.name);
+        errors += counts.errors();
+    }
+    assert_eq!(errors, 0, "no outage is missed, and no page is false");
 }
 
 /// N1, N2, N8, N9, G77

@@ -68,8 +68,10 @@ impl Machine {
 #[derive(Clone, Default)]
 pub(crate) struct Target {
     pub(crate) is_down: bool,
-    /// The nodes reach it without the uplink.
+    /// The nodes reach it without the uplink, and without the checks that it needs.
     pub(crate) is_in_lan: bool,
+    /// The node that has its address.
+    pub(crate) host: Option<usize>,
     /// The nodes that do not reach it although it is up.
     pub(crate) hidden_from: Vec<usize>,
     /// Its failures are answers, and no timeouts.
@@ -88,7 +90,7 @@ pub(crate) struct Target {
 
 impl Target {
     fn fails_for(&self, node: usize, check: &CheckPolicy, is_gateway_down: bool) -> bool {
-        let is_behind = !check.needs.is_empty() || check.may_need_uplink && !self.is_in_lan;
+        let is_behind = (!check.needs.is_empty() || check.may_need_uplink) && !self.is_in_lan;
         self.is_down || is_gateway_down && is_behind || self.hidden_from.contains(&node)
     }
 }
