@@ -1,4 +1,4 @@
-//! Several checks that fail or recover together probably have a common cause, such as a router.
+//! Several checks that fail together probably have a common cause, such as a router.
 //! Checks with long intervals would follow one by one, each with a message of its own, so the nodes
 //! probe those out of turn (M30).
 
@@ -8,7 +8,7 @@ use std::time::Duration;
 use quorate_protocol::text::Name;
 use quorate_protocol::time::LocalTime;
 
-/// So many checks have to change within [`WINDOW`].
+/// So many checks have to fail within [`WINDOW`].
 const CHECKS_MIN: usize = 3;
 /// It is also the shortest time between two rounds of probes.
 const WINDOW: Duration = Duration::from_secs(60);
@@ -17,22 +17,22 @@ const SHORT_INTERVAL: Duration = Duration::from_secs(30);
 /// A longer interval than this was probably chosen to spare the target.
 const LONG_INTERVAL: Duration = Duration::from_secs(900);
 
-/// The recent changes of verdicts in one direction.
+/// The checks that have lately gone down.
 #[derive(Clone, Debug, Default)]
 pub struct CommonCause {
-    changed: BTreeMap<Name, LocalTime>,
+    failed: BTreeMap<Name, LocalTime>,
     next_round: LocalTime,
 }
 
 impl CommonCause {
-    /// The verdict on `check` has changed. Returns whether a round of probes is due.
-    pub fn note_change(&mut self, check: &Name, now: LocalTime) -> bool {
+    /// `check` has gone down. Returns whether a round of probes is due.
+    pub fn note_failure(&mut self, check: &Name, now: LocalTime) -> bool {
         if now < self.next_round {
             return false;
         }
-        self.changed.retain(|_, time| now.since(*time) < WINDOW);
-        self.changed.insert(check.clone(), now);
-        let is_due = self.changed.len() >= CHECKS_MIN;
+        self.failed.retain(|_, time| now.since(*time) < WINDOW);
+        self.failed.insert(check.clone(), now);
+        let is_due = self.failed.len() >= CHECKS_MIN;
         if is_due {
             self.next_round = now.after(WINDOW);
         }

@@ -160,6 +160,12 @@ pub enum MonitorRule {
     Uplink,
     /// M28: only until the alert about the uplink has reached a contact.
     WayOut,
+    /// M31: a failure counts only if its probe began after its node was reachable again.
+    FailureAfterReturn,
+    /// M31: a node that sees a failure soon probes again.
+    FailingInterval,
+    /// M31: a node's success against its own address is no vote while another node has one.
+    OwnAddress,
     /// N1: nothing is sent before a majority has stored its attempt.
     CommitFirst,
     /// N2: what may not have been delivered is sent again.

@@ -49,6 +49,10 @@ pub struct ProbeResult {
     pub certificate_expiry: Option<WallTime>,
     /// Whether the target has answered a probe that failed, if only with an error (M27).
     pub has_answer: bool,
+    /// Whether the probe has succeeded at an address of the node's own machine (M31).
+    pub is_own_address: bool,
+    /// Whether the target has asked for fewer requests. This is not sent to other nodes.
+    pub is_rate_limited: bool,
     /// Figures for Prometheus. Each node exports its own, so they are not sent to others.
     pub measurements: Vec<Measurement>,
 }
@@ -68,6 +72,8 @@ struct EncodedResult<'a> {
     certificate_expiry: Option<WallTime>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     has_answer: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_own_address: bool,
 }
 
 impl Serialize for ProbeResult {
@@ -81,6 +87,7 @@ impl Serialize for ProbeResult {
             is_warning,
             certificate_expiry: self.certificate_expiry,
             has_answer: self.has_answer,
+            is_own_address: self.is_own_address,
         }
         .serialize(serializer)
     }
@@ -94,6 +101,7 @@ impl From<EncodedResult<'_>> for ProbeResult {
             detail: it.detail.into(),
             certificate_expiry: it.certificate_expiry,
             has_answer: it.has_answer,
+            is_own_address: it.is_own_address,
             ..Self::new(outcome, it.reason)
         }
     }
@@ -120,6 +128,8 @@ impl ProbeResult {
             detail,
             certificate_expiry,
             has_answer: false,
+            is_own_address: false,
+            is_rate_limited: false,
             measurements,
         }
     }

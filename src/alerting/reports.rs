@@ -94,11 +94,20 @@ struct CheckReports {
     nodes: Vec<NodeReport>,
 }
 
+/// A node from which a batch has arrived.
+#[derive(Clone, Debug)]
+struct Reporter {
+    node: Name,
+    /// Since when its batches have arrived without a break.
+    since: LocalTime,
+    last: LocalTime,
+}
+
 /// The reports of all nodes.
 #[derive(Clone, Debug, Default)]
 pub struct ReportTable {
     checks: BTreeMap<Name, CheckReports>,
-    heard: Vec<(Name, LocalTime)>,
+    heard: Vec<Reporter>,
 }
 
 impl ReportTable {
@@ -109,10 +118,7 @@ impl ReportTable {
         batch: ObservationBatch,
         now: LocalTime,
     ) -> Vec<(Name, ProbeOutcome)> {
-        match self.heard.iter_mut().find(|(known, _)| known == node) {
-            Some((_, last)) => *last = now,
-            None => self.heard.push((node.clone(), now)),
-        }
+        self.note_batch(node, now);
         let mut changes = Vec::new();
         for (name, observation) in batch.observations {
             // The sender may know a later revision, with as many other checks.
@@ -142,6 +148,17 @@ impl ReportTable {
         changes
     }
 
+    fn note_batch(&mut self, node: &Name, now: LocalTime) {
+        let Some(known) = self.heard.iter_mut().find(|it| it.node == *node) else {
+            return self.heard.push(Reporter { node: node.clone(), since: now, last: now });
+        };
+        if now.since(known.last) >= SILENT_AFTER {
+            // The batches that have waited in the connection arrive now, and so are dated too late.
+            known.since = now.after(BATCH_INTERVAL);
+        }
+        known.last = now;
+    }
+
     /// `revision` has added or changed that check: what was observed before it no longer counts.
     pub fn reset(&mut self, name: &Name, revision: u64) {
         let reports = self.checks.entry(name.clone()).or_default();
@@ -162,7 +179,14 @@ impl ReportTable {
 
     /// When the last batch from `node` arrived.
     pub fn last_heard(&self, node: &Name) -> Option<LocalTime> {
-        self.heard.iter().find(|(known, _)| known == node).map(|(_, last)| *last)
+        self.heard.iter().find(|it| it.node == *node).map(|it| it.last)
+    }
+
+    /// Whether `report` is a failure from a time in which its node was cut off (M31).
+    pub(crate) fn is_failure_during_cut(&self, report: &NodeReport) -> bool {
+        report.outcome() == ProbeOutcome::Down
+            && self.heard.iter().any(|it| it.node == report.node && report.probed < it.since)
+            && keeps(MonitorRule::FailureAfterReturn)
     }
 
     /// Whether batches from `node` arrive.

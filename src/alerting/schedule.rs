@@ -13,12 +13,17 @@ use crate::time::Now;
 
 /// The shortest time between two probes out of turn.
 const EARLY_PROBE_PAUSE: Duration = Duration::from_secs(10);
+/// The longest interval while this node reports a failure. It is the default interval, so failing
+/// checks cost no more than as many ordinary ones (M31).
+const FAILING_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The probes of one check on this node.
 #[derive(Clone, Debug)]
 pub struct ProbeSchedule {
-    /// This node's place within the interval, in milliseconds of the wall clock.
+    /// The check's place within any interval, in milliseconds of the wall clock.
     offset_ms: u64,
+    /// This node's place among the nodes of the check.
+    place: u64,
     /// When the next probe is due; none while one runs and no other is wanted soon.
     next: Option<LocalTime>,
     /// When the running probe began.
@@ -39,9 +44,9 @@ impl ProbeSchedule {
         let place = check.nodes.iter().position(|it| **it == *node).filter(|_| !check.is_paused)?;
         let place = if keeps(MonitorRule::Stagger) { place as u64 } else { 0 };
         let mix = |sum: u64, byte| (sum ^ u64::from(byte)).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-        let share_ms = as_ms(check.every) * place / check.nodes.len() as u64;
         Some(Self {
-            offset_ms: (name.bytes().fold(0, mix) >> 32) + share_ms,
+            offset_ms: name.bytes().fold(0, mix) >> 32,
+            place,
             next: Some(first),
             running: None,
             next_early: LocalTime(0),
@@ -115,21 +120,38 @@ impl ProbeSchedule {
         let has_wavered = mem::take(&mut self.unconfirmed) > 1
             && outcome.is_up()
             && keeps(MonitorRule::BriefFailure);
-        let turn = self.next_turn(check, now);
-        self.next = Some(self.next.map_or(turn, |early| early.min(turn)));
         let same = self.confirmed.as_ref().filter(|_| before == Some(outcome));
         let (confirmed, since) = same.map_or((began.local, began.wall), |o| (o.confirmed, o.since));
         let confirmed = if has_wavered { began.local } else { confirmed };
         let result =
             Arc::new(if keeps(MonitorRule::PlainText) { result.bounded() } else { result });
-        Some(self.confirmed.insert(Observation { result, probed: began.local, confirmed, since }))
+        self.confirmed = Some(Observation { result, probed: began.local, confirmed, since });
+        let turn = self.next_turn(check, now);
+        self.next = Some(self.next.map_or(turn, |early| early.min(turn)));
+        self.observation()
+    }
+
+    /// The present interval between the probes of this node.
+    pub fn interval(&self, check: &CheckPolicy) -> Duration {
+        if self.awaits_recovery() { check.every.min(FAILING_INTERVAL) } else { check.every }
+    }
+
+    /// More probes would only prolong the refusal of a target that limits its rate.
+    fn awaits_recovery(&self) -> bool {
+        let Some(Observation { result, .. }) = &self.confirmed else { return false };
+        result.outcome == ProbeOutcome::Down
+            && !result.is_rate_limited
+            && keeps(MonitorRule::FailingInterval)
     }
 
     /// This node's next place in the interval. One that is less than a tenth of the interval away
     /// is skipped: the probe that has just ended serves for it.
     fn next_turn(&self, check: &CheckPolicy, now: Now) -> LocalTime {
-        let every_ms = as_ms(check.every).max(1);
-        let left_ms = every_ms - (now.wall.0 + self.offset_ms) % every_ms;
-        LocalTime(now.local.0 + left_ms + if left_ms < every_ms / 10 { every_ms } else { 0 })
+        let every_ms = as_ms(self.interval(check)).max(1);
+        let share_ms = every_ms * self.place / check.nodes.len() as u64;
+        let left_ms = every_ms - (now.wall.0 + self.offset_ms + share_ms) % every_ms;
+        let may_skip = !self.awaits_recovery() || left_ms + every_ms <= as_ms(FAILING_INTERVAL);
+        let skipped_ms = if may_skip && left_ms < every_ms / 10 { every_ms } else { 0 };
+        LocalTime(now.local.0 + left_ms + skipped_ms)
     }
 }

@@ -86,6 +86,9 @@ impl Tally {
     /// half of the nodes if a witness sees it up. Missing nodes count against it, unless a witness
     /// sees it up and no node disagrees.
     pub(super) fn has_recovered(&self, check: &CheckPolicy) -> bool {
+        if self.able == 0 {
+            return false;
+        }
         if check.alerts_if_partly {
             self.fresh_up == self.able + self.missing
         } else {
@@ -158,6 +161,18 @@ impl<'a> Evidence<'a> {
         self.outsiders.get(name).is_none_or(|nodes| !nodes.contains(node))
     }
 
+    /// The node whose success comes from its own address. If there are several, each machine has
+    /// such an address, like that of a Docker bridge, and their results are equal (M31).
+    fn host_of(&self, name: &Name) -> Option<&'a Name> {
+        let mut hosts = self.reports.of(name).iter().filter(|it| {
+            it.observation.result.is_own_address
+                && self.vote(it) == ProbeOutcome::Up
+                && self.reports.is_heard(&it.node, self.now)
+        });
+        let host = hosts.next()?;
+        (hosts.next().is_none() && keeps(MonitorRule::OwnAddress)).then_some(&host.node)
+    }
+
     /// Counts the votes of `nodes`, and returns the fresh reports of a failure with them. Only a
     /// probe that began at `decided` or later is fresh: nodes probe in turn, so some always lag
     /// behind a decision, and must not reverse it when the others fall silent (M7). `witnesses` saw
@@ -173,8 +188,13 @@ impl<'a> Evidence<'a> {
         let reports = self.reports.of(name);
         let mut tally = Tally::default();
         let mut failures = Vec::new();
-        for node in nodes.iter().filter(|node| self.has_vote(name, node)) {
+        let host = self.host_of(name);
+        let others = nodes.iter().filter(|node| Some(*node) != host && self.has_vote(name, node));
+        for node in others.chain(host.filter(|host| nodes.contains(host))) {
             tally.assigned += 1;
+            if Some(node) == host && tally.able > 0 {
+                continue;
+            }
             let report = reports.iter().find(|report| report.node == *node);
             let missing = |since: LocalTime| {
                 // A success of a witness may be from before the incident.
@@ -215,6 +235,8 @@ impl<'a> Evidence<'a> {
                     tally.missing += missing(report.probed.after(check.validity()));
                     continue;
                 }
+                // Its next result is still expected.
+                _ if self.reports.is_failure_during_cut(report) => {}
                 ProbeOutcome::Up | ProbeOutcome::Warning => {
                     tally.up += 1;
                     tally.fresh_up += usize::from(is_fresh);
@@ -274,6 +296,7 @@ impl<'a> Evidence<'a> {
                     && self.has_vote(name, &report.node)
             });
             let assigned = check.nodes.iter().filter(|node| self.has_vote(name, node)).count();
+            let host = self.host_of(name);
             for vote in votes.clone() {
                 let place = nodes.partition_point(|(node, _)| **node < vote.node);
                 if nodes.get(place).is_none_or(|(node, _)| **node != vote.node) {
@@ -282,6 +305,7 @@ impl<'a> Evidence<'a> {
                 let count = nodes[place].1.filter(|_| self.vote(vote) == ProbeOutcome::Down);
                 nodes[place].1 = count.map(|count| {
                     let ups = votes.clone().filter(|it| self.vote(it) == ProbeOutcome::Up);
+                    let ups = ups.filter(|it| Some(&it.node) != host);
                     // A failure from before the others' success only lags behind a recovery.
                     let is_meanwhile = |it: &&NodeReport| {
                         it.probed > vote.confirmed() && vote.probed > it.confirmed()

@@ -6,6 +6,7 @@
 
 mod beats;
 mod delivery;
+mod evidence;
 mod identity;
 mod jobs;
 mod messages;

@@ -326,13 +326,13 @@ fn flapping_holds_an_outage_back_for_three_minutes_at_most_whatever_the_interval
 
 /// M30
 #[test]
-fn three_checks_that_change_within_a_minute_cause_one_round_of_probes() {
+fn three_checks_that_fail_within_a_minute_cause_one_round_of_probes() {
     let mut cause = CommonCause::default();
     let changes =
         [(0, "a"), (1, "a"), (2, "b"), (70, "c"), (71, "a"), (72, "b"), (73, "d"), (140, "e")];
     let rounds = changes
         .into_iter()
-        .filter(|(second, name)| cause.note_change(&(*name).into(), LocalTime(second * 1000)));
+        .filter(|(second, name)| cause.note_failure(&(*name).into(), LocalTime(second * 1000)));
     assert_eq!(rounds.collect::<Vec<_>>(), [(72, "b")]);
 }
 

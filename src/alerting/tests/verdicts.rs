@@ -358,20 +358,16 @@ fn a_new_master_ends_the_incident_of_its_predecessor() {
 #[test]
 fn nodes_that_have_not_probed_since_a_decision_do_not_reverse_it() {
     shows(&[MonitorRule::FreshReports], || {
-        let mut config = config(2, 1, 1);
-        check(&mut config, 0).every = Duration::from_secs(3600);
-        let mut world = settled(3, config);
-        world.elect(2);
+        let mut config = config(3, 1, 1);
+        check(&mut config, 0).every = Duration::from_secs(86_400);
+        let mut world = settled(4, config);
+        world.elect(3);
+        world.machines[2].is_stopped = true;
         (0..2).for_each(|node| world.restart(node));
         world.down_for(0, 10);
-        world.machines[1].is_stopped = true;
-        world.restart(0);
-        world.up_for(0, 10);
-        world.machines[0].is_stopped = true;
-        world.run_for(10);
-        world.machines[1].is_stopped = false;
-        world.run_for(10);
-        assert_eq!(world.told(0), ["t0000 down", "t0000 up"]);
+        (0..3).for_each(|node| world.machines[node].is_stopped = node < 2);
+        world.run_for(700);
+        assert_eq!(world.told(0), ["t0000 down"]);
     });
 }
 

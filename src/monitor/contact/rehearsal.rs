@@ -58,7 +58,6 @@ impl Rehearsal {
         let mut now = Now { wall: began, local: LocalTime(0) };
         let mut coordinator = Coordinator::new(1, node.clone(), Arc::default(), now);
         let (mut before, mut after) = (Arc::<Record>::default(), Arc::default());
-        let mut reports = ReportTable::default();
         for &(outcome, wall) in [(ProbeOutcome::Up, began)].iter().chain(&self.0) {
             now = Now { wall, local: now.local.after(CHANGE_INTERVAL) };
             let policy = &config.checks[check];
@@ -67,6 +66,8 @@ impl Rehearsal {
                 let beat = MonitorCommand::Beat { check: check.clone(), failure };
                 coordinator.command(&config, beat, now).expect("this check takes beats");
             }
+            // In one table, the pause between two changes would be a cut (M31).
+            let mut reports = ReportTable::default();
             for node in policy.nodes.iter() {
                 reports.receive(
                     node,

@@ -52,7 +52,6 @@ pub(super) struct Prober {
     checks: BTreeMap<Name, ProbedCheck>,
     uplink: Option<Name>,
     failures: CommonCause,
-    recoveries: CommonCause,
     running: usize,
     running_max: usize,
     may_start: LocalTime,
@@ -68,7 +67,6 @@ impl Prober {
             checks: BTreeMap::new(),
             uplink: None,
             failures: CommonCause::default(),
-            recoveries: CommonCause::default(),
             running: 0,
             running_max: affordable.clamp(1, RUNNING_MAX),
             may_start: LocalTime(0),
@@ -115,7 +113,7 @@ impl Prober {
                     let is_down = schedule
                         .observation()
                         .is_some_and(|it| it.result.outcome == ProbeOutcome::Down);
-                    let turn = if is_down { time.after(policy.every) } else { time };
+                    let turn = if is_down { time.after(schedule.interval(policy)) } else { time };
                     due.push((turn, schedule, check));
                 }
                 Some((time, _)) => next = Some(time.min(next.unwrap_or(time))),
@@ -236,33 +234,29 @@ impl Prober {
         self.reprobe_for_common_cause(old, new, time);
     }
 
-    /// Probes the checks with long intervals when several others have failed or recovered (M30).
+    /// Probes the checks with long intervals when several others have failed (M30).
     fn reprobe_for_common_cause(
         &mut self,
         old: &CommittedState,
         new: &CommittedState,
         mut time: LocalTime,
     ) {
-        let (mut have_failed, mut have_recovered) = (false, false);
+        let mut is_due = false;
         for (subject, state) in &new.shown.record.states {
             let Some((name, before)) = subject.check().zip(old.shown.record.states.get(subject))
             else {
                 continue;
             };
-            match (before.is_failing, state.is_failing) {
-                (false, true) => have_failed |= self.failures.note_change(name, time),
-                (true, false) => have_recovered |= self.recoveries.note_change(name, time),
-                (false, false) | (true, true) => {}
+            if state.is_failing && !before.is_failing {
+                is_due |= self.failures.note_failure(name, time);
             }
+        }
+        if !is_due {
+            return;
         }
         let covered = self.checks.values_mut().filter(|it| CommonCause::covers(it.policy.every));
         for schedule in covered.filter_map(|it| it.schedule.as_mut()) {
-            let may_follow = match schedule.observation().map(|it| it.result.outcome) {
-                Some(ProbeOutcome::Up | ProbeOutcome::Warning) => have_failed,
-                Some(ProbeOutcome::Down) => have_recovered,
-                Some(ProbeOutcome::Error) | None => false,
-            };
-            if may_follow {
+            if schedule.observation().is_some_and(|it| it.result.outcome.is_up()) {
                 schedule.probe_early(time);
                 time = time.after(FIRST_PROBE_SPACING);
             }

@@ -30,6 +30,7 @@ pub(super) fn probe(
         None => Resolver::of(client)?,
     };
     evidence.phase(PHASES, "resolve", watch.elapsed());
+    evidence.servers.clone_from(&resolver.servers);
     let name = query.name.parse().map_or_else(|_| query.name.clone(), reverse_name);
     let (watch, (kind, number)) = (Stopwatch::start(), query.record);
     evidence.transcript.push(format!("> {name} {kind}"));

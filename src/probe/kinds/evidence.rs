@@ -43,6 +43,10 @@ pub(super) struct Evidence<'a> {
     pub(super) is_refuted: bool,
     /// Whether the target has sent a status, a certificate or a reply (M27).
     pub(super) has_answer: bool,
+    /// The addresses of which one has answered last.
+    pub(super) servers: Vec<SocketAddr>,
+    /// Whether the target has asked for fewer requests.
+    pub(super) is_rate_limited: bool,
     secrets: Vec<String>,
 }
 
@@ -57,6 +61,8 @@ impl<'a> Evidence<'a> {
             certificate_expiry: None,
             is_refuted: false,
             has_answer: false,
+            servers: Vec::new(),
+            is_rate_limited: false,
             unread: None,
             transcript,
             answer,
@@ -123,6 +129,7 @@ impl<'a> Evidence<'a> {
     }
 
     pub(super) fn address(&mut self, address: SocketAddr, lookup: Duration) {
+        self.servers = vec![address];
         self.measure("probe_dns_lookup_time_seconds", lookup.as_secs_f64());
         self.measure("probe_ip_protocol", if address.is_ipv4() { 4.0 } else { 6.0 });
     }

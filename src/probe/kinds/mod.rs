@@ -2,6 +2,7 @@
 //! have the names that Prometheus' blackbox exporter gives them.
 
 mod evidence;
+mod own_address;
 mod own_time;
 mod conditions;
 mod json;
@@ -47,7 +48,8 @@ pub fn run(probe: &Probe, timeout: Duration, context: &ProbeContext) -> ProbeRes
     };
     let detail = if outcome == ProbeOutcome::Up { String::new() } else { evidence.detail() };
     let latency_us = u64::try_from(latency.as_micros()).unwrap_or(u64::MAX);
-    let Evidence { certificate_expiry, measurements, .. } = evidence;
+    let is_own_address = outcome.is_up() && own_address::has_answered(&evidence);
+    let Evidence { is_rate_limited, certificate_expiry, measurements, .. } = evidence;
     let has_answer = has_answer && outcome == ProbeOutcome::Down;
     ProbeResult {
         outcome,
@@ -56,6 +58,8 @@ pub fn run(probe: &Probe, timeout: Duration, context: &ProbeContext) -> ProbeRes
         detail,
         certificate_expiry,
         has_answer,
+        is_own_address,
+        is_rate_limited,
         measurements,
     }
     .bounded()

@@ -203,6 +203,19 @@ fn every_seed_pages_for_each_real_outage_and_for_nothing_else() {
     assert_eq!(errors, 0, "no outage is missed, and no page is false");
 }
 
+#[test]
+fn random_faults_alone_show_that_the_rules_of_evidence_are_needed() {
+    let rules =
+        [MonitorRule::FailureAfterReturn, MonitorRule::FailingInterval, MonitorRule::OwnAddress];
+    let sweep = || {
+        for seed in SEEDS {
+            assert!(pages::SITUATIONS.iter().all(|it| it.count(seed..seed + 1).errors() == 0));
+        }
+    };
+    let survivors: Vec<_> = rules.into_iter().filter(|rule| !misses(*rule, sweep)).collect();
+    assert_eq!(survivors, []);
+}
+
 /// N1, N2, N8, N9, G77
 #[test]
 fn every_seed_reports_each_incident_once() {

@@ -361,7 +361,10 @@ impl World {
                 (false, false) if target.warns || target.slow_for.contains(&node) => {
                     ProbeResult::new(ProbeOutcome::Warning, "slow")
                 }
-                (false, false) => ProbeResult::new(ProbeOutcome::Up, ""),
+                (false, false) => ProbeResult {
+                    is_own_address: target.host == Some(node),
+                    ..ProbeResult::new(ProbeOutcome::Up, "")
+                },
             };
             schedule.begin(now);
             schedule.finish(check, result, now);

@@ -113,3 +113,17 @@ fn an_error_page_is_an_answer_and_a_timeout_is_none() {
     let at = silent.local_addr().unwrap();
     assert!(!probe(&format!("http: http://{at}, timeout: 100ms")).down("timed out").0.has_answer);
 }
+
+/// M31
+#[test]
+fn only_the_status_429_is_a_rate_limit_and_loopback_is_no_own_address() {
+    for status in [200, 429, 503] {
+        let at = server(move |mut stream| {
+            request(&stream);
+            write!(stream, "HTTP/1.1 {status} Status\r\nContent-Length: 0\r\n\r\n")
+        });
+        let result = probe(&format!("http: http://{at}")).0;
+        assert_eq!(result.is_rate_limited, status == 429);
+        assert!(!result.is_own_address);
+    }
+}

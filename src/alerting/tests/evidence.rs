@@ -1,0 +1,106 @@
+//! Which results count as evidence, and what they refute (M5, M31).
+
+use std::time::Duration;
+
+use super::{NOTHING, check, settled, shows};
+use crate::mutant::MonitorRule;
+use crate::observation::{ProbeOutcome, ProbeResult};
+use crate::schedule::ProbeSchedule;
+use crate::tests::sim::world::config;
+use crate::time::Now;
+use crate::verdict::Tally;
+
+const DAY: Duration = Duration::from_secs(86_400);
+
+/// M31
+#[test]
+fn a_node_that_returns_from_a_cut_soon_confirms_a_real_outage() {
+    let mut config = config(3, 1, 1);
+    check(&mut config, 0).every = DAY;
+    let mut world = settled(3, config);
+    world.machines[2].is_stopped = true;
+    world.machines[1].is_cut_off = true;
+    (0..2).for_each(|node| world.restart(node));
+    world.elect(0);
+    world.down_for(0, 60);
+    assert_eq!(world.told(0), NOTHING);
+    world.machines[1].is_cut_off = false;
+    world.run_for(40);
+    assert_eq!(world.told(0), ["t0000 down"]);
+}
+
+/// M31
+#[test]
+fn a_thousand_failing_daily_checks_are_probed_evenly_and_cause_no_commit() {
+    let mut config = config(3, 1000, 0);
+    config.checks.values_mut().for_each(|it| it.every = DAY);
+    let mut world = settled(3, config);
+    world.targets.iter_mut().for_each(|it| it.is_down = true);
+    (0..3).for_each(|node| world.restart(node));
+    world.elect(0);
+    world.run_for(40);
+    world.targets.iter_mut().for_each(|it| it.probes.clear());
+    let before = world.committed.clone();
+    world.run_for(30);
+    assert!(world.committed == before);
+    assert!(world.targets.iter().all(|it| it.probes.len() == 3));
+    let mut probes: Vec<_> = world.targets.iter().flat_map(|it| &it.probes).collect();
+    probes.sort();
+    let busiest = probes.chunk_by(|a, b| a == b).map(<[_]>::len).max();
+    assert!(busiest < Some(200), "{busiest:?} of 3000 probes in one second");
+}
+
+/// M31
+#[test]
+fn a_target_that_limits_its_rate_keeps_its_interval() {
+    let mut config = config(3, 1, 1);
+    let check = check(&mut config, 0);
+    check.every = DAY;
+    check.fails = 1;
+    let now = Now::default();
+    for is_rate_limited in [false, true] {
+        let mut schedule = ProbeSchedule::new("api", check, &check.nodes[0], now.local).unwrap();
+        schedule.begin(now);
+        let failure = ProbeResult { is_rate_limited, ..ProbeResult::new(ProbeOutcome::Down, "") };
+        schedule.finish(check, failure, now);
+        let pause = schedule.due().unwrap().since(now.local);
+        assert_eq!(pause > Duration::from_secs(30), is_rate_limited);
+    }
+}
+
+/// M31
+#[test]
+fn a_host_that_reaches_only_itself_does_not_isolate_the_other_node() {
+    shows(&[MonitorRule::OwnAddress], || {
+        let mut world = settled(2, config(2, 2, 1));
+        world.targets.iter_mut().for_each(|it| it.host = Some(0));
+        world.run_for(10);
+        world.targets.iter_mut().for_each(|it| it.hidden_from = vec![1]);
+        world.run_for(60);
+        assert_eq!(world.committed.open_incidents().count(), 2);
+        assert_eq!(world.committed.isolated, []);
+    });
+}
+
+/// M31
+#[test]
+fn one_of_three_nodes_opens_no_outage_beside_the_host() {
+    let mut world = settled(3, config(3, 1, 1));
+    world.targets[0].host = Some(0);
+    world.targets[0].hidden_from = vec![2];
+    world.run_for(30);
+    world.machines[1].is_stopped = true;
+    world.run_for(30);
+    assert_eq!(world.told(0), NOTHING);
+    world.down_for(0, 20);
+    assert_eq!(world.told(0), ["t0000 down"]);
+}
+
+/// M3
+#[test]
+fn no_votes_are_no_recovery() {
+    let mut config = config(3, 1, 1);
+    let check = check(&mut config, 0);
+    check.alerts_if_partly = true;
+    assert!(!Tally { assigned: 3, ..Tally::default() }.has_recovered(check));
+}
