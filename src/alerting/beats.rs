@@ -213,6 +213,11 @@ impl Beats {
         }
     }
 
+    /// When the last beat of the check `name` has arrived during this mastership.
+    pub(super) fn last_arrival(&self, name: &Name) -> Option<LocalTime> {
+        self.latest.get(name).map(|it| it.local)
+    }
+
     /// The job has started. Once a result is late, further starts gain no time: the job may be
     /// crashing again and again.
     pub(super) fn start(&mut self, name: &Name, state: &mut SubjectState, now: Now) {

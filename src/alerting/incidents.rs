@@ -3,7 +3,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
 
 use quorate_protocol::text::Name;
 use quorate_protocol::time::{LocalTime, WallTime};
@@ -20,10 +19,7 @@ use crate::time::Now;
 use crate::unwatched::{self, UnseenTargets};
 use crate::verdict::{CheckVerdict, Evidence, Tally};
 use crate::warnings::{WarningContext, WarningTracker};
-use crate::{flapping, notify, reach, spreading};
-
-/// The time for the alert about a dependency to reach one of its contacts.
-const DEPENDENCY_TOLD_WITHIN: Duration = Duration::from_secs(60);
+use crate::{dependencies, flapping, notify, reach, spreading};
 
 /// What a master knows beyond the record in order to judge.
 #[derive(Clone, Debug)]
@@ -86,16 +82,13 @@ impl IncidentTracker {
         if let Some(knows_warnings) = roster.knows_warnings {
             record.warnings_are_outages = !knows_warnings && !config.checks.is_empty();
         }
-        let is_outage = record.warnings_are_outages && keeps(MonitorRule::WarningsAfterUpgrade)
-            || !keeps(MonitorRule::WarningIsUp);
-        let warning_is = if is_outage { ProbeOutcome::Down } else { ProbeOutcome::Up };
         let outsiders = &reach::follow_reports(record, config, reports, now);
         let evidence = Evidence {
             config,
             reports,
             isolated: &[],
             outsiders,
-            warning_is,
+            warning_is: vote_of_warning(record),
             took_over: self.took_over,
             now: now.local,
         };
@@ -121,7 +114,9 @@ impl IncidentTracker {
                 let incidents = [false, true].map(|is_warning| find(&subject, is_warning));
                 let before = record.state_of(&subject);
                 let node = subject.node().cloned();
-                let is_blocked = is_blocked(record, config, check, &node, windows, now.wall);
+                dependencies::note_success(record, &evidence, &self.beats, &subject, check, now);
+                let is_blocked =
+                    dependencies::is_blocked(record, config, check, &subject, windows, now.wall);
                 let tracked = TrackedSubject { subject: &subject, check, incidents };
                 let ballots = self.decide(record, &evidence, tracked, is_blocked, now);
                 let monitoring = Subject::Unwatched(name.clone(), node.clone());
@@ -345,40 +340,11 @@ impl IncidentTracker {
     }
 }
 
-/// Whether something that `check` needs is down, for all nodes or on `node`, and that outage is
-/// reported in its place: to the same contacts, or to any that has got it (M5, R255).
-fn is_blocked(
-    record: &Record,
-    config: &MonitorConfig,
-    check: &CheckPolicy,
-    node: &Option<Name>,
-    windows: &BTreeSet<Name>,
-    now: WallTime,
-) -> bool {
-    let is_known = |outage: &Incident, state: &SubjectState| {
-        // What was told or acknowledged of earlier flapping says nothing about the present failure.
-        let flapped = state.changes.last().filter(|_| outage.is_flapping);
-        let began = flapped.copied().unwrap_or(outage.since);
-        let is_told = outage.recipients.iter().any(|it| it.told.is_some() && !it.is_given_up);
-        let contacts = outage.subject.contacts(config).unwrap_or_default();
-        check.notify.iter().all(|it| contacts.contains(it))
-            || is_told && !outage.is_flapping
-            || outage.acknowledged.as_ref().is_some_and(|(_, at)| *at >= began)
-            || notify::is_silenced(record, outage, windows, now)
-            || now.since(began) < DEPENDENCY_TOLD_WITHIN
-            || !keeps(MonitorRule::DependencyIsTold)
-    };
-    let explains = |name: &Name, node: &Option<Name>| {
-        let subject = Subject::Check(name.clone(), node.clone());
-        let Some(state) = record.states.get(&subject).filter(|it| it.state == CheckState::Down)
-        else {
-            return false;
-        };
-        let mut open = record.open_incidents();
-        open.any(|it| it.subject == subject && !it.is_warning && is_known(it, state))
-    };
-    check.needs.iter().any(|name| explains(name, &None) || node.is_some() && explains(name, node))
-        && keeps(MonitorRule::Dependencies)
+/// What a warning counts as in the vote on an outage (M19, M21).
+fn vote_of_warning(record: &Record) -> ProbeOutcome {
+    let is_outage = record.warnings_are_outages && keeps(MonitorRule::WarningsAfterUpgrade)
+        || !keeps(MonitorRule::WarningIsUp);
+    if is_outage { ProbeOutcome::Down } else { ProbeOutcome::Up }
 }
 
 /// Most outages begin and end by way of `partly`, because the nodes probe in turn.

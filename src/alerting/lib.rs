@@ -46,6 +46,7 @@ pub mod quorum;
 // on the master
 pub mod verdict;
 pub mod reach;
+mod dependencies;
 mod uplink;
 pub mod findings;
 mod incidents;

@@ -166,6 +166,8 @@ pub enum MonitorRule {
     FailingInterval,
     /// M31: a node's success against its own address is no vote while another node has one.
     OwnAddress,
+    /// M5: a dependency explains nothing about a check that has succeeded since it failed.
+    SuccessRefutes,
     /// N1: nothing is sent before a majority has stored its attempt.
     CommitFirst,
     /// N2: what may not have been delivered is sent again.

@@ -288,6 +288,9 @@ pub struct SubjectState {
     /// When its present failure began, if a dependency explained that at first (R255).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unreachable_since: Option<WallTime>,
+    /// When it was last found to work although a dependency was down (M5).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub worked_alone: Option<WallTime>,
     /// The last recorded beat. Of frequent beats, one in ten minutes is recorded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub beat: Option<WallTime>,
@@ -894,7 +897,7 @@ impl Record {
     fn past_times(&mut self, mut visit: impl FnMut(&mut WallTime)) {
         for state in self.states.values_mut() {
             visit(&mut state.since);
-            state.unreachable_since.iter_mut().for_each(&mut visit);
+            state.unreachable_since.iter_mut().chain(&mut state.worked_alone).for_each(&mut visit);
             state.beat_started.iter_mut().chain(&mut state.beat_bound).for_each(&mut visit);
             state.changes.iter_mut().chain(&mut state.beat).for_each(&mut visit);
             state.warning.changes.iter_mut().for_each(&mut visit);

@@ -3,10 +3,12 @@
 use std::time::Duration;
 
 use super::{NOTHING, check, settled, shows};
+use crate::command::MonitorCommand;
+use crate::config::CheckMode;
 use crate::mutant::MonitorRule;
 use crate::observation::{ProbeOutcome, ProbeResult};
 use crate::schedule::ProbeSchedule;
-use crate::tests::sim::world::config;
+use crate::tests::sim::world::{check_name, config};
 use crate::time::Now;
 use crate::verdict::Tally;
 
@@ -103,4 +105,43 @@ fn no_votes_are_no_recovery() {
     let check = check(&mut config, 0);
     check.alerts_if_partly = true;
     assert!(!Tally { assigned: 3, ..Tally::default() }.has_recovered(check));
+}
+
+/// M5
+#[test]
+fn a_success_refutes_one_outage_of_a_dependency_for_every_later_master() {
+    shows(&[MonitorRule::SuccessRefutes], || {
+        let mut config = config(3, 2, 1);
+        check(&mut config, 1).needs = vec![check_name(0)];
+        let mut world = settled(3, config);
+        world.targets[1].is_in_lan = true;
+        world.down_for(0, 30);
+        world.fail_over();
+        world.down_for(1, 30);
+        assert_eq!(world.told(0), ["t0000 down", "t0001 down"]);
+        world.up_for(1, 20);
+        world.up_for(0, 20);
+        world.targets[1].is_in_lan = false;
+        world.down_for(0, 60);
+        assert_eq!(world.told(0)[2..], ["t0001 up", "t0000 up", "t0000 down"]);
+    });
+}
+
+/// M5
+#[test]
+fn a_job_that_has_succeeded_without_its_dependency_is_reported_when_it_fails() {
+    shows(&[MonitorRule::SuccessRefutes], || {
+        let mut config = config(3, 2, 1);
+        let job = check(&mut config, 1);
+        job.mode = CheckMode::Beat(DAY);
+        job.nodes = [].into();
+        job.needs = vec![check_name(0)];
+        let mut world = settled(3, config);
+        world.down_for(0, 30);
+        for failure in [None, Some("disk full".into())] {
+            world.command(MonitorCommand::Beat { check: check_name(1), failure });
+            world.run_for(10);
+        }
+        assert_eq!(world.told(0), ["t0000 down", "t0001 down"]);
+    });
 }

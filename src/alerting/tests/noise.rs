@@ -202,8 +202,8 @@ fn the_hourly_limit_does_not_hold_back_an_outage_that_has_waited_behind_a_depend
         (1..HOURLY_INCIDENTS_MAX).for_each(|_| pause_briefly(&mut world));
         world.up_for(0, 15);
         world.edit(|config| check(config, 0).needs = vec![check_name(1)]);
-        world.down_for(1, 20);
-        world.down_for(0, 200);
+        world.targets[1].is_down = true;
+        world.down_for(0, 220);
         world.arrivals.clear();
         world.up_for(1, 30);
         assert_eq!(world.told(0), ["t0001 up", "t0000 down"]);
@@ -237,7 +237,7 @@ fn a_dependency_does_not_hold_back_a_failure_that_began_before_its_own() {
 #[test]
 fn flapping_does_not_end_behind_a_failed_dependency() {
     let mut world = flapping_with_dependency();
-    world.down_for(1, 15);
+    world.targets[1].is_down = true;
     world.down_for(0, 600);
     assert!(is_flapping(&world));
     assert_eq!(world.told(0), ["t0001 down"]);

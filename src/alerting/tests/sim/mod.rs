@@ -205,8 +205,12 @@ fn every_seed_pages_for_each_real_outage_and_for_nothing_else() {
 
 #[test]
 fn random_faults_alone_show_that_the_rules_of_evidence_are_needed() {
-    let rules =
-        [MonitorRule::FailureAfterReturn, MonitorRule::FailingInterval, MonitorRule::OwnAddress];
+    let rules = [
+        MonitorRule::FailureAfterReturn,
+        MonitorRule::FailingInterval,
+        MonitorRule::OwnAddress,
+        MonitorRule::SuccessRefutes,
+    ];
     let sweep = || {
         for seed in SEEDS {
             assert!(pages::SITUATIONS.iter().all(|it| it.count(seed..seed + 1).errors() == 0));

@@ -1,0 +1,98 @@
+//! Dependencies: when the outage of one check explains the failure of another (M5, R255).
+//!
+//! A check that succeeds while its dependency is down does not depend on that outage, as when a
+//! firewall drops the pings of a host that works. Its next failure is its own.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use quorate_protocol::text::Name;
+use quorate_protocol::time::WallTime;
+
+use crate::beats::Beats;
+use crate::config::{CheckMode, CheckPolicy, MonitorConfig};
+use crate::mutant::{MonitorRule, keeps};
+use crate::notify;
+use crate::record::{CheckState, Incident, Record, Subject, SubjectState};
+use crate::time::Now;
+use crate::verdict::Evidence;
+
+/// The time for the alert about a dependency to reach one of its contacts.
+const DEPENDENCY_TOLD_WITHIN: Duration = Duration::from_secs(60);
+
+/// Whether something that `check` needs is down, may explain a failure of `subject`, and is
+/// reported in its place: to the same contacts, or to any that has got it (M5, R255).
+pub(super) fn is_blocked(
+    record: &Record,
+    config: &MonitorConfig,
+    check: &CheckPolicy,
+    subject: &Subject,
+    windows: &BTreeSet<Name>,
+    now: WallTime,
+) -> bool {
+    let is_known = |outage: &Incident, state: &SubjectState| {
+        // What was told or acknowledged of earlier flapping says nothing about the present failure.
+        let flapped = state.changes.last().filter(|_| outage.is_flapping);
+        let began = flapped.copied().unwrap_or(outage.since);
+        let is_told = outage.recipients.iter().any(|it| it.told.is_some() && !it.is_given_up);
+        let contacts = outage.subject.contacts(config).unwrap_or_default();
+        check.notify.iter().all(|it| contacts.contains(it))
+            || is_told && !outage.is_flapping
+            || outage.acknowledged.as_ref().is_some_and(|(_, at)| *at >= began)
+            || notify::is_silenced(record, outage, windows, now)
+            || now.since(began) < DEPENDENCY_TOLD_WITHIN
+            || !keeps(MonitorRule::DependencyIsTold)
+    };
+    let is_reported = |(needed, state): (&Subject, &SubjectState)| {
+        let mut open = record.open_incidents();
+        open.any(|it| it.subject == *needed && !it.is_warning && is_known(it, state))
+    };
+    unrefuted_outages(record, subject, check.needs.iter()).any(is_reported)
+        && keeps(MonitorRule::Dependencies)
+}
+
+/// Records that `subject` has succeeded while its dependencies are down, once for each outage.
+pub(super) fn note_success(
+    record: &mut Record,
+    evidence: &Evidence<'_>,
+    beats: &Beats,
+    subject: &Subject,
+    check: &CheckPolicy,
+    now: Now,
+) {
+    let Some(name) = subject.check() else { return };
+    let outages = unrefuted_outages(record, subject, check.needs.iter());
+    let Some(latest) = outages.map(|(_, state)| state.since).max() else { return };
+    let Some(state) = record.states.get_mut(subject) else { return };
+    let since = now.local.before(now.wall.since(latest));
+    let has_succeeded = match check.mode {
+        CheckMode::Beat(_) => {
+            state.beat_failure.is_none() && beats.last_arrival(name) > Some(since)
+        }
+        CheckMode::Majority | CheckMode::EachNode => {
+            let (tally, _) = evidence.tally(name, check, subject.nodes(check), since, &[]);
+            tally.has_recovered(check)
+        }
+    };
+    if has_succeeded && keeps(MonitorRule::SuccessRefutes) {
+        state.worked_alone = Some(now.wall);
+    }
+}
+
+/// Those of the checks `names` that are down, for all nodes or on the node of `subject`, and
+/// without which `subject` has not worked since they failed.
+pub(super) fn unrefuted_outages<'a>(
+    record: &'a Record,
+    subject: &'a Subject,
+    names: impl Iterator<Item = &'a Name>,
+) -> impl Iterator<Item = (&'a Subject, &'a SubjectState)> {
+    let subjects = names.flat_map(|name| {
+        let own = subject.node().map(|node| Subject::Check(name.clone(), Some(node.clone())));
+        own.into_iter().chain([Subject::Check(name.clone(), None)])
+    });
+    let states = subjects.filter_map(|it| record.states.get_key_value(&it));
+    states.filter(|(_, it)| it.state == CheckState::Down).filter(|(_, needed)| {
+        let worked = record.states.get(subject).and_then(|it| it.worked_alone);
+        worked.is_none() || worked < needed.changes.last().copied()
+    })
+}
