@@ -10,9 +10,8 @@
 //! that moves this time beyond those ten minutes is always recorded, or a new master could not tell
 //! a nightly job that has run from one that has not (M23).
 //!
-//! A job may also report its start. It then fails if it runs for too long. Only a stated `max_run`
-//! lets it run beyond the time of its next beat. The record gets ten starts and log lines of a check
-//! in ten minutes, and then the latest (M24).
+//! A job may also report its start. It is then not late while it runs, but fails if it runs for too
+//! long. The record gets ten starts and log lines of a check in ten minutes, and then the latest (M24).
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -46,8 +45,8 @@ pub struct BeatPolicy {
     pub schedule: Option<Box<BeatSchedule>>,
     /// The longest time from a start to its result.
     pub run_max: Duration,
-    /// Whether cluster.yaml states that time. It then suspends the wait for a beat, and also applies
-    /// to the runs of `quorate run --once`.
+    /// Whether cluster.yaml states that time. It then also applies to the runs of
+    /// `quorate run --once`.
     pub is_run_max_stated: bool,
 }
 
@@ -151,8 +150,6 @@ struct RunProgress {
     /// The start that has no result yet.
     started: Option<Wait>,
     log: Option<Arc<str>>,
-    /// Whether the check would be down without that start.
-    is_late: bool,
     /// How often these may still be recorded, and until when.
     allowance: (u8, LocalTime),
 }
@@ -218,11 +215,11 @@ impl Beats {
         self.latest.get(name).map(|it| it.local)
     }
 
-    /// The job has started. Once a result is late, further starts gain no time: the job may be
+    /// The job has started. Until its result, further starts gain no time: the job may be
     /// crashing again and again.
     pub(super) fn start(&mut self, name: &Name, state: &mut SubjectState, now: Now) {
         let run = self.run(name, state, now);
-        if run.started.is_none() || !run.is_late || !keeps(MonitorRule::LateStartsGainNothing) {
+        if run.started.is_none() || !keeps(MonitorRule::FirstStartCounts) {
             (run.started, run.log) = (Some(Wait { from: now.wall, seen: now }), None);
             // The recorded start would limit this run after a failover.
             state.beat_started = None;
@@ -267,6 +264,10 @@ impl Beats {
         // Whether the check is in time only if an earlier master had a beat that is not recorded.
         let mut is_assumed = false;
         let (wait, due, in_time) = match (state.beat, self.latest.get(name)) {
+            // A longer period is no recovery.
+            (_, Some(seen)) if state.is_failing && Some(&seen.wall) < state.changes.last() => {
+                return CheckVerdict::Down;
+            }
             (Some(_), Some(&seen)) => {
                 (Wait { from: seen.wall, seen }, due_after(check, seen.wall), CheckVerdict::Up)
             }
@@ -288,11 +289,8 @@ impl Beats {
         };
         let until_due = due.map_or(Duration::ZERO, |due| due.since(wait.from));
         let is_late = wait.length(now) > until_due + limit;
-        let is_running = self.runs.get_mut(name).is_some_and(|run| {
-            run.is_late = is_late;
-            run.started.is_some()
-                && (check.beat.is_run_max_stated || !keeps(MonitorRule::StartIsNoBeat))
-        });
+        let is_running = self.runs.get(name).is_some_and(|run| run.started.is_some())
+            && keeps(MonitorRule::RunningIsNotLate);
         let is_assumed = is_assumed && keeps(MonitorRule::AssumedBeatIsUnknown);
         let is_unwitnessed = self.follows_vacancy || state.state == CheckState::Unknown;
         if is_running && !state.is_failing && state.state != CheckState::Unreachable {
@@ -357,7 +355,6 @@ impl Beats {
         self.runs.entry(name.clone()).or_insert_with(|| RunProgress {
             started: state.beat_started.map(|from| Wait { from, seen: now }),
             log: state.beat_log.clone(),
-            is_late: false,
             allowance: (0, LocalTime(0)),
         })
     }

@@ -144,10 +144,10 @@ pub enum MonitorRule {
     AssumedBeatIsUnknown,
     /// M24: the start of a job is recorded.
     StartRecorded,
-    /// M24: without `max_run`, a start does not postpone the next beat.
-    StartIsNoBeat,
-    /// M24: once a result is late, another start does not extend the wait.
-    LateStartsGainNothing,
+    /// M24: a job that has reported its start is not late while it may run.
+    RunningIsNotLate,
+    /// M24: another start without a result does not extend the wait.
+    FirstStartCounts,
     /// M27: a node that has never reached a target has no vote on it.
     NeverReached,
     /// M27: an error page earns a vote too.

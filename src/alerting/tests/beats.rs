@@ -188,7 +188,7 @@ fn a_running_job_is_not_late_but_starts_and_log_lines_replace_no_result() {
     world.is_at(1250, CheckState::Up);
     world.beat();
     world.is_at(2000, CheckState::Up);
-    shows(&[MonitorRule::LateStartsGainNothing], || {
+    shows(&[MonitorRule::FirstStartCounts], || {
         let mut world = periodic(60);
         for _ in 0..20 {
             world.start();
@@ -201,14 +201,27 @@ fn a_running_job_is_not_late_but_starts_and_log_lines_replace_no_result() {
 
 /// M24
 #[test]
-fn a_job_that_dies_after_its_start_is_late_when_its_next_beat_is_due() {
-    shows(&[MonitorRule::StartIsNoBeat], || {
-        let mut world = with_job(|job| job.mode = CheckMode::Beat(Duration::from_secs(60)));
+fn a_job_has_an_hour_from_its_first_start() {
+    shows(&[MonitorRule::RunningIsNotLate, MonitorRule::FirstStartCounts], || {
+        let mut world = with_job(|job| job.mode = CheckMode::Beat(Duration::from_secs(600)));
         world.beat();
-        world.is_at(65, CheckState::Up);
-        world.start();
-        world.is_at(75, CheckState::Down);
+        for second in [100, 500, 3690] {
+            world.is_at(second, CheckState::Up);
+            world.start();
+        }
+        world.is_at(3710, CheckState::Down);
     });
+}
+
+/// R255
+#[test]
+fn a_late_job_recovers_with_a_beat_and_not_with_a_longer_period() {
+    let mut world = periodic(60);
+    world.is_at(100, CheckState::Down);
+    world.edit(|config| check(config, 0).mode = CheckMode::Beat(Duration::from_secs(600)));
+    world.is_at(120, CheckState::Down);
+    world.beat();
+    world.is_at(130, CheckState::Up);
 }
 
 #[test]

@@ -46,8 +46,8 @@ keys! {
             "a tenth of the period, between 1s and 5m; with a schedule, half of its shortest \
              interval, at most 1h",
         ),
-        /// The longest time from the reported start of a job to its result. If it is set, a job that
-        /// is still running is not late.
+        /// The longest time from the reported start of a job to its result. Until then, the job is not
+        /// late.
         #[label = "Longest run time"]
         max_run: Option<Duration> = PERIOD.since(Release::V0_9).without("the grace if that is set, or 1h"),
         /// What starts a job with a schedule. Schedulers differ on the days when the clocks change.

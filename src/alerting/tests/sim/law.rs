@@ -22,7 +22,7 @@ const TARGETS: usize = 3;
 const CONTACTS: usize = 2;
 /// In this many seconds the nodes have judged a change of a probed target, even through a handover.
 const JUDGED_WITHIN: u64 = 25;
-/// The job reports every 10 s, and is late after so many.
+/// The job reports every 10 s, and is late so many seconds after its last result or its start.
 const BEAT_LIMIT: u64 = 15;
 /// The seconds for collecting notices and sending them.
 const SENT_WITHIN: u64 = 15;
@@ -89,6 +89,7 @@ impl Run {
             if index == JOB {
                 let limit = Duration::from_secs(BEAT_LIMIT);
                 (check.mode, check.nodes) = (CheckMode::Beat(limit), [].into());
+                check.beat.run_max = limit;
             }
             check.alerts_if_partly = index == SHOP && seed % 7 == 3;
             check.needs.extend((index == SHOP && seed % 3 == 1).then(|| check_name(GATEWAY)));

@@ -183,7 +183,6 @@ fn random_faults_alone_show_that_the_bounds_of_suppressions_are_needed() {
         MonitorRule::WayOut,
         MonitorRule::AnyAnswer,
         MonitorRule::VotesLast,
-        MonitorRule::StartIsNoBeat,
     ];
     let sweep = || SEEDS.for_each(|seed| _ = law::run_seed(seed));
     let survivors: Vec<_> = rules.into_iter().filter(|rule| !misses(*rule, sweep)).collect();
@@ -210,6 +209,8 @@ fn random_faults_alone_show_that_the_rules_of_evidence_are_needed() {
         MonitorRule::FailingInterval,
         MonitorRule::OwnAddress,
         MonitorRule::SuccessRefutes,
+        MonitorRule::RunningIsNotLate,
+        MonitorRule::FirstStartCounts,
     ];
     let sweep = || {
         for seed in SEEDS {
