@@ -377,12 +377,34 @@ fn open_incident<'a>(
         (None, None, CheckMode::Beat(_)) => beats::reason(check).into(),
         (None, None, CheckMode::Majority | CheckMode::EachNode) => "its probes failed".into(),
     };
+    let first_failure = first_failure(record, votes);
     let incident = begin(record, subject.clone(), reason, now);
+    incident.first_failure = first_failure;
     incident.classify(check, is_warning);
     incident.is_planned = is_planned && keeps(MonitorRule::PlannedIncident);
     incident.opening = tally.counts();
     incident.seen_by = reports.iter().map(|report| report.node.clone()).collect();
     incident
+}
+
+/// When the first probe of the present outage failed.
+fn first_failure(record: &Record, votes: SubjectVotes<'_>) -> Option<WallTime> {
+    if votes.is_warning {
+        return None;
+    }
+    let state = &record.states[votes.subject];
+    let noticed = state.unreachable_since.or(state.changes.last().copied())?;
+    // One node confirms a failure, and then the others do. A node that failed before has a fault of
+    // its own, such as an access rule.
+    let earliest = noticed.before(votes.check.confirmation_time() * 2);
+    let earlier =
+        record.incidents.iter().filter(|it| it.subject == *votes.subject && !it.is_warning);
+    let recovered = earlier.filter_map(|it| it.recovered.or(it.ended)).max();
+    let failures = votes.ballot.reports.iter().map(|report| report.observation.since);
+    failures
+        .chain(state.unreachable_since)
+        .filter(|it| *it >= earliest && Some(*it) >= recovered)
+        .min()
 }
 
 /// Adds an incident to the record.

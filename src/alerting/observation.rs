@@ -154,6 +154,6 @@ pub struct Observation {
     /// When the probe began that confirmed this outcome, by the same clock. For a success, no
     /// probe has failed since.
     pub confirmed: LocalTime,
-    /// Since when the node has reported this outcome, for people.
+    /// When the first probe with this outcome began, for people.
     pub since: WallTime,
 }

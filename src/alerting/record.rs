@@ -359,8 +359,11 @@ pub struct Incident {
     /// The names in its keys, if its subject or a recipient was renamed (M16).
     #[serde(default, skip_serializing_if = "FirstNames::is_empty")]
     pub first_names: FirstNames,
-    /// When it began.
+    /// When it began for the rules: for a check, at the verdict. People read [`Self::began`].
     pub since: WallTime,
+    /// When its first probe failed, if that was earlier. Releases up to 0.11 drop it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_failure: Option<WallTime>,
     /// Why, in one line.
     pub reason: Arc<str>,
     /// What happened in a few words, if its subject does not say that. Releases up to 0.10 drop it.
@@ -427,6 +430,7 @@ impl Incident {
             subject,
             first_names: FirstNames::default(),
             since,
+            first_failure: None,
             reason,
             title: None,
             advice: None,
@@ -447,6 +451,11 @@ impl Incident {
             recovered: None,
             spread: None,
         }
+    }
+
+    /// When it began, as all output shows it.
+    pub fn began(&self) -> WallTime {
+        self.first_failure.map_or(self.since, |first| first.min(self.since))
     }
 
     /// The next step, for as long as it is open (R271).
@@ -480,7 +489,7 @@ impl Incident {
     pub fn unplanned_span(&self) -> Option<(WallTime, Option<WallTime>)> {
         let since = self.overran.unwrap_or(self.since);
         (!self.is_planned && self.recovered.is_none_or(|it| it > since))
-            .then_some((since, self.recovered.or(self.ended)))
+            .then_some((self.overran.unwrap_or(self.began()), self.recovered.or(self.ended)))
     }
 
     /// What `contact` knows of it.

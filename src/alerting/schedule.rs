@@ -4,7 +4,7 @@ use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_protocol::time::{LocalTime, as_ms};
+use quorate_protocol::time::{LocalTime, WallTime, as_ms};
 
 use crate::config::CheckPolicy;
 use crate::mutant::{MonitorRule, keeps};
@@ -32,6 +32,8 @@ pub struct ProbeSchedule {
     next_early: LocalTime,
     /// An outcome that differs from the confirmed one, and how often in a row it was seen.
     streak: Option<(ProbeOutcome, u32)>,
+    /// When the first probe of the latest streak began.
+    streak_began: WallTime,
     /// How many results in a row differed from the confirmed one, in whatever way.
     unconfirmed: u32,
     confirmed: Option<Observation>,
@@ -51,6 +53,7 @@ impl ProbeSchedule {
             running: None,
             next_early: LocalTime(0),
             streak: None,
+            streak_began: WallTime(0),
             unconfirmed: 0,
             confirmed: None,
         })
@@ -108,6 +111,9 @@ impl ProbeSchedule {
             ProbeOutcome::Error => 1,
         };
         let seen = self.streak.take().filter(|(it, _)| *it == outcome).map_or(1, |(_, n)| n + 1);
+        if seen == 1 {
+            self.streak_began = began.wall;
+        }
         self.unconfirmed = self.unconfirmed.saturating_add(1);
         // A warning lies between up and down, so every other change is evidence for it too (M19).
         let is_between = outcome == ProbeOutcome::Warning && keeps(MonitorRule::MixedStreak);
@@ -121,7 +127,8 @@ impl ProbeSchedule {
             && outcome.is_up()
             && keeps(MonitorRule::BriefFailure);
         let same = self.confirmed.as_ref().filter(|_| before == Some(outcome));
-        let (confirmed, since) = same.map_or((began.local, began.wall), |o| (o.confirmed, o.since));
+        let (confirmed, since) =
+            same.map_or((began.local, self.streak_began), |o| (o.confirmed, o.since));
         let confirmed = if has_wavered { began.local } else { confirmed };
         let result =
             Arc::new(if keeps(MonitorRule::PlainText) { result.bounded() } else { result });

@@ -8,7 +8,7 @@ use crate::config::CheckMode;
 use crate::mutant::MonitorRule;
 use crate::observation::{ProbeOutcome, ProbeResult};
 use crate::schedule::ProbeSchedule;
-use crate::tests::sim::world::{check_name, config};
+use crate::tests::sim::world::{check_name, config, true_time};
 use crate::time::Now;
 use crate::verdict::Tally;
 
@@ -144,4 +144,28 @@ fn a_job_that_has_succeeded_without_its_dependency_is_reported_when_it_fails() {
         }
         assert_eq!(world.told(0), ["t0000 down", "t0001 down"]);
     });
+}
+
+#[test]
+fn an_outage_is_dated_from_its_first_failed_probe_and_not_from_a_standing_refusal() {
+    let mut config = config(3, 1, 1);
+    check(&mut config, 0).fails = 10;
+    let mut world = settled(3, config);
+    world.targets[0].hidden_from = vec![2];
+    world.run_for(290);
+    world.down_for(0, 30);
+    let outage = &world.committed.incidents[0];
+    assert!((true_time(301)..=true_time(303)).contains(&outage.began()), "{outage:?}");
+    assert!(outage.since >= true_time(310));
+}
+
+#[test]
+fn an_outage_includes_its_time_behind_a_dependency() {
+    let mut config = config(3, 2, 1);
+    check(&mut config, 1).needs = vec![check_name(0)];
+    let mut world = settled(3, config);
+    world.targets[1].is_down = true;
+    world.down_for(0, 200);
+    world.up_for(0, 30);
+    assert_eq!(world.committed.incidents[1].began(), true_time(11));
 }

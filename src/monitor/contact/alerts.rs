@@ -54,7 +54,7 @@ pub(super) fn pagerduty(
             "summary": summary,
             "source": check,
             "severity": SEVERITIES.iter().rfind(|it| limits.contains(it)),
-            "timestamp": phrases::time(notice.incident.since),
+            "timestamp": phrases::time(notice.incident.began()),
             "group": &*wording.context.settings.cluster,
             "custom_details": {"text": text},
         });
@@ -150,7 +150,7 @@ fn alert_until(
             "description": wording.value_of(notice, Variable::Text),
             "severity": phrases::severity(notice).word(),
         },
-        "startsAt": phrases::time(incident.since.min(ends)),
+        "startsAt": phrases::time(incident.began().min(ends)),
         "endsAt": phrases::time(ends),
     });
     if let Some(runbook) = wording.runbook(notice) {

@@ -266,7 +266,7 @@ pub(super) fn counts(notice: &Notice) -> ReportCounts {
 }
 
 pub(super) fn duration(notice: &Notice, now: WallTime) -> String {
-    rounded(notice.incident.ended.unwrap_or(now).since(notice.incident.since))
+    rounded(notice.incident.ended.unwrap_or(now).since(notice.incident.began()))
 }
 
 /// RFC 3339, in UTC.

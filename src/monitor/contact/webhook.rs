@@ -149,7 +149,8 @@ pub(super) fn fixed_format(wording: &Wording<'_>, notice: &Notice) -> String {
             incident.explanation()
         }
     };
-    let since = incident.ended.filter(|_| notice.kind == NoticeKind::Up).unwrap_or(incident.since);
+    let since =
+        incident.ended.filter(|_| notice.kind == NoticeKind::Up).unwrap_or(incident.began());
     let contact = wording.contact;
     let has_words = (contact.subject.is_some() || contact.text.is_some()) && !contact.is_combined;
     let optional = [

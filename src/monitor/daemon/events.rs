@@ -157,7 +157,7 @@ fn beginning(incident: &Incident) -> String {
 }
 
 fn ending(incident: &Incident) -> String {
-    let seconds = incident.ended.unwrap_or(incident.since).since(incident.since).as_secs();
+    let seconds = incident.ended.unwrap_or(incident.began()).since(incident.began()).as_secs();
     let over = if incident.is_warning { "no longer has a warning" } else { "is up again" };
     let over = if incident.is_flapping { "has stopped flapping" } else { over };
     let state = if incident.is_withdrawn { "is no longer checked" } else { over };

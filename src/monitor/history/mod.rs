@@ -124,7 +124,7 @@ impl UptimeHistory {
     /// The ended incidents that overlap the span, oldest first and without their recipients. The
     /// record may still have the latest ones too.
     pub fn incidents(&self, from: WallTime, to: WallTime) -> Vec<Incident> {
-        let overlaps = |it: &&Incident| it.since <= to && it.ended >= Some(from);
+        let overlaps = |it: &&Incident| it.began() <= to && it.ended >= Some(from);
         self.store().incidents.all().iter().filter(overlaps).cloned().collect()
     }
 
