@@ -136,6 +136,7 @@ impl Coordinator {
         if had_no_uplink && !uplink::is_down(record, config) {
             outcome::retry_unreachable(record);
         }
+        uplink::release_lasting_outages(record, config, now.wall);
         uplink::clear_sender_failures(record, config);
         notify::add_recipients(record, config, windows, now.wall);
         self.dispatcher.follow_voters(&self.voters, reports, &self.voter_tracker.roster, now);

@@ -12,10 +12,10 @@ use quorate_protocol::time::WallTime;
 use crate::beats::Beats;
 use crate::config::{CheckMode, CheckPolicy, MonitorConfig};
 use crate::mutant::{MonitorRule, keeps};
-use crate::notify;
 use crate::record::{CheckState, Incident, Record, Subject, SubjectState};
 use crate::time::Now;
 use crate::verdict::Evidence;
+use crate::{notify, uplink};
 
 /// The time for the alert about a dependency to reach one of its contacts.
 const DEPENDENCY_TOLD_WITHIN: Duration = Duration::from_secs(60);
@@ -61,7 +61,8 @@ pub(super) fn note_success(
     now: Now,
 ) {
     let Some(name) = subject.check() else { return };
-    let outages = unrefuted_outages(record, subject, check.needs.iter());
+    let line = uplink::checks(evidence.config).filter(|_| check.may_need_uplink);
+    let outages = unrefuted_outages(record, subject, check.needs.iter().chain(line));
     let Some(latest) = outages.map(|(_, state)| state.since).max() else { return };
     let Some(state) = record.states.get_mut(subject) else { return };
     let since = now.local.before(now.wall.since(latest));

@@ -31,7 +31,8 @@ pub(super) fn note_change(changes: &mut Vec<WallTime>, check: &CheckPolicy, now:
     changes.push(now);
 }
 
-/// Keeps only the last changes of `state`, which is under planned work: they are no flapping (M22).
+/// Keeps only the last changes of `state`. Those during planned work or behind the uplink are no
+/// flapping (M22, M28).
 pub(super) fn forget_changes(state: &mut SubjectState) {
     for changes in [&mut state.changes, &mut state.warning.changes] {
         changes.drain(..changes.len().saturating_sub(1));

@@ -19,7 +19,7 @@ use crate::time::Now;
 use crate::unwatched::{self, UnseenTargets};
 use crate::verdict::{CheckVerdict, Evidence, Tally};
 use crate::warnings::{WarningContext, WarningTracker};
-use crate::{dependencies, flapping, notify, reach, spreading};
+use crate::{dependencies, flapping, notify, reach, spreading, uplink};
 
 /// What a master knows beyond the record in order to judge.
 #[derive(Clone, Debug)]
@@ -161,13 +161,13 @@ impl IncidentTracker {
                     let (ballot, state) = (&ballots[place], &record.states[&subject]);
                     let votes = SubjectVotes { subject: &subject, check, is_warning, ballot };
                     if let Some(index) = incidents[place] {
-                        continue_incident(record, index, votes, is_planned, now.wall);
+                        continue_incident(record, config, index, votes, is_planned, now.wall);
                     } else if state.state_changes(is_warning).0 && *room > 0 {
                         *room -= 1;
                         let is_flapping = flapping::is_flapping(state, is_warning);
-                        let incident = open_incident(record, votes, is_planned, now.wall);
-                        (incident.is_flapping, incident.state_before) =
-                            (is_flapping, unless_up(before));
+                        let incident = open_incident(record, config, votes, is_planned, now.wall);
+                        incident.is_flapping = is_flapping && !incident.is_behind_uplink;
+                        incident.state_before = unless_up(before);
                     }
                 }
             }
@@ -363,6 +363,7 @@ struct SubjectVotes<'a> {
 
 fn open_incident<'a>(
     record: &'a mut Record,
+    config: &MonitorConfig,
     votes: SubjectVotes<'_>,
     is_planned: bool,
     now: WallTime,
@@ -377,9 +378,11 @@ fn open_incident<'a>(
         (None, None, CheckMode::Beat(_)) => beats::reason(check).into(),
         (None, None, CheckMode::Majority | CheckMode::EachNode) => "its probes failed".into(),
     };
+    let is_behind_uplink = !is_warning && uplink::explains(record, config, subject, check);
     let first_failure = first_failure(record, votes);
     let incident = begin(record, subject.clone(), reason, now);
     incident.first_failure = first_failure;
+    incident.is_behind_uplink = is_behind_uplink;
     incident.classify(check, is_warning);
     incident.is_planned = is_planned && keeps(MonitorRule::PlannedIncident);
     incident.opening = tally.counts();
@@ -423,6 +426,7 @@ pub(super) fn begin(
 /// settled, and is followed by an ordinary one if the subject stays down (M5).
 fn continue_incident(
     record: &mut Record,
+    config: &MonitorConfig,
     index: usize,
     votes @ SubjectVotes { subject, check, is_warning, ballot }: SubjectVotes<'_>,
     is_planned: bool,
@@ -458,7 +462,9 @@ fn continue_incident(
         let acknowledged = incident.acknowledged.clone();
         let acknowledged =
             acknowledged.filter(|(_, at)| *at >= changed || !keeps(MonitorRule::OneOutage));
-        let lasting = open_incident(record, votes, is_planned, now);
+        let lasting = open_incident(record, config, votes, is_planned, now);
         (lasting.since, lasting.acknowledged) = (changed, acknowledged);
+    } else if incident.is_behind_uplink {
+        record.states.get_mut(subject).into_iter().for_each(flapping::forget_changes);
     }
 }

@@ -47,7 +47,7 @@ pub mod quorum;
 pub mod verdict;
 pub mod reach;
 mod dependencies;
-mod uplink;
+pub mod uplink;
 pub mod findings;
 mod incidents;
 mod flapping;

@@ -168,6 +168,8 @@ pub enum MonitorRule {
     OwnAddress,
     /// M5: a dependency explains nothing about a check that has succeeded since it failed.
     SuccessRefutes,
+    /// M28: the failures during a short outage of the uplink are neither told nor flapping.
+    BadLine,
     /// N1: nothing is sent before a majority has stored its attempt.
     CommitFirst,
     /// N2: what may not have been delivered is sent again.

@@ -68,7 +68,8 @@ pub(super) fn add_recipients(
     let uplink = uplink::last_outage(record, config);
     let uplink = uplink.filter(|it| !is_silenced(record, it, windows, now)).map(|it| it.number);
     let uplink = uplink.and_then(|number| record.index_of(number));
-    for index in 0..record.incidents.len() {
+    // It holds the others back only from its own recipients, and may be newer than they are.
+    for index in uplink.into_iter().chain(0..record.incidents.len()) {
         let incident = &record.incidents[index];
         if incident.ended.is_some()
             || is_acknowledged(incident)

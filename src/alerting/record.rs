@@ -404,6 +404,9 @@ pub struct Incident {
     /// Whether it began during planned work, and has not outlasted that (M22).
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_planned: bool,
+    /// Whether an outage of the uplink explains it (M28). Releases up to 0.11 drop it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_behind_uplink: bool,
     /// When the planned work ended that it has outlasted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overran: Option<WallTime>,
@@ -447,6 +450,7 @@ impl Incident {
             opening: ReportCounts::default(),
             closing: ReportCounts::default(),
             is_planned: false,
+            is_behind_uplink: false,
             overran: None,
             recovered: None,
             spread: None,
@@ -485,10 +489,11 @@ impl Incident {
     }
 
     /// When its subject began to fail outside planned work (M22), and when it stopped. None if all of
-    /// it was planned, or if its only failure has got an incident of its own (M5).
+    /// it was planned, if the uplink explains it (M28), or if its only failure has got an incident of
+    /// its own (M5).
     pub fn unplanned_span(&self) -> Option<(WallTime, Option<WallTime>)> {
         let since = self.overran.unwrap_or(self.since);
-        (!self.is_planned && self.recovered.is_none_or(|it| it > since))
+        (!self.is_planned && !self.is_behind_uplink && self.recovered.is_none_or(|it| it > since))
             .then_some((self.overran.unwrap_or(self.began()), self.recovered.or(self.ended)))
     }
 

@@ -4,25 +4,80 @@
 //! while the alert about that outage reaches no contact. A delivered alert proves that there is a way
 //! out, as when only the target of the uplink check has failed. An incident that ends while it is
 //! held back is never reported.
+//!
+//! An outage is *behind the uplink* if its check has not worked since the uplink failed. It costs no
+//! uptime, is no flapping, and is held back for some minutes even if there is a way out. That ends
+//! when it outlasts the outage of the uplink.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quorate_protocol::text::Name;
 use quorate_protocol::time::WallTime;
 
-use crate::config::MonitorConfig;
+use crate::config::{CheckPolicy, MonitorConfig};
+use crate::dependencies;
 use crate::dispatch::REACH_MAX;
 use crate::mutant::{MonitorRule, keeps};
+use crate::noise::HOLD_MAX;
 use crate::record::{BacklogPlan, CheckState, Incident, Record, Subject, SubjectState};
 
 /// The time for all voters to try a contact, and for the nodes to probe again after the connection
 /// has returned.
 const SETTLING: Duration = Duration::from_secs(60);
 
+/// The checks that fail behind the uplink, and so lose no uptime.
+pub fn checks_behind(record: &Record, config: &MonitorConfig) -> BTreeSet<Name> {
+    let outages = record.open_incidents().filter(|it| it.is_behind_uplink).map(|it| &it.subject);
+    let unreachable = record.states.iter().filter(|(_, it)| it.state == CheckState::Unreachable);
+    let unreachable = unreachable.map(|(subject, _)| subject).filter(|subject| {
+        let check = subject.check().and_then(|name| config.checks.get(name));
+        check.is_some_and(|check| explains(record, config, subject, check))
+    });
+    outages.chain(unreachable).filter_map(Subject::check).cloned().collect()
+}
+
+/// The uplink, and the checks that it needs.
+pub(super) fn checks(config: &MonitorConfig) -> impl Iterator<Item = &Name> {
+    let uplink = config.uplink.iter().filter_map(|name| config.checks.get_key_value(name));
+    uplink.flat_map(|(name, check)| check.needs.iter().chain([name]))
+}
+
+/// Whether the present failure of `subject` is behind the uplink.
+pub(super) fn explains(
+    record: &Record,
+    config: &MonitorConfig,
+    subject: &Subject,
+    check: &CheckPolicy,
+) -> bool {
+    if !check.may_need_uplink || !is_down(record, config) || !keeps(MonitorRule::BadLine) {
+        return false;
+    }
+    let Some(own) = record.states.get(subject) else { return false };
+    let failed = own.unreachable_since.as_ref().or(own.changes.last());
+    let mut outages = dependencies::unrefuted_outages(record, subject, checks(config));
+    own.beat_failure.is_none() && outages.any(|(_, it)| it.changes.last() <= failed)
+}
+
+/// Makes the outages that have outlasted that of the uplink ordinary ones.
+pub(super) fn release_lasting_outages(record: &mut Record, config: &MonitorConfig, now: WallTime) {
+    let has_just_changed = |name: &Name| {
+        let state = record.states.get(&Subject::Check(name.clone(), None));
+        state.and_then(|it| it.changes.last()).is_some_and(|it| now.since(*it) < SETTLING)
+    };
+    let is_failing = state(record, config).is_some_and(|it| it.is_failing);
+    if is_failing || is_down(record, config) || checks(config).any(has_just_changed) {
+        return;
+    }
+    for incident in record.incidents.iter_mut().filter(|it| it.ended.is_none()) {
+        incident.is_behind_uplink = false;
+    }
+}
+
 /// The latest outage of the uplink or of a check that it needs. It may have ended.
 pub(super) fn last_outage<'a>(record: &'a Record, config: &MonitorConfig) -> Option<&'a Incident> {
-    let (uplink, check) = config.checks.get_key_value(config.uplink.as_ref()?)?;
-    let is_meant = |name: &Name| name == uplink || check.needs.contains(name);
+    config.uplink.as_ref()?;
+    let is_meant = |name: &Name| checks(config).any(|it| it == name);
     let mut outages = record.incidents.iter().filter(|it| !it.is_warning);
     outages.rfind(|it| matches!(&it.subject, Subject::Check(name, None) if is_meant(name)))
 }
@@ -46,6 +101,10 @@ pub(super) fn holds_back(
         && outage.ended.is_none_or(|ended| incident.since < ended.after(SETTLING));
     let applies = is_behind && !has_own_cause && is_meanwhile && keeps(MonitorRule::Uplink);
     let Some(own) = outage.recipient(contact).filter(|_| applies) else { return false };
+    // By then, a flapping uplink that stays down has an alert of its own, which tests the way out.
+    if incident.is_behind_uplink && now.since(incident.began()) < HOLD_MAX + SETTLING {
+        return true;
+    }
     let reached = outage.recipients.iter().filter(|it| it.told.is_some() && !it.is_given_up);
     match reached.map(|it| it.alerted.unwrap_or(it.at)).min() {
         Some(_) if !keeps(MonitorRule::WayOut) => outage.ended.is_none(),

@@ -9,6 +9,7 @@ use crate::config::{CheckMode, MonitorConfig, WatchPolicy};
 use crate::mutant::MonitorRule;
 use crate::record::CheckState;
 use crate::tests::sim::world::{Provider, World, check_name, config, contact_name};
+use crate::uplink::checks_behind;
 
 /// Three nodes, whose uplink is the first check.
 fn with_uplink(config: MonitorConfig) -> World {
@@ -76,7 +77,7 @@ fn the_fallback_of_an_unreachable_contact_ends_the_wait() {
         contact(&mut config, 0).otherwise = Some(contact_name(1));
         let mut world = with_uplink(config);
         world.providers[0] = Provider::Unreachable;
-        world.down_for(0, 240);
+        world.down_for(0, 270);
         assert!(world.told(1).contains(&"t0001 down".to_owned()), "{:?}", world.told(1));
     });
 }
@@ -152,4 +153,54 @@ fn a_check_that_waits_for_the_verdict_on_a_slow_uplink_is_not_unwatched() {
     world.down_for(0, 60);
     assert!(world.committed.watch.is_active);
     assert_eq!(world.told(0), ["t0000 down"]);
+}
+
+/// M28
+#[test]
+fn a_bad_line_is_blamed_on_no_site() {
+    shows(&[MonitorRule::BadLine], || {
+        let mut config = config(3, 3, 1);
+        check(&mut config, 2).needs = vec![check_name(1)];
+        let mut world = with_uplink(config);
+        for _ in 0..5 {
+            world.down_for(0, 90);
+            assert_eq!(
+                checks_behind(&world.committed, &world.config),
+                [1, 2].map(check_name).into()
+            );
+            world.up_for(0, 90);
+        }
+        assert!(world.told(0).iter().all(|it| it.starts_with("t0000")), "{:?}", world.told(0));
+        let public = world.committed.incidents.iter().filter_map(|it| it.unplanned_span());
+        assert_eq!(public.count(), 3, "two outages of the uplink, and its flapping");
+        world.down_for(1, 20);
+        assert_eq!(world.told(0).last().unwrap(), "t0001 down");
+        assert!(!world.committed.incidents.last().unwrap().is_flapping);
+    });
+}
+
+/// M28
+#[test]
+fn a_site_loses_uptime_if_it_fails_before_beside_or_beyond_the_uplink() {
+    let mut world = with_uplink(config(3, 4, 1));
+    world.targets[2].is_in_lan = true;
+    world.down_for(1, 20);
+    world.down_for(0, 20);
+    world.down_for(2, 20);
+    assert_eq!(checks_behind(&world.committed, &world.config), [check_name(3)].into());
+    world.targets[3].is_down = true;
+    world.up_for(0, 80);
+    assert!(checks_behind(&world.committed, &world.config).is_empty());
+    assert_eq!(world.told(0).last().unwrap(), "t0003 down");
+}
+
+/// M28
+#[test]
+fn a_flapping_uplink_that_stays_down_goes_on_holding_the_sites_back() {
+    let mut world = with_uplink(config(3, 2, 1));
+    for seconds in [20, 20, 150] {
+        world.down_for(0, seconds);
+        world.up_for(0, 20);
+    }
+    assert!(world.told(0).iter().all(|it| it.starts_with("t0000")), "{:?}", world.told(0));
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
 use quorate_alerting::currency::UptimeCounter;
 use quorate_alerting::record::{Record, Subject};
+use quorate_alerting::uplink;
 use quorate_config::wire::hello::FeatureLevel;
 use quorate_protocol::text::Name;
 use quorate_protocol::time::WallTime;
@@ -113,7 +114,9 @@ impl Recording {
                 Some(_) if is_skewed || is_estimated => {}
                 Some(spans) => spans.into_iter().for_each(|span| {
                     let at = WallTime(span.seconds.start * 1000);
-                    let windows = view.windows.active(at);
+                    let mut windows = view.windows.active(at);
+                    // Like planned work, that time is left out of the uptime.
+                    windows.extend(uplink::checks_behind(&span.record, &view.settings.config));
                     let planned = span.record.planned_work(&view.settings.config, windows, at);
                     history
                         .count(span.seconds, &span.record, &planned, &|it| latency_us(&view, it));

@@ -20,6 +20,8 @@ const COMBINE: u64 = 10;
 const ONE_MESSAGE: u64 = 5;
 /// In this many seconds every change is judged and reported.
 const SETTLING: u64 = 45;
+/// The seconds for which an outage behind the uplink is held back although there is a way out.
+const BEHIND_UPLINK: u64 = 240;
 
 struct Run {
     rng: Rng,
@@ -147,19 +149,22 @@ impl Run {
     fn lose_uplink(&mut self) {
         self.world.set_uplink();
         self.live(10);
-        let (longest, is_in_lan) = ([10, 200][self.below(2) as usize], self.below(2) == 0);
+        let (longest, is_in_lan) = ([10, 400][self.below(2) as usize], self.below(2) == 0);
         let seconds = 1 + self.below(longest);
         self.world.targets[ROUTER].is_down = true;
         self.world.providers[0] = if is_in_lan { Provider::Accepts } else { Provider::Unreachable };
         self.live(seconds);
-        if is_in_lan && seconds >= 3 * SETTLING {
+        if is_in_lan && seconds >= BEHIND_UPLINK + SETTLING {
             assert_eq!(self.kinds(SHOP), [NoticeKind::Down], "a way out ends the wait");
         }
         (self.world.targets[ROUTER].is_down, self.world.targets[SHOP].is_down) = (false, true);
         self.world.providers[0] = Provider::Accepts;
         self.live(3 * SETTLING);
         let is_quiet = DEVICES.iter().all(|it| self.notices(*it).is_empty());
-        assert!(is_quiet || is_in_lan && seconds > SETTLING, "only the uplink alerts");
+        assert!(
+            is_quiet || is_in_lan && seconds + SETTLING > BEHIND_UPLINK,
+            "only the uplink alerts"
+        );
         assert_eq!(self.kinds(SHOP).last(), Some(&NoticeKind::Down), "what stays down is reported");
     }
 

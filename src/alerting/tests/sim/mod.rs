@@ -211,6 +211,7 @@ fn random_faults_alone_show_that_the_rules_of_evidence_are_needed() {
         MonitorRule::SuccessRefutes,
         MonitorRule::RunningIsNotLate,
         MonitorRule::FirstStartCounts,
+        MonitorRule::BadLine,
     ];
     let sweep = || {
         for seed in SEEDS {
