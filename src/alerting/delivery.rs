@@ -38,7 +38,7 @@ const NEW_PAUSE_MAX: Duration = Duration::from_secs(5);
 /// limit: with several voters that time out, three of them take minutes.
 const TOGETHER_MAX: Duration = Duration::from_secs(30);
 /// The shortest time in which the nodes probe again after a server has become reachable (N17).
-const PROBING_MIN: Duration = Duration::from_secs(5);
+pub(super) const PROBING_MIN: Duration = Duration::from_secs(5);
 /// Alertmanager expects a resolved alert again for this long (its `docs/alerts_api.md`).
 const RESOLVED_REFRESHED_FOR: Duration = Duration::from_secs(5 * 60);
 

@@ -19,6 +19,7 @@ use quorate_protocol::time::{LocalTime, WallTime};
 use serde::{Deserialize, Serialize};
 
 use crate::config::MonitorConfig;
+use crate::delivery::PROBING_MIN;
 use crate::message::{ContactMessage, Notice, SendFailure, SendFailureKind};
 use crate::mutant::{MonitorRule, keeps};
 use crate::notify;
@@ -89,6 +90,8 @@ struct Attempts {
     failed: u32,
     unanswered: u32,
     not_before: LocalTime,
+    /// Whether the last one did not reach the server. The next one then only connects (N17).
+    is_unreachable: bool,
 }
 
 /// One voter's side of M10.
@@ -164,11 +167,8 @@ impl QuorumWatch {
             let earlier = config.watch.voters.iter().filter(|it| **it <= roster.node).count();
             let number = now.wall.0.saturating_sub(earlier as u64);
             let subject = Subject::Quorum(roster.node.clone());
-            let [title, reason, advice] = words(roster).map(Arc::from);
-            let mut incident = Incident::new(number, subject, reason, since);
-            (incident.title, incident.advice) = (Some(title), Some(advice));
-            incident.seen_by = side(roster).cloned().collect();
-            incident.seen_by.sort();
+            let mut incident = Incident::new(number, subject, "".into(), since);
+            describe(&mut incident, roster);
             let (uncertain, holders) = (BTreeSet::new(), [roster.node.clone()].into());
             self.replace(QuorumAlert { incident, uncertain, holders }, Some(now.local));
         }
@@ -283,6 +283,11 @@ impl QuorumWatch {
         let is_turn = self.turn.is_some_and(|turn| now.local >= turn) && !roster.has_lease_holder();
         let may_send = is_turn && config.watch.quorum.is_some() && !is_silenced(inputs);
         let Some(alert) = self.memory.open.as_mut().filter(|_| may_send) else { return Vec::new() };
+        if !alert.may_have_arrived()
+            && alert.incident.subject == Subject::Quorum(roster.node.clone())
+        {
+            describe(&mut alert.incident, roster);
+        }
         let active = |name: &Name| config.contacts.get(name).filter(|it| !it.is_paused);
         let lasted = now.wall.since(alert.incident.since);
         for name in &config.watch.notify {
@@ -298,11 +303,17 @@ impl QuorumWatch {
         for name in
             alert.incident.recipients.iter().filter(|it| it.told.is_none()).map(|it| &it.contact)
         {
-            let is_pausing = self.attempts.get(name).is_some_and(|it| now.local < it.not_before);
-            if active(name).is_some() && !is_pausing {
-                let is_repetition = !alert.uncertain.insert(name.clone());
-                messages.push(ContactMessage { is_repetition, ..message(&alert.incident, name) });
+            let attempts = self.attempts.get(name);
+            if active(name).is_none() || attempts.is_some_and(|it| now.local < it.not_before) {
+                continue;
             }
+            let mut message = message(&alert.incident, name);
+            if attempts.is_some_and(|it| it.is_unreachable) && keeps(MonitorRule::ConnectFirst) {
+                message.only_connects = true;
+            } else {
+                message.is_repetition = !alert.uncertain.insert(name.clone());
+            }
+            messages.push(message);
         }
         messages
     }
@@ -324,10 +335,16 @@ impl QuorumWatch {
         }
         let open = self.memory.open.as_mut().filter(|it| is_about(&it.incident, NoticeKind::Down));
         let Some(alert) = open else { return };
-        if is_delivered(&mut self.attempts, contact, failure, now) {
+        if message.only_connects && failure.is_none() {
+            // The other voters may have become reachable together with the server.
+            let attempts = self.attempts.entry(contact.clone()).or_default();
+            attempts.is_unreachable = false;
+            attempts.not_before = now.local.after(PROBING_MIN);
+        } else if is_delivered(&mut self.attempts, contact, failure, now) {
             alert.mark_told(contact, now.wall);
         } else if failure.is_some_and(|it| it.kind != SendFailureKind::Unanswered)
             && !message.is_repetition
+            && !message.only_connects
         {
             alert.uncertain.remove(contact);
         }
@@ -372,6 +389,7 @@ fn is_delivered(
     let pause = PAUSE_MIN.saturating_mul(2_u32.saturating_pow(attempts.failed)).min(PAUSE_MAX);
     let asked = Duration::from_millis(failure.retry_after_ms.unwrap_or(0));
     attempts.not_before = now.local.after(pause.max(asked));
+    attempts.is_unreachable = failure.is_unread;
     attempts.failed = attempts.failed.saturating_add(1);
     let is_unanswered = failure.kind == SendFailureKind::Unanswered;
     attempts.unanswered += u32::from(is_unanswered);
@@ -467,6 +485,16 @@ fn is_silenced(&QuorumInputs { record, windows, roster, now, .. }: &QuorumInputs
         || missing.peek().is_some() && missing.all(|voter| covers(&voter.name))
 }
 
+/// Words `incident` by what this side knows now.
+fn describe(incident: &mut Incident, roster: &Roster) {
+    let [title, reason, advice] = words(roster).map(Arc::from);
+    incident.title = Some(title);
+    incident.reason = reason;
+    incident.advice = Some(advice);
+    incident.seen_by = side(roster).cloned().collect();
+    incident.seen_by.sort();
+}
+
 /// The title, the reason and the advice of the alert of this side.
 fn words(roster: &Roster) -> [String; 3] {
     let (node, all, here) = (&roster.node, roster.voters.len() + 1, side(roster).count());
@@ -487,7 +515,7 @@ fn words(roster: &Roster) -> [String; 3] {
     };
     let doubt = if here * 2 == all { "" } else { ", unless the missing nodes still have one" };
     [
-        format!("{node} cannot reach {names}"),
+        format!("{node} has lost {names}"),
         format!(
             "no response from {names}; without a majority, services and monitoring have stopped{doubt}"
         ),

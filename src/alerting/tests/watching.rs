@@ -725,3 +725,34 @@ fn the_new_subjects_are_stored_as_names_that_no_check_or_contact_can_have() {
         }
     }
 }
+
+/// M10, N17
+#[test]
+fn a_voter_that_reaches_its_contact_just_before_its_peers_sends_no_alert() {
+    shows(&[MonitorRule::ConnectFirst], || {
+        for seconds in 40..70 {
+            let mut world = settled(watching::config(3, 0));
+            world.move_to(2, 1);
+            world.watchers[2].is_mute = true;
+            world.run_for(seconds);
+            world.watchers[2].is_mute = false;
+            world.run_for(3);
+            world.move_to(2, 0);
+            world.run_for(30);
+            assert!(world.told.iter().all(|it| it.by.is_none()), "{seconds}");
+        }
+    });
+}
+
+/// M10
+#[test]
+fn an_alert_that_has_waited_names_the_voters_that_are_still_lost() {
+    let mut world = settled(watching::config(5, 0));
+    world.watchers.iter_mut().for_each(|it| it.is_mute = true);
+    (1..5).for_each(|node| world.crash(node));
+    world.run_for(60);
+    world.start(1);
+    world.watchers[0].is_mute = false;
+    world.run_for(60);
+    assert_eq!(world.told[0].incident.title.as_deref(), Some("n0 has lost n2, n3 and n4"));
+}

@@ -23,8 +23,8 @@ pub struct Impact {
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 enum Availability<'a> {
     Down,
-    /// This node has no quorum, and one of these nodes may have one.
-    DownUnlessOn(Vec<&'a str>),
+    /// This node has no quorum, and the nodes that it has lost may have one.
+    CutOff,
     Unknown,
     Starting(&'a str),
     Stopping(&'a str),
@@ -46,12 +46,10 @@ impl Impact {
             }
             short => short,
         };
-        let (is, it_is) = if names.len() == 1 { ("is", "it is") } else { ("are", "they are") };
+        let is = if names.len() == 1 { "is" } else { "are" };
         let (state, is_down) = match worst {
             Availability::Down => (format!("{is} DOWN on all nodes"), true),
-            Availability::DownUnlessOn(nodes) => {
-                (format!("{is} DOWN, unless {it_is} on {}", nodes.join(" or ")), true)
-            }
+            Availability::CutOff => ("may be down".to_owned(), true),
             Availability::Unknown => ("may be DOWN".to_owned(), true),
             Availability::Starting(node) => (format!("{is} down, and starting on {node}"), true),
             Availability::Stopping(node) => (format!("{is} stopping on {node}"), false),
@@ -104,10 +102,10 @@ fn without_node(status: &StatusReport) -> Availability<'_> {
         it.votes() && !it.heard && !matches!(it.link_state, LinkState::Refused | LinkState::Closed)
     };
     let unseen: Vec<_> = status.peers.iter().filter(may_be_up).collect();
-    let heirs = unseen.iter().filter(|it| it.role == MemberRole::Voter).map(|it| it.id.as_str());
-    let heirs: Vec<_> = heirs.collect();
-    match status.master.is_none() && unseen.len() >= status.quorum.need && !heirs.is_empty() {
-        true => Availability::DownUnlessOn(heirs),
-        false => Availability::Down,
+    let has_heir = unseen.iter().any(|it| it.role == MemberRole::Voter);
+    if status.master.is_none() && unseen.len() >= status.quorum.need && has_heir {
+        Availability::CutOff
+    } else {
+        Availability::Down
     }
 }

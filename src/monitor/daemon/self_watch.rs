@@ -184,7 +184,10 @@ impl Monitor {
         };
         let (impact, context) =
             (self.impact_for(message), self.send_context(settings, SendPurpose::Alert));
-        let context = SendContext { impact: impact.as_ref(), ..context };
+        // A master may return while the connection is being established.
+        let is_withdrawal = message.notices.iter().all(|it| it.incident.is_withdrawn);
+        let may_send = &|| is_withdrawal || !self.watch.roster().has_lease_holder();
+        let context = SendContext { impact: impact.as_ref(), may_send, ..context };
         let outcome = contact::send(contact, message, &context);
         outcome.failure().filter(|_| outcome.delivered(1) == 0).cloned()
     }
@@ -216,6 +219,7 @@ impl QuorumAlerter {
             for (message, failure) in self.send(messages) {
                 let contact = &message.contact;
                 match &failure {
+                    None if message.only_connects => {}
                     None if message.notices.iter().all(|it| it.incident.is_withdrawn) => {
                         log::info!("notified {contact} that this node was removed");
                     }

@@ -113,7 +113,7 @@ fn when_the_switch_fails_each_node_says_within_a_minute_that_the_service_has_sto
     let Some(scene) = Scene::new() else { return };
     [(0, 1), (0, 2), (1, 2)].into_iter().for_each(|(one, other)| scene.network.cut(one, other));
     let began = now();
-    let alerts = NODES.map(|node| scene.message(&format!("{node} cannot reach")));
+    let alerts = NODES.map(|node| scene.message(&format!("{node} has lost")));
     assert!(now() - began < Duration::from_secs(60));
     scene.network.heal();
     let recovery = outline(&scene.message("the cluster was down"));

@@ -231,7 +231,7 @@ impl WatchedWorld {
         for message in self.decide(node, QuorumWatch::begin_attempts) {
             let failure =
                 self.watchers[node].is_mute.then(|| SendFailure::temporary("no route".into()));
-            if failure.is_none() {
+            if failure.is_none() && !message.only_connects {
                 self.note(Some(node), &message);
             }
             self.decide(node, |watch, inputs| watch.sent(&message, failure.as_ref(), inputs.now));
