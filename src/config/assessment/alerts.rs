@@ -8,6 +8,29 @@ use crate::wire::findings::{Effect, Finding, Weight};
 use crate::wire::monitoring::ObstacleReport;
 
 impl Assessment<'_> {
+    /// A follower that reaches no contact is no risk while another one could report the loss of the
+    /// master.
+    pub(super) fn check_senders(&mut self) {
+        let status = self.status;
+        let Some(master) = &status.master else { return };
+        let peers = self.voters().filter(|it| it.heard).map(|it| &it.id);
+        let mut voters = peers.chain(status.votes().then_some(&status.node));
+        if !voters.any(|id| *id != master.id && self.could_send(id)) {
+            return;
+        }
+        for finding in &mut self.found {
+            if finding.is(Code::ContactUnreachable) && !finding.is_on(&master.id) {
+                finding.effect = Effect::None;
+                finding.weight = Weight::Notice;
+            }
+        }
+    }
+
+    fn could_send(&self, node: &str) -> bool {
+        self.reports.get(node).is_some_and(|it| !it.is_small)
+            && self.find_on(node, &[Code::ContactUnreachable]).is_none()
+    }
+
     pub(super) fn check_alerts(&mut self, obstacles: &[ObstacleReport]) {
         let Some(monitoring) = &self.status.monitoring else { return };
         // A link that is coming up keeps verdicts from this node only if it leads to the master.

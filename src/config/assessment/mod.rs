@@ -71,6 +71,7 @@ pub fn assess(status: &mut StatusReport, reports: &SelfReports, obstacles: &[Obs
     assessment.check_setup();
     assessment.check_services_of_master();
     assessment.check_redundancy();
+    assessment.check_senders();
     assessment.check_alerts(obstacles);
     assessment.note_intentions();
     let Assessment { found, predicates, .. } = assessment;

@@ -198,6 +198,8 @@ pub struct SelfReport {
     pub next_hops: BTreeMap<String, String>,
     /// When the previous daemon last wrote to the disk, and when this one started (R272).
     pub downtime: Option<(WallTime, WallTime)>,
+    /// Whether it runs the small build, which sends no alerts.
+    pub is_small: bool,
 }
 
 impl SelfReport {

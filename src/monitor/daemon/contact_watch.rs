@@ -21,18 +21,20 @@ use crate::daemon::service::Monitor;
 
 /// The interval at which the master connects to the server of a default contact.
 const PROBE_EVERY: Duration = Duration::from_secs(60);
+/// The same for another voter, which may have to report the loss of the master.
+const FOLLOWER_PROBE_EVERY: Duration = Duration::from_secs(15 * 60);
 /// The pause before the first connection, so that the mistakes of a setup can be corrected first.
 const FIRST_AFTER: Duration = Duration::from_secs(30);
 /// The pause after a failure. Only the second one in a row is a finding.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
-/// After this many failures in a row, the usual interval applies again.
+/// After this many failures in a row, the master's interval applies.
 const RETRIES_MAX: u32 = 24;
 
 /// What this node has learned about the contacts of one revision of cluster.yaml.
 #[derive(Debug, Default)]
 pub(super) struct ContactEvidence {
     revision: u64,
-    /// None unless this node holds the lease.
+    /// None unless this node is a voter that watches the others.
     next_probe: Option<Deadline>,
     is_probing: bool,
     /// How many probes have failed in a row, and why the last one has.
@@ -45,7 +47,9 @@ impl Monitor {
     /// Starts a probe if one is due.
     pub(super) fn watch_contacts(self: &Arc<Self>) {
         let committed = self.committed();
-        let is_wanted = self.watches_nodes() && self.driver.lease().term_at(clock::now()).is_some();
+        let is_wanted =
+            self.watches_nodes() && committed.config().watch.voters.contains(&self.node);
+        let holds_lease = self.driver.lease().term_at(clock::now()).is_some();
         let mut evidence = lock(&self.contact_evidence);
         if std::mem::replace(&mut evidence.revision, committed.document.revision)
             != evidence.revision
@@ -58,7 +62,11 @@ impl Monitor {
             (evidence.next_probe, evidence.unreachable) = (None, None);
             return;
         }
-        let due = *evidence.next_probe.get_or_insert_with(|| Deadline::after(FIRST_AFTER));
+        let mut due = evidence.next_probe.unwrap_or_else(|| Deadline::after(FIRST_AFTER));
+        if holds_lease || evidence.unreachable.is_some() {
+            due = due.min(Deadline::after(PROBE_EVERY));
+        }
+        evidence.next_probe = Some(due);
         if !due.has_passed() || evidence.is_probing {
             return;
         }
@@ -92,7 +100,7 @@ impl Monitor {
         let count = evidence.unreachable.as_ref().map_or(0, |it| it.0) + 1;
         let is_retried = failure.is_some() && count < RETRIES_MAX;
         evidence.next_probe =
-            Some(Deadline::after(if is_retried { RETRY_AFTER } else { PROBE_EVERY }));
+            Some(Deadline::after(if is_retried { RETRY_AFTER } else { FOLLOWER_PROBE_EVERY }));
         (evidence.unreachable, evidence.is_probing) = (failure.map(|why| (count, why)), false);
     }
 

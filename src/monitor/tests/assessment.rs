@@ -640,3 +640,19 @@ fn the_advised_check_uses_the_port_of_the_service_unless_a_check_names_its_addre
     assert_eq!(advice("address: 'fd00::1'", "checks: [{name: a, tcp: '[fd00::1]:1'}]"), None);
     assert_eq!(advice("run: nginx", other), None);
 }
+
+#[test]
+fn a_follower_without_a_route_to_the_contacts_is_a_risk_if_no_other_could_send() {
+    let level = |mute: &[&str], is_small| {
+        let mut scene = Scene::changed(|it| it.report("charlie").is_small = is_small);
+        for id in mute {
+            let finding = Finding::risk(Code::ContactUnreachable, "no route", "add one");
+            scene.report(id).findings.push(finding.on(id));
+        }
+        scene.verdict().0
+    };
+    assert_eq!(level(&["bravo"], false), "good");
+    assert_eq!(level(&["bravo"], true), "warning");
+    assert_eq!(level(&["bravo", "charlie"], false), "warning");
+    assert_eq!(level(&["alpha"], false), "warning");
+}

@@ -149,6 +149,7 @@ impl Control {
             hardware,
             next_hops,
             downtime: self.doctor_facts.downtime,
+            is_small: !extension::is_full(),
             ..SelfReport::default()
         };
         // Without the interfaces, only the listed address is known to be this machine's.

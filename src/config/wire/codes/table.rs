@@ -766,7 +766,7 @@ codes! {
             "Checks are down, or other incidents are open.",
             "See quorate incidents.";
         ContactUnreachable = "contact-unreachable":
-            "The master cannot connect to the server of any default contact.",
+            "A voter cannot connect to the server of any default contact.",
             "Check that server and the route to it; quorate contact test CONTACT tries a message.";
         NoQuorum = "no-quorum":
             "This node receives messages from too few voters for a quorum.",
