@@ -20,6 +20,13 @@ use super::yaml::{self, YamlNode};
 /// The keys that say where an entry connects to, besides the URLs that are secret themselves.
 const DESTINATIONS: [&str; 6] = ["http", "url", "server", "tcp", "tls", "udp"];
 
+/// Headers that only describe a request. Output masks them, but they may go to a new host.
+const DESCRIPTIVE_HEADERS: &str = "accept-charset accept-encoding connection content-encoding \
+    content-language dnt forwarded from if-modified-since if-none-match origin pragma prefer \
+    priority range upgrade upgrade-insecure-requests via x-forwarded-for x-forwarded-host \
+    x-forwarded-port x-forwarded-prefix x-forwarded-proto x-forwarded-scheme x-forwarded-ssl \
+    x-real-ip x-requested-with";
+
 /// Fails if a secret has a new host `after` a change of a `mapping`, and is not `given` anew. Each of
 /// those is a dotted key, and covers the keys below it.
 pub(super) fn refuse_moved_secrets(
@@ -209,7 +216,8 @@ impl Outgoing {
                     }
                 }
                 (Secrecy::Headers, YamlNode::Table(headers)) => {
-                    let secret = headers.iter().filter(|it| !masks::is_public_header(&it.0));
+                    let secret =
+                        headers.iter().filter(|(name, value)| may_be_credential(name, value));
                     self.in_requests.extend(secret.map(|it| (place.of_key(&it.0), it.1.clone())));
                 }
                 (Secrecy::IfSensitive, YamlNode::Text(text)) if !masks::is_sensitive(text) => {}
@@ -243,6 +251,13 @@ impl Outgoing {
         let proxy = self.proxy.clone().filter(|_| !is_encrypted(target, entries));
         [host_of(target)].into_iter().chain(proxy).collect()
     }
+}
+
+/// A header that quorate does not know may be a credential, whatever its name is.
+fn may_be_credential(name: &str, value: &YamlNode) -> bool {
+    let is_file = matches!(value, YamlNode::Table(_));
+    let is_descriptive = DESCRIPTIVE_HEADERS.split(' ').any(|it| it.eq_ignore_ascii_case(name));
+    !masks::is_public_header(name) && (is_file || !is_descriptive)
 }
 
 fn is_destination(key: &Key) -> bool {

@@ -249,6 +249,8 @@ const MOVED_MASKS: &str = r#"
     checks: [{name: c, http: "http://a", bearer: hunter2}] | c, | c, proxy: "http://b:1", => checks.c.bearer
     checks: [{name: c, http: "https://a", bearer: hunter2}] | c, | c, proxy: "http://b:1", => fine
     checks: [{name: c, http: "http://a", bearer: {file: /s}}, {name: d, beat: 1h, token: hunter2}] | //a | //b => fine
+    checks: [{name: c, http: "http://a", headers: {X-Forwarded-Proto: https}}] | //a | //b => fine
+    checks: [{name: c, http: "http://a", headers: {X-Shop: hunter2}}] | //a | //b => checks.c.headers.X-Shop
     checks: [{name: c, http: "http://a/?token=hunter2"}] | //a | //b => checks.c.http
     checks: [{name: c, http: "http://u:hunter2@a/"}] | @a | @b => checks.c.http
     checks: [{name: c, http: "http://a", bearer: hunter2}] | //a", bearer | //b", user => checks.c.user
