@@ -1,19 +1,21 @@
-//! Incidents about findings that last: one for each cause (M25).
+//! Incidents about findings that last (M25). The findings with one code about one service share an
+//! incident, which is told again for each new cause (M32).
 //!
 //! Every voter keeps the times, so that they survive changes of master. A finding that comes and
 //! goes adds up its time, and counts as over only after it has stayed away.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_protocol::text::Name;
+use quorate_protocol::text::{Name, REASON_BYTES_MAX, one_line};
 use quorate_protocol::time::LocalTime;
 
 use crate::config::{MonitorConfig, Severity};
-use crate::record::{Record, Subject};
+use crate::record::{Incident, IncidentCause, Record, Subject};
 use crate::roster::Roster;
 use crate::time::Now;
-use crate::{incidents, services};
+use crate::{incidents, services, spreading};
 
 /// For how long a finding has to be absent before its incident ends.
 const ABSENCE_MIN: Duration = Duration::from_secs(6);
@@ -34,8 +36,8 @@ pub struct FindingsSample {
 pub struct FindingSample {
     /// The subject of its incident.
     pub subject: Subject,
-    /// The node that it is about.
-    pub node: Option<Name>,
+    /// What distinguishes it from other findings with that subject.
+    pub cause: IncidentCause,
     pub title: Arc<str>,
     pub reason: Arc<str>,
     pub advice: Arc<str>,
@@ -46,6 +48,12 @@ pub struct FindingSample {
     pub delay_min: Duration,
 }
 
+impl FindingSample {
+    fn is(&self, subject: &Subject, cause: &IncidentCause) -> bool {
+        self.subject == *subject && self.cause.key == cause.key
+    }
+}
+
 #[derive(Clone, Debug)]
 struct Tracked {
     sample: FindingSample,
@@ -53,6 +61,8 @@ struct Tracked {
     last_seen: LocalTime,
     /// For how long it has been a cause.
     lasted: Duration,
+    /// The same for any finding with its subject. The words of a probe may differ in each result.
+    subject_lasted: Duration,
 }
 
 /// What one node knows of the findings over time.
@@ -70,31 +80,48 @@ impl FindingTimes {
         let before = std::mem::replace(&mut self.observed, now);
         for old in self.tracked.iter_mut().filter(|it| it.last_seen == before && it.sample.is_cause)
         {
-            old.lasted += now.since(before).min(PAUSE_MAX);
+            let passed = now.since(before).min(PAUSE_MAX);
+            old.lasted += passed;
+            old.subject_lasted += passed;
         }
         self.tracked.retain(|it| now.since(it.last_seen) < FORGOTTEN_AFTER);
-        // The findings are sorted, and the first one with a subject speaks for all.
+        // The findings are sorted, and the first one with a cause speaks for all.
         for sample in sample.findings.into_iter().rev() {
-            match self.tracked.iter_mut().find(|it| it.sample.subject == sample.subject) {
-                Some(old) => (old.sample, old.last_seen) = (sample, now),
-                None => {
-                    self.tracked.push(Tracked {
-                        sample,
-                        since: now,
-                        last_seen: now,
-                        lasted: Duration::ZERO,
-                    });
-                }
-            }
+            self.track(sample, now);
         }
         let since = |name: &Name| self.known.iter().find(|it| it.0 == *name).map_or(now, |it| it.1);
         self.known = sample.known.into_iter().map(|name| (name.clone(), since(&name))).collect();
     }
 
+    fn track(&mut self, sample: FindingSample, now: LocalTime) {
+        let related = self.tracked.iter().filter(|it| it.sample.subject == sample.subject);
+        let since = related.clone().map(|it| it.since).min().unwrap_or(now);
+        let subject_lasted = related.map(|it| it.subject_lasted).max().unwrap_or_default();
+        let new = Tracked { sample, since, last_seen: now, lasted: Duration::ZERO, subject_lasted };
+        match self
+            .tracked
+            .iter_mut()
+            .find(|it| it.sample.is(&new.sample.subject, &new.sample.cause))
+        {
+            Some(old) => *old = Tracked { lasted: old.lasted, ..new },
+            None => self.tracked.push(new),
+        }
+    }
+
+    /// The findings of the last sample that may open an incident.
+    fn causes(&self) -> impl Iterator<Item = &Tracked> {
+        self.tracked.iter().rev().filter(|it| it.last_seen == self.observed && it.sample.is_cause)
+    }
+
     /// Whether a finding with that subject was there a moment ago.
     pub(super) fn has(&self, subject: &Subject) -> bool {
-        let is_recent = |it: &Tracked| self.observed.since(it.last_seen) < ABSENCE_MIN;
-        self.tracked.iter().any(|it| it.sample.subject == *subject && is_recent(it))
+        self.recent().any(|it| it.subject == *subject)
+    }
+
+    fn recent(&self) -> impl Iterator<Item = &FindingSample> {
+        let recent =
+            self.tracked.iter().rev().filter(|it| self.observed.since(it.last_seen) < ABSENCE_MIN);
+        recent.map(|it| &it.sample)
     }
 
     /// Whether the findings of `node` have been known for long enough to tell that one is over.
@@ -122,40 +149,95 @@ pub(super) fn update_incidents(
                 Some(service) => services::end_if_settled(open, &service, roster, now),
                 None => open.ended = Some(now.wall),
             }
+        } else {
+            note_repairs(open, roster);
         }
     }
     let is_reported = record.watch.is_active && config.watch.covers_cluster();
     let Some(delay) = config.watch.nodes.filter(|_| is_reported) else { return };
     // The nodes notice the loss of a peer at different moments, which gives findings for that long.
     let delay = delay.max(ABSENCE_MIN);
-    let present = times.tracked.iter().filter(|it| it.last_seen == times.observed);
-    for Tracked { sample, since, .. } in
-        present.filter(|it| it.sample.is_cause && it.lasted >= delay.max(it.sample.delay_min))
-    {
-        // The incident about a lost voter or a service covers whatever else is wrong with it.
-        let covering = [
-            Some(sample.subject.clone()),
-            sample.node.clone().map(Subject::Node),
-            service_of(&sample.subject).map(Subject::Service),
-        ];
-        let is_covered = |subject: &Subject| covering.iter().flatten().any(|it| it == subject);
-        let is_silent =
-            sample.node.as_ref().and_then(|it| roster.voter(it)).is_some_and(|it| it.is_silent());
-        let is_lost = matches!(sample.subject, Subject::Node(_));
-        if record.open_incidents().any(|it| is_covered(&it.subject))
-            || is_silent && !is_lost
-            || record.room_for_outages() == 0
-        {
-            continue;
+    for tracked in times.causes().filter(|it| it.lasted >= it.sample.delay_min) {
+        let is_open = record.open_incidents().any(|it| it.subject == tracked.sample.subject);
+        let lasted = if is_open { tracked.lasted } else { tracked.subject_lasted };
+        if lasted >= delay && !is_covered(record, roster, &tracked.sample) {
+            report(record, roster, tracked, now);
         }
-        let incident =
-            incidents::begin(record, sample.subject.clone(), sample.reason.clone(), now.wall);
-        (incident.since, incident.seen_by) = (now.wall_at(*since), vec![roster.node.clone()]);
-        incident.title = (!is_lost).then(|| sample.title.clone());
-        incident.advice = Some(sample.advice.clone());
-        if !sample.is_outage && !is_lost {
-            incident.severity = Severity::Warning;
+    }
+}
+
+/// The incident about a lost voter or a service covers whatever else is wrong with it.
+fn is_covered(record: &Record, roster: &Roster, sample: &FindingSample) -> bool {
+    let node = &sample.cause.node;
+    let covering =
+        [node.clone().map(Subject::Node), service_of(&sample.subject).map(Subject::Service)];
+    let is_silent = node.as_ref().and_then(|it| roster.voter(it)).is_some_and(|it| it.is_silent());
+    is_silent && !matches!(sample.subject, Subject::Node(_))
+        || record
+            .open_incidents()
+            .any(|open| covering.iter().flatten().any(|it| *it == open.subject))
+}
+
+/// Opens the incident of a finding that is `due`, or tells it again. Its message names the other
+/// present causes too, so that a fault of several nodes rings once.
+fn report(record: &mut Record, roster: &Roster, due: &Tracked, now: Now) {
+    let sample = &due.sample;
+    let is_own = |it: &Incident| it.ended.is_none() && it.subject == sample.subject;
+    let incident = match record.incidents.iter().position(is_own) {
+        // A master of an earlier release has told it.
+        Some(index) if record.incidents[index].causes.is_empty() => &mut record.incidents[index],
+        Some(index) if spreading::is_news(&record.incidents[index], &sample.cause, now.wall) => {
+            spreading::tell_again(&mut record.incidents[index], now.wall);
+            &mut record.incidents[index]
         }
+        None if record.room_for_outages() > 0 => open(record, roster, due, now),
+        Some(_) | None => return,
+    };
+    spreading::add_cause(incident, sample.cause.clone());
+    for other in roster.findings.causes().filter(|it| it.sample.subject == sample.subject) {
+        spreading::add_cause(incident, other.sample.cause.clone());
+    }
+    describe(incident, sample, &roster.findings);
+}
+
+fn open<'a>(record: &'a mut Record, roster: &Roster, due: &Tracked, now: Now) -> &'a mut Incident {
+    let Tracked { sample, since, .. } = due;
+    let incident =
+        incidents::begin(record, sample.subject.clone(), sample.reason.clone(), now.wall);
+    incident.since = now.wall_at(*since);
+    incident.seen_by = vec![roster.node.clone()];
+    if !sample.is_outage && !matches!(sample.subject, Subject::Node(_)) {
+        incident.severity = Severity::Warning;
+    }
+    incident
+}
+
+/// Marks the causes that are over, and describes `incident` by those that are left.
+fn note_repairs(incident: &mut Incident, roster: &Roster) {
+    let times = &roster.findings;
+    let Some(left) = times.recent().find(|it| it.subject == incident.subject) else { return };
+    let mut has_changed = false;
+    for cause in incident.causes.iter_mut().filter(|it| !it.is_over) {
+        cause.is_over = times.knows(cause.node.as_ref().unwrap_or(&roster.node))
+            && !times.recent().any(|it| it.is(&incident.subject, cause));
+        has_changed |= cause.is_over;
+    }
+    if has_changed {
+        describe(incident, left, times);
+    }
+}
+
+/// Gives `incident` the words of `first`, followed by its other causes.
+fn describe(incident: &mut Incident, first: &FindingSample, times: &FindingTimes) {
+    let others = times.causes().map(|it| &it.sample);
+    let others = others.filter(|it| it.subject == first.subject && it.reason != first.reason);
+    let others: BTreeSet<_> =
+        others.map(|it| if it.title == first.title { &*it.reason } else { &*it.title }).collect();
+    let parts: Vec<_> = [&*first.reason].into_iter().chain(others).collect();
+    incident.reason = one_line(&parts.join("; "), 2 * REASON_BYTES_MAX).into();
+    incident.advice = Some(first.advice.clone());
+    if !matches!(first.subject, Subject::Node(_)) {
+        incident.title = Some(first.title.clone());
     }
 }
 

@@ -440,6 +440,9 @@ fn continue_incident(
     if is_warning && state.is_failing && keeps(MonitorRule::WarningWaitsForOutage) {
         return;
     }
+    if is_warning && goes_on && keeps(MonitorRule::NewCause) {
+        spreading::follow_warning(incident, ballot, now);
+    }
     let changed = changes.last().copied().unwrap_or(now);
     // Time alone shows neither that a failure goes on, nor that a target works. A dependency
     // that fails meanwhile has not caused the failure, and does not lengthen the wait (R255).

@@ -170,6 +170,8 @@ pub enum MonitorRule {
     SuccessRefutes,
     /// M28: the failures during a short outage of the uplink are neither told nor flapping.
     BadLine,
+    /// M32: a new cause of an open incident is told.
+    NewCause,
     /// N1: nothing is sent before a majority has stored its attempt.
     CommitFirst,
     /// N2: what may not have been delivered is sent again.

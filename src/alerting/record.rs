@@ -413,9 +413,24 @@ pub struct Incident {
     /// When the last failure ended, if it is flapping and no further one is part of it (M5).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovered: Option<WallTime>,
-    /// When it last spread from some nodes to most (M4).
+    /// The causes that it has had, if it can have several (M32). Releases up to 0.11 drop them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub causes: Vec<IncidentCause>,
+    /// When it last spread from some nodes to most (M4), or got a new cause (M32).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub spread: Option<WallTime>,
+}
+
+/// One of the causes that share an incident.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct IncidentCause {
+    /// Identifies it within that incident.
+    pub key: u64,
+    /// The node that it is about.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<Name>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_over: bool,
 }
 
 /// How many nodes saw the problem of an incident, and how many did not.
@@ -453,6 +468,7 @@ impl Incident {
             is_behind_uplink: false,
             overran: None,
             recovered: None,
+            causes: Vec::new(),
             spread: None,
         }
     }

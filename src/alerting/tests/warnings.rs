@@ -318,3 +318,18 @@ fn the_silence_of_a_group_covers_its_checks_and_no_others() {
     world.run_for(10);
     assert_eq!(world.told(0).len(), 3);
 }
+
+/// M32
+#[test]
+fn a_second_cause_of_a_warning_is_told_once() {
+    shows(&[MonitorRule::NewCause], || {
+        let mut world = settled(3, config(3, 1, 1));
+        world.targets[0].warns = true;
+        for expires in [false, true, false, true] {
+            world.targets[0].expires = expires;
+            world.run_for(1000);
+        }
+        assert_eq!(world.told(0), ["t0000 down", "t0000 still-down"]);
+        assert_eq!(&*world.committed.incidents[0].reason, "it expires; slow");
+    });
+}

@@ -8,7 +8,7 @@ use crate::command::MonitorCommand;
 use crate::config::{CheckMode, MonitorConfig, WatchPolicy};
 use crate::findings::FindingSample;
 use crate::mutant::MonitorRule;
-use crate::record::{CheckState, Subject};
+use crate::record::{CheckState, IncidentCause, Subject};
 use crate::services::{ServiceCondition, ServiceSample};
 use crate::tests::sim::watching::{self, WatchedWorld, node_name};
 use crate::tests::sim::world::check_name;
@@ -73,7 +73,7 @@ fn finding(subject: Subject) -> Vec<FindingSample> {
     let (title, advice) = ("n2 has a broken hook".into(), "repair it".into());
     vec![FindingSample {
         subject,
-        node,
+        cause: IncidentCause::new("", "", node),
         title,
         reason,
         advice,
@@ -755,4 +755,71 @@ fn an_alert_that_has_waited_names_the_voters_that_are_still_lost() {
     world.watchers[0].is_mute = false;
     world.run_for(60);
     assert_eq!(world.told[0].incident.title.as_deref(), Some("n0 has lost n2, n3 and n4"));
+}
+
+/// The finding that `node` is not ready to run web.
+fn unready(node: usize, why: &str) -> Vec<FindingSample> {
+    let name = node_name(node);
+    vec![FindingSample {
+        cause: IncidentCause::new(&name, why, Some(name.clone())),
+        title: format!("{name} is not ready").into(),
+        reason: format!("{name}: {why}").into(),
+        ..finding(Subject::Finding("unready of web".into())).remove(0)
+    }]
+}
+
+/// M32
+#[test]
+fn a_second_cause_is_told_in_spite_of_an_acknowledgement_and_outlasts_the_first() {
+    shows(&[MonitorRule::NewCause], || {
+        let mut world = settled(config(3, 0));
+        observe_web(&mut world, &ServiceCondition::Running);
+        world.watchers[1].findings = unready(1, "no program");
+        assert_eq!(world.news(40), ["finding unready of web down"]);
+        world.command(MonitorCommand::Acknowledge { name: "web".into(), by: "anna".into() });
+        world.watchers[2].findings = unready(2, "no user");
+        assert_eq!(world.news(40), ["finding unready of web still-down"]);
+        assert_eq!(&*world.told[1].incident.reason, "n2: no user; n1 is not ready");
+        world.elect(1);
+        world.watchers[2].findings.clear();
+        assert_eq!(world.news(60), NOTHING);
+        assert_eq!(&*world.committed.incidents[0].reason, "n1: no program");
+        world.watchers[2].findings = unready(2, "no user");
+        assert_eq!(world.news(600), NOTHING);
+        assert_eq!(world.news(300), ["finding unready of web still-down"]);
+    });
+}
+
+/// M32
+#[test]
+fn one_fault_of_several_nodes_rings_once_although_its_figures_change() {
+    let mut world = settled(config(3, 0));
+    observe_web(&mut world, &ServiceCondition::Running);
+    for step in 0..30 {
+        world.watchers[step % 3].findings = unready(step % 3, &format!("{step}MB are free"));
+        world.run_for(10);
+    }
+    assert_eq!(world.told.len(), 1);
+}
+
+/// M32
+#[test]
+fn a_probe_whose_words_keep_changing_is_told_once() {
+    let mut world = settled(config(3, 0));
+    observe_web(&mut world, &ServiceCondition::Running);
+    for length in 1..30 {
+        world.watchers[2].findings = unready(2, &"x".repeat(length));
+        world.run_for(10);
+    }
+    assert_eq!(world.told.len(), 1);
+}
+
+/// M32
+#[test]
+fn two_causes_that_begin_together_on_one_node_are_both_named() {
+    let mut world = settled(config(3, 0));
+    observe_web(&mut world, &ServiceCondition::Running);
+    world.watchers[2].findings = [unready(2, "no stream"), unready(2, "a kept copy")].concat();
+    assert_eq!(world.news(90), ["finding unready of web down"]);
+    assert_eq!(&*world.told[0].incident.reason, "n2: no stream; n2: a kept copy");
 }

@@ -179,7 +179,7 @@ impl Assessment<'_> {
         let is_own = |it: &&Finding| it.is_on(master) && it.service.as_deref() == Some(name);
         self.find(&[Code::Suspended, Code::MasterStopping, Code::NoMaster])
             .or(self.find_on(master, &AGAINST_SERVICES))
-            .or(self.found.iter().find(is_own))
+            .or(self.found.iter().filter(|it| !is_about_probe(it)).find(is_own))
     }
 }
 
@@ -242,7 +242,7 @@ pub fn bars(finding: &Finding, service: Option<&str>) -> bool {
 }
 
 /// Whether `finding` reports a probe that neither stops nor moves its service.
-pub(super) fn is_about_probe(finding: &Finding) -> bool {
+pub fn is_about_probe(finding: &Finding) -> bool {
     finding.is_about(Code::ServiceNotReady, PROBE)
 }
 

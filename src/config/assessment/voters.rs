@@ -131,7 +131,8 @@ impl Assessment<'_> {
             let advice = format!("quorate status on {id} shows all objections");
             let causes =
                 [Code::RunnerDown, Code::HeldBack, Code::ServiceNotReady, Code::CleanupFailed];
-            let cause = self.find_on(id, &causes);
+            // A probe that only alerts makes no node ineligible.
+            let cause = self.find_among(&causes, |it| it.is_on(id) && !super::is_about_probe(it));
             self.add(Finding::risk(Code::HeldBack, message, advice).on(id).because(cause));
         }
     }

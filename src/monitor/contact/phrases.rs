@@ -137,6 +137,8 @@ pub(super) fn sentence(notice: &Notice, now: WallTime, limit: usize) -> String {
             let title = title.unwrap_or_else(|| format!("{about} has a problem"));
             return match notice.kind {
                 NoticeKind::Down => title,
+                // The title is that of a later cause.
+                NoticeKind::StillDown if incident.causes.len() > 1 => title,
                 NoticeKind::StillDown => format!("{title} (for {lasted})"),
                 NoticeKind::Up if incident.is_withdrawn => {
                     format!("{about} was stopped or removed after having a problem for {lasted}")

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use quorate_alerting::blackout::Downtime;
 use quorate_alerting::findings::{FindingSample, FindingsSample};
-use quorate_alerting::record::Subject;
+use quorate_alerting::record::{IncidentCause, Subject};
 use quorate_alerting::services::{ServiceCondition, ServiceSample};
-use quorate_config::assessment::{Causes, SelfReports, awaits_pull};
+use quorate_config::assessment::{Causes, SelfReports, awaits_pull, is_about_probe};
 use quorate_config::wire::codes::Code;
 use quorate_config::wire::control::StatusReport;
 use quorate_config::wire::findings::{Effect, Finding};
@@ -40,7 +40,7 @@ pub fn sample(status: &StatusReport, reports: &SelfReports) -> FindingsSample {
             // A voter that is only silent is judged with the times of reboots (M8).
             Subject::Node(finding.node.as_deref().filter(|_| !finding.is(Code::NodeSilent))?.into())
         } else if let Some(service) = &finding.service {
-            // One service that fails on several nodes has one cause.
+            // One service that fails on several nodes has one incident.
             let topic = if awaits_pull(finding) { "/definition" } else { "" };
             Subject::Finding(format!("{}{topic} of {service}", finding.code).into())
         } else {
@@ -53,7 +53,7 @@ pub fn sample(status: &StatusReport, reports: &SelfReports) -> FindingsSample {
             || is_upgraded && !family.clone().any(has_own_incident);
         Some(FindingSample {
             subject,
-            node: finding.node.as_deref().map(Into::into),
+            cause: cause_of(finding),
             title: one_line(&finding.title(), REASON_BYTES_MAX).into(),
             reason: one_line(&causes.explanation(finding), REASON_BYTES_MAX).into(),
             advice: one_line(&finding.advice, ADVICE_BYTES_MAX).into(),
@@ -68,6 +68,19 @@ pub fn sample(status: &StatusReport, reports: &SelfReports) -> FindingsSample {
         findings: troubles.filter_map(sample).collect(),
         known: known.map(|it| &it.id).chain([&status.node]).map(|it| it.as_str().into()).collect(),
     }
+}
+
+/// What distinguishes `finding` from the others of its incident (M32).
+fn cause_of(finding: &Finding) -> IncidentCause {
+    let node = finding.node.as_deref().map(Into::into);
+    // The node of a finding about an address has only noticed it.
+    let is_about_address = finding.is(Code::AddressTaken) || finding.is(Code::AddressUnanswered);
+    if finding.service.is_none() || is_about_address {
+        return IncidentCause::new("", "", node);
+    }
+    // All probes of a node share one finding.
+    let text = if is_about_probe(finding) { finding.message.as_str() } else { "" };
+    IncidentCause::new(&finding.id, text, node)
 }
 
 /// Services, the quorum and contacts have incidents of their own, or none that could be delivered.

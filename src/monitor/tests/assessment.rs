@@ -656,3 +656,18 @@ fn a_follower_without_a_route_to_the_contacts_is_a_risk_if_no_other_could_send()
     assert_eq!(level(&["bravo", "charlie"], false), "warning");
     assert_eq!(level(&["alpha"], false), "warning");
 }
+
+/// M32
+#[test]
+fn a_probe_that_only_alerts_is_the_cause_of_nothing_else() {
+    let mut scene = Scene::changed(|scene| {
+        (0..3).for_each(|node| scene.web_on(node).probe_limit = Some("a copy is kept".into()));
+        scene.charlie().healthy = Some(false);
+        scene.status.services[0].state = ServiceState::Failed;
+    });
+    let findings = scene.assessed().findings;
+    assert!(
+        findings.iter().flat_map(|it| &it.cause).all(|it| !it.contains("probe")),
+        "{findings:?}"
+    );
+}

@@ -165,6 +165,9 @@ pub(super) fn verdict(threads: &[ProbeThread<ProbeState>]) -> ProbeState {
     threads.iter().map(ProbeThread::latest).fold(ProbeState::Passes, |all, one| match (all, one) {
         (fails @ ProbeState::Fails(_), _) | (_, fails @ ProbeState::Fails(_)) => fails,
         (ProbeState::Unknown, _) | (_, ProbeState::Unknown) => ProbeState::Unknown,
+        (ProbeState::Inconclusive(first), ProbeState::Inconclusive(second)) => {
+            ProbeState::Inconclusive(format!("{first}; {second}"))
+        }
         (ProbeState::Passes, other) | (other @ ProbeState::Inconclusive(_), _) => other,
     })
 }

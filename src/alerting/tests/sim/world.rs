@@ -80,6 +80,8 @@ pub(crate) struct Target {
     pub(crate) glitches: [u8; 5],
     /// It warns unless it is down.
     pub(crate) warns: bool,
+    /// Its warning has a second cause.
+    pub(crate) expires: bool,
     /// The nodes that it warns although it is well.
     pub(crate) slow_for: Vec<usize>,
     /// While it warns, every other probe of a node fails.
@@ -359,7 +361,10 @@ impl World {
                     ..ProbeResult::new(ProbeOutcome::Down, "500\r\nTo: \u{1b}[2J")
                 },
                 (false, false) if target.warns || target.slow_for.contains(&node) => {
-                    ProbeResult::new(ProbeOutcome::Warning, "slow")
+                    ProbeResult::new(
+                        ProbeOutcome::Warning,
+                        if target.expires { "it expires; slow" } else { "slow" },
+                    )
                 }
                 (false, false) => ProbeResult {
                     is_own_address: target.host == Some(node),
