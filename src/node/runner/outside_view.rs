@@ -5,6 +5,7 @@
 //!
 //! The master's own address is asked for too. A repeater or a virtual network may answer in the name
 //! of other machines, and whatever answers for the master's own address stands for the master.
+//! If that address cannot be asked for, a single answer may come from such a proxy.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -40,11 +41,10 @@ pub(super) fn ask<'a>(
     }
     queries.extend(master.and_then(|ip| query_in_own_network(&view, ip, None)));
     let answers = Announcer::open()?.resolve(&queries)?;
-    let of_master = answers.get(names.len()).cloned().unwrap_or_default();
+    let of_master = answers.get(names.len());
     let mut found: Vec<AddressAnswers> = Vec::new();
     for ((service, query), machines) in names.into_iter().zip(&queries).zip(&answers) {
-        let others = machines.difference(&of_master).take(MACHINES_MAX);
-        let others: BTreeSet<_> = others.copied().map(hardware_text).collect();
+        let others = other_machines(machines, of_master);
         let is_same = |it: &AddressAnswers| {
             it.service == *service && it.count == machines.len() && it.others == others
         };
@@ -60,6 +60,19 @@ pub(super) fn ask<'a>(
         }
     }
     Ok(found)
+}
+
+/// Those of `machines` that may be others than the master. `of_master` have answered for the
+/// master's own address, if that was asked for.
+fn other_machines(
+    machines: &BTreeSet<[u8; 6]>,
+    of_master: Option<&BTreeSet<[u8; 6]>>,
+) -> BTreeSet<String> {
+    let others = machines.iter().filter(|machine| match of_master {
+        Some(of_master) => !of_master.contains(*machine),
+        None => machines.len() > 1,
+    });
+    others.take(MACHINES_MAX).copied().map(hardware_text).collect()
 }
 
 /// None if no answer is to be expected. An address that is on this machine, or whose interface has a
