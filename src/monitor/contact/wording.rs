@@ -257,7 +257,10 @@ impl<'a> Wording<'a> {
     fn line(&self, notice: &Notice) -> String {
         let value = |variable| self.built_in(notice, variable, usize::MAX);
         let sentence = phrases::sentence(notice, self.now, usize::MAX);
-        let mut line = format!("{sentence}: {}", phrases::cause(notice));
+        let has_result = matches!(notice.incident.subject, Subject::Failover | Subject::Quorum(_));
+        let label =
+            if notice.kind == NoticeKind::Up && !has_result { "; the reason was" } else { "" };
+        let mut line = format!("{sentence}{label}: {}", phrases::cause(notice));
         if !notice.incident.seen_by.is_empty() {
             line += &format!(" (seen by {})", value(Variable::SeenBy));
         }

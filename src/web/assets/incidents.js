@@ -29,7 +29,7 @@ export function incidentEntry(incident, controls) {
   const { kind, name } = topic(incident), isFinding = kind === 'finding';
   const current = isFinding && !ended ? findings().find(finding => finding.id === name) : null;
   const [tone, noun] = incident.planned ? ['maintenance', 'planned work'] : incident.warning ? ['warning', 'warning']
-    : isFinding ? [current?.state ?? 'partly', 'problem'] : ['down', 'outage'];
+    : isFinding ? [current?.state ?? 'partly', 'problem'] : ['down', incident.flapping ? 'flapping' : 'outage'];
   return h('li', { key: incident.number },
     h('div.ends.wrap',
       h('h3', check ? h('a', { href: checkPath(check) }, subject) : isFinding ? current?.message ?? reason : subject),
@@ -37,7 +37,8 @@ export function incidentEntry(incident, controls) {
     adviceLine(current?.advice),
     timeline([
       [incident.since, tone, joined(isFinding ? 'Began' : reason, seen_by.length && `seen by ${seen_by.join(', ')}`, incident.flapping && 'flapping')],
-      [ended, 'up', incident.withdrawn ? 'Removed or paused' : 'Recovered'],
+      // Flapping also ends when the check stays down.
+      [ended, incident.flapping ? 'paused' : 'up', incident.withdrawn ? 'Removed or paused' : incident.flapping ? 'Stopped flapping' : 'Recovered'],
       ...incident.notices.flatMap(notice => noticeSteps(notice, incident)),
       [incident.acknowledged_at, 'maintenance', `Acknowledged by ${incident.acknowledged_by}`],
       ...notesOf(incident, store.incidents?.notes ?? []).map(noteStep),
