@@ -41,7 +41,7 @@ use crate::wire::monitoring::ObstacleReport;
 
 pub use causes::Causes;
 pub use impact::Impact;
-pub use services::{awaits_pull, bars, is_about_probe};
+pub use services::{awaits_pull, bars, is_about_obstacle, is_about_probe};
 pub use voters::disk;
 
 /// The most findings about observers. `quorate status` lists all observers anyway.

@@ -13,6 +13,8 @@ const AGAINST_SERVICES: [Code; 3] = [Code::NodeSilent, Code::NoCarrier, Code::Ru
 const NOT_ELIGIBLE: &str = "it is not eligible to be master";
 /// Why a definition was never the wanted one.
 const CONFLICT: &str = "its file conflicts with a change or removal on another node";
+/// The topic of an obstacle that the service runner reports.
+const RUN: &str = "run";
 /// The topic of a probe whose result is only reported.
 const PROBE: &str = "probe";
 /// The topic of a definition that `service pull` has yet to bring to a node.
@@ -80,7 +82,7 @@ impl Assessment<'_> {
                 let cause = causes.next().or(self.find_on(id, &[Code::CleanupFailed]));
                 let link = self.find_on(&self.status.node, &[Code::LinkDead]);
                 let link = link.filter(|_| problem == ServiceProblem::Unreachable);
-                Some(finding("run", why, &test).because(cause.or(link)))
+                Some(finding(RUN, why, &test).because(cause.or(link)))
             }
         });
         let mistake = node.mistake.as_ref().map(|why| {
@@ -239,6 +241,11 @@ pub fn bars(finding: &Finding, service: Option<&str>) -> bool {
             None if finding.is(Code::HeldBack) => finding.cause.is_none() || service.is_none(),
             None => of_node.iter().any(|code| finding.is(*code)),
         }
+}
+
+/// Whether `finding` reports an obstacle that a service runner has found.
+pub fn is_about_obstacle(finding: &Finding) -> bool {
+    finding.is_about(Code::ServiceNotReady, RUN)
 }
 
 /// Whether `finding` reports a probe that neither stops nor moves its service.

@@ -251,6 +251,9 @@ pub struct ServiceNodeReport {
     pub conflicts: bool,
     /// How long the service has to work there to outlive its last failure; none if a start is enough.
     pub trial_ms: Option<u64>,
+    /// Whether `obstacle` is only an earlier failure. It is known only within the daemon.
+    #[serde(skip)]
+    pub has_failed_run: bool,
     /// Whether the service could move there.
     #[serde(default)]
     pub ready: bool,

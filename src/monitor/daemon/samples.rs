@@ -6,7 +6,9 @@ use quorate_alerting::blackout::Downtime;
 use quorate_alerting::findings::{FindingSample, FindingsSample};
 use quorate_alerting::record::{IncidentCause, Subject};
 use quorate_alerting::services::{ServiceCondition, ServiceSample};
-use quorate_config::assessment::{Causes, SelfReports, awaits_pull, is_about_probe};
+use quorate_config::assessment::{
+    Causes, SelfReports, awaits_pull, is_about_obstacle, is_about_probe,
+};
 use quorate_config::wire::codes::Code;
 use quorate_config::wire::control::StatusReport;
 use quorate_config::wire::findings::{Effect, Finding};
@@ -17,6 +19,8 @@ use quorate_system::clock;
 
 /// How long a node may take to pull a service before that is an incident. Routine work must not alert.
 const PULL_WITHIN: Duration = Duration::from_secs(600);
+/// A service outlives its failures by working for a minute. One that takes longer keeps failing.
+const TRIAL_WITHIN: Duration = Duration::from_secs(90);
 
 /// A command that is cut short is of no use, so advice has more room than a reason.
 const ADVICE_BYTES_MAX: usize = 2 * REASON_BYTES_MAX;
@@ -53,13 +57,13 @@ pub fn sample(status: &StatusReport, reports: &SelfReports) -> FindingsSample {
             || is_upgraded && !family.clone().any(has_own_incident);
         Some(FindingSample {
             subject,
-            cause: cause_of(finding),
+            cause: cause_of(status, finding),
             title: one_line(&finding.title(), REASON_BYTES_MAX).into(),
             reason: one_line(&causes.explanation(finding), REASON_BYTES_MAX).into(),
             advice: one_line(&finding.advice, ADVICE_BYTES_MAX).into(),
             is_cause: root.id == finding.id && is_reported && !is_excused,
             is_outage: family.any(|it| it.effect == Effect::Outage),
-            delay_min: if awaits_pull(finding) { PULL_WITHIN } else { Duration::ZERO },
+            delay_min: delay_of(status, finding),
         })
     };
     let troubles = all.iter().filter(|it| it.needs_action() && !it.node.iter().any(is_observer));
@@ -71,16 +75,35 @@ pub fn sample(status: &StatusReport, reports: &SelfReports) -> FindingsSample {
 }
 
 /// What distinguishes `finding` from the others of its incident (M32).
-fn cause_of(finding: &Finding) -> IncidentCause {
+fn cause_of(status: &StatusReport, finding: &Finding) -> IncidentCause {
     let node = finding.node.as_deref().map(Into::into);
     // The node of a finding about an address has only noticed it.
     let is_about_address = finding.is(Code::AddressTaken) || finding.is(Code::AddressUnanswered);
     if finding.service.is_none() || is_about_address {
         return IncidentCause::new("", "", node);
     }
+    // The time of the outage before it does not count.
+    if is_on_trial(status, finding) {
+        return IncidentCause::new(&finding.id, "trial", node);
+    }
     // All probes of a node share one finding.
     let text = if is_about_probe(finding) { finding.message.as_str() } else { "" };
     IncidentCause::new(&finding.id, text, node)
+}
+
+fn delay_of(status: &StatusReport, finding: &Finding) -> Duration {
+    if awaits_pull(finding) {
+        return PULL_WITHIN;
+    }
+    if is_on_trial(status, finding) { TRIAL_WITHIN } else { Duration::ZERO }
+}
+
+/// Whether `finding` is about the earlier failures of a service that runs again on that node.
+fn is_on_trial(status: &StatusReport, finding: &Finding) -> bool {
+    let service = status.services.iter().find(|it| finding.service.as_ref() == Some(&it.name));
+    let node = service.and_then(|it| it.on(finding.node.as_deref()?));
+    is_about_obstacle(finding)
+        && node.is_some_and(|it| it.has_failed_run && it.state == Some(ServiceState::Running))
 }
 
 /// Services, the quorum and contacts have incidents of their own, or none that could be delivered.

@@ -87,6 +87,7 @@ impl Scene {
             differs: false,
             conflicts: false,
             trial_ms: None,
+            has_failed_run: false,
             ready: true,
             obstacle: None,
             problem: None,
@@ -670,4 +671,19 @@ fn a_probe_that_only_alerts_is_the_cause_of_nothing_else() {
         findings.iter().flat_map(|it| &it.cause).all(|it| !it.contains("probe")),
         "{findings:?}"
     );
+}
+
+#[test]
+fn a_repaired_service_gets_the_time_to_outlive_its_failures() {
+    for has_failed_run in [false, true] {
+        let mut scene = Scene::changed(|scene| {
+            let web = scene.web_on(0);
+            web.state = Some(ServiceState::Running);
+            web.problem = Some(ServiceProblem::CannotRun);
+            web.has_failed_run = has_failed_run;
+        });
+        let found = sample(&scene.assessed(), &scene.reports).findings;
+        assert!(found[0].is_cause);
+        assert_eq!(found[0].delay_min.as_secs() > 60, has_failed_run);
+    }
 }

@@ -176,6 +176,7 @@ impl RecordView<'_> {
             differs: digest.as_ref().zip(wanted).is_some_and(|(own, wanted)| own != wanted),
             conflicts,
             trial_ms: service.and_then(|it| it.trial_ms),
+            has_failed_run: service.is_some_and(|it| it.has_failed_run),
             digest,
             ready: obstacle.is_none() && self.would_run(member, name, service),
             problem: obstacle.as_ref().map(|_| problem),
@@ -208,5 +209,14 @@ impl RecordView<'_> {
 
 fn obstacle_of(service: &LocalService) -> Option<String> {
     let is_unusable = service.mistake.is_some() && !service.counts();
-    if is_unusable { Some(HAS_MISTAKE.to_owned()) } else { service.obstacle.clone() }
+    if is_unusable {
+        return Some(HAS_MISTAKE.to_owned());
+    }
+    // The runner writes "this node", which is wrong on all others.
+    if service.has_failed_run
+        && let Some(why) = &service.last_failure
+    {
+        return Some(format!("its last run has failed: {why}"));
+    }
+    service.obstacle.clone()
 }
