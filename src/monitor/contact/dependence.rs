@@ -1,6 +1,6 @@
 //! Which outages could not be reported, because every contact needs what would be down.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use quorate_alerting::config::{CheckMode, CheckPolicy};
@@ -30,15 +30,15 @@ pub struct AlertTopology<'a> {
 type Target<'a> = (&'a str, Option<u16>);
 
 impl AlertTopology<'_> {
-    /// One sentence for each host and the contacts that need it.
+    /// One sentence for each set of contacts, with the hosts that they need.
     pub fn unreportable_outages(&self) -> Vec<String> {
         let config = &self.settings.config;
-        let mut found = BTreeMap::<_, Vec<String>>::new();
+        let mut found = BTreeMap::<_, Vec<(String, String)>>::new();
         let mut add = |subject: String, notify: &[Name], target: Target<'_>| {
             let contacts = self.with_fallbacks(notify);
             let needs_it = |name: &&str| self.all_need(&self.contacts[*name], target);
             if !contacts.is_empty() && contacts.iter().all(needs_it) {
-                found.entry((target.0.to_owned(), contacts)).or_default().push(subject);
+                found.entry(contacts).or_default().push((subject, target.0.to_owned()));
             }
         };
         for check in &self.settings.checks {
@@ -54,13 +54,14 @@ impl AlertTopology<'_> {
         for (noun, (name, host)) in parts.filter(|_| config.watch.nodes.is_some()) {
             add(format!("{noun} {name}"), &config.watch.notify, (host, None));
         }
-        let sentences = found.into_iter().map(|((host, contacts), subjects)| {
-            let subjects: Vec<_> = subjects.iter().map(String::as_str).collect();
-            let [subjects, contacts] =
-                [subjects, contacts].map(|it| names::abridged(&it, it.len()));
+        let sentences = found.into_iter().map(|(contacts, outages)| {
+            let subjects: Vec<_> = outages.iter().map(|(subject, _)| subject.as_str()).collect();
+            let hosts: BTreeSet<_> = outages.iter().map(|(_, host)| host.as_str()).collect();
+            let [subjects, contacts, hosts] = [subjects, contacts, Vec::from_iter(hosts)]
+                .map(|it| names::abridged(&it, it.len()));
             format!(
                 "an outage of {subjects} may not be reported until it is over: every contact \
-                 ({contacts}) needs {host}"
+                 ({contacts}) needs {hosts}"
             )
         });
         sentences.chain(self.heartbeat_within_cluster()).collect()

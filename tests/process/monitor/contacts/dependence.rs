@@ -115,3 +115,10 @@ fn a_secret_outlasts_its_file_system_but_not_its_removal() {
     assert_eq!(read(Ok(text("from a second thread"))), text("new"));
     assert!(files.outage(path).is_some());
 }
+
+#[test]
+fn several_names_of_one_host_are_one_finding() {
+    let voters = [("alpha", "10.0.0.1"), ("bravo", "10.0.0.5")];
+    let found = found(&voters, "http: 'http://nas.test'", "ntfy: 'https://ntfy.test/a'", "");
+    assert!(found.contains("of it and node bravo "), "{found}");
+}
