@@ -167,6 +167,10 @@ impl Change {
             self.correct_case(&paths.socket, console);
             self.keep_port(&paths.socket)?;
             let outcome = edit(&paths.socket, &self, flags, console)?;
+            if matches!(self, Self::MaintenanceOn(None)) && outcome == Exit::Done && !flags.dry_run
+            {
+                console.note("failover is off without a time limit, until quorate maintenance off");
+            }
             let is_suspended = matches!(self, Self::Suspend(_)) && outcome == Exit::Done;
             if is_suspended && !flags.dry_run {
                 return overrides::await_stop(&paths.socket, console);

@@ -17,6 +17,7 @@ use quorate_config::settings::paths::ResolvedPath;
 use quorate_config::settings::yaml_edit::{YamlEdit, YamlValue};
 use quorate_config::settings::{assignment, spelling};
 use quorate_system::failure::{Exit, Failure};
+use quorate_system::{clock, time_zone};
 
 use super::report;
 use crate::daemon::control::MonitorRequest;
@@ -367,6 +368,16 @@ fn new_name(edits: &[YamlEdit]) -> Option<&str> {
 /// Shows what each node makes of a check that was just saved, unless it is paused or takes beats.
 fn probe(socket: &ResolvedPath, name: &str, console: &mut Console<'_>) -> Result<(), Failure> {
     let settings = settings::parse(&committed(socket)?.body).map_err(invalid)?;
+    let policy = settings.as_ref().and_then(|all| all.config.checks.get(name));
+    if let Some(schedule) = policy.and_then(|it| it.beat.schedule.as_ref())
+        && schedule.zone == "UTC"
+        && !is_in_utc()
+    {
+        console.note(
+            "note: the schedule is in UTC, unlike this machine. If the job follows local \
+             time, append its zone, such as Europe/Berlin",
+        );
+    }
     let probed = settings.filter(|all| {
         all.check(name).is_some_and(|it| it.probe.is_some())
             && all.config.checks.get(name).is_some_and(|it| !it.is_paused)
@@ -380,4 +391,12 @@ fn probe(socket: &ResolvedPath, name: &str, console: &mut Console<'_>) -> Result
         }
     }
     Ok(())
+}
+
+/// Whether the local time is UTC in both halves of the year.
+fn is_in_utc() -> bool {
+    const HALF_YEAR_S: u64 = 183 * 86_400;
+    let zone = time_zone::of_process();
+    let now_s = clock::wall_ms() / 1000;
+    [now_s, now_s + HALF_YEAR_S].iter().all(|at| time_zone::offset_at(zone.as_ref(), *at).0 == 0)
 }
