@@ -18,6 +18,8 @@ use crate::terminal::width::{self, sanitized};
 
 /// Column at which the text after a label starts.
 const LABEL_WIDTH: usize = 13;
+/// A longer summary has the impact, the cause and the next step on lines of their own.
+const SENTENCE_ROWS_MAX: usize = 2;
 
 /// A whole status, for a screen of 80 columns and 24 rows with nine nodes.
 pub fn status(report: &StatusReport, style: Style) -> String {
@@ -57,7 +59,12 @@ pub(crate) fn summary(summary: &SummaryReport, style: Style) -> Vec<String> {
         Some(SummaryLevel::Alarm) => Tone::Bad,
         Some(SummaryLevel::Notice | SummaryLevel::Warning) | None => Tone::Warn,
     };
-    let lines = width::wrapped(&sanitized(&summary.text), style.columns());
+    let text = sanitized(&summary.text);
+    let mut lines = width::wrapped(&text, style.columns());
+    if lines.len() > SENTENCE_ROWS_MAX {
+        let clauses = text.split_inclusive("; ");
+        lines = clauses.flat_map(|it| width::wrapped(it.trim_end(), style.columns())).collect();
+    }
     lines.iter().map(|line| style.paint(tone, line)).collect()
 }
 
@@ -221,14 +228,32 @@ fn services(report: &StatusReport, style: Style) -> Option<String> {
         });
         problems.extend(problems_of(report, name).map(|it| it.message.clone()));
     }
+    problems.retain(|problem| !is_in_summary(report, problem));
     if problems.len() > PROBLEMS_MAX {
         problems.truncate(PROBLEMS_MAX);
         problems.push("more in quorate service list".to_owned());
     }
-    let parts: Vec<String> = parts.iter().chain(&problems).map(|it| sanitized(it)).collect();
+    let parts: Vec<String> = parts
+        .iter()
+        .chain(&problems)
+        .map(|it| sanitized(&without_known_reasons(report, it)))
+        .collect();
     let text = (!parts.is_empty()).then(|| folded(&parts, room(style)))?;
     let is_down = report.services.iter().any(|service| service.outage().is_some());
     Some(if is_down { style.paint(Tone::Bad, &text) } else { text })
+}
+
+/// `text` without the reasons for failed services that the first line of the status has given.
+fn without_known_reasons(report: &StatusReport, text: &str) -> String {
+    let failed = report.services.iter().filter(|it| it.state == ServiceState::Failed);
+    let mut known =
+        failed.filter_map(|it| it.reason.as_deref()).filter(|why| is_in_summary(report, why));
+    known.find_map(|why| text.strip_suffix(why)?.strip_suffix(": ")).unwrap_or(text).to_owned()
+}
+
+/// Whether the first line of the status has `text` already.
+fn is_in_summary(report: &StatusReport, text: &str) -> bool {
+    report.summary.as_ref().is_some_and(|summary| summary.text.contains(text))
 }
 
 /// The causes that keep nodes from running the service `name`.
@@ -386,7 +411,7 @@ fn fitness(report: &StatusReport, style: Style) -> Vec<(&'static str, String)> {
     }
     let others =
         report.objections.iter().filter(|what| !ObjectionSource::Health.is_source_of(what));
-    let others: Vec<_> = others.cloned().collect();
+    let others: Vec<_> = others.map(|it| without_known_reasons(report, it)).collect();
     if !others.is_empty() {
         lines.push(("ineligible", style.paint(Tone::Warn, &fold(&others))));
     }

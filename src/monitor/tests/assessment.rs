@@ -2,6 +2,8 @@
 
 use quorate_alerting::record::Subject;
 use quorate_cli::commands::service_watch::check_advice;
+use quorate_cli::query::render;
+use quorate_cli::terminal::style::Style;
 use quorate_config::assessment::{self, SelfReports, older};
 use quorate_config::settings::service;
 use quorate_config::wire::codes::Code;
@@ -686,4 +688,21 @@ fn a_repaired_service_gets_the_time_to_outlive_its_failures() {
         assert!(found[0].is_cause);
         assert_eq!(found[0].delay_min.as_secs() > 60, has_failed_run);
     }
+}
+
+#[test]
+fn the_status_has_the_reason_for_an_outage_once_and_the_next_step_on_a_line_of_its_own() {
+    let why = "unit dnsmasq: start exited with code 1";
+    let mut scene = Scene::changed(|scene| {
+        scene.status.services[0].state = ServiceState::Failed;
+        scene.status.services[0].reason = Some(why.into());
+        scene.status.objections = vec![format!("services: web: it has failed: {why}")];
+        scene.web_on(2).failure = Some("no stream".into());
+    });
+    let text = render::status(&scene.assessed(), Style { size: Some((80, 24)), ..Style::PLAIN });
+    assert_eq!(text.matches("dnsmasq").count(), 1, "{text}");
+    assert!(
+        text.contains("\nrun quorate service test web") && text.contains("no stream"),
+        "{text}"
+    );
 }
