@@ -186,7 +186,10 @@ impl Control {
         let mut status = self.plain_status(view);
         let obstacles: Vec<_> =
             self.extensions.iter().flat_map(|it| it.extend_status(&mut status)).collect();
-        let reports = self.self_reports(self.self_report(view, &status));
+        let mut own = self.self_report(view, &status);
+        // The peers see the checks, so they do not get this finding.
+        own.findings.extend(self.unseen_checks());
+        let reports = self.self_reports(own);
         assessment::assess(&mut status, &reports, &obstacles);
         (status, obstacles)
     }

@@ -223,6 +223,17 @@ impl Control {
         self.fitness.objections().by_source().into_iter().filter_map(finding).collect()
     }
 
+    /// The small build has no evidence that all is well with the checks and contacts.
+    pub(super) fn unseen_checks(&self) -> Option<Finding> {
+        if extension::is_full() || !self.driver.committed().config.is_monitoring {
+            return None;
+        }
+        let node = self.driver.name();
+        let message = format!("{node} runs the small build, and cannot see checks or alerts");
+        let advice = "quorate status on a node with the full build shows them";
+        Some(Finding::expected(Code::CannotMonitor, message, advice).on(node.as_str()))
+    }
+
     /// What would keep this node from taking over, apart from its objections.
     fn election_findings(&self, status: &StatusReport, document: &Document) -> Vec<Finding> {
         let (node, mut found) = (&status.node, Vec::new());

@@ -931,8 +931,8 @@ codes! {
              job can run twice on one day, or not at all.",
             "Set the same time zone on all of them, and restart cron.";
         CannotMonitor = "cannot-monitor":
-            "A voter runs a release without monitoring: it neither probes nor becomes master.",
-            "Upgrade that node.";
+            "A voter runs a build without monitoring: it neither probes nor becomes master.",
+            "Install the current full build there, unless it is meant to be a small witness.";
     }
 
     "exit", "Exit codes" {
