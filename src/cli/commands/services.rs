@@ -772,11 +772,24 @@ fn restart(args: &mut Args) -> Parsed {
     let name = service_name(args)?;
     action(move |paths, console| {
         let before = known(&paths.socket, &name)?.since;
+        if lacks_steps(paths, &name) {
+            console
+                .note(&format!("note: {name} has no `run` steps, so quorate restarts no program"));
+        }
         let request = Request::Service { request: ServiceRequest::Restart(name.clone()) };
         client::ask::<()>(&paths.socket, &request, RELOAD_WITHIN)
             .map_err(ClientError::into_final)?;
         await_state(&paths.socket, &name, ServiceState::Running, before, console)
     })
+}
+
+/// False if this user or machine has no valid file of the service, as over a remote connection.
+fn lacks_steps(paths: &Paths, name: &str) -> bool {
+    if paths.socket.remote.is_some() {
+        return false;
+    }
+    let Ok(text) = read(&file_of(paths, name), name) else { return false };
+    service::parse(name, &text, "").is_ok_and(|it| it.run.is_empty())
 }
 
 fn known(socket: &ResolvedPath, name: &str) -> Result<ServiceReport, Failure> {
