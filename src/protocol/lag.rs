@@ -16,7 +16,7 @@ use crate::outlook::MasterPosition;
 use crate::types::{Moment, NodeId};
 use crate::vote;
 
-/// The least time between two writes that a lagging node causes.
+/// The least time between two writes that a lagging node causes in one term.
 const URGENT_WRITE_PAUSE: Duration = Duration::from_secs(60);
 /// The interval at which a position that merely grows is written.
 const WRITE_INTERVAL: Duration = Duration::from_secs(900);
@@ -157,8 +157,9 @@ impl NodeState {
         let LastMaster { known, stored, stored_at, urgently_stored_at } = &self.last_master;
         let Some(known) = known.as_ref().filter(|_| known != stored) else { return };
         let has_passed = |at: Moment, pause| now.waited_since(at) >= pause;
+        let is_new_term = stored.as_ref().is_none_or(|stored| stored.term != known.term);
         let is_due = self.is_leaving
-            || stored.as_ref().is_none_or(|stored| stored.term != known.term)
+            || is_new_term
             || has_passed(stored_at.unwrap_or(self.started), WRITE_INTERVAL);
         let is_urgent = !is_due
             && urgently_stored_at.is_none_or(|at| has_passed(at, URGENT_WRITE_PAUSE))
@@ -169,6 +170,9 @@ impl NodeState {
             (last_master.stored, last_master.stored_at) = (last_master.known.clone(), Some(now));
             if is_urgent {
                 last_master.urgently_stored_at = Some(now);
+            } else if is_new_term {
+                // The position of a database jumps at its promotion, which follows the election.
+                last_master.urgently_stored_at = None;
             }
         }
     }
