@@ -5,9 +5,11 @@ import json
 import os
 import shutil
 import subprocess
+import tempfile
+from collections.abc import Iterator
 from pathlib import Path
 
-from .machines import network
+from .machines import Machine, network
 from .process import ROOT, fail, until
 
 NAMES = ["alpha", "bravo", "charlie"]
@@ -20,21 +22,29 @@ PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 def debian():
     """A minimal Debian 12 with both inits. It is made once. The hosts have no network to the outside, so
     apt's cache has what they may install."""
-    if not DEBIAN.exists():
-        shutil.rmtree(f"{DEBIAN}.new", ignore_errors=True)
-        DEBIAN.parent.mkdir(exist_ok=True)
-        download = "APT_CONFIG=$MMDEBSTRAP_APT_CONFIG apt-get install -qq --download-only"
-        options = [
-            "--quiet",
-            "--variant=apt",
-            "--include=systemd,openrc,busybox,iproute2",
-            '--aptopt=APT::Get::Assume-Yes "true"',
-            "--skip=cleanup/apt",
-            f"--customize-hook={download} ca-certificates tzdata python3-apt",
-        ]
-        subprocess.run(["mmdebstrap", *options, "bookworm", f"{DEBIAN}.new"], check=True)
-        os.rename(f"{DEBIAN}.new", DEBIAN)
-    return DEBIAN
+    download = "APT_CONFIG=$MMDEBSTRAP_APT_CONFIG apt-get install -qq --download-only"
+    options = [
+        "--include=systemd,openrc,busybox,iproute2",
+        '--aptopt=APT::Get::Assume-Yes "true"',
+        "--skip=cleanup/apt",
+        f"--customize-hook={download} ca-certificates tzdata python3-apt",
+    ]
+    return bootstrap(DEBIAN, "bookworm", options)
+
+
+def debian_with_docker() -> Path:
+    """A minimal Debian 13, because Debian 12 has no `docker compose`. It is made once."""
+    packages = "systemd,iproute2,docker.io,docker-cli,docker-compose,busybox-static"
+    return bootstrap(ROOT / "target/debian-docker", "trixie", [f"--include={packages}"])
+
+
+def bootstrap(folder: Path, suite: str, options: list[str]) -> Path:
+    if not folder.exists():
+        shutil.rmtree(f"{folder}.new", ignore_errors=True)
+        folder.parent.mkdir(exist_ok=True)
+        subprocess.run(["mmdebstrap", "--quiet", "--variant=apt", *options, suite, f"{folder}.new"], check=True)
+        os.rename(f"{folder}.new", folder)
+    return folder
 
 
 def attempt(line, **more):
@@ -107,6 +117,28 @@ class Host(Installation):
         return f"/tmp/{Path(file).name}"
 
 
+@contextlib.contextmanager
+def hosts_with_disks(program: Path, variables: dict[str, str], logs: str) -> Iterator[tuple[list[Host], Machine]]:
+    """Three hosts with systemd that can be switched off and on, and a machine for clients, at 192.0.2.1 and so on.
+    After a failure, each host prints its status and runs the command `logs`."""
+    *machines, outside = network(len(NAMES) + 1)
+    for machine in [*machines, outside]:
+        machine.do("ip", "address", "add", f"192.0.2.{machine.index + 1}/24", "dev", "wire")
+    with contextlib.ExitStack() as stack:
+        found = []
+        for name, machine in zip(NAMES, machines):
+            disk = stack.enter_context(tempfile.TemporaryDirectory(dir="/dev/shm"))
+            found.append(Host(name, machine, "systemd", {"QUORATE_LAB_DISK": disk, **variables}, [ROOT, program.parent]))
+            stack.callback(found[-1].power_off)
+        try:
+            yield found, outside
+        except SystemExit:
+            for host in (it for it in found if it.init.returncode is None):
+                done = host.attempt(f"quorate status || :; quorate events | tail -n 12; {logs}")
+                print(f"--- {host.name}\n{done.stdout}", flush=True)
+            raise
+
+
 def form_cluster(hosts: list[Host], servers: list[Host], program: str) -> None:
     """Installs quorate on hosts with systemd, at 192.0.2.1 and so on. Those that are not `servers` are witnesses."""
     for number, host in enumerate(hosts, 1):
@@ -119,6 +151,20 @@ def form_cluster(hosts: list[Host], servers: list[Host], program: str) -> None:
             host.do(f"echo {token} | quorate join - {own}")
         host.do("systemctl enable --now quorate")
     settled(hosts)
+
+
+def await_service(hosts: list[Host], servers: list[Host]) -> Host:
+    """Waits until the only service runs, and all `servers` are ready for it. Returns the master."""
+
+    def found() -> Host | None:
+        master, _ = settled(hosts)
+        for service in json.loads(master.ask("services --json"))["services"]:
+            ready = {it["node"] for it in service["nodes"] if it["ready"]}
+            if service["state"] == "running" and ready >= {it.name for it in servers}:
+                return master
+        return None
+
+    return until("the service runs, and could move", found, patience=120, pause=0.5)
 
 
 def switch_off(host: Host) -> None:

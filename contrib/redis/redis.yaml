@@ -8,6 +8,8 @@ backup:
   check: [/usr/local/bin/quorate-redis, check-replica, /etc/quorate/redis.conf]
   timeout: 15m  # includes a full copy
 # Slower than `health`, so that a restarted primary hands over before its service counts as failed.
-check: {command: [/usr/local/bin/quorate-redis, check-primary, /etc/quorate/redis.conf], timeout: 5s, fails: 4}
-health: {command: [/usr/local/bin/quorate-redis, health, /etc/quorate/redis.conf], every: 1s, timeout: 15s}
-position: {command: [/usr/local/bin/quorate-redis, position, /etc/quorate/redis.conf]}
+check: {command: [/usr/local/bin/quorate-redis, check-primary, /etc/quorate/redis.conf], timeout: 20s, fails: 4}
+health:
+  - {command: [/usr/local/bin/quorate-redis, health, /etc/quorate/redis.conf], every: 1s, timeout: 20s}
+  - {command: [/usr/local/bin/quorate-redis, audit, /etc/quorate/redis.conf], every: 5s, timeout: 20s, on_fail: alert}
+position: {command: [/usr/local/bin/quorate-redis, position, /etc/quorate/redis.conf], interval: 1s}

@@ -6,13 +6,13 @@ use crate::lab::support::network::require;
 use crate::support::command::{QUORATE, run};
 
 #[test]
-fn redis_keeps_its_keys_when_a_replica_or_the_primary_restarts_empty() {
+fn redis_keeps_its_keys_when_a_server_returns_empty_or_outdated_or_refuses_writes() {
     if require(&["redis-server", "python3", "nft"]).is_none() || Machine::alone("systemd").is_none()
     {
         return;
     }
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/contrib/lab/redis");
-    let printed =
-        run(&[], [script, QUORATE, "two", "restarted_replica", "empty_primary"]).printed();
-    assert!(printed.contains("ok: 2 faults"), "{printed}");
+    let faults = ["restarted_replica", "empty_primary", "outdated_copy", "failed_snapshot"];
+    let printed = run(&[], [script, QUORATE, "two"].into_iter().chain(faults)).printed();
+    assert!(printed.contains("ok: 4 faults"), "{printed}");
 }
