@@ -4,6 +4,8 @@
 //! Networks, inits and clouds belong to the test, not to this machine.
 
 mod vip;
+mod compose;
+mod dns;
 mod floating_ip;
 mod hetzner;
 mod hook_permissions;

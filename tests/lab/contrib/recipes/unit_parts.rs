@@ -140,29 +140,6 @@ fn a_oneshot_unit_is_stopped_only_when_its_own_stop_has_succeeded() {
     stop(&machine, "disk");
 }
 
-/// A script stands in for Docker, and a file for its containers.
-#[test]
-fn the_compose_unit_of_the_guide_leaves_no_container_after_a_stop_or_a_failed_start() {
-    let Some(machine) = Machine::alone("systemd") else { return };
-    let page = include_str!("../../../../contrib/doc/services.md");
-    let text = page.split("```ini\n").nth(1).unwrap().split("```").next().unwrap();
-    unit(&machine, "shop.service", &text.replace("/usr/bin/docker", "/bin/sh /run/docker"));
-    unit(&machine, "docker.service", UMBRELLA);
-    let docker = "case $2 in up) touch up; [ ! -e broken ] ;; down) rm -f up ;; esac\n";
-    machine.write("run/docker", docker);
-    machine.must("mkdir -p /srv/shop");
-    start(&machine, "shop");
-    assert!(machine.file("srv/shop/up").exists());
-    stop(&machine, "shop");
-    assert!(!machine.file("srv/shop/up").exists());
-
-    machine.write("srv/shop/broken", "");
-    assert_ne!(machine.hook("shop master master cluster").code, 0);
-    assert!(!machine.file("srv/shop/up").exists());
-    machine.must("systemctl is-active docker");
-    add(&machine, "shop").printed();
-}
-
 #[test]
 fn a_unit_of_systemd_that_would_not_stay_stopped_is_refused_with_the_one_to_use() {
     let Some(machine) = Machine::alone("systemd") else { return };

@@ -1,0 +1,15 @@
+//! The pair of DNS servers of dns.md, on machines with systemd. contrib/lab/dns does the work.
+
+use super::inits::Machine;
+use crate::lab::support::network::require;
+use crate::support::command::{QUORATE, run};
+
+#[test]
+fn nodes_that_use_their_own_floating_name_server_resolve_names_after_each_fault() {
+    if require(&["dnsmasq", "python3", "nft"]).is_none() || Machine::alone("systemd").is_none() {
+        return;
+    }
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/contrib/lab/dns");
+    let printed = run(&[], [script, QUORATE]).printed();
+    assert!(printed.contains("ok: 4 faults"), "{printed}");
+}
