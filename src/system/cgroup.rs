@@ -410,12 +410,12 @@ fn mounts_in(mounts: &[u8]) -> impl Iterator<Item = (PathBuf, PathBuf)> {
     })
 }
 
-fn lines(text: &[u8]) -> impl Iterator<Item = &[u8]> {
+pub(crate) fn lines(text: &[u8]) -> impl Iterator<Item = &[u8]> {
     text.split(|byte| *byte == b'\n')
 }
 
 /// Decodes a path of mountinfo, in which separators are `\` and three octal digits.
-fn path(field: &[u8]) -> PathBuf {
+pub(crate) fn path(field: &[u8]) -> PathBuf {
     let mut bytes = Vec::new();
     let mut rest = field;
     while let Some((first, after)) = rest.split_first() {

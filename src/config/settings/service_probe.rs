@@ -4,6 +4,7 @@
 
 use std::any::Any;
 use std::fmt;
+use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -106,6 +107,9 @@ pub trait ExtendedProbe: Any + fmt::Debug + fmt::Display + Send + Sync {
 
     /// The name or address of the machine that it asks, if the file says so.
     fn host(&self) -> Option<&str>;
+
+    /// The `resolvers` of a `dns` probe without `server`. If there are none, it asks the machine's.
+    fn name_servers(&self) -> Option<Vec<IpAddr>>;
 
     /// Whether `user` is its login.
     fn takes_user(&self) -> bool;

@@ -1,5 +1,5 @@
-//! The hosts that the checks of a service ask, as far as its file names them. A trial adds no
-//! address, so a check that asks the address of a service may be answered by another node.
+//! The hosts that the probes of a service ask, as far as its file names them. A probe that asks the
+//! address of a service is answered by the master, wherever it runs.
 
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 
@@ -27,12 +27,47 @@ pub(super) fn foreign_checks(service: &Service, foreign: &[IpAddr]) -> Vec<Strin
     probes.chain(of_steps).filter(|_| !foreign.is_empty()).filter_map(doubt).collect()
 }
 
+/// Describes each `health` probe of `service` that may test the master in place of its own node.
+pub(super) fn misdirected_health(service: &Service) -> Vec<String> {
+    if service.addresses.is_empty() {
+        return Vec::new();
+    }
+    let mut found = Vec::new();
+    for probe in service.health.iter().filter(|it| it.on_fail == OnProbeFailure::Count) {
+        let Some(target) = floating_target(service, &probe.test) else { continue };
+        found.push(format!(
+            "`health` probe {} asks {target}. All nodes then test the master and fail together, so \
+             the address does not move",
+            probe.test
+        ));
+    }
+    found
+}
+
+fn floating_target(service: &Service, test: &ServiceTest) -> Option<String> {
+    if let ServiceTest::Extended(probe) = test
+        && probe.name_servers().is_some_and(|it| it.is_empty())
+    {
+        let target = "the machine's name server, because it has no `server`. That may be an \
+                      address of this service";
+        return Some(target.to_owned());
+    }
+    // The probe itself reports a name that does not resolve.
+    let resolved = hosts_of(test).into_iter().filter_map(|host| (host, 0).to_socket_addrs().ok());
+    let mut asked = resolved.flatten().map(|it| it.ip());
+    let ip = asked.find(|ip| service.addresses.iter().any(|it| it.ip == *ip))?;
+    Some(format!("{ip}, an address of this service"))
+}
+
 fn hosts_of(test: &ServiceTest) -> Vec<String> {
     match test {
         ServiceTest::Command { command, .. } => hosts_in(command),
         ServiceTest::Tcp(address) => vec![address.host.clone()],
         ServiceTest::Process(_) | ServiceTest::Unit(_) => Vec::new(),
-        ServiceTest::Extended(probe) => probe.host().map(str::to_owned).into_iter().collect(),
+        ServiceTest::Extended(probe) => match probe.name_servers() {
+            Some(servers) => servers.iter().map(IpAddr::to_string).collect(),
+            None => probe.host().map(str::to_owned).into_iter().collect(),
+        },
     }
 }
 

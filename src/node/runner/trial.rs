@@ -12,6 +12,8 @@ use quorate_config::settings::node::NodeSettings;
 use quorate_config::settings::paths::Paths;
 use quorate_config::settings::service::{Service, ServiceAddress};
 use quorate_config::settings::service_probe::{OnProbeFailure, ServiceProbe};
+use quorate_config::wire::codes::Code;
+use quorate_config::wire::findings::{Finding, Weight};
 use quorate_config::wire::services::{LocalService, ServiceState, Situation};
 use quorate_protocol::runner::effects::{DaemonOrder, FileOrder, Input};
 use quorate_protocol::runner::lease::Limits;
@@ -36,6 +38,7 @@ use crate::runner::{
 /// The lease of a trial: it ends only with this process.
 const TRIAL_MAX: Duration = Duration::from_secs(7 * 86_400);
 const ROUND_MAX: Duration = Duration::from_millis(250);
+const HEALTH_ADVICE: &str = "let the probe ask 127.0.0.1, or move it from `health` to `check`";
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum TrialResult {
@@ -114,6 +117,9 @@ impl Trial {
                  the other nodes will not be eligible: move this probe from `health` to `check`"
             ))
         }));
+        for why in targets::misdirected_health(service) {
+            found.push(TrialResult::Warning(format!("{why}: {HEALTH_ADVICE}")));
+        }
         found
     }
 
@@ -245,6 +251,24 @@ impl Trial {
         host.define(&name, Some(service));
         Ok((machine, host))
     }
+}
+
+/// For `quorate doctor`: the misdirected `health` probes of the services in `directory`. The runner
+/// reports the files that cannot be loaded.
+pub fn health_findings(directory: &Path) -> Vec<Finding> {
+    let mut found = Vec::new();
+    for service in files::load(directory, false).unwrap_or_default().values().flatten() {
+        for why in targets::misdirected_health(service) {
+            let message = format!("service {}: {why}", service.name);
+            found.push(Finding::new(
+                Weight::Warning,
+                Code::HealthAsksMaster,
+                message,
+                HEALTH_ADVICE,
+            ));
+        }
+    }
+    found
 }
 
 fn result_of_start(service: LocalService) -> Option<TrialResult> {

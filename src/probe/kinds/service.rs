@@ -1,6 +1,7 @@
 //! Runs the probes of services that only the full build has.
 
 use std::any::Any;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use quorate_config::settings::service_probe::{ExtendedProbe, ProbeResources, ServiceProbeError};
@@ -33,6 +34,14 @@ impl ExtendedProbe for Probe {
             | ProbeTarget::Unit(_)
             | ProbeTarget::Domain(_) => None,
         }
+    }
+
+    fn name_servers(&self) -> Option<Vec<IpAddr>> {
+        let ProbeTarget::Dns(dns) = &self.target else { return None };
+        if dns.server.is_some() {
+            return None;
+        }
+        Some(self.transport.resolvers.iter().map(SocketAddr::ip).collect())
     }
 
     fn takes_user(&self) -> bool {

@@ -11,3 +11,4 @@ pub(crate) mod timer;
 pub(crate) mod trusted_path;
 mod installation;
 mod thread;
+mod volatility;

@@ -12,9 +12,9 @@ use crate::support::cluster::Cluster;
 use crate::support::command::Outcome;
 use crate::support::polling::eventually;
 
-/// What a machine that is busy with other tests may bring about.
-const OF_THE_MACHINE: [&str; 5] =
-    ["alarms-lately", "disk-slow", "far-apart", "clock-off", "limits-low"];
+/// What a machine that is busy with other tests, or has /tmp in memory, may bring about.
+const OF_THE_MACHINE: [&str; 6] =
+    ["alarms-lately", "disk-slow", "far-apart", "clock-off", "limits-low", "state-volatile"];
 
 fn check_up(cluster: &mut Cluster, name: &str) -> (Outcome, Value) {
     let outcome = cluster.node(name).ask(&["doctor", "--json"]);

@@ -17,7 +17,7 @@ pub struct Facts {
     pub settings: Result<NodeSettings, String>,
     /// Programs in node.yaml that would not be run: the key, and the reason.
     pub refused_programs: Vec<(String, String)>,
-    /// Findings about this machine: names that this binary does not resolve, outdated processes.
+    /// Findings about this machine, such as outdated processes or a state in memory.
     pub machine: Vec<Finding>,
     /// Free space for the state, or why it is unknown.
     pub space: Result<Space, String>,

@@ -11,15 +11,18 @@ use quorate_config::assessment::older;
 use quorate_config::assessment::what_if::Consequence;
 use quorate_config::settings::node::{self, LISTEN_DEFAULT, NodeSettings};
 use quorate_config::settings::paths::{Paths, ResolvedPath};
+use quorate_config::settings::service;
 use quorate_config::wire::codes::Code;
 use quorate_config::wire::control::{
     FactsReport, LinkState, Request, Response, SCHEMA, SummaryReport,
 };
 use quorate_config::wire::findings::{Finding, Weight};
+use quorate_node::runner::trial;
 use quorate_node::setup::inspect;
 use quorate_protocol::types::NodeId;
 use quorate_system::clock::{Stopwatch, pause};
 use quorate_system::failure::Exit;
+use quorate_system::volatility::{self, Backing};
 use quorate_system::{installation, procfs, trusted_path};
 use serde::Serialize;
 
@@ -144,6 +147,8 @@ fn gather(paths: &Paths) -> Facts {
     // Without /proc, nothing can run under mastership either.
     machine
         .extend(installation::outdated_processes().unwrap_or_default().into_iter().map(outdated));
+    machine.extend(volatile_state(&paths.state_dir.path));
+    machine.extend(trial::health_findings(&service::directory(&paths.config.path)));
     Facts {
         machine,
         daemon,
@@ -152,6 +157,19 @@ fn gather(paths: &Paths) -> Facts {
         refused_programs,
         space: inspect::space(&paths.state_dir.path).map_err(|error| error.to_string()),
     }
+}
+
+/// A directory that cannot be examined has a finding of its own.
+fn volatile_state(directory: &Path) -> Option<Finding> {
+    let (weight, words) = match volatility::backing(directory).ok()? {
+        Backing::Disk => return None,
+        Backing::Memory => (Weight::Warning, "is in memory, and will"),
+        Backing::HiddenLayer => (Weight::Notice, "is on an overlay file system, and may"),
+    };
+    let message =
+        format!("the state directory {} {words} not survive a reboot", directory.display());
+    let advice = "keep it on a disk or a volume: without its latest state, this node cannot vote";
+    Some(Finding::new(weight, Code::StateVolatile, message, advice))
 }
 
 fn outdated(pid: i32) -> Finding {

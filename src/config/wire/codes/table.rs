@@ -874,6 +874,14 @@ codes! {
         SettingIgnored = "setting-ignored":
             "cluster.yaml has a `priority` or a `failback` that has no effect with its `policy`.",
             "Remove the setting, or choose the policy that uses it: quorate edit.";
+        HealthAsksMaster = "health-asks-master":
+            "A `health` probe may ask an address of its own service. All nodes then test the \
+             master and fail together, so the address does not move.",
+            "Let the probe ask 127.0.0.1, or move it to `check`. Give a `dns` probe a `server`.";
+        StateVolatile = "state-volatile":
+            "The state directory is in memory, or may be. A node that has lost its state, or has \
+             an earlier copy, cannot vote. A power failure of all nodes would end the cluster.",
+            "Stop quorate, and move the directory to a disk or a volume.";
         ResolverLimits = "resolver-limits":
             "A member's name does not resolve here, although other programs of this machine may \
              know it: the static binary reads /etc/hosts and asks the servers in /etc/resolv.conf. \
