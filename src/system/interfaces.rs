@@ -1,6 +1,7 @@
 //! Network interfaces and their addresses, through rtnetlink(7). The numbers are
 //! those of linux/rtnetlink.h, linux/if_addr.h and linux/if.h.
 
+use std::cmp::Reverse;
 use std::fs;
 use std::io;
 use std::net::{IpAddr, Ipv6Addr};
@@ -10,7 +11,7 @@ use netlink_packet_core::{NLM_F_CREATE, NLM_F_REPLACE, parse_ip};
 use rustix::io::Errno;
 
 use crate::netlink::{Message, Netlink, attribute, message, nested, number};
-use crate::routes::{RT_TABLE_MAIN, Route, RouteChange};
+use crate::routes::{self, RT_TABLE_MAIN, Route, RouteChange};
 
 const RTM_NEWLINK: u16 = 16;
 const RTM_GETLINK: u16 = 18;
@@ -174,9 +175,36 @@ impl AssignedAddress {
 pub struct NetworkView {
     pub interfaces: Vec<Interface>,
     pub addresses: Vec<AssignedAddress>,
+    /// The best first. They are read only if two interfaces share a network.
+    direct_routes: Vec<Route>,
 }
 
 impl NetworkView {
+    /// The one of `networks` through which this machine reaches `ip`: that on the interface of the
+    /// best route, or else the narrowest. The kernel cannot be asked, since it routes an address that
+    /// the machine holds to `lo`.
+    pub fn network_of(
+        &self,
+        ip: IpAddr,
+        networks: impl Iterator<Item = AssignedAddress>,
+    ) -> Option<AssignedAddress> {
+        networks.filter(|it| it.contains(ip)).min_by_key(|network| {
+            let leads_there = |it: &Route| it.index == Some(network.index) && it.has_on_link(ip);
+            let rank = self.direct_routes.iter().position(leads_there);
+            let length = rank.map_or(0, |rank| self.direct_routes[rank].length);
+            // The network of a service has no route of the machine.
+            (Reverse(length.max(network.length)), rank.unwrap_or(usize::MAX))
+        })
+    }
+
+    /// Whether two interfaces are in one network.
+    fn has_shared_network(&self) -> bool {
+        let routed = self.addresses.iter().filter(|it| !is_link_local(it.ip));
+        routed
+            .clone()
+            .any(|one| routed.clone().any(|it| it.index != one.index && it.contains(one.ip)))
+    }
+
     pub fn named(&self, name: &str) -> Option<&Interface> {
         self.interfaces.iter().find(|it| it.name == name)
     }
@@ -210,6 +238,13 @@ impl Interfaces {
                 view.addresses.extend(AssignedAddress::parse(payload));
             },
         )?;
+        if view.has_shared_network() {
+            match routes::direct() {
+                Ok(routes) => view.direct_routes = routes,
+                // A router with full tables must still get its addresses.
+                Err(error) => log::debug!("cannot rank interfaces by their routes: {error}"),
+            }
+        }
         Ok(view)
     }
 
@@ -354,6 +389,10 @@ impl InterfaceEvents {
             }
         }
         changes
+    }
+
+    pub fn subscription(&self) -> Subscription {
+        self.subscription
     }
 
     /// A router has many notifications about routes, so they arrive only while they are wanted.

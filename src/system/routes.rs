@@ -3,6 +3,7 @@
 //! The routes of quorate have a protocol number of their own. Their removal names that number, so it
 //! never matches a route of the machine, and no request has `NLM_F_REPLACE`.
 
+use std::cmp::Reverse;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -40,6 +41,7 @@ const RTA_EXPIRES: u16 = 23;
 const RTA_NH_ID: u16 = 30;
 
 const RTN_UNICAST: u8 = 1;
+const RTNH_F_DEAD: u32 = 1;
 const RTNH_F_ONLINK: u32 = 4;
 const RT_SCOPE_UNIVERSE: u8 = 0;
 const RT_SCOPE_LINK: u8 = 253;
@@ -81,6 +83,11 @@ impl Route {
     /// Whether it leads to `ip` without a gateway.
     pub fn has_on_link(&self, ip: IpAddr) -> bool {
         self.gateway.is_none() && is_in_network(ip, self.destination, self.length)
+    }
+
+    /// Whether it is in the main table, and has no gateway.
+    pub fn is_direct(&self) -> bool {
+        self.gateway.is_none() && self.table == RT_TABLE_MAIN
     }
 
     fn parse(payload: &[u8]) -> Option<Self> {
@@ -182,6 +189,11 @@ pub enum RouteChange {
 }
 
 impl RouteChange {
+    pub fn route(&self) -> &Route {
+        let (Self::Added(route, _) | Self::Removed(route)) = self;
+        route
+    }
+
     pub(super) fn is_about_routes(message: &Message) -> bool {
         [RTM_NEWROUTE, RTM_DELROUTE].contains(&message.message_type())
     }
@@ -250,6 +262,18 @@ pub fn of_machine() -> io::Result<Vec<MachineRoute>> {
     Netlink::route(0)?.dump_at_most(READ_MAX, dump_request(), &mut |payload| {
         all.extend((!is_ours(payload)).then(|| MachineRoute(payload.to_vec())));
     })?;
+    Ok(all)
+}
+
+/// The direct routes of the machine, in the order of the kernel's preference: the longest prefix, the
+/// lowest metric, and then as listed. With `ignore_routes_with_linkdown`, a route without a carrier
+/// is dead.
+pub(crate) fn direct() -> io::Result<Vec<Route>> {
+    let mut all = of_machine()?;
+    all.retain(|it| number(&it.0, FLAGS_AT).is_some_and(|flags| flags & RTNH_F_DEAD == 0));
+    let mut all: Vec<_> =
+        all.iter().filter_map(MachineRoute::route).filter(Route::is_direct).collect();
+    all.sort_by_key(|it| (Reverse(it.length), it.metric));
     Ok(all)
 }
 

@@ -98,7 +98,7 @@ fn query_in_own_network(
     index: Option<u32>,
 ) -> Option<NeighbourQuery<'_>> {
     let own = view.addresses.iter().filter(|it| index.is_none_or(|index| it.index == index));
-    let own = own.filter(|it| it.contains(ip)).max_by_key(|it| it.length)?;
+    let own = view.network_of(ip, own.copied())?;
     let interface = view.numbered(own.index).filter(|it| it.fault().is_none())?;
     Some(NeighbourQuery { interface, ip, source: Some(own.ip) })
 }

@@ -28,7 +28,7 @@ use quorate_system::interfaces::{
     AssignedAddress, Interface, InterfaceEvents, Interfaces, NetworkView, Subscription,
 };
 use quorate_system::neighbours::{Announcer, hardware_text};
-use quorate_system::routes::{Gateway, MachineRoute, RoutingTables};
+use quorate_system::routes::{Gateway, MachineRoute, Route, RoutingTables};
 use quorate_system::{clock, tcp_reset};
 use routes::RouteEntry;
 use rustix::thread::{CapabilitySet, capabilities};
@@ -160,7 +160,7 @@ pub(super) struct Addresses {
     announcer: io::Result<Announcer>,
     may_change: bool,
     view: NetworkView,
-    /// Set while `view` could not be read.
+    /// Set while `view` has to be read again.
     is_stale: bool,
     reserved: Reserved,
     entries: Vec<Entry>,
@@ -394,7 +394,8 @@ impl Addresses {
         for held in self.entries.iter_mut().filter_map(|it| it.held.as_mut()) {
             held.is_present &= !changes.removed.iter().any(|it| it.is_same(&held.assigned));
         }
-        if changes.outdates_view {
+        let is_rerouted = changes.routes.iter().any(|it| self.is_placed_by(it.route()));
+        if changes.outdates_view || is_rerouted {
             self.refresh();
         }
         for change in changes.routes {
@@ -454,12 +455,35 @@ impl Addresses {
     fn subscribe(&mut self) {
         let has_routes = self.routes.iter().any(|it| it.is_wanted)
             || self.watches_step_routes()
+            || self.has_choice_of_interfaces()
             || self.saved_routes.values().any(|it| !it.is_empty());
         let wanted =
             if has_routes { Subscription::WithRoutes } else { Subscription::WithoutRoutes };
+        // A network manager adds a route just after its address, perhaps before this subscription.
+        self.is_stale |= wanted != self.events.subscription() && self.has_choice_of_interfaces();
         if let Err(error) = self.events.subscribe(wanted) {
             repeated(Level::Error, format!("cannot watch the routes: {error}"));
         }
+    }
+
+    /// The addresses and gateways that have no `dev`, and are in the networks of several interfaces.
+    fn ambiguous(&self) -> impl Iterator<Item = IpAddr> {
+        let addresses = self.entries.iter().map(|it| &it.address);
+        let addresses = addresses.filter(|it| it.interface.is_none()).map(|it| it.ip);
+        let routes = self.routes.iter().map(|it| &it.route);
+        let gateways = routes.filter(|it| it.interface.is_none()).filter_map(|it| it.gateway);
+        addresses.chain(gateways).filter(|ip| {
+            let mut networks = self.view.addresses.iter().filter(|it| it.contains(*ip));
+            networks.next().is_some_and(|first| networks.any(|it| it.index != first.index))
+        })
+    }
+
+    fn has_choice_of_interfaces(&self) -> bool {
+        self.ambiguous().next().is_some()
+    }
+
+    fn is_placed_by(&self, route: &Route) -> bool {
+        route.is_direct() && self.ambiguous().any(|ip| route.has_on_link(ip))
     }
 
     fn of<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a Entry> {
@@ -543,8 +567,8 @@ impl Addresses {
             matches!(ip, IpAddr::V4(it) if !it.to_bits() & hosts(own.length) == 0)
                 && own.length < 31
         };
-        let networks = self.view.addresses.iter().filter(|it| it.contains(ip));
-        if networks.max_by_key(|it| it.length).is_some_and(is_broadcast_of) {
+        let network = self.view.network_of(ip, self.view.addresses.iter().copied());
+        if network.as_ref().is_some_and(is_broadcast_of) {
             return Some(format!("{ip} is the broadcast address of its network: choose another"));
         }
         if !self.may_change {
@@ -593,8 +617,7 @@ impl Addresses {
         if let Some(name) = &entry.address.interface {
             return self.view.named(name).map(|it| it.index).ok_or_else(|| no_interface(name));
         }
-        let own = self.own_addresses();
-        let best = own.filter(|it| it.contains(ip)).max_by_key(|it| it.length).map(|it| it.index);
+        let best = self.view.network_of(ip, self.own_addresses().copied()).map(|it| it.index);
         // The machine's own address may be away for a moment, as during a DHCP renewal.
         let last = entry.held.as_ref().map(|held| held.assigned.index);
         best.or(last.filter(|index| self.view.numbered(*index).is_some())).ok_or_else(|| {

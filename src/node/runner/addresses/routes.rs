@@ -31,7 +31,7 @@ use crate::events::logger::repeated;
 #[derive(Debug)]
 pub(super) struct RouteEntry {
     pub(super) service: String,
-    route: ServiceRoute,
+    pub(super) route: ServiceRoute,
     has_lifetime: bool,
     /// False once the service no longer lists it. It is dropped when it has been removed.
     is_configured: bool,
@@ -193,7 +193,7 @@ impl Addresses {
         }
         let Some(gateway) = route.gateway else { return Ok(()) };
         let links = own.iter().filter(|it| it.has_on_link(gateway)).filter_map(|it| it.index);
-        let mut links = links.chain(self.links_to(&entry.service, gateway).map(|it| it.1));
+        let mut links = links.chain(self.links_to(&entry.service, gateway).map(|it| it.index));
         if links.any(|index| Some(index) == route.index) {
             return Ok(());
         }
@@ -233,7 +233,9 @@ impl Addresses {
         let index = match (&route.interface, route.gateway) {
             (Some(name), _) => self.view.named(name).map(|it| it.index).ok_or(no_interface(name)),
             (None, gateway) => {
-                let best = gateway.and_then(|ip| self.links_to(service, ip).max()).map(|it| it.1);
+                let best =
+                    gateway.and_then(|ip| self.view.network_of(ip, self.links_to(service, ip)));
+                let best = best.map(|it| it.index);
                 // The machine's own address may be away for a moment, as during a DHCP renewal.
                 let last = entry.held.as_ref().and_then(|held| held.route.index);
                 best.or(last.filter(|index| self.view.numbered(*index).is_some())).ok_or_else(
@@ -246,15 +248,16 @@ impl Addresses {
         Ok(Route { index: Some(index), source, ..unplaced(route) })
     }
 
-    /// The networks with `ip` that the machine and the service `name` have: length and interface.
-    fn links_to<'a>(&'a self, name: &'a str, ip: IpAddr) -> impl Iterator<Item = (u8, u32)> {
+    /// The networks with `ip` that the machine and the service `name` have.
+    fn links_to<'a>(&'a self, name: &'a str, ip: IpAddr) -> impl Iterator<Item = AssignedAddress> {
         let addresses =
             self.own_addresses().copied().chain(self.of(name).filter_map(Entry::placed));
         let routes = self.routes_of(name).filter(move |it| unplaced(&it.route).has_on_link(ip));
         let routes = routes.filter_map(|it| {
-            Some((it.route.length, self.view.named(it.route.interface.as_ref()?)?.index))
+            let interface = self.view.named(it.route.interface.as_ref()?)?;
+            Some(AssignedAddress::new(it.route.destination, it.route.length, interface.index))
         });
-        addresses.filter(move |it| it.contains(ip)).map(|it| (it.length, it.index)).chain(routes)
+        addresses.filter(move |it| it.contains(ip)).chain(routes)
     }
 
     /// If only an address of the service is in the network of the gateway, the kernel chooses that

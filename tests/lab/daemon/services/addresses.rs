@@ -311,3 +311,54 @@ fn a_new_address_that_no_check_watches_gets_a_command_that_adds_one() {
     node.ask(&Vec::from_iter(command.split(' '))).printed();
     assert!(!add().contains("check add"));
 }
+
+#[test]
+fn of_two_interfaces_in_one_network_the_one_with_the_best_route_gets_addresses_and_routes() {
+    let text = format!("{BOTH}route: 192.0.2.0/24 via 10.99.0.101\n");
+    let Some((scene, holder)) = AddressCluster::start(&text) else { return };
+    let await_on = |name: &str| {
+        let shown = ADDRESSES.map(|it| format!("ip -o address show dev {name} to {it}"));
+        let route = format!("ip route show 192.0.2.0/24 dev {name}");
+        eventually(&format!("all is on {name}"), || {
+            shown.iter().chain([&route]).all(|it| !scene.run(holder, it).is_empty()).then_some(())
+        });
+    };
+    // The other nodes are outside of these networks, and stay reachable.
+    let route = |verb: &str, rest: &str| {
+        for network in ["10.99.0.96/28", "fd00:99::100/120"] {
+            scene.run(holder, &format!("ip route {verb} {network} {rest}"));
+        }
+    };
+    scene.run(holder, "ip link add radio up type veth peer name air");
+    scene.run(holder, "ip link set air up");
+    scene.run(holder, "ip address add 10.99.0.50/24 dev radio metric 600");
+    scene.run(holder, "ip address add fd00:99::50/64 dev radio metric 600 nodad");
+    route("add", "dev radio metric 20");
+    await_on("radio");
+    route("add", "dev wire metric 10");
+    await_on("wire");
+    route("delete", "dev wire metric 10");
+    await_on("radio");
+    route("delete", "dev radio metric 20");
+    await_on("wire");
+}
+
+#[test]
+fn a_health_probe_that_may_ask_the_address_of_its_service_draws_a_warning() {
+    let Some((scene, holder)) = AddressCluster::start(BOTH) else { return };
+    let node = scene.services.node(holder);
+    for (probe, is_warned) in [
+        ("health.tcp=10.99.0.100:80", true),
+        ("health.dns=nas.test", true),
+        ("health.dns=nas.test health.resolvers=10.99.0.100", true),
+        ("health.dns.name=nas.test health.dns.server=127.0.0.1", false),
+        ("health.tcp=10.99.0.100:80 health.on_fail=alert", false),
+    ] {
+        let add = format!("service add web address=10.99.0.100 {probe} --force");
+        for line in [add.as_str(), "service test web", "doctor"] {
+            let outcome = node.ask(&line.split(' ').collect::<Vec<_>>());
+            let printed = outcome.stdout + &outcome.stderr;
+            assert_eq!(printed.contains("together"), is_warned, "{probe}: {line}: {printed}");
+        }
+    }
+}
