@@ -10,13 +10,17 @@ use super::source::{program_files, root};
 
 /// Words of the documents that look like a code and are none: other programs' words, and this
 /// one's outside of the table of codes.
-const OTHER_WORDS: [&str; 12] = [
+const OTHER_WORDS: [&str; 16] = [
     "agent-check",
+    "bind-interfaces",
     "ca-certificates",
     "corosync-quorumtool",
     "floating-ip",
+    "listen-address",
     "lowest-id",
     "maintenance-mode",
+    "min-replicas-to-write",
+    "no-resolv",
     "quorate-postgres",
     "resource-stickiness",
     "start-stop-daemon",
