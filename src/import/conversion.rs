@@ -88,6 +88,21 @@ impl Conversion {
         self.check_with_default_contacts(wanted, source, drafted, notify)
     }
 
+    /// The same for a check that has no original, and `needs` an earlier check.
+    pub(super) fn dependent_check(
+        &mut self,
+        wanted: &str,
+        needed: &str,
+        entry: EntryDraft,
+        notify: &[(&str, &str)],
+    ) -> Option<String> {
+        let name = self.check(wanted, &Foreign::default(), Ok(entry), notify)?;
+        // An entry is validated alone, so the reference is added afterwards.
+        self.checks.last_mut()?.entry.list("needs", &[needed]);
+        self.bytes += needed.len() + "    needs: [\"\"]\n".len();
+        Some(name)
+    }
+
     /// The same for a check that alerts the default contacts unless `notify` says otherwise. That
     /// list has a sign or nothing, and the id or name of a contact.
     pub(super) fn check_with_default_contacts(

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use quorate_config::settings::yaml_edit::YamlValue;
+
 use super::recipients::Recipients;
 use super::{Rows, Tables};
 use crate::conversion::Conversion;
@@ -14,6 +16,9 @@ const TARGETS: [(&str, &str); 3] = [
     ("grpc_url", "grpc-keyword"),
     ("hostname", "port ping dns smtp snmp gamedig steam mqtt radius tailscale-ping sip-options"),
 ];
+
+/// The keys that the check of a certificate takes from the check of its URL.
+const INHERITED: &str = "sni ca client_cert client_key proxy family timeout fails confirm paused";
 
 /// How many days before an expiry each notification is sent.
 #[derive(Default)]
@@ -28,13 +33,60 @@ impl WarningDays {
         })
     }
 
-    pub(super) fn apply(&self, check: &mut EntryDraft) {
+    fn apply(&self, check: &mut EntryDraft) {
         let Some(first) = self.0.iter().max() else { return };
         check.text("expires_in", &format!("{first}d")).note(&format!(
             "an expiry is now one warning, {first} days ahead, which only a contact's `repeat` \
              repeats"
         ));
     }
+
+    /// Lets `check` warn about its certificate. A fixed time would make a short-lived certificate
+    /// warn before its renewal is due, and only the kind `tls` has a default that adapts.
+    pub(super) fn watch_certificate(&self, check: &mut EntryDraft) {
+        let Some(first) = self.0.iter().max() else { return };
+        if check.has("tcp") {
+            check.entries.retain(|it| it.0 != "tls");
+            for (key, _) in check.entries.iter_mut().filter(|it| it.0 == "tcp") {
+                *key = "tls".to_owned();
+            }
+        } else if https_server(check).is_none() {
+            // The server with the certificate is known only after a redirect.
+            self.apply(check);
+            check.note("lower its `expires_in` if the certificate is valid for 45 days or less");
+            return;
+        }
+        check.note(&format!(
+            "a certificate now gets one warning, 14 days or a sixth of its lifetime before it \
+             expires; set `expires_in` for a fixed {first} days"
+        ));
+    }
+
+    /// The `tls` check that watches the certificate of `check`, if that is one of HTTPS.
+    pub(super) fn certificate_check(
+        &self,
+        monitor: &Foreign,
+        check: &EntryDraft,
+    ) -> Option<EntryDraft> {
+        let is_watched = is_among(monitor.text("type"), "http keyword json-query")
+            && monitor.is_on("expiry_notification");
+        if !is_watched || self.0.is_empty() || check.has("insecure") || check.has("invert") {
+            return None;
+        }
+        let mut own = EntryDraft::default();
+        own.text("tls", &https_server(check)?).text("every", "1h");
+        own.entries.extend(check.entries.iter().filter(|it| is_among(&it.0, INHERITED)).cloned());
+        own.note("it watches the certificate of the URL's own host, and follows no redirect");
+        Some(own)
+    }
+}
+
+fn https_server(check: &EntryDraft) -> Option<String> {
+    let (_, YamlValue::Word(url)) = check.entries.iter().find(|it| it.0 == "http")? else {
+        return None;
+    };
+    let url = url::Url::parse(url).ok().filter(|it| it.scheme() == "https")?;
+    Some(format!("{}:{}", url.host_str()?, url.port_or_known_default()?))
 }
 
 /// Adds one check for each domain, with the contacts of all monitors that watch it.

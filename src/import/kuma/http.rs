@@ -118,7 +118,7 @@ fn tls(check: &mut EntryDraft, monitor: &Foreign, tables: &Tables<'_>, host_head
         check.copy(monitor, "ca=tls_ca");
     }
     if monitor.is_on("expiry_notification") {
-        tables.certificate_days.apply(check);
+        tables.certificate_days.watch_certificate(check);
     }
 }
 

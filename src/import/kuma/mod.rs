@@ -185,6 +185,7 @@ fn add_checks(
     let windows = Rows::of(root, "maintenance", "id");
     let maintained = tables.linked(root.items("monitor_maintenance"), "maintenance_id");
     let (all, mut names) = (tables.monitors.0, Vec::new());
+    let mut certificates = Vec::new();
     for (place, monitor) in all.iter().enumerate().filter(|it| it.1.text("type") != "group") {
         let ids = tables.lineage(place).into_iter().flat_map(|it| &maintained[it]);
         let manual = ids.filter_map(|id| windows.row(id)).find(|it| maintenance::is_manual(it));
@@ -205,7 +206,18 @@ fn add_checks(
             check
         });
         let notify = recipients.of_outage(place);
+        let days = &tables.certificate_days;
+        let certificate = drafted.as_ref().ok().and_then(|it| days.certificate_check(monitor, it));
         let name = conversion.check(monitor.text("name"), monitor, drafted, &notify);
+        let Some(name) = name else { continue };
+        certificates.extend(certificate.map(|check| (place, name.clone(), check)));
+        names.push((place, name));
+    }
+    // These come last, so that they take neither the name nor the room of a monitor.
+    for (place, site, check) in certificates {
+        let notify: Vec<_> = recipients.own(place).iter().map(|id| ("", *id)).collect();
+        let name =
+            conversion.dependent_check(&format!("{site} certificate"), &site, check, &notify);
         names.extend(name.map(|name| (place, name)));
     }
     names

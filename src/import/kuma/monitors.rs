@@ -81,7 +81,7 @@ fn target(check: &mut EntryDraft, monitor: &Foreign, tables: &Tables<'_>) -> Res
                     note_stricter(check, monitor, "its STARTTLS is now that of SMTP only");
                 }
                 if !monitor.is_on("ignore_tls") {
-                    tables.certificate_days.apply(check);
+                    tables.certificate_days.watch_certificate(check);
                 }
             }
         }

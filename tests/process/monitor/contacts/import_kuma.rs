@@ -179,3 +179,19 @@ monitor_maintenance: [{monitor_id: 1, maintenance_id: 1}, {monitor_id: 2, mainte
     );
     assert_values(&settings["checks"], "0/paused: true, 1/paused: null");
 }
+
+#[test]
+fn a_certificate_is_watched_with_the_default_that_follows_its_lifetime() {
+    let checks = |more: &str| {
+        let monitor = "name: a, type: http, url: 'https://u:p@a:8443/b', interval: 60";
+        converted(&format!("monitorList: [{{{monitor}, {more}}}]")).0["checks"].clone()
+    };
+    assert_values(
+        &checks("expiryNotification: true, active: false"),
+        "0/expires_in: null, 1/expires_in: null, 1/tls: 'a:8443', 1/needs: [a], 1/paused: true",
+    );
+    assert_values(&checks("expiryNotification: false"), "1/name: null");
+    assert_values(&checks("expiryNotification: true, ignoreTls: true"), "1/name: null");
+    let mail = check("type: port, smtpSecurity: starttls, expiryNotification: true").0;
+    assert_values(&mail, "tls: 'a:25', starttls: smtp, expires_in: null");
+}
