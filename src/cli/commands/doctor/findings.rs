@@ -109,6 +109,11 @@ impl Diagnosis {
         self.findings.iter().filter(|it| it.cause.is_none() && it.weight > Weight::Notice)
     }
 
+    /// The notices that are printed as warnings even without `--all`.
+    pub(super) fn prominent_notices(&self) -> impl Iterator<Item = &Finding> {
+        self.findings.iter().filter(|it| it.is(Code::StateVolatile))
+    }
+
     /// Whether there is evidence for all that "all is well" means.
     pub(crate) fn has_no_effect(&self) -> bool {
         self.findings.iter().all(|it| it.effect == Effect::None)

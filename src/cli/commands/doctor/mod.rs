@@ -89,7 +89,7 @@ pub(super) const DOCTOR: CommandSpec = CommandSpec {
 
 fn doctor(args: &mut Args) -> Parsed {
     let format = args.format();
-    let text = if args.has("all") { render::page } else { render::problems };
+    let shows_all = args.has("all");
     action(move |paths, console| {
         let facts = if paths.socket.remote.is_some() {
             gather_remotely(&paths.socket)?
@@ -98,7 +98,15 @@ fn doctor(args: &mut Args) -> Parsed {
         };
         let diagnosis = Diagnosis::of(&facts);
         match format {
-            Format::Text => console.print(&text(&facts, &diagnosis, console.style))?,
+            Format::Text if shows_all => {
+                console.print(&render::page(&facts, &diagnosis, console.style))?;
+            }
+            Format::Text => {
+                console.print(&render::problems(&facts, &diagnosis, console.style))?;
+                for Finding { message, advice, code, .. } in diagnosis.prominent_notices() {
+                    console.note(&format!("warning: {message}; {advice} ({code})"));
+                }
+            }
             Format::Json => console.print_json(&DoctorReport {
                 schema: SCHEMA,
                 well: diagnosis.is_well(),
@@ -159,17 +167,18 @@ fn gather(paths: &Paths) -> Facts {
     }
 }
 
-/// A directory that cannot be examined has a finding of its own.
+/// A notice, so that `doctor` keeps its exit code on a machine that is diskless on purpose. A
+/// directory that cannot be examined has a finding of its own.
 fn volatile_state(directory: &Path) -> Option<Finding> {
-    let (weight, words) = match volatility::backing(directory).ok()? {
+    let words = match volatility::backing(directory).ok()? {
         Backing::Disk => return None,
-        Backing::Memory => (Weight::Warning, "is in memory, and will"),
-        Backing::HiddenLayer => (Weight::Notice, "is on an overlay file system, and may"),
+        Backing::Memory => "is in memory, and will",
+        Backing::HiddenLayer => "is on an overlay file system, and may",
     };
     let message =
         format!("the state directory {} {words} not survive a reboot", directory.display());
     let advice = "keep it on a disk or a volume: without its latest state, this node cannot vote";
-    Some(Finding::new(weight, Code::StateVolatile, message, advice))
+    Some(Finding::new(Weight::Notice, Code::StateVolatile, message, advice))
 }
 
 fn outdated(pid: i32) -> Finding {

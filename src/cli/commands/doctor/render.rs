@@ -31,7 +31,8 @@ pub fn problems(facts: &Facts, diagnosis: &Diagnosis, style: Style) -> String {
         lines.extend(room(facts));
     }
     let consequences = diagnosis.findings.iter().filter(|it| it.cause.is_some()).count();
-    let notices = diagnosis.findings.len() - consequences - diagnosis.causes().count();
+    let shown = diagnosis.causes().count() + diagnosis.prominent_notices().count();
+    let notices = diagnosis.findings.len() - consequences - shown;
     let more =
         [(consequences, "consequence"), (notices, "notice")].into_iter().filter(|it| it.0 > 0);
     let more: Vec<_> = more.map(|(count, noun)| names::count(count, noun)).collect();
