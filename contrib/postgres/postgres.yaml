@@ -16,6 +16,8 @@ backup:
 health:
   - {command: [/usr/local/bin/quorate-postgres, health], user: postgres, every: 10s, timeout: 30s}
   - {command: [/usr/local/bin/quorate-postgres, audit], user: postgres, every: 15s, timeout: 1m, fails: 1, rises: 1, on_fail: alert}
-check: {command: [/usr/local/bin/quorate-postgres, check], user: postgres, every: 5s, timeout: 5s}
+check:
+  - {command: [/usr/local/bin/quorate-postgres, check], user: postgres, every: 5s, timeout: 5s}
+  - {command: [/usr/local/bin/quorate-postgres, check-commits], user: postgres, every: 10s, timeout: 30s, rises: 1, on_fail: down}
 position: {command: [/usr/local/bin/quorate-postgres, position], user: postgres, timeout: 5s}
 stop: 5m

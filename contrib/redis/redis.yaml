@@ -7,8 +7,10 @@ backup:
   start: [/usr/local/bin/quorate-redis, follow, /etc/quorate/redis.conf]
   check: [/usr/local/bin/quorate-redis, check-replica, /etc/quorate/redis.conf]
   timeout: 15m  # includes a full copy
-# Slower than `health`, so that a restarted primary hands over before its service counts as failed.
-check: {command: [/usr/local/bin/quorate-redis, check-primary, /etc/quorate/redis.conf], timeout: 20s, fails: 4}
+check:
+  # Slower than `health`, so that a restarted primary hands over before its service counts as failed.
+  - {command: [/usr/local/bin/quorate-redis, check-primary, /etc/quorate/redis.conf], timeout: 20s, fails: 4}
+  - {command: [/usr/local/bin/quorate-redis, check-limits, /etc/quorate/redis.conf], every: 5s, timeout: 40s, rises: 1, on_fail: down}
 health:
   - {command: [/usr/local/bin/quorate-redis, health, /etc/quorate/redis.conf], every: 1s, timeout: 20s}
   - {command: [/usr/local/bin/quorate-redis, audit, /etc/quorate/redis.conf], every: 5s, timeout: 20s, on_fail: alert}

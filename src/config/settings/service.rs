@@ -289,6 +289,10 @@ pub fn parse(name: &str, text: &str, file: &str) -> Result<Service, ConfigError>
         let hint = "add `address`, `run`, `backup`, `route`, `health` or `interface`";
         return Err(table.problem("this service has nothing to run or to watch").hint(hint));
     }
+    if keys.health.iter().any(|it| it.on_fail == OnProbeFailure::Down) {
+        let problem = table.problem_with("health", "only a `check` can find the service down");
+        return Err(problem.hint("move the probe with `on_fail: down` to `check`"));
+    }
     Ok(Service {
         name: name.to_owned(),
         digest: digest_of(table.entries(), &keys.address, &keys.route),

@@ -59,9 +59,14 @@ keys! {
         fails: u32 = count(1, 100).or("2"),
         /// How many successes in a row end a failure.
         rises: u32 = count(1, 100).or("2"),
-        /// Whether a failure counts against the service, or is only reported.
-        on_fail: OnProbeFailure =
-            choice!["count" => OnProbeFailure::Count, "alert" => OnProbeFailure::Alert].or("count"),
+        /// What a failure causes: `count` restarts or moves the service, and `alert` only warns.
+        /// Under `check`, `down` only reports the service as down.
+        on_fail: OnProbeFailure = choice![
+            "count" => OnProbeFailure::Count,
+            "alert" => OnProbeFailure::Alert,
+            "down" => OnProbeFailure::Down
+        ]
+        .or("count"),
         /// The user of a `command`, or the login of an `http` probe.
         user: Option<String> = TEXT,
     }
@@ -83,6 +88,8 @@ pub enum OnProbeFailure {
     Count,
     /// The failure is a finding, and has no other effect.
     Alert,
+    /// The service is reported as down, but is neither restarted nor moved.
+    Down,
 }
 
 /// What a probe tests.

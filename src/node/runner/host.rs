@@ -17,7 +17,7 @@ use quorate_supervisor::hooks::handle::HookSupervisorHandle;
 use quorate_supervisor::process_tree::{Left, ProcessTree};
 
 use crate::runner::addresses::Addresses;
-use crate::runner::probes::{self, ProbeHost, ProbeThread};
+use crate::runner::probes::{self, ProbeHost, ProbeThread, RunningChecks};
 use crate::runner::step::{RunnerPlace, StepHost, StepRun};
 
 pub(super) struct Host {
@@ -37,7 +37,7 @@ struct HostedService {
     has_new_addresses: bool,
     holds_addresses: bool,
     health: Vec<ProbeThread<ProbeState>>,
-    checks: Option<Vec<ProbeThread<ProbeState>>>,
+    checks: Option<RunningChecks>,
     units: Option<ProbeThread<Vec<String>>>,
 }
 
@@ -98,7 +98,8 @@ impl Host {
             are_addresses_settled: self.addresses.are_settled(name),
             network_fault: self.addresses.obstacle(name).or_else(interface),
             health: probes::verdict(&hosted.health),
-            checks: hosted.checks.as_deref().map(probes::verdict),
+            checks: hosted.checks.as_ref().map(RunningChecks::verdict),
+            refusal: hosted.checks.as_ref().and_then(RunningChecks::refusal),
             running_units: hosted.units.as_ref().map(ProbeThread::latest),
         }
     }
@@ -169,9 +170,11 @@ impl Host {
             ServiceOrder::HoldAddresses => hosted.holds_addresses = true,
             ServiceOrder::ReleaseAddresses => hosted.holds_addresses = false,
             ServiceOrder::StartChecks { grace } => {
-                let checks = hosted.service.iter().flat_map(|it| &it.checks);
-                let start = |probe| ProbeThread::check(name, probe, grace, &self.probes);
-                hosted.checks = Some(checks.map(start).collect());
+                let mut checks = RunningChecks::default();
+                for probe in hosted.service.iter().flat_map(|it| &it.checks) {
+                    checks.add(name, probe, grace, &self.probes);
+                }
+                hosted.checks = Some(checks);
             }
             ServiceOrder::StopChecks => hosted.checks = None,
             ServiceOrder::RestartHealth => {

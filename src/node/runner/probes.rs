@@ -75,12 +75,7 @@ impl ProbeThread<ProbeState> {
     }
 
     /// Failures count once it has passed, or after `grace`.
-    pub(super) fn check(
-        service: &str,
-        probe: &ServiceProbe,
-        grace: Duration,
-        host: &ProbeHost,
-    ) -> Self {
+    fn check(service: &str, probe: &ServiceProbe, grace: Duration, host: &ProbeHost) -> Self {
         Self::start_counting(
             ProbeExecutor::new(service, "check", host),
             probe,
@@ -100,7 +95,9 @@ impl ProbeThread<ProbeState> {
         }
         // No start waits for a probe that only alerts.
         let (first, failed): (_, fn(String) -> ProbeState) = match probe.on_fail {
-            OnProbeFailure::Count => (ProbeState::Unknown, ProbeState::Fails),
+            OnProbeFailure::Count | OnProbeFailure::Down => {
+                (ProbeState::Unknown, ProbeState::Fails)
+            }
             OnProbeFailure::Alert => (ProbeState::Passes, ProbeState::Inconclusive),
         };
         let launcher = executor.host.launcher.clone();
@@ -127,7 +124,9 @@ impl ProbeThread<ProbeState> {
             // probe that only alerts may fail for days, so its reason has to be the current one.
             let mut verdict = lock(verdict);
             let is_changed = match probe.on_fail {
-                OnProbeFailure::Count => discriminant(&*verdict) != discriminant(&new),
+                OnProbeFailure::Count | OnProbeFailure::Down => {
+                    discriminant(&*verdict) != discriminant(&new)
+                }
                 OnProbeFailure::Alert => *verdict != new,
             };
             if is_changed {
@@ -160,16 +159,58 @@ impl ProbeThread<Vec<String>> {
     }
 }
 
+/// The running `check` probes of one service.
+#[derive(Default)]
+pub(super) struct RunningChecks {
+    ordinary: Vec<ProbeThread<ProbeState>>,
+    /// Those with `on_fail: down`. No start waits for them, and their failure restarts nothing.
+    reporting: Vec<ProbeThread<ProbeState>>,
+}
+
+impl RunningChecks {
+    pub(super) fn add(
+        &mut self,
+        service: &str,
+        probe: &ServiceProbe,
+        grace: Duration,
+        host: &ProbeHost,
+    ) {
+        let thread = ProbeThread::check(service, probe, grace, host);
+        match probe.on_fail {
+            OnProbeFailure::Count | OnProbeFailure::Alert => self.ordinary.push(thread),
+            OnProbeFailure::Down => self.reporting.push(thread),
+        }
+    }
+
+    pub(super) fn verdict(&self) -> ProbeState {
+        let ordinary = verdict(&self.ordinary);
+        match verdict(&self.reporting) {
+            limit @ ProbeState::Inconclusive(_) => combine(ordinary, limit),
+            ProbeState::Unknown | ProbeState::Passes | ProbeState::Fails(_) => ordinary,
+        }
+    }
+
+    /// The first failure of a probe with `on_fail: down`.
+    pub(super) fn refusal(&self) -> Option<String> {
+        let ProbeState::Fails(why) = verdict(&self.reporting) else { return None };
+        Some(format!("check {why}"))
+    }
+}
+
 /// The verdict of several probes: the first failure, or else whether all are known.
 pub(super) fn verdict(threads: &[ProbeThread<ProbeState>]) -> ProbeState {
-    threads.iter().map(ProbeThread::latest).fold(ProbeState::Passes, |all, one| match (all, one) {
+    threads.iter().map(ProbeThread::latest).fold(ProbeState::Passes, combine)
+}
+
+fn combine(first: ProbeState, second: ProbeState) -> ProbeState {
+    match (first, second) {
         (fails @ ProbeState::Fails(_), _) | (_, fails @ ProbeState::Fails(_)) => fails,
         (ProbeState::Unknown, _) | (_, ProbeState::Unknown) => ProbeState::Unknown,
         (ProbeState::Inconclusive(first), ProbeState::Inconclusive(second)) => {
             ProbeState::Inconclusive(format!("{first}; {second}"))
         }
         (ProbeState::Passes, other) | (other @ ProbeState::Inconclusive(_), _) => other,
-    })
+    }
 }
 
 impl ProbeThread<Option<Sample>> {

@@ -144,6 +144,7 @@ fn bounded(mut node: NodeServices) -> NodeServices {
             &mut service.obstacle,
             &mut service.mistake,
             &mut service.probe_limit,
+            &mut service.refusal,
         ];
         for text in texts.into_iter().flatten().chain(&mut service.addresses) {
             *text = one_line(text, TEXT_BYTES_MAX);

@@ -89,6 +89,9 @@ impl RecordView<'_> {
                 (ServiceState::Starting, None)
             }
             (Some(_), Some(it)) if it.state == ServiceState::Idle => (it.state, obstacle_of(it)),
+            (Some(_), Some(it)) if it.state == ServiceState::Running && it.refusal.is_some() => {
+                (ServiceState::Failed, it.refusal.clone())
+            }
             (Some(_), Some(it)) => (it.state, it.failure.clone()),
         };
         let all: Vec<_> = self.record.nodes.keys().filter_map(|node| self.on(node, name)).collect();

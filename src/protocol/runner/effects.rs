@@ -112,6 +112,8 @@ pub struct ServiceObservation {
     pub health: ProbeState,
     /// None unless its checks are running.
     pub checks: Option<ProbeState>,
+    /// The failure of a check with `on_fail: down`, which is only reported.
+    pub refusal: Option<String>,
     /// The watched units that are not known to be stopped. None unless they are being watched.
     pub running_units: Option<Vec<String>>,
 }

@@ -166,6 +166,9 @@ pub struct LocalService {
     /// that only alerts.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub probe_limit: Option<String>,
+    /// Why the running service does not serve its clients, by a check with `on_fail: down`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub refusal: Option<String>,
     /// Why it failed when this node last ran it, unless it has worked here since (R177).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_failure: Option<String>,

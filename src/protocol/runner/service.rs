@@ -603,7 +603,11 @@ impl ServiceRun {
                 && (!self.is_started() || self.rerun.is_pending()),
             obstacle: hindrance.or(ineligible),
             mistake: self.mistake.clone(),
+            refusal: self.observed.refusal.clone(),
             probe_limit: match (&self.observed.health, &self.observed.checks) {
+                (ProbeState::Inconclusive(health), Some(ProbeState::Inconclusive(check))) => {
+                    Some(format!("check {check}; health {health}"))
+                }
                 (ProbeState::Inconclusive(why), _) => Some(format!("health {why}")),
                 (_, Some(ProbeState::Inconclusive(why))) => Some(format!("check {why}")),
                 _ => None,

@@ -52,6 +52,7 @@ fn a_mistake_is_reported_with_file_line_and_remedy() {
         ("run: {command: [worker]}", "web.yaml:1:17", "write the full path"),
         ("run: {check: [/bin/true]}", "web.yaml:1:6", "add `unit`, `command`, or `start`"),
         ("health: {tcp: \"a:1\", user: shop}", "web.yaml:1:", "has no effect"),
+        ("health: {tcp: \"a:1\", on_fail: down}", "web.yaml:1:", "to `check`"),
         ("address: [fe80::1 dev a, fe80::1]", "web.yaml:1:26", "listed twice"),
         ("address: [fd00::1 dev a, fd00::1 dev b]", "web.yaml:1:26", "listed twice"),
         ("route: default", "web.yaml:1:8", "needs `via` or `dev`"),

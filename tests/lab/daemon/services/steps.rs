@@ -111,6 +111,26 @@ fn with_on_fail_alert_a_failure_is_reported_and_is_no_objection() {
 }
 
 #[test]
+fn a_check_with_on_fail_down_reports_an_outage_and_restarts_nothing() {
+    let mut scene = ServiceCluster::new();
+    let closed = scene.file("closed");
+    let master = scene.start(&format!(
+        "{ONE}grace: 0\ncheck: {{command: [/bin/sh, -c, 'test ! -e {}'], every: 100ms, \
+         timeout: 1m, on_fail: down}}",
+        closed.display()
+    ));
+    scene.take_steps(master, 1);
+    fs::write(&closed, "").unwrap();
+    let follower = (master + 1) % 3;
+    let report = scene.until(follower, "it is down", |it| it.outage().is_some());
+    assert!(report.reason.unwrap().contains("exit code 1"));
+    assert_eq!(scene.status(master).unwrap().objections, [""; 0]);
+    fs::remove_file(&closed).unwrap();
+    scene.until(follower, "it runs", |it| it.state == ServiceState::Running);
+    assert_eq!(scene.take_steps(master, 0), [""; 0]);
+}
+
+#[test]
 fn a_transfer_is_called_off_while_a_step_cannot_be_stopped() {
     let mut scene = ServiceCluster::new();
     let master = scene.start(ONE);
