@@ -516,7 +516,7 @@ impl HandoverRefusal {
             Self::NotReady => {
                 about("may not vote yet (just started, storage failed, or still stopping)")
             }
-            Self::Unhealthy => about("is not healthy"),
+            Self::Unhealthy => about("is not eligible"),
             Self::HeldOff => about(
                 "is held off: it stepped down recently (quorate online ends that), is being \
                  stopped, or has a release or build that lacks a feature of cluster.yaml",

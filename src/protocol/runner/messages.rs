@@ -172,6 +172,9 @@ pub struct LocalService {
     /// Why it failed when this node last ran it, unless it has worked here since (R177).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_failure: Option<String>,
+    /// The step of that failure; none if a check failed. A runner of 0.11 sends none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failed_step: Option<String>,
     /// How long it has to work to outlive that failure; none if it never worked before it (R252).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trial_ms: Option<u64>,

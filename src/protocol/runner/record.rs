@@ -30,6 +30,9 @@ pub struct FailedRun {
     /// The definition that failed.
     pub digest: String,
     pub reason: String,
+    /// The step that failed; none if a check did.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub step: Option<String>,
     /// How long the service had worked before it failed.
     #[serde(default)]
     pub worked_ms: u64,

@@ -100,6 +100,12 @@ impl Sequence {
         self.runs.iter().filter_map(|run| run.progress.failure.as_ref())
     }
 
+    /// The step of the first of [`Self::failures`].
+    pub(super) fn failed_step(&self) -> Option<&Step> {
+        let index = self.runs.iter().position(|run| run.progress.failure.is_some())?;
+        Some(&self.steps[index].step)
+    }
+
     /// Begins to stop. What is left at `by` is stopped by force.
     pub(super) fn stop(&mut self, by: Moment) {
         self.stop_by = Some(self.stop_by.map_or(by, |known| known.earliest(by)));

@@ -168,7 +168,7 @@ impl ServiceRun {
             && !self.is_master()
             && !self.is_stopped
         {
-            self.note_failed_run(&why, now);
+            self.note_failed_run(&sequence, &why, now);
         }
         if !sequence.is_stopping() {
             self.stop_if_failed(&mut sequence, round);
@@ -199,12 +199,13 @@ impl ServiceRun {
         if is_left_alone {
             self.left_down = Some(format!("not restarted during maintenance: {why}"));
         } else {
-            self.fail(sequence.context.role, why, round);
+            self.fail(sequence, why, round);
             sequence.stop(round.now.after(sequence.context.stop_time().min(FAILED_STOP_MAX)));
         }
     }
 
-    fn fail(&mut self, role: Role, why: String, round: &mut Round<'_>) {
+    fn fail(&mut self, sequence: &Sequence, why: String, round: &mut Round<'_>) {
+        let role = sequence.context.role;
         let has_steps = self.definition.as_ref().is_some_and(|it| !it.steps(role).is_empty());
         let is_known = role == Role::Master && self.failed_run.is_some();
         let (now, failures) = (round.now, self.failures(role));
@@ -219,7 +220,7 @@ impl ServiceRun {
         // A fault of the network makes the node ineligible by itself, and only while it lasts.
         let is_own_fault = role == Role::Master && self.observed.network_fault.is_none();
         if is_own_fault {
-            self.note_failed_run(&why, now);
+            self.note_failed_run(sequence, &why, now);
         }
         // The first failure may be over after the restart.
         let is_repeated = count > 1 || is_known || !has_steps;
@@ -227,12 +228,13 @@ impl ServiceRun {
         self.keeps_failing |= is_own_fault && is_repeated && moves;
     }
 
-    fn note_failed_run(&mut self, why: &str, now: Moment) {
+    fn note_failed_run(&mut self, sequence: &Sequence, why: &str, now: Moment) {
         let worked = self.works_since.take().map(|since| now.held_since(since)).unwrap_or_default();
         let worked_ms = as_ms(worked);
         let reason = one_line(why, REASON_BYTES_MAX);
         let digest = self.definition.as_ref().map(|it| it.digest.clone());
-        self.failed_run = digest.map(|digest| FailedRun { digest, reason, worked_ms });
+        let step = sequence.failed_step().map(Step::to_string);
+        self.failed_run = digest.map(|digest| FailedRun { digest, reason, step, worked_ms });
     }
 
     /// How long it has to work to outlive its failed run (R252). That is no longer than it takes
@@ -582,7 +584,7 @@ impl ServiceRun {
         }
         let last_failure = self.failed_run.as_ref().map(|run| run.reason.clone());
         let ineligible = last_failure.as_ref().filter(|_| self.is_barred_by_failed_run());
-        let ineligible = ineligible.map(|why| format!("it has failed on this node: {why}"));
+        let ineligible = ineligible.map(|why| format!("its last run has failed: {why}"));
         let definition = self.definition.as_deref();
         let has_stop_step = |step: &Step| matches!(step, Step::Script(_)) && step.has_stop();
         LocalService {
@@ -592,6 +594,7 @@ impl ServiceRun {
             since_ms: self.since_ms,
             failure: failure.or_else(|| self.last_failed_stop()),
             last_failure,
+            failed_step: self.failed_run.as_ref().and_then(|run| run.step.clone()),
             trial_ms: self.trial_time().map(as_ms),
             is_starting: hindrance.is_none() && store_failure.is_none() && self.is_starting(),
             has_failed_run: hindrance.is_none() && ineligible.is_some(),
