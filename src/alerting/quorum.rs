@@ -198,7 +198,7 @@ impl QuorumWatch {
         };
         self.memory.ended.retain_mut(|incident| {
             incident.is_withdrawn = true;
-            incident.reason = "this node was removed from the cluster".into();
+            incident.reason = "the node was removed from the cluster".into();
             incident.recipients.retain(|it| it.told.is_some() && wants_recovery(&it.contact));
             incident.subject == Subject::Quorum(roster.node.clone())
                 && !incident.recipients.is_empty()

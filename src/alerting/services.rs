@@ -144,10 +144,7 @@ fn advice_for_outage(service: &ServiceSample, roster: &Roster) -> String {
     let repair = if service.is_missing {
         format!("run quorate service pull {name} on {node}, or quorate service remove {name}")
     } else {
-        format!(
-            "run quorate service test {name} on {node}; after the repair, run quorate service \
-             restart {name}"
-        )
+        format!("run quorate service test {name} on {node}")
     };
     match &roster.next_step {
         Some(next) => format!("{next}. Meanwhile, {repair}"),
