@@ -60,7 +60,6 @@ pub(super) fn of(voters: &[&str]) -> StatusReport {
             automatic: true,
             nodes: voters.iter().enumerate().map(rank).collect(),
             failback: None,
-            next_step: None,
         },
         ..follower()
     }
