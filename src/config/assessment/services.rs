@@ -24,7 +24,21 @@ impl Assessment<'_> {
     pub(super) fn check_services_of_nodes(&mut self) {
         for service in &self.status.services {
             for node in &service.nodes {
+                self.attach_last_failure(node);
                 self.check_service_on(service, node);
+            }
+        }
+    }
+
+    /// A node reports its failed start as a sentence. The record of services has the parts.
+    fn attach_last_failure(&mut self, node: &ServiceNodeReport) {
+        let Some(failure) = &node.last_failure else { return };
+        for finding in &mut self.found {
+            if finding.is(Code::StartFailed)
+                && finding.is_on(&failure.node)
+                && finding.service.as_ref() == Some(&failure.service)
+            {
+                finding.failure = Some(Box::new(failure.clone()));
             }
         }
     }
@@ -82,7 +96,15 @@ impl Assessment<'_> {
                 let cause = causes.next().or(self.find_on(id, &[Code::CleanupFailed]));
                 let link = self.find_on(&self.status.node, &[Code::LinkDead]);
                 let link = link.filter(|_| problem == ServiceProblem::Unreachable);
-                Some(finding(RUN, why, &test).because(cause.or(link)))
+                let mut finding = finding(RUN, why, &test).because(cause.or(link));
+                if problem == ServiceProblem::CannotRun
+                    && node.has_failed_run
+                    && let Some(failure) = &node.last_failure
+                {
+                    finding.message = format!("service {failure}");
+                    finding = finding.with_failure(Some(failure.clone()));
+                }
+                Some(finding)
             }
         });
         let mistake = node.mistake.as_ref().map(|why| {
@@ -153,11 +175,11 @@ impl Assessment<'_> {
                     Some(Finding::expected(Code::ServiceDown, why, advice))
                 }
                 (_, Some(why)) => {
-                    let advice = format!(
-                        "run quorate service test {name} on {place}; after the repair, run quorate \
-                         service restart {name}, or quorate transfer"
-                    );
-                    Some(Finding::outage(Code::ServiceDown, why, advice))
+                    let advice = format!("run quorate service test {name} on {place}");
+                    Some(
+                        Finding::outage(Code::ServiceDown, why, advice)
+                            .with_failure(service.failure()),
+                    )
                 }
                 (state, None) => Some(Finding::risk(
                     Code::ServiceDown,

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::wire::codes::Code;
 use crate::wire::frame::Class;
+use crate::wire::service_failure::ServiceFailure;
 use crate::wire::words::Word;
 
 /// The longest text of a shared finding, in bytes.
@@ -38,6 +39,9 @@ pub struct Finding {
     /// The `id` of the finding that it follows from; missing if it is a cause itself.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<String>,
+    /// The parts of `message`, if that is about the failure of a service; otherwise missing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failure: Option<Box<ServiceFailure>>,
 }
 
 /// Severity of a finding.
@@ -99,6 +103,7 @@ impl Finding {
             node: None,
             service: None,
             cause: None,
+            failure: None,
         }
     }
 
@@ -142,6 +147,11 @@ impl Finding {
         Self { cause: cause.map(|it| it.id.clone()), ..self }
     }
 
+    /// Sets the failure that its message describes.
+    pub fn with_failure(self, failure: Option<ServiceFailure>) -> Self {
+        Self { failure: failure.map(Box::new), ..self }
+    }
+
     pub fn is(&self, code: Code) -> bool {
         self.code == code
     }
@@ -160,7 +170,7 @@ impl Finding {
     pub fn title(&self) -> String {
         match (&self.service, &self.node) {
             (Some(service), Some(node)) if self.is(Code::ServiceNotReady) => {
-                format!("{node} is not ready to run {service}")
+                format!("{node} is not eligible to run {service}")
             }
             (Some(service), Some(node)) if self.is(Code::CleanupFailed) => {
                 format!("{service} has failed to stop on {node}")
@@ -220,6 +230,10 @@ impl SelfReport {
     }
 
     fn bounded(mut self) -> Self {
+        // The receiver takes the parts from the record of services, which is bounded already.
+        for finding in &mut self.findings {
+            finding.failure = None;
+        }
         let texts = self.findings.iter_mut().flat_map(|it| {
             let code = if let Word::Unknown(code) = &mut it.code { Some(code) } else { None };
             let subject = it.node.iter_mut().chain(&mut it.service).chain(&mut it.cause);

@@ -25,6 +25,7 @@ pub mod history;
 pub mod jobs;
 pub mod run_session;
 pub mod services;
+pub mod service_failure;
 pub mod http;
 pub mod join;
 pub mod json;

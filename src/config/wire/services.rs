@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::wire::run_session::MomentReport;
+use crate::wire::service_failure::ServiceFailure;
 pub use quorate_protocol::runner::messages::{
     AddressAnswers, HAS_MISTAKE, Holdings, LocalService, RunnerExamination, RunnerPhase,
     RunnerReport, RunnerUndo, ServiceState, Situation,
@@ -268,6 +269,9 @@ pub struct ServiceNodeReport {
     pub probe_limit: Option<String>,
     /// Why its `backup` steps do not run there.
     pub failure: Option<String>,
+    /// Why it failed when the node last ran it; missing if it has worked there since.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_failure: Option<ServiceFailure>,
 }
 
 /// Why a node could not run a service.
@@ -299,6 +303,22 @@ pub enum ServiceProblem {
 impl ServiceReport {
     pub fn on(&self, node: &str) -> Option<&ServiceNodeReport> {
         self.nodes.iter().find(|it| it.node == node)
+    }
+
+    /// Why it has failed on the master.
+    pub fn failure(&self) -> Option<ServiceFailure> {
+        if self.state != ServiceState::Failed {
+            return None;
+        }
+        let node = self.node.clone()?;
+        let reason = self.reason.clone()?;
+        // The last run may have failed for an earlier reason.
+        if let Some(last) = self.on(&node).and_then(|it| it.last_failure.as_ref())
+            && last.detail() == reason
+        {
+            return Some(last.clone());
+        }
+        Some(ServiceFailure { node, service: self.name.clone(), step: None, reason })
     }
 
     /// Why it is not available although it should be.

@@ -96,6 +96,7 @@ impl Scene {
             mistake: None,
             probe_limit: None,
             failure: None,
+            last_failure: None,
         };
         let web = ServiceReport {
             name: "web".into(),

@@ -141,6 +141,7 @@ fn bounded(mut node: NodeServices) -> NodeServices {
             &mut service.digest,
             &mut service.failure,
             &mut service.last_failure,
+            &mut service.failed_step,
             &mut service.obstacle,
             &mut service.mistake,
             &mut service.probe_limit,

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use quorate_config::wire::codes::Code;
 use quorate_config::wire::findings::Finding;
+use quorate_config::wire::service_failure::ServiceFailure;
 use quorate_config::wire::services::{RunnerPhase, ServiceState};
 use quorate_system::poll::Deadline;
 
@@ -68,10 +69,13 @@ impl Services {
         let services = state.runner.iter().flat_map(|it| &it.services);
         let failed = services.filter_map(|(name, service)| {
             let is_past = matches!(service.state, ServiceState::Idle | ServiceState::Backup);
-            let why = service.last_failure.as_ref().filter(|_| is_past)?;
-            let message = format!("service {name} failed when {node} last ran it: {why}");
-            let advice = format!("repair that, then try it with quorate transfer {node}");
-            Some(Finding::risk(Code::StartFailed, message, advice).of(name))
+            if !is_past {
+                return None;
+            }
+            let failure = ServiceFailure::of_last_run(node.as_str(), name, service)?;
+            let message =
+                format!("service {name} failed when {node} last ran it: {}", failure.detail());
+            Some(Finding::risk(Code::StartFailed, message, failure.advice()).of(name))
         });
         hanging.or(runner).into_iter().chain(failed).collect()
     }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use quorate_config::wire::service_failure::ServiceFailure;
 use quorate_config::wire::services::ServiceProblem::{
     CannotRun, FailedStop, Missing, Mistake, NeverLeads, OlderRelease, Outdated, Removed,
     Unreachable,
@@ -92,7 +93,7 @@ impl RecordView<'_> {
             (Some(_), Some(it)) if it.state == ServiceState::Running && it.refusal.is_some() => {
                 (ServiceState::Failed, it.refusal.clone())
             }
-            (Some(_), Some(it)) => (it.state, it.failure.clone()),
+            (Some(master), Some(it)) => (it.state, failure_of(master, name, it)),
         };
         let all: Vec<_> = self.record.nodes.keys().filter_map(|node| self.on(node, name)).collect();
         let own = self
@@ -180,6 +181,8 @@ impl RecordView<'_> {
             conflicts,
             trial_ms: service.and_then(|it| it.trial_ms),
             has_failed_run: service.is_some_and(|it| it.has_failed_run),
+            last_failure: service
+                .and_then(|it| ServiceFailure::of_last_run(member.id.as_str(), name, it)),
             digest,
             ready: obstacle.is_none() && self.would_run(member, name, service),
             problem: obstacle.as_ref().map(|_| problem),
@@ -210,12 +213,19 @@ impl RecordView<'_> {
     }
 }
 
+fn failure_of(master: &NodeId, name: &str, service: &LocalService) -> Option<String> {
+    if service.failure != service.last_failure {
+        return service.failure.clone();
+    }
+    ServiceFailure::of_last_run(master.as_str(), name, service).map(|it| it.detail())
+}
+
 fn obstacle_of(service: &LocalService) -> Option<String> {
     let is_unusable = service.mistake.is_some() && !service.counts();
     if is_unusable {
         return Some(HAS_MISTAKE.to_owned());
     }
-    // The runner writes "this node", which is wrong on all others.
+    // A runner of 0.11 writes "this node", which is wrong on all others.
     if service.has_failed_run
         && let Some(why) = &service.last_failure
     {

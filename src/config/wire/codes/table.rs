@@ -742,7 +742,7 @@ codes! {
             "Start the service quorate-services, or read its log.";
         StartFailed = "start-failed":
             "A service failed when a node last ran it, and has not worked there since.",
-            "Repair it, then transfer mastership to that node.";
+            "Repair what quorate service test NAME shows there, then transfer mastership to it.";
         StartWouldFail = "start-would-fail":
             "A node lacks a unit, a program or a user that the start of a service needs.",
             "Repair that on the node. The finding ends within seconds, without a reload.";
