@@ -27,6 +27,7 @@ pub mod run;
 pub mod services;
 mod service_pull;
 mod service_test;
+mod service_log;
 pub mod service_watch;
 pub(crate) mod set;
 mod setup;

@@ -18,6 +18,7 @@ use quorate_node::runner::trial::{StepResults, Trial, TrialResult};
 use quorate_system::clock::{Stopwatch, pause};
 use quorate_system::failure::{Exit, Failure};
 
+use super::service_log;
 use super::services::{conflicts, examine, file_of, find, print_results, read, trial};
 use crate::args::Args;
 use crate::client::{self, ANSWER_LIMIT};
@@ -40,7 +41,8 @@ pub(super) const TEST: CommandSpec = CommandSpec {
     ],
     about: "Checks the file, its addresses, units, programs and users, and runs `health`\n\
             and `position` once. For a SERVICE it also runs `check` on the master, and\n\
-            shows why the service is down, or why it failed when this node last ran it.\n\n\
+            shows why the service is down, or why it failed when this node last ran it.\n\
+            After a failure on this node, it shows the end of the program's log.\n\n\
             With --steps it runs the steps as the service runner does, without the\n\
             addresses; stop the service first with `service stop`. They have to work for\n\
             5 s, and twice as long as before the last failure of the SERVICE on this\n\
@@ -73,12 +75,16 @@ fn test(args: &mut Args) -> Parsed {
         results.extend(examine(paths, &trial, &service, installed.as_ref()));
         results.extend(conflicts(&paths.socket, &trial, name, service.addresses.clone()));
         results.extend(trial.probe(&service));
+        let mut own_failure = None;
         match is_installed.then(|| client::status(&paths.socket, ANSWER_LIMIT)) {
             // The trial of the steps shows whether that is still so.
             Some(Ok(status)) if has_steps => {
                 results.extend(failures(&status, name).into_iter().map(TrialResult::Warning));
             }
-            Some(Ok(status)) => add_state(&mut results, &status, &trial, &service),
+            Some(Ok(status)) => {
+                add_state(&mut results, &status, &trial, &service);
+                own_failure = own_entry(&status, name).and_then(|it| it.last_failure.clone());
+            }
             Some(Err(error)) => {
                 let why = format!("it is not known whether {name} is running: {error}");
                 results.push(TrialResult::Warning(why));
@@ -86,6 +92,9 @@ fn test(args: &mut Args) -> Parsed {
             None => {}
         }
         let is_fine = print_results(results.iter(), console)?;
+        if let Some(failure) = &own_failure {
+            console.print(&service_log::excerpts(paths, &service, failure))?;
+        }
         if !has_steps || !is_fine {
             return Ok(if is_fine { Exit::Done } else { Exit::No });
         }
@@ -142,11 +151,23 @@ fn failures(status: &StatusReport, name: &str) -> Vec<String> {
     let mut found: Vec<_> =
         outage.map(|why| format!("{name} is down: {why}")).into_iter().collect();
     let last = last_failure(status, name);
-    found.extend(last.map(|it| format!("{}: {}", it.message, it.advice)));
+    if let Some(last) = last {
+        found.push(format!(
+            "{}; after the repair, run quorate transfer {}",
+            last.message, status.node
+        ));
+    }
     if let Some(own) = own_entry(status, name) {
         let is_of_service =
             matches!(own.problem, Some(ServiceProblem::CannotRun | ServiceProblem::FailedStop));
-        for why in own.obstacle.iter().filter(|_| is_of_service).chain(&own.failure) {
+        let obstacle = if is_of_service { own.obstacle.as_ref() } else { None };
+        for why in obstacle.into_iter().chain(&own.failure) {
+            if let Some(last) = &own.last_failure
+                && why.ends_with(&last.reason)
+                && found.iter().any(|it| it.contains(&last.detail()))
+            {
+                continue;
+            }
             // The same cause may follow other words.
             let cause = why.split_once(": ").map_or(why.as_str(), |(_, cause)| cause);
             if !found.iter().any(|it| it.contains(cause)) {
@@ -266,7 +287,7 @@ fn clear_failure(
         let result = match own_entry(&status, name).and_then(|it| it.obstacle.as_ref()) {
             None => TrialResult::Fine(format!("{node} is ready{again} to run {name}")),
             Some(why) if began.left_of(SHOWN_WITHIN).is_zero() => TrialResult::Warning(format!(
-                "no failed start counts against {node}, but it is not ready: {why}"
+                "no failed start counts against {node}, but it is not eligible: {why}"
             )),
             Some(_) => {
                 pause(POLL_EVERY);

@@ -20,7 +20,7 @@ use rustix::fs::Mode;
 use rustix::process::{Signal, geteuid, getppid, set_parent_process_death_signal, setsid, umask};
 
 use crate::runner::step::StepHost;
-use crate::runner::unit::{JobOrder, Unit};
+use crate::runner::unit::{JobOrder, Unit, UnitFault};
 use crate::runner::{each, vip};
 
 /// The name of this process on the command line.
@@ -29,6 +29,9 @@ pub const NAME: &str = "service-step";
 pub(super) const PROGRAM: &str = "/proc/self/exe";
 /// How long the hook `service` waits before it kills a unit.
 const WITHIN_DEFAULT: Duration = Duration::from_millis(300);
+
+/// The exit code of [`for_unit`] after which its last line is the whole reason for the failure.
+pub(super) const UNIT_FAULT: u8 = 3;
 
 /// Why a shipped hook has failed.
 #[derive(Debug)]
@@ -46,9 +49,7 @@ pub(super) fn as_user(user: Option<&str>, command: &[String]) -> Vec<String> {
 
 /// The command line for the `start` or `check` of a unit.
 pub(super) fn for_unit(name: &str, event: &str) -> Vec<String> {
-    [PROGRAM, NAME, "unit", name, if event == "start" { "master" } else { event }]
-        .map(str::to_owned)
-        .into()
+    [PROGRAM, NAME, "unit-step", name, event].map(str::to_owned).into()
 }
 
 pub(super) fn to_stop_unit(name: &str, within: Duration, host: &StepHost) -> Vec<String> {
@@ -69,6 +70,7 @@ pub fn run(argv: &[OsString]) -> u8 {
             return exec::CANNOT_START;
         }
         [each::NAME, ref argv @ ..] => ("quorate", each::run(argv).map_err(HookFailure::Failed)),
+        ["unit-step", name, event] => return unit_step(name, event),
         ["unit", ref argv @ ..] => ("service", unit_hook(argv)),
         ["vip", ref argv @ ..] => ("vip", vip::hook(argv)),
         ["vip-holder", ref argv @ ..] => ("vip", vip::hold(argv)),
@@ -81,6 +83,18 @@ pub fn run(argv: &[OsString]) -> u8 {
     };
     print(hook, &message);
     code
+}
+
+fn unit_step(name: &str, event: &str) -> u8 {
+    let outcome = match Init::running() {
+        Some(init) if event == "start" => Unit { init, name }.start(),
+        Some(init) => Unit { init, name }.verify(),
+        None => Err(UnitFault::Unknown(NO_INIT.to_owned())),
+    };
+    let Err(fault) = outcome else { return 0 };
+    // If standard error is closed, the exit code remains.
+    let _ = writeln!(io::stderr(), "{}", fault.reason());
+    UNIT_FAULT
 }
 
 fn print(program: &str, message: &str) {
@@ -133,8 +147,8 @@ fn unit_hook(argv: &[&str]) -> Result<(), HookFailure> {
     let init = init.or_else(Init::running).ok_or_else(|| usage(NO_INIT))?;
     let unit = Unit { init, name };
     let outcome = match event {
-        "master" => unit.start(),
-        "check" => unit.verify(),
+        "master" => unit.start().map_err(|it| unit.hook_message(it, "was started and is now")),
+        "check" => unit.verify().map_err(|it| unit.hook_message(it, "should run and is")),
         _ => unit.stop(within, order),
     };
     outcome.map_err(HookFailure::Failed)

@@ -360,8 +360,13 @@ impl StepRun {
             // The supervisor goes on to undo the step.
             HookExit::Stopped => return,
         };
-        let output = last_line.map(|line| format!(": {line}")).unwrap_or_default();
-        let failure = outcome.map(|outcome| format!("{} {outcome}{output}", task.event()));
+        let is_unit_fault =
+            self.applied.step.unit().is_some() && end == HookExit::Code(helper::UNIT_FAULT);
+        let failure = outcome.map(|outcome| match last_line {
+            Some(reason) if is_unit_fault => reason,
+            Some(line) => format!("{} {outcome}: {line}", task.event()),
+            None => format!("{} {outcome}", task.event()),
+        });
         match task {
             Task::Start => {
                 failure.iter().for_each(|why| self.fail(why));

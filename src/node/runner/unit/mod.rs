@@ -30,6 +30,8 @@ pub const RUNIT_DIRECTORIES: [&str; 4] =
     ["/etc/service", "/var/service", "/service", "/run/runit/service"];
 /// The services of quorate itself, which are never a part of a unit.
 const OWN_UNITS: [&str; 2] = ["quorate", "quorate-services"];
+/// How much of a log is shown after a failure.
+const LOG_LINES: &str = "20";
 const POLL_MIN: Duration = Duration::from_millis(5);
 const POLL_MAX: Duration = Duration::from_millis(250);
 
@@ -50,24 +52,16 @@ pub struct Unit<'a> {
 
 impl Unit<'_> {
     /// Waits for as long as the unit is starting; the caller's supervisor has the time limit.
-    pub(super) fn start(self) -> Result<(), String> {
+    pub(super) fn start(self) -> Result<(), UnitFault> {
         let has_started = match self.init {
             Init::Systemd => systemd::start(self.name)?,
             Init::OpenRc => openrc::start(self.name)?,
             Init::Runit => runit::start(self.name)?,
         };
-        if has_started {
-            self.expect_running("was started and is now")
-        } else {
-            Err(format!("{} cannot be started; {}", self.name, self.log_advice()))
-        }
+        if has_started { self.verify() } else { Err(UnitFault::NotStarted) }
     }
 
-    pub(super) fn verify(self) -> Result<(), String> {
-        self.expect_running("should run and is")
-    }
-
-    fn expect_running(self, phrase: &str) -> Result<(), String> {
+    pub(super) fn verify(self) -> Result<(), UnitFault> {
         let states = match self.init {
             Init::Systemd => systemd::states(self.name)?,
             Init::OpenRc => openrc::states(self.name)?,
@@ -80,27 +74,60 @@ impl Unit<'_> {
                 UnitState::Changing => "changing",
                 UnitState::Crashed => "crashed",
             };
-            let role = if name == self.name { "" } else { "its part " };
-            let advice = Unit { name: &name, ..self }.log_advice();
-            return Err(format!("{role}{name} {phrase}: {state}; {advice}"));
+            let part = (name != self.name).then_some(name);
+            return Err(UnitFault::NotRunning { part, state });
         }
         Ok(())
     }
 
+    /// The message of the hook `service`. `phrase` leads to the state, as in "should run and is".
+    pub(super) fn hook_message(self, fault: UnitFault, phrase: &str) -> String {
+        let name = self.name;
+        match fault {
+            UnitFault::NotStarted => format!("{name} cannot be started; {}", self.log_advice()),
+            UnitFault::NotRunning { part: None, state } => {
+                format!("{name} {phrase}: {state}; {}", self.log_advice())
+            }
+            UnitFault::NotRunning { part: Some(part), state } => {
+                let advice = Unit { name: &part, ..self }.log_advice();
+                format!("its part {part} {phrase}: {state}; {advice}")
+            }
+            UnitFault::Unknown(why) => why,
+        }
+    }
+
     /// The command that shows its last log lines. The lines may hold secrets, and a failure is
     /// published, so they stay on this machine.
-    fn log_advice(self) -> String {
-        let name = self.name;
-        let file = match self.init {
-            Init::Systemd => return format!("see `journalctl -n 20 -u {name}`"),
-            Init::OpenRc => openrc::log_file(name),
-            Init::Runit => runit::log_file(name),
-        };
-        match file {
-            Some(file) => format!("see `tail -n 20 {}`", file.display()),
+    pub fn log_advice(self) -> String {
+        match self.log_command() {
+            Some(argv) => format!("see `{}`", argv.join(" ")),
             // It logs to syslog, or has printed to the log of the service runner.
-            None => format!("see `grep -rIs {name} /var/log | tail -n 20`"),
+            None => format!("see `grep -rIs {} /var/log | tail -n {LOG_LINES}`", self.name),
         }
+    }
+
+    /// Its last log lines, as far as this user may read them; none if it has no log of its own.
+    pub fn log(self) -> Result<Option<String>, String> {
+        let Some(argv) = self.log_command() else { return Ok(None) };
+        let argv: Vec<&str> = argv.iter().map(String::as_str).collect();
+        let output = capture(&argv)?;
+        if !output.status.success() {
+            return Err(failure_text(argv[0], &output));
+        }
+        Ok(Some(stdout(&output)))
+    }
+
+    fn log_command(self) -> Option<Vec<String>> {
+        let file = match self.init {
+            Init::Systemd => {
+                return Some(
+                    ["journalctl", "-n", LOG_LINES, "-u", self.name].map(String::from).into(),
+                );
+            }
+            Init::OpenRc => openrc::log_file(self.name)?,
+            Init::Runit => runit::log_file(self.name)?,
+        };
+        Some(["tail", "-n", LOG_LINES, &file.to_string_lossy()].map(String::from).into())
     }
 
     /// Whether the unit, its parts and their processes are known to be gone, and nothing is about
@@ -154,6 +181,38 @@ impl Unit<'_> {
             Init::OpenRc => openrc::examine(self.name),
             Init::Runit => runit::examine(self.name),
         }
+    }
+}
+
+/// Why a unit is not known to run.
+#[derive(Debug)]
+pub(super) enum UnitFault {
+    NotStarted,
+    NotRunning {
+        part: Option<String>,
+        state: &'static str,
+    },
+    /// The init could not be asked.
+    Unknown(String),
+}
+
+impl UnitFault {
+    /// The reason for the failure of a step. It is shown long afterwards, so it is in the past tense.
+    pub(super) fn reason(self) -> String {
+        match self {
+            Self::NotStarted => "it did not start".to_owned(),
+            Self::NotRunning { part: None, state } => format!("it was not running ({state})"),
+            Self::NotRunning { part: Some(part), state } => {
+                format!("its part {part} was not running ({state})")
+            }
+            Self::Unknown(why) => why,
+        }
+    }
+}
+
+impl From<String> for UnitFault {
+    fn from(why: String) -> Self {
+        Self::Unknown(why)
     }
 }
 
