@@ -91,7 +91,7 @@ export function account({ events, link_events = [] }, status) {
       if (!event.change) (entries.at(-1)?.details ?? own).push(...details);
       details = [];
     }
-    entries.push({ time: event.time, state, text, details: own });
+    entries.push({ time: event.time, state, text, details: own, isAboutCheck: event.code.startsWith('check-') });
   }
   if (seen.gap && !seen.hasStopped) {
     entries.push({ time: seen.gap.time, state: 'down', text: `${seen.last} is no longer master, and this node knows of no other`, details });

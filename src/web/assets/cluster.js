@@ -35,6 +35,8 @@ function isBehind({ heard, position }) {
 
 function successor({ quorum, ranking, master }, nodes) {
   const [next] = ranking.nodes.filter(node => node.rank && node.id !== master?.id).sort((one, other) => one.rank - other.rank);
+  const lastResort = ranking.nodes.find(node => node.last_resort && node.id !== master?.id);
+  if (quorum.ok && !next && lastResort) return `${lastResort.id} (${lastResort.reason})`;
   if (!quorum.ok || !next) return 'no node can be elected';
   const others = nodes.filter(node => votes(node) && node.heard && !node.isMaster).length;
   const limit = !ranking.automatic ? ', only on request'
@@ -86,7 +88,7 @@ const toneOf = (code, state) => code === 'targets-down' ? 'down' : state ?? 'pau
 
 const findingEntry = ({ id, code, state, message, advice, consequences = [] }) => h('li.finding', { key: id, 'data-state': toneOf(code, state) },
   h('p', message),
-  adviceLine(advice),
+  code === 'targets-down' ? h('p', h('a', { href: '/#/incidents' }, 'Show the open incidents')) : adviceLine(advice),
   consequences.length > 0 && h('details', h('summary', count(consequences.length, 'consequence')), h('ul', consequences.map(findingEntry))));
 
 function serviceEntry(service) {
@@ -99,7 +101,7 @@ function serviceEntry(service) {
     h('p', h('b', name), ' ', pill(tone, where), ' ', h('small', addresses.join(', '), since && ` since ${moment(since)}`)),
     reason && h('p.warning', reason),
     h('p.soft', `Ready to take over: ${ready.join(', ') || 'none'}`),
-    others.filter(one => one.obstacle).map(one => h('p.warning', `${one.node} is not ready: ${one.obstacle}`))),
+    others.filter(one => one.obstacle).map(one => h('p.warning', `${one.node} is not eligible: ${one.obstacle}`))),
   h('div.controls', serviceControls(service)));
 }
 
@@ -161,14 +163,17 @@ function showEarlier() {
 
 function accountPanel(history, status) {
   const entries = account(history, status);
+  // Checks get at most half of the list, so that they do not push a failover out of it.
+  const surplus = new Set(entries.filter(one => one.isAboutCheck).slice(entriesMax / 2));
+  const shown = entries.filter(one => !surplus.has(one)).slice(0, entriesMax);
   const entry = ({ time, state, text, details }) => h('li', { key: time + text, 'data-state': state }, h('details',
     h('summary', h('time', instant(time)), ' ', text),
     h('ul.log', details.map(event => h('li', h('time', instant(event.time)), ' ', event.message)))));
   return panel('What happened', [
     history.error && h('p.warning', `The history cannot be read: ${history.error}`),
     history.unreadable > 0 && h('p.warning', `${count(history.unreadable, 'line')} of the history cannot be read.`),
-    h('ol.steps', entries.slice(0, entriesMax).map(entry)),
-    entries.length > entriesMax && button('Show earlier events', showEarlier),
+    h('ol.steps', shown.map(entry)),
+    entries.length > shown.length && button('Show earlier events', showEarlier),
   ], h('small', `as ${status.node} saw it`));
 }
 

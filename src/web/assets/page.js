@@ -45,6 +45,14 @@ function failureText({ failure, status, answeredAt }) {
   return status ? `${what}. Below is its report of ${instant(answeredAt)}.` : `${what}.`;
 }
 
+/** The lines below the headline. A phone folds all but the first, so that the first check stays in sight. */
+function furtherLines(lines) {
+  const items = lines.map(([tone, words]) => h('li', { 'data-state': tone }, words));
+  if (items.length < 2 || !matchMedia('(max-width: 52rem)').matches) return items;
+  const [first, ...rest] = items;
+  return [first, h('li', { key: 'more' }, h('details', h('summary', `${rest.length} more`), h('ul', rest)))];
+}
+
 function draw() {
   if (needsLogin()) return drawEntrance();
   if (hasSuspendedDialog) byId('dialog').showModal();
@@ -56,7 +64,7 @@ function draw() {
   const chosen = view === 'check' ? 'checks' : Object.hasOwn(all, view) ? view : Object.keys(all)[0];
   const [[state, text], ...also] = failure ? [['unknown', 'The current state is unknown']] : headline();
   announce(state, text);
-  show(byId('also'), also.map(([tone, words]) => h('li', { 'data-state': tone }, words)));
+  show(byId('also'), furtherLines(also));
   document.title = `${failure && failure !== OUTDATED ? 'No answer' : name ?? text} · ${status.cluster}`;
   document.body.classList.toggle('brief', view === 'check');
   // The Cluster view has these lines in full.

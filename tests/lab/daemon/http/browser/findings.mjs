@@ -148,6 +148,26 @@ await play({
     await audit(page);
   },
 
+  async 'during an outage the first check is in the upper half of a phone, and the further causes unfold'() {
+    const findings = ['service-not-ready', 'start-failed', 'start-would-fail', 'cleanup-failed'].map(code => ({
+      id: code, code, effect: 'outage', advice: 'repair it',
+      message: `service dns failed on alpha: check tcp 192.0.2.53:53: cannot connect to 192.0.2.53:53: connection refused (${code})`,
+    }));
+    const headline = 'dns is DOWN on all nodes';
+    await anna.follow('Checks');
+    await page.setViewportSize({ width: 390, height: 844 });
+    await amend('/status', status => Object.assign(status, { findings, summary: { level: 'alarm', headline, text: headline } }));
+    await sees(page.locator('#summary'), headline);
+    await page.evaluate(() => scrollTo(0, 0));
+    const { y, height } = await page.locator('.checks .name a').first().boundingBox();
+    assert.ok(y + height <= 844 / 2, `the first check ends at ${y + height}`);
+    await anna.activate(also.locator('summary'));
+    await sees(also, findings.at(-1).message);
+    await audit(page);
+    await page.setViewportSize(DESKTOP.viewport);
+    await page.unrouteAll({ behavior: 'ignoreErrors' });
+  },
+
   async 'the icon is not green once the login has ended'() {
     await quorate(alpha, 'contact', 'add', 'other', `webhook=${site.url}/other`, '--default');
     await quorate(alpha, 'beat', 'job');
