@@ -22,7 +22,7 @@ use serde::Deserialize;
 
 use crate::daemon::control::MonitorRequest;
 use crate::daemon::http::MonitoringRoutes;
-use crate::daemon::{Monitor, obstacles, report, samples};
+use crate::daemon::{Monitor, missing_needs, obstacles, report, samples};
 use crate::settings::FullSections;
 
 /// Starts monitoring.
@@ -61,6 +61,16 @@ impl Extension for Monitor {
         let mut found =
             obstacles::of_machine(&view.settings, &document.config.members, &view.node, context);
         found.extend(self.delivery_risks(&view.settings, &status.services));
+        let incidents = view.all_incidents(self.history());
+        for service in &status.services {
+            found.extend(missing_needs::of(
+                &service.name,
+                &service.addresses,
+                &view.settings.config,
+                &incidents,
+                view.now.wall,
+            ));
+        }
         let of_peers = status.findings.iter().filter(|it| !it.is_on(&status.node));
         let secrets = of_peers.filter(|it| it.is(Code::SecretMissing));
         found.extend(

@@ -30,6 +30,7 @@ pub(crate) mod obstacles;
 mod contact_watch;
 mod preparation;
 mod delivery_risks;
+pub mod missing_needs;
 mod test_messages;
 
 pub use extension::EXTENSION;

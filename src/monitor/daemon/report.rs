@@ -375,8 +375,22 @@ fn observed(node: &str, observation: &Observation) -> ProbeReport {
 
 fn newest(view: &MonitorView, all: &[Incident], ended_max: usize) -> Vec<IncidentReport> {
     let open = all.iter().rev().filter(|it| it.ended.is_none());
-    let ended = all.iter().rev().filter(|it| it.ended.is_some()).take(ended_max);
-    open.chain(ended).map(|it| incident(view, it)).collect()
+    let ended = all.iter().rev().filter(|it| it.ended.is_some() && !is_continued(it, all));
+    open.chain(ended.take(ended_max)).map(|it| incident(view, it)).collect()
+}
+
+/// Whether `incident` began as flapping, but was one lasting outage. That outage has an incident of
+/// its own, which covers the same time (R255).
+pub fn is_continued(incident: &Incident, all: &[Incident]) -> bool {
+    if !incident.is_flapping {
+        return false;
+    }
+    all.iter().any(|later| {
+        later.number > incident.number
+            && later.subject == incident.subject
+            && later.is_warning == incident.is_warning
+            && later.since <= incident.since
+    })
 }
 
 fn text(name: Option<&Name>) -> Option<String> {

@@ -5,6 +5,7 @@
 
 mod assessment;
 mod attachments;
+mod incidents;
 mod monitoring;
 mod settings;
 mod uptime_history;

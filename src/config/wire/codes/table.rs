@@ -791,7 +791,7 @@ codes! {
             "One more failure would leave the cluster without a master.",
             "Restore what is missing. Three fully connected voters tolerate any single failure.";
         FailoverRisk = "failover-risk":
-            "Every possible successor of the master is unhealthy, or is not known to be within \
+            "Every possible successor of the master is not eligible, or is not known to be within \
              `max_lag` and `max_lag_on_failover` of it.",
             "Repair the replication or the service on the other nodes. `max_lag_on_failover` \
              refuses a failover that would lose too much.";
@@ -838,7 +838,7 @@ codes! {
             "Make sure that every old node has rejoined or is gone, then remove `forced` from \
              cluster.yaml.";
         HeldBack = "held-back":
-            "Something makes this node ineligible to be master, or it has stepped down for a \
+            "A node is not eligible to be master, or it has stepped down for a \
              while.",
             "Nothing, if that was intended; otherwise see the reason.";
         AlarmsLately = "alarms-lately":
@@ -907,6 +907,9 @@ codes! {
         AlertNeedsTarget = "alert-needs-target":
             "Every contact of a check, node or service needs the host that would be down.",
             "Add a contact that is reached in another way, to `notify` or as `otherwise`.";
+        DependencyMissing = "dependency-missing":
+            "Several checks without `needs` have failed at the address of a service that was down.",
+            "Name one check of that address in the others: quorate check set NAME needs=CHECK.";
         ContactUnresolved = "contact-unresolved":
             "This node cannot resolve the name of a contact's server, and uses its last address.",
             "Repair the name server or the name within a week, or add servers to `resolvers`.";
