@@ -132,7 +132,7 @@ pub(super) const STOP: CommandSpec = CommandSpec {
     operand: Operand::One("SERVICE"),
     flags: &[DRY_RUN, WAIT],
     about: "The service runs on no node until `service start`. A stopped service does not\n\
-            make any node ineligible to be master. cluster.yaml records the stop. The\n\
+            affect whether a node is eligible. cluster.yaml records the stop. The\n\
             command waits up to two minutes until the master has stopped the service.",
     exits: SWITCHING,
     access: Access::Remote,
@@ -249,7 +249,7 @@ fn table(status: &StatusReport, style: Style) -> String {
         let is_gone = service.removed && service.state == ServiceState::Stopped;
         let state = if is_gone { "removed" } else { service.state.word() };
         let cells = [&service.name, state, node, since, &ready, &addresses];
-        table.add(&cells, tone(service), &remarks.collect::<Vec<_>>().join("; "));
+        table.add_with_remarks(&cells, tone(service), remarks.collect());
     }
     table.text().trim_start_matches('\n').to_owned()
 }

@@ -3,5 +3,6 @@
 pub mod masterships;
 pub(crate) mod peers;
 pub mod render;
+mod causes;
 pub mod watch;
 pub mod selection;

@@ -159,7 +159,7 @@ fn notes(peer: &PeerReport, report: &StatusReport) -> Vec<String> {
         notes.push(format!("follows {follows}"));
     }
     if peer.healthy == Some(false) {
-        notes.push("not healthy".to_owned());
+        notes.push("not eligible".to_owned());
     }
     if peer.clock_deviant {
         notes.push("its clock rate is off".to_owned());

@@ -1,25 +1,26 @@
 //! Text output of a status and of an event.
 
 use quorate_config::settings::names;
+use quorate_config::wire::codes::Code;
 use quorate_config::wire::control::{
     EventReport, FailbackReport, NewcomerReport, OverrideReport, StatusReport, SummaryReport,
 };
-use quorate_config::wire::findings::Finding;
 use quorate_config::wire::objections::ObjectionSource;
-use quorate_config::wire::services::ServiceState;
+use quorate_config::wire::services::{ServiceReport, ServiceState};
 use quorate_config::wire::words::{EventLevel, Health, SummaryLevel, Word};
 use quorate_protocol::effects::ChangeReason;
 use quorate_protocol::status::{CurrentRole, MasterSource, Suspension};
 use quorate_protocol::types::NodeId;
 
+use crate::query::causes::CauseList;
 use crate::query::peers;
 use crate::terminal::style::{Style, Tone, span};
 use crate::terminal::width::{self, sanitized};
 
 /// Column at which the text after a label starts.
 const LABEL_WIDTH: usize = 13;
-/// A longer summary has the impact, the cause and the next step on lines of their own.
-const SENTENCE_ROWS_MAX: usize = 2;
+/// The longest line of a status, also in a pipe: two rows of a terminal with 80 columns.
+pub(super) const LINE_MAX: usize = 160;
 
 /// A whole status, for a screen of 80 columns and 24 rows with nine nodes.
 pub fn status(report: &StatusReport, style: Style) -> String {
@@ -29,7 +30,23 @@ pub fn status(report: &StatusReport, style: Style) -> String {
         lines.push(table.header);
         lines.extend(table.rows.into_iter().map(|row| row.line));
     }
-    lines.iter().map(|line| format!("{}\n", line.trim_end())).collect()
+    let text = lines.join("\n");
+    text.lines().map(|line| format!("{}\n", limited(line.trim_end(), style))).collect()
+}
+
+/// Breaks a line that is too long, such as a peer's row with an error. A longer word is cut.
+fn limited(line: &str, style: Style) -> String {
+    if width::width(line) <= LINE_MAX {
+        return line.to_owned();
+    }
+    let room = LINE_MAX - LABEL_WIDTH;
+    let parts: Vec<_> = width::wrapped(line, room).iter().map(|it| style.cut(it, room)).collect();
+    below(&parts)
+}
+
+/// The columns at which text is wrapped.
+pub(super) fn columns(style: Style) -> usize {
+    style.columns().min(LINE_MAX)
 }
 
 /// The same on at most `rows` lines, none wider than the screen. If there is no room for all peers,
@@ -54,28 +71,22 @@ pub fn screen(report: &StatusReport, style: Style, rows: usize) -> Vec<String> {
 
 /// The state in one sentence.
 pub(crate) fn summary(summary: &SummaryReport, style: Style) -> Vec<String> {
-    let tone = match summary.level.known() {
+    let lines = width::wrapped(&sanitized(&summary.text), style.columns());
+    lines.iter().map(|line| style.paint(summary_tone(summary), line)).collect()
+}
+
+pub(super) fn summary_tone(summary: &SummaryReport) -> Tone {
+    match summary.level.known() {
         Some(SummaryLevel::Good) => Tone::Good,
         Some(SummaryLevel::Alarm) => Tone::Bad,
         Some(SummaryLevel::Notice | SummaryLevel::Warning) | None => Tone::Warn,
-    };
-    let text = sanitized(&summary.text);
-    let mut lines = width::wrapped(&text, style.columns());
-    if lines.len() > SENTENCE_ROWS_MAX {
-        let clauses = text.split_inclusive("; ");
-        lines = clauses.flat_map(|it| width::wrapped(it.trim_end(), style.columns())).collect();
     }
-    lines.iter().map(|line| style.paint(tone, line)).collect()
 }
 
 /// Everything except the table of peers.
 fn head(report: &StatusReport, style: Style) -> Vec<String> {
-    let mut lines = report.summary.as_ref().map_or_else(Vec::new, |text| summary(text, style));
-    let causes = report.findings.iter().filter(|it| it.cause.is_none() && it.needs_action());
-    if let more @ 1.. = causes.count().saturating_sub(1) {
-        let text = format!("quorate doctor shows {}", names::count(more, "further problem"));
-        lines.push(style.paint(Tone::Warn, &text));
-    }
+    let causes = CauseList::of(report);
+    let mut lines = causes.lines(style);
     let headline = width::wrapped(&headline(report, style), style.columns());
     // Further lines are indented like the text of the first one.
     let indented = |(index, line): (usize, &String)| match index {
@@ -84,7 +95,7 @@ fn head(report: &StatusReport, style: Style) -> Vec<String> {
     };
     lines.extend(headline.iter().enumerate().map(indented));
     lines.extend([explanation(report, style), String::new()]);
-    lines.extend(facts(report, style));
+    lines.extend(facts(report, &causes, style));
     lines
 }
 
@@ -138,7 +149,7 @@ fn explanation(report: &StatusReport, style: Style) -> String {
 }
 
 /// The labelled lines between the headline and the table.
-fn facts(report: &StatusReport, style: Style) -> Vec<String> {
+fn facts(report: &StatusReport, causes: &CauseList<'_>, style: Style) -> Vec<String> {
     let label = |label: &str, text: String| {
         // Text that was folded at its semicolons is already complete.
         let text = match text.contains('\n') {
@@ -160,12 +171,12 @@ fn facts(report: &StatusReport, style: Style) -> Vec<String> {
     lines
         .extend(report.overrides.iter().map(|entry| label("override", held(report, entry, style))));
     lines.extend(newcomers(report, style).into_iter().map(|text| label("joining", text)));
-    lines.extend(fitness(report, style).into_iter().map(|(name, text)| label(name, text)));
+    lines.extend(fitness(report, causes, style).into_iter().map(|(name, text)| label(name, text)));
     if let Some(next) = &report.ranking.failback {
         lines.push(label("failback", folded(&failback_lines(next), room(style))));
     }
     lines.push(label("failover", failover(report, style)));
-    lines.extend(services(report, style).map(|text| label("services", text)));
+    lines.extend(services(report, causes, style).map(|text| label("services", text)));
     if let Some(next) = &report.ranking.next_step {
         let mut text = sanitized(&next.message);
         if let Some(left_ms) = next.left_ms {
@@ -175,8 +186,10 @@ fn facts(report: &StatusReport, style: Style) -> Vec<String> {
     }
     lines.extend(checks(report, style).map(|text| label("checks", text)));
     let folded = |text: &str| folded(&[sanitized(text)], room(style));
-    for doubt in &report.identity_problems {
-        lines.push(label("identity", style.paint(Tone::Bad, &folded(doubt))));
+    if !causes.explains(|it| it.is(Code::IdentityDoubted) && it.is_on(&report.node)) {
+        for doubt in &report.identity_problems {
+            lines.push(label("identity", style.paint(Tone::Bad, &folded(doubt))));
+        }
     }
     if !report.unfenced.is_empty() {
         let text = folded(&format!("not done yet for {}", report.unfenced.join(", ")));
@@ -191,7 +204,9 @@ fn facts(report: &StatusReport, style: Style) -> Vec<String> {
         let text = format!("{count} without a control group: see quorate doctor --all");
         lines.push(label("programs", text));
     }
-    if let Some(room) = &report.room {
+    if let Some(room) = &report.room
+        && room.refusal.as_ref().or(room.scarcity.as_ref()).is_some_and(|it| !causes.quotes(it))
+    {
         let refusal = room
             .refusal
             .as_ref()
@@ -208,58 +223,36 @@ fn facts(report: &StatusReport, style: Style) -> Vec<String> {
     lines
 }
 
-/// The state of each service, and the first problems.
-fn services(report: &StatusReport, style: Style) -> Option<String> {
-    const PROBLEMS_MAX: usize = 3;
-    let (mut parts, mut problems) = (Vec::new(), Vec::new());
-    for service in &report.services {
-        let name = &service.name;
-        let state = service.state.word();
-        let addresses: Vec<&str> = service.addresses.iter().map(String::as_str).collect();
-        let holder = service.node.as_ref().filter(|_| service.state == ServiceState::Running);
-        parts.push(match (service.outage(), holder) {
-            (Some(why), _) => format!("{name}: {why}"),
-            (None, None) => format!("{name} {state}"),
-            (None, Some(node)) if addresses.is_empty() => format!("{name} {state} on {node}"),
-            (None, Some(node)) => {
-                let addresses = names::abridged(&addresses, addresses.len());
-                format!("{name} {state} on {node}, which has {addresses}")
-            }
-        });
-        problems.extend(problems_of(report, name).map(|it| it.message.clone()));
+/// The state of each service.
+fn services(report: &StatusReport, causes: &CauseList<'_>, style: Style) -> Option<String> {
+    if report.services.is_empty() {
+        return None;
     }
-    problems.retain(|problem| !is_in_summary(report, problem));
-    if problems.len() > PROBLEMS_MAX {
-        problems.truncate(PROBLEMS_MAX);
-        problems.push("more in quorate service list".to_owned());
-    }
-    let parts: Vec<String> = parts
-        .iter()
-        .chain(&problems)
-        .map(|it| sanitized(&without_known_reasons(report, it)))
-        .collect();
-    let text = (!parts.is_empty()).then(|| folded(&parts, room(style)))?;
+    let parts: Vec<_> = report.services.iter().map(|it| sanitized(&service(it, causes))).collect();
+    let text = folded(&parts, room(style));
     let is_down = report.services.iter().any(|service| service.outage().is_some());
     Some(if is_down { style.paint(Tone::Bad, &text) } else { text })
 }
 
-/// `text` without the reasons for failed services that the first line of the status has given.
-fn without_known_reasons(report: &StatusReport, text: &str) -> String {
-    let failed = report.services.iter().filter(|it| it.state == ServiceState::Failed);
-    let mut known =
-        failed.filter_map(|it| it.reason.as_deref()).filter(|why| is_in_summary(report, why));
-    known.find_map(|why| text.strip_suffix(why)?.strip_suffix(": ")).unwrap_or(text).to_owned()
-}
-
-/// Whether the first line of the status has `text` already.
-fn is_in_summary(report: &StatusReport, text: &str) -> bool {
-    report.summary.as_ref().is_some_and(|summary| summary.text.contains(text))
-}
-
-/// The causes that keep nodes from running the service `name`.
-fn problems_of<'a>(report: &'a StatusReport, name: &'a str) -> impl Iterator<Item = &'a Finding> {
-    let all = report.findings.iter().filter(move |it| it.service.as_deref() == Some(name));
-    all.filter(|it| it.needs_action() && it.node.is_some() && it.cause.is_none())
+fn service(service: &ServiceReport, causes: &CauseList<'_>) -> String {
+    let name = &service.name;
+    if let Some(why) = service.outage() {
+        if causes.explains(|it| it.is(Code::ServiceDown) && it.service.as_ref() == Some(name)) {
+            return format!("{name} down");
+        }
+        return format!("{name}: {why}");
+    }
+    let mut text = format!("{name} {}", service.state.word());
+    if service.state == ServiceState::Running
+        && let Some(node) = &service.node
+    {
+        text += &format!(" on {node}");
+        let addresses: Vec<&str> = service.addresses.iter().map(String::as_str).collect();
+        if !addresses.is_empty() {
+            text += &format!(", which has {}", names::abridged(&addresses, addresses.len()));
+        }
+    }
+    text
 }
 
 /// The states of the checks, and what is down.
@@ -314,7 +307,7 @@ fn this_node(report: &StatusReport, style: Style) -> String {
 
 /// Columns available beside a label.
 fn room(style: Style) -> usize {
-    style.columns().saturating_sub(LABEL_WIDTH)
+    columns(style).saturating_sub(LABEL_WIDTH)
 }
 
 /// Aligns further lines beside a label.
@@ -395,7 +388,11 @@ fn held(report: &StatusReport, entry: &OverrideReport, style: Style) -> String {
 }
 
 /// Health, objections to this node as master, and freshness of its data.
-fn fitness(report: &StatusReport, style: Style) -> Vec<(&'static str, String)> {
+fn fitness(
+    report: &StatusReport,
+    causes: &CauseList<'_>,
+    style: Style,
+) -> Vec<(&'static str, String)> {
     let mut lines = Vec::new();
     let fold = |parts: &[String]| folded(parts, room(style));
     if let Some(health) = &report.health {
@@ -404,16 +401,20 @@ fn fitness(report: &StatusReport, style: Style) -> Vec<(&'static str, String)> {
             let other = if health.state == Health::Healthy { "failed" } else { "successful" };
             parts.push(format!("{} of {} {other} runs", health.against, health.need));
         }
-        parts.extend(health.reason.iter().map(|reason| format!("{}: {reason}", health.command)));
+        if let Some(reason) = &health.reason
+            && !causes.quotes(reason)
+        {
+            parts.push(format!("{}: {reason}", health.command));
+        }
         let is_fine = health.state == Health::Healthy && health.reason.is_none();
         let tone = if is_fine { Tone::Good } else { Tone::Warn };
         lines.push(("health", style.paint(tone, &fold(&parts))));
     }
-    let others =
-        report.objections.iter().filter(|what| !ObjectionSource::Health.is_source_of(what));
-    let others: Vec<_> = others.map(|it| without_known_reasons(report, it)).collect();
-    if !others.is_empty() {
-        lines.push(("ineligible", style.paint(Tone::Warn, &fold(&others))));
+    if !report.objections.is_empty() {
+        let mut parts = vec!["no".to_owned()];
+        let objections = report.objections.iter().filter(|it| !is_shown(it, report, causes));
+        parts.extend(objections.map(|it| sanitized(it)));
+        lines.push(("eligible", style.paint(Tone::Warn, &fold(&parts))));
     }
     lines.extend(report.watchdog.iter().map(|words| ("watchdog", words.clone())));
     if let Some(freshness) = &report.freshness {
@@ -433,6 +434,16 @@ fn fitness(report: &StatusReport, style: Style) -> Vec<(&'static str, String)> {
     lines
 }
 
+/// Whether an earlier line of the status has the reason for `objection`.
+fn is_shown(objection: &str, report: &StatusReport, causes: &CauseList<'_>) -> bool {
+    if ObjectionSource::Health.is_source_of(objection) || causes.quotes(objection) {
+        return true;
+    }
+    causes.explains(|it| {
+        it.is(Code::HeldBack) && it.is_on(&report.node) && it.message.ends_with(objection)
+    }) && causes.explains(|it| it.needs_action() && it.is_on(&report.node))
+}
+
 fn failover(report: &StatusReport, style: Style) -> String {
     if report.master.is_some() && report.quorum.need == 1 {
         return "no other node could take over: there is only one voter".to_owned();
@@ -444,7 +455,7 @@ fn failover(report: &StatusReport, style: Style) -> String {
         (blockers, _) => {
             let is_risk = report.blockers == report.ranking.risks;
             let text = format!("{}: {blockers}", if is_risk { "at risk" } else { "blocked" });
-            style.paint(Tone::Warn, &style.cut(&text, room(style)))
+            style.paint(Tone::Warn, &style.cut(&text, style.columns().saturating_sub(LABEL_WIDTH)))
         }
     }
 }

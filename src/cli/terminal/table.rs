@@ -12,7 +12,7 @@ const FIRST_COLUMNS_MIN: usize = 16;
 pub struct TextTable {
     style: Style,
     widths: Vec<usize>,
-    rows: Vec<(Vec<String>, String)>,
+    rows: Vec<(Vec<String>, Vec<String>)>,
 }
 
 impl TextTable {
@@ -21,18 +21,23 @@ impl TextTable {
         let cells =
             header.iter().map(|title| style.paint(Tone::Quiet, &sanitized(title))).collect();
         let widths = header.iter().map(|title| width::width(title)).collect();
-        Self { style, widths, rows: vec![(cells, String::new())] }
+        Self { style, widths, rows: vec![(cells, Vec::new())] }
     }
 
     /// Adds a row whose second cell has `tone`, and a remark below it unless that is empty.
     pub fn add(&mut self, cells: &[&str], tone: Tone, remark: &str) {
+        self.add_with_remarks(cells, tone, vec![remark.to_owned()]);
+    }
+
+    /// The same with several remarks, each on a line of its own.
+    pub fn add_with_remarks(&mut self, cells: &[&str], tone: Tone, remarks: Vec<String>) {
         let mut row = Vec::new();
         for (cell, widest) in cells.iter().zip(&mut self.widths) {
             let cell = sanitized(cell);
             *widest = width::width(&cell).max(*widest);
             row.push(if row.len() == 1 { self.style.paint(tone, &cell) } else { cell });
         }
-        self.rows.push((row, remark.to_owned()));
+        self.rows.push((row, remarks));
     }
 
     /// The lines of the table, after an empty one; nothing if it has no rows.
@@ -44,12 +49,12 @@ impl TextTable {
         let others: usize = middle.iter().chain([&*last]).map(|width| width + GAP.len()).sum();
         *first = self.style.columns().saturating_sub(others).max(FIRST_COLUMNS_MIN).min(*first);
         let mut text = "\n".to_owned();
-        for (cells, remark) in &self.rows {
+        for (cells, remarks) in &self.rows {
             let fitted =
                 cells.iter().zip(&self.widths).map(|(it, width)| self.style.fit(it, *width));
             text.push_str(fitted.collect::<Vec<_>>().join(GAP).trim_end());
             text.push('\n');
-            text.push_str(&paragraph(GAP, remark, self.style));
+            text.extend(remarks.iter().map(|remark| paragraph(GAP, remark, self.style)));
         }
         text
     }

@@ -83,7 +83,7 @@ impl Assessment<'_> {
         let why = status.ranking.risks.iter().chain(&status.ranking.lag_blocker).next().cloned();
         let is_about_heirs = why.is_some();
         let why =
-            why.or(bar.filter(|_| !is_explained).map(|_| "no other node is ready".to_owned()));
+            why.or(bar.filter(|_| !is_explained).map(|_| "no other node is eligible".to_owned()));
         if let Some(why) = why.or(status.blockers.first().filter(|_| !is_explained).cloned()) {
             let advice = "repair the replication or the service on the other nodes; quorate explain \
                           who shows each of them";

@@ -50,14 +50,18 @@ impl Assessment<'_> {
     pub(super) fn collect_self_reports(&mut self) {
         let Self { status, reports, .. } = *self;
         let own = reports.get(&status.node).into_iter().flat_map(|it| &it.findings);
-        own.for_each(|it| self.add(it.clone()));
+        own.for_each(|it| self.add(with_node_name(it)));
         for peer in self.voters().chain(status.peers.iter().filter(|it| !it.votes())) {
             let is_current = |it: &&Finding| {
                 it.is_on(&peer.id) && (peer.heard || DISABLING.iter().any(|code| it.is(*code)))
             };
             match reports.get(&peer.id) {
                 Some(report) => {
-                    report.findings.iter().filter(is_current).for_each(|it| self.add(it.clone()));
+                    report
+                        .findings
+                        .iter()
+                        .filter(is_current)
+                        .for_each(|it| self.add(with_node_name(it)));
                 }
                 None if peer.heard && peer.votes() => self.add(self.unreported(peer).on(&peer.id)),
                 None => {}
@@ -202,4 +206,15 @@ impl Assessment<'_> {
             self.add(finding.about("hold-off").on(&status.node));
         }
     }
+}
+
+/// A node's own finding may quote an error that was worded for its log. On another node and in an
+/// alert, "this node" would mean the wrong machine.
+fn with_node_name(finding: &Finding) -> Finding {
+    let mut finding = finding.clone();
+    if let Some(node) = &finding.node {
+        finding.message = finding.message.replace("this node", node);
+        finding.advice = finding.advice.replace("this node", node);
+    }
+    finding
 }

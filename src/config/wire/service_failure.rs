@@ -44,11 +44,6 @@ impl ServiceFailure {
             None => format!("{step}: {}", self.reason),
         }
     }
-
-    /// The next step. That command shows the program's own log, which stays on its node.
-    pub fn advice(&self) -> String {
-        format!("run quorate service test {} on {}", self.service, self.node)
-    }
 }
 
 impl fmt::Display for ServiceFailure {

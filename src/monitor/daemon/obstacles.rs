@@ -89,9 +89,12 @@ pub(crate) fn of_cluster(view: &MonitorView) -> Vec<ObstacleReport> {
     }
     add_probe_errors(view, &mut found);
     if view.master.is_none() {
-        let message = "this node gets no verdicts from a master; without a master, no check is \
-                       judged and no outage is reported";
-        add(&mut found, Code::NoAlerts, Risk, message.to_owned());
+        let message = format!(
+            "{} gets no verdicts from a master; without a master, no check is judged and no \
+             outage is reported",
+            view.node
+        );
+        add(&mut found, Code::NoAlerts, Risk, message);
         return found;
     }
     if let Some(message) = without_verdict(view) {

@@ -14,8 +14,9 @@ use quorate_config::wire::control::{
 use quorate_config::wire::findings::{Effect, Finding, SelfReport};
 use quorate_config::wire::frame::Class;
 use quorate_config::wire::monitoring::{MonitoringReport, ObstacleReport};
+use quorate_config::wire::service_failure::ServiceFailure;
 use quorate_config::wire::services::{
-    ServiceNodeReport, ServiceProblem, ServiceReport, ServiceState,
+    LocalService, ServiceNodeReport, ServiceProblem, ServiceReport, ServiceState,
 };
 use quorate_monitor::daemon::samples::sample;
 
@@ -440,7 +441,7 @@ fn causes_that_need_different_actions_have_different_remedies() {
 fn successors_that_are_not_ready_are_a_risk_and_prevent_no_election() {
     let outdated = |it: &mut Scene| (1..3).for_each(|index| it.web_on(index).differs = true);
     let status = Scene::changed(outdated).assessed();
-    assert_eq!(status.blockers, ["a failover is at risk: no other node is ready"]);
+    assert_eq!(status.blockers, ["a failover is at risk: no other node is eligible"]);
     assert_eq!(status.ranking.risks, status.blockers);
 }
 
@@ -691,19 +692,71 @@ fn a_repaired_service_gets_the_time_to_outlive_its_failures() {
     }
 }
 
-#[test]
-fn the_status_has_the_reason_for_an_outage_once_and_the_next_step_on_a_line_of_its_own() {
-    let why = "unit dnsmasq: start exited with code 1";
+/// web keeps failing on alpha, and has failed on bravo before. A runner of 0.11 names no `step`.
+fn failed_twice(step: Option<&str>, why: &str) -> StatusReport {
+    let reported = LocalService {
+        last_failure: Some(why.into()),
+        failed_step: step.map(Into::into),
+        ..LocalService::default()
+    };
+    let obstacle = format!("its last run has failed: {why}");
     let mut scene = Scene::changed(|scene| {
         scene.status.services[0].state = ServiceState::Failed;
         scene.status.services[0].reason = Some(why.into());
-        scene.status.objections = vec![format!("services: web: it has failed: {why}")];
-        scene.web_on(2).failure = Some("no stream".into());
+        scene.status.objections = vec![format!("services: web: {obstacle}")];
     });
-    let text = render::status(&scene.assessed(), Style { size: Some((80, 24)), ..Style::PLAIN });
-    assert_eq!(text.matches("dnsmasq").count(), 1, "{text}");
-    assert!(
-        text.contains("\nrun quorate service test web") && text.contains("no stream"),
-        "{text}"
-    );
+    for index in [0, 1] {
+        let web = scene.web_on(index);
+        web.last_failure = ServiceFailure::of_last_run(&web.node, "web", &reported);
+        web.has_failed_run = true;
+        web.problem = Some(ServiceProblem::CannotRun);
+        web.obstacle = Some(obstacle.clone());
+    }
+    let message = format!("service web failed when bravo last ran it: {why}");
+    let past = Finding::risk(Code::StartFailed, message, "run quorate service test web on bravo");
+    scene.report("bravo").findings.push(past.of("web").on("bravo"));
+    scene.assessed()
+}
+
+#[test]
+fn the_status_has_each_failure_once_on_a_line_of_its_own_with_one_next_step() {
+    let status = failed_twice(Some("unit nginx"), "unit nginx: it did not start");
+    let text = render::status(&status, Style::PLAIN);
+    assert_eq!(text.matches("nginx").count(), 2, "{text}");
+    assert_snapshot("status/failed_twice", &text);
+}
+
+#[test]
+fn a_failure_that_an_older_node_reports_without_its_step_is_shown_once_and_in_full() {
+    let why = "unit nginx: start exited with code 1: service: nginx cannot be started";
+    let text = render::status(&failed_twice(None, why), Style::PLAIN);
+    assert_eq!(text.matches(why).count(), 2, "{text}");
+    assert!(text.contains(&format!("\nweb failed on bravo: {why}\n")), "{text}");
+}
+
+#[test]
+fn no_line_of_a_status_is_longer_than_two_rows_of_a_terminal() {
+    let sentence = "/usr/share/quorate/postgres/quorate-postgres: start exited with code 1: \
+                    pg_basebackup: error: connection to server at \"db1.example.org\" (192.0.2.1), \
+                    port 5432 failed: Connection refused";
+    let word = format!("check http http://127.0.0.1/{}: refused", "health/".repeat(25));
+    for why in [sentence, &word] {
+        let mut status = failed_twice(None, why);
+        status.reason = why.into();
+        status.blockers = vec![why.into()];
+        status.peers[1].link = why.into();
+        for size in [None, Some((80, 24)), Some((300, 60))] {
+            let text = render::status(&status, Style { size, ..Style::PLAIN });
+            assert!(text.lines().all(|line| line.chars().count() <= 160), "{text}");
+            assert!(text.contains("refused\n  -> run quorate service test web"), "{text}");
+        }
+    }
+}
+
+#[test]
+fn a_finding_that_a_node_has_worded_about_itself_names_that_node() {
+    let why = "alpha has a cluster.yaml that does not list this node";
+    let doubt = Finding::outage(Code::IdentityDoubted, why, "see disaster.md").on("charlie");
+    let status = Scene::changed(|it| it.report("charlie").findings.push(doubt)).assessed();
+    assert_eq!(status.findings[0].message, "alpha has a cluster.yaml that does not list charlie");
 }

@@ -201,9 +201,7 @@ fn reason(status: &Status) -> String {
 /// All objections to this node as master. A fault that did not end mastership comes last.
 fn objections(status: &Status, of_fitness: Vec<String>) -> Vec<String> {
     let fault = status.fault.as_ref().map(|fault| {
-        format!(
-            "mastership: {fault}; this node stays master, because mastership moves only on request"
-        )
+        format!("mastership: {fault}; it stays master, because mastership moves only on request")
     });
     of_fitness.into_iter().chain(fault).collect()
 }
@@ -440,7 +438,7 @@ pub fn lines(report: &StatusReport) -> Vec<String> {
     } else if report.storage_failed {
         lines.push("status: storage failed; repair the disk and restart".to_owned());
     }
-    lines.extend(report.objections.iter().map(|what| format!("status: unhealthy: {what}")));
+    lines.extend(report.objections.iter().map(|what| format!("status: not eligible: {what}")));
     lines.extend(report.peers.iter().map(|peer| {
         let heard = if peer.heard { "reachable" } else { "unreachable" };
         let back = match peer.hears_us {
@@ -557,7 +555,7 @@ pub(super) fn blocker(blocker: &FailoverBlocker, has_master: bool) -> String {
         FailoverBlocker::LagUnknown(master) => {
             format!("the lag of the successors is unknown: {master} reports no position")
         }
-        FailoverBlocker::OnlyUnhealthy => "only an unhealthy node could take over".to_owned(),
+        FailoverBlocker::OnlyUnhealthy => "no other node is eligible".to_owned(),
         FailoverBlocker::Apart { without, unheard: Unheard { speaker, listener } } => {
             format!(
                 "without {without} no master could be elected: {listener} receives nothing from \
@@ -680,7 +678,7 @@ fn ineligibility_text(ineligibility: Ineligibility) -> &'static str {
         }
         Ineligibility::Standby => "on standby: only if no other node can",
         Ineligibility::NotHeard => "unreachable",
-        Ineligibility::Unhealthy => "unhealthy: only if no other node can",
+        Ineligibility::Unhealthy => "not eligible: only if no other node can",
         Ineligibility::HeldOff => {
             "held off: it stepped down (`quorate online` ends that), or is stopping"
         }

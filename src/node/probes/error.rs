@@ -104,13 +104,13 @@ impl ClientError {
             return Self { lacks_route, ..Self::remote(format!("{what}: {}", in_words(error))) };
         };
         let remedy = match errno {
-            Errno::MFILE | Errno::NFILE => "raise this node's limit on open files",
-            Errno::NOMEM | Errno::NOBUFS => "free some memory on this node",
+            Errno::MFILE | Errno::NFILE => "raise the node's limit on open files",
+            Errno::NOMEM | Errno::NOBUFS => "free some memory on the node",
             Errno::AFNOSUPPORT | Errno::ADDRNOTAVAIL | Errno::ADDRINUSE | Errno::AGAIN => {
-                "this node lacks that address family or a free port: choose others with `on`"
+                "the node lacks that address family or a free port: choose others with `on`"
             }
             Errno::MSGSIZE => "shorten `send`",
-            _ => "correct that on this node, or choose others with `on`",
+            _ => "correct that on the node, or choose others with `on`",
         };
         Self { lacks_route, ..Self::local(format!("{what}: {error}; {remedy}")) }
     }

@@ -30,7 +30,7 @@ pub fn probe(
             runit(unit, &run("sv", &["status", unit], commands, deadline, output)?)
         }
         None => Err(ClientError::local(
-            "this node runs none of systemd, OpenRC and runit; use `process`",
+            "the node runs none of systemd, OpenRC and runit; use `process`",
         )),
     }
 }

@@ -75,7 +75,11 @@ impl Services {
             let failure = ServiceFailure::of_last_run(node.as_str(), name, service)?;
             let message =
                 format!("service {name} failed when {node} last ran it: {}", failure.detail());
-            Some(Finding::risk(Code::StartFailed, message, failure.advice()).of(name))
+            let advice = format!(
+                "repair what quorate service test {name} on {node} shows, then run quorate \
+                 transfer {node}"
+            );
+            Some(Finding::risk(Code::StartFailed, message, advice).of(name))
         });
         hanging.or(runner).into_iter().chain(failed).collect()
     }

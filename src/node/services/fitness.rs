@@ -73,7 +73,7 @@ fn of_missing(missing: &[&str]) -> Option<Objection> {
         return None;
     }
     let services = missing.iter().copied().map(Label::from).collect();
-    let reason = format!("this node lacks {}", names::abridged(missing, missing.len()));
+    let reason = format!("it lacks {}", names::abridged(missing, missing.len()));
     Some(Objection { unfitness: Unfitness::Failing { services }, reason })
 }
 

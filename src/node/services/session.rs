@@ -315,7 +315,8 @@ fn events(name: &str, old: &LocalService, new: &LocalService) -> impl Iterator<I
     let obstacle = new.obstacle.as_ref().filter(|it| {
         old.obstacle.is_none() && new.digest.is_some() && new.failure.as_ref() != Some(*it)
     });
-    let obstacle = obstacle
-        .map(|it| event(Code::ServiceBlocked, &format!("makes this node ineligible: {it}")));
+    let obstacle = obstacle.map(|it| {
+        event(Code::ServiceBlocked, &format!("cannot run, so the node is not eligible: {it}"))
+    });
     [state, mistake, obstacle].into_iter().flatten()
 }

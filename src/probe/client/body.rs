@@ -23,7 +23,7 @@ const CODINGS_MAX: usize = 4;
 /// How long a body of unknown length has to end, once nothing more is needed of it.
 const END_WITHIN: Duration = Duration::from_secs(1);
 const BUSY: &str =
-    "this node is busy with the large bodies of other checks; probe fewer or smaller pages";
+    "the node is busy with the large bodies of other checks; probe fewer or smaller pages";
 
 /// What the caller needs of a body.
 #[derive(Clone, Copy)]

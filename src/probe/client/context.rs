@@ -149,7 +149,7 @@ impl ProbeContext {
             }
         }
         Err(ClientError::local(
-            "this node has no root certificates; install the package ca-certificates, or set \
+            "the node has no root certificates; install the package ca-certificates, or set \
              SSL_CERT_FILE",
         ))
     }

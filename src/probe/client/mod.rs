@@ -48,5 +48,5 @@ pub struct Client<'a> {
 /// Bytes that distinguish the answer to a datagram from a forged or foreign one.
 pub(crate) fn nonce() -> Result<[u8; 16], ClientError> {
     let random = ring::rand::generate(&ring::rand::SystemRandom::new());
-    random.map(|it| it.expose()).map_err(|_| ClientError::local("getrandom(2) fails on this node"))
+    random.map(|it| it.expose()).map_err(|_| ClientError::local("getrandom(2) fails on the node"))
 }

@@ -54,9 +54,9 @@ pub fn permit(policy: &CommandPolicy, argv: &[String]) -> Result<(), String> {
     let (path, name) = (Path::new(program), program_name(program));
     let allowed: Vec<_> = policy.commands.iter().map(PathBuf::from).collect();
     let real = within(path, &allowed).ok_or_else(|| {
-        format!("{name} is not allowed on this node; add it to `checks.commands` in node.yaml")
+        format!("{name} is not allowed on the node; add it to `checks.commands` in node.yaml")
     })?;
-    let real = real.map_err(|error| format!("{name}: {error}; install it on this node"))?;
+    let real = real.map_err(|error| format!("{name}: {error}; install it on the node"))?;
     let is_unsafe = |name| path.ends_with(name) || real.ends_with(name);
     let is_dangerous = (!arguments.is_empty() && UNSAFE_PLUGINS.split(' ').any(is_unsafe))
         || arguments.iter().any(|argument| is_unsafe_argument(argument));

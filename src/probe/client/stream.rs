@@ -282,7 +282,7 @@ impl<'a> Stream<'a> {
 
     fn failure(&self, when: &str, error: &io::Error) -> ClientError {
         if self.socket.is_stopped {
-            ClientError::local("this node may no longer send: the lease has ended")
+            ClientError::local("the node may no longer send: the lease has ended")
         } else if self.has_declined_renegotiation {
             let limit = "the server renegotiates TLS, usually for a client certificate, which \
                          quorate cannot do";

@@ -96,7 +96,7 @@ pub(super) fn invert(finding: ProbeFinding, evidence: &Evidence<'_>) -> ProbeFin
         Ok(reason) => Err(ClientError::remote(format!("expected a failure, but: {reason}"))),
         Err(error) if error.is_local => Err(error),
         Err(error) if error.lacks_route => Err(ClientError::local(format!(
-            "`invert` has no verdict: {error} from this node; choose others with `on`"
+            "`invert` has no verdict: {error} from the node; choose others with `on`"
         ))),
         Err(error) if evidence.is_refuted || is_conclusive(&error, evidence) => {
             Ok(format!("fails as expected: {error}"))

@@ -29,7 +29,7 @@ impl OwnTime {
         let lost = self.elapsed().max(Deadline::now().since(deadline));
         (lost >= DELAY_MIN.max(timeout / 2)).then(|| {
             ClientError::local(format!(
-                "this node was busy or paused for {}ms of the probe; reduce its load, or raise \
+                "the node was busy or paused for {}ms of the probe; reduce its load, or raise \
                  `timeout`",
                 lost.as_millis()
             ))

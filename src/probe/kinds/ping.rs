@@ -122,7 +122,7 @@ fn open(address: SocketAddr) -> Result<UdpSocket, ClientError> {
         Ok(socket) => UdpSocket::from(socket),
         Err(error) if error.kind() == ErrorKind::PermissionDenied => {
             return Err(ClientError::local(
-                "this node is not permitted to send ICMP echo requests; allow it with sysctl -w \
+                "the node is not permitted to send ICMP echo requests; allow it with sysctl -w \
                  net.ipv4.ping_group_range=\"0 2147483647\", or give the daemon CAP_NET_RAW",
             ));
         }

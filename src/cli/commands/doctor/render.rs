@@ -1,9 +1,10 @@
 //! Text output of `quorate doctor`: what needs attention, and with `--all` the facts. That page ends
 //! with what matters most, since its first lines may have scrolled away.
 
+use quorate_config::assessment::Impact;
 use quorate_config::assessment::connectivity::Connectivity;
 use quorate_config::settings::names;
-use quorate_config::wire::control::{FactsReport, LinkState, PeerReport};
+use quorate_config::wire::control::{FactsReport, LinkState, PeerReport, StatusReport};
 use quorate_config::wire::findings::{Finding, Weight};
 use quorate_config::wire::words::SummaryLevel;
 
@@ -23,9 +24,8 @@ const MATRIX_MAX: usize = 16;
 pub fn problems(facts: &Facts, diagnosis: &Diagnosis, style: Style) -> String {
     let mut lines = vec![headline(facts, diagnosis, style)];
     lines.extend(diagnosis.causes().flat_map(|finding| finding_lines(finding, style)));
-    let summary = facts.report().and_then(|report| report.status.summary.as_ref());
-    if let Some(summary) = summary.filter(|summary| summary.level != SummaryLevel::Good) {
-        lines.extend(render::summary(summary, style));
+    if let Some(report) = facts.report() {
+        lines.extend(state_lines(&report.status, style));
     }
     if facts.files.is_empty() {
         lines.extend(room(facts));
@@ -40,6 +40,20 @@ pub fn problems(facts: &Facts, diagnosis: &Diagnosis, style: Style) -> String {
         lines.push(format!("quorate doctor --all shows {}", more.join(" and ")));
     }
     lines.iter().map(|line| format!("{line}\n")).collect()
+}
+
+/// The state of the cluster, unless all is well. The failure of a service is listed above it.
+fn state_lines(status: &StatusReport, style: Style) -> Vec<String> {
+    let Some(mut summary) = status.summary.clone() else { return Vec::new() };
+    if summary.level == SummaryLevel::Good {
+        return Vec::new();
+    }
+    if status.findings.first().is_some_and(|it| it.failure.is_some())
+        && let Some(impact) = Impact::of(status)
+    {
+        summary.text = impact.text;
+    }
+    render::summary(&summary, style)
 }
 
 /// The whole page.

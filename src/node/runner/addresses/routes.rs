@@ -226,9 +226,7 @@ impl Addresses {
                 || self.of(service).any(|it| it.address.ip == *ip)
         };
         if let Some(ip) = route.source.filter(|ip| !is_usable(ip)) {
-            return Err(refuse(format!(
-                "{ip} is an address of neither this service nor this node"
-            )));
+            return Err(refuse(format!("{ip} is an address of neither this service nor the node")));
         }
         let index = match (&route.interface, route.gateway) {
             (Some(name), _) => self.view.named(name).map(|it| it.index).ok_or(no_interface(name)),
@@ -420,7 +418,7 @@ fn unplaced(route: &ServiceRoute) -> Route {
 
 fn competition(route: &ServiceRoute) -> String {
     format!(
-        "route {route}: this node has a route to {} with the same metric: choose another `metric`",
+        "route {route}: the node has a route to {} with the same metric: choose another `metric`",
         route.target()
     )
 }

@@ -78,10 +78,10 @@ fn a_refusal_speaks_of_a_target_only_if_the_request_has_named_one() {
     let told = |why, to: Option<&str>| {
         report::handover(Some(&ClientReply::HandoverRefused(why)), to.map(node).as_ref()).message
     };
-    assert_eq!(told(Unhealthy, Some("bravo")), "nothing was changed: the target is not healthy");
+    assert_eq!(told(Unhealthy, Some("bravo")), "nothing was changed: the target is not eligible");
     assert_eq!(
         told(Unhealthy, None),
-        "nothing was changed: no other node can take over; the best candidate is not healthy"
+        "nothing was changed: no other node can take over; the best candidate is not eligible"
     );
     assert_eq!(
         told(TooFewVoters, None),

@@ -23,7 +23,7 @@ fn a_node_that_lacks_a_service_of_the_master_is_unfit_until_it_is_added_or_remov
     scene.await_running_on(master);
     let objections = |index| scene.status(index).unwrap().objections;
     eventually("the third node is unfit", || {
-        (objections(lacking) == ["services: this node lacks web"]).then_some(())
+        (objections(lacking) == ["services: it lacks web"]).then_some(())
     });
     eventually("the second is ready", || {
         let table = scene.node(master).ask(&["services"]).printed();
@@ -188,7 +188,7 @@ fn a_step_down_says_that_the_other_nodes_are_unfit() {
         scene.order(&format!("fail-{}-h-health", scene.name(other)));
     }
     scene.until(master, "both are unfit", |it| problems(it).len() == 2);
-    let why = "no other node can take over; the best candidate is not healthy";
+    let why = "no other node can take over; the best candidate is not eligible";
     scene.node(master).ask(&["step-down"]).refused(1, &[why]);
 }
 

@@ -141,7 +141,7 @@ fn a_firewall_that_drops_packets_meets_an_inverted_check_and_a_missing_route_doe
         "udp: 192.0.2.1:7, send: a",
         "dns: {name: a.test, server: 192.0.2.1}",
     ] {
-        probe(&format!("{keys}, invert: true")).error("no route from this node");
+        probe(&format!("{keys}, invert: true")).error("no route from the node");
         probe(keys).down("no route");
     }
     // Loopback discards what is not addressed to this machine.

@@ -16,6 +16,8 @@ use crate::support::schema::{Validator, schema, validate_lines};
 const ELSEWHERE: &[(&str, &str)] = &[
     ("Change.silent_ms", "after a master fell silent: the tests of the history read it"),
     ("Document.revoked", "after a revocation"),
+    ("Finding.failure", "while a service has failed"),
+    ("ServiceFailure", "while a service has failed"),
     ("Finding.service", "with services"),
     ("Handover.services", "with services"),
     ("Status.machines", "while voters share a machine"),

@@ -51,7 +51,7 @@ fn a_message_about_the_cluster_begins_with_the_services_and_has_no_code_in_its_t
     };
     let unready = |notice| {
         let id = Subject::Finding("service-not-ready of web".into());
-        of(notice, id, Some("bravo is not ready to run web"))
+        of(notice, id, Some("bravo is not eligible to run web"))
     };
     let older = of(down(2), Subject::Finding("held-back on bravo".into()), None);
     let quorum = |number, node: &str| {
