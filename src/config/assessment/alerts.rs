@@ -3,7 +3,7 @@
 use super::Assessment;
 use crate::settings::names;
 use crate::wire::codes::Code;
-use crate::wire::control::StatusReport;
+use crate::wire::control::{PeerReport, StatusReport};
 use crate::wire::findings::{Effect, Finding, Weight};
 use crate::wire::monitoring::ObstacleReport;
 
@@ -13,9 +13,7 @@ impl Assessment<'_> {
     pub(super) fn check_senders(&mut self) {
         let status = self.status;
         let Some(master) = &status.master else { return };
-        let peers = self.voters().filter(|it| it.heard).map(|it| &it.id);
-        let mut voters = peers.chain(status.votes().then_some(&status.node));
-        if !voters.any(|id| *id != master.id && self.could_send(id)) {
+        if !self.reachable_voters().into_iter().any(|id| id != master.id && self.could_send(id)) {
             return;
         }
         for finding in &mut self.found {
@@ -33,20 +31,12 @@ impl Assessment<'_> {
 
     pub(super) fn check_alerts(&mut self, obstacles: &[ObstacleReport]) {
         let Some(monitoring) = &self.status.monitoring else { return };
-        // A link that is coming up keeps verdicts from this node only if it leads to the master.
-        let master = self.status.master.as_ref();
-        let explains = |it: &Finding| {
-            it.needs_action()
-                || !it.is(Code::LinkDead)
-                || master.is_some_and(|master| it.is_on(&master.id))
-        };
         for obstacle in obstacles {
-            let finding = finding(obstacle);
-            let causes = [Code::NoMaster, Code::NoQuorum, Code::MasterStopping, Code::LinkDead];
-            self.add(match finding.is(Code::NoAlerts) {
-                true => finding.because(self.find_among(&causes, explains)),
-                false => finding,
-            });
+            let mut finding = finding(obstacle);
+            if finding.is(Code::NoAlerts) {
+                finding = finding.because(self.cause_of_missing_verdicts());
+            }
+            self.add(finding);
         }
         if let Some(message) = outdated_voters(self.status) {
             self.add(finding(&ObstacleReport::new(Code::CannotMonitor, Effect::Risk, message)));
@@ -58,6 +48,20 @@ impl Assessment<'_> {
             let message = format!("{} {verb} down", names::abridged(&down, monitoring.down));
             self.add(Finding::expected(Code::TargetsDown, message, "see quorate incidents"));
         }
+    }
+
+    fn cause_of_missing_verdicts(&self) -> Option<&Finding> {
+        let causes = [Code::NoMaster, Code::NoQuorum, Code::MasterStopping, Code::LinkDead];
+        self.find_among(&causes, |it| self.withholds_verdicts(it))
+    }
+
+    /// A link that is coming up keeps verdicts from this node only if it leads to the master.
+    fn withholds_verdicts(&self, cause: &Finding) -> bool {
+        let is_new_link = cause.is(Code::LinkDead) && !cause.needs_action();
+        if !is_new_link {
+            return true;
+        }
+        self.status.master.as_ref().is_some_and(|master| cause.is_on(&master.id))
     }
 }
 
@@ -85,23 +89,29 @@ pub fn finding(obstacle: &ObstacleReport) -> Finding {
 
 /// Names the voters of a release before 0.5, if there are any, and what follows from it (R44).
 pub fn outdated_voters(status: &StatusReport) -> Option<String> {
-    let is_outdated = |release: &str| {
-        let is_early = |series: &&str| release.starts_with(*series);
-        release != env!("CARGO_PKG_VERSION")
-            && ["0.1.", "0.2.", "0.3.", "0.4."].iter().any(is_early)
-    };
-    let voters = status.peers.iter().filter(|peer| peer.votes());
-    // The earliest releases do not report theirs.
-    let outdated = voters.filter(|peer| {
-        peer.said.release.as_deref().map_or(peer.said.protocol.is_some(), is_outdated)
-    });
+    let outdated = status.peers.iter().filter(|peer| peer.votes() && is_outdated(peer));
     let mut nodes: Vec<&str> = outdated.map(|peer| peer.id.as_str()).collect();
-    nodes.extend(is_outdated(&status.version).then_some(status.node.as_str()));
-    (!nodes.is_empty()).then(|| {
-        format!(
-            "a release before 0.5 runs on {}: such a node votes, but neither probes nor becomes \
-             master while cluster.yaml has checks or contacts",
-            names::listed(&nodes)
-        )
-    })
+    if predates_monitoring(&status.version) {
+        nodes.push(&status.node);
+    }
+    if nodes.is_empty() {
+        return None;
+    }
+    Some(format!(
+        "a release before 0.5 runs on {}: such a node votes, but neither probes nor becomes \
+         master while cluster.yaml has checks or contacts",
+        names::listed(&nodes)
+    ))
+}
+
+fn is_outdated(peer: &PeerReport) -> bool {
+    match &peer.said.release {
+        Some(release) => predates_monitoring(release),
+        // The earliest releases do not report theirs.
+        None => peer.said.protocol.is_some(),
+    }
+}
+
+fn predates_monitoring(release: &str) -> bool {
+    ["0.1.", "0.2.", "0.3.", "0.4."].iter().any(|series| release.starts_with(series))
 }

@@ -18,12 +18,14 @@ pub struct Causes<'a> {
 impl<'a> Causes<'a> {
     pub fn of(all: &'a [Finding]) -> Self {
         let by_id: BTreeMap<_, _> = all.iter().map(|it| (it.id.as_str(), it)).collect();
-        let cause = |it: &&Finding| by_id.get(it.cause.as_deref()?).copied();
         let mut causes = Self { roots: BTreeMap::new(), families: BTreeMap::new() };
         for finding in all {
+            let mut root = finding;
             // The limit ends a cycle in a list that another process has sent.
-            let chain = std::iter::successors(Some(finding), cause).take(all.len());
-            let root = chain.last().unwrap_or(finding);
+            for _ in 1..all.len() {
+                let Some(cause) = root.cause.as_deref().and_then(|id| by_id.get(id)) else { break };
+                root = cause;
+            }
             causes.roots.insert(&finding.id, root);
             causes.families.entry(&root.id).or_default().push(finding);
         }
@@ -65,15 +67,15 @@ impl<'a> Causes<'a> {
 
     /// The same, with `message` in place of the message of `root`.
     pub(super) fn with_consequence(&self, message: &str, root: &Finding) -> String {
-        let find = |code| self.consequence(root, code);
-        let consequence = match (find(Code::NotUndone), find(Code::OneFailure)) {
-            (Some(holder), _) if holder.node == root.node => format!("; {}", holder.message),
-            (_, Some(_)) if !self.costs_the_master(root) => {
-                ": one more failure stops the cluster".to_owned()
-            }
-            _ => String::new(),
-        };
-        format!("{message}{consequence}")
+        if let Some(holder) = self.consequence(root, Code::NotUndone)
+            && holder.node == root.node
+        {
+            return format!("{message}; {}", holder.message);
+        }
+        if self.consequence(root, Code::OneFailure).is_some() && !self.costs_the_master(root) {
+            return format!("{message}: one more failure stops the cluster");
+        }
+        message.to_owned()
     }
 
     fn consequence(&self, root: &Finding, code: Code) -> Option<&'a Finding> {

@@ -21,25 +21,33 @@ impl Connectivity {
     /// The connectivity that `status` shows.
     pub fn of(status: &StatusReport) -> Self {
         let me = &status.node;
-        let voters = status.peers.iter().filter(|peer| peer.votes()).map(|peer| &peer.id);
-        let mut voters: BTreeSet<_> = voters.chain(status.votes().then_some(me)).cloned().collect();
-        let mut known = Vec::new();
+        let mut voters: BTreeSet<_> =
+            status.peers.iter().filter(|peer| peer.votes()).map(|peer| peer.id.clone()).collect();
+        if status.votes() {
+            voters.insert(me.clone());
+        }
+        let mut members = BTreeSet::from([me.clone()]);
+        let mut known = BTreeMap::new();
         for peer in &status.peers {
+            members.insert(peer.id.clone());
             // Peers report which voters they hear.
-            for other in voters.iter().filter(|other| peer.heard && **other != peer.id) {
-                known.push(((peer.id.clone(), other.clone()), peer.hears.contains(other)));
+            if peer.heard {
+                for other in voters.iter().filter(|other| **other != peer.id) {
+                    known.insert((peer.id.clone(), other.clone()), peer.hears.contains(other));
+                }
             }
-            // What is known about the link itself takes precedence: of two entries, the last one
-            // counts.
-            known.extend(peer.hears_us.map(|receives| ((peer.id.clone(), me.clone()), receives)));
-            known.push(((me.clone(), peer.id.clone()), peer.heard));
+            // What is known about the link itself takes precedence.
+            if let Some(receives) = peer.hears_us {
+                known.insert((peer.id.clone(), me.clone()), receives);
+            }
+            known.insert((me.clone(), peer.id.clone()), peer.heard);
         }
         let mut audible = BTreeSet::new();
-        let known: BTreeMap<(String, String), bool> = known.into_iter().collect();
-        audible
-            .extend(known.iter().filter(|(_, receives)| **receives).map(|((_, id), _)| id.clone()));
-        let mut members = BTreeSet::new();
-        members.extend(status.peers.iter().map(|peer| &peer.id).chain([me]).cloned());
+        for ((_, sender), receives) in &known {
+            if *receives {
+                audible.insert(sender.clone());
+            }
+        }
         voters.insert(me.clone());
         Self { members, voters, known, audible }
     }

@@ -1,9 +1,11 @@
 //! What the users of the services notice. Alerts about the cluster, `status` and the web page begin
 //! with it, because a person who is woken up first asks whether the service works.
 
+use super::links::is_known_to_be_down;
 use crate::settings::names::listed;
 use crate::wire::codes::Code;
-use crate::wire::control::{LinkState, PeerReport, StatusReport};
+use crate::wire::control::StatusReport;
+use crate::wire::findings::Finding;
 use crate::wire::services::{ServiceProblem, ServiceReport, ServiceState};
 use quorate_protocol::membership::MemberRole;
 
@@ -39,13 +41,12 @@ impl Impact {
         let services = status.services.iter().filter(|it| !it.removed && !it.pending);
         let all: Vec<_> = services.map(|it| (availability(status, it), it.name.as_str())).collect();
         let (worst, _) = all.iter().min()?;
-        let names: Vec<_> = all.iter().filter(|it| it.0 == *worst).map(|it| it.1).collect();
-        let who = match listed(&names) {
-            long if names.len() > 1 && long.len() > NAMES_BYTES_MAX => {
-                format!("{} services", names.len())
-            }
-            short => short,
-        };
+        let names: Vec<_> =
+            all.iter().filter(|(state, _)| state == worst).map(|(_, name)| *name).collect();
+        let mut who = listed(&names);
+        if names.len() > 1 && who.len() > NAMES_BYTES_MAX {
+            who = format!("{} services", names.len());
+        }
         let is = if names.len() == 1 { "is" } else { "are" };
         let (state, is_down) = match worst {
             Availability::Down => (format!("{is} DOWN on all nodes"), true),
@@ -57,7 +58,8 @@ impl Impact {
             Availability::Running(node) => (format!("{is} running on {node}"), false),
             Availability::Stopped => (format!("{is} stopped on request"), false),
         };
-        let down = names.iter().filter(|_| is_down).map(|it| (*it).to_owned()).collect();
+        let down =
+            if is_down { names.into_iter().map(str::to_owned).collect() } else { Vec::new() };
         Some(Self { text: format!("{who} {state}"), down })
     }
 }
@@ -67,13 +69,7 @@ fn availability<'a>(status: &'a StatusReport, service: &'a ServiceReport) -> Ava
         return Availability::Stopped;
     }
     let Some(node) = service.node.as_deref() else { return without_node(status) };
-    // The record has only what the runner of a reachable master has last reported, and the
-    // followers may find that its address does not lead there.
-    let is_doubted = status.findings.iter().filter(|it| it.needs_action()).any(|it| {
-        let is_about_address = it.is(Code::AddressTaken) || it.is(Code::AddressUnanswered);
-        it.is_on(node) && (it.is(Code::RunnerDown) || it.is(Code::NodeSilent))
-            || is_about_address && it.service.as_ref() == Some(&service.name)
-    });
+    let is_doubted = status.findings.iter().any(|it| casts_doubt(it, &service.name, node));
     let problem = service.on(node).and_then(|it| it.problem);
     match service.state {
         ServiceState::Failed if problem == Some(ServiceProblem::FailedStop) => {
@@ -96,12 +92,26 @@ fn availability<'a>(status: &'a StatusReport, service: &'a ServiceReport) -> Ava
     }
 }
 
+/// The record has only what the runner of a reachable master has last reported, and the followers
+/// may find that an address of the service does not lead there.
+fn casts_doubt(finding: &Finding, service: &str, master: &str) -> bool {
+    if !finding.needs_action() {
+        return false;
+    }
+    if finding.is(Code::RunnerDown) || finding.is(Code::NodeSilent) {
+        return finding.is_on(master);
+    }
+    let is_about_address = finding.is(Code::AddressTaken) || finding.is(Code::AddressUnanswered);
+    is_about_address && finding.service.as_deref() == Some(service)
+}
+
 /// This node knows of no master that has the service.
 fn without_node(status: &StatusReport) -> Availability<'_> {
-    let may_be_up = |it: &&PeerReport| {
-        it.votes() && !it.heard && !matches!(it.link_state, LinkState::Refused | LinkState::Closed)
-    };
-    let unseen: Vec<_> = status.peers.iter().filter(may_be_up).collect();
+    let unseen: Vec<_> = status
+        .peers
+        .iter()
+        .filter(|it| it.votes() && !it.heard && !is_known_to_be_down(it))
+        .collect();
     let has_heir = unseen.iter().any(|it| it.role == MemberRole::Voter);
     if status.master.is_none() && unseen.len() >= status.quorum.need && has_heir {
         Availability::CutOff

@@ -10,65 +10,89 @@ use crate::wire::findings::Finding;
 
 impl<'a> Assessment<'a> {
     pub(super) fn check_links(&mut self) {
-        let (status, connectivity) = (self.status, Connectivity::of(self.status));
+        let connectivity = Connectivity::of(self.status);
         self.check_isolation();
         let deviant = self.check_clocks();
-        // If another voter does not hear it either, the port of this node is not the cause.
-        let is_alone = self.voters().all(|it| !it.heard);
-        let is_silent = |it: &PeerReport| {
-            connectivity.is_silent(&it.id) && !(is_shut_out(it) && (is_alone || !it.votes()))
-        };
-        let peers = self.voters().chain(status.peers.iter().filter(|it| !it.votes()));
-        for peer in peers.clone().filter(|it| is_silent(it)) {
-            let state = match peer.link_state {
-                LinkState::Refused | LinkState::Closed => "is down",
-                LinkState::WrongKey | LinkState::OtherNode | LinkState::OtherProtocol => {
-                    "is refused"
-                }
-                LinkState::Connected
-                | LinkState::Unanswered
-                | LinkState::Unresolved
-                | LinkState::Other => "does not answer",
-            };
-            let finding =
-                Finding::fault(Code::NodeSilent, format!("{} {state}", peer.id), remedy(peer));
-            let own = self.find_on(&status.node, &[Code::IdentityDoubted]);
-            self.add(finding.on(&peer.id).because(self.find_on(&peer.id, &DISABLING).or(own)));
-        }
-        let speakers = peers.clone().filter(|it| !is_silent(it)).map(|it| it.id.as_str());
-        let speakers: Vec<&str> = speakers.chain([status.node.as_str()]).collect();
-        let mut unheard = Vec::new();
-        for listener in [&status.node].into_iter().chain(peers.map(|it| &it.id)) {
-            let is_own = *listener == status.node;
-            // Peers report only voters, and none whose clock they cannot rely on.
-            let speakers =
-                speakers.iter().copied().filter(|id| is_own || connectivity.voters.contains(*id));
-            let is_unheard = |id: &&str| {
-                connectivity.receives(listener, id) == Some(false)
-                    && (is_own || !deviant.contains(id) && !deviant.contains(&listener.as_str()))
-            };
-            let speakers: Vec<_> = speakers.filter(is_unheard).collect();
-            if !speakers.is_empty() {
-                // A link that is dead in both directions has one cause.
-                let is_reverse = |id: &&&str| unheard.contains(&(**id, listener.as_str()));
-                let reverse = speakers.iter().find(is_reverse).filter(|_| speakers.len() == 1);
-                self.add_dead_link(listener, &speakers, reverse.copied());
-                unheard.extend(speakers.iter().map(|id| (listener.as_str(), *id)));
+        let mut speakers = Vec::new();
+        for peer in self.peers() {
+            if self.is_silent(peer, &connectivity) {
+                self.add_silent_node(peer);
+            } else {
+                speakers.push(peer.id.as_str());
             }
+        }
+        speakers.push(&self.status.node);
+        self.check_listeners(&speakers, &deviant, &connectivity);
+    }
+
+    /// Whether no node hears `peer`, for another reason than a closed port of this node.
+    fn is_silent(&self, peer: &PeerReport, connectivity: &Connectivity) -> bool {
+        // If another voter does not hear it either, the port of this node is not the cause.
+        let is_confirmed = peer.votes() && !self.is_alone();
+        if is_shut_out(peer) && !is_confirmed {
+            return false;
+        }
+        connectivity.is_silent(&peer.id)
+    }
+
+    fn add_silent_node(&mut self, peer: &PeerReport) {
+        let state = match peer.link_state {
+            LinkState::Refused | LinkState::Closed => "is down",
+            LinkState::WrongKey | LinkState::OtherNode | LinkState::OtherProtocol => "is refused",
+            LinkState::Connected
+            | LinkState::Unanswered
+            | LinkState::Unresolved
+            | LinkState::Other => "does not answer",
+        };
+        let finding =
+            Finding::fault(Code::NodeSilent, format!("{} {state}", peer.id), remedy(peer));
+        let own = self.find_on(&self.status.node, &[Code::IdentityDoubted]);
+        let cause = self.find_on(&peer.id, &DISABLING).or(own);
+        self.add(finding.on(&peer.id).because(cause));
+    }
+
+    /// Adds a finding for each node that does not hear all `speakers`. The clocks of the nodes in
+    /// `deviant` do not count.
+    fn check_listeners(
+        &mut self,
+        speakers: &[&str],
+        deviant: &[&str],
+        connectivity: &Connectivity,
+    ) {
+        let own = self.status.node.as_str();
+        let mut dead_links = Vec::new();
+        for listener in std::iter::once(own).chain(self.peers().map(|it| it.id.as_str())) {
+            let mut unheard = speakers.to_vec();
+            unheard.retain(|id| connectivity.receives(listener, id) == Some(false));
+            if listener != own {
+                // Peers report only voters, and none whose clock they cannot rely on.
+                if deviant.contains(&listener) {
+                    continue;
+                }
+                unheard.retain(|id| connectivity.voters.contains(*id) && !deviant.contains(id));
+            }
+            // A link that is dead in both directions has one cause.
+            let reverse = match unheard[..] {
+                [] => continue,
+                [speaker] if dead_links.contains(&(speaker, listener)) => Some(speaker),
+                _ => None,
+            };
+            self.add_dead_link(listener, &unheard, reverse);
+            dead_links.extend(unheard.iter().map(|speaker| (listener, *speaker)));
         }
     }
 
     /// A node that no other voter reaches, although none is known to be down, is cut off itself.
     fn check_isolation(&mut self) {
+        if self.status.quorum.ok || !self.is_alone() {
+            return;
+        }
         let node = &self.status.node;
         let carrier = self.find_on(node, &[Code::NoCarrier]);
-        let is_unreached = |it: &PeerReport| {
-            !is_shut_out(it) && !matches!(it.link_state, LinkState::Refused | LinkState::Closed)
-        };
-        let is_alone = self.voters().all(|it| !it.heard) && !self.status.quorum.ok;
-        if is_alone
-            && (carrier.is_some() || self.voters().count() > 1 && self.voters().all(is_unreached))
-        {
+        let reaches_a_machine = self.voters().any(|it| is_shut_out(it) || is_known_to_be_down(it));
+        // With one other voter, either end of the link may be the cause.
+        let has_lost_several = self.voters().count() > 1 && !reaches_a_machine;
+        if carrier.is_some() || has_lost_several {
             let message = format!("{node} receives nothing from any other voter");
             let advice = format!("check the network of {node} first");
             let cause = carrier.or(self.find_on(node, &DISABLING));
@@ -99,19 +123,20 @@ impl<'a> Assessment<'a> {
         let peer = status.peers.iter().find(|it| it.id == listener);
         let message = format!("{listener} receives nothing from {}", listed(speakers));
         // When a connection comes up, every link works in one direction only for a moment.
-        let is_new = |it: &PeerReport| {
-            (it.id == listener || speakers.contains(&it.id.as_str()))
-                && it.heard
-                && !self.is_settled(it)
-        };
+        let mut ends = status
+            .peers
+            .iter()
+            .filter(|it| it.id == listener || speakers.contains(&it.id.as_str()));
+        let is_new = ends.any(|it| it.heard && !self.is_settled(it));
         let advice = match peer {
             Some(peer) if speakers.contains(&status.node.as_str()) => remedy(peer),
             Some(peer) => open_port(listener, Some(&peer.address)),
             None => open_port(listener, None),
         };
-        let finding = match peer.is_some() && status.peers.iter().any(is_new) {
-            true => Finding::expected(Code::LinkDead, format!("{message} yet"), "wait a moment"),
-            false => Finding::fault(Code::LinkDead, message, advice),
+        let finding = if peer.is_some() && is_new {
+            Finding::expected(Code::LinkDead, format!("{message} yet"), "wait a moment")
+        } else {
+            Finding::fault(Code::LinkDead, message, advice)
         };
         let causes = [Code::NoCarrier, Code::OtherAddress];
         let cause = [listener].iter().chain(speakers).find_map(|id| self.find_on(id, &causes));
@@ -119,6 +144,11 @@ impl<'a> Assessment<'a> {
         let cause = cause.or(reverse.and_then(|id| self.find_on(id, &[Code::LinkDead])));
         self.add(finding.on(listener).because(cause));
     }
+}
+
+/// Its machine answers, but its daemon does not run.
+pub(super) fn is_known_to_be_down(peer: &PeerReport) -> bool {
+    matches!(peer.link_state, LinkState::Refused | LinkState::Closed)
 }
 
 /// It accepts this node's connections, but cannot open any to this node.

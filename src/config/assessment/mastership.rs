@@ -26,8 +26,8 @@ impl Assessment<'_> {
             self.add(Finding::outage(Code::NoQuorum, message, advice).because(cause));
         }
         if status.suspended.is_some() {
-            let (message, advice) =
-                ("Maintenance stops everything", "quorate maintenance off ends it");
+            let message = "Maintenance stops everything";
+            let advice = "quorate maintenance off ends it";
             let finding = Finding::expected(Code::Suspended, message, advice);
             self.add(Finding { weight: Weight::Warning, ..finding });
         } else if let Some(what) = &status.stopping {
@@ -40,89 +40,114 @@ impl Assessment<'_> {
 
     fn check_former_masters(&mut self) {
         let status = self.status;
-        // Only the master accepts the confirmation.
-        let place = match &status.master {
-            Some(master) => format!(" on {}", master.id),
-            None if status.role == CurrentRole::Winner => format!(" on {}", status.node),
-            None => " on the next master".to_owned(),
-        };
-        let waiting = |id: &String| {
-            let winner = status.master.as_ref().map_or(&status.node, |it| &it.id);
-            let message = format!("has not cleaned up, so {winner} waits and starts nothing");
-            let advice = format!(
-                "if that lasts, check that the service runner and the hooks of {id} run, and read \
-                 its log; or clean up by hand, then run quorate fence-confirm {id}{place}"
-            );
-            status.awaited.contains(id).then_some((message, advice))
-        };
         for id in &status.unfenced {
-            let message = "may have been master, and has not been fenced".to_owned();
-            let advice = format!(
-                "if no fence hook succeeds, switch {id} off, then run quorate fence-confirm {id}{place}"
-            );
-            let (message, advice) = waiting(id).unwrap_or((message, advice));
-            self.add_with_subject(id, Finding::outage(Code::NotFenced, message, advice).on(id));
+            self.add_with_subject(id, self.not_fenced(id).on(id));
         }
         for id in &status.not_undone {
-            let is_alive =
-                *id == status.node || status.peers.iter().any(|it| it.id == *id && it.heard);
-            let remedy = match is_alive {
-                true => "its log shows why its cleanup fails; or clean up by hand",
-                false => "bring it back; or switch it off",
-            };
-            let message = "may still be running its services".to_owned();
-            let advice = format!("{remedy}, then run quorate fence-confirm {id}{place}");
-            let (message, advice) = waiting(id).unwrap_or((message, advice));
-            let cause = self.found.iter().find(|it| it.is(Code::CleanupFailed) && it.is_on(id));
-            let cause = cause.filter(|_| is_alive && !status.awaited.contains(id));
-            let finding = Finding::outage(Code::NotUndone, message, advice);
-            self.add_with_subject(id, finding.on(id).because(cause));
+            self.add_with_subject(id, self.not_undone(id).on(id));
         }
+    }
+
+    fn not_fenced(&self, id: &str) -> Finding {
+        if let Some(finding) = self.awaited(Code::NotFenced, id) {
+            return finding;
+        }
+        let confirm = self.confirmation(id);
+        let advice = format!("if no fence hook succeeds, switch {id} off, then {confirm}");
+        Finding::outage(Code::NotFenced, "may have been master, and has not been fenced", advice)
+    }
+
+    fn not_undone(&self, id: &str) -> Finding {
+        if let Some(finding) = self.awaited(Code::NotUndone, id) {
+            return finding;
+        }
+        let message = "may still be running its services";
+        let confirm = self.confirmation(id);
+        let is_alive = id == self.status.node || self.peers().any(|it| it.id == id && it.heard);
+        if !is_alive {
+            let advice = format!("bring it back; or switch it off, then {confirm}");
+            return Finding::outage(Code::NotUndone, message, advice);
+        }
+        let advice =
+            format!("its log shows why its cleanup fails; or clean up by hand, then {confirm}");
+        let cause = self.find_on(id, &[Code::CleanupFailed]);
+        Finding::outage(Code::NotUndone, message, advice).because(cause)
+    }
+
+    /// The finding about the former master `id`, if the winner of the election waits for it.
+    fn awaited(&self, code: Code, id: &str) -> Option<Finding> {
+        let status = self.status;
+        if !status.awaited.iter().any(|it| it == id) {
+            return None;
+        }
+        let winner = status.master.as_ref().map_or(&status.node, |it| &it.id);
+        let message = format!("has not cleaned up, so {winner} waits and starts nothing");
+        let advice = format!(
+            "if that lasts, check that the service runner and the hooks of {id} run, and read its \
+             log; or clean up by hand, then {}",
+            self.confirmation(id)
+        );
+        Some(Finding::outage(code, message, advice))
+    }
+
+    /// How to confirm that `id` runs nothing. Only the master accepts the confirmation.
+    fn confirmation(&self, id: &str) -> String {
+        let place = match &self.status.master {
+            Some(master) => master.id.as_str(),
+            None if self.status.role == CurrentRole::Winner => &self.status.node,
+            None => "the next master",
+        };
+        format!("run quorate fence-confirm {id} on {place}")
     }
 
     fn no_master(&self) -> Finding {
         let status = self.status;
-        let lack = |message: &str, advice: &str| Finding::outage(Code::NoMaster, message, advice);
+        let code = Code::NoMaster;
         let awaited = status.awaited.iter().find_map(|id| self.find_on(id, &[Code::NotUndone]));
         let cause = self.find(&[Code::NoQuorum, Code::NotFenced]).or(awaited);
-        let has_waited = status.since_ms >= 4 * status.dead_after_ms;
         if cause.is_some() {
-            lack("there is no master", "remove the cause").because(cause)
-        } else if let Some(why) = &status.ranking.lag_blocker {
+            return Finding::outage(code, "there is no master", "remove the cause").because(cause);
+        }
+        if let Some(why) = &status.ranking.lag_blocker {
             let advice =
                 "bring the last master back, or accept the loss: quorate transfer NODE --force";
-            lack(&format!("No master: {why}"), advice)
-        } else if !status.ranking.automatic {
+            return Finding::outage(code, format!("No master: {why}"), advice);
+        }
+        if !status.ranking.automatic {
             let setting =
                 if status.has_maintenance() { "maintenance" } else { "auto_failover: false" };
+            let message = format!("No master, and {setting} prevents a new one");
             let heir = status.ranking.nodes.iter().find(|node| node.rank.is_some());
             let advice = format!("run quorate transfer {}", heir.map_or("NODE", |it| &it.id));
-            lack(&format!("No master, and {setting} prevents a new one"), &advice)
-        } else if !has_waited || status.quiet_left_ms.is_some() {
-            Finding::risk(
-                Code::NoMaster,
-                "No master yet: an election is under way",
-                "wait a moment",
-            )
-        } else {
-            let finding = match status.blockers.first() {
-                Some(why) => {
-                    lack(&format!("No master: {why}"), "quorate explain who shows each node")
-                }
-                None => lack("No master", "quorate events shows why no election succeeds"),
-            };
-            finding.because(self.find(&AGAINST_MAJORITY).filter(|it| it.needs_action()))
+            return Finding::outage(code, message, advice);
         }
+        let has_waited = status.since_ms >= 4 * status.dead_after_ms;
+        if !has_waited || status.quiet_left_ms.is_some() {
+            return Finding::risk(code, "No master yet: an election is under way", "wait a moment");
+        }
+        let finding = match status.blockers.first() {
+            Some(why) => Finding::outage(
+                code,
+                format!("No master: {why}"),
+                "quorate explain who shows each node",
+            ),
+            None => {
+                Finding::outage(code, "No master", "quorate events shows why no election succeeds")
+            }
+        };
+        finding.because(self.find(&AGAINST_MAJORITY).filter(|it| it.needs_action()))
     }
 
     /// Whether the hooks and programs of the master are in place.
     pub(super) fn check_setup(&mut self) {
         let status = self.status;
-        let Some(master) = status.master.as_ref().filter(|_| status.stopping.is_none()) else {
+        let Some(master) = &status.master else { return };
+        if status.stopping.is_some() {
             return;
-        };
+        }
         let id = &master.id;
-        if self.reports.get(id).and_then(|it| it.hooks_term).is_some_and(|it| it != master.term) {
+        let hooks_term = self.reports.get(id).and_then(|it| it.hooks_term);
+        if hooks_term.is_some_and(|it| it != master.term) {
             let message = format!("the `master` hook has not succeeded on {id}");
             let advice = format!("if that lasts, read the log of {id}");
             let finding = match self.find_on(id, &[Code::HookBroken]) {

@@ -76,27 +76,49 @@ pub fn assess(status: &mut StatusReport, reports: &SelfReports, obstacles: &[Obs
     assessment.note_intentions();
     let Assessment { found, predicates, .. } = assessment;
     status.findings = found;
-    if let Some(cause) = isolation(status).map(|it| it.id.clone()) {
-        let others = status.findings.iter_mut().filter(|it| it.needs_action() && it.id != cause);
-        for finding in others.filter(|it| it.cause.is_none() && !it.is_on(&status.node)) {
-            finding.cause = Some(cause.clone());
-        }
-    }
+    blame_isolation(status);
     sort(&mut status.findings);
     services::mark_ready(status);
-    let risk = status.findings.iter().find(|it| redundancy::blocks_failover(it));
-    if let Some(risk) = risk.filter(|_| status.blockers.is_empty()) {
-        status.blockers.push(risk.message.clone());
-        // The election would work, so the cluster can spare a follower for an upgrade.
-        status.ranking.risks.extend(risk.is(Code::FailoverRisk).then(|| risk.message.clone()));
-    }
+    note_blocker(status);
     status.summary = Some(summary::of(status, &predicates));
 }
 
-/// Why this node is cut off. What it then sees of the others says nothing about them.
-fn isolation(status: &StatusReport) -> Option<&Finding> {
-    let is_isolated = |it: &&Finding| it.is(Code::NoQuorum) && it.is_on(&status.node);
-    status.findings.iter().find(is_isolated).map(|it| Causes::of(&status.findings).root_of(it))
+/// What a node that is cut off sees of the others says nothing about them, so those findings follow
+/// from its isolation.
+fn blame_isolation(status: &mut StatusReport) {
+    let isolation =
+        status.findings.iter().find(|it| it.is(Code::NoQuorum) && it.is_on(&status.node));
+    let Some(isolation) = isolation else { return };
+    let cause = Causes::of(&status.findings).root_of(isolation).id.clone();
+    for finding in &mut status.findings {
+        let is_unexplained = finding.needs_action() && finding.cause.is_none();
+        if is_unexplained && finding.id != cause && !finding.is_on(&status.node) {
+            finding.cause = Some(cause.clone());
+        }
+    }
+}
+
+/// Lists the first risk to a failover as a blocker, unless the election knows of one.
+fn note_blocker(status: &mut StatusReport) {
+    if !status.blockers.is_empty() {
+        return;
+    }
+    let Some(risk) = status.findings.iter().find(|it| redundancy::blocks_failover(it)) else {
+        return;
+    };
+    status.blockers.push(risk.message.clone());
+    if risk.is(Code::FailoverRisk) {
+        // The election would work, so the cluster can spare a follower for an upgrade.
+        status.ranking.risks.push(risk.message.clone());
+    }
+}
+
+/// Whether `id` is a voter, which may be this node.
+fn is_voter(status: &StatusReport, id: &str) -> bool {
+    if id == status.node && status.votes() {
+        return true;
+    }
+    status.peers.iter().any(|peer| peer.id == id && peer.votes())
 }
 
 /// Puts the causes first, the gravest at the top. A cause is as grave as its consequences,
@@ -127,18 +149,19 @@ impl<'a> Assessment<'a> {
     /// Adds a finding. What follows from an expected state is expected too, so an expected cause
     /// has to be one that explains the finding completely.
     fn add(&mut self, mut finding: Finding) {
-        let peers = &self.status.peers;
-        if self.about_observers == OBSERVER_FINDINGS_MAX && finding.node.is_some() {
-            let is_known = |id: &str| id == self.status.node || self.voters().any(|it| it.id == id);
-            if !finding.node.as_deref().is_some_and(is_known) {
-                return;
+        if let Some(node) = &finding.node {
+            if self.about_observers == OBSERVER_FINDINGS_MAX {
+                if *node != self.status.node && !is_voter(self.status, node) {
+                    return;
+                }
+            } else if self.observers().any(|it| it.id == *node) {
+                self.about_observers += 1;
             }
-        } else if peers.iter().any(|it| finding.is_on(&it.id) && !it.votes()) {
-            self.about_observers += 1;
         }
         let cause = self.found.iter().find(|it| Some(&it.id) == finding.cause.as_ref());
         if cause.is_some_and(|it| it.effect == Effect::Expected) {
-            (finding.effect, finding.weight) = (Effect::Expected, Weight::Notice);
+            finding.effect = Effect::Expected;
+            finding.weight = Weight::Notice;
         }
         finding.cause = cause.map(|it| it.id.clone());
         finding.advice = with_paths(&finding.advice);
@@ -153,16 +176,17 @@ impl<'a> Assessment<'a> {
     /// Adds a finding whose message still lacks its first words, `subject`.
     fn add_with_subject(&mut self, subject: &str, mut finding: Finding) {
         let message = format!("{subject} {}", finding.message);
-        let (predicate, index) =
-            (std::mem::replace(&mut finding.message, message), self.found.len());
+        let predicate = std::mem::replace(&mut finding.message, message);
+        let index = self.found.len();
         self.add(finding);
-        self.predicates.extend(self.found.get(index).map(|it| (it.id.clone(), predicate)));
+        if let Some(added) = self.found.get(index) {
+            self.predicates.insert(added.id.clone(), predicate);
+        }
     }
 
     /// The finding about `node` that has the first of `codes`.
     fn find_on(&self, node: &str, codes: &[Code]) -> Option<&Finding> {
-        let has = |code: &Code| self.found.iter().find(|it| it.is(*code) && it.is_on(node));
-        codes.iter().find_map(has)
+        self.with_codes(codes).into_iter().find(|it| it.is_on(node))
     }
 
     /// The finding about the cluster or one of its voters that has the first of `codes`. One that
@@ -173,17 +197,48 @@ impl<'a> Assessment<'a> {
 
     /// The same among the findings that `explains` accepts.
     fn find_among(&self, codes: &[Code], explains: impl Fn(&Finding) -> bool) -> Option<&Finding> {
-        let is_voter = |id: &str| {
-            id == self.status.node && self.status.votes() || self.voters().any(|it| it.id == id)
-        };
-        let all = codes.iter().flat_map(|code| self.found.iter().filter(|it| it.is(*code)));
-        let mut all = all.filter(|it| it.node.as_deref().is_none_or(is_voter) && explains(it));
-        all.clone().find(|it| it.needs_action()).or(all.find(|it| it.effect == Effect::Expected))
+        let mut candidates = self.with_codes(codes);
+        candidates.retain(|it| it.node.as_ref().is_none_or(|id| is_voter(self.status, id)));
+        candidates.retain(|it| explains(it));
+        if let Some(urgent) = candidates.iter().find(|it| it.needs_action()) {
+            return Some(urgent);
+        }
+        candidates.into_iter().find(|it| it.effect == Effect::Expected)
+    }
+
+    /// The findings that have one of `codes`, in the order of the codes.
+    fn with_codes(&self, codes: &[Code]) -> Vec<&Finding> {
+        codes.iter().flat_map(|code| self.found.iter().filter(|it| it.is(*code))).collect()
     }
 
     /// The other voters.
     fn voters(&self) -> impl Iterator<Item = &'a PeerReport> + Clone + use<'a> {
         self.status.peers.iter().filter(|peer| peer.votes())
+    }
+
+    /// The peers without a vote.
+    fn observers(&self) -> impl Iterator<Item = &'a PeerReport> + use<'a> {
+        self.status.peers.iter().filter(|peer| !peer.votes())
+    }
+
+    /// All peers, the voters first.
+    fn peers(&self) -> impl Iterator<Item = &'a PeerReport> + use<'a> {
+        self.voters().chain(self.observers())
+    }
+
+    /// Whether this node hears no other voter.
+    fn is_alone(&self) -> bool {
+        self.voters().all(|it| !it.heard)
+    }
+
+    /// The voters that this node hears, and then this node if it votes.
+    fn reachable_voters(&self) -> Vec<&'a str> {
+        let mut ids: Vec<_> =
+            self.voters().filter(|it| it.heard).map(|it| it.id.as_str()).collect();
+        if self.status.votes() {
+            ids.push(&self.status.node);
+        }
+        ids
     }
 
     /// Whether a connection to `peer` has lasted long enough for all news to have arrived.

@@ -35,17 +35,12 @@ pub fn interpret(status: &mut StatusReport) {
         return;
     }
     for peer in &mut status.peers {
-        let known = LINK_STATES.iter().find(|(text, _)| peer.link.contains(text));
-        let is_connected = (peer.link == "connected").then_some(LinkState::Connected);
-        peer.link_state = is_connected.or(known.map(|it| it.1)).unwrap_or_default();
+        peer.link_state = link_state(&peer.link);
         peer.said.is_calling =
             peer.said.call.as_ref().is_some_and(|it| it.starts_with("connected"));
     }
     for node in status.services.iter_mut().flat_map(|it| &mut it.nodes) {
-        node.problem = node.obstacle.as_ref().map(|why| {
-            let known = SERVICE_PROBLEMS.iter().find(|(text, _)| why.starts_with(text));
-            known.map_or(ServiceProblem::CannotRun, |it| it.1)
-        });
+        node.problem = node.obstacle.as_deref().map(service_problem);
     }
     let heard = status.peers.iter().filter(|it| it.votes() && it.heard).count();
     let role = if status.quorum.have > heard { MemberRole::Voter } else { MemberRole::Observer };
@@ -59,5 +54,22 @@ pub fn interpret(status: &mut StatusReport) {
     let reports = SelfReports::from([(status.node.clone(), own)]);
     let summary = status.summary.take();
     super::assess(status, &reports, &[]);
-    status.summary = summary.filter(|it| it.level != SummaryLevel::Good).or(status.summary.take());
+    if let Some(summary) = summary
+        && summary.level != SummaryLevel::Good
+    {
+        status.summary = Some(summary);
+    }
+}
+
+fn link_state(link: &str) -> LinkState {
+    if link == "connected" {
+        return LinkState::Connected;
+    }
+    let known = LINK_STATES.iter().find(|(text, _)| link.contains(text));
+    known.map(|(_, state)| *state).unwrap_or_default()
+}
+
+fn service_problem(obstacle: &str) -> ServiceProblem {
+    let known = SERVICE_PROBLEMS.iter().find(|(text, _)| obstacle.starts_with(text));
+    known.map_or(ServiceProblem::CannotRun, |(_, problem)| *problem)
 }

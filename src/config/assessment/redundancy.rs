@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::connectivity::Connectivity;
 use super::mastership::AGAINST_MAJORITY;
-use super::{Assessment, SelfReports, services, what_if};
+use super::{Assessment, SelfReports, is_voter, services, what_if};
 use crate::settings::names::listed;
 use crate::wire::codes::Code;
 use crate::wire::control::{RelayReport, StatusReport};
@@ -26,18 +26,18 @@ pub(super) fn shared_machines(reports: &SelfReports) -> Vec<Vec<String>> {
 /// The links between voters whose gateway is the machine of a third voter. Such a link is lost with
 /// that machine, just when a majority needs it.
 pub(super) fn relays(status: &StatusReport, reports: &SelfReports) -> Vec<RelayReport> {
-    let votes = |id: &String| {
-        *id == status.node && status.votes()
-            || status.peers.iter().any(|it| it.id == *id && it.votes())
-    };
-    let voters = reports.iter().filter(|(id, _)| votes(id));
+    let voters = reports.iter().filter(|(id, _)| is_voter(status, id));
     let mut relays = Vec::new();
     for (from, report) in voters.clone() {
         for (to, hop) in &report.next_hops {
             let mut third = voters.clone().filter(|(id, _)| *id != from && *id != to);
-            relays.extend(third.find(|(_, it)| it.hardware.contains(hop)).map(|(through, _)| {
-                RelayReport { from: from.clone(), to: to.clone(), through: through.clone() }
-            }));
+            if let Some((through, _)) = third.find(|(_, it)| it.hardware.contains(hop)) {
+                relays.push(RelayReport {
+                    from: from.clone(),
+                    to: to.clone(),
+                    through: through.clone(),
+                });
+            }
         }
     }
     relays
@@ -47,15 +47,16 @@ pub(super) fn blocks_failover(finding: &Finding) -> bool {
     finding.needs_action() && (finding.is(Code::OneFailure) || finding.is(Code::FailoverRisk))
 }
 
-impl Assessment<'_> {
+impl<'a> Assessment<'a> {
     pub(super) fn check_redundancy(&mut self) {
         let status = self.status;
-        let Some(master) = status.master.as_ref().filter(|_| status.quorum.ok) else { return };
+        let Some(master) = &status.master else { return };
+        if !status.quorum.ok {
+            return;
+        }
         let voters = self.voters().count() + usize::from(status.votes());
-        let own = status.may_lead().then_some(&status.node);
-        let heirs =
-            self.voters().filter(|it| it.role == MemberRole::Voter).map(|it| &it.id).chain(own);
-        let heirs: Vec<_> = heirs.filter(|id| **id != master.id).collect();
+        let mut heirs = self.possible_masters();
+        heirs.retain(|id| *id != master.id);
         if voters < 3 || heirs.is_empty() {
             let message = match voters {
                 1 => format!("{} is the only voter, so nothing takes over if it fails", master.id),
@@ -67,35 +68,61 @@ impl Assessment<'_> {
         } else {
             self.check_single_failures(voters);
         }
-        // A file that is left of a removed service keeps its node from nothing.
-        let is_left_over = |finding: &Finding| {
-            let mut removed = status.services.iter().filter(|it| it.removed);
-            services::awaits_pull(finding)
-                && removed.any(|it| finding.service.as_ref() == Some(&it.name))
-        };
-        let obstacles =
-            self.found.iter().filter(|it| !services::is_about_probe(it) && !is_left_over(it));
-        let is_barred =
-            |id: &str| obstacles.clone().find(|it| it.is_on(id) && services::bars(it, None));
-        let bars: Option<Vec<_>> = heirs.iter().map(|id| is_barred(id)).collect();
-        let bar = bars.and_then(|it| it.first().copied());
-        let is_explained = self.find(&[Code::OneFailure]).is_some() || !status.ranking.automatic;
-        let why = status.ranking.risks.iter().chain(&status.ranking.lag_blocker).next().cloned();
-        let is_about_heirs = why.is_some();
-        let why =
-            why.or(bar.filter(|_| !is_explained).map(|_| "no other node is eligible".to_owned()));
-        if let Some(why) = why.or(status.blockers.first().filter(|_| !is_explained).cloned()) {
-            let advice = "repair the replication or the service on the other nodes; quorate explain \
-                          who shows each of them";
-            let finding =
-                Finding::risk(Code::FailoverRisk, format!("a failover is at risk: {why}"), advice);
+        self.check_heirs(&master.id, &heirs);
+    }
+
+    /// The nodes whose role lets them be master.
+    fn possible_masters(&self) -> Vec<&'a str> {
+        let peers = self.voters().filter(|it| it.role == MemberRole::Voter);
+        let mut ids: Vec<_> = peers.map(|it| it.id.as_str()).collect();
+        if self.status.may_lead() {
+            ids.push(&self.status.node);
+        }
+        ids
+    }
+
+    /// Whether one of `heirs` could take over from `master`.
+    fn check_heirs(&mut self, master: &str, heirs: &[&str]) {
+        let status = self.status;
+        let bar = self.bar_of_all(heirs);
+        if let Some(why) = status.ranking.risks.first().or(status.ranking.lag_blocker.as_ref()) {
             // A witness that has just started explains a missing vote, but not the state of the
             // data or the health of other nodes.
-            let may_lead =
-                |it: &Finding| it.is_on(&master.id) || heirs.iter().any(|id| it.is_on(id));
-            let explains = |it: &Finding| it.needs_action() || !is_about_heirs || may_lead(it);
-            self.add(finding.because(bar.or(self.find_among(&AGAINST_MAJORITY, explains))));
+            let cause = self.find_among(&AGAINST_MAJORITY, |it| {
+                it.needs_action() || it.is_on(master) || heirs.iter().any(|id| it.is_on(id))
+            });
+            self.add(failover_risk(why).because(bar.or(cause)));
+            return;
         }
+        let is_explained = self.find(&[Code::OneFailure]).is_some() || !status.ranking.automatic;
+        if is_explained {
+            return;
+        }
+        if bar.is_some() {
+            self.add(failover_risk("no other node is eligible").because(bar));
+        } else if let Some(why) = status.blockers.first() {
+            self.add(failover_risk(why).because(self.find(&AGAINST_MAJORITY)));
+        }
+    }
+
+    /// What keeps the first of `heirs` from taking over, if none of them could.
+    fn bar_of_all(&self, heirs: &[&str]) -> Option<&Finding> {
+        if heirs.iter().any(|id| self.bar_of(id).is_none()) {
+            return None;
+        }
+        self.bar_of(heirs.first()?)
+    }
+
+    fn bar_of(&self, node: &str) -> Option<&Finding> {
+        let mut bars = self.found.iter().filter(|it| it.is_on(node) && services::bars(it, None));
+        bars.find(|it| !services::is_about_probe(it) && !self.is_about_removed_file(it))
+    }
+
+    /// A file that is left of a removed service keeps its node from nothing.
+    fn is_about_removed_file(&self, finding: &Finding) -> bool {
+        let mut removed = self.status.services.iter().filter(|it| it.removed);
+        services::awaits_pull(finding)
+            && removed.any(|it| finding.service.as_ref() == Some(&it.name))
     }
 
     fn check_single_failures(&mut self, voters: usize) {
@@ -106,10 +133,11 @@ impl Assessment<'_> {
                 listed(&Vec::from_iter(group.iter().map(String::as_str)))
             );
             let advice = "move one of them to another machine: see two-machines.md";
-            self.add(match voters.saturating_sub(group.len()) < status.quorum.need {
-                true => Finding::risk(Code::SharedMachine, message, advice),
-                false => Finding::new(Weight::Notice, Code::SharedMachine, message, advice),
-            });
+            if voters.saturating_sub(group.len()) < status.quorum.need {
+                self.add(Finding::risk(Code::SharedMachine, message, advice));
+            } else {
+                self.add(Finding::new(Weight::Notice, Code::SharedMachine, message, advice));
+            }
         }
         self.check_relays(voters);
         let outlook = what_if::consequences(status, &Connectivity::of(status), 0);
@@ -126,25 +154,17 @@ impl Assessment<'_> {
     /// A relay is a risk if no node that may be master has a majority without its gateway.
     fn check_relays(&mut self, voters: usize) {
         let status = self.status;
-        let own = status.may_lead().then_some(&status.node);
-        let heirs =
-            self.voters().filter(|it| it.role == MemberRole::Voter).map(|it| &it.id).chain(own);
-        for (index, RelayReport { from, to, through }) in status.relays.iter().enumerate() {
-            if status.relays[..index].iter().any(|it| it.through == *through) {
+        let mut gateways = BTreeSet::new();
+        for RelayReport { from, to, through } in &status.relays {
+            if !gateways.insert(through) {
                 continue;
             }
-            let has_majority = |heir: &String| {
-                let links = status.relays.iter().filter(|it| it.through == *through);
-                let ends = links.flat_map(|it| [(&it.from, &it.to), (&it.to, &it.from)]);
-                let lost: BTreeSet<_> = ends.filter(|it| it.0 == heir).collect();
-                voters.saturating_sub(1 + lost.len()) >= status.quorum.need
-            };
             let cause = format!("{from} reaches the voter {to} only through {through}");
             let advice = format!(
                 "give {from} a route to {to} that does not need {through}, or put a witness into \
                  the network of {from}: see two-machines.md"
             );
-            let finding = if heirs.clone().any(|id| id != through && has_majority(id)) {
+            let finding = if self.survives_loss_of(through, voters) {
                 Finding::new(Weight::Notice, Code::VoteRelayed, cause, advice)
             } else {
                 let message = format!("no node could take over if {through} failed: {cause}");
@@ -153,4 +173,32 @@ impl Assessment<'_> {
             self.add(finding);
         }
     }
+
+    /// Whether another node that may be master has a majority without `gateway`.
+    fn survives_loss_of(&self, gateway: &str, voters: usize) -> bool {
+        let mut heirs = self.possible_masters().into_iter().filter(|id| *id != gateway);
+        heirs.any(|heir| {
+            let lost = 1 + self.voters_behind(gateway, heir).len();
+            voters.saturating_sub(lost) >= self.status.quorum.need
+        })
+    }
+
+    /// The voters whose link with `node` needs `gateway`, in either direction.
+    fn voters_behind(&self, gateway: &str, node: &str) -> BTreeSet<&'a str> {
+        let mut behind = BTreeSet::new();
+        for relay in self.status.relays.iter().filter(|it| it.through == gateway) {
+            if relay.from == node {
+                behind.insert(relay.to.as_str());
+            } else if relay.to == node {
+                behind.insert(relay.from.as_str());
+            }
+        }
+        behind
+    }
+}
+
+fn failover_risk(why: &str) -> Finding {
+    let advice = "repair the replication or the service on the other nodes; quorate explain who \
+                  shows each of them";
+    Finding::risk(Code::FailoverRisk, format!("a failover is at risk: {why}"), advice)
 }

@@ -44,113 +44,109 @@ impl Assessment<'_> {
     }
 
     fn check_service_on(&mut self, service: &ServiceReport, node: &ServiceNodeReport) {
-        let (name, id) = (&service.name, &node.node);
-        let pull = format!("run quorate service pull {name} on {id}");
-        let test = format!("run quorate service test {name} on {id}");
-        let finding = |topic: &str, why: &str, advice: &str| {
-            let message = format!("service {name} on {id}: {why}");
-            Finding::risk(Code::ServiceNotReady, message, advice).about(topic).of(name).on(id)
-        };
-        let choose = format!(
-            "to keep that file, run quorate service set {name} --force on {id}; to discard it, {pull}"
-        );
+        let subject = ServiceOnNode { service, node };
         if service.removed && node.problem != Some(ServiceProblem::FailedStop) {
-            let why = "it was removed from the cluster, and its file is left";
-            let (why, advice) = if node.conflicts { (CONFLICT, &choose) } else { (why, &pull) };
-            return self.add(finding(DEFINITION, why, advice).because(self.silence_of(node)));
+            self.add(subject.left_over_file().because(self.silence_of(node)));
+            return;
         }
-        let why = node.obstacle.as_deref().unwrap_or_default();
-        let obstacle = node.problem.and_then(|problem| match problem {
+        if let Some(why) = &node.mistake {
+            let advice = format!("correct that file, then reload quorate on {}", node.node);
+            self.add(subject.not_ready("file", why, &advice));
+        }
+        if let Some(obstacle) = self.obstacle(subject) {
+            self.add(obstacle);
+        }
+        if node.differs {
+            self.add(subject.other_definition().because(self.silence_of(node)));
+        }
+        if let Some(why) = &node.probe_limit {
+            let advice =
+                format!("remove the cause, or change that probe in services/{}.yaml", service.name);
+            self.add(subject.not_ready(PROBE, why, &advice));
+        }
+        if let Some(why) = &node.failure
+            && node.failure != node.obstacle
+        {
+            self.add(self.failed_steps(subject, why));
+        }
+    }
+
+    /// None if there is no obstacle, or another finding describes it.
+    fn obstacle(&self, subject: ServiceOnNode<'_>) -> Option<Finding> {
+        let name = &subject.service.name;
+        let id = &subject.node.node;
+        let why = subject.node.obstacle.as_deref().unwrap_or_default();
+        let finding = match subject.node.problem? {
             ServiceProblem::NeverLeads
             | ServiceProblem::Mistake
             | ServiceProblem::Outdated
-            | ServiceProblem::Removed => None,
-            ServiceProblem::Missing if !service.pending && service.node.is_none() => {
-                let advice = format!(
-                    "{pull}; if the file was deleted on purpose, run quorate service remove {name} \
-                     on the master"
-                );
-                Some(finding(DEFINITION, why, &advice))
-            }
-            ServiceProblem::Missing => Some(finding(DEFINITION, why, &pull)),
-            ServiceProblem::OlderRelease => Some(finding("release", why, "see upgrade.md")),
+            | ServiceProblem::Removed => return None,
+            ServiceProblem::Missing => subject.missing_file(why),
+            ServiceProblem::OlderRelease => subject.not_ready("release", why, "see upgrade.md"),
             ServiceProblem::FailedStop => {
                 let advice = format!(
                     "correct its `stop`; or clean up by hand, then run quorate fence-confirm {id} \
                      on the master"
                 );
-                let message = format!("service {name} on {id}: {why}");
+                let finding = Finding::fault(Code::CleanupFailed, subject.message(why), advice);
                 // A unit or a program that is gone cannot be stopped either.
                 let cause = self.find_of(name, id, &[Code::StartWouldFail]);
-                Some(
-                    Finding::fault(Code::CleanupFailed, message, advice)
-                        .of(name)
-                        .on(id)
-                        .because(cause),
-                )
+                finding.of(name).on(id).because(cause)
             }
-            ServiceProblem::Unreachable | ServiceProblem::CannotRun => {
-                let causes = AGAINST_SERVICES.iter().filter_map(|it| self.find_on(id, &[*it]));
-                let own = self.find_of(name, id, &[Code::StartWouldFail, Code::StartFailed]);
-                let mut causes = causes.chain(own);
-                let cause = causes.next().or(self.find_on(id, &[Code::CleanupFailed]));
+            ServiceProblem::Unreachable => {
                 let link = self.find_on(&self.status.node, &[Code::LinkDead]);
-                let link = link.filter(|_| problem == ServiceProblem::Unreachable);
-                let mut finding = finding(RUN, why, &test).because(cause.or(link));
-                if problem == ServiceProblem::CannotRun
-                    && node.has_failed_run
-                    && let Some(failure) = &node.last_failure
+                subject.cannot_run(why).because(self.cause_of_obstacle(name, id).or(link))
+            }
+            ServiceProblem::CannotRun => {
+                let mut finding = subject.cannot_run(why);
+                if subject.node.has_failed_run
+                    && let Some(failure) = &subject.node.last_failure
                 {
                     finding.message = format!("service {failure}");
                     finding = finding.with_failure(Some(failure.clone()));
                 }
-                Some(finding)
+                finding.because(self.cause_of_obstacle(name, id))
             }
-        });
-        let mistake = node.mistake.as_ref().map(|why| {
-            finding("file", why, &format!("correct that file, then reload quorate on {id}"))
-        });
-        let differs = node.differs.then(|| {
-            let (why, advice) =
-                if node.conflicts { (CONFLICT, choose) } else { difference(service, id) };
-            finding(DEFINITION, why, &advice).because(self.silence_of(node))
-        });
-        let limit = node.probe_limit.as_ref().map(|why| {
-            finding(
-                PROBE,
-                why,
-                &format!("remove the cause, or change that probe in services/{name}.yaml"),
-            )
-        });
-        [mistake, obstacle, differs, limit].into_iter().flatten().for_each(|it| self.add(it));
-        let failure = node.failure.as_ref().filter(|it| node.obstacle.as_ref() != Some(it));
-        let failure = failure.map(|why| {
-            // A service that runs reports no failure but that of its last `stop`.
-            if node.state.is_some_and(|it| it != ServiceState::Idle) {
-                let message = format!("service {name} on {id}: {why}");
-                let advice = format!("correct its `stop`, then run quorate service restart {name}");
-                return Finding::risk(Code::CleanupFailed, message, advice).of(name).on(id);
-            }
-            let advice = format!(
-                "repair its `backup` steps; the log of the service runner on {id} has details"
-            );
-            let cause = self.find_on(id, &AGAINST_SERVICES);
-            finding("steps", why, &advice)
-                .because(cause.or(self.find_on(id, &[Code::CleanupFailed])))
-        });
-        failure.into_iter().for_each(|it| self.add(it));
+        };
+        Some(finding)
+    }
+
+    fn cause_of_obstacle(&self, name: &str, node: &str) -> Option<&Finding> {
+        self.find_on(node, &AGAINST_SERVICES)
+            .or(self.find_of(name, node, &[Code::StartWouldFail, Code::StartFailed]))
+            .or(self.find_on(node, &[Code::CleanupFailed]))
+    }
+
+    /// The finding about a failure of the last `stop`, or of the `backup` steps.
+    fn failed_steps(&self, subject: ServiceOnNode<'_>, why: &str) -> Finding {
+        let name = &subject.service.name;
+        let id = &subject.node.node;
+        // A service that runs reports no failure but that of its last `stop`.
+        if subject.node.state.is_some_and(|it| it != ServiceState::Idle) {
+            let advice = format!("correct its `stop`, then run quorate service restart {name}");
+            return Finding::risk(Code::CleanupFailed, subject.message(why), advice)
+                .of(name)
+                .on(id);
+        }
+        let advice =
+            format!("repair its `backup` steps; the log of the service runner on {id} has details");
+        let cause =
+            self.find_on(id, &AGAINST_SERVICES).or(self.find_on(id, &[Code::CleanupFailed]));
+        subject.not_ready("steps", why, &advice).because(cause)
     }
 
     /// The finding about the service `name` on `node` that has the first of `codes`.
     fn find_of(&self, name: &str, node: &str, codes: &[Code]) -> Option<&Finding> {
-        let own =
-            self.found.iter().filter(|it| it.is_on(node) && it.service.as_deref() == Some(name));
-        codes.iter().find_map(|code| own.clone().find(|it| it.is(*code)))
+        self.with_codes(codes)
+            .into_iter()
+            .find(|it| it.is_on(node) && it.service.as_deref() == Some(name))
     }
 
     fn silence_of(&self, node: &ServiceNodeReport) -> Option<&Finding> {
-        let is_silent = node.problem == Some(ServiceProblem::Unreachable);
-        self.find_on(&node.node, &[Code::NodeSilent]).filter(|_| is_silent)
+        if node.problem != Some(ServiceProblem::Unreachable) {
+            return None;
+        }
+        self.find_on(&node.node, &[Code::NodeSilent])
     }
 
     pub(super) fn check_services_of_master(&mut self) {
@@ -160,83 +156,153 @@ impl Assessment<'_> {
             let subject = format!("service {name}:");
             let master = status.master.as_ref().map(|it| it.id.as_str());
             let place = service.node.as_deref().or(master).unwrap_or("the master");
-            let finding = match (service.state, service.outage()) {
-                (ServiceState::Running, _) => None,
-                // The findings about its nodes say what is left to do.
-                (ServiceState::Stopped, _) if service.removed => None,
-                _ if service.pending => None,
-                (ServiceState::Stopped, _) => Some(Finding::expected(
-                    Code::ServiceHeld,
-                    "it is stopped in the whole cluster",
-                    format!("quorate service start {name} ends that"),
-                )),
-                (_, Some(why)) if status.has_maintenance() && service.node.is_some() => {
-                    let advice = "quorate maintenance off starts it again";
-                    Some(Finding::expected(Code::ServiceDown, why, advice))
+            if let Some(mut finding) = self.unavailability(service, place) {
+                if finding.needs_action() {
+                    finding = finding.because(self.cause_of_outage(name, place));
                 }
-                (_, Some(why)) => {
-                    let advice = format!("run quorate service test {name} on {place}");
-                    Some(
-                        Finding::outage(Code::ServiceDown, why, advice)
-                            .with_failure(service.failure()),
-                    )
-                }
-                (state, None) => Some(Finding::risk(
-                    Code::ServiceDown,
-                    format!("it is {} on {place}", state.word()),
-                    format!("if that lasts, read the log of the service runner on {place}"),
-                )),
-            };
-            if let Some(finding) = finding {
-                let cause = self.cause_of_outage(name, place).filter(|_| finding.needs_action());
-                self.add_with_subject(&subject, finding.of(name).because(cause));
+                self.add_with_subject(&subject, finding.of(name));
             }
             for warning in &service.warnings {
-                let (code, advice) = (Code::ServiceMayOverlap, "see service-reference.md");
-                let finding = Finding::new(Weight::Notice, code, warning, advice);
+                let advice = "see service-reference.md";
+                let finding =
+                    Finding::new(Weight::Notice, Code::ServiceMayOverlap, warning, advice);
                 self.add_with_subject(&subject, finding.of(name));
             }
         }
     }
 
+    /// The finding that `service` does not run on the node `place`. Its message lacks the subject.
+    fn unavailability(&self, service: &ServiceReport, place: &str) -> Option<Finding> {
+        let name = &service.name;
+        if service.state == ServiceState::Running || service.pending {
+            return None;
+        }
+        if service.state == ServiceState::Stopped {
+            if service.removed {
+                // The findings about its nodes say what is left to do.
+                return None;
+            }
+            let message = "it is stopped in the whole cluster";
+            let advice = format!("quorate service start {name} ends that");
+            return Some(Finding::expected(Code::ServiceHeld, message, advice));
+        }
+        let Some(why) = service.outage() else {
+            let message = format!("it is {} on {place}", service.state.word());
+            let advice = format!("if that lasts, read the log of the service runner on {place}");
+            return Some(Finding::risk(Code::ServiceDown, message, advice));
+        };
+        if self.status.has_maintenance() && service.node.is_some() {
+            let advice = "quorate maintenance off starts it again";
+            return Some(Finding::expected(Code::ServiceDown, why, advice));
+        }
+        let advice = format!("run quorate service test {name} on {place}");
+        Some(Finding::outage(Code::ServiceDown, why, advice).with_failure(service.failure()))
+    }
+
     fn cause_of_outage(&self, name: &str, master: &str) -> Option<&Finding> {
-        let is_own = |it: &&Finding| it.is_on(master) && it.service.as_deref() == Some(name);
+        let mut own =
+            self.found.iter().filter(|it| it.is_on(master) && it.service.as_deref() == Some(name));
         self.find(&[Code::Suspended, Code::MasterStopping, Code::NoMaster])
             .or(self.find_on(master, &AGAINST_SERVICES))
-            .or(self.found.iter().filter(|it| !is_about_probe(it)).find(is_own))
+            .or(own.find(|it| !is_about_probe(it)))
     }
 }
 
-/// How the definition on the node `id` differs, and what to do about that. A pull in the wrong
-/// direction would overwrite the only copy of a change.
-fn difference(service: &ServiceReport, id: &str) -> (&'static str, String) {
-    let name = &service.name;
-    if service.wanted.is_none() {
-        let advice = "the master has not recorded which one is newer: copy the right file to \
-                      every node, and reload quorate there";
-        return ("its definition differs from the master's", advice.to_owned());
+/// One service on one node, as the subject of findings.
+#[derive(Clone, Copy)]
+struct ServiceOnNode<'a> {
+    service: &'a ServiceReport,
+    node: &'a ServiceNodeReport,
+}
+
+impl ServiceOnNode<'_> {
+    fn cannot_run(self, why: &str) -> Finding {
+        self.not_ready(RUN, why, &self.command("test"))
     }
-    let why = if service.node.as_deref() == Some(id) {
-        "the master has an outdated definition"
-    } else {
-        "its definition is outdated"
-    };
-    let sources = service.nodes.iter().filter(|it| it.digest == service.wanted);
-    let lost: Vec<_> = sources.clone().map(|it| it.node.as_str()).collect();
-    let pull = format!("run quorate service pull {name} on {id}");
-    let keep = format!("run quorate service set {name} --force on");
-    let advice = if sources.clone().any(|it| it.problem != Some(ServiceProblem::Unreachable)) {
-        pull
-    } else if lost.is_empty() {
-        format!("no node has the wanted definition: {keep} the node whose file is right")
-    } else {
+
+    fn missing_file(self, why: &str) -> Finding {
+        let mut advice = self.command("pull");
+        if !self.service.pending && self.service.node.is_none() {
+            advice += &format!(
+                "; if the file was deleted on purpose, run quorate service remove {} on the master",
+                self.service.name
+            );
+        }
+        self.not_ready(DEFINITION, why, &advice)
+    }
+
+    fn left_over_file(self) -> Finding {
+        if self.node.conflicts {
+            return self.conflict();
+        }
+        let why = "it was removed from the cluster, and its file is left";
+        self.not_ready(DEFINITION, why, &self.command("pull"))
+    }
+
+    fn other_definition(self) -> Finding {
+        if self.node.conflicts {
+            return self.conflict();
+        }
+        if self.service.wanted.is_none() {
+            let advice = "the master has not recorded which one is newer: copy the right file to \
+                          every node, and reload quorate there";
+            return self.not_ready(DEFINITION, "its definition differs from the master's", advice);
+        }
+        let why = if self.service.node.as_ref() == Some(&self.node.node) {
+            "the master has an outdated definition"
+        } else {
+            "its definition is outdated"
+        };
+        self.not_ready(DEFINITION, why, &self.advice_for_outdated())
+    }
+
+    /// A pull in the wrong direction would overwrite the only copy of a change.
+    fn advice_for_outdated(self) -> String {
+        let Self { service, node } = self;
+        let pull = self.command("pull");
+        let sources: Vec<_> =
+            service.nodes.iter().filter(|it| it.digest == service.wanted).collect();
+        if sources.iter().any(|it| it.problem != Some(ServiceProblem::Unreachable)) {
+            return pull;
+        }
+        let keep = format!("run quorate service set {} --force on", service.name);
+        if sources.is_empty() {
+            return format!(
+                "no node has the wanted definition: {keep} the node whose file is right"
+            );
+        }
+        let lost: Vec<_> = sources.iter().map(|it| it.node.as_str()).collect();
         format!(
             "the wanted definition is only on {}; when that is reachable again, {pull}. To give \
-             that definition up, {keep} {id}",
-            listed(&lost)
+             that definition up, {keep} {}",
+            listed(&lost),
+            node.node
         )
-    };
-    (why, advice)
+    }
+
+    fn conflict(self) -> Finding {
+        let advice = format!(
+            "to keep that file, run quorate service set {} --force on {}; to discard it, {}",
+            self.service.name,
+            self.node.node,
+            self.command("pull")
+        );
+        self.not_ready(DEFINITION, CONFLICT, &advice)
+    }
+
+    fn not_ready(self, topic: &str, why: &str, advice: &str) -> Finding {
+        let finding = Finding::risk(Code::ServiceNotReady, self.message(why), advice);
+        finding.about(topic).of(&self.service.name).on(&self.node.node)
+    }
+
+    fn message(self, why: &str) -> String {
+        format!("service {} on {}: {why}", self.service.name, self.node.node)
+    }
+
+    /// The advice to run `quorate service VERB` there.
+    fn command(self, verb: &str) -> String {
+        format!("run quorate service {verb} {} on {}", self.service.name, self.node.node)
+    }
 }
 
 /// Whether `finding` ends when its node has pulled a service.
@@ -255,14 +321,15 @@ pub fn bars(finding: &Finding, service: Option<&str>) -> bool {
         Code::ProgramNotRunning,
         Code::NewerWords,
     ];
-    finding.needs_action()
-        && !finding.is(Code::AddressTaken)
-        && match &finding.service {
-            Some(own) => service.is_none_or(|it| it == own),
-            // Unfitness that follows from one service says nothing about the others.
-            None if finding.is(Code::HeldBack) => finding.cause.is_none() || service.is_none(),
-            None => of_node.iter().any(|code| finding.is(*code)),
-        }
+    if !finding.needs_action() || finding.is(Code::AddressTaken) {
+        return false;
+    }
+    match &finding.service {
+        Some(own) => service.is_none_or(|it| it == own),
+        // Unfitness that follows from one service says nothing about the others.
+        None if finding.is(Code::HeldBack) => finding.cause.is_none() || service.is_none(),
+        None => of_node.iter().any(|code| finding.is(*code)),
+    }
 }
 
 /// Whether `finding` reports an obstacle that a service runner has found.
@@ -280,22 +347,27 @@ pub(super) fn mark_ready(status: &mut StatusReport) {
     let causes = Causes::of(&status.findings);
     for service in &mut status.services {
         for node in &mut service.nodes {
-            let is_bar = |it: &&Finding| it.is_on(&node.node) && bars(it, Some(&service.name));
-            // A node whose valid definition differs from its file or the master's would start that.
-            let runs_as_it_is = node.problem.is_none() && node.failure.is_none();
-            let is_about_file = |it: &Finding| it.service.is_some() && !it.is(Code::StartFailed);
-            let mut bars = status.findings.iter().filter(is_bar);
-            if let Some(bar) = bars.find(|it| !runs_as_it_is || !is_about_file(it)) {
-                let root = causes.root_of(bar);
-                node.obstacle.get_or_insert_with(|| root.message.clone());
+            if node.obstacle.is_none() {
+                let bar = status.findings.iter().find(|it| prevents_start(it, &service.name, node));
+                node.obstacle = bar.map(|it| causes.root_of(it).message.clone());
             }
-            if !node.ready {
-                let why =
-                    service.reason.as_ref().filter(|_| node.state == Some(ServiceState::Failed));
-                node.obstacle
-                    .get_or_insert_with(|| why.map_or(NOT_ELIGIBLE, String::as_str).into());
+            if node.obstacle.is_none() && !node.ready {
+                node.obstacle = match &service.reason {
+                    Some(why) if node.state == Some(ServiceState::Failed) => Some(why.clone()),
+                    Some(_) | None => Some(NOT_ELIGIBLE.to_owned()),
+                };
             }
             node.ready = node.obstacle.is_none();
         }
     }
+}
+
+fn prevents_start(finding: &Finding, service: &str, node: &ServiceNodeReport) -> bool {
+    if !finding.is_on(&node.node) || !bars(finding, Some(service)) {
+        return false;
+    }
+    // A node whose valid definition differs from its file or the master's would start that.
+    let runs_as_it_is = node.problem.is_none() && node.failure.is_none();
+    let is_about_file = finding.service.is_some() && !finding.is(Code::StartFailed);
+    !(runs_as_it_is && is_about_file)
 }

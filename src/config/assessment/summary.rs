@@ -21,44 +21,56 @@ pub(super) fn of(status: &StatusReport, predicates: &BTreeMap<String, String>) -
         Effect::Expected | Effect::None => SummaryLevel::Notice,
     };
     let predicate = predicates.get(&first.id);
-    let (mut title, mut cause) = (first.title(), causes.explanation(first));
-    if let Some((loss, rest)) = loss_of_former_master(findings, first).zip(predicate) {
-        (title, cause) = (loss.message.clone(), format!("{}, and {rest}", loss.message));
+    let mut headline = first.title();
+    let mut text = causes.explanation(first);
+    if let Some(loss) = loss_of_former_master(findings, first)
+        && let Some(predicate) = predicate
+    {
+        headline.clone_from(&loss.message);
+        text = format!("{}, and {predicate}", loss.message);
     }
-    let (headline, text) = match Impact::of(status) {
-        None if causes.costs_the_master(first) => {
-            (format!("No master: {title}"), format!("No master: {cause}"))
+    if let Some(impact) = Impact::of(status) {
+        let names_the_service =
+            impact.down.len() == 1 && impact.down.first() == first.service.as_ref();
+        if names_the_service && let Some(predicate) = predicate {
+            text = causes.with_consequence(predicate, first);
         }
-        None => (title, cause),
-        Some(Impact { text, down }) => {
-            let is_named = down.len() == 1 && down.first() == first.service.as_ref();
-            let short = predicate.filter(|_| is_named);
-            let cause = short.map_or(cause, |it| causes.with_consequence(it, first));
-            let headline = match &first.service {
-                _ if !down.is_empty() => text.clone(),
-                // Its title is only its name.
-                Some(_) if first.node.is_none() => format!("{text}; {}", first.message),
-                Some(_) | None => format!("{text}; {}", continued(first, &title)),
-            };
-            (headline, format!("{text}; {}", continued(first, &cause)))
-        }
-    };
+        headline = headline_with(&impact, first, &headline);
+        text = format!("{}; {}", impact.text, continued(first, &text));
+    } else if causes.costs_the_master(first) {
+        headline = format!("No master: {headline}");
+        text = format!("No master: {text}");
+    }
     let text = format!("{text}; {}", first.advice);
     SummaryReport { level: level.into(), text, headline: Some(headline) }
 }
 
+/// The impact, followed by the `title` of the first cause unless a service is down.
+fn headline_with(impact: &Impact, first: &Finding, title: &str) -> String {
+    if !impact.down.is_empty() {
+        return impact.text.clone();
+    }
+    if first.service.is_some() && first.node.is_none() {
+        // Its title is only the name of the service.
+        return format!("{}; {}", impact.text, first.message);
+    }
+    format!("{}; {}", impact.text, continued(first, title))
+}
+
 /// That the node is gone of which `first` says that it has not cleaned up.
 fn loss_of_former_master<'a>(findings: &'a [Finding], first: &Finding) -> Option<&'a Finding> {
-    let is_about_holder = first.is(Code::NotUndone) || first.is(Code::NotFenced);
-    findings.iter().find(|it| is_about_holder && it.is(Code::NodeSilent) && it.node == first.node)
+    if !first.is(Code::NotUndone) && !first.is(Code::NotFenced) {
+        return None;
+    }
+    findings.iter().find(|it| it.is(Code::NodeSilent) && it.node == first.node)
 }
 
 /// `text`, which begins like the message of `finding`, within a sentence. Only the findings about
 /// mastership in the whole cluster begin with a capital letter that is not part of a name.
 fn continued(finding: &Finding, text: &str) -> String {
     let codes = [Code::NoMaster, Code::Suspended, Code::HeldBack];
-    match finding.node.is_none() && codes.into_iter().any(|code| finding.is(code)) {
-        true => text[..1].to_lowercase() + &text[1..],
-        false => text.to_owned(),
+    if finding.node.is_none() && codes.into_iter().any(|code| finding.is(code)) {
+        return text[..1].to_lowercase() + &text[1..];
     }
+    text.to_owned()
 }

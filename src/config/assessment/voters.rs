@@ -14,34 +14,46 @@ pub(super) const DISABLING: [Code; 2] = [Code::IdentityDoubted, Code::DiskBad];
 /// has not finished.
 pub fn disk(status: &StatusReport, writing_ms: Option<u64>) -> Vec<Finding> {
     let node = &status.node;
-    let identity_problems = status.withdrawn.iter().chain(&status.identity_problems);
-    let doubt = |why| Finding::outage(Code::IdentityDoubted, why, "see disaster.md");
-    let mut found: Vec<_> = identity_problems.map(doubt).collect();
-    let room = status.room.as_ref();
-    let scarcity = room.and_then(|it| it.scarcity.as_ref()).map(|why| {
+    let mut found = Vec::new();
+    for why in status.withdrawn.iter().chain(&status.identity_problems) {
+        found.push(Finding::outage(Code::IdentityDoubted, why, "see disaster.md").on(node));
+    }
+    let fault = disk_fault(status, writing_ms).map(|it| it.on(node));
+    found.extend(fault.clone());
+    if let Some(room) = &status.room
+        && let Some(why) = &room.scarcity
+    {
         let message = format!("the disk of {node} is nearly full: {why}");
-        Finding::risk(Code::SpaceLow, message, format!("free up space on {node}")).on(node)
-    });
-    let refusal = room.and_then(|it| it.refusal.as_ref());
-    let fault = if status.storage_failed && status.withdrawn.is_none() {
+        let advice = format!("free up space on {node}");
+        let cause = if room.refusal.is_some() { fault.as_ref() } else { None };
+        found.push(Finding::risk(Code::SpaceLow, message, advice).on(node).because(cause));
+    }
+    found
+}
+
+fn disk_fault(status: &StatusReport, writing_ms: Option<u64>) -> Option<Finding> {
+    let node = &status.node;
+    if status.storage_failed && status.withdrawn.is_none() {
+        let message = format!("{node} is inactive, because its disk failed");
         let advice = format!("repair the disk, then restart quorate on {node}");
-        Some((format!("{node} is inactive, because its disk failed"), advice))
-    } else if let Some(why) = refusal {
-        let advice = match scarcity {
+        return Some(Finding::fault(Code::DiskBad, message, advice));
+    }
+    if let Some(room) = &status.room
+        && let Some(why) = &room.refusal
+    {
+        let message = format!("{node} cannot vote, because its disk refuses writes: {why}");
+        let advice = match room.scarcity {
             Some(_) => format!("free up space on {node}"),
             None => format!("make the state directory of {node} writable, as by a remount"),
         };
-        Some((format!("{node} cannot vote, because its disk refuses writes: {why}"), advice))
-    } else {
+        return Some(Finding::fault(Code::DiskBad, message, advice));
+    }
+    if writing_ms.is_some_and(|ms| ms >= WRITE_STALLED_MS) {
+        let message = format!("the disk of {node} does not finish a write");
         let advice = format!("check the system log of {node} for errors of that disk");
-        let is_stuck = writing_ms.is_some_and(|ms| ms >= WRITE_STALLED_MS);
-        is_stuck.then(|| (format!("the disk of {node} does not finish a write"), advice))
-    };
-    found.extend(fault.map(|(message, advice)| Finding::fault(Code::DiskBad, message, advice)));
-    let mut found: Vec<_> = found.into_iter().map(|it| it.on(node)).collect();
-    let refusal = found.last().filter(|it| it.is(Code::DiskBad) && refusal.is_some());
-    found.extend(scarcity.map(|it| it.because(refusal)));
-    found
+        return Some(Finding::fault(Code::DiskBad, message, advice));
+    }
+    None
 }
 
 impl Assessment<'_> {
@@ -49,22 +61,23 @@ impl Assessment<'_> {
     /// current, and counts only where it explains the silence.
     pub(super) fn collect_self_reports(&mut self) {
         let Self { status, reports, .. } = *self;
-        let own = reports.get(&status.node).into_iter().flat_map(|it| &it.findings);
-        own.for_each(|it| self.add(with_node_name(it)));
-        for peer in self.voters().chain(status.peers.iter().filter(|it| !it.votes())) {
-            let is_current = |it: &&Finding| {
-                it.is_on(&peer.id) && (peer.heard || DISABLING.iter().any(|code| it.is(*code)))
-            };
-            match reports.get(&peer.id) {
-                Some(report) => {
-                    report
-                        .findings
-                        .iter()
-                        .filter(is_current)
-                        .for_each(|it| self.add(with_node_name(it)));
+        if let Some(own) = reports.get(&status.node) {
+            for finding in &own.findings {
+                self.add(with_node_name(finding));
+            }
+        }
+        for peer in self.peers() {
+            let Some(report) = reports.get(&peer.id) else {
+                if peer.heard && peer.votes() {
+                    self.add(self.unreported(peer).on(&peer.id));
                 }
-                None if peer.heard && peer.votes() => self.add(self.unreported(peer).on(&peer.id)),
-                None => {}
+                continue;
+            };
+            for finding in report.findings.iter().filter(|it| it.is_on(&peer.id)) {
+                let explains_silence = DISABLING.iter().any(|code| finding.is(*code));
+                if peer.heard || explains_silence {
+                    self.add(with_node_name(finding));
+                }
             }
         }
     }
@@ -88,15 +101,11 @@ impl Assessment<'_> {
     /// An address is true if a node dials the voter there. A voter that only calls back, as behind
     /// a NAT, has to have the address itself.
     pub(super) fn check_addresses(&mut self) {
-        let Self { status, reports, .. } = *self;
-        let own = (status.votes() && self.voters().any(|it| it.heard)).then_some(&status.node);
-        for id in self.voters().filter(|it| it.heard).map(|it| &it.id).chain(own) {
-            let mut dialed = reports.values().filter_map(|it| it.dials.get(id));
-            if dialed.clone().any(Option::is_none) {
-                continue;
-            }
-            let moved_to = || reports.get(id)?.moved_to.as_ref();
-            if let Some(address) = dialed.find_map(Option::as_ref).or_else(moved_to) {
+        if self.is_alone() {
+            return;
+        }
+        for id in self.reachable_voters() {
+            if let Some(address) = self.unlisted_address(id) {
                 let message = format!("{id} is not at the address that cluster.yaml lists for it");
                 let advice = format!("run quorate node set {id} address={address}");
                 self.add(Finding::risk(Code::OtherAddress, message, advice).on(id));
@@ -104,45 +113,109 @@ impl Assessment<'_> {
         }
     }
 
-    pub(super) fn check_votes(&mut self) {
-        const WAIT: &str = "wait before you stop another node";
-        let status = self.status;
-        let own = (&status.node, status.vote_ready, status.quiet_left_ms.is_some());
-        let peers = self.voters().filter(|it| it.heard);
-        let peers = peers.map(|it| (&it.id, it.vote_ready, !self.is_settled(it)));
-        let all: Vec<_> = status.votes().then_some(own).into_iter().chain(peers).collect();
-        for (id, _, is_new) in all.into_iter().filter(|(_, is_ready, _)| *is_ready != Some(true)) {
-            let cause = self.find_on(id, &DISABLING);
-            let finding = if cause.is_none() && is_new {
-                Finding::expected(Code::CannotVote, format!("{id} may not vote yet"), WAIT)
-            } else if cause.is_none() && status.may_be_stopping(id) {
-                Finding::expected(Code::CannotVote, format!("{id} is stopping"), WAIT)
-            } else {
-                let advice = format!("unless its daemon is stopping, read the log of {id}");
-                Finding::fault(Code::CannotVote, format!("{id} cannot vote"), advice)
-            };
-            self.add(finding.on(id).because(cause));
+    /// Where the voter `id` is, if that is not its address in cluster.yaml.
+    fn unlisted_address(&self, id: &str) -> Option<&str> {
+        let dialed: Vec<_> = self.reports.values().filter_map(|it| it.dials.get(id)).collect();
+        let is_dialed_as_listed = dialed.iter().any(|other_address| other_address.is_none());
+        if is_dialed_as_listed {
+            return None;
         }
+        match dialed.first() {
+            Some(other_address) => other_address.as_deref(),
+            None => self.reports.get(id)?.moved_to.as_deref(),
+        }
+    }
+
+    pub(super) fn check_votes(&mut self) {
+        let status = self.status;
+        if status.votes() && status.vote_ready != Some(true) {
+            self.add(self.missing_vote(&status.node).on(&status.node));
+        }
+        for peer in self.voters().filter(|it| it.heard && it.vote_ready != Some(true)) {
+            self.add(self.missing_vote(&peer.id).on(&peer.id));
+        }
+    }
+
+    fn missing_vote(&self, id: &str) -> Finding {
+        const WAIT: &str = "wait before you stop another node";
+        let cause = self.find_on(id, &DISABLING);
+        if cause.is_none() && self.has_just_started(id) {
+            return Finding::expected(Code::CannotVote, format!("{id} may not vote yet"), WAIT);
+        }
+        if cause.is_none() && self.status.may_be_stopping(id) {
+            return Finding::expected(Code::CannotVote, format!("{id} is stopping"), WAIT);
+        }
+        let advice = format!("unless its daemon is stopping, read the log of {id}");
+        Finding::fault(Code::CannotVote, format!("{id} cannot vote"), advice).because(cause)
+    }
+
+    fn has_just_started(&self, id: &str) -> bool {
+        if id == self.status.node {
+            return self.status.quiet_left_ms.is_some();
+        }
+        self.voters().any(|it| it.id == id && !self.is_settled(it))
     }
 
     /// A node that is unfit has usually reported why.
     pub(super) fn check_fitness(&mut self) {
         let status = self.status;
-        let own = status.objections.first().map(|why| (&status.node, format!(": {why}")));
-        let peers = self.voters().filter(|it| it.healthy == Some(false));
-        for (id, why) in own.into_iter().chain(peers.map(|it| (&it.id, String::new()))) {
-            let message = format!("{id} is not eligible to be master{why}");
-            let advice = format!("quorate status on {id} shows all objections");
-            let causes =
-                [Code::RunnerDown, Code::HeldBack, Code::ServiceNotReady, Code::CleanupFailed];
-            // A probe that only alerts makes no node ineligible.
-            let cause = self.find_among(&causes, |it| it.is_on(id) && !super::is_about_probe(it));
-            self.add(Finding::risk(Code::HeldBack, message, advice).on(id).because(cause));
+        if let Some(why) = status.objections.first() {
+            let mut finding = self.not_eligible(&status.node);
+            finding.message += &format!(": {why}");
+            self.add(finding);
         }
+        for peer in self.voters().filter(|it| it.healthy == Some(false)) {
+            self.add(self.not_eligible(&peer.id));
+        }
+    }
+
+    fn not_eligible(&self, id: &str) -> Finding {
+        let message = format!("{id} is not eligible to be master");
+        let advice = format!("quorate status on {id} shows all objections");
+        let causes = [Code::RunnerDown, Code::HeldBack, Code::ServiceNotReady, Code::CleanupFailed];
+        // A probe that only alerts does not affect whether a node is eligible.
+        let cause = self.find_among(&causes, |it| it.is_on(id) && !super::is_about_probe(it));
+        Finding::risk(Code::HeldBack, message, advice).on(id).because(cause)
     }
 
     /// What operators have asked for, and what is under way.
     pub(super) fn note_intentions(&mut self) {
+        let status = self.status;
+        self.note_overrides();
+        if !status.ranking.automatic && !status.has_maintenance() {
+            let message = "auto_failover is off: nothing replaces the master";
+            self.add(Finding::expected(Code::HeldBack, message, "quorate transfer moves it"));
+        }
+        if !status.needs_restart.is_empty() {
+            let node = &status.node;
+            let keys = status.needs_restart.join("`, `");
+            let message = format!("node.yaml was changed: restart needed for `{keys}`");
+            let advice = format!("restart quorate on {node}; a master hands over first");
+            self.add(Finding::expected(Code::NeedsRestart, message, advice).on(node));
+        }
+        if let Some(next) = &status.ranking.failback {
+            let to = &next.to;
+            let seconds = next.left_ms.div_ceil(1_000);
+            let when = match seconds {
+                0 => "as soon as it is ready".to_owned(),
+                1..=119 => format!("in {seconds}s"),
+                _ => format!("in {}m", seconds.div_ceil(60)),
+            };
+            let message = format!("{to} gets mastership back {when}");
+            let advice = format!("quorate standby {to} prevents that");
+            self.add(Finding::expected(Code::FailbackPending, message, advice).on(to));
+        }
+        self.note_newcomers();
+        if status.hold_off_left_ms.is_some() {
+            let message =
+                format!("{} has stepped down, and does not run for election", status.node);
+            let advice = format!("that ends by itself, or with quorate online {}", status.node);
+            let finding = Finding::new(Weight::Notice, Code::HeldBack, message, advice);
+            self.add(finding.about("hold-off").on(&status.node));
+        }
+    }
+
+    fn note_overrides(&mut self) {
         let status = self.status;
         for entry in &status.overrides {
             let minute = entry.until.as_deref().and_then(|until| until.get(..16));
@@ -164,29 +237,12 @@ impl Assessment<'_> {
             };
             self.add(finding);
         }
-        if !status.ranking.automatic && !status.has_maintenance() {
-            let message = "auto_failover is off: nothing replaces the master";
-            self.add(Finding::expected(Code::HeldBack, message, "quorate transfer moves it"));
-        }
-        if !status.needs_restart.is_empty() {
-            let (node, keys) = (&status.node, status.needs_restart.join("`, `"));
-            let message = format!("node.yaml was changed: restart needed for `{keys}`");
-            let advice = format!("restart quorate on {node}; a master hands over first");
-            self.add(Finding::expected(Code::NeedsRestart, message, advice).on(node));
-        }
-        if let Some(next) = &status.ranking.failback {
-            let (to, seconds) = (&next.to, next.left_ms.div_ceil(1_000));
-            let when = match seconds {
-                0 => "as soon as it is ready".to_owned(),
-                1..=119 => format!("in {seconds}s"),
-                _ => format!("in {}m", seconds.div_ceil(60)),
-            };
-            let message = format!("{to} gets mastership back {when}");
-            let advice = format!("quorate standby {to} prevents that");
-            self.add(Finding::expected(Code::FailbackPending, message, advice).on(to));
-        }
-        for newcomer in &status.newcomers {
-            let (id, role) = (&newcomer.id, &newcomer.becomes);
+    }
+
+    fn note_newcomers(&mut self) {
+        for newcomer in &self.status.newcomers {
+            let id = &newcomer.id;
+            let role = &newcomer.becomes;
             let finding = if let Some(why) = &newcomer.obstacle {
                 Finding::risk(Code::NodeJoining, format!("{id} cannot become a {role}"), why)
             } else if newcomer.approved {
@@ -197,13 +253,6 @@ impl Assessment<'_> {
                 Finding::expected(Code::NodeJoining, format!("{id} needs approval"), advice)
             };
             self.add(finding.on(id));
-        }
-        if status.hold_off_left_ms.is_some() {
-            let message =
-                format!("{} has stepped down, and does not run for election", status.node);
-            let advice = format!("that ends by itself, or with quorate online {}", status.node);
-            let finding = Finding::new(Weight::Notice, Code::HeldBack, message, advice);
-            self.add(finding.about("hold-off").on(&status.node));
         }
     }
 }

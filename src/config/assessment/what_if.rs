@@ -82,17 +82,15 @@ pub fn consequences(
     connectivity: &Connectivity,
     failover_ms: u64,
 ) -> Vec<Consequence> {
-    let StatusReport { node, master, peers, quorum, ranking, .. } = status;
-    let Some(master) = master.as_ref().filter(|_| quorum.ok) else { return Vec::new() };
-    let own = status.member.as_ref().map(|role| (node.as_str(), role.known()));
-    let peers = peers.iter().map(|peer| (peer.id.as_str(), peer.role.known()));
-    let mut voters: Vec<_> = own.into_iter().chain(peers).collect();
-    voters.retain(|(_, role)| *role != Some(MemberRole::Observer));
-    voters.sort_unstable_by_key(|(id, _)| *id);
+    let StatusReport { node, master, quorum, ranking, .. } = status;
+    let Some(master) = master else { return Vec::new() };
+    if !quorum.ok {
+        return Vec::new();
+    }
     let model = Model {
         connectivity,
         relays: &status.relays,
-        voters: voters.iter().map(|(id, role)| (*id, succession(ranking, id, *role))).collect(),
+        voters: voters(status),
         unready: unready(status),
         need: quorum.need,
         master: &master.id,
@@ -100,33 +98,59 @@ pub fn consequences(
         is_lag_fatal: ranking.lag_blocker.is_some(),
         failover_ms,
     };
-    let present = |id: &str| {
-        id == node || model.voters.iter().any(|(other, _)| connectivity.is_both_ways(other, id))
-    };
-    let present: Vec<&str> =
-        model.voters.iter().map(|(id, _)| *id).filter(|id| present(id)).collect();
-    let machines = present.iter().filter_map(|id| {
-        let shared = status.machines.iter().find(|group| group.iter().any(|it| it == id));
-        let group = shared.map_or(vec![*id], |it| it.iter().map(String::as_str).collect());
-        (group[0] == *id).then_some(group)
-    });
-    let nodes = machines.map(|group| model.after(Loss::Machine(&group)));
-    let pairs = present.iter().enumerate();
-    let pairs = pairs.flat_map(|(at, one)| present[at + 1..].iter().map(|other| (*one, *other)));
-    let links = pairs.filter(|(one, other)| connectivity.is_both_ways(one, other));
-    nodes.chain(links.map(|(one, other)| model.after(Loss::Link(one, other)))).collect()
+    let mut present: Vec<&str> = model.voters.iter().map(|(id, _)| *id).collect();
+    present.retain(|id| id == node || model.is_connected(id));
+    let mut found = Vec::new();
+    for id in &present {
+        let machine = voters_on_machine_of(status, id);
+        // Its first voter stands for a machine.
+        if machine[0] == *id {
+            found.push(model.after(Loss::Machine(&machine)));
+        }
+    }
+    for (index, one) in present.iter().enumerate() {
+        for other in &present[index + 1..] {
+            if connectivity.is_both_ways(one, other) {
+                found.push(model.after(Loss::Link(one, other)));
+            }
+        }
+    }
+    found
+}
+
+/// All voters, by name.
+fn voters(status: &StatusReport) -> Vec<(&str, Succession)> {
+    let mut members: Vec<_> =
+        status.peers.iter().map(|peer| (peer.id.as_str(), peer.role.known())).collect();
+    if let Some(role) = &status.member {
+        members.push((&status.node, role.known()));
+    }
+    members.retain(|(_, role)| *role != Some(MemberRole::Observer));
+    members.sort_unstable_by_key(|(id, _)| *id);
+    members.into_iter().map(|(id, role)| (id, succession(&status.ranking, id, role))).collect()
+}
+
+fn voters_on_machine_of<'a>(status: &'a StatusReport, id: &'a str) -> Vec<&'a str> {
+    match status.machines.iter().find(|group| group.iter().any(|it| it == id)) {
+        Some(group) => group.iter().map(String::as_str).collect(),
+        None => vec![id],
+    }
 }
 
 /// The voters that cannot vote, for a reason that outlasts the quiet period after a start.
 fn unready(status: &StatusReport) -> Vec<&str> {
-    let is_settled = |id: &str| {
-        let node = status.ranking.nodes.iter().find(|node| node.id == id);
-        node.is_some_and(|node| node.age_ms > 2 * status.dead_after_ms)
-    };
-    let peers = status.peers.iter().filter(|peer| peer.vote_ready == Some(false));
+    let mut unready = Vec::new();
+    for peer in status.peers.iter().filter(|peer| peer.vote_ready == Some(false)) {
+        let ranked = status.ranking.nodes.iter().find(|node| node.id == peer.id);
+        if ranked.is_some_and(|node| node.age_ms > 2 * status.dead_after_ms) {
+            unready.push(peer.id.as_str());
+        }
+    }
     let is_refusing = status.room.as_ref().is_some_and(|room| room.refusal.is_some());
-    let own = (status.storage_failed || is_refusing).then_some(status.node.as_str());
-    peers.map(|peer| peer.id.as_str()).filter(|id| is_settled(id)).chain(own).collect()
+    if status.storage_failed || is_refusing {
+        unready.push(&status.node);
+    }
+    unready
 }
 
 fn succession(ranking: &RankingReport, id: &str, role: Option<MemberRole>) -> Succession {
@@ -142,24 +166,31 @@ fn succession(ranking: &RankingReport, id: &str, role: Option<MemberRole>) -> Su
 }
 
 impl Model<'_> {
+    fn is_connected(&self, node: &str) -> bool {
+        self.voters.iter().any(|(other, _)| self.connectivity.is_both_ways(other, node))
+    }
+
     /// How many voters would promise not to vote against `node`, itself included.
     fn support(&self, node: &str, loss: Loss<'_>) -> usize {
+        let others = self.voters.iter().map(|(id, _)| *id).filter(|id| *id != node);
+        1 + others.filter(|voter| self.would_support(voter, node, loss)).count()
+    }
+
+    fn would_support(&self, voter: &str, node: &str, loss: Loss<'_>) -> bool {
         // A promise to the present master needs no write, a vote for another node does.
-        let can_help = |id: &&str| node == self.master || !self.unready.contains(id);
-        let others =
-            self.voters.iter().map(|(id, _)| *id).filter(|id| *id != node).filter(can_help);
-        let heard = others.filter(|other| {
-            !self.is_cut(node, other, loss) && self.connectivity.is_both_ways(node, other)
-        });
-        1 + heard.count()
+        if node != self.master && self.unready.contains(&voter) {
+            return false;
+        }
+        self.connectivity.is_both_ways(node, voter) && !self.is_cut(node, voter, loss)
     }
 
     /// A link also ends with the machine that forwards it.
     fn is_cut(&self, one: &str, other: &str, loss: Loss<'_>) -> bool {
-        let is_lost = |it: &RelayReport| {
-            Loss::Link(&it.from, &it.to).cuts(one, other) && loss.takes(&it.through)
-        };
-        loss.cuts(one, other) || self.relays.iter().any(is_lost)
+        if loss.cuts(one, other) {
+            return true;
+        }
+        let mut lost = self.relays.iter().filter(|relay| loss.takes(&relay.through));
+        lost.any(|relay| Loss::Link(&relay.from, &relay.to).cuts(one, other))
     }
 
     fn after(&self, loss: Loss<'_>) -> Consequence {
@@ -190,28 +221,29 @@ impl Model<'_> {
 
     /// Who would be the next master, and when.
     fn successor(&self, loss: Loss<'_>) -> Option<String> {
-        let heirs = |wanted: Succession| {
-            let heirs = self.voters.iter().filter(|(id, succession)| {
-                *succession == wanted && *id != self.master && self.may_lead(id, loss)
-            });
-            let heirs: Vec<&str> = heirs.map(|(id, _)| *id).collect();
-            (!heirs.is_empty()).then(|| heirs.join(" or "))
+        let outcome = if let Some(heirs) = self.heirs(Succession::Ready, loss) {
+            format!("{heirs} takes over, after about {} ms", self.failover_ms)
+        } else if let Some(heirs) = self.heirs(Succession::LastResort, loss) {
+            format!("{heirs} takes over as a last resort, later than usual")
+        } else {
+            let heirs = self.heirs(Succession::Lagging, loss)?;
+            format!("{heirs} takes over, and LOSES more data than max_lag")
         };
-        let (ready, last_resort) = (heirs(Succession::Ready), heirs(Succession::LastResort));
-        let lagging = heirs(Succession::Lagging);
         if !self.is_automatic {
-            let outcome = "no node takes over until an operator runs quorate transfer";
-            return ready.or(last_resort).or(lagging).map(|_| outcome.to_owned());
+            return Some("no node takes over until an operator runs quorate transfer".to_owned());
         }
-        let last_resort = last_resort
-            .map(|heirs| format!("{heirs} takes over as a last resort, later than usual"));
-        let lagging =
-            lagging.map(|heirs| format!("{heirs} takes over, and LOSES more data than max_lag"));
-        let after = self.failover_ms;
-        ready
-            .map(|heirs| format!("{heirs} takes over, after about {after} ms"))
-            .or(last_resort)
-            .or(lagging)
+        Some(outcome)
+    }
+
+    /// The voters of that kind which could be elected after `loss`, as in "bravo or charlie".
+    fn heirs(&self, kind: Succession, loss: Loss<'_>) -> Option<String> {
+        let mut heirs = Vec::new();
+        for (id, succession) in &self.voters {
+            if *succession == kind && *id != self.master && self.may_lead(id, loss) {
+                heirs.push(*id);
+            }
+        }
+        if heirs.is_empty() { None } else { Some(heirs.join(" or ")) }
     }
 
     /// Why there would be no master.
@@ -219,15 +251,13 @@ impl Model<'_> {
         let left =
             self.voters.iter().filter(|(id, _)| !loss.takes(id) && !self.unready.contains(id));
         let most = left.map(|(id, _)| self.support(id, loss)).max().unwrap_or(0);
-        match most < self.need {
-            true => {
-                let most = names::count(most, "voter");
-                format!("at most {most} connected, {} needed: NO master", self.need)
-            }
-            false if self.is_lag_fatal => {
-                "no successor is within max_lag_on_failover: NO master".to_owned()
-            }
-            false => "none of the remaining nodes may become master: NO master".to_owned(),
+        if most < self.need {
+            let most = names::count(most, "voter");
+            return format!("at most {most} connected, {} needed: NO master", self.need);
         }
+        if self.is_lag_fatal {
+            return "no successor is within max_lag_on_failover: NO master".to_owned();
+        }
+        "none of the remaining nodes may become master: NO master".to_owned()
     }
 }
