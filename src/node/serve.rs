@@ -201,7 +201,7 @@ fn start(
         members,
         parse_config,
     };
-    let network = start_network(options, &driver)?;
+    let network = start_network(options, &driver, &store)?;
     let socket = Arc::new(ControlSocket::bind(&paths.socket.path)?);
     let listeners = HttpListeners::open(settings);
     let fitness = start_fitness_reports(settings, &driver);
@@ -252,8 +252,6 @@ fn start(
     };
     let config = &durable.committed.config;
     let environment = command::environment(settings, &config.name, &paths.socket.path);
-    let start = DaemonEvent::new(Code::DaemonStarted, start_message());
-    parts.driver.report_start(start, store.previous_write());
     let driver = Arc::clone(&parts.driver);
     let report = move |event| driver.report_event(event);
     // Before anything answers, so that the first metrics include the disk.
@@ -410,16 +408,26 @@ fn leave_stalled_disk(driver: &Driver, taken: Duration) {
     }
 }
 
-fn start_network(options: NetworkOptions, driver: &Arc<Driver>) -> Result<Arc<Network>, Failure> {
+fn start_network(
+    options: NetworkOptions,
+    driver: &Arc<Driver>,
+    store: &StateFile,
+) -> Result<Arc<Network>, Failure> {
     let delivery = Arc::clone(driver) as Arc<dyn InputSink>;
-    let network = Network::start(options, delivery).map_err(|error| match &error {
-        NetworkError::Listen { error: cause, .. } if is_denied(cause) => {
-            Failure::new(Exit::Permission, error.to_string())
-        }
-        NetworkError::Listen { .. } => Failure::new(Exit::CannotCreate, error.to_string()),
-        NetworkError::Key(_) => Failure::new(Exit::BadData, error.to_string()),
-        NetworkError::System(_) => Failure::new(Exit::InputOutput, error.to_string()),
-    })?;
+    // The history would count an earlier event to the previous run of the daemon.
+    let report_start = || {
+        let start = DaemonEvent::new(Code::DaemonStarted, start_message());
+        driver.report_start(start, store.previous_write());
+    };
+    let network =
+        Network::start(options, delivery, report_start).map_err(|error| match &error {
+            NetworkError::Listen { error: cause, .. } if is_denied(cause) => {
+                Failure::new(Exit::Permission, error.to_string())
+            }
+            NetworkError::Listen { .. } => Failure::new(Exit::CannotCreate, error.to_string()),
+            NetworkError::Key(_) => Failure::new(Exit::BadData, error.to_string()),
+            NetworkError::System(_) => Failure::new(Exit::InputOutput, error.to_string()),
+        })?;
     driver.connect(Arc::clone(&network));
     network.set_join_handler(Arc::new(JoinService::new(Arc::clone(driver))));
     Ok(network)

@@ -174,11 +174,15 @@ impl Network {
     ///
     /// # Errors
     /// It cannot listen, or the system lacks resources; nothing is running then.
+    ///
+    /// `on_bound` runs when the port is bound, before any message can arrive.
     pub fn start(
         options: NetworkOptions,
         delivery: Arc<dyn InputSink>,
+        on_bound: impl FnOnce(),
     ) -> Result<Arc<Self>, NetworkError> {
         let sockets = listening(&options.listen, &options.disk_metadata)?;
+        on_bound();
         let place = sockets.to_string();
         let members = options.members.clone();
         let shared = Arc::new(NetworkState::new(options, delivery)?);

@@ -151,7 +151,7 @@ fn network(
     // asked by connecting: binding it here would only open it again.
     wait_until("the port is closed", || std::net::TcpStream::connect(listen).is_err());
     let delivery: Arc<dyn InputSink> = Arc::clone(inbox) as _;
-    Network::start(options, delivery).unwrap()
+    Network::start(options, delivery, || {}).unwrap()
 }
 
 impl Station {
@@ -386,7 +386,8 @@ fn a_port_in_use_is_named() {
         parse_config: patches::parse_slowly,
         dead_after: Duration::from_secs(1),
     };
-    let error = Network::start(options, Arc::<Inbox>::default()).unwrap_err().to_string();
+    let on_bound = || panic!("the port is in use");
+    let error = Network::start(options, Arc::<Inbox>::default(), on_bound).unwrap_err().to_string();
     assert!(error.contains("another program") && error.contains(&*alpha.member.address));
 }
 
