@@ -51,12 +51,11 @@ enum Attempt {
 
 impl Cleanup {
     pub(super) fn add(&mut self, applied: AppliedStep) {
-        let (attempt, failure, correction) = (Attempt::Due, None, None);
         self.pending.push(PendingStop {
             applied,
-            attempt,
-            failure,
-            correction,
+            attempt: Attempt::Due,
+            failure: None,
+            correction: None,
             is_confirmed: false,
         });
     }
@@ -93,17 +92,21 @@ impl Cleanup {
     /// Gives up the steps to a sequence of `steps`, if that will stop all of them later (R85). Only a
     /// master does so, because its service would run nowhere. Another node has to stay unfit.
     pub(super) fn hand_over(&mut self, role: Role, steps: &[Step]) -> Option<Inheritance> {
-        let is_restarted = |old: &AppliedStep| role == Role::Master && steps.contains(&old.step);
-        (self.is_idle() && self.steps().all(is_restarted)).then(|| {
-            let failure = self.failed().next().map(|(_, why)| why.to_owned());
-            let pending = core::mem::take(self).pending;
-            Inheritance { steps: pending.into_iter().map(|it| it.applied).collect(), failure }
-        })
+        let are_all_restarted =
+            self.steps().all(|old| role == Role::Master && steps.contains(&old.step));
+        if !self.is_idle() || !are_all_restarted {
+            return None;
+        }
+        let failure = self.failed().next().map(|(_, why)| why.to_owned());
+        let pending = core::mem::take(self).pending;
+        Some(Inheritance { steps: pending.into_iter().map(|it| it.applied).collect(), failure })
     }
 
     /// An operator confirms that nothing is left of these steps. Each is still tried once (R138).
     pub(super) fn confirm(&mut self) {
-        self.pending.iter_mut().for_each(|it| it.is_confirmed = keeps(RunnerRule::Confirmation));
+        for pending in &mut self.pending {
+            pending.is_confirmed = keeps(RunnerRule::Confirmation);
+        }
     }
 
     /// The service file has changed. A step that was rewritten after its `stop` had failed is
@@ -111,10 +114,8 @@ impl Cleanup {
     pub(super) fn note_change(&mut self, old: &Definition, new: &Definition) {
         for pending in self.pending.iter_mut().filter(|it| it.failure.is_some()) {
             let AppliedStep { context, step, .. } = &pending.applied;
-            let (old, new) = (old.steps(context.role), new.steps(context.role));
-            let place = old.iter().position(|it| it == step).filter(|_| old.len() == new.len());
-            let rewritten = place.map(|at| &new[at]).filter(|it| !old.contains(it));
-            pending.correction = rewritten.cloned();
+            pending.correction =
+                rewritten(step, old.steps(context.role), new.steps(context.role)).cloned();
         }
     }
 
@@ -128,19 +129,22 @@ impl Cleanup {
         for pending in &mut self.pending {
             pending.reconsider(definition, round);
         }
-        self.pending.retain(|it| {
-            let is_given_up = it.is_confirmed || !keeps(RunnerRule::StopRepeats);
-            !(is_given_up && it.failure.is_some() && it.run().is_none())
-        });
+        self.pending.retain(|pending| !pending.is_given_up());
         if self.pending.is_empty() {
             *self = Self::default();
         }
         let is_running = self.pending.iter().any(|it| it.run().is_some());
-        if self.retry_at.take_if(|at| round.now.may_have_reached(*at)).is_some() && self.is_idle() {
-            self.pending.iter_mut().for_each(|it| it.attempt = Attempt::Due);
+        if self.retry_at.is_some_and(|at| round.now.may_have_reached(at)) {
+            self.retry_at = None;
+            if self.is_idle() {
+                for pending in &mut self.pending {
+                    pending.attempt = Attempt::Due;
+                }
+            }
         }
-        let mut due = self.pending.iter_mut().filter(|it| it.attempt == Attempt::Due);
-        if let Some(next) = due.next_back().filter(|_| !is_running) {
+        if !is_running
+            && let Some(next) = self.pending.iter_mut().rfind(|it| it.attempt == Attempt::Due)
+        {
             let id = round.begin_run(StepOrder::CleanUp(next.applied.clone()));
             next.attempt = Attempt::Running(id);
         }
@@ -152,15 +156,16 @@ impl Cleanup {
     fn take_result(&mut self, round: &mut Round<'_>) {
         let observed = round.observed;
         let ended = self.pending.iter().enumerate().find_map(|(at, pending)| {
-            Some((at, observed.steps.get(&pending.run()?).filter(|it| it.has_ended)?))
+            let progress = observed.steps.get(&pending.run()?)?;
+            progress.has_ended.then_some((at, progress))
         });
-        match ended {
-            Some((at, progress)) if !progress.needs_stop => drop(self.pending.remove(at)),
-            Some((at, _)) if matches!(self.pending[at].attempt, Attempt::Abandoned(_)) => {
-                self.pending[at].attempt = Attempt::Due;
-            }
-            Some((at, progress)) => self.note_failure(at, progress.failure.clone(), round),
-            None => {}
+        let Some((at, progress)) = ended else { return };
+        if !progress.needs_stop {
+            self.pending.remove(at);
+        } else if matches!(self.pending[at].attempt, Attempt::Abandoned(_)) {
+            self.pending[at].attempt = Attempt::Due;
+        } else {
+            self.note_failure(at, progress.failure.clone(), round);
         }
     }
 
@@ -172,7 +177,8 @@ impl Cleanup {
         });
         let service = &pending.applied.context.service;
         round.effects.errors.push(format!("service {service}: {}; trying again", failure.message));
-        (pending.attempt, pending.failure) = (Attempt::Paused, Some(failure));
+        pending.attempt = Attempt::Paused;
+        pending.failure = Some(failure);
         self.failures = self.failures.saturating_add(1);
     }
 }
@@ -183,6 +189,12 @@ impl PendingStop {
             Attempt::Running(id) | Attempt::Abandoned(id) => Some(id),
             Attempt::Due | Attempt::Paused => None,
         }
+    }
+
+    /// A confirmed step is given up once an attempt has failed, and no other is running (R138).
+    fn is_given_up(&self) -> bool {
+        let may_give_up = self.is_confirmed || !keeps(RunnerRule::StopRepeats);
+        may_give_up && self.failure.is_some() && self.run().is_none()
     }
 
     /// Acts on a confirmation or a correction, once an attempt has failed. Neither waits for a
@@ -206,7 +218,8 @@ impl PendingStop {
                 let old = core::mem::replace(&mut self.applied.step, step);
                 let message = format!("{old} could not be stopped; using the `stop` of its file");
                 round.effects.warnings.push(format!("service {service}: {message}"));
-                (self.attempt, self.correction) = (Attempt::Due, None);
+                self.attempt = Attempt::Due;
+                self.correction = None;
             }
             (Attempt::Running(_) | Attempt::Abandoned(_) | Attempt::Due | Attempt::Paused, _) => {}
         }
@@ -219,17 +232,33 @@ impl PendingStop {
         if steps.contains(old) || !keeps(RunnerRule::CorrectedStop) {
             return None;
         }
-        let candidates = || steps.iter().enumerate().filter(|(_, it)| it.has_stop());
+        if let Some(same) = steps.iter().find(|new| new.has_stop() && old.has_same_resource(new)) {
+            return Some(same);
+        }
         let has_same_shape = context.length.is_none_or(|length| length == steps.len());
-        let is_renamed =
-            |at: usize| cause == FailureCause::NoProgram && has_same_shape && at == *index;
-        let is_successor = |(at, new): &(usize, &Step)| {
+        for (at, new) in steps.iter().enumerate() {
             let are_scripts = matches!((old, new), (Step::Script(_), Step::Script(_)));
-            are_scripts && (is_renamed(*at) || self.correction.as_ref() == Some(*new))
-        };
-        let same = candidates().find(|(_, new)| old.has_same_resource(new));
-        same.or_else(|| candidates().find(is_successor)).map(|(_, step)| step)
+            if !are_scripts || !new.has_stop() {
+                continue;
+            }
+            let is_renamed = cause == FailureCause::NoProgram && has_same_shape && at == *index;
+            if is_renamed || self.correction.as_ref() == Some(new) {
+                return Some(new);
+            }
+        }
+        None
     }
+}
+
+/// The step of `new` that has the place of `step` in `old`, unless it has merely moved there.
+/// Places cannot be compared if the lists differ in length.
+fn rewritten<'a>(step: &Step, old: &[Step], new: &'a [Step]) -> Option<&'a Step> {
+    if old.len() != new.len() {
+        return None;
+    }
+    let place = old.iter().position(|it| it == step)?;
+    let replacement = &new[place];
+    if old.contains(replacement) { None } else { Some(replacement) }
 }
 
 /// The latest term in which a master has started one of `steps`.

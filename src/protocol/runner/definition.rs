@@ -90,7 +90,8 @@ impl Step {
         let (Self::Script(one), Self::Script(another)) = (self, other) else {
             return self.unit().is_some() && self.unit() == other.unit();
         };
-        one.start.is_some() && one.start == another.start || one.stop == another.stop
+        let has_same_start = one.start.is_some() && one.start == another.start;
+        has_same_start || one.stop == another.stop
     }
 
     /// The length of its programs and their arguments, each with quotes and a comma.
@@ -122,6 +123,7 @@ impl fmt::Display for Step {
             Self::Command { command, .. } => Some(command),
             Self::Script(script) => script.start.as_ref().or(script.stop.as_ref()),
         };
-        command.map_or(Ok(()), |command| f.write_str(&program_name(&command[0])))
+        let Some(command) = command else { return Ok(()) };
+        f.write_str(&program_name(&command[0]))
     }
 }

@@ -137,7 +137,7 @@ pub struct Effects {
     pub steps: Vec<(RunId, StepOrder)>,
     /// Each with the name of its service.
     pub services: Vec<(String, ServiceOrder)>,
-    /// The next one comes only after the result of this one.
+    /// The next order for a file comes only after the result of this one.
     pub file: Option<FileOrder>,
     pub daemon: Vec<DaemonOrder>,
     pub warnings: Vec<String>,

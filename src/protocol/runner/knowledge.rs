@@ -9,7 +9,7 @@ use crate::runner::mutant::{RunnerRule, keeps};
 use crate::types::{Label, Term};
 use crate::undo::UndoState;
 
-/// What the services of a node that has had any count as until its runner has reported.
+/// The cleanup state of a node that has had services, until its runner has reported.
 pub fn before_first_report() -> UndoState {
     if keeps(RunnerRule::UnknownUntilReported) {
         UndoState::Pending(Term(0))
@@ -26,13 +26,17 @@ pub fn runner_unfitness(
 ) -> Option<Unfitness> {
     let Some(runner) = runner else {
         // A runner that has exited as it was told to has not failed (R178).
-        return before.filter(|it| *it == Unfitness::Leaving).or(Some(Unfitness::Broken));
+        if before == Some(Unfitness::Leaving) {
+            return before;
+        }
+        return Some(Unfitness::Broken);
     };
-    runner.obstacle.as_ref().map(|_| match runner.phase {
+    let unfitness = match runner.phase {
         RunnerPhase::Leaving => Unfitness::Leaving,
         RunnerPhase::Starting => Unfitness::Starting,
         RunnerPhase::Ready => Unfitness::Broken,
-    })
+    };
+    if runner.obstacle.is_some() { Some(unfitness) } else { None }
 }
 
 /// The services that would not work on this node, if there are any.
@@ -42,15 +46,22 @@ pub fn failing_services(runner: &RunnerReport) -> Option<Unfitness> {
     (!services.is_empty()).then_some(Unfitness::Failing { services })
 }
 
-/// What a service counts as that has a file, and that no runner reports.
+/// The fitness of a service that has a file, but that no runner reports.
 pub fn without_runner() -> ServiceFitness {
     ServiceFitness { is_down: true, ..ServiceFitness::default() }
 }
 
 /// The services that this node would run as master.
 pub fn service_fitness(runner: &RunnerReport) -> BTreeMap<Label, ServiceFitness> {
+    let counted = runner.services.iter().filter(|(_, service)| service.counts());
+    counted
+        .map(|(name, service)| (name.as_str().into(), fitness_of(name, service, runner)))
+        .collect()
+}
+
+fn fitness_of(name: &str, service: &LocalService, runner: &RunnerReport) -> ServiceFitness {
     let answers = &runner.examination.answers;
-    let fitness = |name: &str, service: &LocalService| ServiceFitness {
+    ServiceFitness {
         is_down: match service.state {
             ServiceState::Failed => true,
             ServiceState::Stopping | ServiceState::Idle => runner.phase == RunnerPhase::Leaving,
@@ -70,9 +81,7 @@ pub fn service_fitness(runner: &RunnerReport) -> BTreeMap<Label, ServiceFitness>
             && service.state == ServiceState::Stopped,
         is_outdated: false,
         is_unanswered: answers.iter().any(|it| it.service == name && it.count == 0),
-    };
-    let counted = runner.services.iter().filter(|(_, service)| service.counts());
-    counted.map(|(name, service)| (name.as_str().into(), fitness(name, service))).collect()
+    }
 }
 
 impl From<RunnerUndo> for UndoState {

@@ -63,6 +63,7 @@ impl Lease {
     /// Steps stop in order for as long as `timing.stop` remains for stopping them by force. After
     /// the loss of the lease that is no time at all.
     fn end_at(&mut self, kill: Moment) {
-        (self.is_ending, self.limits) = (true, Limits { until: kill.before(self.stop_time), kill });
+        self.is_ending = true;
+        self.limits = Limits { until: kill.before(self.stop_time), kill };
     }
 }

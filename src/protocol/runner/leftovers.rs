@@ -27,7 +27,10 @@ pub(super) fn find(
     addressed: &BTreeMap<String, Arc<Definition>>,
 ) -> BTreeMap<String, Leftover> {
     let mut found = BTreeMap::new();
-    for (name, old) in services.iter().filter(|_| keeps(RunnerRule::LeftoverFirst)) {
+    if !keeps(RunnerRule::LeftoverFirst) {
+        return found;
+    }
+    for (name, old) in services {
         let present = old.definition.as_deref();
         let running = old.sequence().into_iter().flat_map(Sequence::steps);
         let steps = old.cleanup.steps().chain(running).map(|it| &it.step);
@@ -45,10 +48,14 @@ pub(super) fn find(
         let is_ending = old.master_sequence().is_some_and(|sequence| {
             sequence.is_stopping() || present.is_none_or(|it| !sequence.has_steps(&it.run))
         });
-        let held = addressed.get(name).filter(|_| is_ending).into_iter();
-        let addresses = held.flat_map(|it| &it.addresses);
-        for address in addresses.filter(|one| !present.is_some_and(|it| it.addresses.contains(one)))
-        {
+        if !is_ending {
+            continue;
+        }
+        let Some(held) = addressed.get(name) else { continue };
+        for address in &held.addresses {
+            if present.is_some_and(|it| it.addresses.contains(address)) {
+                continue;
+            }
             for waiting in needing(services, |new| new.addresses.contains(address)) {
                 found.entry(waiting.clone()).or_insert(Leftover::Stopping);
             }
@@ -65,7 +72,8 @@ fn needing(
     found.map(|(name, _)| name)
 }
 
+/// Whether `definition` has `step`, or a step whose effect the `stop` of `step` would remove.
 fn has(definition: &Definition, step: &Step) -> bool {
     let mut steps = [Role::Master, Role::Backup].into_iter().flat_map(|it| definition.steps(it));
-    steps.any(|it| it == step || step.has_stop() && step.has_same_resource(it))
+    steps.any(|it| it == step || (step.has_stop() && step.has_same_resource(it)))
 }

@@ -46,7 +46,7 @@ pub type EnvironmentOf = dyn Fn(&Situation, &str, RoleContext<'_>) -> Environmen
 
 pub struct Machine {
     environment_of: Box<EnvironmentOf>,
-    /// The last one that a daemon has sent.
+    /// The last situation that a daemon has sent.
     situation: Situation,
     /// None until the present daemon has sent a situation.
     session: Option<Session>,
@@ -65,6 +65,7 @@ pub struct Machine {
 #[derive(Debug, Default)]
 struct Session {
     is_holding: bool,
+    /// The content of the last `DaemonOrder::AnnounceGrace`, if one was sent.
     grace: Option<Option<Duration>>,
     report: Option<RunnerReport>,
 }
@@ -81,16 +82,31 @@ struct Files {
     running: Option<FileOrder>,
     /// What is surely in the record on disk.
     recorded: StepRecord,
-    /// Set until the service files are read, if no record was found: whether one was expected.
-    is_record_lost: Option<bool>,
+    /// Set until the service files are read, if no intact record was found.
+    absence: Option<RecordAbsence>,
     /// The last confirmation that has had its effect; none if the record is damaged.
     confirmation: Option<u64>,
-    /// Why the record could not be written, and when that is tried again.
-    store_failure: Option<(String, Moment)>,
+    store_failure: Option<StoreFailure>,
     must_load: bool,
     /// The number of the daemon's request that is being served, and of the last one that was.
     loading: u64,
     loaded: Option<u64>,
+}
+
+/// Why the runner has found no intact record.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum RecordAbsence {
+    /// Nothing shows that there ever was one.
+    NeverWritten,
+    /// The record is damaged, or the daemon expects one. Any step may have been started (R135).
+    Lost,
+}
+
+/// A write of the record that has failed.
+#[derive(Debug)]
+struct StoreFailure {
+    reason: String,
+    retry_at: Moment,
 }
 
 impl Machine {
@@ -100,8 +116,12 @@ impl Machine {
             FoundRecord::Intact(recorded) => {
                 Files { confirmation: Some(recorded.confirmation), recorded, ..Files::default() }
             }
-            FoundRecord::Missing => Files { is_record_lost: Some(false), ..Files::default() },
-            FoundRecord::Damaged => Files { is_record_lost: Some(true), ..Files::default() },
+            FoundRecord::Missing => {
+                Files { absence: Some(RecordAbsence::NeverWritten), ..Files::default() }
+            }
+            FoundRecord::Damaged => {
+                Files { absence: Some(RecordAbsence::Lost), ..Files::default() }
+            }
         };
         let mut services = BTreeMap::new();
         for step in &files.recorded.steps {
@@ -111,7 +131,9 @@ impl Machine {
         }
         for (name, run) in &files.recorded.failed_runs {
             let service = services.entry(name.clone()).or_insert_with(|| ServiceRun::new(name));
-            service.failed_run = keeps(RunnerRule::FailedRunIsStored).then(|| run.clone());
+            if keeps(RunnerRule::FailedRunIsStored) {
+                service.failed_run = Some(run.clone());
+            }
         }
         Self {
             environment_of,
@@ -128,36 +150,51 @@ impl Machine {
     }
 
     pub fn handle(&mut self, input: Input, now: Moment) {
-        match (input, &mut self.lease) {
-            (Input::Situation(situation), _) => self.take_situation(situation),
-            (Input::Granted { term, limits }, lease) => *lease = Some(Lease::new(term, limits)),
-            (Input::Extended { term, limits }, Some(it)) if it.term == term => it.extend(limits),
-            (Input::Extended { .. }, _) => {}
-            (Input::Stop { term, kill }, Some(lease)) if lease.term == term => lease.stop(kill),
-            // Nothing was started in that term.
-            (Input::Stop { term, .. }, _) => self.order_daemon(DaemonOrder::EndLease { term }),
-            (Input::Disconnected, lease) => {
-                lease.iter_mut().for_each(|it| it.lose(now));
+        match input {
+            Input::Situation(situation) => self.take_situation(situation),
+            Input::Granted { term, limits } => self.lease = Some(Lease::new(term, limits)),
+            Input::Extended { term, limits } => {
+                if let Some(lease) = &mut self.lease
+                    && lease.term == term
+                {
+                    lease.extend(limits);
+                }
+            }
+            Input::Stop { term, kill } => match &mut self.lease {
+                Some(lease) if lease.term == term => lease.stop(kill),
+                // Nothing was started in that term.
+                Some(_) | None => self.order_daemon(DaemonOrder::EndLease { term }),
+            },
+            Input::Disconnected => {
+                if let Some(lease) = &mut self.lease {
+                    lease.lose(now);
+                }
                 self.session = None;
             }
-            (Input::Restart(name), _) => {
-                self.services.get_mut(&name).into_iter().for_each(|it| it.restart(now));
+            Input::Restart(name) => {
+                if let Some(service) = self.services.get_mut(&name) {
+                    service.restart(now);
+                }
             }
-            (Input::Proven { name, digest }, _) => {
-                self.services.get_mut(&name).into_iter().for_each(|it| it.note_trial(&digest));
+            Input::Proven { name, digest } => {
+                if let Some(service) = self.services.get_mut(&name) {
+                    service.note_trial(&digest);
+                }
             }
-            (Input::StopSteps(name), _) => {
+            Input::StopSteps(name) => {
                 self.with_round(&Observations::default(), now, |services, round| {
-                    services.get_mut(&name).into_iter().for_each(|it| it.stop_trial(round));
+                    if let Some(service) = services.get_mut(&name) {
+                        service.stop_trial(round);
+                    }
                 });
             }
-            (Input::Reload, _) => self.files.must_load |= self.session.is_some(),
-            (Input::Exit, _) => {
+            Input::Reload => self.files.must_load |= self.session.is_some(),
+            Input::Exit => {
                 let wait = Duration::from_millis(self.situation.job_wait_ms.unwrap_or(0));
                 self.exit.get_or_insert(Exit::AfterJobs(now.after(wait)));
             }
-            (Input::Loaded(definitions), _) => self.define(definitions, now),
-            (Input::Stored(outcome), _) => self.note_stored(outcome, now),
+            Input::Loaded(definitions) => self.define(definitions, now),
+            Input::Stored(outcome) => self.note_stored(outcome, now),
         }
     }
 
@@ -167,7 +204,9 @@ impl Machine {
         self.note_leftovers(observed);
         loop {
             self.with_round(observed, now, |services, round| {
-                services.values_mut().for_each(|service| service.advance(round));
+                for service in services.values_mut() {
+                    service.advance(round);
+                }
             });
             // A stop that has just ended may let another service start. After any order the caller
             // runs the next round, with new observations.
@@ -176,8 +215,9 @@ impl Machine {
             }
         }
         // Until the files are read, a service may consist of its failed run only.
-        let has_loaded = self.has_loaded();
-        self.services.retain(|_, service| !(has_loaded && service.is_gone()));
+        if self.has_loaded() {
+            self.services.retain(|_, service| !service.is_gone());
+        }
         // The record and the daemon get only states that are not about to change.
         if self.effects.steps.is_empty() && self.effects.services.is_empty() {
             self.order_files(observed, now);
@@ -189,7 +229,7 @@ impl Machine {
     /// When `advance` has to be called again at the latest.
     pub fn next_wake(&self, now: Moment) -> Option<Moment> {
         let jobs = if let Some(Exit::AfterJobs(end)) = self.exit { Some(end) } else { None };
-        let store = self.files.store_failure.as_ref().map(|it| it.1);
+        let store = self.files.store_failure.as_ref().map(|failure| failure.retry_at);
         let own = [self.lease_deadline(now), jobs, store.filter(|at| !now.may_have_reached(*at))];
         let wakes = self.services.values().map(|service| service.next_wake(now)).chain(own);
         wakes.flatten().reduce(Moment::earliest)
@@ -233,21 +273,26 @@ impl Machine {
     /// Set once the process may exit. The error names a step that could not be stopped.
     pub fn outcome(&self) -> Option<Result<(), String>> {
         let is_idle = self.lease.is_none() && self.services.values().all(ServiceRun::is_idle);
-        let failed = self.services.values().find_map(|it| it.cleanup.failed().next());
-        (self.exit == Some(Exit::Now) && is_idle && self.files.running.is_none())
-            .then(|| failed.map_or(Ok(()), |(_, why)| Err(why.to_owned())))
+        if self.exit != Some(Exit::Now) || !is_idle || self.files.running.is_some() {
+            return None;
+        }
+        match self.services.values().find_map(|service| service.cleanup.failed().next()) {
+            Some((_, why)) => Some(Err(why.to_owned())),
+            None => Some(Ok(())),
+        }
     }
 
     fn take_situation(&mut self, new: Situation) {
         self.files.must_load |= self.session.is_none() || new.reloads != self.situation.reloads;
         // From its first report on, this runner is itself the reason why a record is expected.
-        if self.files.confirmation.is_none() {
-            self.files.is_record_lost.iter_mut().for_each(|it| *it |= new.expects_record);
+        if self.files.confirmation.is_none() && self.files.absence.is_some() && new.expects_record {
+            self.files.absence = Some(RecordAbsence::Lost);
         }
         self.session.get_or_insert_default();
         // Without a record it is not known which steps an earlier confirmation was about (R138).
         let known = self.files.confirmation.get_or_insert(new.confirmation);
-        if new.confirmation > *known || new.confirmation > 0 && !keeps(RunnerRule::ConfirmationOnce)
+        if new.confirmation > *known
+            || (new.confirmation > 0 && !keeps(RunnerRule::ConfirmationOnce))
         {
             *known = new.confirmation;
             for service in self.services.values_mut() {
@@ -264,14 +309,17 @@ impl Machine {
             self.effects.errors.push(format!("{why}; the services stay as they are"));
             self.services.keys().map(|name| (name.clone(), Err(why.clone()))).collect()
         });
-        let is_reload = self.files.loaded.replace(self.files.loading).is_some();
+        let is_reload = self.has_loaded();
+        self.files.loaded = Some(self.files.loading);
+        let absence = self.files.absence.take();
         let has_lost_record =
-            self.files.is_record_lost.take() == Some(true) && keeps(RunnerRule::LostRecordStopsAll);
+            absence == Some(RecordAbsence::Lost) && keeps(RunnerRule::LostRecordStopsAll);
         self.files.running = None;
         for name in files.keys() {
             self.services.entry(name.clone()).or_insert_with(|| {
                 let mut service = ServiceRun::new(name);
-                (service.is_addition, service.has_lost_record) = (is_reload, has_lost_record);
+                service.is_addition = is_reload;
+                service.has_lost_record = has_lost_record;
                 service
             });
         }
@@ -291,10 +339,14 @@ impl Machine {
     fn note_stored(&mut self, outcome: Result<(), String>, now: Moment) {
         let Some(FileOrder::Store(record)) = self.files.running.take() else { return };
         match outcome {
-            Ok(()) => (self.files.recorded, self.files.store_failure) = (record, None),
+            Ok(()) => {
+                self.files.recorded = record;
+                self.files.store_failure = None;
+            }
             Err(why) => {
                 self.effects.errors.push(format!("{why}; nothing new is started"));
-                self.files.store_failure = Some((why, now.after(STORE_AGAIN)));
+                self.files.store_failure =
+                    Some(StoreFailure { reason: why, retry_at: now.after(STORE_AGAIN) });
             }
         }
     }
@@ -304,7 +356,7 @@ impl Machine {
         self.addressed.retain(|name, _| self.services.contains_key(name));
         for (name, service) in &self.services {
             let is_current = observed.services.get(name).is_some_and(|it| !it.has_new_addresses);
-            if let Some(definition) = service.definition.as_ref().filter(|_| is_current) {
+            if is_current && let Some(definition) = &service.definition {
                 self.addressed.insert(name.clone(), Arc::clone(definition));
             }
         }
@@ -339,23 +391,8 @@ impl Machine {
         work: impl FnOnce(&mut BTreeMap<String, ServiceRun>, &mut Round<'_>),
     ) {
         let situation = &self.situation;
-        let duty = match (self.lease, &situation.follows) {
-            _ if self.exit == Some(Exit::Now) => None,
-            (Some(lease), _) if lease.is_ending || lease.is_lost(now) => None,
-            (Some(lease), _) => {
-                Some(RoleContext { role: Role::Master, term: lease.term, master: &situation.node })
-            }
-            (None, Some((term, master))) if self.is_holding() => {
-                Some(RoleContext { role: Role::Backup, term: *term, master })
-            }
-            (None, _) => None,
-        };
-        // Both the election on this node and the next master have to know first (R133).
-        let is_known_holder = self.lease.is_some_and(|lease| {
-            let is_recorded = situation.recorded_term.is_none_or(|term| term == lease.term);
-            is_recorded && situation.undo != RunnerUndo::Done
-                || !keeps(RunnerRule::HolderBeforeStart)
-        });
+        let duty = self.duty(situation, now);
+        let is_known_holder = self.is_known_holder();
         let mut round = Round {
             now,
             duty,
@@ -369,6 +406,37 @@ impl Machine {
             effects: &mut self.effects,
         };
         work(&mut self.services, &mut round);
+    }
+
+    /// The role whose steps should run now, if any.
+    fn duty<'a>(&self, situation: &'a Situation, now: Moment) -> Option<RoleContext<'a>> {
+        if self.exit == Some(Exit::Now) {
+            return None;
+        }
+        if let Some(lease) = self.lease {
+            if lease.is_ending || lease.is_lost(now) {
+                return None;
+            }
+            return Some(RoleContext {
+                role: Role::Master,
+                term: lease.term,
+                master: &situation.node,
+            });
+        }
+        if !self.is_holding() {
+            return None;
+        }
+        let (term, master) = situation.follows.as_ref()?;
+        Some(RoleContext { role: Role::Backup, term: *term, master })
+    }
+
+    /// Whether the election on this node and the next master both know that this master may have
+    /// something to clean up (R133).
+    fn is_known_holder(&self) -> bool {
+        let Some(lease) = self.lease else { return false };
+        let is_recorded = self.situation.recorded_term.is_none_or(|term| term == lease.term);
+        let is_known = is_recorded && self.situation.undo != RunnerUndo::Done;
+        is_known || !keeps(RunnerRule::HolderBeforeStart)
     }
 
     /// A write that has failed is repeated until it succeeds, also if nothing has to be started
@@ -389,12 +457,12 @@ impl Machine {
         if steps.clone().next().is_none() && !keeps(RunnerRule::UnwritableRecord) {
             files.store_failure = None;
         }
-        let is_due = files
-            .store_failure
-            .as_ref()
-            .map_or(!is_current, |(_, again)| now.may_have_reached(*again));
+        let is_due = match &files.store_failure {
+            Some(failure) => now.may_have_reached(failure.retry_at),
+            None => !is_current,
+        };
         // A record that was lost is not replaced before every step is in the new one (R135).
-        let is_complete = files.is_record_lost.is_none()
+        let is_complete = files.absence.is_none()
             && self.services.values().all(|it| !it.has_lost_record || self.lease.is_some());
         if is_due && is_complete {
             let failed_runs = failed_runs.map(|(name, it)| (name.clone(), it.clone())).collect();
@@ -402,8 +470,10 @@ impl Machine {
             // What the new record lacks must not be started while that is being written.
             files.recorded.steps.retain(|it| record.steps.contains(it));
             files.running = Some(FileOrder::Store(record));
-        } else if core::mem::take(&mut files.must_load) {
-            (files.running, files.loading) = (Some(FileOrder::Load), self.situation.reloads);
+        } else if files.must_load {
+            files.must_load = false;
+            files.running = Some(FileOrder::Load);
+            files.loading = self.situation.reloads;
         }
         self.effects.file.clone_from(&files.running);
     }
@@ -427,15 +497,17 @@ impl Machine {
         let grace = self.services.values().filter_map(ServiceRun::stop_time).max();
         let grace = grace.map(|stop| stop + GRACE_EXTRA);
         let Some(session) = &mut self.session else { return };
-        if is_ready && !core::mem::replace(&mut session.is_holding, true) {
+        if is_ready && !session.is_holding {
+            session.is_holding = true;
             self.effects.daemon.push(DaemonOrder::Hold);
         }
-        if session.is_holding && session.grace.replace(grace) != Some(grace) {
+        if session.is_holding && session.grace != Some(grace) {
+            session.grace = Some(grace);
             self.effects.daemon.push(DaemonOrder::AnnounceGrace(grace));
         }
         let report = self.report(undo, wall_ms);
-        if let Some(session) =
-            self.session.as_mut().filter(|it| it.report.as_ref() != Some(&report))
+        if let Some(session) = &mut self.session
+            && session.report.as_ref() != Some(&report)
         {
             session.report = Some(report.clone());
             self.effects.daemon.push(DaemonOrder::Report(report));
@@ -444,36 +516,50 @@ impl Machine {
 
     /// The lease is held until every `stop` has been tried, or for as long as it lasts (R139).
     fn may_end(&self, lease: Lease, observed: &Observations, now: Moment) -> bool {
-        let is_done = |it: &ServiceRun| {
-            it.master_sequence().is_none() && (lease.is_lost(now) || it.cleanup.is_idle())
-        };
-        (lease.is_ending || self.exit == Some(Exit::Now))
-            && !observed.has_addresses
-            && (self.services.values().all(is_done) || !keeps(RunnerRule::LeaseUntilStopped))
+        let should_end = lease.is_ending || self.exit == Some(Exit::Now);
+        if !should_end || observed.has_addresses {
+            return false;
+        }
+        let have_steps_ended = self.services.values().all(|it| it.master_sequence().is_none());
+        let were_stops_tried = self.services.values().all(|it| it.cleanup.is_idle());
+        let is_done = have_steps_ended && (were_stops_tried || lease.is_lost(now));
+        is_done || !keeps(RunnerRule::LeaseUntilStopped)
     }
 
-    /// Until the service files are read, it is not known whether one of their units runs (R134).
+    /// What the services may still hold of a mastership. The term is zero if it is not known.
     fn undo(&self, observed: &Observations) -> RunnerUndo {
-        let failed = || self.services.values().flat_map(|it| it.cleanup.failed()).map(|it| it.0);
+        let failed = self.services.values().flat_map(|service| service.cleanup.failed());
+        if let Some(term) = master_term(failed.map(|(step, _)| step)) {
+            return RunnerUndo::Failed(term);
+        }
         // A step of `backup` belongs to no mastership, and does not hold a master back. On another
         // node an operator has to be able to confirm it.
-        let of_backup = failed().next().filter(|_| self.lease.is_none()).map(|_| 0);
-        let failed = master_term(failed()).or(of_backup);
-        let permanent =
-            observed.has_permanent_addresses.then(|| self.lease.map_or(0, |it| it.term));
-        let unknown = self.files.loaded.is_none().then_some(0);
-        let open = self.services.values().filter_map(ServiceRun::open_term).max();
-        let pending = open.max(permanent).max(unknown);
-        failed.map(RunnerUndo::Failed).or(pending.map(RunnerUndo::Pending)).unwrap_or_default()
+        let has_failed_stop = self.services.values().any(|it| it.cleanup.failed().next().is_some());
+        if has_failed_stop && self.lease.is_none() {
+            return RunnerUndo::Failed(0);
+        }
+        let mut open_term = self.services.values().filter_map(ServiceRun::open_term).max();
+        if observed.has_permanent_addresses {
+            let term = self.lease.map_or(0, |lease| lease.term);
+            open_term = open_term.max(Some(term));
+        }
+        match open_term {
+            Some(term) => RunnerUndo::Pending(term),
+            // Until the service files are read, one of their units may be running (R134).
+            None if !self.has_loaded() => RunnerUndo::Pending(0),
+            None => RunnerUndo::Done,
+        }
     }
 
     fn report(&mut self, undo: RunnerUndo, wall_ms: u64) -> RunnerReport {
-        let phase = match (self.exit, self.is_holding()) {
-            (Some(_), _) => RunnerPhase::Leaving,
-            (None, false) => RunnerPhase::Starting,
-            (None, true) => RunnerPhase::Ready,
+        let phase = if self.is_leaving() {
+            RunnerPhase::Leaving
+        } else if self.is_holding() {
+            RunnerPhase::Ready
+        } else {
+            RunnerPhase::Starting
         };
-        let store_failure = self.files.store_failure.as_ref().map(|it| it.0.as_str());
+        let store_failure = self.files.store_failure.as_ref().map(|it| it.reason.as_str());
         let is_cleaning_up = self.lease.is_none()
             && matches!(undo, RunnerUndo::Pending(1..) | RunnerUndo::Failed(1..));
         let obstacle = match phase {
@@ -486,8 +572,8 @@ impl Machine {
         };
         let mut definitions = self.services.values().filter_map(|it| it.definition.as_deref());
         let needs_cleanup = definitions.any(Definition::needs_cleanup);
-        let has_position = |it: &ServiceRun| it.definition.iter().any(|it| it.has_position);
-        let position = self.services.iter().find(|(_, it)| has_position(it)).map(|it| it.0.clone());
+        let with_position = self.services.iter().find(|(_, service)| service.has_position());
+        let position = with_position.map(|(name, _)| name.clone());
         let services = self.services.iter_mut();
         RunnerReport {
             phase,

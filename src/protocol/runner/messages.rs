@@ -138,7 +138,7 @@ pub struct AddressAnswers {
 impl AddressAnswers {
     /// Whether they look wrong even without knowing the interfaces of the master.
     pub fn is_suspect(&self) -> bool {
-        self.count == 0 || self.count > 1 && !self.others.is_empty()
+        self.count == 0 || (self.count > 1 && !self.others.is_empty())
     }
 }
 

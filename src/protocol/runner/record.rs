@@ -76,11 +76,14 @@ impl StepContext {
 
     /// The list `steps` in this context.
     pub fn apply(self: &Arc<Self>, steps: &[Step]) -> Vec<AppliedStep> {
-        let applied = |(index, step): (usize, &Step)| AppliedStep {
-            context: Arc::clone(self),
-            index,
-            step: step.clone(),
-        };
-        steps.iter().enumerate().map(applied).collect()
+        steps
+            .iter()
+            .enumerate()
+            .map(|(index, step)| AppliedStep {
+                context: Arc::clone(self),
+                index,
+                step: step.clone(),
+            })
+            .collect()
     }
 }

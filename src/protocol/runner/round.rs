@@ -12,6 +12,7 @@ use crate::types::Moment;
 
 pub(super) struct Round<'a> {
     pub(super) now: Moment,
+    /// The role whose steps should run now, if any.
     pub(super) duty: Option<RoleContext<'a>>,
     /// The limits of the lease, also while mastership ends.
     pub(super) lease: Option<Limits>,

@@ -15,7 +15,7 @@ use crate::types::Moment;
 pub(super) struct Sequence {
     pub(super) context: Arc<StepContext>,
     steps: Vec<AppliedStep>,
-    /// One for each of the first steps.
+    /// One run for each step that was ordered to start, in the order of `steps`.
     runs: Vec<Run>,
     pub(super) inherited: Inheritance,
     /// Whether all steps have been started, whatever has become of them since.
@@ -32,6 +32,14 @@ struct Run {
     progress: StepProgress,
     limits: Limits,
     is_told_to_stop: bool,
+}
+
+impl Run {
+    /// A run that has reported nothing yet counts too, because it may be about to start.
+    fn may_need_stop(&self) -> bool {
+        let is_over = self.progress.has_run_stop || self.progress.has_ended;
+        self.progress.needs_stop || !is_over
+    }
 }
 
 impl Sequence {
@@ -62,9 +70,9 @@ impl Sequence {
 
     /// The runs whose `stop` has yet to succeed, or that are about to start.
     pub(super) fn unstopped_runs(&self) -> impl Iterator<Item = RunId> {
-        let is_open = |it: &StepProgress| it.needs_stop || !(it.has_run_stop || it.has_ended);
         let runs = self.steps.iter().zip(&self.runs);
-        runs.filter(move |(it, run)| it.step.has_stop() && is_open(&run.progress)).map(|it| it.1.id)
+        runs.filter(|(applied, run)| applied.step.has_stop() && run.may_need_stop())
+            .map(|(_, run)| run.id)
     }
 
     /// The inherited steps that have not been started again.
@@ -119,15 +127,21 @@ impl Sequence {
     /// Starts the next step, if those before it work and all are recorded (R132, R133).
     pub(super) fn start_next(&mut self, limits: Limits, round: &mut Round<'_>) {
         let Some(next) = self.steps.get(self.runs.len()) else { return };
-        let is_announced = self.context.role == Role::Backup || round.is_known_holder;
-        let is_recorded = |step| {
-            is_announced && (round.recorded.contains(step) || !keeps(RunnerRule::RecordBeforeStart))
-        };
-        if !self.is_stopping() && self.are_runs_working() && self.to_record().all(is_recorded) {
-            let id = round.begin_run(StepOrder::Start(next.clone(), limits));
-            let progress = StepProgress::default();
-            self.runs.push(Run { id, progress, limits, is_told_to_stop: false });
+        if self.is_stopping() || !self.are_runs_working() {
+            return;
         }
+        if !self.to_record().all(|step| self.is_recorded(step, round)) {
+            return;
+        }
+        let id = round.begin_run(StepOrder::Start(next.clone(), limits));
+        let progress = StepProgress::default();
+        self.runs.push(Run { id, progress, limits, is_told_to_stop: false });
+    }
+
+    /// Whether `step` is in the runner's record, and a master is also known as a holder.
+    fn is_recorded(&self, step: &AppliedStep, round: &Round<'_>) -> bool {
+        let is_announced = self.context.role == Role::Backup || round.is_known_holder;
+        is_announced && (round.recorded.contains(step) || !keeps(RunnerRule::RecordBeforeStart))
     }
 
     pub(super) fn observe(&mut self, round: &Round<'_>) {
@@ -141,18 +155,24 @@ impl Sequence {
 
     /// Gives each run its limits, and stops the last one that has not ended.
     pub(super) fn advance(&mut self, lease: Limits, round: &mut Round<'_>) {
-        let own = self.stop_by.map(|by| Limits { until: by, kill: by.after(lease.stop_time()) });
-        let limits = own.filter(|own| lease.until.may_have_reached(own.until)).unwrap_or(lease);
+        let limits = match self.stop_by {
+            Some(by) if lease.until.may_have_reached(by) => {
+                Limits { until: by, kill: by.after(lease.stop_time()) }
+            }
+            Some(_) | None => lease,
+        };
         self.limits = Some(limits);
         let mut is_next = self.is_stopping();
         for run in self.runs.iter_mut().rev().filter(|run| !run.progress.has_ended) {
-            if core::mem::replace(&mut run.limits, limits) != limits {
+            if run.limits != limits {
+                run.limits = limits;
                 round.effects.steps.push((run.id, StepOrder::SetLimits(limits)));
             }
-            if core::mem::take(&mut is_next) && !core::mem::replace(&mut run.is_told_to_stop, true)
-            {
+            if is_next && !run.is_told_to_stop {
+                run.is_told_to_stop = true;
                 round.effects.steps.push((run.id, StepOrder::Stop));
             }
+            is_next = false;
         }
     }
 
@@ -163,7 +183,9 @@ impl Sequence {
     /// Hands the steps that are not stopped to `cleanup`.
     pub(super) fn finish(self, cleanup: &mut Cleanup, round: &mut Round<'_>) {
         let was_planned = self.limits.is_none_or(|it| !round.now.may_have_reached(it.until));
-        self.unrestarted().for_each(|it| cleanup.add(it.clone()));
+        for applied in self.unrestarted() {
+            cleanup.add(applied.clone());
+        }
         let runs = self.steps.iter().zip(self.runs.iter().map(|run| &run.progress));
         for (applied, run) in runs.filter(|(_, run)| run.needs_stop) {
             if was_planned && run.has_run_stop {

@@ -35,7 +35,7 @@ struct Failures {
     in_a_row: u32,
     last: Option<Moment>,
     restart_at: Option<Moment>,
-    /// The last one, until the service works again or its role ends.
+    /// The reason of the last failure, until the service works again or its role ends.
     reason: Option<String>,
 }
 
@@ -64,9 +64,9 @@ pub(super) struct ServiceRun {
     left_down: Option<String>,
     /// Whether it has failed repeatedly on this master, and has not recovered since.
     keeps_failing: bool,
-    /// It keeps this node ineligible whenever another one is master (R177).
+    /// The last failure as master. It makes this node ineligible while another is master (R177).
     pub(super) failed_run: Option<FailedRun>,
-    /// Whether that failure is from before the present role and term.
+    /// Whether `failed_run` is from before the present role and term.
     is_on_trial: bool,
     /// Since when the steps that run now have worked on this node as master.
     works_since: Option<Moment>,
@@ -88,10 +88,19 @@ impl ServiceRun {
             return;
         }
         let old = core::mem::replace(&mut self.definition, new.map(Arc::new));
-        (self.of_master, self.of_backup, self.keeps_failing) = Default::default();
-        self.failed_run.take_if(|run| self.definition.iter().all(|it| it.digest != run.digest));
-        let Some(new) = self.definition.clone() else { return };
-        old.iter().for_each(|old| self.cleanup.note_change(old, &new));
+        self.of_master = Failures::default();
+        self.of_backup = Failures::default();
+        self.keeps_failing = false;
+        let Some(new) = self.definition.clone() else {
+            self.failed_run = None;
+            return;
+        };
+        if self.failed_run.as_ref().is_some_and(|run| run.digest != new.digest) {
+            self.failed_run = None;
+        }
+        if let Some(old) = &old {
+            self.cleanup.note_change(old, &new);
+        }
         let has_lost_record = core::mem::take(&mut self.has_lost_record);
         if round.lease.is_some() && !has_lost_record {
             return;
@@ -105,7 +114,7 @@ impl ServiceRun {
             let is_known = old.as_ref().is_some_and(|old| old.steps(context.role).contains(step))
                 || self.cleanup.steps().any(|it| it.step == *step);
             let is_unit = context.role == Role::Master && step.unit().is_some();
-            if !is_known && (is_unit || has_lost_record && step.has_stop()) {
+            if !is_known && (is_unit || (has_lost_record && step.has_stop())) {
                 self.cleanup.add(applied);
             }
         }
@@ -116,11 +125,13 @@ impl ServiceRun {
         let observed = round.observed.services.get(&self.name).cloned().unwrap_or_default();
         if self.observed.network_fault.is_some() && observed.network_fault.is_none() {
             // The failures so far may have been those of the network.
-            (self.of_master.in_a_row, self.of_master.restart_at) = (0, None);
+            self.of_master.in_a_row = 0;
+            self.of_master.restart_at = None;
             // A program that binds the addresses which it finds at its start has missed one (R155).
-            if core::mem::take(&mut self.was_started_offline) && self.left_down.is_none() {
-                self.sequence.iter_mut().for_each(|it| it.stop_in_order(round.now));
+            if self.was_started_offline && self.left_down.is_none() {
+                self.stop_in_order(round.now);
             }
+            self.was_started_offline = false;
         }
         self.observed = observed;
         self.follow_role(round);
@@ -136,15 +147,23 @@ impl ServiceRun {
         self.note_recovery(round.now);
     }
 
+    fn stop_in_order(&mut self, now: Moment) {
+        if let Some(sequence) = &mut self.sequence {
+            sequence.stop_in_order(now);
+        }
+    }
+
     fn follow_role(&mut self, round: &Round<'_>) {
         self.is_stopped = round.situation.stopped.contains(&self.name);
-        let duty = round.duty.filter(|_| self.definition.is_some() && !self.is_stopped);
-        let wanted = duty.map(|duty| (duty.role, duty.term));
-        if core::mem::replace(&mut self.wanted, wanted) != wanted {
+        let may_run = self.definition.is_some() && !self.is_stopped;
+        let wanted = if may_run { round.duty.map(|duty| (duty.role, duty.term)) } else { None };
+        if wanted != self.wanted {
+            self.wanted = wanted;
             self.is_on_trial = self.failed_run.is_some();
             self.rerun = Rerun::NotNeeded;
             for failures in [&mut self.of_master, &mut self.of_backup] {
-                (failures.reason, failures.restart_at) = (None, None);
+                failures.reason = None;
+                failures.restart_at = None;
             }
         }
         self.keeps_failing &= self.is_master();
@@ -152,7 +171,8 @@ impl ServiceRun {
 
     fn advance_sequence(&mut self, mut sequence: Sequence, round: &mut Round<'_>) {
         sequence.observe(round);
-        let (now, role) = (round.now, sequence.context.role);
+        let now = round.now;
+        let role = sequence.context.role;
         let is_wanted = self.wanted == Some((role, sequence.context.term))
             && self.definition.as_ref().is_some_and(|it| sequence.has_steps(it.steps(role)));
         if !is_wanted {
@@ -162,7 +182,7 @@ impl ServiceRun {
         if now.may_have_reached(limits.until) {
             sequence.stop(limits.until);
         }
-        // It has not worked again before this node's mastership has ended.
+        // A service that maintenance has left down until the end of the mastership has failed here.
         if let Some(why) = self.left_down.take()
             && role == Role::Master
             && !self.is_master()
@@ -208,13 +228,16 @@ impl ServiceRun {
         let role = sequence.context.role;
         let has_steps = self.definition.as_ref().is_some_and(|it| !it.steps(role).is_empty());
         let is_known = role == Role::Master && self.failed_run.is_some();
-        let (now, failures) = (round.now, self.failures(role));
-        let is_in_row =
-            failures.last.replace(now).is_some_and(|last| now.waited_since(last) < ROW_WITHIN);
+        let now = round.now;
+        let failures = self.failures(role);
+        let is_in_row = failures.last.is_some_and(|last| now.waited_since(last) < ROW_WITHIN);
+        failures.last = Some(now);
         failures.in_a_row = if is_in_row { failures.in_a_row.saturating_add(1) } else { 1 };
         let count = failures.in_a_row;
         failures.restart_at = has_steps.then(|| now.after(restart_pause(count)));
-        if failures.reason.replace(why.clone()).is_none() || has_steps {
+        let is_news = failures.reason.is_none();
+        failures.reason = Some(why.clone());
+        if is_news || has_steps {
             round.effects.warnings.push(format!("service {}: {why}", self.name));
         }
         // A fault of the network makes the node ineligible by itself, and only while it lasts.
@@ -240,16 +263,23 @@ impl ServiceRun {
     /// How long it has to work to outlive its failed run (R252). That is no longer than it takes
     /// for an outage to end.
     fn trial_time(&self) -> Option<Duration> {
-        let worked_ms = self.failed_run.as_ref().map(|run| run.worked_ms).filter(|it| *it > 0)?;
+        let worked_ms = self.failed_run.as_ref()?.worked_ms;
+        if worked_ms == 0 {
+            return None;
+        }
         Some(Duration::from_millis(worked_ms.saturating_mul(2)).min(RECOVERED_AFTER))
     }
 
     /// When this master has outlived its repeated failures, or that of an earlier term.
     fn trial_end(&self) -> Option<Moment> {
+        let works_since = self.works_since?;
         if self.keeps_failing {
-            return Some(self.works_since?.after(RECOVERED_AFTER));
+            return Some(works_since.after(RECOVERED_AFTER));
         }
-        Some(self.works_since?.after(self.trial_time().filter(|_| self.is_on_trial)?))
+        if !self.is_on_trial {
+            return None;
+        }
+        Some(works_since.after(self.trial_time()?))
     }
 
     /// Runs the `backup` steps again when `health` passes again (R275).
@@ -258,20 +288,21 @@ impl ServiceRun {
             self.rerun = Rerun::NotNeeded;
             return;
         }
-        let progress = match self.sequence.as_ref().filter(|it| it.has_runs() && !it.is_stopping())
-        {
+        let progress = match &self.sequence {
             None => BackupProgress::Absent,
+            Some(it) if !it.has_runs() || it.is_stopping() => BackupProgress::Absent,
             Some(it) if !it.is_started() => BackupProgress::Starting,
             Some(_) if round.situation.maintenance.is_some() => BackupProgress::LeftAlone,
             Some(_) => BackupProgress::Started,
         };
-        let action;
-        (self.rerun, action) = self.rerun.next(&self.observed.health, progress);
+        let (rerun, action) = self.rerun.next(&self.observed.health, progress);
+        self.rerun = rerun;
         match action {
             Some(RerunAction::RestartSteps) => {
                 // The failures so far may have had the same cause as that of `health`.
-                (self.of_backup.in_a_row, self.of_backup.restart_at) = (0, None);
-                self.sequence.iter_mut().for_each(|it| it.stop_in_order(round.now));
+                self.of_backup.in_a_row = 0;
+                self.of_backup.restart_at = None;
+                self.stop_in_order(round.now);
                 round.effects.warnings.push(format!(
                     "service {}: health passes again; restarting the `backup` steps",
                     self.name
@@ -291,10 +322,11 @@ impl ServiceRun {
             && self.master_sequence().is_none()
             && master_term(self.cleanup.steps()).is_none()
             && keeps(RunnerRule::StrayUnit);
-        let definition = self.definition.clone().filter(|_| is_watched).unwrap_or_default();
-        let is_backup = |name: &str| definition.backup.iter().any(|it| it.unit() == Some(name));
-        let units = definition.run.iter().filter_map(Step::unit).filter(|it| !is_backup(it));
-        let units: Vec<_> = units.map(str::to_owned).collect();
+        let definition = match &self.definition {
+            Some(definition) if is_watched => Arc::clone(definition),
+            Some(_) | None => Arc::default(),
+        };
+        let units = master_only_units(&definition);
         let order = match &self.observed.running_units {
             None if !units.is_empty() => ServiceOrder::WatchUnits(units),
             Some(_) if units.is_empty() => ServiceOrder::StopWatchingUnits,
@@ -334,14 +366,16 @@ impl ServiceRun {
     }
 
     fn start_wanted(&mut self, round: &mut Round<'_>) {
-        let (Some(duty), Some(definition), Some(_)) =
-            (round.duty, self.definition.clone(), self.wanted)
-        else {
+        if self.wanted.is_none() {
             return;
-        };
+        }
+        let Some(duty) = round.duty else { return };
+        let Some(definition) = self.definition.clone() else { return };
         let steps = definition.steps(duty.role);
         let failures = self.failures(duty.role);
-        failures.restart_at.take_if(|at| round.now.may_have_reached(*at));
+        if failures.restart_at.is_some_and(|at| round.now.may_have_reached(at)) {
+            failures.restart_at = None;
+        }
         if failures.restart_at.is_none()
             && self.sequence.is_none()
             && self.leftover.is_none()
@@ -353,7 +387,7 @@ impl ServiceRun {
             self.was_started_offline = false;
         }
         let may_start = duty.role == Role::Backup || self.has_its_addresses();
-        if let Some(sequence) = self.sequence.as_mut().filter(|_| may_start) {
+        if may_start && let Some(sequence) = &mut self.sequence {
             let is_first = !sequence.has_runs() && duty.role == Role::Master;
             sequence.start_next(limits(duty.role, round), round);
             self.was_started_offline |=
@@ -369,25 +403,21 @@ impl ServiceRun {
     /// Checks run from the time that all steps are started until those begin to stop.
     fn order_checks(&mut self, round: &mut Round<'_>) {
         let sequence = self.master_sequence().filter(|it| !it.is_stopping());
-        let has_failed =
-            self.left_down.is_none() && matches!(self.observed.checks, Some(ProbeState::Fails(_)));
-        let is_starting = |it: &Sequence| !it.was_started && !it.is_started();
-        let order = match (&self.observed.checks, sequence, &self.definition) {
-            (Some(_), sequence, _) if has_failed || sequence.is_none_or(is_starting) => {
-                ServiceOrder::StopChecks
+        if let Some(checks) = &self.observed.checks {
+            let has_failed = self.left_down.is_none() && matches!(checks, ProbeState::Fails(_));
+            let has_started = sequence.is_some_and(|it| it.was_started || it.is_started());
+            if has_failed || !has_started {
+                self.order(ServiceOrder::StopChecks, round);
             }
-            (None, Some(sequence), Some(it))
-                if sequence.is_started() && self.has_its_addresses() =>
-            {
-                // Without steps, nothing has been restarted that would need time.
-                let is_retry = it.run.is_empty() && self.of_master.reason.is_some();
-                ServiceOrder::StartChecks {
-                    grace: if is_retry { Duration::ZERO } else { it.grace },
-                }
-            }
-            _ => return,
-        };
-        self.order(order, round);
+            return;
+        }
+        let Some(definition) = &self.definition else { return };
+        if sequence.is_some_and(Sequence::is_started) && self.has_its_addresses() {
+            // Without steps, nothing has been restarted that would need time.
+            let is_retry = definition.run.is_empty() && self.of_master.reason.is_some();
+            let grace = if is_retry { Duration::ZERO } else { definition.grace };
+            self.order(ServiceOrder::StartChecks { grace }, round);
+        }
     }
 
     fn note_recovery(&mut self, now: Moment) {
@@ -396,15 +426,17 @@ impl ServiceRun {
         }
         let has_steps = self.sequence.as_ref().is_some_and(Sequence::has_runs);
         if self.works() && self.is_master() {
-            if self.of_master.reason.take().is_some() && !has_steps {
+            if self.of_master.reason.is_some() && !has_steps {
                 self.keeps_failing = false;
             }
+            self.of_master.reason = None;
             // A service that keeps crashing also works for a moment after each start.
             self.works_since.get_or_insert(now);
             let has_outlived = self.trial_end().is_none_or(|end| now.may_have_reached(end));
             if has_outlived {
                 self.keeps_failing = false;
-                (self.failed_run, self.is_on_trial) = (None, false);
+                self.failed_run = None;
+                self.is_on_trial = false;
             }
         }
         if self.is_started() {
@@ -418,18 +450,20 @@ impl ServiceRun {
 
     /// A trial has shown that the definition with this `digest` works here (R177).
     pub(super) fn note_trial(&mut self, digest: &str) {
-        if self.failed_run.take_if(|run| run.digest == digest).is_some() {
-            (self.of_master.last, self.keeps_failing) = (None, false);
+        if self.failed_run.as_ref().is_some_and(|run| run.digest == digest) {
+            self.failed_run = None;
+            self.of_master.last = None;
+            self.keeps_failing = false;
         }
     }
 
-    /// Takes over the steps that a trial could not stop (R253). A master stops its own in their time.
+    /// Takes over the steps that a trial could not stop (R253). A master that runs the same steps
+    /// stops them later anyway.
     pub(super) fn stop_trial(&mut self, round: &Round<'_>) {
-        let Some(definition) =
-            self.definition.as_ref().filter(|_| self.master_sequence().is_none())
-        else {
+        if self.master_sequence().is_some() {
             return;
-        };
+        }
+        let Some(definition) = &self.definition else { return };
         for applied in round.foreign_steps(&self.name, definition, Role::Master, 0) {
             if applied.step.has_stop() && self.cleanup.steps().all(|it| it.step != applied.step) {
                 self.cleanup.add(applied);
@@ -439,8 +473,9 @@ impl ServiceRun {
 
     /// Stops and starts its steps, as an operator has asked for.
     pub(super) fn restart(&mut self, now: Moment) {
-        (self.of_master, self.keeps_failing) = Default::default();
-        self.sequence.iter_mut().for_each(|sequence| sequence.stop_in_order(now));
+        self.of_master = Failures::default();
+        self.keeps_failing = false;
+        self.stop_in_order(now);
         // The next report is news, even if the restart is over by then.
         self.state = ServiceState::Stopping;
     }
@@ -512,6 +547,10 @@ impl ServiceRun {
         self.definition.is_none() || self.observed.health != ProbeState::Unknown
     }
 
+    pub(super) fn has_position(&self) -> bool {
+        self.definition.as_ref().is_some_and(|definition| definition.has_position)
+    }
+
     pub(super) fn to_record(&self) -> impl Iterator<Item = &AppliedStep> + Clone {
         self.cleanup.steps().chain(self.sequence.iter().flat_map(Sequence::to_record))
     }
@@ -519,15 +558,18 @@ impl ServiceRun {
     /// The term of which it may hold something that the end of a lease does not remove; zero if
     /// that is not known.
     pub(super) fn open_term(&self) -> Option<u64> {
-        master_term(self.to_record())
-            .max(self.permanent_term())
-            .max(self.has_lost_record.then_some(0))
+        let known = master_term(self.to_record()).max(self.permanent_term());
+        if known.is_none() && self.has_lost_record {
+            return Some(0);
+        }
+        known
     }
 
     /// The term in which it has addresses or routes without a lifetime.
     fn permanent_term(&self) -> Option<u64> {
         let is_permanent = self.definition.as_ref().is_some_and(|it| it.is_permanent);
-        self.wanted.filter(|_| is_permanent && self.is_master()).map(|it| it.1)
+        let (role, term) = self.wanted?;
+        if is_permanent && role == Role::Master { Some(term) } else { None }
     }
 
     /// Whether it may hold something that no supervisor would stop.
@@ -558,35 +600,25 @@ impl ServiceRun {
 
     /// `store_failure` says why nothing new can be recorded.
     pub(super) fn report(&mut self, store_failure: Option<&str>, wall_ms: u64) -> LocalService {
-        let role = self.wanted.map(|it| it.0);
         let hindrance = self.obstacle();
-        let unrecorded = store_failure.filter(|_| !self.works()).map(str::to_owned);
-        let failure = self.left_down.clone().or(match role {
-            Some(Role::Master) => {
-                self.of_master.reason.clone().or(hindrance.clone()).or(unrecorded)
-            }
-            Some(Role::Backup) => self.of_backup.reason.clone(),
-            None => None,
-        });
-        let state = match role {
-            Some(Role::Master) if failure.is_some() => ServiceState::Failed,
-            Some(Role::Master) if self.works() => ServiceState::Running,
-            Some(Role::Master) => ServiceState::Starting,
-            _ if self.master_sequence().is_some() => ServiceState::Stopping,
-            Some(Role::Backup) if self.is_started() => ServiceState::Backup,
-            None if self.is_stopped && self.sequence.is_none() && self.cleanup.is_empty() => {
-                ServiceState::Stopped
-            }
-            Some(Role::Backup) | None => ServiceState::Idle,
+        let failure = self.failure(store_failure);
+        let state = if self.is_master() && failure.is_some() {
+            ServiceState::Failed
+        } else {
+            self.progress()
         };
-        if core::mem::replace(&mut self.state, state) != state || self.since_ms == 0 {
+        if state != self.state || self.since_ms == 0 {
+            self.state = state;
             self.since_ms = wall_ms;
         }
         let last_failure = self.failed_run.as_ref().map(|run| run.reason.clone());
-        let ineligible = last_failure.as_ref().filter(|_| self.is_barred_by_failed_run());
-        let ineligible = ineligible.map(|why| format!("its last run has failed: {why}"));
+        let ineligible = match &last_failure {
+            Some(why) if self.is_barred_by_failed_run() => {
+                Some(format!("its last run has failed: {why}"))
+            }
+            Some(_) | None => None,
+        };
         let definition = self.definition.as_deref();
-        let has_stop_step = |step: &Step| matches!(step, Step::Script(_)) && step.has_stop();
         LocalService {
             digest: definition.map(|it| it.digest.clone()),
             addresses: definition.map(|it| it.addresses.clone()).unwrap_or_default(),
@@ -615,8 +647,40 @@ impl ServiceRun {
                 (_, Some(ProbeState::Inconclusive(why))) => Some(format!("check {why}")),
                 _ => None,
             },
-            has_stop_step: definition.is_some_and(|it| it.run.iter().any(has_stop_step)),
+            has_stop_step: definition.is_some_and(has_stop_script),
             is_permanent: definition.is_some_and(|it| it.is_permanent),
+        }
+    }
+
+    /// Why the service does not work in its present role.
+    fn failure(&self, store_failure: Option<&str>) -> Option<String> {
+        if let Some(why) = &self.left_down {
+            return Some(why.clone());
+        }
+        let (role, _) = self.wanted?;
+        if role == Role::Backup {
+            return self.of_backup.reason.clone();
+        }
+        if let Some(why) = self.of_master.reason.clone().or_else(|| self.obstacle()) {
+            return Some(why);
+        }
+        // A record that cannot be written only keeps steps from starting.
+        if self.works() { None } else { store_failure.map(str::to_owned) }
+    }
+
+    /// The state of a service that has not failed on the master.
+    fn progress(&self) -> ServiceState {
+        if self.is_master() {
+            return if self.works() { ServiceState::Running } else { ServiceState::Starting };
+        }
+        if self.master_sequence().is_some() {
+            return ServiceState::Stopping;
+        }
+        let is_cleaned_up = self.sequence.is_none() && self.cleanup.is_empty();
+        match self.wanted {
+            Some(_) if self.is_started() => ServiceState::Backup,
+            None if self.is_stopped && is_cleaned_up => ServiceState::Stopped,
+            Some(_) | None => ServiceState::Idle,
         }
     }
 
@@ -642,16 +706,35 @@ impl ServiceRun {
             return failed_stop;
         }
         if self.definition.is_none() {
-            return (self.mistake.is_some() && !self.is_addition).then(|| HAS_MISTAKE.to_owned());
+            let is_broken = self.mistake.is_some() && !self.is_addition;
+            return is_broken.then(|| HAS_MISTAKE.to_owned());
         }
-        if let (Some(Leftover::Failed(why)), None) = (&self.leftover, &self.sequence) {
+        if let Some(Leftover::Failed(why)) = &self.leftover
+            && self.sequence.is_none()
+        {
             return Some(why.clone());
         }
-        self.observed.network_fault.clone().or_else(|| match &self.observed.health {
+        if let Some(fault) = &self.observed.network_fault {
+            return Some(fault.clone());
+        }
+        match &self.observed.health {
             ProbeState::Fails(why) => Some(format!("health {why}")),
             ProbeState::Passes | ProbeState::Inconclusive(_) | ProbeState::Unknown => None,
-        })
+        }
     }
+}
+
+/// The units of `run` that `backup` does not start too.
+fn master_only_units(definition: &Definition) -> Vec<String> {
+    let units = definition.run.iter().filter_map(Step::unit);
+    units
+        .filter(|name| !definition.backup.iter().any(|step| step.unit() == Some(name)))
+        .map(str::to_owned)
+        .collect()
+}
+
+fn has_stop_script(definition: &Definition) -> bool {
+    definition.run.iter().any(|step| matches!(step, Step::Script(_)) && step.has_stop())
 }
 
 fn limits(role: Role, round: &Round<'_>) -> Limits {
