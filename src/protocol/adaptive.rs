@@ -57,8 +57,14 @@ impl AdaptivePromise {
     /// Rises to `wanted` at once, and falls to it slowly.
     fn approach(&mut self, wanted: (Duration, PromiseReason), timing: &Timing, step: Duration) {
         let least = self.length.min(timing.dead_after()).saturating_sub(step);
-        (self.length, self.reason) =
-            if wanted.0 >= least { wanted } else { (least, PromiseReason::Falling) };
+        let (length, reason) = wanted;
+        if length >= least {
+            self.length = length;
+            self.reason = reason;
+        } else {
+            self.length = least;
+            self.reason = PromiseReason::Falling;
+        }
     }
 }
 
@@ -98,11 +104,13 @@ impl NodeState {
 
     /// Brings the length of promises up to date.
     pub(crate) fn adapt_promise(&mut self, now: Moment) {
-        let (timing, known) = (self.timing(), self.adaptive.take());
+        let timing = self.timing();
+        let known = self.adaptive.take();
         let Some(memory) = timing.adapt() else { return };
         let mut adaptive = known.unwrap_or_else(|| AdaptivePromise::new(&timing, now));
         if now.waited_since(adaptive.window_start) >= memory {
-            (adaptive.worst, adaptive.window_start) = ([None, adaptive.worst[0].take()], now);
+            adaptive.worst = [None, adaptive.worst[0].take()];
+            adaptive.window_start = now;
         }
         let wanted = if now.waited_since(adaptive.learning_since) < memory / LEARNING_PARTS {
             (timing.dead_after(), PromiseReason::Learning)

@@ -35,5 +35,5 @@ impl Backoff {
 
 /// The pause before something is restarted that has failed that many times in a row.
 pub fn restart_pause(failures: u32) -> Duration {
-    failures.checked_sub(2).map_or(RESTART_FIRST, |earlier| RESTARTS.pause(earlier))
+    if failures < 2 { RESTART_FIRST } else { RESTARTS.pause(failures - 2) }
 }

@@ -78,18 +78,16 @@ impl Candidate {
         let detect = lost.map_or(Duration::ZERO, |promise| now.held_since(promise.renewed));
         let nonce = voter.nonce();
         let deadline = now.after(voter.timing().round_limit());
-        let (tally, rivals, refusals) = Default::default();
-        let stage = CampaignPhase::Asking;
         let is_caretaker = release.is_none() && voter.would_be_caretaker(now);
         let mut candidate = Self {
             is_caretaker,
-            stage,
+            stage: CampaignPhase::Asking,
             term,
             nonce,
             position: voter.durable().accepted.position,
-            tally,
-            rivals,
-            refusals,
+            tally: VoteTally::default(),
+            rivals: BTreeMap::new(),
+            refusals: BTreeMap::new(),
             release,
             failed_elections,
             began: now,
@@ -99,8 +97,8 @@ impl Candidate {
         voter.event(Event::Standing { term });
         // Voters of the first release refuse a term far above theirs, even if the document names
         // it. Then the pre-vote costs a round trip, and skipping it would cost the term.
-        let has_leave = candidate.release.is_some() && !voter.term().is_jump_to(term);
-        if has_leave || !voter.keeps(Rule::PreVote) {
+        let may_skip_pre_vote = candidate.release.is_some() && !voter.term().is_jump_to(term);
+        if may_skip_pre_vote || !voter.keeps(Rule::PreVote) {
             candidate.record(voter, now);
         } else {
             candidate.ask(voter);
@@ -115,7 +113,7 @@ impl Candidate {
     fn ask(&mut self, voter: &mut NodeState) {
         self.tally.grant(voter.me.clone());
         let vote_request = self.vote_request(voter);
-        for to in voter.other_voters().map(|m| m.id.clone()).collect::<Vec<_>>() {
+        for to in voter.other_voter_names() {
             voter.send(&to, Message::PreVote(vote_request.clone()));
         }
     }
@@ -131,7 +129,8 @@ impl Candidate {
             release: self.release.clone(),
             freshness: voter.freshness(),
             // The data of a caretaker does not matter.
-            is_forced: self.is_caretaker || voter.is_forced && voter.is_asked_to_stand(self.began),
+            is_forced: self.is_caretaker
+                || (voter.is_forced && voter.is_asked_to_stand(self.began)),
         }
     }
 
@@ -154,7 +153,7 @@ impl Candidate {
         self.deadline = now.after(voter.timing().vote_limit()).after(voter.vote_delay());
         self.tally.grant(voter.me.clone());
         let vote_request = self.vote_request(voter);
-        for to in voter.other_voters().map(|m| m.id.clone()).collect::<Vec<_>>() {
+        for to in voter.other_voter_names() {
             voter.send(&to, Message::Vote(vote_request.clone()));
         }
     }
@@ -199,7 +198,7 @@ impl Candidate {
     fn cannot_win(&self, voter: &NodeState, now: Moment) -> bool {
         let is_asked = matches!(self.stage, CampaignPhase::Asking | CampaignPhase::Polling);
         let is_refused = !self.refusals.is_empty() && voter.keeps(Rule::LostElectionEnds);
-        let lost = voter.lost_master(now).filter(|_| is_refused);
+        let lost = if is_refused { voter.lost_master(now) } else { None };
         let may_answer = self.awaited(voter, now).filter(|it| Some(&it.id) != lost).count();
         is_asked && self.tally.grants() + may_answer < voter.members().majority()
     }
@@ -223,14 +222,15 @@ impl Candidate {
         if outcome != VoteResult::Won || !self.is_first() {
             return outcome;
         }
-        let is_everything_said =
+        let is_complete =
             now.has_surely_reached(self.deadline) || self.awaited(voter, now).next().is_none();
-        match (self.excludes_rivals(), is_everything_said) {
-            (true, true) => VoteResult::Won,
-            (true, false) if self.stage != CampaignPhase::Asking => VoteResult::Won,
-            (true | false, false) => VoteResult::Pending,
-            (false, true) => VoteResult::Lost,
+        if !self.excludes_rivals() {
+            return if is_complete { VoteResult::Lost } else { VoteResult::Pending };
         }
+        if self.stage == CampaignPhase::Asking && !is_complete {
+            return VoteResult::Pending;
+        }
+        VoteResult::Won
     }
 
     /// Whether it stands with a founding document, which no master has re-stamped yet.
@@ -274,27 +274,23 @@ impl Candidate {
 
     /// Ends a failed attempt: waits for a random time, and until enough promises have expired.
     fn lost(&self, voter: &mut NodeState, now: Moment) -> Transition {
-        let unanswered = |id: &&NodeId| !self.refusals.contains_key(*id);
-        let voters: Vec<NodeId> = voter.other_voters().map(|m| m.id.clone()).collect();
-        voter.event(Event::ElectionFailed {
-            term: self.term,
-            refusals: self
-                .refusals
-                .iter()
-                .map(|(id, (why, _))| (id.clone(), why.clone()))
-                .collect(),
-            silent: voters.iter().filter(unanswered).cloned().collect(),
-        });
+        let refusals =
+            self.refusals.iter().map(|(id, (why, _))| (id.clone(), why.clone())).collect();
+        let mut silent = voter.other_voter_names();
+        silent.retain(|id| !self.refusals.contains_key(id));
+        voter.event(Event::ElectionFailed { term: self.term, refusals, silent });
         // A running promise is not a collision: try again when it ends. Only collisions increase
         // the back-off. But try again at least once per P, because other voters may have become
         // free.
-        let soonest = now.after(voter.dead_after());
-        let (floor, failed_elections) = match self.promises_end(voter) {
-            Some(free) if soonest.has_surely_reached(free) => {
-                (free.latest(now), self.failed_elections)
+        let latest = now.after(voter.dead_after());
+        let mut failed_elections = self.failed_elections;
+        let floor = match self.promises_end(voter) {
+            Some(free) if latest.has_surely_reached(free) => free.latest(now),
+            Some(_) => latest,
+            None => {
+                failed_elections = failed_elections.saturating_add(1);
+                now.after(self.backoff(voter))
             }
-            Some(_) => (soonest, self.failed_elections),
-            None => (now.after(self.backoff(voter)), self.failed_elections.saturating_add(1)),
         };
         Transition::Follow(StandDelay { floor, failed_elections, is_eager: false })
     }
@@ -311,6 +307,9 @@ impl Candidate {
         let bound = self.refusals.values().filter(|(refusal, _)| !is_transient(refusal, voter));
         let free = self.tally.grants() + self.refusals.len() - bound.clone().count();
         let missing = voter.members().majority().saturating_sub(free);
+        if missing == 0 {
+            return None;
+        }
         let ends = bound.filter_map(|(refusal, answered)| match refusal {
             VoteRefusal::Promised { remaining, .. }
             | VoteRefusal::QuietPeriod { remaining }
@@ -330,7 +329,7 @@ impl Candidate {
         });
         let mut ends: Vec<Moment> = ends.collect();
         ends.sort_by_key(|end| end.boot_ns);
-        missing.checked_sub(1).and_then(|index| ends.get(index)).copied()
+        ends.get(missing - 1).copied()
     }
 
     /// Handles the reply to a pre-vote.

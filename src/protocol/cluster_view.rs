@@ -39,7 +39,7 @@ struct Ended {
     why: ChangeReason,
     /// The node to which it was about to hand over automatically.
     failback_to: Option<NodeId>,
-    /// Whether it was its next process that reported the end.
+    /// Whether the master's daemon had restarted when it reported the end.
     has_restarted: bool,
 }
 
@@ -105,7 +105,8 @@ impl ClusterView {
     /// Checks first whether anything has changed, which is rare, and only then what.
     fn observe_links(&mut self, voter: &mut NodeState, now: Moment) {
         let mut before = self.heard.iter();
-        let [mut are_same, mut all_hear_us] = [true; 2];
+        let mut are_same = true;
+        let mut all_hear_us = true;
         for (id, peer) in voter.peers.all_heard(now, voter.dead_after()) {
             are_same &= before.next() == Some(id);
             all_hear_us &= peer.hears_us;
@@ -143,8 +144,10 @@ impl ClusterView {
         let mut changed: Vec<(NodeId, bool)> = Vec::new();
         for (id, peer) in voter.peers.all_heard(now, dead_after) {
             if peer.hears_us {
-                let was = self.one_way_links.remove(id);
-                changed.extend(was.filter(|was| was.is_reported).map(|_| (id.clone(), true)));
+                let repaired = self.one_way_links.remove(id);
+                if repaired.is_some_and(|link| link.is_reported) {
+                    changed.push((id.clone(), true));
+                }
                 continue;
             }
             let one_way_link = self
@@ -167,15 +170,18 @@ impl ClusterView {
         let has_quorum = voter.hears_majority(now);
         if has_quorum != self.has_quorum {
             self.has_quorum = has_quorum;
-            let [have, need] = [voter.voters_heard(now), voter.members().majority()];
+            let have = voter.voters_heard(now);
+            let need = voter.members().majority();
             voter.event(Event::QuorumChanged { has_quorum, have, need });
         }
     }
 
     fn observe_master(&mut self, voter: &mut NodeState, now: Moment) {
         let evidence = current(voter, now);
-        let is_same = |it: &Evidence<'_>| self.master.as_ref().is_some_and(|old| old.id == *it.id);
-        if let Some(evidence) = evidence.filter(is_same) {
+        if let Some(evidence) = evidence
+            && let Some(master) = &self.master
+            && master.id == *evidence.id
+        {
             self.last_seen = self.last_seen.latest(evidence.seen);
         }
         let is_known = match (&evidence, &self.master) {
@@ -191,20 +197,21 @@ impl ClusterView {
         let is_new_term =
             evidence.is_some_and(|it| it.is_first_hand() && it.term > self.changed_in);
         let current = evidence.map(|evidence| evidence.observed_master());
-        let [old, new] = [&self.master, &current].map(|m| m.as_ref().map(|m| &m.id));
+        let old = self.master.as_ref().map(|master| master.id.clone());
+        let new = current.as_ref().map(|master| master.id.clone());
         if old == new && !is_new_term {
             // The same master, known from another source.
             let source = self.master.as_ref().map(|master| &master.master_source);
             self.was_direct |= source == Some(&MasterSource::Direct);
             self.reason = Some(self.reason_for(current.as_ref(), voter));
         } else {
-            let [old, new] = [old.cloned(), new.cloned()];
             self.note_ended(voter, now);
             let reason = self.reason_for(current.as_ref(), voter);
             self.note_end_of(voter, new.as_ref(), &reason, now);
             self.changes = self.changes.saturating_add(1);
             let silent_for = self.silence(voter, now);
-            (self.since, self.last_seen) = (now, now);
+            self.since = now;
+            self.last_seen = now;
             self.was_direct = false;
             self.reason = Some(reason.clone());
             let term = current.as_ref().map_or(voter.term(), |master| master.term);
@@ -226,10 +233,11 @@ impl ClusterView {
             why = ChangeReason::Released;
         }
         let next = voter.failback_by(&master.id, now);
-        let is_due = |left| left <= voter.timing().heartbeat();
-        let failback_to = next.filter(|next| is_due(next.left)).map(|next| next.to);
+        let due = next.filter(|next| next.left <= voter.timing().heartbeat());
+        let failback_to = due.map(|next| next.to);
         let has_restarted = voter.has_restarted_since(&master.id, self.since);
-        let (id, term) = (master.id.clone(), master.term);
+        let id = master.id.clone();
+        let term = master.term;
         self.ended = Some(Ended { id, term, why, failback_to, has_restarted });
     }
 
@@ -279,7 +287,7 @@ impl ClusterView {
                 || voter.placement.failing_master.as_ref() == Some(&ended.id);
             let has_crashed = voter.has_restarted_since(&ended.id, self.since);
             let has_failed = *reason == ChangeReason::PromiseExpired
-                || *reason == ChangeReason::Released && (is_sick || has_crashed);
+                || (*reason == ChangeReason::Released && (is_sick || has_crashed));
             if has_failed {
                 voter.peers.restart_eligibility(&ended.id, now);
             }

@@ -32,7 +32,9 @@ impl NodeState {
     pub(crate) fn introduce(&mut self, to: &NodeId, now: Moment) {
         let presence = self.presence_for(to, now);
         self.send(to, Message::Beat(presence));
-        if let Some(term) = self.crashed_in.filter(|term| *term == self.term()) {
+        if let Some(term) = self.crashed_in
+            && term == self.term()
+        {
             let release =
                 Release { term, successor: None, is_undone: self.is_undone(), is_forced: false };
             self.send(to, Message::Release(release));

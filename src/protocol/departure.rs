@@ -36,8 +36,8 @@ impl NodeState {
         if !self.departure.is_holder || !self.keeps(Rule::LastVoterWaits) {
             return false;
         }
-        let heard = || self.other_voters().filter_map(|voter| self.heard(voter, now));
-        let leaving = heard().filter(|peer| has_announced_exit(peer)).count();
+        let heard = self.other_voters().filter_map(|voter| self.heard(voter, now));
+        let leaving = heard.filter(|peer| has_announced_exit(peer)).count();
         leaving > 0 && self.voters_heard(now) - leaving < self.members().majority()
     }
 
@@ -45,13 +45,19 @@ impl NodeState {
     pub(crate) fn exit_rule(&self, now: Moment) -> Option<ExitRule> {
         let is_passive = self.activity == Activity::Idle
             && (self.is_suspended() || self.other_incumbent().is_some());
-        (self.departure.is_holder && !is_passive)
-            .then(|| if self.is_losing_majority(now) { ExitRule::Wait } else { ExitRule::Announce })
+        if !self.departure.is_holder || is_passive {
+            return None;
+        }
+        if self.is_losing_majority(now) { Some(ExitRule::Wait) } else { Some(ExitRule::Announce) }
     }
 
     /// The master for whose answer or release this node delays its exit.
     pub(crate) fn awaited_master(&self, now: Moment) -> Option<&NodeId> {
-        let announced = self.departure.announced.filter(|_| self.own_vote().is_some())?;
+        let announced = self.departure.announced?;
+        let is_voter = self.own_vote().is_some();
+        if !is_voter {
+            return None;
+        }
         let master = &self.running_promise(now)?.holder;
         let state = &self.peers.get(master)?.presence;
         let has_answered = state.echo.is_some_and(|it| it.reading.has_surely_reached(announced));

@@ -253,6 +253,9 @@ impl DiskState {
             || !self.keeps(Rule::OneVotePerTerm);
         assert!(is_legal, "R3: {:?} may not follow {:?}", self.durable, self.recorded);
         self.recorded = self.durable.clone();
-        (!self.is_failed()).then(|| self.durable.clone())
+        if self.is_failed() {
+            return None;
+        }
+        Some(self.durable.clone())
     }
 }

@@ -98,10 +98,12 @@ impl DuplicateDetector {
         if life.is_doubled {
             return life.still_doubled(now, timeout);
         }
-        match (is_known, has_returned) {
-            (true, _) => HelloVerdict::Known,
-            (false, false) => HelloVerdict::New,
-            (false, true) => life.returned(now),
+        if is_known {
+            HelloVerdict::Known
+        } else if has_returned {
+            life.returned(now)
+        } else {
+            HelloVerdict::New
         }
     }
 
@@ -137,7 +139,9 @@ impl PeerProcesses {
             return false;
         }
         let before = self.former.iter().position(|former| former.instance == sighting.instance);
-        before.map(|at| self.former.remove(at));
+        if let Some(index) = before {
+            self.former.remove(index);
+        }
         let last = core::mem::replace(&mut self.current, sighting);
         self.former.push_back(last);
         if self.former.len() > FORMER_MAX {
@@ -163,7 +167,9 @@ impl PeerProcesses {
             return HelloVerdict::Doubled { is_news: false, other: self.other() };
         }
         self.former.clear();
-        (self.is_doubled, self.returns, self.returned_at) = (false, 0, None);
+        self.is_doubled = false;
+        self.returns = 0;
+        self.returned_at = None;
         HelloVerdict::AloneAgain
     }
 

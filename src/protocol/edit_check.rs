@@ -45,10 +45,10 @@ pub(crate) fn validate(
     }
     // While everything is suspended, the master decides without acting (R77).
     let is_in_office =
-        voter.activity.is_acting() || voter.activity == Activity::Idle && voter.is_suspended();
+        voter.activity.is_acting() || (voter.activity == Activity::Idle && voter.is_suspended());
     let is_ready = is_in_office && master_context.is_settled;
     let is_early = !is_ready && !voter.keeps(Rule::EditAfterOwnCommit);
-    if !is_in_office && !is_early || master_context.is_ending {
+    if (!is_in_office && !is_early) || master_context.is_ending {
         return Err(Rejection::NotMaster { master: None });
     }
     if !master_context.is_settled && !is_early {
@@ -61,7 +61,8 @@ pub(crate) fn validate(
     if edited.attached() != old.attached() && voter.keeps(Rule::EditKeepsAttachment) {
         return Err(Rejection::EditPending);
     }
-    let [before, after] = [&old.config, &edited.config];
+    let before = &old.config;
+    let after = &edited.config;
     before.check_identity(after)?;
     // The node of an earlier release does not know that this master could send no alerts (R195).
     if after.is_monitoring && !before.is_monitoring && !after.is_understood {
@@ -96,8 +97,10 @@ pub(crate) fn validate(
 impl ClusterConfig {
     /// The part of the decision that depends on nothing but the two texts, so a client can know it.
     pub fn check_identity(&self, edited: &Self) -> Result<(), Rejection> {
-        let same = |config: &Self| (config.name.clone(), config.cluster, config.generation);
-        if same(self) != same(edited) || edited.term < self.term {
+        let is_same = self.name == edited.name
+            && self.cluster == edited.cluster
+            && self.generation == edited.generation;
+        if !is_same || edited.term < self.term {
             return Err(Rejection::OtherCluster);
         }
         Ok(())

@@ -11,6 +11,7 @@ use crate::fitness::Doubt;
 use crate::membership::Member;
 use crate::mutant::Rule;
 use crate::node_state::NodeState;
+use crate::placement::suitability::Severity;
 use crate::preference;
 use crate::types::{Moment, NodeId};
 use crate::vote;
@@ -44,6 +45,13 @@ impl Resort {
     }
 }
 
+/// What delays a candidacy (R69, R175). The fields are compared in this order.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Handicap {
+    resort: Resort,
+    severity: Severity,
+}
+
 impl NodeState {
     /// The other voters that are heard and could lead, except the master whose promise has just
     /// expired. If this node is held back, others that are held back count as well.
@@ -67,39 +75,49 @@ impl NodeState {
         (!spoke_since).then_some(&promise.holder)
     }
 
-    /// The number of rivals that go before this node, and so of the staggers that it waits (R67):
-    /// those that are held back less, then the less unfit ones (R175), and the preferred ones among
-    /// equals. Limits on the lag come before all that, because a majority need not include the voter
-    /// with the newest data (R96).
+    /// The number of rivals that go before this node, and so of the staggers that it waits (R67).
     pub(crate) fn rank(&self, now: Moment) -> u32 {
-        let resort = |member: &Member| {
-            let presence = self.peers.get(&member.id).map(|peer| &peer.presence);
-            presence
-                .map_or(Resort::HeldOff, |it| Resort::of(member, it.is_healthy, it.is_electable))
+        let resort = match self.own_vote() {
+            Some(own) => Resort::of(own, self.fitness.is_fit(), self.is_electable(now)),
+            None => Resort::HeldOff,
         };
-        let mine = self.own_vote().map_or(Resort::HeldOff, |own| {
-            Resort::of(own, self.fitness.is_fit(), self.is_electable(now))
-        });
-        let mine = (mine, self.severity_of(&self.me, now));
-        let placing = |rival: &Member| (resort(rival), self.severity_of(&rival.id, now));
-        let is_preferred = |rival: &Member| match placing(rival).cmp(&mine) {
+        let mine = Handicap { resort, severity: self.severity_of(&self.me, now) };
+        let ahead = self.rivals(now).filter(|rival| self.goes_first(rival, &mine, now)).count();
+        u32::try_from(ahead).unwrap_or(u32::MAX)
+    }
+
+    /// Whether `rival` stands before this node. Limits on the lag decide first, because a majority
+    /// need not include the voter with the newest data (R96). Then the smaller handicap decides,
+    /// and among equals the preference.
+    fn goes_first(&self, rival: &Member, mine: &Handicap, now: Moment) -> bool {
+        let my_data = self.freshness();
+        let their_data = self.freshness_of(rival, now);
+        if self.barring(&rival.id, their_data).is_some() || self.lags(their_data, my_data) {
+            return false;
+        }
+        if self.lags(my_data, their_data) {
+            return true;
+        }
+        match self.handicap_of(rival, now).cmp(mine) {
             Ordering::Less => true,
             Ordering::Equal => preference::is_better(self, &rival.id, &self.me, now),
             Ordering::Greater => false,
+        }
+    }
+
+    fn handicap_of(&self, rival: &Member, now: Moment) -> Handicap {
+        let resort = match self.peers.get(&rival.id) {
+            Some(peer) => Resort::of(rival, peer.presence.is_healthy, peer.presence.is_electable),
+            None => Resort::HeldOff,
         };
-        let max_lag = self.durable().accepted.config.election.max_lag;
-        let is_behind = |one: Option<u64>, other: Option<u64>| {
-            let limit = max_lag.zip(other);
-            limit.is_some_and(|(max_lag, other)| vote::is_older(one, other, max_lag))
-                && self.keeps(Rule::RankByLag)
-        };
-        let goes_before = |rival: &&Member| {
-            let (mine, theirs) = (self.freshness(), self.freshness_of(rival, now));
-            self.barring(&rival.id, theirs).is_none()
-                && !is_behind(theirs, mine)
-                && (is_behind(mine, theirs) || is_preferred(rival))
-        };
-        u32::try_from(self.rivals(now).filter(goes_before).count()).unwrap_or(u32::MAX)
+        Handicap { resort, severity: self.severity_of(&rival.id, now) }
+    }
+
+    /// Whether data at `one` is behind data at `other` by more than `max_lag`.
+    fn lags(&self, one: Option<u64>, other: Option<u64>) -> bool {
+        let Some(max_lag) = self.durable().accepted.config.election.max_lag else { return false };
+        let Some(other) = other else { return false };
+        vote::is_older(one, other, max_lag) && self.keeps(Rule::RankByLag)
     }
 
     /// Whether this node has an outdated definition, and a rival has nothing as grave against it.
@@ -148,12 +166,12 @@ impl NodeState {
     /// Keeps the name of the last master on disk, if a caretaker could follow it (N9).
     pub(crate) fn note_incumbent(&mut self, id: &NodeId) {
         let Durable { accepted, committed, .. } = self.durable();
-        let is_needed = |it: &Document| it.config.is_monitoring && !it.config.moves_by_itself();
-        let id = (is_needed(accepted) || is_needed(committed)).then_some(id);
-        self.disk_state.note_incumbent(id);
+        let is_needed = allows_caretaker(accepted) || allows_caretaker(committed);
+        self.disk_state.note_incumbent(is_needed.then_some(id));
     }
 
-    /// The last master, if it is on disk and is another node. On a master: it is caretaker for it.
+    /// The last master, if its name is on disk and it is another node. A winner for which this is
+    /// set is only a caretaker.
     pub(crate) fn other_incumbent(&self) -> Option<&NodeId> {
         self.durable().incumbent.as_ref().filter(|id| **id != self.me)
     }
@@ -169,9 +187,9 @@ impl NodeState {
     /// the last master may. The accepted document decides (R13): the master that committed the
     /// start or the end of a maintenance may have died before any other node learned of the commit.
     pub(crate) fn may_stand_unasked(&self) -> bool {
-        let [accepted, committed] = [&self.durable().accepted, &self.durable().committed];
+        let Durable { accepted, committed, .. } = self.durable();
         accepted.config.moves_by_itself()
-            || committed.config.moves_by_itself() && !self.keeps(Rule::AcceptedMaintenance)
+            || (committed.config.moves_by_itself() && !self.keeps(Rule::AcceptedMaintenance))
             || self.is_incumbent(&self.me)
     }
 
@@ -198,9 +216,11 @@ impl NodeState {
 
     /// Whether this node is a voter that may lead, by its own document (R13, R44).
     pub(crate) fn may_lead(&self) -> bool {
-        let is_understood = self.durable().accepted.config.is_understood;
-        let may_lead = |own: &Member| own.may_lead() || !self.keeps(Rule::LeadersMayLead);
-        is_understood && self.own_vote().is_some_and(may_lead)
+        if !self.durable().accepted.config.is_understood {
+            return false;
+        }
+        let Some(own) = self.own_vote() else { return false };
+        own.may_lead() || !self.keeps(Rule::LeadersMayLead)
     }
 
     /// Whether nothing prevents this node from leading (R13).
@@ -209,9 +229,15 @@ impl NodeState {
     }
 
     pub(crate) fn is_electable(&self, now: Moment) -> bool {
-        // Nobody shall wait for a node that has just crashed. It says so in time when it is back.
-        let is_far = |left| left > self.dead_after() / 2;
-        let has_crashed = self.crashed_in.is_some() && self.quiet_left(now).is_some_and(is_far);
+        // No rival should wait for a node that has just crashed. The node reports itself electable
+        // again well before its quiet period ends.
+        let has_crashed = self.crashed_in.is_some()
+            && self.quiet_left(now).is_some_and(|left| left > self.dead_after() / 2);
         self.is_able() && !self.is_held_back(now) && !has_crashed
     }
+}
+
+/// Monitoring needs a lease even while only an operator may replace a lost master (N9).
+fn allows_caretaker(document: &Document) -> bool {
+    document.config.is_monitoring && !document.config.moves_by_itself()
 }

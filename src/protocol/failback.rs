@@ -65,7 +65,10 @@ fn returning(
         && member.standby.is_none()
         && preference::displaces_me(voter, &member.id, now)
         && voter.suitability(&member.id).is_beyond_doubt();
-    let peer = voter.peers.heard(&member.id, now, voter.dead_after()).filter(|_| is_preferred)?;
+    if !is_preferred {
+        return None;
+    }
+    let peer = voter.peers.heard(&member.id, now, voter.dead_after())?;
     let delay = voter.cooldown(&member.id, once);
     let left = match peer.hold_off_left(now) {
         Some(hold_off) => hold_off.saturating_add(delay),
@@ -95,9 +98,10 @@ impl NodeState {
 
     /// Whether the last attempt of this master to stop a service or to undo a hook has failed.
     fn has_failed_stop(&self) -> bool {
-        let mut services = self.fitness.services.values();
-        self.has_failed_to_undo && self.keeps(Rule::FailedUndoCounts)
-            || services.any(|it| it.awaits_stop || it.runs_after_failed_stop)
+        if self.has_failed_to_undo && self.keeps(Rule::FailedUndoCounts) {
+            return true;
+        }
+        self.fitness.services.values().any(|it| it.awaits_stop || it.runs_after_failed_stop)
     }
 
     /// How much longer this node plans no handover that could be called off again.
@@ -116,12 +120,17 @@ impl NodeState {
 
     /// What this node reports about coming changes of master.
     fn outlook(&self, now: Moment) -> Outlook {
-        let moved =
-            |last: LastMove| MovedByHand { term: last.term, age: now.waited_since(last.at) };
-        let next = || pending(self, now).into_iter().min_by_key(|one| one.left);
+        let moved = self
+            .last_move
+            .map(|last| MovedByHand { term: last.term, age: now.waited_since(last.at) });
+        let failback = if self.activity.is_acting() {
+            pending(self, now).into_iter().min_by_key(|failback| failback.left)
+        } else {
+            None
+        };
         Outlook {
-            moved: self.last_move.map(moved),
-            failback: self.activity.is_acting().then(next).flatten(),
+            moved,
+            failback,
             hold_off: self.hold_off_left(now),
             online: self.wanted_online.clone(),
             sample: self.sample_report(now),
@@ -138,7 +147,7 @@ impl NodeState {
         }
     }
 
-    /// The same for a message, or `None` if there is nothing to report.
+    /// The outlook for a message, or `None` if there is nothing to report.
     pub(crate) fn shared_outlook(&self, now: Moment) -> Option<Arc<Outlook>> {
         let outlook = self.outlook(now);
         (outlook != Outlook::default()).then(|| Arc::new(outlook))
@@ -178,7 +187,10 @@ impl NodeState {
 
     /// The fault despite which this node is master, if it occurred recently.
     pub(crate) fn standing_fault(&self, now: Moment) -> Option<&StopReason> {
-        let (fault, at) = self.fault.as_ref().filter(|_| self.activity.is_acting())?;
+        if !self.activity.is_acting() {
+            return None;
+        }
+        let (fault, at) = self.fault.as_ref()?;
         (now.held_since(*at) < FAULT_REMEMBERED).then_some(fault)
     }
 
@@ -193,7 +205,10 @@ impl NodeState {
 
     /// The rest of the hold-off after a step-down, if there is one.
     pub(crate) fn hold_off_left(&self, now: Moment) -> Option<Duration> {
-        self.hold_off.filter(|_| self.is_held_off(now)).map(|until| until.held_since(now))
+        if !self.is_held_off(now) {
+            return None;
+        }
+        Some(self.hold_off?.held_since(now))
     }
 
     /// The coming failback, as reported by the master that this node hears.

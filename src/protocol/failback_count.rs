@@ -54,7 +54,7 @@ impl NodeState {
         if *reason == StopReason::Failback {
             let count = self.failed_failbacks().saturating_add(1);
             self.failbacks.adopt(UnhelpfulMoves { term: next, count });
-        } else if reason.moves_by_hand() || reason.is_routine() && self.failed_failbacks() == 0 {
+        } else if reason.moves_by_hand() || (reason.is_routine() && self.failed_failbacks() == 0) {
             self.failbacks.reset(next);
         }
     }

@@ -95,12 +95,16 @@ pub struct ServiceFitness {
 
 /// The first of `names` that fit into a heartbeat, each with its quotes and a comma.
 pub fn sendable<'a>(names: impl IntoIterator<Item = &'a Label>) -> BTreeSet<Label> {
+    let mut fitting = BTreeSet::new();
     let mut bytes = 0;
-    let fits = |name: &&Label| {
+    for name in names {
         bytes += name.len() + 3;
-        bytes <= NAMES_BYTES_MAX
-    };
-    names.into_iter().take_while(fits).cloned().collect()
+        if bytes > NAMES_BYTES_MAX {
+            break;
+        }
+        fitting.insert(name.clone());
+    }
+    fitting
 }
 
 impl Fitness {

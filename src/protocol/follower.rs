@@ -5,7 +5,6 @@ use core::time::Duration;
 use crate::activity::Activity;
 use crate::deadline::NextDeadline;
 use crate::effects::Alarm;
-use crate::membership::Member;
 use crate::message::{Handover, Heartbeat, HeartbeatAck, HeartbeatReply, Message, VoteRefusal};
 use crate::mutant::Rule;
 use crate::node_state::NodeState;
@@ -98,8 +97,8 @@ impl Follower {
     /// When everything that binds this node is over. It does not stand earlier.
     fn bound(&self, voter: &NodeState, now: Moment) -> Moment {
         let mut base = self.stand_delay.floor.latest(self.quorum_since.unwrap_or(now));
-        let other = voter.promise.as_ref().filter(|promise| promise.holder != voter.me);
-        if let Some(promise) = other
+        if let Some(promise) = &voter.promise
+            && promise.holder != voter.me
             && voter.keeps(Rule::OwnPromiseBinds)
         {
             base = base.latest(promise.until);
@@ -124,10 +123,13 @@ impl Follower {
         if let SampleWait::Ended(at) = self.sample_wait {
             base = base.latest(at);
         }
-        if let Some(incumbent) = voter.other_incumbent().filter(|_| voter.would_be_caretaker(now)) {
+        if let Some(incumbent) = voter.other_incumbent()
+            && voter.would_be_caretaker(now)
+        {
             // The incumbent goes first, even as the last resort.
             let is_heard = voter.peers.heard(incumbent, now, voter.dead_after()).is_some();
-            base = base.after(voter.dead_after() * if is_heard { 4 } else { 1 });
+            let periods = if is_heard { 4 } else { 1 };
+            base = base.after(voter.dead_after() * periods);
         }
         let mut rank = voter.rank(now);
         if voter.is_held_back(now) && self.stand_delay.failed_elections == 0 {
@@ -179,8 +181,12 @@ impl Follower {
 /// nodes yet. A short wait lets machines that are powered on together elect the preferred one at
 /// once (P8).
 fn awaits_better(voter: &NodeState, now: Moment) -> bool {
-    let is_better = |member: &Member| preference::is_better(voter, &member.id, &voter.me, now);
-    !voter.has_known_master && voter.other_voters().any(|m| m.may_lead() && is_better(m))
+    if voter.has_known_master {
+        return false;
+    }
+    voter
+        .other_voters()
+        .any(|other| other.may_lead() && preference::is_better(voter, &other.id, &voter.me, now))
 }
 
 /// How long the first election waits for preferred voters.
@@ -262,7 +268,10 @@ fn accept_master(
 
 fn other_master(voter: &NodeState, from: &NodeId, term: Term) -> Option<NodeId> {
     let (known, first) = voter.master_of.as_ref()?;
-    (*known == term && first != from && voter.keeps(Rule::OneMasterPerTerm)).then(|| first.clone())
+    if *known == term && first != from && voter.keeps(Rule::OneMasterPerTerm) {
+        return Some(first.clone());
+    }
+    None
 }
 
 /// Applies a valid heartbeat: term, vote, promise and commit.
@@ -277,7 +286,8 @@ fn follow(voter: &mut NodeState, from: &NodeId, beat: &Heartbeat, now: Moment) {
         && voter.is_asked_to_stand(now)
         && voter.durable().accepted.position == beat.position
     {
-        let (nonce, to) = (voter.nonce(), Some(voter.me.clone()));
+        let nonce = voter.nonce();
+        let to = Some(voter.me.clone());
         voter.send(from, Message::Handover(Handover { nonce, to, is_forced: Some(false) }));
     }
     let length =

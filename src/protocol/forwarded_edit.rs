@@ -63,14 +63,13 @@ impl Node {
             return edit_tracker::reply(&mut self.voter, &asker, nobody);
         };
         // A handover waits for a settled document, so attachments must not keep it waiting.
-        let validated = if master.is_settled() && master.plan.is_none() {
-            if master.held_until(&self.voter).is_some() || master.awaits_record(&self.voter, now) {
-                edit_check::validate_attachment(&self.voter, document)
-            } else {
-                Err(Rejection::NotMaster { master: None })
-            }
-        } else {
+        let validated = if !master.is_settled() || master.plan.is_some() {
             Err(Rejection::EditPending)
+        } else if master.held_until(&self.voter).is_some() || master.awaits_record(&self.voter, now)
+        {
+            edit_check::validate_attachment(&self.voter, document)
+        } else {
+            Err(Rejection::NotMaster { master: None })
         };
         master.decide_edit(&mut self.voter, asker, validated, now);
     }
@@ -81,7 +80,10 @@ impl Node {
         if let Some(master) = &self.cluster_view.master {
             return Some((master.id.clone(), master.term));
         }
-        let promise = self.voter.running_promise(now).filter(|_| self.voter.is_suspended())?;
+        if !self.voter.is_suspended() {
+            return None;
+        }
+        let promise = self.voter.running_promise(now)?;
         Some((promise.holder.clone(), promise.term))
     }
 
@@ -117,8 +119,8 @@ impl Node {
         };
         let validated =
             edit_check::validate(&master_context, &self.voter, editor, revision, document, now);
-        if let (Err(Rejection::LeaseTooShort), Some(adaptive)) =
-            (&validated, &mut self.voter.adaptive)
+        if let Err(Rejection::LeaseTooShort) = &validated
+            && let Some(adaptive) = &mut self.voter.adaptive
         {
             // The daemon tries again when the lease has grown.
             adaptive.learn_again(now);
@@ -127,10 +129,8 @@ impl Node {
     }
 
     pub(crate) fn on_edit_reply(&mut self, reply: EditReply) {
-        if self
-            .forwarded_edit
-            .as_ref()
-            .is_some_and(|forwarded_edit| forwarded_edit.nonce == reply.nonce)
+        if let Some(edit) = &self.forwarded_edit
+            && edit.nonce == reply.nonce
         {
             self.end_forwarded_edit(reply.outcome);
         }
@@ -138,9 +138,9 @@ impl Node {
 
     /// If no reply can be expected any more, the client is told that the outcome is unknown.
     pub(crate) fn expire_forwarded_edit(&mut self, now: Moment) {
-        let is_over =
-            |forwarded_edit: &ForwardedEdit| now.has_surely_reached(forwarded_edit.deadline);
-        if self.forwarded_edit.as_ref().is_some_and(is_over) {
+        if let Some(edit) = &self.forwarded_edit
+            && now.has_surely_reached(edit.deadline)
+        {
             self.end_forwarded_edit(EditOutcome::Unknown);
         }
     }

@@ -57,9 +57,9 @@ impl Lineage {
     /// node's disk, which only such documents contain. A document that is merely out of date comes
     /// from a founding one with several voters, and does not stop a node.
     pub fn is_superseded_by_nonmember(&self, theirs: &Self) -> bool {
-        self.is_founding()
-            && (theirs.is_founded_apart_from(self) || self.voters == 1 && !theirs.is_founding())
-            && self.is_younger_than(theirs)
+        let is_other_cluster =
+            theirs.is_founded_apart_from(self) || (self.voters == 1 && !theirs.is_founding());
+        self.is_founding() && is_other_cluster && self.is_younger_than(theirs)
     }
 
     /// Of two documents, the edited one is older, then the one with the higher term. Then the one

@@ -33,7 +33,7 @@ pub(crate) struct Plan {
     /// The nodes that the placement has chosen, or `None` for any node that is no worse.
     pub(crate) choices: Option<Vec<Choice>>,
     pub(crate) reason: StopReason,
-    /// Whether an operator wants this successor whatever its data is.
+    /// Whether an operator wants this successor even if its data is behind.
     pub(crate) is_forced: bool,
     /// How long this node does not stand afterwards, unless no other node can lead.
     pub(crate) hold_off: Option<Duration>,
@@ -88,6 +88,15 @@ impl Plan {
     }
 }
 
+/// What becomes of a planned handover.
+pub(crate) enum PlanVerdict {
+    /// Replies or samples are missing, or the next replies may remove an obstacle.
+    Wait,
+    /// The handover to this successor begins.
+    Begin(NodeId),
+    Refuse(HandoverRefusal),
+}
+
 /// The state of a master that looks for a successor.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct HandoverCheck<'a> {
@@ -109,34 +118,34 @@ impl HandoverCheck<'_> {
     pub(crate) fn check_fence(&self, target: &NodeId) -> Result<(), HandoverRefusal> {
         let voter = self.voter;
         let is_due = voter.awaits_fence || voter.hears_holder_beside(target, self.now);
-        let is_covered = !is_due || voter.is_fenced_by(target);
-        let is_covered = is_covered || !voter.keeps(Rule::SuccessorFences);
-        if is_covered { Ok(()) } else { Err(HandoverRefusal::NoFence) }
+        if is_due && !voter.is_fenced_by(target) && voter.keeps(Rule::SuccessorFences) {
+            return Err(HandoverRefusal::NoFence);
+        }
+        Ok(())
     }
 
     /// The same as `check` for the successor that `plan` names. Its data has to be as new as this
     /// node's, up to `max_lag`, unless the operator insists (R72). A transfer tries a failed run
     /// again (R177).
     fn check_named(&self, target: &NodeId, plan: &Plan) -> Result<(), HandoverRefusal> {
-        let max_lag = lag_limit(self.voter, &plan.reason).filter(|_| !plan.is_forced);
+        let max_lag = if plan.is_forced { None } else { lag_limit(self.voter, &plan.reason) };
         if plan.reason == StopReason::HolderLeads {
             return self.check_holder(target, max_lag);
         }
         let is_retry = plan.reason.moves_by_hand() && self.voter.may_retry_on(target);
-        self.check_within(target, max_lag).or_else(|why| {
-            if why == HandoverRefusal::Unhealthy && is_retry {
-                self.check_fit(target)
-            } else {
-                Err(why)
-            }
-        })?;
+        match self.check_within(target, max_lag) {
+            Err(HandoverRefusal::Unhealthy) if is_retry => self.check_fit(target)?,
+            verdict => verdict?,
+        }
         if plan.is_forced { Ok(()) } else { self.check_fence(target) }
     }
 
     /// A holder whose stop has failed leads however unfit it is (R221).
     fn check_holder(&self, target: &NodeId, max_lag: Option<u64>) -> Result<(), HandoverRefusal> {
+        if self.voter.is_exiting(target) {
+            return Err(HandoverRefusal::HeldOff);
+        }
         match self.check_within(target, max_lag) {
-            _ if self.voter.is_exiting(target) => Err(HandoverRefusal::HeldOff),
             Err(
                 HandoverRefusal::Standby | HandoverRefusal::Unhealthy | HandoverRefusal::HeldOff,
             ) => Ok(()),
@@ -144,6 +153,7 @@ impl HandoverCheck<'_> {
         }
     }
 
+    /// Checks the preconditions of R36 apart from the fence, with `max_lag` as the limit for data.
     pub(crate) fn check_within(
         &self,
         target: &NodeId,
@@ -164,16 +174,17 @@ impl HandoverCheck<'_> {
             Some(peer) => &peer.presence,
             None => return Err(HandoverRefusal::NotFresh),
         };
-        let has_it = presence.position == voter.durable().committed.position
+        let has_document = presence.position == voter.durable().committed.position
             || self.replication.is_held_by(target);
-        if !has_it {
+        if !has_document {
             return Err(HandoverRefusal::Behind);
         }
         if !presence.is_vote_ready {
             return Err(HandoverRefusal::NotReady);
         }
-        let hears = |id: &NodeId| presence.hears.contains(id) || id == target;
-        if members.voters().filter(|m| hears(&m.id)).count() < members.majority() {
+        let reached =
+            members.voters().filter(|it| it.id == *target || presence.hears.contains(&it.id));
+        if reached.count() < members.majority() {
             return Err(HandoverRefusal::SeesNoMajority);
         }
         if self.vote_ready(target, |id| self.is_fresh(id)) < members.majority() {
@@ -211,43 +222,62 @@ impl HandoverCheck<'_> {
     fn check_fit(&self, target: &NodeId) -> Result<(), HandoverRefusal> {
         let member = self.voter.members().find(target).ok_or(HandoverRefusal::NotElectable)?;
         let outlook = self.voter.peers.get(target).and_then(|it| it.presence.outlook.as_ref());
-        refusal_of(Resort::of(member, true, outlook.is_none_or(|it| it.hold_off.is_none())))
+        let is_electable = outlook.is_none_or(|it| it.hold_off.is_none());
+        refusal_of(Resort::of(member, true, is_electable))
     }
 
-    /// The successor for `plan`, or the reason why there is none. `None` while replies since the
-    /// plan was made are missing.
-    pub(crate) fn decide(&self, plan: &Plan) -> Option<Result<NodeId, HandoverRefusal>> {
-        let is_plain_transfer = plan.reason == StopReason::TransferAsked && !plan.is_forced;
-        let is_refused = is_plain_transfer
-            && self.voter.awaits_fence
-            && self.voter.keeps(Rule::TransferAwaitsFence);
-        let successor = match &plan.to {
-            _ if is_refused => Err(HandoverRefusal::NoFence),
-            Some(id) => self.check_named(id, plan).map(|()| id.clone()),
-            None => self.best_for(plan).ok_or_else(|| {
-                let lacks_hook = self.first(|outcome| *outcome == Err(HandoverRefusal::NoFence));
-                lacks_hook.map_or(HandoverRefusal::TooFewVoters, |_| HandoverRefusal::NoFence)
-            }),
-        };
+    /// Decides `plan` by the replies that have arrived since it was made.
+    pub(crate) fn decide(&self, plan: &Plan) -> PlanVerdict {
         let awaits_samples =
             plan.needs_samples(self.voter) && !self.voter.is_surveyed(plan.since, self.now);
-        match successor {
-            Ok(_) | Err(HandoverRefusal::DataBehind { .. } | HandoverRefusal::TooFewVoters)
-                if awaits_samples =>
-            {
-                None
+        let why = match self.successor_for(plan) {
+            Ok(id) if awaits_samples || !self.have_answered(&id, plan.since) => {
+                return PlanVerdict::Wait;
             }
-            Ok(id) if !self.have_answered(&id, plan.since) => None,
-            Err(why) if may_pass(&why) && plan.is_young(self.voter, self.now) => None,
-            Err(HandoverRefusal::TooFewVoters) if plan.to.is_none() => Some(Err(self.obstacle())),
-            decided => Some(decided),
+            Ok(id) => return PlanVerdict::Begin(id),
+            Err(why) => why,
+        };
+        let may_depend_on_data =
+            matches!(why, HandoverRefusal::DataBehind { .. } | HandoverRefusal::TooFewVoters);
+        if may_depend_on_data && awaits_samples {
+            return PlanVerdict::Wait;
         }
+        if may_pass(&why) && plan.is_young(self.voter, self.now) {
+            return PlanVerdict::Wait;
+        }
+        if why == HandoverRefusal::TooFewVoters && plan.to.is_none() {
+            return PlanVerdict::Refuse(self.obstacle());
+        }
+        PlanVerdict::Refuse(why)
+    }
+
+    /// The successor for `plan` by the last known state of the peers.
+    fn successor_for(&self, plan: &Plan) -> Result<NodeId, HandoverRefusal> {
+        let is_plain_transfer = plan.reason == StopReason::TransferAsked && !plan.is_forced;
+        if is_plain_transfer
+            && self.voter.awaits_fence
+            && self.voter.keeps(Rule::TransferAwaitsFence)
+        {
+            return Err(HandoverRefusal::NoFence);
+        }
+        if let Some(named) = &plan.to {
+            self.check_named(named, plan)?;
+            return Ok(named.clone());
+        }
+        if let Some(best) = self.best_for(plan) {
+            return Ok(best);
+        }
+        if self.first_refused_for(&HandoverRefusal::NoFence).is_some() {
+            return Err(HandoverRefusal::NoFence);
+        }
+        Err(HandoverRefusal::TooFewVoters)
     }
 
     /// Why no node can take over: the reason of the one that comes closest.
     fn obstacle(&self) -> HandoverRefusal {
-        let may_lead = |it: &Result<(), HandoverRefusal>| *it != Err(HandoverRefusal::NotElectable);
-        let closest = self.last_resort().or_else(|| self.first(may_lead));
+        let closest = self
+            .last_resort()
+            .or_else(|| self.first(|verdict| *verdict != Err(HandoverRefusal::NotElectable)));
         match closest.map(|id| self.check(&id)) {
             Some(Err(why)) => why,
             Some(Ok(())) | None => HandoverRefusal::NotElectable,
@@ -257,11 +287,13 @@ impl HandoverCheck<'_> {
     /// Whether `target`, and enough of the nodes that could vote for it, replied to a heartbeat
     /// sent at `since` or later.
     fn have_answered(&self, target: &NodeId, since: Moment) -> bool {
-        let has_answered = |id: &NodeId| {
-            self.lease.of(id).is_some_and(|support| support.sent.has_surely_reached(since))
-        };
-        has_answered(target)
-            && self.vote_ready(target, has_answered) >= self.voter.members().majority()
+        self.has_answered(target, since)
+            && self.vote_ready(target, |id| self.has_answered(id, since))
+                >= self.voter.members().majority()
+    }
+
+    fn has_answered(&self, id: &NodeId, since: Moment) -> bool {
+        self.lease.of(id).is_some_and(|support| support.sent.has_surely_reached(since))
     }
 
     /// The best node that could take over now.
@@ -269,7 +301,7 @@ impl HandoverCheck<'_> {
         self.first(Result::is_ok)
     }
 
-    /// The same for `plan`. Nothing is stopped for a choice whose probes have become worse.
+    /// The best node for `plan`. Nothing is stopped for a choice whose probes have become worse.
     fn best_for(&self, plan: &Plan) -> Option<NodeId> {
         let Some(mut choices) = plan.choices.clone() else { return self.best() };
         choices.retain(|choice| {
@@ -335,8 +367,11 @@ impl HandoverCheck<'_> {
             HandoverRefusal::HeldOff,
             HandoverRefusal::NoFence,
         ];
-        let resort = |why: &HandoverRefusal| self.first(|outcome| outcome.as_ref() == Err(why));
-        self.best().or_else(|| resorts.iter().find_map(resort))
+        self.best().or_else(|| resorts.iter().find_map(|why| self.first_refused_for(why)))
+    }
+
+    fn first_refused_for(&self, why: &HandoverRefusal) -> Option<NodeId> {
+        self.first(|verdict| verdict.as_ref() == Err(why))
     }
 
     fn first(&self, fits: impl Fn(&Result<(), HandoverRefusal>) -> bool) -> Option<NodeId> {
@@ -352,15 +387,17 @@ impl HandoverCheck<'_> {
     /// The number of voters, among those whose replies count, that could vote for the target and
     /// hear it. This node is one of them once it has stopped.
     fn vote_ready(&self, target: &NodeId, counts: impl Fn(&NodeId) -> bool) -> usize {
-        let ready = self.voter.other_voters().filter(|member| {
-            let presence = self.voter.peers.get(&member.id).map(|peer| &peer.presence);
-            let is_ready = presence.is_some_and(|presence| {
-                let hears = member.id == *target || presence.hears.contains(target);
-                presence.is_vote_ready && hears
-            });
-            counts(&member.id) && is_ready
-        });
+        let ready = self
+            .voter
+            .other_voters()
+            .filter(|member| counts(&member.id) && self.could_vote_for(&member.id, target));
         ready.count() + usize::from(self.voter.is_storage_writable())
+    }
+
+    fn could_vote_for(&self, id: &NodeId, target: &NodeId) -> bool {
+        let Some(peer) = self.voter.peers.get(id) else { return false };
+        let hears_target = id == target || peer.presence.hears.contains(target);
+        peer.presence.is_vote_ready && hears_target
     }
 
     fn is_fresh(&self, id: &NodeId) -> bool {
@@ -373,7 +410,10 @@ impl HandoverCheck<'_> {
 /// How far the data of a successor may be behind, in a handover for `reason`. A transfer allows no
 /// lag unless the document does (R72).
 pub(crate) fn lag_limit(voter: &NodeState, reason: &StopReason) -> Option<u64> {
-    voter.lag_limit().or((*reason == StopReason::TransferAsked).then_some(0))
+    match voter.lag_limit() {
+        None if *reason == StopReason::TransferAsked => Some(0),
+        limit => limit,
+    }
 }
 
 fn refusal_of(resort: Resort) -> Result<(), HandoverRefusal> {

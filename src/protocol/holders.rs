@@ -41,10 +41,10 @@ pub struct HolderRecord {
     pub complete_until: Term,
     /// Each node that may hold something, and the last term in which it may have set that up.
     pub holders: BTreeMap<NodeId, Term>,
-    /// The same for nodes of which any may have been master without recording it.
+    /// The nodes that may have been master without recording it, each with the term in question.
     pub suspects: BTreeMap<NodeId, Term>,
-    /// Those of both that a master with a `fence` hook had left to fence, when one without the hook
-    /// took over.
+    /// The holders and suspects that were still to be fenced when a master without a `fence` hook
+    /// took over from a master with one.
     pub fence_due: BTreeSet<NodeId>,
     /// The number of the last confirmation for each node (R167).
     pub confirmations: BTreeMap<NodeId, u64>,
@@ -93,7 +93,8 @@ impl HolderRecord {
         if self.has_fence && !status.has_fence {
             self.fence_due = self.former().cloned().collect();
         }
-        (self.term, self.has_fence) = (status.term, status.has_fence);
+        self.term = status.term;
+        self.has_fence = status.has_fence;
         self.note_storage(reports);
         self.clear_by_reports(reports);
     }
@@ -111,7 +112,9 @@ impl HolderRecord {
             match last {
                 Target::Nobody => {}
                 Target::Node(name) => {
-                    NodeId::new(name).into_iter().for_each(|node| self.add(node, inherited));
+                    if let Some(node) = NodeId::new(name) {
+                        self.add(node, inherited);
+                    }
                 }
                 Target::Unknown => {
                     let rivals = reports.status.peers.iter().filter(|peer| peer.may_lead);
@@ -145,47 +148,68 @@ impl HolderRecord {
         !record.awaited.is_empty()
     }
 
-    /// Notes the former holders that are heard and have not cleaned up (R220). A master that has
-    /// died counts as heard for `dead_after`, and its promise may have been shorter. So the wait
-    /// begins only for a node whose last message is more recent than any promise is long.
+    /// Notes the former holders that are heard and have not cleaned up (R220).
     pub(crate) fn note_awaited(&mut self, reports: &HolderReports<'_>) {
+        self.awaited = self
+            .former()
+            .filter_map(|node| reports.peer(node))
+            .filter(|peer| self.must_await(peer, reports))
+            .map(|peer| peer.id.clone())
+            .collect();
+    }
+
+    /// Whether the winner has to wait for the cleanup of the former holder `peer`.
+    fn must_await(&self, peer: &PeerStatus, reports: &HolderReports<'_>) -> bool {
         let status = reports.status;
-        let is_recent = |age| age < status.timing.shortest_promise() / 2;
-        let is_awaited = |peer: &&PeerStatus| {
-            peer.is_heard
-                && !peer.is_defunct
-                && (self.awaited.contains(&peer.id) || peer.last_heard.is_some_and(is_recent))
-                && peer.last_undo != Some(UndoState::Done)
-                && (!status.is_forced || !reports.keeps(Rule::ForcedWinnerActs))
-                && status.suspension.is_none()
-                && reports.keeps(Rule::HeardHolderAwaited)
-        };
-        let former = self.former().filter_map(|node| reports.peer(node));
-        self.awaited = former.filter(is_awaited).map(|peer| peer.id.clone()).collect();
+        if !peer.is_heard || peer.is_defunct || peer.last_undo == Some(UndoState::Done) {
+            return false;
+        }
+        // A master that has died counts as heard for `dead_after`, and its promise may have been
+        // shorter. So a wait begins only if the last message is younger than any promise is long.
+        let is_recent =
+            peer.last_heard.is_some_and(|age| age < status.timing.shortest_promise() / 2);
+        if !is_recent && !self.awaited.contains(&peer.id) {
+            return false;
+        }
+        if status.is_forced && reports.keeps(Rule::ForcedWinnerActs) {
+            return false;
+        }
+        status.suspension.is_none() && reports.keeps(Rule::HeardHolderAwaited)
     }
 
     /// The holder that has to lead in place of the winner, because its stop has failed (R221). If
     /// several nodes hold something, none of them may start it.
     pub(crate) fn failed_holder(&self, reports: &HolderReports<'_>) -> Option<&NodeId> {
-        let is_only = |node: &&NodeId| self.awaited.iter().all(|it| it == *node);
-        self.awaited.first().filter(is_only).filter(|node| {
-            matches!(reports.present_state(node), Some(UndoState::Failed(_)))
-                && reports.status.undo == UndoState::Done
-                && reports.keeps(Rule::FailedHolderLeads)
-        })
+        if self.awaited.len() > 1 {
+            return None;
+        }
+        let holder = self.awaited.first()?;
+        let must_lead = matches!(reports.present_state(holder), Some(UndoState::Failed(_)))
+            && reports.status.undo == UndoState::Done
+            && reports.keeps(Rule::FailedHolderLeads);
+        must_lead.then_some(holder)
     }
 
     /// Removes the nodes that have reported a successful stop. Unless a fence is due, the removal
     /// of a member counts as a confirmation.
     pub(crate) fn clear_by_reports(&mut self, reports: &HolderReports<'_>) {
-        let is_cleared = |(node, term): &(&NodeId, &Term)| {
-            let is_holder = |storage| self.is_held_by(node, storage, reports);
-            reports.has_cleaned_up(node, **term) && reports.sender(node).is_none_or(is_holder)
-                || !self.is_fence_due(node) && !reports.member(node).is_some_and(is_holder)
-        };
-        let cleared: Vec<NodeId> =
-            self.entries().filter(is_cleared).map(|(node, _)| node.clone()).collect();
+        let cleared: Vec<NodeId> = self
+            .entries()
+            .filter(|(node, term)| self.is_cleared(node, **term, reports))
+            .map(|(node, _)| node.clone())
+            .collect();
         self.retain(|node, _| !cleared.contains(node));
+    }
+
+    /// Whether the entry of `node` for `term` can be removed. Another machine under the same name
+    /// neither reports for the holder nor keeps the holder a member (R223).
+    fn is_cleared(&self, node: &NodeId, term: Term, reports: &HolderReports<'_>) -> bool {
+        let is_holder = |storage| self.is_held_by(node, storage, reports);
+        if reports.has_cleaned_up(node, term) && reports.sender(node).is_none_or(is_holder) {
+            return true;
+        }
+        let is_member = reports.member(node).is_some_and(is_holder);
+        !is_member && !self.is_fence_due(node)
     }
 
     /// Removes nodes for which the `fence` hook has succeeded.
@@ -259,18 +283,23 @@ impl HolderRecord {
         let is_suspended = status.suspension == Some(Suspension::Complete)
             && reports.keeps(Rule::SuspensionAwaitsUndo);
         if is_suspended {
-            self.unrecorded(reports).into_iter().for_each(|(node, term)| record.add(node, term));
+            for (node, term) in self.unrecorded(reports) {
+                record.add(node, term);
+            }
             record.term = record.term.max(status.term);
         }
         record.clear_by_reports(reports);
-        let is_master = |node: &NodeId| {
-            status.master.as_ref().is_some_and(|it| it.id == *node)
-                && !self.is_replaced(node, reports)
-        };
-        // Such a report delays the end of the stop for maintenance by itself.
-        let is_stopping = |node: &NodeId| matches!(reports.present_state(node), Some(UndoState::Pending(term)) if term != Term(0));
-        let is_left = |node: &&NodeId| !(is_master(node) || is_suspended && is_stopping(node));
-        record.former().filter(is_left).cloned().collect()
+        let mut nodes: BTreeSet<NodeId> = record.former().cloned().collect();
+        if let Some(master) = &status.master
+            && !self.is_replaced(&master.id, reports)
+        {
+            nodes.remove(&master.id);
+        }
+        if is_suspended {
+            // A node that is still stopping delays the end of the stop for maintenance anyway.
+            nodes.retain(|node| !reports.is_stopping(node));
+        }
+        nodes
     }
 
     /// The nodes that have to be fenced.
@@ -285,21 +314,27 @@ impl HolderRecord {
         let mut nodes = self.left_behind(reports);
         nodes.retain(|node| !self.is_fence_due(node));
         let all = status.peers.iter().map(|peer| &peer.id).chain([&status.node]);
-        let has_failed =
-            |node: &&NodeId| reports.present_state(node).and_then(UndoState::failed_term).is_some();
-        nodes.extend(all.filter(has_failed).cloned());
+        for node in all {
+            if reports.present_state(node).and_then(UndoState::failed_term).is_some() {
+                nodes.insert(node.clone());
+            }
+        }
         nodes
     }
 
     /// The peers whose last report or release is about a term that the record knows nothing of.
     fn unrecorded(&self, reports: &HolderReports<'_>) -> BTreeMap<NodeId, Term> {
-        let open = |peer: &PeerStatus| {
+        let mut unrecorded = BTreeMap::new();
+        for peer in &reports.status.peers {
             let released = peer.release.filter(|it| !it.is_undone).map(|it| it.term);
-            let term = released.max(peer.last_undo.and_then(UndoState::open_term))?;
+            let reported = peer.last_undo.and_then(UndoState::open_term);
+            let Some(term) = released.max(reported) else { continue };
             let is_new = term > self.complete_until && term >= self.term;
-            (is_new && term < reports.status.term).then(|| (peer.id.clone(), term))
-        };
-        reports.status.peers.iter().filter_map(open).collect()
+            if is_new && term < reports.status.term {
+                unrecorded.insert(peer.id.clone(), term);
+            }
+        }
+        unrecorded
     }
 
     /// Adds a holder. Of two terms, the later one counts.
@@ -366,23 +401,33 @@ impl<'a> HolderReports<'a> {
         Self { status, mutation: mutation.clone() }
     }
 
-    /// Whether `node` is known to hold nothing of `term` (R166). A report from that very term proves
-    /// nothing, because it may have been sent before the node acted.
+    /// Whether `node` is known to hold nothing of `term` (R166).
     fn has_cleaned_up(&self, node: &NodeId, term: Term) -> bool {
-        let proves = |state: UndoState, reported_in: Term| {
-            // Before the first master there is nothing to clean up.
-            (state == UndoState::Done || term == Term(0))
-                && (reported_in > term || !self.keeps(Rule::ReportOfLaterTerm))
-        };
         if *node == self.status.node {
-            return proves(self.status.undo, self.status.term);
+            return self.proves_cleanup(self.status.undo, self.status.term, term);
         }
-        self.peer(node).is_some_and(|peer| {
-            let is_released = peer.release.is_some_and(|release| {
-                release.undoes(term) || !self.keeps(Rule::FenceUnlessUndone)
-            });
-            is_released || peer.last_undo.zip(peer.term).is_some_and(|(it, at)| proves(it, at))
-        })
+        let Some(peer) = self.peer(node) else { return false };
+        if let Some(release) = peer.release
+            && (release.undoes(term) || !self.keeps(Rule::FenceUnlessUndone))
+        {
+            return true;
+        }
+        let Some(state) = peer.last_undo else { return false };
+        let Some(reported_in) = peer.term else { return false };
+        self.proves_cleanup(state, reported_in, term)
+    }
+
+    /// Whether a report of `state` shows that its sender holds nothing of `term`. A report from
+    /// that very term proves nothing, because it may have been sent before the node acted.
+    fn proves_cleanup(&self, state: UndoState, reported_in: Term, term: Term) -> bool {
+        // Before the first master there is nothing to clean up.
+        let is_clean = state == UndoState::Done || term == Term(0);
+        is_clean && (reported_in > term || !self.keeps(Rule::ReportOfLaterTerm))
+    }
+
+    /// Whether `node` reports that it has yet to clean up after a known term.
+    fn is_stopping(&self, node: &NodeId) -> bool {
+        matches!(self.present_state(node), Some(UndoState::Pending(term)) if term != Term(0))
     }
 
     /// What `node` reports, if it is this node or is heard.
@@ -392,8 +437,10 @@ impl<'a> HolderReports<'a> {
 
     /// The storage id of the member `node`.
     fn member(&self, node: &NodeId) -> Option<StorageId> {
-        let own = (*node == self.status.node).then_some(self.status.storage);
-        own.or_else(|| Some(self.peer(node)?.storage))
+        if *node == self.status.node {
+            return Some(self.status.storage);
+        }
+        Some(self.peer(node)?.storage)
     }
 
     /// The storage id with which `node` has reported last.

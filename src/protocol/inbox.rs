@@ -92,7 +92,9 @@ impl Node {
         if self.voter.peers.note_report(from, &self.voter.me, presence, is_renewal, now, &timing) {
             self.voter.alarm(Alarm::ClockRate { voter: from.clone() }, now);
         }
-        if let (Some(late), Some(adaptive)) = (late, &mut self.voter.adaptive) {
+        if let Some(late) = late
+            && let Some(adaptive) = &mut self.voter.adaptive
+        {
             let round_trip = self.voter.peers.get(from).and_then(|peer| peer.round_trip);
             adaptive.note_delay(from, late.max(round_trip.unwrap_or_default()));
         }
@@ -234,7 +236,10 @@ impl Node {
             term: durable.term,
             position: durable.accepted.position,
             storage: durable.identity.storage,
-            verdict: verdict.map_or_else(HeartbeatReply::Refused, |()| HeartbeatReply::Granted),
+            verdict: match verdict {
+                Ok(()) => HeartbeatReply::Granted,
+                Err(why) => HeartbeatReply::Refused(why),
+            },
         }
     }
 
@@ -321,7 +326,7 @@ impl Node {
             return;
         }
         self.timeout_now_of = Some(term);
-        self.voter.forced_term = term.next().filter(|_| release.is_forced);
+        self.voter.forced_term = if release.is_forced { term.next() } else { None };
         let release = Released { holder: from.clone(), term, is_undone: release.is_undone };
         self.enter_role(Transition::Stand(Some(release)), now);
     }

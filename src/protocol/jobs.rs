@@ -70,7 +70,8 @@ pub struct Claim {
     pub slot: Slot,
     /// Whether an interrupted run starts again.
     pub repeats: bool,
-    /// After the clocks were put back, when they first showed the local time of this claim.
+    /// If the local time of this claim occurs twice because the clocks were put back: the time of
+    /// its first occurrence.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_pass: Option<WallTime>,
 }
@@ -149,10 +150,22 @@ impl JobRun {
     /// The same with the end of its output, for an alert.
     pub fn failure_with_output(&self) -> Option<String> {
         let failure = self.failure()?;
-        Some(match self.end.as_ref().filter(|end| !end.output.is_empty()) {
-            Some(end) => format!("{failure}; last output: {}", end.output.join(" | ")),
-            None => failure,
-        })
+        if let Some(end) = &self.end
+            && !end.output.is_empty()
+        {
+            return Some(format!("{failure}; last output: {}", end.output.join(" | ")));
+        }
+        Some(failure)
+    }
+
+    fn is_unstarted(&self) -> bool {
+        matches!(self.outcome, JobOutcome::Skipped | JobOutcome::Missed)
+    }
+
+    /// Whether the run comes from a clock that was ahead. Dropping it would raise the floor of its
+    /// job into the future.
+    fn is_ahead_of(&self, now: WallTime) -> bool {
+        self.outcome != JobOutcome::Missed && self.slot.from.since(now) > SKEW_MAX
     }
 }
 
@@ -170,10 +183,11 @@ pub struct RunEnd {
 impl RunEnd {
     /// The same within the limits for output, whatever a client has sent.
     pub fn bounded(mut self) -> Self {
-        let bytes = |lines: &[String]| lines.iter().map(String::len).sum::<usize>();
         self.output.drain(..self.output.len().saturating_sub(OUTPUT_LINES_MAX));
-        self.output.iter_mut().for_each(|line| *line = one_line(line, OUTPUT_BYTES_MAX));
-        while bytes(&self.output) > OUTPUT_BYTES_MAX {
+        for line in &mut self.output {
+            *line = one_line(line, OUTPUT_BYTES_MAX);
+        }
+        while self.output.iter().map(String::len).sum::<usize>() > OUTPUT_BYTES_MAX {
             self.output.remove(0);
         }
         self
@@ -183,7 +197,8 @@ impl RunEnd {
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Job {
-    /// No slot that begins earlier starts: the runs that would show whether it has are dropped.
+    /// A slot that begins before this time never starts, because the record no longer shows whether
+    /// it has already run.
     pub floor: WallTime,
     /// In the order in which they were first recorded.
     pub runs: Vec<JobRun>,
@@ -192,8 +207,10 @@ pub struct Job {
 impl Job {
     /// The last attempt at `slot`. A missed slot may still start.
     fn attempt_at(&self, slot: Slot) -> Option<&JobRun> {
-        let is_it = |run: &&JobRun| run.slot.overlaps(slot) && run.outcome != JobOutcome::Missed;
-        self.runs.iter().rfind(is_it).filter(|_| keeps(JobRule::SlotOnce))
+        if !keeps(JobRule::SlotOnce) {
+            return None;
+        }
+        self.runs.iter().rfind(|run| run.slot.overlaps(slot) && run.outcome != JobOutcome::Missed)
     }
 
     /// Whether the job has a fixed time of day, and has run at it before the clocks were put back.
@@ -203,8 +220,9 @@ impl Job {
         let mut runs = self.runs.iter().filter(|run| run.outcome != JobOutcome::Missed);
         let Some(first) = runs.find(|run| run.slot.contains(first_pass)) else { return false };
         let earlier = WallTime(first_pass.0.saturating_sub(as_ms(HOUR)));
-        let is_earlier = |run: &JobRun| run.slot != first.slot && run.slot.contains(earlier);
-        self.floor <= earlier && !self.runs.iter().any(is_earlier)
+        let has_interval =
+            self.runs.iter().any(|run| run.slot != first.slot && run.slot.contains(earlier));
+        self.floor <= earlier && !has_interval
     }
 
     fn is_running(&self) -> bool {
@@ -215,18 +233,16 @@ impl Job {
     /// the last change (R126).
     fn droppable(&self, now: WallTime) -> Option<usize> {
         let last = self.runs.iter().map(|run| run.change).max()?;
-        let is_unstarted =
-            |run: &&JobRun| matches!(run.outcome, JobOutcome::Skipped | JobOutcome::Missed);
-        let is_crowded = self.runs.iter().filter(is_unstarted).count() > RUNS_PER_JOB_MAX / 2;
-        let order = |run: &JobRun| {
-            // Dropping a run from a clock that was ahead would raise the floor into the future.
-            let is_ahead = run.outcome != JobOutcome::Missed && run.slot.from.since(now) > SKEW_MAX;
-            // A burst of slots that did not start must not displace a result that is still unread.
-            (is_ahead, is_crowded && !is_unstarted(&run), run.change)
-        };
+        let unstarted = self.runs.iter().filter(|run| run.is_unstarted()).count();
+        let is_crowded = unstarted > RUNS_PER_JOB_MAX / 2;
         let runs = self.runs.iter().enumerate();
         let runs = runs.filter(|(_, run)| run.outcome != JobOutcome::Running && run.change != last);
-        runs.min_by_key(|(_, run)| order(run)).map(|(index, _)| index)
+        let (index, _) = runs.min_by_key(|(_, run)| {
+            // A burst of slots that did not start must not displace a result that is still unread.
+            let is_protected = is_crowded && !run.is_unstarted();
+            (run.is_ahead_of(now), is_protected, run.change)
+        })?;
+        Some(index)
     }
 
     /// Returns whether there was a run to drop.
@@ -274,11 +290,13 @@ impl JobRecord {
             if claim.first_pass.is_some_and(|time| job.has_run_at_fixed_time(time)) {
                 return SlotState::Closed;
             }
-            return match claim.slot.from < job.floor {
-                true if job.floor.since(now) > SKEW_MAX => SlotState::Behind(job.floor),
-                true => SlotState::Closed,
-                false => SlotState::Open,
-            };
+            if claim.slot.from >= job.floor {
+                return SlotState::Open;
+            }
+            if job.floor.since(now) > SKEW_MAX {
+                return SlotState::Behind(job.floor);
+            }
+            return SlotState::Closed;
         };
         let may_repeat = claim.repeats && run.attempt < ATTEMPTS_MAX;
         match run.outcome {
@@ -306,13 +324,13 @@ impl JobRecord {
             return;
         }
         let job = self.jobs.get(&claim.job);
-        let attempt =
-            job.and_then(|job| job.attempt_at(claim.slot)).map_or(0, |run| run.attempt) + 1;
-        let outcome = match job.is_some_and(Job::is_running) && keeps(JobRule::OneRunAtATime) {
-            true if attempt > 1 => return,
-            true => JobOutcome::Skipped,
-            false => JobOutcome::Running,
-        };
+        let previous = job.and_then(|job| job.attempt_at(claim.slot));
+        let attempt = previous.map_or(1, |run| run.attempt + 1);
+        let is_busy = job.is_some_and(Job::is_running) && keeps(JobRule::OneRunAtATime);
+        if is_busy && attempt > 1 {
+            return;
+        }
+        let outcome = if is_busy { JobOutcome::Skipped } else { JobOutcome::Running };
         self.add(claim, Some(id), node, attempt, outcome, now);
     }
 
@@ -324,8 +342,9 @@ impl JobRecord {
 
     /// `node` gave up waiting for a slot (R129). The record stays as it is if it has that slot.
     pub fn miss(&mut self, claim: &Claim, node: &Name, now: WallTime) {
-        let mut runs = self.jobs.get(&claim.job).into_iter().flat_map(|job| &job.runs);
-        let is_known = runs.any(|run| run.slot.overlaps(claim.slot));
+        let job = self.jobs.get(&claim.job);
+        let is_known =
+            job.is_some_and(|job| job.runs.iter().any(|run| run.slot.overlaps(claim.slot)));
         if !is_known && self.state_of(claim, now) == SlotState::Open {
             self.add(claim, None, node, 1, JobOutcome::Missed, now);
         }
@@ -352,7 +371,10 @@ impl JobRecord {
         }
         for job in self.jobs.values_mut() {
             let ends = job.runs.iter_mut().rev().filter_map(|run| run.end.as_mut());
-            ends.filter(|end| !end.output.is_empty()).skip(1).for_each(|end| end.output.clear());
+            // Only the newest output of each job is kept.
+            for end in ends.filter(|end| !end.output.is_empty()).skip(1) {
+                end.output.clear();
+            }
         }
     }
 
@@ -401,18 +423,31 @@ impl JobRecord {
             self.jobs.remove(&unused);
         }
         self.changes += 1;
-        let (slot, node, change) = (claim.slot, node.clone(), self.changes);
         let job = self.jobs.entry(claim.job.clone()).or_default();
-        job.runs.push(JobRun { slot, node, id, attempt, at: now, outcome, end: None, change });
-        while job.runs.len() > RUNS_PER_JOB_MAX && job.drop_run(now) {}
-        // The longest list then has more than the two runs that cannot be dropped.
-        while self.jobs.values().map(|job| job.runs.len()).sum::<usize>() > RUNS_MAX
-            && self
-                .jobs
-                .values_mut()
-                .max_by_key(|job| job.runs.len())
-                .is_some_and(|job| job.drop_run(now))
-        {}
+        job.runs.push(JobRun {
+            slot: claim.slot,
+            node: node.clone(),
+            id,
+            attempt,
+            at: now,
+            outcome,
+            end: None,
+            change: self.changes,
+        });
+        while job.runs.len() > RUNS_PER_JOB_MAX {
+            if !job.drop_run(now) {
+                break;
+            }
+        }
+        // Above the limit, the longest list has more than the two runs that cannot be dropped.
+        while self.jobs.values().map(|job| job.runs.len()).sum::<usize>() > RUNS_MAX {
+            let Some(longest) = self.jobs.values_mut().max_by_key(|job| job.runs.len()) else {
+                break;
+            };
+            if !longest.drop_run(now) {
+                break;
+            }
+        }
     }
 
     /// The job that has not been used for the longest time, if that is long enough.
@@ -433,10 +468,11 @@ pub fn check_name(name: &str) -> Result<(), String> {
     let is_valid = name.starts_with(|first: char| first.is_ascii_alphanumeric())
         && name.len() <= JOB_NAME_BYTES_MAX
         && name.bytes().all(is_plain);
-    is_valid.then_some(()).ok_or_else(|| {
-        format!(
-            "the name of a job has 1 to {JOB_NAME_BYTES_MAX} letters, digits, `-`, `_` or `.`, and \
-             begins with a letter or digit"
-        )
-    })
+    if is_valid {
+        return Ok(());
+    }
+    Err(format!(
+        "the name of a job has 1 to {JOB_NAME_BYTES_MAX} letters, digits, `-`, `_` or `.`, and \
+         begins with a letter or digit"
+    ))
 }

@@ -43,8 +43,10 @@ impl NodeState {
     /// if every replica keeps up. Without an acting master it is the plain value.
     pub(crate) fn estimated_freshness(&self, member: &Member, now: Moment) -> Option<u64> {
         let value = self.freshness_of(member, now)?;
-        let master = self.acting_master_freshness(now).filter(|(id, _)| *id != member.id);
-        let Some((master, newest)) = master else { return Some(value) };
+        let Some((master, newest)) = self.acting_master_freshness(now) else { return Some(value) };
+        if master == member.id {
+            return Some(value);
+        }
         let is_me = member.id == self.me;
         let report =
             if is_me { self.sample_report(now) } else { self.sample_report_of(&member.id) };
@@ -71,31 +73,37 @@ impl NodeState {
         election.max_lag.into_iter().chain(election.max_lag_on_failover).min()
     }
 
-    /// On a master: checks that the data of `target` is within `max_lag` of its own (R72, R97). If
-    /// its command fails, as it may once the service is stopped, the other voters show how far the
-    /// data got.
+    /// On a master: checks that the data of `target` is within `max_lag` of its own (R72, R97).
     pub(crate) fn check_successor_data(
         &self,
         target: &NodeId,
         max_lag: Option<u64>,
         now: Moment,
     ) -> Result<(), HandoverRefusal> {
-        let is_own_missing = self.sampler.has_command
-            && (self.fitness.freshness.is_none()
-                || !self.activity.is_acting() && !self.has_surveyed_itself());
-        let others = self.other_voters().filter(|voter| is_own_missing && voter.may_lead());
-        let others = others.filter_map(|voter| self.freshness_of(voter, now));
-        let own = self.freshness().or(self.last_master.known.as_ref().map(|last| last.value));
-        let Some((master, max_lag)) = others.chain(own).max().zip(max_lag) else { return Ok(()) };
-        let position = |member| match self.activity.is_acting() {
-            true => self.estimated_freshness(member, now),
-            false => self.freshness_of(member, now),
+        let Some(max_lag) = max_lag else { return Ok(()) };
+        let Some(master) = self.written_position(now) else { return Ok(()) };
+        let target = match self.members().find(target) {
+            Some(member) if self.activity.is_acting() => self.estimated_freshness(member, now),
+            Some(member) => self.freshness_of(member, now),
+            None => None,
         };
-        let target = self.members().find(target).and_then(position);
         if vote::is_older(target, master, max_lag) {
             return Err(HandoverRefusal::DataBehind { master, target });
         }
         Ok(())
+    }
+
+    /// How far this master has written. If its `position` command fails, as it may once the service
+    /// is stopped, the other voters show how far the data got.
+    fn written_position(&self, now: Moment) -> Option<u64> {
+        let own = self.freshness().or(self.last_master.known.as_ref().map(|last| last.value));
+        let is_own_current = self.fitness.freshness.is_some()
+            && (self.activity.is_acting() || self.has_surveyed_itself());
+        if is_own_current || !self.sampler.has_command {
+            return own;
+        }
+        let others = self.other_voters().filter(|voter| voter.may_lead());
+        others.filter_map(|voter| self.freshness_of(voter, now)).chain(own).max()
     }
 
     /// The position that keeps `id`, whose data is at `value`, from being elected (R98).
@@ -107,7 +115,7 @@ impl NodeState {
         })
     }
 
-    /// Whether that applies to this node, and no operator overrides it.
+    /// Whether this node is too far behind the last master to stand, and no operator forces it.
     pub(crate) fn is_barred(&self, now: Moment) -> bool {
         let is_forced = self.is_forced && self.is_asked_to_stand(now);
         self.barring(&self.me, self.freshness()).is_some() && !is_forced
@@ -127,7 +135,7 @@ impl NodeState {
         let is_newer = self.last_master.known.as_ref().is_none_or(|known| {
             let is_acting = is_own && presence.follows.as_ref() == Some(from);
             let has_grown = said.value > known.value && (is_own || self.follows(now).is_none());
-            said.term > known.term || said.term == known.term && (is_acting || has_grown)
+            said.term > known.term || (said.term == known.term && (is_acting || has_grown))
         });
         if is_newer {
             self.last_master.known = Some(said.clone());
@@ -141,13 +149,16 @@ impl NodeState {
             self.last_master = LastMaster::default();
             return;
         }
-        let (own, term) = (self.freshness(), self.term());
+        let own = self.freshness();
+        let term = self.term();
         let known = &mut self.last_master.known;
         if self.activity.is_acting() {
             // While its own position is unknown, the last known one is a lower bound.
             let value = own.or(known.as_ref().map(|known| known.value));
             *known = value.map(|value| MasterPosition { master: self.me.clone(), term, value });
-        } else if let Some(known) = known.as_mut().filter(|known| known.master == self.me) {
+        } else if let Some(known) = known
+            && known.master == self.me
+        {
             known.value = known.value.max(own.unwrap_or(0));
         }
         self.store_last_master(now);
@@ -155,7 +166,10 @@ impl NodeState {
 
     fn store_last_master(&mut self, now: Moment) {
         let LastMaster { known, stored, stored_at, urgently_stored_at } = &self.last_master;
-        let Some(known) = known.as_ref().filter(|_| known != stored) else { return };
+        if known == stored {
+            return;
+        }
+        let Some(known) = known else { return };
         let has_passed = |at: Moment, pause| now.waited_since(at) >= pause;
         let is_new_term = stored.as_ref().is_none_or(|stored| stored.term != known.term);
         let is_due = self.is_leaving
@@ -167,7 +181,8 @@ impl NodeState {
             && self.keeps(Rule::LagSurvivesRestart);
         if is_due || is_urgent {
             let last_master = &mut self.last_master;
-            (last_master.stored, last_master.stored_at) = (last_master.known.clone(), Some(now));
+            last_master.stored = last_master.known.clone();
+            last_master.stored_at = Some(now);
             if is_urgent {
                 last_master.urgently_stored_at = Some(now);
             } else if is_new_term {
@@ -182,13 +197,19 @@ impl NodeState {
     fn would_restart_admit_laggard(&self, now: Moment) -> bool {
         let limit = self.durable().accepted.config.election.max_lag_on_failover;
         let Some(stored) = &self.last_master.stored else { return true };
-        self.members().voters().filter(|voter| voter.may_lead()).any(|voter| {
-            let reported = || self.peers.get(&voter.id)?.presence.freshness;
-            let value = if voter.id == self.me { self.freshness() } else { reported() };
-            let is_admitted = value.is_none() && self.heard(voter, now).is_none()
-                || !vote::is_barred(stored, limit, &voter.id, value);
+        for voter in self.members().voters().filter(|voter| voter.may_lead()) {
+            let value = if voter.id == self.me {
+                self.freshness()
+            } else {
+                self.peers.get(&voter.id).and_then(|peer| peer.presence.freshness)
+            };
+            let is_unknown = value.is_none() && self.heard(voter, now).is_none();
+            let is_admitted = is_unknown || !vote::is_barred(stored, limit, &voter.id, value);
             let estimate = self.estimated_freshness(voter, now).or(value);
-            is_admitted && self.barring(&voter.id, estimate).is_some()
-        })
+            if is_admitted && self.barring(&voter.id, estimate).is_some() {
+                return true;
+            }
+        }
+        false
     }
 }

@@ -30,9 +30,12 @@ pub(crate) struct Promise {
 impl Promise {
     /// The time left at `now`, by the clock that advanced less (R21), or `None` if it has ended.
     pub(crate) fn remaining(&self, now: Moment) -> Option<Duration> {
+        if now.has_surely_reached(self.until) {
+            return None;
+        }
         let boot = self.until.boot_ns.saturating_sub(now.boot_ns);
         let raw = self.until.raw_ns.saturating_sub(now.raw_ns);
-        (!now.has_surely_reached(self.until)).then(|| Duration::from_nanos(boot.max(raw)))
+        Some(Duration::from_nanos(boot.max(raw)))
     }
 }
 
@@ -95,13 +98,10 @@ impl Lease {
         needed: usize,
         what: impl Fn(&Support) -> Moment,
     ) -> Option<Moment> {
-        // A promise belongs to a disk. One that was given before the disk was lost is void (R52).
-        let given = |member: &Member| {
-            self.0.get(&member.id).filter(|support| support.storage == member.storage)
-        };
+        let supports = others.filter_map(|member| self.valid_support(member));
         let mut values = [Moment::default(); VOTERS_MAX];
         let mut count = 0;
-        for (value, support) in values.iter_mut().zip(others.filter_map(given)) {
+        for (value, support) in values.iter_mut().zip(supports) {
             *value = what(support);
             count += 1;
         }
@@ -109,5 +109,10 @@ impl Lease {
         let boot_ns = quorum::nth_largest(values, needed, |moment| moment.boot_ns)?;
         let raw_ns = quorum::nth_largest(values, needed, |moment| moment.raw_ns)?;
         Some(Moment { boot_ns, raw_ns })
+    }
+
+    /// A promise belongs to a disk. One that was given before the disk was lost is void (R52).
+    fn valid_support(&self, member: &Member) -> Option<&Support> {
+        self.0.get(&member.id).filter(|support| support.storage == member.storage)
     }
 }

@@ -132,11 +132,11 @@ struct LeaseHolder {
 /// The part of one holder in a planned end.
 #[derive(Clone, Copy, Debug)]
 struct Draining {
-    /// Its time, from the beginning of its stop.
+    /// How long the holder may take, from the beginning of its own stop.
     needs: Duration,
     /// Whether it is a job for which the other holders wait.
     goes_first: bool,
-    /// The last message to it.
+    /// The last message to the holder.
     told: Option<LeaseUpdate>,
 }
 
@@ -147,7 +147,8 @@ struct Drain {
     is_fault: bool,
     /// `timing.stop`.
     stop: Duration,
-    /// When the holders that wait for jobs begin to stop: at the latest, while they still wait.
+    /// When the holders that wait for jobs begin to stop. While `awaits_jobs`, this is an upper
+    /// bound.
     jobs_end: Moment,
     awaits_jobs: bool,
 }
@@ -173,8 +174,10 @@ pub struct LeaseHolders {
     /// The gates that are closed now.
     held_by: Vec<ActivationGate>,
     updates: Vec<(HolderId, LeaseUpdate)>,
-    /// What the node was last told: the stop time, and whether a job runs.
-    reported: (Duration, bool),
+    /// The last `Input::StopTime` for the node.
+    reported_stop_time: Duration,
+    /// The last `Input::RunsJob` for the node.
+    reported_runs_job: bool,
     mutation: Mutation,
 }
 
@@ -196,13 +199,18 @@ impl LeaseHolders {
 
     /// What has changed for the node since the last call.
     pub fn take_inputs(&mut self) -> Vec<Input> {
-        let (stop_time, runs_job) = (self.stop_time(), self.job_wait().is_some());
-        let old = mem::replace(&mut self.reported, (stop_time, runs_job));
-        let stop_time = (old.0 != stop_time).then_some(Input::StopTime(stop_time));
-        stop_time
-            .into_iter()
-            .chain((old.1 != runs_job).then_some(Input::RunsJob(runs_job)))
-            .collect()
+        let mut inputs = Vec::new();
+        let stop_time = self.stop_time();
+        if stop_time != self.reported_stop_time {
+            self.reported_stop_time = stop_time;
+            inputs.push(Input::StopTime(stop_time));
+        }
+        let runs_job = self.job_wait().is_some();
+        if runs_job != self.reported_runs_job {
+            self.reported_runs_job = runs_job;
+            inputs.push(Input::RunsJob(runs_job));
+        }
+        inputs
     }
 
     /// From now on, nothing acts after `start` before `let_act` is called for this gate.
@@ -217,13 +225,19 @@ impl LeaseHolders {
 
     /// The term that this gate is holding back.
     pub fn held_by(&self, gate: ActivationGate) -> Option<Term> {
-        self.span.filter(|_| self.held_by.contains(&gate)).map(|span| span.term)
+        if !self.held_by.contains(&gate) {
+            return None;
+        }
+        Some(self.span?.term)
     }
 
     /// Opens `gate` for everything that is held back in `term`. Returns the grant once the last
     /// gate is open.
     pub fn let_act(&mut self, gate: ActivationGate, term: Term) -> Option<LeaseSpan> {
-        let span = self.span.filter(|span| self.is_held() && span.term == term)?;
+        let span = self.span?;
+        if !self.is_held() || span.term != term {
+            return None;
+        }
         self.held_by.retain(|one| *one != gate);
         if self.is_held() {
             return None;
@@ -233,8 +247,11 @@ impl LeaseHolders {
     }
 
     fn grant_all(&mut self, span: LeaseSpan) {
-        let holders = self.holders.iter_mut();
-        self.updates.extend(holders.filter_map(|(id, holder)| Some((*id, holder.grant(span)?))));
+        for (id, holder) in &mut self.holders {
+            if let Some(update) = holder.grant(span) {
+                self.updates.push((*id, update));
+            }
+        }
     }
 
     /// The current phase of mastership, given how long killing takes.
@@ -259,9 +276,12 @@ impl LeaseHolders {
     /// Adds a holder, and grants it the current mastership, if any; none if there is no room.
     pub fn join(&mut self, now: Moment, kill_time: Duration) -> Option<HolderId> {
         let id = self.add_holder(HolderLink::Connected, now, kill_time)?;
-        let span = self.span.filter(|_| !self.is_held());
-        if let (Some(span), Some(holder)) = (span, self.holders.get_mut(&id)) {
-            self.updates.extend(holder.grant(span).map(|update| (id, update)));
+        if !self.is_held()
+            && let Some(span) = self.span
+            && let Some(holder) = self.holders.get_mut(&id)
+            && let Some(update) = holder.grant(span)
+        {
+            self.updates.push((id, update));
         }
         Some(id)
     }
@@ -284,8 +304,7 @@ impl LeaseHolders {
         }
         self.joined += 1;
         let id = HolderId(self.joined);
-        let (acts, stop_time, draining) = (None, None, None);
-        self.holders.insert(id, LeaseHolder { acts, link, stop_time, draining });
+        self.holders.insert(id, LeaseHolder { acts: None, link, stop_time: None, draining: None });
         Some(id)
     }
 
@@ -309,7 +328,8 @@ impl LeaseHolders {
     pub fn extend(&mut self, span: LeaseSpan) {
         self.span = Some(span);
         for (id, holder) in &mut self.holders {
-            if let (Some((term, kill)), HolderLink::Connected) = (&mut holder.acts, holder.link)
+            if holder.link == HolderLink::Connected
+                && let Some((term, kill)) = &mut holder.acts
                 && *term == span.term
             {
                 *kill = kill.latest(span.kill);
@@ -352,8 +372,11 @@ impl LeaseHolders {
             let jobs = self.job_wait().unwrap_or_default();
             return jobs.saturating_add(others.max().unwrap_or_default());
         };
-        let of = |draining| drain.deadline(draining).waited_since(drain.began);
-        self.acting().filter_map(|holder| holder.draining).map(of).max().unwrap_or_default()
+        self.acting()
+            .filter_map(|holder| holder.draining)
+            .map(|draining| drain.deadline(draining).waited_since(drain.began))
+            .max()
+            .unwrap_or_default()
     }
 
     /// The longest grace of the jobs that run here, or are about to; none without jobs.
@@ -375,9 +398,10 @@ impl LeaseHolders {
         match holder.stop_time {
             None => Duration::ZERO,
             Some(StopTime::Program(own) | StopTime::Job(own) | StopTime::Services(own)) => own,
-            Some(StopTime::Hooks(own)) => own.saturating_add(
-                self.acting().filter_map(LeaseHolder::grace).max().unwrap_or_default(),
-            ),
+            Some(StopTime::Hooks(own)) => {
+                let wait = self.acting().filter_map(LeaseHolder::grace).max().unwrap_or_default();
+                own.saturating_add(wait)
+            }
         }
     }
 
@@ -409,15 +433,20 @@ impl LeaseHolders {
     fn begin_to_drain(&mut self, limit: Option<StopLimit>, timing: &Timing, now: Moment) -> Drain {
         self.span = None;
         self.held_by.clear();
-        let (stop, is_fault) = (timing.stop(), matches!(limit, Some(StopLimit::All(_))));
-        let part = |holder: &LeaseHolder| {
+        let stop = timing.stop();
+        let is_fault = matches!(limit, Some(StopLimit::All(_)));
+        let mut parts = Vec::new();
+        for holder in self.holders.values() {
+            if holder.acts.is_none() {
+                parts.push(None);
+                continue;
+            }
             let needs = self.needs(holder).min(self.time_limit(holder, limit, now));
-            // After a fault there is no time for one after the other.
-            let goes_first =
-                holder.job().is_some() && needs > stop && !is_fault && self.keeps(Rule::JobsFirst);
-            holder.acts.map(|_| Draining { needs, goes_first, told: None })
-        };
-        let parts: Vec<Option<Draining>> = self.holders.values().map(part).collect();
+            let is_slow_job = holder.job().is_some() && needs > stop;
+            // After a fault there is no time to stop the holders one after the other.
+            let goes_first = is_slow_job && !is_fault && self.keeps(Rule::JobsFirst);
+            parts.push(Some(Draining { needs, goes_first, told: None }));
+        }
         let jobs = parts.iter().flatten().filter(|it| it.goes_first).map(|it| it.needs).max();
         for (holder, part) in self.holders.values_mut().zip(parts) {
             holder.draining = part;
@@ -447,23 +476,25 @@ impl LeaseHolders {
         let do_hooks_wait =
             !drain.is_fault && self.acting().filter_map(LeaseHolder::grace).any(|it| it > stop);
         for (id, holder) in &mut self.holders {
-            let (Some((_, last_kill)), Some(draining)) = (&mut holder.acts, &mut holder.draining)
-            else {
+            let Some((_, last_kill)) = &mut holder.acts else { continue };
+            let Some(draining) = &mut holder.draining else { continue };
+            if matches!(draining.told, Some(LeaseUpdate::Stop { .. })) {
                 continue;
-            };
+            }
             let awaits_jobs = drain.awaits_jobs && !draining.goes_first;
             let is_hooks = matches!(holder.stop_time, Some(StopTime::Hooks(_)));
             let kill = kill.earliest(drain.deadline(*draining));
-            let update = match draining.told {
-                Some(LeaseUpdate::Stop { .. }) => continue,
-                _ if draining.needs <= stop && !awaits_jobs => LeaseUpdate::Stop { term, kill },
-                _ if holder.link != HolderLink::Connected => continue,
-                _ if awaits_jobs || is_hooks && do_hooks_wait => {
-                    LeaseUpdate::Extended(LeaseSpan { term, until: kill.before(stop), kill })
-                }
-                _ => LeaseUpdate::Drain { term, kill },
+            let update = if draining.needs <= stop && !awaits_jobs {
+                LeaseUpdate::Stop { term, kill }
+            } else if holder.link != HolderLink::Connected {
+                continue;
+            } else if awaits_jobs || (is_hooks && do_hooks_wait) {
+                LeaseUpdate::Extended(LeaseSpan { term, until: kill.before(stop), kill })
+            } else {
+                LeaseUpdate::Drain { term, kill }
             };
-            if draining.told.replace(update) != Some(update) {
+            if draining.told != Some(update) {
+                draining.told = Some(update);
                 *last_kill = last_kill.latest(kill);
                 self.updates.push((*id, update));
             }
@@ -472,15 +503,13 @@ impl LeaseHolders {
 
     /// The other holders begin to stop when the jobs have ended, or should have.
     fn end_wait_for_jobs(&mut self, now: Moment) {
-        let is_awaited = |it: &LeaseHolder| {
-            it.link == HolderLink::Connected && it.draining.is_some_and(|it| it.goes_first)
-        };
-        let has_jobs = self.acting().any(is_awaited);
+        let has_jobs = self.acting().any(LeaseHolder::is_awaited_job);
         if let Some(Stopping { drain: Some(drain), .. }) = &mut self.stopping
             && drain.awaits_jobs
             && (!has_jobs || now.may_have_reached(drain.jobs_end))
         {
-            (drain.awaits_jobs, drain.jobs_end) = (false, now);
+            drain.awaits_jobs = false;
+            drain.jobs_end = now;
         }
     }
 
@@ -491,10 +520,18 @@ impl LeaseHolders {
 
     /// What a planned end is waiting for, and for how long at most.
     pub fn waits_for(&self) -> Option<StopTime> {
-        self.stopping?.drain?;
+        let is_draining = self.stopping.is_some_and(|stopping| stopping.drain.is_some());
+        if !is_draining {
+            return None;
+        }
+        if let Some(grace) = self.job_wait() {
+            return Some(StopTime::Job(grace));
+        }
         let slowest = self.acting().filter(|it| it.grace().is_some()).max_by_key(|it| it.grace());
-        let job = self.job_wait().map(StopTime::Job);
-        job.or_else(|| slowest.into_iter().chain(self.acting()).find_map(|it| it.stop_time))
+        match slowest {
+            Some(holder) => holder.stop_time,
+            None => self.acting().find_map(|holder| holder.stop_time),
+        }
     }
 
     /// A holder reports that nothing of it is alive. It gets no grant before the next term.
@@ -502,7 +539,8 @@ impl LeaseHolders {
         if let Some(holder) = self.holders.get_mut(&id)
             && holder.acts.is_some_and(|(acts_in, _)| acts_in == term)
         {
-            (holder.acts, holder.draining) = (None, None);
+            holder.acts = None;
+            holder.draining = None;
         }
     }
 
@@ -532,24 +570,21 @@ impl LeaseHolders {
         Some(KillDeadline { term, kill, kill_time })
     }
 
-    /// The term in which nothing acts any more, once after `stop`.
+    /// Returns the term that is ending, as soon as nothing acts in it any more, and only once.
     pub fn confirm(&mut self, now: Moment) -> Option<Term> {
         let Stopping { term, kill_time, .. } = self.stopping?;
         self.remove_dead(now, kill_time);
         self.update_draining(now);
-        let is_empty = self.holders.values().all(|holder| holder.acts.is_none());
-        is_empty.then(|| {
-            self.stopping = None;
-            term
-        })
+        if self.holders.values().any(|holder| holder.acts.is_some()) {
+            return None;
+        }
+        self.stopping = None;
+        Some(term)
     }
 
     /// Removes holders that left without a report and are surely dead.
     fn remove_dead(&mut self, now: Moment, kill_time: Duration) {
-        let is_dead = |kill: Moment| now.has_surely_reached(kill.after(kill_time));
-        self.holders.retain(|_, holder| {
-            holder.link != HolderLink::Left || holder.acts.is_some_and(|(_, kill)| !is_dead(kill))
-        });
+        self.holders.retain(|_, holder| !holder.is_surely_dead(now, kill_time));
     }
 
     /// When to call `confirm` again if no holder reports anything.
@@ -585,11 +620,26 @@ impl LeaseHolder {
         (self.link == HolderLink::Connected).then_some(grace)
     }
 
+    /// Whether this is a job for which the other holders wait (R181).
+    fn is_awaited_job(&self) -> bool {
+        self.link == HolderLink::Connected && self.draining.is_some_and(|it| it.goes_first)
+    }
+
+    /// Whether the holder has left, and its supervisor has had the time to kill what it ran.
+    fn is_surely_dead(&self, now: Moment, kill_time: Duration) -> bool {
+        if self.link != HolderLink::Left {
+            return false;
+        }
+        let Some((_, kill)) = self.acts else { return true };
+        now.has_surely_reached(kill.after(kill_time))
+    }
+
     fn grant(&mut self, span: LeaseSpan) -> Option<LeaseUpdate> {
-        (self.link == HolderLink::Connected).then(|| {
-            self.acts = Some((span.term, span.kill));
-            LeaseUpdate::Granted(span)
-        })
+        if self.link != HolderLink::Connected {
+            return None;
+        }
+        self.acts = Some((span.term, span.kill));
+        Some(LeaseUpdate::Granted(span))
     }
 }
 

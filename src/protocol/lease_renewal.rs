@@ -39,8 +39,14 @@ pub(crate) struct LeaseRenewal {
 
 impl LeaseRenewal {
     pub(crate) fn new(term: Term, now: Moment) -> Self {
-        let (lease, sent) = Default::default();
-        Self { term, lease, sent, sequence: 0, next_beat: now, is_releasing: false }
+        Self {
+            term,
+            lease: Lease::default(),
+            sent: VecDeque::new(),
+            sequence: 0,
+            next_beat: now,
+            is_releasing: false,
+        }
     }
 
     pub(crate) fn is_due(&self, now: Moment) -> bool {
@@ -116,35 +122,37 @@ impl LeaseRenewal {
         ack: &HeartbeatAck,
         now: Moment,
     ) {
-        let sent = self.sent.iter().rfind(|sent| sent.sequence == ack.sequence).copied();
+        let Some(&sent) = self.sent.iter().rfind(|sent| sent.sequence == ack.sequence) else {
+            return;
+        };
         // An observer's promise is as good as a voter's. It counts once a document makes the
         // observer a voter (R42).
-        let is_member = voter.belongs(from, ack.presence.storage);
-        if let Some(sent) = sent.filter(|_| is_member) {
-            let promise = if voter.keeps(Rule::LeaseNamedByHeartbeat) {
-                sent.promise
-            } else {
-                voter.dead_after()
-            };
-            let base = if voter.keeps(Rule::LeaseFromSend) { sent.at } else { now };
-            let length = if voter.keeps(Rule::DriftMargin) {
-                voter.timing().lease_length(promise)
-            } else {
-                promise
-            };
-            let until = base.after(length);
-            let storage = ack.presence.storage;
-            let worth = Support { storage, until, sent: sent.at, answered: now };
-            self.lease.support(from, worth);
+        if !voter.belongs(from, ack.presence.storage) {
+            return;
         }
+        let promise = if voter.keeps(Rule::LeaseNamedByHeartbeat) {
+            sent.promise
+        } else {
+            voter.dead_after()
+        };
+        let base = if voter.keeps(Rule::LeaseFromSend) { sent.at } else { now };
+        let length = if voter.keeps(Rule::DriftMargin) {
+            voter.timing().lease_length(promise)
+        } else {
+            promise
+        };
+        let until = base.after(length);
+        let storage = ack.presence.storage;
+        let worth = Support { storage, until, sent: sent.at, answered: now };
+        self.lease.support(from, worth);
     }
 
     /// The end of the lease (R25). Until an edit is committed, only this node may know of it, and
     /// forgets it if it crashes before the write. So the voters before the edit and those after it
     /// must both support the lease.
     pub(crate) fn lease_end(&self, voter: &NodeState) -> Option<Moment> {
-        let durable = voter.durable();
-        let [accepted, committed] = [&durable.accepted, &durable.committed].map(|it| &it.config);
+        let accepted = &voter.durable().accepted.config;
+        let committed = &voter.durable().committed.config;
         let end = self.lease_end_under(voter, &accepted.members)?;
         if Arc::ptr_eq(accepted, committed) || !voter.keeps(Rule::LeaseOfBothDocuments) {
             return Some(end);
@@ -192,7 +200,10 @@ impl LeaseRenewal {
     /// The remaining time of the lease, by the clock that advanced more (R21), or `None` if it has
     /// ended.
     pub(crate) fn lease_left(&self, voter: &NodeState, now: Moment) -> Option<Duration> {
-        let end = self.lease_end(voter).filter(|end| !is_over(voter, *end, now))?;
+        let end = self.lease_end(voter)?;
+        if is_over(voter, end, now) {
+            return None;
+        }
         let boot = end.boot_ns.saturating_sub(now.boot_ns);
         let raw = end.raw_ns.saturating_sub(now.raw_ns);
         Some(Duration::from_nanos(boot.min(raw)))

@@ -26,7 +26,7 @@ pub(crate) struct Peer {
     pub(crate) presence: PeerState,
     /// When `presence` arrived.
     pub(crate) reported: Moment,
-    /// Whether it came with a heartbeat or its acknowledgement.
+    /// Whether `presence` came with a heartbeat or with the acknowledgement of one.
     is_renewal: bool,
     /// Whether it reports that it hears this node.
     pub(crate) hears_us: bool,
@@ -46,7 +46,8 @@ impl Peer {
         said.checked_sub(now.held_since(self.reported)).filter(|left| !left.is_zero())
     }
 
-    /// By how much its next report is late at `now`, if that is a renewal of a promise or not.
+    /// How late the peer's next report is at `now`. `is_renewal` is whether that report renews a
+    /// promise: two renewals are a heartbeat apart, and other reports may be rarer.
     pub(crate) fn overdue(&self, is_renewal: bool, timing: &Timing, now: Moment) -> Duration {
         let pause =
             if self.is_renewal && is_renewal { Duration::ZERO } else { timing.beat_interval() };
@@ -119,18 +120,22 @@ impl Peers {
             peer.fit_since = now;
         }
         peer.hears_us = presence.hears.contains(me);
-        (peer.presence, peer.reported, peer.is_renewal) = (presence, now, is_renewal);
-        // Ignore a reading from before this machine was last booted.
+        peer.presence = presence;
+        peer.reported = now;
+        peer.is_renewal = is_renewal;
         let PeerState { echo, reading, .. } = peer.presence;
-        let echo = echo.filter(|echo| now.has_surely_reached(echo.reading));
         let Some(echo) = echo else { return false };
+        if !now.has_surely_reached(echo.reading) {
+            // The reading is from before this machine was last booted.
+            return false;
+        }
         let round_trip = now.held_since(echo.reading).saturating_sub(echo.held);
         peer.round_trip = Some(round_trip);
         let asked = now.before(round_trip);
         peer.rate.note(Sample { asked, answered: now, reading }, timing)
     }
 
-    /// It failed to lead. The time for which it could have led starts again.
+    /// The peer `id` has failed to lead, so its failback delay starts again.
     pub(crate) fn restart_eligibility(&mut self, id: &NodeId, now: Moment) {
         if let Some(peer) = self.0.get_mut(id) {
             peer.fit_since = now;
@@ -212,7 +217,9 @@ impl MeasuredRate {
     /// The peer's clock advanced by `theirs`, and this node's by at least `least` and at most
     /// `most`.
     fn of(theirs: Duration, least: Duration, most: Duration) -> Self {
-        let [theirs, least, most] = [theirs, least, most].map(|span| span.as_nanos());
+        let theirs = theirs.as_nanos();
+        let least = least.as_nanos();
+        let most = most.as_nanos();
         let ours = (least + most) / 2;
         let parts = |part: u128| part.saturating_mul(1_000_000).checked_div(ours);
         let off = parts(theirs.abs_diff(ours)).and_then(|off| i64::try_from(off).ok());
@@ -245,7 +252,8 @@ impl RateWatch {
         let most = sample.answered.held_since(anchor.asked);
         let theirs = sample.reading.waited_since(anchor.reading);
         let measured = MeasuredRate::of(theirs, least, most);
-        let [theirs, most] = [theirs, most].map(|span| span.as_nanos());
+        let theirs = theirs.as_nanos();
+        let most = most.as_nanos();
         let is_off = theirs > most + most * u128::from(timing.drift_ppm()) / 2_000_000;
         let [slowest, fastest] = timing.clock_rates();
         let is_beyond = theirs * u128::from(slowest) > most * u128::from(fastest);

@@ -113,7 +113,10 @@ impl Master {
         match voter.activity {
             Activity::Acting { until, .. } => Some(until),
             Activity::Idle if is_passive(voter) && self.replication.is_established() => {
-                self.lease_renewal.acting_until(voter).filter(|_| !self.has_planned_stop())
+                if self.has_planned_stop() {
+                    return None;
+                }
+                self.lease_renewal.acting_until(voter)
             }
             Activity::Stopping { is_overdue: false, .. }
                 if self.planned_stop.as_ref().is_some_and(PlannedStop::is_draining) =>
@@ -165,7 +168,9 @@ impl Master {
                 return self.replication.edit_tracker.decide(voter, asker, outcome);
             }
         }
-        self.planned_stop.iter_mut().for_each(|stop| stop.has_attached = true);
+        if let Some(stop) = &mut self.planned_stop {
+            stop.has_attached = true;
+        }
         self.replication.replace(voter, asker);
         self.lease_renewal.send_heartbeats(voter, now);
         self.replication.push_to_all(voter, now);
@@ -212,20 +217,7 @@ impl Master {
             self.ready_since = now;
         }
         if self.planned_stop.is_none() {
-            if voter.withdrawn.is_some() {
-                self.leave(voter, StopReason::Withdrawn, now);
-            } else if voter.is_storage_failed() {
-                self.leave(voter, StopReason::StorageFailed, now);
-            } else if self.is_done(voter) && voter.activity == Activity::Idle {
-                self.leave(voter, StopReason::ActivityEnded, now);
-            } else if voter.exit_rule(now) == Some(ExitRule::Wait) {
-                self.hand_over(
-                    voter,
-                    Plan::unasked(None, StopReason::VotersLeaving, now),
-                    None,
-                    now,
-                );
-            }
+            self.end_if_unable(voter, now);
         }
         if let Some(transition) = self.check_data(voter, now) {
             return transition;
@@ -264,6 +256,20 @@ impl Master {
         self.finish(voter, now).unwrap_or(Transition::Stay)
     }
 
+    /// Begins to end this mastership if this node, or its majority, cannot continue.
+    fn end_if_unable(&mut self, voter: &mut NodeState, now: Moment) {
+        if voter.withdrawn.is_some() {
+            self.leave(voter, StopReason::Withdrawn, now);
+        } else if voter.is_storage_failed() {
+            self.leave(voter, StopReason::StorageFailed, now);
+        } else if self.is_done(voter) && voter.activity == Activity::Idle {
+            self.leave(voter, StopReason::ActivityEnded, now);
+        } else if voter.exit_rule(now) == Some(ExitRule::Wait) {
+            let plan = Plan::unasked(None, StopReason::VotersLeaving, now);
+            self.hand_over(voter, plan, None, now);
+        }
+    }
+
     /// Handles the end of a lease, or a lease that never came (R16, R31).
     pub(crate) fn check_expired_lease(
         &mut self,
@@ -284,8 +290,8 @@ impl Master {
         }
         if voter.activity.is_stopping() && is_over {
             // The chosen successor goes first, although there was no time for a release.
-            let has_heir = self.planned_stop.as_ref().is_some_and(PlannedStop::has_successor);
-            let floor = if has_heir { now.after(voter.dead_after()) } else { now };
+            let has_successor = self.planned_stop.as_ref().is_some_and(PlannedStop::has_successor);
+            let floor = if has_successor { now.after(voter.dead_after()) } else { now };
             return Some(Transition::Follow(StandDelay::from(floor)));
         }
         let limit = self.ready_since.after(voter.dead_after());
@@ -332,7 +338,8 @@ impl Master {
 
     fn start_acting_until(&mut self, voter: &mut NodeState, until: Moment, now: Moment) {
         self.has_acted = true;
-        (voter.fault, voter.has_given_up) = (None, false);
+        voter.fault = None;
+        voter.has_given_up = false;
         voter.start_acting(self.term, until);
         if voter.is_asked_to_stand(now) {
             voter.note_move(self.term, now);
@@ -355,20 +362,22 @@ impl Master {
     /// Releases the term of a caretaker that has to end. It names no successor but the incumbent.
     fn end_caretaking(&mut self, voter: &mut NodeState, now: Moment) -> Option<Transition> {
         let incumbent = voter.other_incumbent()?.clone();
-        let (successor, reason) = if voter.withdrawn.is_some() {
+        if voter.withdrawn.is_some() {
             // It ends like any master that has withdrawn, without a release (R101).
             return None;
-        } else if voter.is_leaving {
-            (None, StopReason::Leaving)
+        }
+        let reason = if voter.is_leaving {
+            StopReason::Leaving
         } else if voter.is_storage_failed() {
-            (None, StopReason::StorageFailed)
+            StopReason::StorageFailed
         } else if self.is_asked_to_release || voter.is_asked_to_stand(now) {
-            (None, StopReason::TransferAsked)
+            StopReason::TransferAsked
         } else if self.is_back(voter, &incumbent, now) {
-            (Some(incumbent), StopReason::Failback)
+            StopReason::Failback
         } else {
             return None;
         };
+        let successor = if reason == StopReason::Failback { Some(incumbent) } else { None };
         voter.event(Event::HandoverBegun { to: successor.clone(), reason });
         Some(self.release(voter, successor, now))
     }
@@ -376,11 +385,13 @@ impl Master {
     /// Whether `incumbent` has this term's document, and could win with it.
     fn is_back(&self, voter: &NodeState, incumbent: &NodeId, now: Moment) -> bool {
         let position = voter.durable().accepted.position;
-        let peer = voter.peers.heard(incumbent, now, voter.dead_after());
+        let Some(peer) = voter.peers.heard(incumbent, now, voter.dead_after()) else {
+            return false;
+        };
         self.is_settled()
-            && peer.is_some_and(|it| {
-                it.hears_us && it.presence.is_vote_ready && it.presence.position == position
-            })
+            && peer.hears_us
+            && peer.presence.is_vote_ready
+            && peer.presence.position == position
     }
 
     // ---- heartbeats ------------------------------------------------------------------------

@@ -67,7 +67,8 @@ pub struct Standing {
 
 impl Standing {
     pub(crate) fn of(voter: &NodeState, view: &ClusterView, now: Moment) -> Self {
-        let (unled_for, dead_after) = (now.held_since(view.since), voter.dead_after());
+        let unled_for = now.held_since(view.since);
+        let dead_after = voter.dead_after();
         let leadership = match &view.master {
             Some(master) if master.id == voter.me => Leadership::Master,
             Some(_) => Leadership::Follower,
@@ -182,14 +183,17 @@ impl Exclusions {
         }
         let may_yield = claim.is_complete && ours.uptime < ESTABLISHED_AFTER;
         match ours.leadership {
-            Leadership::Master if !self.is_out() => match claim.tag.filter(|_| may_yield) {
-                Some(tag) if claim.has_member_key => {
-                    self.exclude_self(Some(tag), Ground::Yielded);
-                    Verdict::Yields
+            Leadership::Master if !self.is_out() => {
+                let Some(tag) = claim.tag else { return Verdict::Continues };
+                if !may_yield {
+                    return Verdict::Continues;
                 }
-                Some(_) => Verdict::Undecided,
-                None => Verdict::Continues,
-            },
+                if !claim.has_member_key {
+                    return Verdict::Undecided;
+                }
+                self.exclude_self(Some(tag), Ground::Yielded);
+                Verdict::Yields
+            }
             Leadership::Follower => Verdict::Undecided,
             Leadership::Master | Leadership::Pending => Verdict::NoMaster,
             // A copy of cluster.yaml must not suffice to stop a cluster that has worked.
@@ -199,7 +203,8 @@ impl Exclusions {
                     self.grounds.len() < RECOVERIES_MAX || self.grounds.contains_key(&claim.tag);
                 let ground =
                     if claim.has_member_key { Ground::MetMember } else { Ground::MetStranger };
-                self.exclude_self(claim.tag.filter(|_| has_room), ground);
+                let tag = if has_room { claim.tag } else { None };
+                self.exclude_self(tag, ground);
                 Verdict::NoMaster
             }
         }
@@ -259,7 +264,10 @@ impl DecisionWait {
             return None;
         }
         let waited = now.saturating_sub(*self.since.get_or_insert(now));
-        (ours == Completion::Incomplete || waited >= DECISION_WITHIN).then_some(Verdict::Undecided)
+        if ours == Completion::Incomplete || waited >= DECISION_WITHIN {
+            return Some(Verdict::Undecided);
+        }
+        None
     }
 }
 
@@ -274,6 +282,11 @@ pub enum Completion {
 /// Whether the recovery `ours` ends beside `theirs`, which has not ended (R105). If both began in
 /// the same term, the tags decide; a release without a tag ends by itself then.
 pub fn ends_beside_rival(ours: (Recovery, Tag), theirs: (Recovery, Option<Tag>)) -> bool {
-    let is_tie = theirs.0.ends_beside(&ours.0);
-    ours.0.ends_beside(&theirs.0) && (!is_tie || theirs.1.is_some_and(|tag| ours.1 > tag))
+    let (our_recovery, our_tag) = ours;
+    let (their_recovery, their_tag) = theirs;
+    if !our_recovery.ends_beside(&their_recovery) {
+        return false;
+    }
+    let is_tie = their_recovery.ends_beside(&our_recovery);
+    !is_tie || their_tag.is_some_and(|their_tag| our_tag > their_tag)
 }

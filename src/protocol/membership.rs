@@ -109,7 +109,9 @@ pub enum MembershipError {
 impl Membership {
     /// Validates the list, and sorts it by name.
     pub fn new(mut members: Vec<Member>) -> Result<Self, MembershipError> {
-        let (mut names, mut keys, mut disks) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+        let mut names = BTreeSet::new();
+        let mut keys = BTreeSet::new();
+        let mut disks = BTreeSet::new();
         for (index, member) in members.iter().enumerate() {
             if !names.insert(&member.id) {
                 return Err(MembershipError::SameName(index));

@@ -25,10 +25,9 @@ pub(crate) fn check(
     now: Moment,
 ) -> Result<(), ChangeRefusal> {
     let before = voter.members();
-    let comes = |member: &&Member| before.voter(&member.id, member.storage).is_none();
-    let goes = |member: &&Member| after.voter(&member.id, member.storage).is_none();
-    let came = after.voters().filter(comes).count();
-    let changes = came + before.voters().filter(goes).count();
+    let added = voters_only_in(after, before).count();
+    let removed = voters_only_in(before, after).count();
+    let changes = added + removed;
     if changes > 1 && voter.keeps(Rule::OneVoterAtATime) {
         return Err(ChangeRefusal::TwoAtOnce);
     }
@@ -42,13 +41,22 @@ pub(crate) fn check(
     if changes == 0 {
         return Ok(());
     }
-    for new in after.voters().filter(comes) {
+    for new in voters_only_in(after, before) {
         check_new(voter, replication, new, now)?;
     }
     let ready =
         after.voters().filter(|member| member.id == voter.me || is_ready(voter, member, now));
-    let [have, need] = [ready.count(), after.majority()];
+    let have = ready.count();
+    let need = after.majority();
     if have < need { Err(ChangeRefusal::NoMajority { have, need }) } else { Ok(()) }
+}
+
+/// The voters of `one` that do not vote in `other`. With another disk, a node is another voter.
+fn voters_only_in<'a>(
+    one: &'a Membership,
+    other: &'a Membership,
+) -> impl Iterator<Item = &'a Member> {
+    one.voters().filter(|member| other.voter(&member.id, member.storage).is_none())
 }
 
 /// A voter's key may change only to its listed next key, and only once every voter has the document
@@ -72,8 +80,7 @@ fn check_key(
 }
 
 fn check_all_have_it(voter: &NodeState, replication: &Replication) -> Result<(), ChangeRefusal> {
-    let lacks = |member: &&Member| !replication.is_held_by(&member.id);
-    match voter.members().voters().find(lacks) {
+    match voter.members().voters().find(|member| !replication.is_held_by(&member.id)) {
         Some(member) => Err(ChangeRefusal::DocumentMissing { at: member.id.clone() }),
         None => Ok(()),
     }
@@ -118,19 +125,20 @@ fn check_new(
 /// Voters whose clocks deviate are ignored here. They are missing from all reports, but not because
 /// of the network.
 fn unheard(voter: &NodeState, new: &Member, presence: &PeerState) -> Option<Unheard> {
-    let others = voter.members().voters().filter(|old| old.id != new.id);
-    let mut others = others.filter(|old| !voter.is_clock_deviant(&old.id));
-    others.find_map(|old| {
-        let heard_by = presence.heard_by.as_ref();
-        let (speaker, listener) = if !presence.hears.contains(&old.id) {
-            (&old.id, &new.id)
-        } else if heard_by.is_some_and(|heard_by| !heard_by.contains(&old.id)) {
-            (&new.id, &old.id)
-        } else {
-            return None;
-        };
-        Some(Unheard { speaker: speaker.clone(), listener: listener.clone() })
-    })
+    for old in voter.members().voters() {
+        if old.id == new.id || voter.is_clock_deviant(&old.id) {
+            continue;
+        }
+        if !presence.hears.contains(&old.id) {
+            return Some(Unheard { speaker: old.id.clone(), listener: new.id.clone() });
+        }
+        if let Some(heard_by) = &presence.heard_by
+            && !heard_by.contains(&old.id)
+        {
+            return Some(Unheard { speaker: new.id.clone(), listener: old.id.clone() });
+        }
+    }
+    None
 }
 
 /// An observer never reports that it can vote. For a new voter it is enough to be heard.

@@ -191,7 +191,7 @@ pub struct VoteRequest {
     /// How fresh the candidate's data is, if that is known (R72).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub freshness: Option<u64>,
-    /// Whether an operator wants this master whatever its data is.
+    /// Whether an operator wants this candidate even if its data is behind.
     #[serde(default, rename = "forced", skip_serializing_if = "encoding::is_false")]
     pub is_forced: bool,
 }

@@ -34,8 +34,8 @@ macro_rules! rule_switch {
 /// Lists the rules once, for the enum and for `ALL`.
 macro_rules! rules {
     ($($(#[$doc:meta])* $name:ident,)*) => {
-        /// A rule that the simulator may switch off. Each must be missed by some oracle; what is
-        /// said of each is what goes wrong without it.
+        /// A rule that the simulator may disable. Some oracle has to notice the absence of each.
+        /// The comment of a variant describes what goes wrong without the rule.
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
         pub enum Rule {
             $($(#[$doc])* $name,)*

@@ -253,7 +253,8 @@ impl Node {
             Input::StopTime(stop_time) => self.voter.stop_time = stop_time,
             Input::RunsJob(runs_job) => self.voter.runs_job = runs_job,
             Input::HooksChanged => {
-                (self.voter.has_given_up, self.voter.has_failed_to_undo) = (false, false);
+                self.voter.has_given_up = false;
+                self.voter.has_failed_to_undo = false;
             }
             Input::AwaitsFence(awaits) => self.voter.awaits_fence = awaits,
             Input::FormerHolders(nodes) => self.voter.former_holders = nodes,
@@ -367,7 +368,10 @@ impl Node {
         let is_caretaker =
             self.durable().incumbent.as_ref().is_some_and(|it| *it != promise.holder);
         let is_settled = promise.term == self.committed().position.term;
-        (is_settled && (is_caretaker || self.voter.is_suspended())).then(|| promise.holder.clone())
+        if is_settled && (is_caretaker || self.voter.is_suspended()) {
+            return Some(promise.holder.clone());
+        }
+        None
     }
 
     /// The master that is stopping under a lease which it still renews, if there is one (R83).
@@ -415,7 +419,7 @@ impl Node {
     /// Other voters may be waiting for a new sample, or have to be asked for theirs (R96, R97).
     fn share_sample(&mut self, now: Moment) {
         if self.voter.sampler.take_news() {
-            for to in self.voter.other_voters().map(|it| it.id.clone()).collect::<Vec<_>>() {
+            for to in self.voter.other_voter_names() {
                 self.heartbeat_new_peer(now, &to);
             }
         }
@@ -466,7 +470,7 @@ impl Node {
         let is_alone = self.voter.other_voters().next().is_none();
         let is_done = is_replaced || is_alone || now.has_surely_reached(leave_by);
         let may_settle = is_free || !self.voter.keeps(Rule::SettledWhenFree);
-        let is_settled = !is_alone || may_settle && self.voter.settle(now);
+        let is_settled = !is_alone || (may_settle && self.voter.settle(now));
         let is_needed = self.voter.awaited_master(now).is_some();
         self.voter.effects.left = is_free && is_done && is_settled && !is_needed;
     }
@@ -496,9 +500,9 @@ impl Node {
         for silence in self.voter.peers.silences(now, self.voter.dead_after()) {
             next_deadline.waits_until(silence);
         }
-        let waits = self.forwarded_edit.iter().map(ForwardedEdit::deadline);
-        let waits = waits.chain(self.pending_handover.iter().map(PendingHandover::deadline));
-        for end in waits.chain(self.leave_by) {
+        let edit_deadline = self.forwarded_edit.as_ref().map(ForwardedEdit::deadline);
+        let handover_deadline = self.pending_handover.as_ref().map(PendingHandover::deadline);
+        for end in [edit_deadline, handover_deadline, self.leave_by].into_iter().flatten() {
             if !now.has_surely_reached(end) {
                 next_deadline.waits_until(end);
             }

@@ -12,7 +12,7 @@ use crate::activity::Activity;
 use crate::adaptive::AdaptivePromise;
 use crate::departure::Departure;
 use crate::disk_state::DiskState;
-use crate::durable::{Document, Durable};
+use crate::durable::Durable;
 use crate::effects::{Alarm, Effects, Event, Fitness, StopReason};
 use crate::failback::{HandoverBackoff, LastMove};
 use crate::failback_count::FailbackCount;
@@ -43,7 +43,7 @@ pub(crate) struct NodeState {
     pub(crate) activity: Activity,
     /// The last report of the hooks.
     pub(crate) undo: UndoReport,
-    /// How long what acts may take to stop in a planned end (R83).
+    /// How long programs, hooks and services may take to stop in a planned end (R83).
     pub(crate) stop_time: Duration,
     /// Whether a job runs under this node's mastership (R180).
     pub(crate) runs_job: bool,
@@ -92,7 +92,7 @@ pub(crate) struct NodeState {
     pub(crate) wanted_online: Option<NodeId>,
     /// Until when this node stands because it was asked to.
     pub(crate) asked_to_stand: Option<Moment>,
-    /// Whether that was asked of it whatever its data is.
+    /// Whether the request in `asked_to_stand` applies even if this node's data is behind.
     pub(crate) is_forced: bool,
     /// When this process started, and M at that time (R12).
     pub(crate) started: Moment,
@@ -103,6 +103,7 @@ pub(crate) struct NodeState {
     pub(crate) releases: BTreeMap<NodeId, ReleasedTerm>,
     /// When an alarm of each kind was last raised about each node.
     alarmed: BTreeMap<(u8, Option<NodeId>), Moment>,
+    /// When each voter last made this node step down by being in a later term (R17).
     pub(crate) disruptions: BTreeMap<NodeId, Moment>,
     /// How often the failback delay of a preferred node was doubled, after short or failed terms
     /// (R41).
@@ -244,36 +245,44 @@ impl NodeState {
         self.members().voters().filter(|member| member.id != self.me)
     }
 
+    pub(crate) fn other_voter_names(&self) -> Vec<NodeId> {
+        self.other_voters().map(|member| member.id.clone()).collect()
+    }
+
     /// The members of the accepted and the committed document with which this node communicates:
     /// all others, or only those that vote if this node does not (R49).
     pub(crate) fn known_members(&self) -> Vec<Member> {
         let accepted = self.durable().accepted.config.members.all();
         let committed = self.durable().committed.config.members.all();
         let mut known: BTreeMap<&NodeId, &Member> = BTreeMap::new();
-        for member in committed.chain(accepted).filter(|member| self.has_to_do_with(member)) {
+        for member in committed.chain(accepted).filter(|member| self.communicates_with(member)) {
             known.insert(&member.id, member);
         }
         known.into_values().cloned().collect()
     }
 
     /// Observers do not communicate with each other, because there may be thousands of them.
-    fn has_to_do_with(&self, other: &Member) -> bool {
-        let [accepted, committed] = [&self.durable().accepted, &self.durable().committed];
-        let votes = |id: &NodeId| {
-            let votes_by =
-                |document: &Document| document.config.members.find(id).is_some_and(Member::votes);
-            votes_by(accepted) || votes_by(committed)
-        };
-        other.id != self.me && (other.votes() || votes(&self.me) || votes(&other.id))
+    fn communicates_with(&self, other: &Member) -> bool {
+        if other.id == self.me {
+            return false;
+        }
+        other.votes() || self.knows_as_voter(&self.me) || self.knows_as_voter(&other.id)
+    }
+
+    /// Whether `id` votes under the accepted or the committed document.
+    fn knows_as_voter(&self, id: &NodeId) -> bool {
+        let Durable { accepted, committed, .. } = self.durable();
+        accepted.config.members.find(id).is_some_and(Member::votes)
+            || committed.config.members.find(id).is_some_and(Member::votes)
     }
 
     /// The names of all [`Self::known_members`], in the same order.
     pub(crate) fn peer_names(&self) -> Vec<NodeId> {
-        let [accepted, committed] = [&self.durable().accepted, &self.durable().committed];
+        let Durable { accepted, committed, .. } = self.durable();
         if Arc::ptr_eq(&accepted.config, &committed.config) {
-            let names = accepted.config.members.all();
-            let name = |member: &Member| member.id.clone();
-            return names.filter(|member| self.has_to_do_with(member)).map(name).collect();
+            let peers =
+                accepted.config.members.all().filter(|member| self.communicates_with(member));
+            return peers.map(|member| member.id.clone()).collect();
         }
         self.known_members().into_iter().map(|member| member.id).collect()
     }
@@ -286,10 +295,10 @@ impl NodeState {
     /// Whether `id` may lead under the accepted document, or under the committed one if only that
     /// lists it.
     pub(crate) fn knows_as_electable(&self, id: &NodeId) -> bool {
-        let [accepted, committed] = [&self.durable().accepted, &self.durable().committed];
-        let find = |document: &'_ Document| document.config.members.find(id).map(Member::may_lead);
-        let may_lead = find(accepted).or_else(|| find(committed));
-        may_lead.is_some_and(|it| it || !self.keeps(Rule::LeadersMayLead))
+        let member =
+            self.members().find(id).or_else(|| self.durable().committed.config.members.find(id));
+        let Some(member) = member else { return false };
+        member.may_lead() || !self.keeps(Rule::LeadersMayLead)
     }
 
     /// The peer for that voter, if it was heard within `dead_after` from the listed disk (R52).
@@ -322,7 +331,10 @@ impl NodeState {
         let mut trips: Vec<Duration> = measured.collect();
         trips.sort_unstable();
         let needed = members.majority() - 1;
-        needed.checked_sub(1).map_or(Some(Duration::ZERO), |last| trips.get(last).copied())
+        if needed == 0 {
+            return Some(Duration::ZERO);
+        }
+        trips.get(needed - 1).copied()
     }
 
     /// Whether that voter is heard, and its clock can be relied on for a lease (R27).
@@ -345,7 +357,10 @@ impl NodeState {
     }
 
     pub(crate) fn quiet_left(&self, now: Moment) -> Option<Duration> {
-        let until = self.quiet_until().filter(|until| !now.has_surely_reached(*until))?;
+        let until = self.quiet_until()?;
+        if now.has_surely_reached(until) {
+            return None;
+        }
         let boot = until.boot_ns.saturating_sub(now.boot_ns);
         let raw = until.raw_ns.saturating_sub(now.raw_ns);
         Some(Duration::from_nanos(boot.max(raw)))
@@ -353,9 +368,12 @@ impl NodeState {
 
     /// The end of the quiet period, if there is one (R12).
     pub(crate) fn quiet_until(&self) -> Option<Moment> {
+        if self.quiet_length.is_zero() {
+            return None;
+        }
         let length =
             if self.keeps(Rule::HighWater) { self.quiet_length } else { self.dead_after() };
-        (!self.quiet_length.is_zero()).then(|| self.started.after(length))
+        Some(self.started.after(length))
     }
 
     /// The promise to another node that is still running.
@@ -472,20 +490,21 @@ impl NodeState {
 
     /// The voters that returned a clock reading of this node which they had just received.
     fn heard_by(&self, now: Moment) -> Arc<[NodeId]> {
-        let dead_after = self.dead_after();
-        let hears_us = |voter: &&Member| {
-            let echo = self.heard(voter, now).and_then(|peer| peer.presence.echo);
-            echo.is_some_and(|echo| echo.held < dead_after)
-        };
-        self.other_voters().filter(hears_us).map(|voter| voter.id.clone()).collect()
+        let voters = self.other_voters().filter(|voter| self.has_recent_echo(voter, now));
+        voters.map(|voter| voter.id.clone()).collect()
+    }
+
+    fn has_recent_echo(&self, voter: &Member, now: Moment) -> bool {
+        let Some(peer) = self.heard(voter, now) else { return false };
+        peer.presence.echo.is_some_and(|echo| echo.held < self.dead_after())
     }
 
     /// The other voters that are heard, and whose clocks can be relied on.
     fn hears(&mut self, now: Moment) -> Arc<[NodeId]> {
-        let leant_on = self.other_voters().filter(|voter| self.can_rely_on(voter, now));
-        let leant_on = leant_on.map(|voter| &voter.id);
-        if !leant_on.clone().eq(self.reported_peers.0.iter()) {
-            self.reported_peers = ReportedPeers(leant_on.cloned().collect());
+        let reliable = self.other_voters().filter(|voter| self.can_rely_on(voter, now));
+        let names = reliable.map(|voter| &voter.id);
+        if !names.clone().eq(self.reported_peers.0.iter()) {
+            self.reported_peers = ReportedPeers(names.cloned().collect());
         }
         Arc::clone(&self.reported_peers.0)
     }

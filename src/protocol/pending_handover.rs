@@ -7,7 +7,7 @@ use core::time::Duration;
 use crate::activity::Activity;
 use crate::edit_tracker::EditOrigin;
 use crate::effects::{ClientReply, ClientRequest, Event, StepDownReason, StopReason};
-use crate::handover::Plan;
+use crate::handover::{Plan, PlanVerdict};
 use crate::master::{DataCheck, Master};
 use crate::message::{Handover, HandoverRefusal, HandoverReply, Message};
 use crate::node::{Node, Role};
@@ -93,7 +93,7 @@ impl Node {
         // Without a master there is nothing to hand over. The requested node is asked to stand
         // instead.
         let me = &self.voter.me;
-        let asked = master.unwrap_or_else(|| to.clone().unwrap_or_else(|| me.clone()));
+        let asked = master.or_else(|| to.clone()).unwrap_or_else(|| me.clone());
         if asked == *me {
             match self.stand_for_client(now, is_forced) {
                 Ok(_) => self.wait(now, request, to, None, ClientReply::HandoverUnknown),
@@ -124,7 +124,7 @@ impl Node {
             return Err(HandoverRefusal::NotElectable);
         }
         let target = self.voter.freshness();
-        if let Some(last) = self.voter.barring(&self.voter.me, target).filter(|_| !is_forced) {
+        if !is_forced && let Some(last) = self.voter.barring(&self.voter.me, target) {
             return Err(HandoverRefusal::DataBehind { master: last.value, target });
         }
         self.voter.asked_to_stand = Some(self.client_deadline(now));
@@ -206,7 +206,7 @@ impl Node {
         if plan.reason.is_giving_up() {
             plan.choices = Some(master.handover_check(&self.voter, now).choose_for_programs()?);
         }
-        if let Some(Err(why)) = decide(master, &self.voter, &plan, now) {
+        if let PlanVerdict::Refuse(why) = decide(master, &self.voter, &plan, now) {
             return Err(why);
         }
         master.heartbeat_all_peers(&mut self.voter, now);
@@ -222,11 +222,13 @@ impl Node {
         let Role::Master(master) = &mut self.role else { return };
         let plan = Plan::unasked(None, StopReason::Leaving, now);
         match decide(master, &self.voter, &plan, now) {
-            None => {
+            PlanVerdict::Wait => {
                 master.heartbeat_all_peers(&mut self.voter, now);
                 master.plan = Some(plan);
             }
-            Some(_) => master.leave(&mut self.voter, StopReason::Leaving, now),
+            PlanVerdict::Begin(_) | PlanVerdict::Refuse(_) => {
+                master.leave(&mut self.voter, StopReason::Leaving, now);
+            }
         }
     }
 
@@ -247,9 +249,13 @@ impl Node {
         if plan.needs_samples(&self.voter) && !master.has_planned_stop() {
             self.voter.survey(plan.since, now);
         }
-        let Some(begun) = decide(master, &self.voter, &plan, now) else {
-            master.plan = Some(plan);
-            return;
+        let begun = match decide(master, &self.voter, &plan, now) {
+            PlanVerdict::Wait => {
+                master.plan = Some(plan);
+                return;
+            }
+            PlanVerdict::Begin(successor) => Ok(successor),
+            PlanVerdict::Refuse(why) => Err(why),
         };
         if let Ok(successor) = &begun {
             if let Some(hold_off) = plan.hold_off {
@@ -283,7 +289,7 @@ impl Node {
         };
         let target = to.and_then(|id| self.voter.members().find(&id));
         let is_on_standby = target.is_some_and(|member| member.standby.is_some());
-        // Between nodes both have the same code.
+        // On the wire, `Standby` has the code of `HeldOff`.
         let is_standby_meant = is_on_standby && why == HandoverRefusal::HeldOff;
         let why = if is_standby_meant { HandoverRefusal::Standby } else { why };
         self.answer(request, ClientReply::HandoverRefused(why));
@@ -342,7 +348,7 @@ impl Node {
 
     pub(crate) fn on_handover_reply(&mut self, reply: &HandoverReply) {
         let is_ours = self.pending_handover.as_ref().is_some_and(|e| e.nonce == Some(reply.nonce));
-        if let (true, Err(why)) = (is_ours, &reply.begun) {
+        if is_ours && let Err(why) = &reply.begun {
             self.refuse_handover(why.clone());
         }
     }
@@ -364,11 +370,16 @@ impl Node {
         if let Some(why) = called_off {
             return self.refuse_handover(why);
         }
-        let postponed = self.stopping_master(now).map(|_| self.client_deadline(now));
-        let Some(pending_handover) = &mut self.pending_handover else { return };
-        pending_handover.deadline = postponed.unwrap_or(pending_handover.deadline);
+        if self.stopping_master(now).is_some() {
+            let deadline = self.client_deadline(now);
+            if let Some(pending_handover) = &mut self.pending_handover {
+                pending_handover.deadline = deadline;
+            }
+        }
+        let Some(pending_handover) = &self.pending_handover else { return };
         let view = &self.cluster_view;
-        let seen = view.master.as_ref().filter(|_| view.changed_in > pending_handover.above);
+        let has_changed = view.changed_in > pending_handover.above;
+        let seen = if has_changed { view.master.as_ref() } else { None };
         let answer = match seen {
             // The successor did not win, or the reply with the reason for the call-off was lost.
             Some(master) if pending_handover.from.as_ref() == Some(&master.id) => {
@@ -386,23 +397,19 @@ impl Node {
     }
 }
 
-/// The node to which `master` hands over by `plan` now, or the reason why there is none. `None`
-/// while replies are missing.
-fn decide(
-    master: &Master,
-    voter: &NodeState,
-    plan: &Plan,
-    now: Moment,
-) -> Option<Result<NodeId, HandoverRefusal>> {
+/// Decides whether `master` hands over by `plan` now, and to which node.
+fn decide(master: &Master, voter: &NodeState, plan: &Plan, now: Moment) -> PlanVerdict {
     if !voter.activity.is_acting() {
-        return Some(Err(HandoverRefusal::NotMaster));
+        return PlanVerdict::Refuse(HandoverRefusal::NotMaster);
     }
     if master.has_planned_stop() || plan.yields_to_job(voter) {
-        return Some(Err(HandoverRefusal::Underway));
+        return PlanVerdict::Refuse(HandoverRefusal::Underway);
     }
     if !master.is_settled() {
-        let is_final = !plan.is_young(voter, now);
-        return is_final.then_some(Err(HandoverRefusal::EditPending));
+        if plan.is_young(voter, now) {
+            return PlanVerdict::Wait;
+        }
+        return PlanVerdict::Refuse(HandoverRefusal::EditPending);
     }
     master.handover_check(voter, now).decide(plan)
 }

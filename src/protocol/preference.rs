@@ -44,19 +44,27 @@ pub(crate) fn order<'a>(
 
 /// The preferred one of two nodes is less.
 fn compare(voter: &NodeState, one: &NodeId, other: &NodeId, now: Moment) -> Ordering {
-    let more = |what: &dyn Fn(&NodeId) -> u64| what(other).cmp(&what(one));
     let fresher = || freshness(voter, other, now).cmp(&freshness(voter, one, now));
-    let priority = |id: &NodeId| u64::from(priority(voter, id));
-    let seniority = |id: &NodeId| age(voter, id, now).as_secs() / SENIORITY_STEP.as_secs();
-    let incumbency = |id: &NodeId| u64::from(voter.is_incumbent(id));
-    let lower_name = || one.cmp(other);
+    let higher_priority = || priority(voter, other).cmp(&priority(voter, one));
+    let lower_name = one.cmp(other);
     match voter.durable().committed.config.election.policy {
-        Policy::LowestId => lower_name(),
-        Policy::Priority => more(&priority).then_with(fresher).then_with(lower_name),
-        Policy::Seniority => more(&seniority).then_with(fresher).then_with(|| other.cmp(one)),
-        Policy::Freshest => fresher().then_with(|| more(&priority)).then_with(lower_name),
-        Policy::Sticky => more(&incumbency).then_with(lower_name),
+        Policy::LowestId => lower_name,
+        Policy::Priority => higher_priority().then_with(fresher).then(lower_name),
+        Policy::Seniority => {
+            let older = seniority(voter, other, now).cmp(&seniority(voter, one, now));
+            older.then_with(fresher).then(lower_name.reverse())
+        }
+        Policy::Freshest => fresher().then_with(higher_priority).then(lower_name),
+        Policy::Sticky => {
+            let incumbent = voter.is_incumbent(other).cmp(&voter.is_incumbent(one));
+            incumbent.then(lower_name)
+        }
     }
+}
+
+/// The age of the process of `id`, in whole steps.
+fn seniority(voter: &NodeState, id: &NodeId, now: Moment) -> u64 {
+    age(voter, id, now).as_secs() / SENIORITY_STEP.as_secs()
 }
 
 fn priority(voter: &NodeState, id: &NodeId) -> u32 {

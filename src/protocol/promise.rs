@@ -31,8 +31,10 @@ impl NodeState {
         if term > last.term {
             *last = released;
         }
-        let is_meant = |p: &Promise| p.term <= term || !self.keeps(Rule::ReleaseOfOneTerm);
-        if self.promise.as_ref().is_some_and(|p| p.holder == *holder && is_meant(p)) {
+        if let Some(promise) = &self.promise
+            && promise.holder == *holder
+            && (promise.term <= term || !self.keeps(Rule::ReleaseOfOneTerm))
+        {
             self.promise = None;
         }
     }
@@ -59,8 +61,8 @@ impl NodeState {
     pub(crate) fn promise(&mut self, to: &NodeId, term: Term, length: Duration, now: Moment) {
         let until = now.after(length);
         let until = self.promise.as_ref().map_or(until, |old| until.latest(old.until));
-        let is_acting = false;
-        self.promise = Some(Promise { holder: to.clone(), term, until, renewed: now, is_acting });
+        self.promise =
+            Some(Promise { holder: to.clone(), term, until, renewed: now, is_acting: false });
     }
 
     /// Whether `voter`, which is in the later `term`, may make a master step down now. It may once

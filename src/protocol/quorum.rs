@@ -16,9 +16,11 @@ pub(crate) fn nth_largest<T, K: Ord>(
     rank: usize,
     key: impl Fn(&T) -> K,
 ) -> Option<K> {
+    if rank == 0 {
+        return None;
+    }
     let reaching = |least: &K| values.iter().filter(|value| key(value) >= *least).count();
-    let is_counted = rank > 0;
-    values.iter().map(&key).filter(|key| is_counted && reaching(key) >= rank).max()
+    values.iter().map(&key).filter(|key| reaching(key) >= rank).max()
 }
 
 /// The state of a count.

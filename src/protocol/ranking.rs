@@ -25,24 +25,40 @@ pub(crate) fn of(voter: &NodeState, now: Moment) -> Vec<RankedMember> {
 }
 
 fn ranked_member(voter: &NodeState, member: &Member, now: Moment) -> RankedMember {
-    let exceeds = |limit| succession::excess_lag(voter, member, limit, now).is_some();
-    let ineligibility = written(member)
-        .or_else(|| is_unheard(voter, member, now).then_some(Ineligibility::NotHeard))
-        .or_else(|| is_unable(voter, member, now).then_some(Ineligibility::Unable))
-        .or_else(|| exceeds(LagLimit::OnFailover).then_some(Ineligibility::BehindLastMaster))
-        .or_else(|| is_data_behind(voter, member, now).then_some(Ineligibility::DataBehind))
-        .or_else(|| member.standby.as_ref().map(|_| Ineligibility::Standby))
-        .or_else(|| last_resort(voter, member, now));
+    let exceeds_max_lag = succession::excess_lag(voter, member, LagLimit::MaxLag, now).is_some();
     RankedMember {
         id: member.id.clone(),
-        ineligibility,
+        ineligibility: ineligibility(voter, member, now),
         prospect: voter.suitability(&member.id),
         priority: member.priority,
         freshness: voter.freshness_of(member, now),
-        is_lagging: member.may_lead() && exceeds(LagLimit::MaxLag),
+        is_lagging: member.may_lead() && exceeds_max_lag,
         age: preference::age(voter, &member.id, now),
         is_incumbent: voter.is_incumbent(&member.id),
     }
+}
+
+/// The gravest reason why `member` could not lead now, or only as a last resort.
+fn ineligibility(voter: &NodeState, member: &Member, now: Moment) -> Option<Ineligibility> {
+    if let Some(reason) = ineligibility_by_document(member) {
+        return Some(reason);
+    }
+    if is_unheard(voter, member, now) {
+        return Some(Ineligibility::NotHeard);
+    }
+    if is_unable(voter, member, now) {
+        return Some(Ineligibility::Unable);
+    }
+    if succession::excess_lag(voter, member, LagLimit::OnFailover, now).is_some() {
+        return Some(Ineligibility::BehindLastMaster);
+    }
+    if is_data_behind(voter, member, now) {
+        return Some(Ineligibility::DataBehind);
+    }
+    if member.standby.is_some() {
+        return Some(Ineligibility::Standby);
+    }
+    last_resort(voter, member, now)
 }
 
 /// Whether another possible master would refuse its vote, because the data is too old (R72). The
@@ -62,10 +78,11 @@ fn is_data_behind(voter: &NodeState, member: &Member, now: Moment) -> bool {
 }
 
 /// The reason in the document why a node cannot lead, if there is one.
-fn written(member: &Member) -> Option<Ineligibility> {
+fn ineligibility_by_document(member: &Member) -> Option<Ineligibility> {
     match member.role {
         MemberRole::Witness | MemberRole::Observer => Some(Ineligibility::NeverLeads(member.role)),
-        MemberRole::Voter => (!member.is_in_sync).then_some(Ineligibility::OutOfSync),
+        MemberRole::Voter if member.is_in_sync => None,
+        MemberRole::Voter => Some(Ineligibility::OutOfSync),
     }
 }
 
@@ -79,12 +96,11 @@ pub(crate) fn is_unable(voter: &NodeState, member: &Member, now: Moment) -> bool
     if member.id == voter.me {
         return !voter.is_able();
     }
-    voter.heard(member, now).is_some_and(|peer| {
-        let PeerState { is_electable, is_healthy, age, .. } = peer.presence;
-        let is_held_off = peer.presence.outlook.as_ref().is_some_and(|it| it.hold_off.is_some());
-        let is_held_back = !is_healthy || member.standby.is_some() || is_held_off;
-        !is_electable && !is_held_back && age > voter.dead_after()
-    })
+    let Some(peer) = voter.heard(member, now) else { return false };
+    let PeerState { is_electable, is_healthy, age, .. } = peer.presence;
+    let is_held_off = peer.presence.outlook.as_ref().is_some_and(|it| it.hold_off.is_some());
+    let is_held_back = !is_healthy || member.standby.is_some() || is_held_off;
+    !is_electable && !is_held_back && age > voter.dead_after()
 }
 
 /// Why `member` would stand only if no other node did, by its own report.

@@ -137,7 +137,7 @@ impl Replication {
         // From the commit on the master requests a longer promise, so M has to cover it before
         // (R12).
         let is_longer = voter.durable().accepted.config.timing.dead_after() > voter.dead_after();
-        if !self.copies.are_committed(voter.members()) || is_longer && !is_on_disk {
+        if !self.copies.are_committed(voter.members()) || (is_longer && !is_on_disk) {
             return false;
         }
         self.is_committed = true;

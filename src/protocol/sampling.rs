@@ -37,8 +37,7 @@ pub(crate) struct Sampler {
     pub(crate) has_command: bool,
     /// When the newest completed run began.
     began: Option<Moment>,
-    /// The oldest and the newest request that no run has answered.
-    pending: Option<(Moment, Moment)>,
+    pending: Option<PendingRequests>,
     /// A request was not answered in time. Later decisions of this election do not wait again.
     is_overdue: bool,
     /// Replaces the result of a failed run until a master is seen to act. Many commands fail just
@@ -60,12 +59,26 @@ pub(crate) struct Sampler {
     has_news: bool,
 }
 
+/// The times of the requests for a sample that no run has answered.
+#[derive(Clone, Copy, Debug, Hash)]
+struct PendingRequests {
+    oldest: Moment,
+    newest: Moment,
+}
+
 /// The last two values that a peer reported.
 #[derive(Clone, Copy, Hash, Debug)]
 struct ReportedValue {
     previous: Option<u64>,
     current: u64,
     changed: Moment,
+}
+
+impl ReportedValue {
+    /// The value that this node knew at `moment`.
+    fn known_at(&self, moment: Moment) -> Option<u64> {
+        if moment.has_surely_reached(self.changed) { Some(self.current) } else { self.previous }
+    }
 }
 
 /// A master's request for new samples: first its own, then those of its possible successors. In
@@ -133,9 +146,10 @@ impl Sampler {
     }
 
     pub(crate) fn add_deadlines(&self, now: Moment, next_deadline: &mut NextDeadline) {
-        let own = self.pending.filter(|_| !self.is_overdue).map(|(oldest, _)| oldest);
-        let waits = own.into_iter().chain(self.survey.and_then(|survey| survey.asked));
-        for end in waits.map(|since| since.after(SAMPLE_WAIT)) {
+        let own_request = if self.is_overdue { None } else { self.pending.map(|it| it.oldest) };
+        let survey_request = self.survey.and_then(|survey| survey.asked);
+        for since in [own_request, survey_request].into_iter().flatten() {
+            let end = since.after(SAMPLE_WAIT);
             if !now.has_surely_reached(end) {
                 next_deadline.waits_until(end);
             }
@@ -164,9 +178,10 @@ impl NodeState {
     /// wait for it is over.
     fn require_sample(&mut self, since: Moment, now: Moment) -> bool {
         let sampler = &mut self.sampler;
-        let is_requested = sampler.pending.is_some_and(|(_, at)| at.has_surely_reached(since));
+        let is_requested = sampler.pending.is_some_and(|it| it.newest.has_surely_reached(since));
         if sampler.has_command && !sampler.has_run_since(since) && !is_requested {
-            sampler.pending = Some((sampler.pending.map_or(now, |(oldest, _)| oldest), now));
+            let oldest = sampler.pending.map_or(now, |it| it.oldest);
+            sampler.pending = Some(PendingRequests { oldest, newest: now });
             self.effects.sample = true;
         }
         sampler.is_ready(since)
@@ -177,14 +192,20 @@ impl NodeState {
         let sampler = &mut self.sampler;
         sampler.began = Some(began);
         sampler.last_known = self.fitness.freshness.or(sampler.last_known);
-        let before = |(id, value): (&NodeId, &ReportedValue)| {
-            let is_older = began.has_surely_reached(value.changed);
-            Some((id.clone(), if is_older { value.current } else { value.previous? }))
-        };
-        sampler.heard_before = sampler.reported.iter().filter_map(before).collect();
-        let is_answered = |at: Moment| began.has_surely_reached(at);
-        if let Some((_, newest)) = sampler.pending.filter(|(oldest, _)| is_answered(*oldest)) {
-            sampler.pending = (!is_answered(newest)).then_some((newest, newest));
+        sampler.heard_before.clear();
+        for (id, reported) in &sampler.reported {
+            if let Some(value) = reported.known_at(began) {
+                sampler.heard_before.insert(id.clone(), value);
+            }
+        }
+        if let Some(PendingRequests { oldest, newest }) = sampler.pending
+            && began.has_surely_reached(oldest)
+        {
+            sampler.pending = if began.has_surely_reached(newest) {
+                None
+            } else {
+                Some(PendingRequests { oldest: newest, newest })
+            };
             sampler.is_overdue &= self.fitness.freshness.is_none();
             // A master sends its value when it asks the others for theirs.
             sampler.has_news |= sampler.survey.is_none();
@@ -202,29 +223,37 @@ impl NodeState {
         if is_master || self.may_master_write(now) {
             self.sampler.free_since = None;
         } else if self.sampler.free_since.is_none() {
-            (self.sampler.free_since, self.sampler.surveyed) = (Some(now), None);
+            self.sampler.free_since = Some(now);
+            self.sampler.surveyed = None;
             if self.elects_by_data() && self.may_lead() {
                 self.require_sample(now, now);
             }
         }
         let sampler = &mut self.sampler;
-        let is_late = |(oldest, _)| now.waited_since(oldest) >= SAMPLE_WAIT;
-        if !sampler.is_overdue && sampler.pending.is_some_and(is_late) {
-            (sampler.is_overdue, sampler.has_news) = (true, true);
+        let is_late = sampler.pending.is_some_and(|it| now.waited_since(it.oldest) >= SAMPLE_WAIT);
+        if is_late && !sampler.is_overdue {
+            sampler.is_overdue = true;
+            sampler.has_news = true;
         }
     }
 
+    /// Whether a master may still be writing data, as far as this node knows.
     fn may_master_write(&self, now: Moment) -> bool {
-        // Promises end at about the same time. If another lasts much longer, this node is cut off.
-        let is_long_over = |until: Moment| now.waited_since(until) >= self.dead_after();
-        let follows = |voter: &Member| {
-            self.heard(voter, now).is_some_and(|peer| peer.presence.follows.is_some())
-        };
-        self.running_promise(now).is_some()
+        if self.running_promise(now).is_some()
             || self.quiet_left(now).is_some()
             || self.activity != Activity::Idle
-            || self.promise.as_ref().is_none_or(|promise| is_long_over(promise.until))
-                && self.other_voters().any(follows)
+        {
+            return true;
+        }
+        // Promises end at about the same time. If another lasts much longer, this node is cut off.
+        if let Some(promise) = &self.promise
+            && now.waited_since(promise.until) < self.dead_after()
+        {
+            return false;
+        }
+        self.other_voters()
+            .filter_map(|voter| self.heard(voter, now))
+            .any(|peer| peer.presence.follows.is_some())
     }
 
     /// A master acts, so a failed run means again that the position is unknown.
@@ -237,8 +266,11 @@ impl NodeState {
 
     pub(crate) fn sample_report(&self, now: Moment) -> Option<SampleReport> {
         let sampler = &self.sampler;
+        if !sampler.has_command {
+            return None;
+        }
         let since = sampler.surveyed.map(|(_, arrived)| arrived).or(sampler.free_since);
-        sampler.has_command.then(|| SampleReport {
+        Some(SampleReport {
             state: since.map_or(SampleState::Awaited, |since| self.sample_state(since)),
             survey: sampler.surveyed.map(|(survey, _)| survey),
             reference: self.follows(now).and_then(|master| sampler.heard_before(&master)),
@@ -266,7 +298,9 @@ impl NodeState {
             return;
         }
         let previous = self.sampler.reported.get(from).map(|value| value.current);
-        if let Some(current) = presence.freshness.filter(|value| Some(*value) != previous) {
+        if let Some(current) = presence.freshness
+            && Some(current) != previous
+        {
             let value = ReportedValue { previous, current, changed: now };
             self.sampler.reported.insert(from.clone(), value);
         }
@@ -274,18 +308,20 @@ impl NodeState {
             return;
         }
         let survey = presence.outlook.as_ref().and_then(|outlook| outlook.survey);
-        let Some(survey) = survey.filter(|_| self.may_lead()) else {
-            self.sampler.surveyed = None;
-            if presence.follows.as_ref() == Some(from) {
-                self.forget_last_election();
+        if let Some(survey) = survey
+            && self.may_lead()
+        {
+            if self.sampler.surveyed.is_none_or(|(known, _)| known != survey) {
+                self.sampler.surveyed = Some((survey, now));
             }
+            // Once for every heartbeat of the survey, so that the master sees this node catch up.
+            self.require_sample(now, now);
             return;
-        };
-        if self.sampler.surveyed.is_none_or(|(known, _)| known != survey) {
-            self.sampler.surveyed = Some((survey, now));
         }
-        // Once for every heartbeat of the survey, so that the master sees this node catch up.
-        self.require_sample(now, now);
+        self.sampler.surveyed = None;
+        if presence.follows.as_ref() == Some(from) {
+            self.forget_last_election();
+        }
     }
 
     // ---- elections -----------------------------------------------------------------------
@@ -298,14 +334,19 @@ impl NodeState {
             return true;
         }
         let since = self.sampler.free_since.map_or(bound, |free| free.latest(bound));
-        let has_own = self.require_sample(since, now);
-        let is_awaited = |rival: &Member| {
-            let is_pending =
-                |it: SampleReport| it.state == SampleState::Awaited || it.survey.is_some();
-            self.sample_report_of(&rival.id).is_some_and(is_pending)
-                && self.heard(rival, now).is_some_and(|peer| peer.presence.is_vote_ready)
-        };
-        has_own && (now.waited_since(bound) >= SAMPLE_WAIT || !self.rivals(now).any(is_awaited))
+        if !self.require_sample(since, now) {
+            return false;
+        }
+        now.waited_since(bound) >= SAMPLE_WAIT
+            || !self.rivals(now).any(|rival| self.awaits_sample_of(rival, now))
+    }
+
+    /// Whether `rival` can vote, and has yet to report a sample from after the loss of the master.
+    /// The answer to a survey is from before that loss.
+    fn awaits_sample_of(&self, rival: &Member, now: Moment) -> bool {
+        let Some(report) = self.sample_report_of(&rival.id) else { return false };
+        let is_pending = report.state == SampleState::Awaited || report.survey.is_some();
+        is_pending && self.heard(rival, now).is_some_and(|peer| peer.presence.is_vote_ready)
     }
 
     /// Keeps a request that would be granted until a sample is there, and returns whether it did
@@ -320,10 +361,12 @@ impl NodeState {
         let has_lease_ended = is_released
             || self.sample_report_of(from).is_none()
             || !self.keeps(Rule::SampleAfterPreVote);
-        let since = self.sampler.free_since.filter(|_| has_lease_ended).unwrap_or(now);
-        let compares = self.poll(now, None).max_lag_for(asked).is_some();
-        let waits =
-            compares && !self.require_sample(since, now) && self.keeps(Rule::SampleAfterLoss);
+        let since = if has_lease_ended { self.sampler.free_since.unwrap_or(now) } else { now };
+        if self.poll(now, None).max_lag_for(asked).is_none() {
+            return false;
+        }
+        let has_sample = self.require_sample(since, now);
+        let waits = !has_sample && self.keeps(Rule::SampleAfterLoss);
         if waits {
             self.sampler.deferred.insert(from.clone(), (asked.clone(), since));
         }
@@ -333,34 +376,41 @@ impl NodeState {
     /// How much longer than usual the replies to a request for votes may take.
     pub(crate) fn vote_delay(&self) -> Duration {
         let has_limit = self.durable().accepted.config.election.max_lag.is_some();
-        let samples = |voter: &Member| self.sample_report_of(&voter.id).is_some();
-        if has_limit && self.other_voters().any(samples) { SAMPLE_WAIT } else { Duration::ZERO }
+        let may_defer =
+            has_limit && self.other_voters().any(|it| self.sample_report_of(&it.id).is_some());
+        if may_defer { SAMPLE_WAIT } else { Duration::ZERO }
     }
 
     /// Reports the positions on which the choice of the master of `term` rests, if there are any.
     pub(crate) fn report_positions(&mut self, term: Term, now: Moment) {
-        let survey = self.sampler.survey.map(|survey| survey.since);
-        let is_taken = |id: &NodeId| {
-            if *id == self.me {
-                let since = survey.or(self.sampler.free_since);
-                return since.is_some_and(|it| self.sample_state(it) == SampleState::Taken);
+        let is_handover = self.sampler.has_survey();
+        let lost = if is_handover { None } else { self.lost_master(now) };
+        let mut positions = Vec::new();
+        for voter in self.members().voters() {
+            let is_present = voter.id == self.me || self.heard(voter, now).is_some();
+            if voter.may_lead() && is_present && Some(&voter.id) != lost {
+                positions.push(ComparedPosition {
+                    node: voter.id.clone(),
+                    value: self.freshness_of(voter, now),
+                    is_current: self.has_current_sample(&voter.id),
+                });
             }
-            let report = self.sample_report_of(id);
-            report.is_some_and(|it| it.state == SampleState::Taken && it.survey == survey)
-        };
-        let is_here = |voter: &&Member| voter.id == self.me || self.heard(voter, now).is_some();
-        let voters = self.members().voters().filter(|voter| voter.may_lead()).filter(is_here);
-        let lost = self.lost_master(now).filter(|_| survey.is_none());
-        let compared = |voter: &Member| ComparedPosition {
-            node: voter.id.clone(),
-            value: self.freshness_of(voter, now),
-            is_current: is_taken(&voter.id),
-        };
-        let positions: Vec<_> = voters.filter(|it| Some(&it.id) != lost).map(compared).collect();
-        let last_master = self.last_master.known.clone().filter(|_| survey.is_none());
+        }
+        let last_master = if is_handover { None } else { self.last_master.known.clone() };
         if last_master.is_some() || positions.iter().any(|it| it.value.is_some()) {
             self.event(Event::Compared { term, positions, last_master });
         }
+    }
+
+    /// Whether `id` has sampled for the present survey, or else after the loss of the master.
+    fn has_current_sample(&self, id: &NodeId) -> bool {
+        let survey = self.sampler.survey.map(|survey| survey.since);
+        if *id == self.me {
+            let Some(since) = survey.or(self.sampler.free_since) else { return false };
+            return self.sample_state(since) == SampleState::Taken;
+        }
+        let Some(report) = self.sample_report_of(id) else { return false };
+        report.state == SampleState::Taken && report.survey == survey
     }
 
     // ---- handovers -----------------------------------------------------------------------
@@ -380,10 +430,13 @@ impl NodeState {
 
     /// Whether the samples of the survey `since` are there, or the wait for them is over.
     pub(crate) fn is_surveyed(&self, since: Moment, now: Moment) -> bool {
-        let has_answered =
-            |it: SampleReport| it.survey == Some(since) && it.state != SampleState::Awaited;
-        self.sampler.is_ready(since)
-            && (self.successor_reports(now).all(has_answered) || !self.may_catch_up(since, now))
+        if !self.sampler.is_ready(since) {
+            return false;
+        }
+        let have_all_answered = self
+            .successor_reports(now)
+            .all(|report| report.survey == Some(since) && report.state != SampleState::Awaited);
+        have_all_answered || !self.may_catch_up(since, now)
     }
 
     /// Whether the survey `since` may still bring newer values.
@@ -394,14 +447,15 @@ impl NodeState {
 
     /// How much longer a handover can take because of its two surveys.
     pub(crate) fn sampling_allowance(&self) -> Duration {
-        // With `set-position` there is no sample, but a successor still gets time to catch up.
-        let samples = |voter: &Member| {
-            let has_position =
-                self.peers.get(&voter.id).is_some_and(|it| it.presence.freshness.is_some());
-            has_position || self.sample_report_of(&voter.id).is_some()
-        };
-        let is_sampled = self.sampler.has_command || self.other_voters().any(samples);
+        let is_sampled =
+            self.sampler.has_command || self.other_voters().any(|it| self.reports_position(&it.id));
         if is_sampled { SAMPLE_WAIT * 4 } else { Duration::ZERO }
+    }
+
+    /// With `set-position` there is no sample, but a successor still gets time to catch up.
+    fn reports_position(&self, id: &NodeId) -> bool {
+        let has_position = self.peers.get(id).is_some_and(|it| it.presence.freshness.is_some());
+        has_position || self.sample_report_of(id).is_some()
     }
 
     /// Whether this node has a sample from the present survey.
@@ -411,11 +465,14 @@ impl NodeState {
 
     /// The reports of the other voters that sample, may lead, and still answer.
     fn successor_reports(&self, now: Moment) -> impl Iterator<Item = SampleReport> {
+        self.other_voters()
+            .filter(move |voter| self.can_answer_survey(voter, now))
+            .filter_map(|voter| self.sample_report_of(&voter.id))
+    }
+
+    fn can_answer_survey(&self, voter: &Member, now: Moment) -> bool {
         let recently = self.timing().reply_time() * 2;
-        let answers = move |voter: &&Member| {
-            let peer = self.peers.heard(&voter.id, now, recently);
-            voter.may_lead() && peer.is_some_and(|peer| peer.presence.is_vote_ready)
-        };
-        self.other_voters().filter(answers).filter_map(|voter| self.sample_report_of(&voter.id))
+        let Some(peer) = self.peers.heard(&voter.id, now, recently) else { return false };
+        voter.may_lead() && peer.presence.is_vote_ready
     }
 }

@@ -20,8 +20,9 @@ pub(crate) fn blocker<'a>(
     master: Option<&NodeId>,
     now: Moment,
 ) -> Option<FailoverBlocker> {
-    let is_able = |member: &&Member| member.may_lead() && !ranking::is_unable(voter, member, now);
-    let mut successors: Vec<&Member> = remaining.filter(is_able).collect();
+    let mut successors: Vec<&Member> = remaining
+        .filter(|member| member.may_lead() && !ranking::is_unable(voter, member, now))
+        .collect();
     if successors.is_empty() {
         return Some(FailoverBlocker::NobodyMayLead);
     }
@@ -38,17 +39,20 @@ pub(crate) fn blocker<'a>(
         successors.retain(|member| lag(member).is_none());
     }
     let master = master?;
-    let is_unhealthy = |member: &&Member| {
-        ranking::last_resort(voter, member, now) == Some(Ineligibility::Unhealthy)
-    };
-    if successors.iter().all(is_unhealthy) {
+    let are_all_unhealthy = successors
+        .iter()
+        .all(|member| ranking::last_resort(voter, member, now) == Some(Ineligibility::Unhealthy));
+    if are_all_unhealthy {
         return Some(FailoverBlocker::OnlyUnhealthy);
     }
     let has_limit = voter.lag_limit().is_some();
     let is_unknown = voter.freshness_of(voter.members().find(master)?, now).is_none()
         && successors.iter().any(|member| voter.freshness_of(member, now).is_some());
     let is_direct = voter.follows(now).is_some();
-    (has_limit && is_direct && is_unknown).then(|| FailoverBlocker::LagUnknown(master.clone()))
+    if has_limit && is_direct && is_unknown {
+        return Some(FailoverBlocker::LagUnknown(master.clone()));
+    }
+    None
 }
 
 /// The master and its position, if `member` is further behind it than `limit` allows.

@@ -12,7 +12,6 @@
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
-use core::mem;
 use core::time::Duration;
 
 use crate::backoff::Backoff;
@@ -83,36 +82,53 @@ impl Takeover {
         self.update(&mut changed, reports, hook);
         // A record of this term has to name its master, even if the hook was removed since.
         let is_taken_over = record.complete_until == status.term;
-        let is_long = status.at.waited_since(self.began) >= status.timing.dead_after();
-        let unfenced = hook.and_then(|hook| Some((hook, self.unfenced(&changed, reports, hook)?)));
-        let step = match unfenced {
-            Some((hook, _)) if self.failed == 0 && self.may_report(&changed, reports, hook) => {
-                if !is_long && !is_taken_over {
-                    // Only a long wait has to show in the status, and to accept a confirmation.
+        let step = if let Some(hook) = hook
+            && let Some(groups) = self.unfenced(&changed, reports, hook)
+        {
+            if self.failed == 0 && self.may_report(&changed, reports, hook) {
+                if !self.is_long(reports) && !is_taken_over {
+                    // The record stays as it is. Only a long wait has to show in the status, and to
+                    // accept a confirmation.
                     return TakeoverStep::Wait(POLL_EVERY);
                 }
                 TakeoverStep::Wait(POLL_EVERY)
-            }
-            Some((_, groups))
-                if !groups.is_empty() && status.at.may_have_reached(self.next_run) =>
-            {
+            } else if !groups.is_empty() && status.at.may_have_reached(self.next_run) {
                 TakeoverStep::Fence(groups)
+            } else {
+                self.hand_back_or_wait(&changed, reports)
             }
-            None if status.suspension.is_some() => TakeoverStep::StayIdle,
-            None if changed.awaited.is_empty() => {
-                if hook.is_some() || is_taken_over {
-                    changed.enter(&status.node, status.storage);
-                }
-                TakeoverStep::Act
+        } else if status.suspension.is_some() {
+            TakeoverStep::StayIdle
+        } else if changed.awaited.is_empty() {
+            if hook.is_some() || is_taken_over {
+                changed.enter(&status.node, status.storage);
             }
-            Some(_) | None => match changed.failed_holder(reports) {
-                Some(holder) => TakeoverStep::HandBack(holder.clone(), status.timing.heartbeat()),
-                None if is_long || self.failed > 0 => TakeoverStep::Wait(POLL_SLOWLY),
-                None => TakeoverStep::Wait(POLL_EVERY),
-            },
+            TakeoverStep::Act
+        } else {
+            self.hand_back_or_wait(&changed, reports)
         };
         *record = changed;
         step
+    }
+
+    /// The step of a winner that can neither act nor fence now.
+    fn hand_back_or_wait(
+        &self,
+        record: &HolderRecord,
+        reports: &HolderReports<'_>,
+    ) -> TakeoverStep {
+        if let Some(holder) = record.failed_holder(reports) {
+            return TakeoverStep::HandBack(holder.clone(), reports.status.timing.heartbeat());
+        }
+        if self.is_long(reports) || self.failed > 0 {
+            return TakeoverStep::Wait(POLL_SLOWLY);
+        }
+        TakeoverStep::Wait(POLL_EVERY)
+    }
+
+    /// Whether the winner has waited for longer than a connected peer needs to report.
+    fn is_long(&self, reports: &HolderReports<'_>) -> bool {
+        reports.status.at.waited_since(self.began) >= reports.status.timing.dead_after()
     }
 
     /// A run of the hook has failed. Returns how often that has happened.
@@ -145,16 +161,26 @@ impl Takeover {
         reports: &HolderReports<'_>,
         hook: &FencePolicy,
     ) -> Option<Vec<Vec<NodeId>>> {
-        let is_replaced = |node: &NodeId| record.is_replaced(node, reports);
-        let others = record.former().filter(|it| **it != reports.status.node && !is_replaced(it));
-        let (suspects, lost): (Vec<_>, Vec<_>) =
-            others.cloned().partition(|node| record.suspects.contains_key(node));
-        let groups = lost.into_iter().map(|node| vec![node]).chain([suspects]);
-        let groups: Vec<_> = groups.filter(|nodes| !nodes.is_empty()).collect();
-        let is_due = !groups.is_empty() || record.former().any(is_replaced);
+        let mut groups = Vec::new();
+        let mut suspects = Vec::new();
+        for node in record.former() {
+            if *node == reports.status.node || record.is_replaced(node, reports) {
+                continue;
+            }
+            if record.suspects.contains_key(node) {
+                suspects.push(node.clone());
+            } else {
+                groups.push(vec![node.clone()]);
+            }
+        }
+        if !suspects.is_empty() {
+            groups.push(suspects);
+        }
+        let is_due =
+            !groups.is_empty() || record.former().any(|it| record.is_replaced(it, reports));
         let is_ignored = record.awaited.is_empty()
             && hook.ignored_after.is_some_and(|runs| self.failed >= runs || groups.is_empty());
-        (is_due && !is_ignored).then_some(groups)
+        if is_due && !is_ignored { Some(groups) } else { None }
     }
 
     /// Whether waiting may spare a run. A peer that is connected will report within `dead_after`
@@ -168,7 +194,8 @@ impl Takeover {
         hook: &FencePolicy,
     ) -> bool {
         let status = reports.status;
-        let (waited, dead_after) = (status.at.waited_since(self.began), status.timing.dead_after());
+        let waited = status.at.waited_since(self.began);
+        let dead_after = status.timing.dead_after();
         let former = status.peers.iter().filter(|it| record.former().any(|id| *id == it.id));
         former.filter(|peer| !peer.is_defunct).any(|peer| match peer.undo {
             Some(UndoState::Pending(_)) => waited < dead_after + hook.timeout + hook.longest_grace,
@@ -200,11 +227,13 @@ impl HolderNews {
     ) -> Vec<Input> {
         let mut news = Vec::new();
         let is_held = holders.held_by(ActivationGate::Fence).is_some();
-        if holders.has_lease() && mem::replace(&mut self.is_held, is_held) != is_held {
+        if holders.has_lease() && is_held != self.is_held {
+            self.is_held = is_held;
             news.push(Input::AwaitsFence(is_held));
         }
         let is_holder = need == CleanupNeed::Some || record.holders.contains_key(me);
-        if mem::replace(&mut self.is_holder, is_holder) != is_holder {
+        if is_holder != self.is_holder {
+            self.is_holder = is_holder;
             news.push(Input::IsHolder(is_holder));
         }
         let former: BTreeSet<_> = record.former().filter(|it| *it != me).cloned().collect();

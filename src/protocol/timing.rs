@@ -137,7 +137,10 @@ impl Timing {
     /// How long a reply is waited for: a heartbeat. An adapting timing has quick heartbeats, but
     /// has to work on any link that the default timing works on.
     pub fn reply_time(&self) -> Duration {
-        self.adapt.map_or(self.heartbeat, |_| self.heartbeat.max(self.dead_after / 8))
+        if self.adapt.is_none() {
+            return self.heartbeat;
+        }
+        self.heartbeat.max(self.dead_after / 8)
     }
 
     /// How long all others wait for the successor of a handover (R40). It is silent while it writes
@@ -167,9 +170,15 @@ impl Timing {
         drift_ppm: u64,
         stagger: Duration,
     ) -> Result<Self, TimingError> {
-        let (adapt, shortest_promise) = (None, dead_after);
-        let timing =
-            Self { heartbeat, dead_after, stop, drift_ppm, stagger, adapt, shortest_promise };
+        let timing = Self {
+            heartbeat,
+            dead_after,
+            stop,
+            drift_ppm,
+            stagger,
+            adapt: None,
+            shortest_promise: dead_after,
+        };
         let range = Duration::from_millis(200)..=Duration::from_secs(300);
         if !range.contains(&dead_after) {
             return Err(TimingError::DeadAfterOutOfRange);

@@ -30,11 +30,12 @@ impl NodeId {
     pub fn new(text: &str) -> Option<Self> {
         let allowed = |b: u8| b.is_ascii_alphanumeric() || matches!(b, b'.' | b'_' | b'-');
         let fits = !text.is_empty() && text.len() <= Self::LENGTH_MAX;
-        (fits && text.bytes().all(allowed)).then(|| {
-            let head = text.bytes().chain(core::iter::repeat(0)).take(8);
-            let head = head.fold(0, |head, byte| head << 8 | u64::from(byte));
-            Self { head, text: text.into() }
-        })
+        if !fits || !text.bytes().all(allowed) {
+            return None;
+        }
+        let padded = text.bytes().chain(core::iter::repeat(0)).take(8);
+        let head = padded.fold(0, |head, byte| head << 8 | u64::from(byte));
+        Some(Self { head, text: text.into() })
     }
 
     /// The name as text.
@@ -101,7 +102,8 @@ macro_rules! opaque_bytes {
                 }
                 let mut bytes = [0; $size];
                 for (byte, pair) in bytes.iter_mut().zip(digits.as_chunks::<2>().0) {
-                    let [high, low] = [hex_digit(pair[0])?, hex_digit(pair[1])?];
+                    let high = hex_digit(pair[0])?;
+                    let low = hex_digit(pair[1])?;
                     *byte = high << 4 | low;
                 }
                 Some(Self(bytes))
@@ -260,7 +262,8 @@ impl Moment {
 
 impl fmt::Debug for Moment {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let [boot, raw] = [self.boot_ns / 1_000, self.raw_ns / 1_000];
+        let boot = self.boot_ns / 1_000;
+        let raw = self.raw_ns / 1_000;
         write!(f, "{boot}us")?;
         if boot == raw { Ok(()) } else { write!(f, "/{raw}us") }
     }

@@ -26,8 +26,8 @@ impl UndoState {
     /// The term that could not be undone. A node that never was master has none.
     pub(crate) fn failed_term(self) -> Option<Term> {
         match self {
-            Self::Failed(term) => Some(term).filter(|term| *term != Term::default()),
-            Self::Done | Self::Pending(_) => None,
+            Self::Done | Self::Pending(_) | Self::Failed(Term(0)) => None,
+            Self::Failed(term) => Some(term),
         }
     }
 
@@ -44,8 +44,8 @@ impl UndoState {
     /// The term that is not undone, whether or not an attempt has failed.
     pub fn open_term(self) -> Option<Term> {
         match self {
-            Self::Pending(term) | Self::Failed(term) => Some(term).filter(|it| *it != Term(0)),
-            Self::Done => None,
+            Self::Done | Self::Pending(Term(0)) | Self::Failed(Term(0)) => None,
+            Self::Pending(term) | Self::Failed(term) => Some(term),
         }
     }
 }

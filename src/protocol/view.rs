@@ -4,6 +4,7 @@ use alloc::vec::Vec;
 
 use crate::activity::Activity;
 use crate::membership::{Member, Unheard};
+use crate::message::PeerState;
 use crate::node::{Node, Role};
 use crate::node_state::NodeState;
 use crate::status::{
@@ -18,6 +19,7 @@ pub(crate) fn of(node: &Node, now: Moment) -> Status {
     let voter = &node.voter;
     let durable = voter.durable();
     let config = &durable.committed.config;
+    let master = node.cluster_view.master.as_ref();
     let acting_until = match voter.activity {
         Activity::Acting { until, .. } if !now.may_have_reached(until) => Some(until),
         Activity::Acting { .. } | Activity::Idle | Activity::Stopping { .. } => None,
@@ -31,7 +33,7 @@ pub(crate) fn of(node: &Node, now: Moment) -> Status {
         generation: durable.identity.generation,
         current_role: current_role(node, acting_until.is_some()),
         term: durable.term,
-        master: node.cluster_view.master.as_ref().map(|master| KnownMaster {
+        master: master.map(|master| KnownMaster {
             id: master.id.clone(),
             address: address_of(voter, &master.id),
             term: master.term,
@@ -56,17 +58,9 @@ pub(crate) fn of(node: &Node, now: Moment) -> Status {
         fitness: voter.fitness.clone(),
         has_given_up: voter.has_given_up,
         has_failed_to_undo: voter.has_failed_to_undo,
-        next_step: node
-            .cluster_view
-            .master
-            .as_ref()
-            .and_then(|master| voter.next_step_of(&master.id, now)),
+        next_step: master.and_then(|master| voter.next_step_of(&master.id, now)),
         hold_off_left: voter.hold_off_left(now),
-        failback: node
-            .cluster_view
-            .master
-            .as_ref()
-            .and_then(|master| voter.failback_by(&master.id, now)),
+        failback: master.and_then(|master| voter.failback_by(&master.id, now)),
         fault: voter.standing_fault(now).cloned(),
         quorum_have: voter.voters_heard(now),
         quorum_need: voter.members().majority(),
@@ -140,7 +134,7 @@ fn peer(voter: &NodeState, member: &Member, now: Moment) -> PeerStatus {
     let known = voter.peers.get(&member.id);
     let heard = voter.peers.heard(&member.id, now, dead_after);
     let presence = known.map(|peer| &peer.presence);
-    let is_spoken_of = voter.counts(&voter.me, voter.durable().identity.storage);
+    let is_voter = voter.counts(&voter.me, voter.durable().identity.storage);
     PeerStatus {
         id: member.id.clone(),
         address: member.address.clone(),
@@ -150,7 +144,7 @@ fn peer(voter: &NodeState, member: &Member, now: Moment) -> PeerStatus {
         may_lead: member.may_lead(),
         is_heard: heard.is_some(),
         // Peers report only which voters they hear, so nothing can be concluded for other nodes.
-        hears_us: heard.filter(|_| is_spoken_of).map(|peer| peer.hears_us),
+        hears_us: if is_voter { heard.map(|peer| peer.hears_us) } else { None },
         last_heard: known.map(|peer| now.held_since(peer.last_heard)),
         streak: heard.map(|peer| now.held_since(peer.streak_start)),
         round_trip: heard.and_then(|peer| peer.round_trip),
@@ -158,10 +152,7 @@ fn peer(voter: &NodeState, member: &Member, now: Moment) -> PeerStatus {
         term: presence.map(|presence| presence.term),
         is_vote_ready: heard.map(|peer| peer.presence.is_vote_ready),
         undo: heard.and_then(|peer| peer.presence.undo).map(|report| report.state),
-        last_undo: presence.map(|presence| {
-            let alive = presence.is_stopping.then_some(UndoState::Pending(Term::default()));
-            presence.undo.unwrap_or_default().state.and(alive.unwrap_or_default())
-        }),
+        last_undo: presence.map(last_undo),
         is_defunct: heard.is_some_and(|peer| peer.presence.is_defunct),
         release: voter.releases.get(&member.id).copied(),
         is_healthy: heard.map(|peer| peer.presence.is_healthy),
@@ -172,6 +163,12 @@ fn peer(voter: &NodeState, member: &Member, now: Moment) -> PeerStatus {
         is_clock_deviant: known.is_some_and(|peer| peer.is_clock_deviant()),
         clock: known.and_then(|peer| peer.clock_rate()),
     }
+}
+
+/// A peer has not cleaned up while anything that it ran as master is alive, whatever it reports.
+fn last_undo(presence: &PeerState) -> UndoState {
+    let reported = presence.undo.unwrap_or_default().state;
+    if presence.is_stopping { reported.and(UndoState::Pending(Term::default())) } else { reported }
 }
 
 /// What would prevent the election of another master if the present one were lost now. Also if this
@@ -185,62 +182,82 @@ fn blockers(node: &Node, now: Moment) -> Vec<FailoverBlocker> {
         found.push(FailoverBlocker::StorageFailed);
     }
     let master = node.cluster_view.master.as_ref().map(|master| &master.id);
-    let is_left = |id: &NodeId| Some(id) != master;
     let heard = |id: &NodeId| voter.peers.heard(id, now, voter.dead_after());
-    let others: Vec<&Member> =
-        voter.other_voters().filter(|m| is_left(&m.id) && heard(&m.id).is_some()).collect();
-    let own = voter.own_vote().filter(|_| is_left(&voter.me));
+    let others: Vec<&Member> = voter
+        .other_voters()
+        .filter(|it| Some(&it.id) != master && heard(&it.id).is_some())
+        .collect();
+    let own = if master == Some(&voter.me) { None } else { voter.own_vote() };
     let remaining = others.len() + usize::from(own.is_some());
     let need = voter.members().majority();
     if remaining < need {
         found.push(FailoverBlocker::TooFewVoters { remaining, need });
     }
-    let unready = others
-        .iter()
-        .filter(|member| heard(&member.id).is_some_and(|peer| !peer.presence.is_vote_ready));
-    found.extend(unready.map(|member| FailoverBlocker::NotVoteReady(member.id.clone())));
+    for member in &others {
+        if heard(&member.id).is_some_and(|peer| !peer.presence.is_vote_ready) {
+            found.push(FailoverBlocker::NotVoteReady(member.id.clone()));
+        }
+    }
     if own.is_some() && !voter.is_vote_ready(now) && !voter.is_storage_failed() {
         found.push(FailoverBlocker::NotVoteReady(voter.me.clone()));
     }
     found.extend(succession::blocker(voter, others.iter().copied().chain(own), master, now));
-    let asked = voter.own_vote().map(|own| &own.id).filter(|me| Some(*me) != master);
-    let lost = master.into_iter().flat_map(|master| [master].into_iter().chain(asked));
-    found.extend(lost.filter_map(|lost| apart(voter, lost, now)));
+    if let Some(master) = master {
+        found.extend(apart(voter, master, now));
+        if let Some(own) = own {
+            found.extend(apart(voter, &own.id, now));
+        }
+    }
     found
 }
 
 /// Whether enough voters would be left without `lost`, but could not elect a master because too few
 /// of them hear each other.
 fn apart(voter: &NodeState, lost: &NodeId, now: Moment) -> Option<FailoverBlocker> {
-    let is_here = |member: &&Member| match voter.own_vote() {
-        Some(own) if own.id == member.id => true,
-        Some(_) | None => voter.heard(member, now).is_some(),
-    };
-    let left: Vec<&Member> =
-        voter.members().voters().filter(|member| member.id != *lost).filter(is_here).collect();
-    // Each voter reports the voters that it hears, and whose clocks can be relied on.
-    let hears = |listener: &Member, speaker: &Member| {
-        let known = voter.peers.get(&listener.id);
-        match known.filter(|_| listener.id != voter.me) {
-            Some(peer) => peer.presence.hears.contains(&speaker.id),
-            None => voter.can_rely_on(speaker, now),
+    let mut left = Vec::new();
+    for member in voter.members().voters().filter(|member| member.id != *lost) {
+        let is_me = voter.own_vote().is_some_and(|own| own.id == member.id);
+        if is_me || voter.heard(member, now).is_some() {
+            left.push(member);
         }
-    };
-    let unheard = |one: &Member, other: &Member| {
-        let (speaker, listener) = match (hears(one, other), hears(other, one)) {
-            _ if one.id == other.id => return None,
-            (true, true) => return None,
-            (false, _) => (other, one),
-            (true, false) => (one, other),
-        };
-        Some(Unheard { speaker: speaker.id.clone(), listener: listener.id.clone() })
-    };
+    }
     let need = voter.members().majority();
-    let reached = |one: &&Member| left.iter().filter(|it| unheard(one, it).is_none()).count();
+    let reached = |one: &&Member| {
+        left.iter().filter(|other| failing_direction(voter, one, other, now).is_none()).count()
+    };
     let best = left.iter().copied().filter(|member| member.may_lead()).max_by_key(reached)?;
     if left.len() < need || reached(&best) >= need {
         return None;
     }
-    let unheard = left.iter().find_map(|other| unheard(best, other))?;
+    let unheard = left.iter().find_map(|other| failing_direction(voter, best, other, now))?;
     Some(FailoverBlocker::Apart { without: lost.clone(), unheard })
+}
+
+/// A direction between two voters in which no messages arrive.
+fn failing_direction(
+    voter: &NodeState,
+    one: &Member,
+    other: &Member,
+    now: Moment,
+) -> Option<Unheard> {
+    if one.id == other.id {
+        return None;
+    }
+    if !hears(voter, one, other, now) {
+        return Some(Unheard { speaker: other.id.clone(), listener: one.id.clone() });
+    }
+    if !hears(voter, other, one, now) {
+        return Some(Unheard { speaker: one.id.clone(), listener: other.id.clone() });
+    }
+    None
+}
+
+/// Each voter reports the voters that it hears, and whose clocks can be relied on.
+fn hears(voter: &NodeState, listener: &Member, speaker: &Member, now: Moment) -> bool {
+    if listener.id != voter.me
+        && let Some(peer) = voter.peers.get(&listener.id)
+    {
+        return peer.presence.hears.contains(&speaker.id);
+    }
+    voter.can_rely_on(speaker, now)
 }

@@ -7,7 +7,6 @@ use core::time::Duration;
 
 use crate::durable::Durable;
 use crate::lease::Promise;
-use crate::membership::Member;
 use crate::message::{VoteRefusal, VoteRequest};
 use crate::mutant::{Mutation, Rule};
 use crate::outlook::MasterPosition;
@@ -49,8 +48,9 @@ impl VoteContext<'_> {
             return Err(VoteRefusal::StaleTerm { mine });
         }
         self.check_candidate(from, asked)?;
-        let taken = self.durable.vote.as_ref().filter(|by| asked.term == mine && *by != from);
-        if let Some(by) = taken
+        if let Some(by) = &self.durable.vote
+            && asked.term == mine
+            && by != from
             && self.keeps(Rule::OneVotePerTerm)
         {
             return Err(VoteRefusal::AlreadyVoted { by: by.clone() });
@@ -80,14 +80,17 @@ impl VoteContext<'_> {
             verdict => verdict?,
         }
         let members = &self.durable.accepted.config.members;
-        let is_known_disk =
-            |member: &&Member| member.storage == asked.storage || !self.keeps(Rule::StorageCounts);
-        let may_lead = |member: &Member| member.may_lead() || !self.keeps(Rule::LeadersMayLead);
-        let knows = members.find(from).filter(is_known_disk).is_some_and(may_lead);
-        if knows { Ok(()) } else { Err(VoteRefusal::NotAVoter) }
+        let Some(member) = members.find(from) else { return Err(VoteRefusal::NotAVoter) };
+        if member.storage != asked.storage && self.keeps(Rule::StorageCounts) {
+            return Err(VoteRefusal::NotAVoter);
+        }
+        if !member.may_lead() && self.keeps(Rule::LeadersMayLead) {
+            return Err(VoteRefusal::NotAVoter);
+        }
+        Ok(())
     }
 
-    /// Checks that nothing forbids this node to vote for `candidate`, whatever document that has.
+    /// Checks that nothing forbids this node to vote for `candidate`, apart from its document.
     fn not_bound(&self, candidate: &NodeId) -> Result<(), VoteRefusal> {
         if !self.is_storage_writable {
             return Err(VoteRefusal::StorageFailed);
@@ -103,16 +106,22 @@ impl VoteContext<'_> {
         if self.is_stopping && self.keeps(Rule::VoteWhileStopping) {
             return Err(VoteRefusal::StillStopping);
         }
-        let is_over = |promise: &Promise| {
-            self.now.may_have_reached(promise.until) && !self.keeps(Rule::PromiseBySlowerClock)
-        };
-        let other = self.promise.filter(|p| p.holder != *candidate && !is_over(p));
-        match other.and_then(|p| p.remaining(self.now).map(|left| (p.holder.clone(), left))) {
-            Some((to, remaining)) if self.keeps(Rule::PromiseBinds) => {
-                Err(VoteRefusal::Promised { to, remaining })
-            }
-            Some(_) | None => Ok(()),
+        if let Some(promise) = self.promise
+            && promise.holder != *candidate
+            && let Some(remaining) = self.promise_left(promise)
+            && self.keeps(Rule::PromiseBinds)
+        {
+            return Err(VoteRefusal::Promised { to: promise.holder.clone(), remaining });
         }
+        Ok(())
+    }
+
+    /// A promise binds until both clocks have reached its end (R21).
+    fn promise_left(&self, promise: &Promise) -> Option<Duration> {
+        if self.now.may_have_reached(promise.until) && !self.keeps(Rule::PromiseBySlowerClock) {
+            return None;
+        }
+        promise.remaining(self.now)
     }
 
     /// The winner's document replaces all others. So it has to be newer than this node's, or the
@@ -133,34 +142,38 @@ impl VoteContext<'_> {
     /// No node becomes master whose data is too far behind that of the lost master (R98), or that
     /// of this node (R72). Data of unknown age is older than any.
     fn data(&self, from: &NodeId, asked: &VoteRequest) -> Result<(), VoteRefusal> {
-        if let Some(last) = self.barring(from, asked.freshness).filter(|_| !is_data_accepted(asked))
+        if !is_data_accepted(asked)
+            && let Some(last) = self.barring(from, asked.freshness)
         {
-            let (master, at) = (last.master.clone(), last.value);
-            return Err(VoteRefusal::BehindLastMaster { master, at });
+            return Err(VoteRefusal::BehindLastMaster {
+                master: last.master.clone(),
+                at: last.value,
+            });
         }
-        match self.max_lag_for(asked).zip(self.freshness) {
-            Some((max_lag, mine))
-                if is_older(asked.freshness, mine, max_lag)
-                    && self.barring(&self.durable.identity.node, Some(mine)).is_none()
-                    && self.keeps(Rule::DataCheck) =>
-            {
-                Err(VoteRefusal::DataBehind { mine })
-            }
-            Some(_) | None => Ok(()),
+        let Some(max_lag) = self.max_lag_for(asked) else { return Ok(()) };
+        let Some(mine) = self.freshness else { return Ok(()) };
+        let could_lead_instead = self.barring(&self.durable.identity.node, Some(mine)).is_none();
+        if is_older(asked.freshness, mine, max_lag)
+            && could_lead_instead
+            && self.keeps(Rule::DataCheck)
+        {
+            return Err(VoteRefusal::DataBehind { mine });
         }
+        Ok(())
     }
 
     /// The limit for the comparison with this node's data, if there is one. A node that cannot lead
     /// compares nothing: nobody could be elected in the place of the candidate that it refuses.
     pub(crate) fn max_lag_for(&self, asked: &VoteRequest) -> Option<u64> {
         let config = &self.durable.accepted.config;
-        let own = config.members.find(&self.durable.identity.node);
-        config
-            .election
-            .max_lag
-            .filter(|_| own.is_some_and(Member::may_lead) && !is_data_accepted(asked))
+        let own = config.members.find(&self.durable.identity.node)?;
+        if !own.may_lead() || is_data_accepted(asked) {
+            return None;
+        }
+        config.election.max_lag
     }
 
+    /// The position that keeps `id`, whose data is at `value`, from being elected (R98).
     fn barring(&self, id: &NodeId, value: Option<u64>) -> Option<&MasterPosition> {
         let limit = self.durable.accepted.config.election.max_lag_on_failover;
         self.last_master

@@ -38,7 +38,9 @@ impl Master {
             }
             Placement::Failback(to) => {
                 let plan = Plan::unasked(Some(to), StopReason::Failback, now);
-                self.plan = Some(plan).filter(|plan| !plan.yields_to_job(voter));
+                if !plan.yields_to_job(voter) {
+                    self.plan = Some(plan);
+                }
             }
             Placement::Move(choices) => {
                 let is_leaving = voter.fitness.unfitness == Some(Unfitness::Leaving);
@@ -65,13 +67,16 @@ impl Master {
         } else {
             return None;
         };
-        let is_due = now.has_surely_reached(self.shortest_term_end(voter));
-        (is_due && self.handover_check(voter, now).best().is_some()).then_some(reason)
+        if !now.has_surely_reached(self.shortest_term_end(voter)) {
+            return None;
+        }
+        let has_successor = self.handover_check(voter, now).best().is_some();
+        has_successor.then_some(reason)
     }
 
     fn placement(&self, voter: &NodeState, now: Moment) -> Placement {
         let failback = self.due_failback(voter, now);
-        if !voter.moves_by_itself() || voter.fitness.is_fit() && failback.is_none() {
+        if !voter.moves_by_itself() || (voter.fitness.is_fit() && failback.is_none()) {
             return Placement::Stay(NextStep::Stay);
         }
         let candidates = self.handover_check(voter, now).available();
@@ -99,7 +104,8 @@ impl Master {
         }
     }
 
-    /// If an unfit node has just won, it was the last one left, or the attempts of the others failed.
+    /// The earliest time at which this master yields by itself. It does not yield at once: an unfit
+    /// node wins only if it is the last one left, or if the attempts of the others have failed.
     fn shortest_term_end(&self, voter: &NodeState) -> Moment {
         if self.has_begun_to_leave {
             self.won_at

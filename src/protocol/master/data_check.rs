@@ -12,7 +12,7 @@ use crate::message::HandoverRefusal;
 use crate::mutant::Rule;
 use crate::node_state::NodeState;
 use crate::transition::Transition;
-use crate::types::{Moment, NodeId};
+use crate::types::Moment;
 
 /// The progress of the comparison.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
@@ -35,9 +35,12 @@ impl Master {
         let stop = self.planned_stop.clone()?;
         let PlannedStop { reason, successor, .. } = stop.clone();
         let max_lag = handover::lag_limit(voter, &reason);
-        let matters = self.has_acted && (max_lag.is_some() || voter.elects_by_data());
-        let matters = matters && !stop.is_for_next_term(voter);
-        self.data_check.is_done |= !matters || !voter.keeps(Rule::SampleAfterStop);
+        let matters = self.has_acted
+            && (max_lag.is_some() || voter.elects_by_data())
+            && !stop.is_for_next_term(voter);
+        if !matters || !voter.keeps(Rule::SampleAfterStop) {
+            self.data_check.is_done = true;
+        }
         if self.data_check.is_done || voter.activity != Activity::Idle {
             return None;
         }
@@ -51,12 +54,13 @@ impl Master {
             self.data_check.is_done = true;
             return None;
         };
-        let has_data = |id: &NodeId| voter.check_successor_data(id, max_lag, now).is_ok();
         let mut successors = Vec::new();
         if !self.data_check.is_named && voter.sampler.has_command {
             successors = self.handover_check(voter, now).successors(stop.choices.as_deref(), None);
         }
-        let chosen = successors.into_iter().chain([successor.clone()]).find(has_data);
+        successors.push(successor.clone());
+        let chosen =
+            successors.into_iter().find(|id| voter.check_successor_data(id, max_lag, now).is_ok());
         if chosen.is_none() && voter.may_catch_up(since, now) {
             return None;
         }

@@ -15,7 +15,7 @@ use crate::activity::Activity;
 use crate::edit_tracker::EditOrigin;
 use crate::effects::{ActivityOrder, Event, StopLimit, StopReason};
 use crate::fitness::Unfitness;
-use crate::handover::Plan;
+use crate::handover::{HandoverCheck, Plan};
 use crate::message::{HandoverRefusal, HandoverReply, Message, Release};
 use crate::mutant::Rule;
 use crate::node_state::NodeState;
@@ -150,6 +150,23 @@ impl PlannedStop {
             && voter.keeps(Rule::FaultKeepsService)
     }
 
+    /// Whether this node has cleaned up, `successor` will fence it, or an operator insists (R85).
+    fn may_release_to(&self, successor: &NodeId, voter: &NodeState) -> bool {
+        let is_covered = voter.is_undone() || voter.is_fenced_by(successor) || self.is_forced;
+        is_covered || !voter.keeps(Rule::CallOffNotUndone)
+    }
+
+    /// Whether the `chosen` successor can still take over. Its failures do not count if the
+    /// placement or an operator has chosen it despite them (R177).
+    fn is_still_ready(&self, chosen: &NodeId, check: &HandoverCheck<'_>) -> bool {
+        let is_retry = self.is_named && check.voter.may_retry_on(chosen);
+        if self.choices.is_some() || is_retry {
+            check.check_apart_from_failures(chosen, None).is_ok()
+        } else {
+            check.check_within(chosen, None).is_ok()
+        }
+    }
+
     /// What is killed before its own time is over, and when.
     fn limit(&self, voter: &NodeState) -> Option<StopLimit> {
         let time = FAULT_STOP_MAX.max(voter.timing().stop());
@@ -207,8 +224,10 @@ impl Master {
 
     fn last_resort(&self, voter: &NodeState, reason: &StopReason, now: Moment) -> Option<NodeId> {
         let may_move = *reason == StopReason::Leaving || voter.moves_by_itself();
-        let may_move = may_move && !voter.keeps_term_unreleased();
-        if may_move { self.handover_check(voter, now).last_resort() } else { None }
+        if !may_move || voter.keeps_term_unreleased() {
+            return None;
+        }
+        self.handover_check(voter, now).last_resort()
     }
 
     /// Stops, to stand for a later term. The promises to this node keep the others from standing.
@@ -222,7 +241,7 @@ impl Master {
         let stop = PlannedStop::new(Plan::unasked(None, reason, now), None, voter, now);
         let is_slow = stop.is_slow(voter);
         self.begin_to_stop(voter, stop, now);
-        (!is_slow).then(|| self.stand_again(now))
+        if is_slow { None } else { Some(self.stand_again(now)) }
     }
 
     pub(super) fn stand_again(&self, now: Moment) -> Transition {
@@ -268,35 +287,45 @@ impl Master {
 
     /// Completes a planned end once everything that acted is dead. None until then.
     pub(super) fn finish(&mut self, voter: &mut NodeState, now: Moment) -> Option<Transition> {
-        self.planned_stop.as_mut()?.was_overdue |= voter.activity.is_overdue();
+        let stop = self.planned_stop.as_mut()?;
+        stop.was_overdue |= voter.activity.is_overdue();
         let is_dead = voter.activity == Activity::Idle && self.data_check.is_done;
-        let is_dead = is_dead || !voter.keeps(Rule::StopBeforeRelease);
-        self.planned_stop.as_mut().filter(|_| is_dead)?.stopped_at.get_or_insert(now);
+        if !is_dead && voter.keeps(Rule::StopBeforeRelease) {
+            return None;
+        }
+        stop.stopped_at.get_or_insert(now);
         if self.awaits_record(voter, now) {
             return None;
         }
         self.lease_renewal.is_releasing =
             self.awaits_attachment(voter, now) && voter.keeps(Rule::AttachmentArrives);
-        let stop = self.planned_stop.take_if(|_| !self.lease_renewal.is_releasing)?;
+        if self.lease_renewal.is_releasing {
+            return None;
+        }
+        let stop = self.planned_stop.take()?;
+        Some(self.end_term(voter, stop, now))
+    }
+
+    /// Everything has stopped: releases the term, or keeps mastership on this node.
+    fn end_term(&mut self, voter: &mut NodeState, stop: PlannedStop, now: Moment) -> Transition {
         if voter.keeps_term_unreleased() {
-            return Some(Transition::Follow(StandDelay::from(now)));
+            return Transition::Follow(StandDelay::from(now));
         }
         if stop.is_for_next_term(voter) {
-            return Some(self.stand_again(now));
+            return self.stand_again(now);
         }
         let may_call_off = stop.may_be_called_off(voter);
-        let successor = self.successor_now(voter, &stop, now);
-        let is_safe = |successor: &NodeId| {
-            let is_covered = voter.is_undone() || voter.is_fenced_by(successor) || stop.is_forced;
-            is_covered || !voter.keeps(Rule::CallOffNotUndone)
-        };
-        Some(match successor {
-            None if may_call_off => self.call_off(voter, stop, HandoverRefusal::SuccessorLost, now),
-            Some(id) if (may_call_off || stop.leaves_service_behind(voter)) && !is_safe(&id) => {
-                self.call_off(voter, stop, HandoverRefusal::NotUndone, now)
+        let Some(successor) = self.successor_now(voter, &stop, now) else {
+            if may_call_off {
+                return self.call_off(voter, stop, HandoverRefusal::SuccessorLost, now);
             }
-            successor => self.release(voter, successor, now),
-        })
+            return self.release(voter, None, now);
+        };
+        let may_stay = may_call_off || stop.leaves_service_behind(voter);
+        if may_stay && !stop.may_release_to(&successor, voter) {
+            return self.call_off(voter, stop, HandoverRefusal::NotUndone, now);
+        }
+        self.release(voter, Some(successor), now)
     }
 
     /// Whether the daemon has yet to commit the end of this term, and there is time for it (R169).
@@ -310,11 +339,13 @@ impl Master {
 
     /// Whether the last attachment is still on its way: the successor cannot win without it.
     fn awaits_attachment(&self, voter: &NodeState, now: Moment) -> bool {
-        self.planned_stop.as_ref().filter(|stop| stop.has_attached).is_some_and(|stop| {
-            let has_arrived = stop.successor.iter().all(|id| self.replication.is_held_by(id));
-            let waited = now.waited_since(stop.stopped_at.unwrap_or(now));
-            !has_arrived && waited < voter.timing().reply_time() * 2
-        })
+        let Some(stop) = &self.planned_stop else { return false };
+        let Some(successor) = &stop.successor else { return false };
+        if !stop.has_attached || self.replication.is_held_by(successor) {
+            return false;
+        }
+        let waited = now.waited_since(stop.stopped_at.unwrap_or(now));
+        waited < voter.timing().reply_time() * 2
     }
 
     /// The successor after the stop. If that took longer than a reply does, the replies on which
@@ -323,26 +354,25 @@ impl Master {
     fn successor_now(&self, voter: &NodeState, stop: &PlannedStop, now: Moment) -> Option<NodeId> {
         let took = stop.stopped_at.unwrap_or(now).waited_since(stop.began);
         let is_outdated = took > voter.timing().reply_time() && voter.keeps(Rule::SuccessorRecheck);
-        let handover_check = self.handover_check(voter, now);
-        let is_ready = |id: &NodeId| {
-            let is_excused = stop.choices.is_some() || stop.is_named && voter.may_retry_on(id);
-            if is_excused {
-                handover_check.check_apart_from_failures(id, None).is_ok()
-            } else {
-                handover_check.check_within(id, None).is_ok()
-            }
-        };
-        match &stop.successor {
-            chosen if !is_outdated || stop.was_overdue => chosen.clone(),
-            Some(chosen) if is_ready(chosen) => Some(chosen.clone()),
-            _ if voter.is_leaving => handover_check.last_resort(),
-            _ if stop.kind != EndKind::Optional => self.last_resort(voter, &stop.reason, now),
-            _ if stop.is_named => None,
-            _ => handover_check
-                .successors(stop.choices.as_deref(), voter.lag_limit())
-                .into_iter()
-                .next(),
+        if !is_outdated || stop.was_overdue {
+            return stop.successor.clone();
         }
+        let check = self.handover_check(voter, now);
+        if let Some(chosen) = &stop.successor
+            && stop.is_still_ready(chosen, &check)
+        {
+            return Some(chosen.clone());
+        }
+        if voter.is_leaving {
+            return check.last_resort();
+        }
+        if stop.kind != EndKind::Optional {
+            return self.last_resort(voter, &stop.reason, now);
+        }
+        if stop.is_named {
+            return None;
+        }
+        check.successors(stop.choices.as_deref(), voter.lag_limit()).into_iter().next()
     }
 
     /// Keeps mastership here, in the next term. Nothing is released, so no other node can stand.
@@ -353,12 +383,13 @@ impl Master {
         why: HandoverRefusal,
         now: Moment,
     ) -> Transition {
-        (voter.hold_off, voter.was_fault_called_off) = (None, stop.kind == EndKind::Fault);
+        voter.hold_off = None;
+        voter.was_fault_called_off = stop.kind == EndKind::Fault;
         if why == HandoverRefusal::NotUndone {
             // A service reports its own failed `stop`, and the end of that failure.
             voter.has_failed_to_undo = voter.fitness.services.values().all(|it| !it.awaits_stop);
             if !stop.reason.moves_by_hand() {
-                // That says nothing about the successor, and has a pause of its own.
+                // A failed cleanup is no try of the successor, and has a pause of its own.
                 voter.placement.attempt = None;
                 voter.back_off(now);
             }
@@ -389,7 +420,7 @@ impl Master {
             is_forced: self.is_forced,
         };
         let released = release.released();
-        for to in voter.other_voters().map(|m| m.id.clone()).collect::<Vec<_>>() {
+        for to in voter.other_voter_names() {
             voter.send(&to, Message::Release(release.clone()));
         }
         if let Some(successor) = &successor {
@@ -401,7 +432,8 @@ impl Master {
         }
         let me = voter.me.clone();
         voter.record_release(&me, released, now);
-        (voter.handover_backoff, voter.has_failed_to_undo) = (None, false);
+        voter.handover_backoff = None;
+        voter.has_failed_to_undo = false;
         // The successor goes first (R40).
         let voters = u32::try_from(voter.members().voters().count()).unwrap_or(u32::MAX);
         let pause = voter.timing().stagger().saturating_mul(voters.saturating_add(1));

@@ -16,7 +16,8 @@ use crate::outlook::{NextStep, OutageReport};
 use crate::preference;
 use crate::types::{Label, Moment, NodeId};
 
-/// The precision of a greater age. A heartbeat in which that changes has no compact form.
+/// The age of a longer outage is rounded down to this step, because a heartbeat in which the age
+/// changes has no compact form.
 const AGE_STEP_S: u64 = 30;
 
 /// What a node remembers for the placement.
@@ -48,8 +49,11 @@ pub(crate) struct Attempt {
 impl PeerState {
     /// Why the sender is unfit; `None` if it is fit.
     pub(crate) fn unfitness(&self) -> Option<&Unfitness> {
+        if self.is_healthy {
+            return None;
+        }
         let reason = self.outlook.as_ref().and_then(|outlook| outlook.unfitness.as_ref());
-        (!self.is_healthy).then(|| reason.unwrap_or(&Unfitness::Broken))
+        Some(reason.unwrap_or(&Unfitness::Broken))
     }
 
     /// The services that fail on the sender, if nothing else is wrong with it.
@@ -128,7 +132,7 @@ impl NodeState {
         ordered
     }
 
-    /// The key of that order. A newer file never outranks newer data.
+    /// The key by which `by_suitability` sorts. A newer service file never outranks newer data.
     pub(crate) fn severity_of(&self, id: &NodeId, now: Moment) -> Severity {
         if !self.keeps(Rule::RankByFitness) {
             return Severity::default();
@@ -291,11 +295,14 @@ impl NodeState {
     }
 
     fn own_outage(&self, now: Moment) -> OutageReport {
-        let is_recent = |at| now.waited_since(at) < self.dead_after();
+        let do_programs_fail = self
+            .placement
+            .programs_failed
+            .is_some_and(|at| now.waited_since(at) < self.dead_after());
         OutageReport {
             services: self.services_down(),
             is_total: self.is_unfit_as_a_whole(),
-            do_programs_fail: self.placement.programs_failed.is_some_and(is_recent),
+            do_programs_fail,
             starting: self.services_where(|it| it.is_starting && !it.is_down).cloned().collect(),
             is_waiting: self.awaits_fence,
             age_s: 0,
@@ -333,7 +340,10 @@ impl NodeState {
             report.services.clear();
             report.is_total = true;
         }
-        (report != OutageReport::default() || !self.fitness.is_fit()).then_some(report)
+        if report == OutageReport::default() && self.fitness.is_fit() {
+            return None;
+        }
+        Some(report)
     }
 
     /// What `master` will do about its outage, by this node's clocks.
@@ -371,16 +381,23 @@ impl NodeState {
 
     /// The gravest doubt about this node.
     pub(crate) fn doubt(&self) -> Option<Doubt> {
-        let any = |test: fn(&ServiceFitness) -> bool| self.fitness.services.values().any(test);
-        let all = [
-            (any(|it| it.is_stopped_after_failure), Doubt::StoppedAfterFailure),
-            (any(|it| it.awaits_backup), Doubt::AwaitsBackup),
-            (any(|it| it.is_outdated), Doubt::Outdated),
-            (any(|it| it.is_unanswered), Doubt::AddressUnanswered),
-            (self.has_given_up, Doubt::GaveUp),
-        ];
-        let doubts = all.into_iter().filter_map(|(applies, doubt)| applies.then_some(doubt));
-        if self.keeps(Rule::DoubtsCount) { doubts.max() } else { None }
+        if !self.keeps(Rule::DoubtsCount) {
+            return None;
+        }
+        let services = &self.fitness.services;
+        if self.has_given_up {
+            Some(Doubt::GaveUp)
+        } else if services.values().any(|it| it.is_unanswered) {
+            Some(Doubt::AddressUnanswered)
+        } else if services.values().any(|it| it.is_outdated) {
+            Some(Doubt::Outdated)
+        } else if services.values().any(|it| it.awaits_backup) {
+            Some(Doubt::AwaitsBackup)
+        } else if services.values().any(|it| it.is_stopped_after_failure) {
+            Some(Doubt::StoppedAfterFailure)
+        } else {
+            None
+        }
     }
 
     /// The services that make this node unfit for another reason than a failed run.

@@ -30,7 +30,7 @@ use crate::fitness::Suitability;
 use crate::mutant::{Mutation, Rule};
 use crate::outlook::NextStep;
 use crate::types::{Moment, NodeId};
-use outages::{OutageHistory, Workload};
+use outages::{Outage, OutageHistory, Workload};
 
 /// How long a master restarts a workload before a doubtful node is tried.
 const TRY_AFTER: Duration = Duration::from_secs(20);
@@ -88,7 +88,7 @@ pub(crate) struct Choice {
     pub(crate) prospect: Prospect,
     /// What its probes ruled out when it was chosen.
     pub(crate) ruled_out: BTreeSet<Workload>,
-    /// When mastership moves for its sake.
+    /// When a move to this node is due.
     due: Moment,
     /// From when on it may take a move that is due for another node. Otherwise two nodes that only
     /// look better could take turns for ever, and keep postponing a third.
@@ -162,17 +162,16 @@ fn choice(facts: &Facts<'_>, candidate: &Candidate, workload: &Workload) -> Opti
     }
     let mut turn = due;
     let prospect = if was_tried {
-        let end_of_wait = |since: Moment| {
-            let age = outage.age_at(since);
-            since.after(match (facts.has_working_service, looks_better) {
-                (false, _) => age.min(HARMLESS_WAIT_MAX),
-                // A probe may fail on whichever node has the traffic.
-                (true, true) => age,
-                (true, false) => age.saturating_mul(3).max(HARMFUL_WAIT_MIN),
-            })
+        let wait = if !facts.has_working_service {
+            RetryWait::Harmless
+        } else if looks_better {
+            RetryWait::Promising
+        } else {
+            RetryWait::Harmful
         };
-        turn = turn.latest(end_of_wait(last_failure?));
-        due = due.latest(end_of_wait(facts.history.last_failure_beside(facts.master)?));
+        turn = turn.latest(wait.end(outage, last_failure?));
+        let last_move = facts.history.last_failure_beside(facts.master)?;
+        due = due.latest(wait.end(outage, last_move));
         Prospect::Retry { failed_ago }
     } else if looks_better {
         Prospect::KnownBetter
@@ -180,6 +179,30 @@ fn choice(facts: &Facts<'_>, candidate: &Candidate, workload: &Workload) -> Opti
         Prospect::FirstTry { risks_working_service: !at_risk.is_empty(), failed_ago }
     };
     Some(Choice { id: candidate.id.clone(), prospect, ruled_out, due, turn })
+}
+
+/// The wait before a node is tried again in the same outage, by what the move puts at risk.
+#[derive(Clone, Copy)]
+enum RetryWait {
+    /// No service works on the master, so the move interrupts nothing.
+    Harmless,
+    /// The node looks better again. But a probe may fail on whichever node has the traffic.
+    Promising,
+    /// The move interrupts a working service for a node that looks no better.
+    Harmful,
+}
+
+impl RetryWait {
+    /// The end of a wait that began at `since`. It grows with the age of the outage.
+    fn end(self, outage: &Outage, since: Moment) -> Moment {
+        let age = outage.age_at(since);
+        let length = match self {
+            Self::Harmless => age.min(HARMLESS_WAIT_MAX),
+            Self::Promising => age,
+            Self::Harmful => age.saturating_mul(3).max(HARMFUL_WAIT_MIN),
+        };
+        since.after(length)
+    }
 }
 
 /// Whether something has failed on `node` after `since`, other than by a common cause that is over.

@@ -83,7 +83,7 @@ impl OutageHistory {
         self.failures.get(node)?.values().map(|it| it.at).reduce(Moment::latest)
     }
 
-    /// When mastership last left a failure behind.
+    /// The time of the last failure on any node other than `master`.
     pub(crate) fn last_failure_beside(&self, master: &NodeId) -> Option<Moment> {
         let others = self.failures.keys().filter(|node| *node != master);
         others.filter_map(|node| self.last_failure_on(node)).reduce(Moment::latest)
@@ -118,7 +118,7 @@ impl OutageHistory {
         }
     }
 
-    /// The same for some services.
+    /// It is not known yet whether these services work, so this time does not end their outages.
     pub(crate) fn note_starts(&mut self, services: &BTreeSet<Label>, now: Moment) {
         for service in services {
             if let Some(outage) = self.open.get_mut(&Workload::Service(service.clone())) {
@@ -128,8 +128,11 @@ impl OutageHistory {
     }
 
     pub(crate) fn least_age(&self, down: &BTreeSet<Workload>, now: Moment) -> Duration {
-        let outages = down.iter().map(|workload| self.outage(workload));
-        outages.map(|it| it.map_or(Duration::ZERO, |it| it.age_at(now))).min().unwrap_or_default()
+        let ages = down.iter().map(|workload| match self.outage(workload) {
+            Some(outage) => outage.age_at(now),
+            None => Duration::ZERO,
+        });
+        ages.min().unwrap_or_default()
     }
 
     /// The outages of `down` have lasted for at least `age`. Without this, two nodes that fence each

@@ -84,8 +84,12 @@ impl Suitability {
 
     /// What failed when the node last ran it.
     pub(super) fn past_failures(&self) -> BTreeSet<Workload> {
-        let services = self.failed_runs.iter().cloned().map(Workload::Service);
-        services.chain(self.has_given_up().then_some(Workload::Programs)).collect()
+        let mut failures: BTreeSet<_> =
+            self.failed_runs.iter().cloned().map(Workload::Service).collect();
+        if self.has_given_up() {
+            failures.insert(Workload::Programs);
+        }
+        failures
     }
 
     pub(crate) fn has_given_up(&self) -> bool {
