@@ -32,87 +32,42 @@
 //! - **P11 A failed disk silences its own node,** never the cluster.
 //! - **P12 No message can crash a node,** or make it grow beyond its limits.
 //!
-//! # Modules, in reading order
+//! # Folders, in reading order
 //!
-//! Data first, then rules, the state that all roles share, the roles, and the node that combines
-//! them.
+//! A folder uses only those above it, and the switches of [`mutant`].
+//!
+//! | folder | subject | begin at |
+//! |---|---|---|
+//! | `data` | ids, timing, members, messages, inputs, effects and the status | [`message`] |
+//! | `state` | what all roles share: the disk, votes, promises and peers; in `selection`, which node should lead | [`state::node_state`] |
+//! | `roles` | follower, candidate and master; the lease, replication, edits and handovers | [`roles::follower`] |
+//! | `identity` | founding, forced recovery, and duplicate clusters or processes | [`recovery`] |
+//! | `node` | the state machine that combines the roles | [`node::Node::step`] |
+//! | `mastership` | the order of stopping, the record of holders, fencing and jobs | [`lease_holders`] |
+//! | `runner` | the decisions of the service runner | [`runner::machine`] |
+//!
+//! Other crates name a public module without its folder, as in `quorate_protocol::types`, except
+//! for the modules of the runner.
 
 extern crate alloc;
 
-// data
-pub mod types;
-pub mod time;
-pub mod text;
-pub mod timing;
-pub mod membership;
-pub mod durable;
-pub mod recovery;
-pub mod meeting;
-pub mod edit;
-pub mod founding;
-pub mod fitness;
-pub mod outlook;
-pub mod undo;
-pub mod holders;
-mod departure;
-pub mod message;
-pub mod alarm;
-pub mod effects;
-pub mod status;
-pub mod encoding;
-// rules
 pub mod mutant;
-pub mod backoff;
-pub mod quorum;
-pub mod lease;
-pub(crate) mod deadline;
-pub(crate) mod liveness;
-pub(crate) mod register;
-pub(crate) mod vote;
-// shared state
-pub(crate) mod activity;
-pub(crate) mod disk_state;
-pub(crate) mod node_state;
-pub(crate) mod sampling;
-pub(crate) mod lag;
-pub(crate) mod preference;
-pub mod placement;
-pub(crate) mod eligibility;
-pub(crate) mod ranking;
-pub(crate) mod succession;
-pub(crate) mod promise;
-mod undo_tracking;
-pub(crate) mod failback;
-pub(crate) mod failback_count;
-pub(crate) mod adaptive;
-pub(crate) mod beats;
-pub(crate) mod crash_release;
-// roles
-pub(crate) mod transition;
-pub(crate) mod follower;
-pub(crate) mod candidate;
-pub(crate) mod lease_renewal;
-pub(crate) mod replication;
-pub(crate) mod handover;
-pub(crate) mod membership_change;
-pub(crate) mod edit_tracker;
-pub(crate) mod edit_check;
-pub(crate) mod master;
-// the node
-pub(crate) mod cluster_view;
-pub(crate) mod pending_handover;
-pub(crate) mod inbox;
-pub(crate) mod forwarded_edit;
+mod data;
+mod state;
+mod roles;
+mod identity;
 pub mod node;
-pub(crate) mod view;
-// what acts under its mastership
-pub mod lease_holders;
-pub mod jobs;
-pub(crate) mod job_mutant;
-pub mod duplicate_detector;
-pub mod fence_target;
-pub mod takeover;
+mod mastership;
 pub mod runner;
+
+pub use data::{
+    alarm, backoff, durable, edit, effects, encoding, fitness, membership, message, outlook,
+    quorum, status, text, time, timing, types, undo,
+};
+pub use identity::{duplicate_detector, founding, meeting, recovery};
+pub use mastership::{fence_target, holders, jobs, lease_holders, takeover};
+pub use state::lease;
+pub use state::selection::placement;
 
 #[cfg(test)]
 mod tests;

@@ -4,13 +4,13 @@
 //! that nothing is left (R138), or this node, as master, starts the same step again (R85). Until then a
 //! corrected service file can replace its `stop` (R137).
 
-use crate::backoff::restart_pause;
+use crate::data::backoff::restart_pause;
+use crate::data::types::Moment;
 use crate::runner::definition::{Definition, Role, Step};
 use crate::runner::effects::{FailureCause, RunId, StepFailure, StepOrder};
 use crate::runner::mutant::{RunnerRule, keeps};
 use crate::runner::record::AppliedStep;
 use crate::runner::round::Round;
-use crate::types::Moment;
 
 #[derive(Debug, Default)]
 pub(super) struct Cleanup {

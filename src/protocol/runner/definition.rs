@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::text::program_name;
+use crate::data::text::program_name;
 
 /// How long the start of a step may take, unless it has a `timeout`.
 pub const START_TIMEOUT: Duration = Duration::from_secs(90);

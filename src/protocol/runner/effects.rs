@@ -3,11 +3,11 @@
 use alloc::collections::BTreeMap;
 use core::time::Duration;
 
+use crate::data::types::Moment;
 use crate::runner::definition::Definition;
 use crate::runner::lease::Limits;
 use crate::runner::messages::{RunnerReport, Situation};
 use crate::runner::record::{AppliedStep, StepRecord};
-use crate::types::Moment;
 
 /// Something that has happened.
 #[derive(Clone, Debug)]

@@ -3,11 +3,11 @@
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
-use crate::fitness::{ServiceFitness, Unfitness};
+use crate::data::fitness::{ServiceFitness, Unfitness};
+use crate::data::types::{Label, Term};
+use crate::data::undo::UndoState;
 use crate::runner::messages::{LocalService, RunnerPhase, RunnerReport, RunnerUndo, ServiceState};
 use crate::runner::mutant::{RunnerRule, keeps};
-use crate::types::{Label, Term};
-use crate::undo::UndoState;
 
 /// The cleanup state of a node that has had services, until its runner has reported.
 pub fn before_first_report() -> UndoState {

@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use crate::types::Moment;
+use crate::data::types::Moment;
 
 /// When a step has to be stopped by force, and when it is killed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -13,6 +13,8 @@ use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use core::time::Duration;
 
+use crate::data::timing::FAULT_STOP_MAX;
+use crate::data::types::Moment;
 use crate::runner::cleanup::master_term;
 use crate::runner::definition::{Definition, Role};
 use crate::runner::effects::{
@@ -26,8 +28,6 @@ use crate::runner::record::{Environment, FoundRecord, StepRecord};
 use crate::runner::round::Round;
 use crate::runner::sequence::Sequence;
 use crate::runner::service::ServiceRun;
-use crate::timing::FAULT_STOP_MAX;
-use crate::types::Moment;
 
 /// What a planned stop may take beyond `stop` of the services: the stop by force.
 const GRACE_EXTRA: Duration = Duration::from_secs(5);

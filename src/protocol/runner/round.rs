@@ -2,13 +2,13 @@
 
 use alloc::sync::Arc;
 
+use crate::data::types::Moment;
 use crate::runner::definition::{Definition, Role};
 use crate::runner::effects::{Effects, Observations, RunId, StepOrder};
 use crate::runner::lease::Limits;
 use crate::runner::machine::{EnvironmentOf, RoleContext};
 use crate::runner::messages::Situation;
 use crate::runner::record::{AppliedStep, StepContext};
-use crate::types::Moment;
 
 pub(super) struct Round<'a> {
     pub(super) now: Moment,

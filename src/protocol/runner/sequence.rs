@@ -2,6 +2,7 @@
 
 use alloc::sync::Arc;
 
+use crate::data::types::Moment;
 use crate::runner::cleanup::{Cleanup, Inheritance};
 use crate::runner::definition::{Role, Step};
 use crate::runner::effects::{RunId, StepFailure, StepOrder, StepProgress};
@@ -9,7 +10,6 @@ use crate::runner::lease::Limits;
 use crate::runner::mutant::{RunnerRule, keeps};
 use crate::runner::record::{AppliedStep, StepContext};
 use crate::runner::round::Round;
-use crate::types::Moment;
 
 #[derive(Debug)]
 pub(super) struct Sequence {

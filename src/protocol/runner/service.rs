@@ -4,8 +4,10 @@
 use alloc::sync::Arc;
 use core::time::Duration;
 
-use crate::backoff::restart_pause;
-use crate::placement::outages::RECOVERED_AFTER;
+use crate::data::backoff::restart_pause;
+use crate::data::text::{REASON_BYTES_MAX, one_line};
+use crate::data::time::as_ms;
+use crate::data::types::Moment;
 use crate::runner::cleanup::{Cleanup, master_term};
 use crate::runner::definition::{Definition, Role, Step};
 use crate::runner::effects::{FailureCause, ProbeState, ServiceObservation, ServiceOrder};
@@ -17,9 +19,7 @@ use crate::runner::record::{AppliedStep, FailedRun};
 use crate::runner::rerun::{BackupProgress, Rerun, RerunAction};
 use crate::runner::round::Round;
 use crate::runner::sequence::Sequence;
-use crate::text::{REASON_BYTES_MAX, one_line};
-use crate::time::as_ms;
-use crate::types::Moment;
+use crate::state::selection::placement::outages::RECOVERED_AFTER;
 
 /// Failures within this time of each other count as a row.
 const ROW_WITHIN: Duration = Duration::from_secs(600);

@@ -3,10 +3,10 @@
 use core::time::Duration;
 
 use super::test_cluster::{A, B, C, TestCluster};
-use crate::disk_state::DiskState;
 use crate::effects::{ClientReply, EditOutcome};
 use crate::membership::{Failback, MemberRole};
 use crate::message::{Envelope, Fetch, Message};
+use crate::state::disk_state::DiskState;
 use crate::tests::sim::configs::{self, Settings};
 use crate::timing::Timing;
 use crate::types::{Moment, Position, Term};

@@ -8,10 +8,10 @@ use crate::lease::Promise;
 use crate::membership::Failback;
 use crate::message::{VoteRefusal, VoteRequest};
 use crate::mutant::Mutation;
+use crate::state::vote::VoteContext;
 use crate::tests::sim::configs::{self, Settings};
 use crate::timing::Timing;
 use crate::types::{Hash, Moment, Nonce, Position, TERM_JUMP_MAX, Term};
-use crate::vote::VoteContext;
 
 const NOW: Moment = Moment { boot_ns: 1_000_000_000, raw_ns: 1_000_000_000 };
 const SECOND: Duration = Duration::from_secs(1);

@@ -7,8 +7,8 @@ use std::panic::catch_unwind;
 use std::time::Duration;
 
 use super::random::Draw;
-use crate::job_mutant::{DISABLED, JobRule};
 use crate::jobs::{ATTEMPTS_MAX, Claim, JobOutcome, JobRecord, RunEnd, RunId, Slot, SlotState};
+use crate::mastership::job_mutant::{DISABLED, JobRule};
 use crate::text::Name;
 use crate::time::WallTime;
 

@@ -1,0 +1,20 @@
+//! The state that all roles share, and the rules for votes, promises and the disk.
+//!
+//! [`node_state::NodeState`] has the fields. Most other modules add the methods of one subject.
+
+pub(crate) mod node_state;
+pub(crate) mod disk_state;
+pub(crate) mod register;
+pub mod lease;
+pub(crate) mod promise;
+pub(crate) mod vote;
+pub(crate) mod liveness;
+pub(crate) mod beats;
+pub(crate) mod adaptive;
+pub(crate) mod activity;
+mod undo_tracking;
+pub(crate) mod crash_release;
+mod departure;
+pub(crate) mod deadline;
+pub(crate) mod cluster_view;
+pub(crate) mod selection;
