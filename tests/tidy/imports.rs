@@ -6,29 +6,14 @@ use std::fs;
 
 use super::source::{Source, code_of, program_files, root};
 
-/// Protocol files that only describe; they use nothing but each other.
-const DATA: &[&str] = &[
-    "types",
-    "timing",
-    "membership",
-    "quorum",
-    "edit",
-    "fitness",
-    "outlook",
-    "undo",
-    "message",
-    "durable",
-    "alarm",
-    "effects",
-    "status",
-    "encoding",
-];
+/// The folder of the protocol that only describes; it uses no other.
+const DATA: &str = "data";
 
 /// Protocol files that hold one role each; only the hub composes them.
 const ROLES: [&str; 3] = ["follower", "candidate", "master"];
 
-/// Protocol files that are the hub: the node, and its sides too large for one file.
-const HUB: [&str; 5] = ["node", "inbox", "pending_handover", "forwarded_edit", "view"];
+/// The folder of the protocol that is the hub.
+const HUB: &str = "node";
 
 #[test]
 fn the_table_in_lib_rs_has_every_crate_with_those_that_it_uses() {
@@ -125,7 +110,7 @@ fn the_protocol_uses_nothing_that_can_read_a_clock_or_a_file() {
 #[test]
 fn the_roles_never_use_each_other_and_only_the_hub_composes_them() {
     let wrong = protocol_uses(|user, used| {
-        let at_home = user == used || HUB.contains(&user);
+        let at_home = user == used || user == HUB;
         ROLES.contains(&used) && !at_home
     });
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
@@ -133,24 +118,23 @@ fn the_roles_never_use_each_other_and_only_the_hub_composes_them() {
 
 #[test]
 fn the_data_of_the_protocol_uses_no_rule() {
-    let wrong = protocol_uses(|user, used| DATA.contains(&user) && !DATA.contains(&used));
+    let wrong = protocol_uses(|user, used| user == DATA && used != DATA);
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
 #[test]
 fn nobody_in_the_protocol_uses_the_hub_from_outside() {
-    let wrong = protocol_uses(|user, used| HUB.contains(&used) && !HUB.contains(&user));
+    let wrong = protocol_uses(|user, used| used == HUB && user != HUB);
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-/// Every use of one protocol file by another that is `wrong(user, used)`.
+/// Every use of one layer of the protocol by another that is `wrong(user, used)`.
 fn protocol_uses(wrong: impl Fn(&str, &str) -> bool) -> Vec<String> {
     let mut found = Vec::new();
     for source in program_files("src/protocol") {
-        let user = part(&source.path["src/".len()..source.path.len() - ".rs".len()], '/', 1);
+        let module = module_of(&source.path).join("::");
         for used in uses(&source) {
-            let name = used.split("::").nth(1).unwrap_or_default();
-            if starts_with(&used, "protocol") && wrong(&user, name) {
+            if starts_with(&used, "protocol") && wrong(layer_of(&module), layer_of(&used)) {
                 found.push(format!("{} uses {used}", source.path));
             }
         }
@@ -158,8 +142,10 @@ fn protocol_uses(wrong: impl Fn(&str, &str) -> bool) -> Vec<String> {
     found
 }
 
-fn part(text: &str, separator: char, index: usize) -> String {
-    text.split(separator).nth(index).unwrap_or_default().to_owned()
+/// The folder of a path in the protocol. In `roles`, each module is a layer of its own.
+fn layer_of(path: &str) -> &str {
+    let mut names = path.split("::").skip(1);
+    names.find(|name| *name != "roles").unwrap_or_default()
 }
 
 /// Whether `used` is the module `allowed` or lies in it.
@@ -172,7 +158,7 @@ fn uses(source: &Source) -> Vec<String> {
     uses_in(&module_of(&source.path), &code_of(&source.text))
 }
 
-/// `src/protocol/master/lease.rs` is the module `[protocol, master, lease]`.
+/// `src/protocol/state/lease.rs` is the module `[protocol, state, lease]`.
 fn module_of(path: &str) -> Vec<String> {
     let below = path["src/".len()..].trim_end_matches(".rs");
     let names = below.split('/').filter(|name| !["mod", "lib", "main"].contains(name));
