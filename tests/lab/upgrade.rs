@@ -92,7 +92,6 @@ fn order(cluster: &Cluster, master: &str) -> Vec<String> {
     names
 }
 
-/// G25
 #[test]
 fn a_rolling_upgrade_of_three_nodes_costs_exactly_one_handover() {
     with_each_older(|older| {
@@ -147,7 +146,6 @@ fn a_node_goes_back_to_the_build_before_and_takes_part_again() {
 }
 
 /// R78: charlie may know nothing of checks, and is the only one left who has the incident record.
-/// G81
 #[test]
 fn a_voter_of_the_build_before_carries_an_incident_to_the_next_master() {
     with_each_older(|older| {
@@ -273,7 +271,6 @@ fn stored_nodes(place: &Path, holder: &Holder) -> [Node; 3] {
     })
 }
 
-/// G74
 #[test]
 fn what_the_first_published_build_stored_opens_whole() {
     let Some(()) = require(&["ip"]) else { return };

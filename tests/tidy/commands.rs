@@ -31,7 +31,6 @@ const STAND_INS: [(&str, &str); 9] = [
 /// Languages of blocks in which nobody types.
 const NOT_TYPED: [&str; 6] = ["log", "python", "rust", "sql", "text", "yaml"];
 
-/// G76
 #[test]
 fn every_command_in_the_documents_is_one_that_the_program_understands() {
     let mut wrong = Vec::new();

@@ -55,7 +55,7 @@ fn two_of_five_are_partly_and_three_are_an_incident() {
     });
 }
 
-/// M6, G78
+/// M6
 #[test]
 fn the_only_one_of_three_that_can_probe_alerts_nobody() {
     shows(&[MonitorRule::TwoWitnesses, MonitorRule::ErrorIsNoVote], || {
@@ -80,7 +80,7 @@ fn nodes_that_are_cut_off_do_not_outvote_the_others() {
     });
 }
 
-/// M3, G78
+/// M3
 #[test]
 fn a_node_without_its_own_network_has_no_vote() {
     shows(&[MonitorRule::IsolatedNode], || {

@@ -248,7 +248,7 @@ impl World {
 }
 
 /// Promises: P2
-/// R65, G46
+/// R65
 #[test]
 fn no_term_is_used_twice_and_the_rightful_master_may_write_whatever_was_recovered() {
     let mut recoveries = 0;

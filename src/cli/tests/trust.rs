@@ -46,7 +46,6 @@ fn a_user_made_for_the_daemon_is_believed_where_only_root_could_let_it_in() {
     assert!(!is_believed(DAEMON, &[("/run/quorate", DAEMON, 0o757), RUN, ROOT]));
 }
 
-/// G66
 #[test]
 fn a_stranger_is_believed_nowhere_else() {
     assert!(!is_believed(STRANGER, &[("/tmp/quorate-1000", STRANGER, 0o755), TMP, ROOT]));
@@ -55,7 +54,6 @@ fn a_stranger_is_believed_nowhere_else() {
     assert!(!is_believed(STRANGER, &[("/run/quorate", DAEMON, 0o755), RUN, ROOT]));
 }
 
-/// G66
 #[test]
 fn a_directory_that_a_stranger_made_in_tmp_is_doubted_whoever_answers_there() {
     assert!(!is_believed(0, &[("/tmp/quorate-1000", STRANGER, 0o755), TMP, ROOT]));

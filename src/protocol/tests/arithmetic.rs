@@ -19,7 +19,7 @@ fn a_majority_is_more_than_half() {
 }
 
 /// Promises: P1
-/// R22, F28, G8
+/// R22, F28
 #[test]
 fn a_lease_ends_before_the_promise_it_leans_on_for_every_pair_of_clocks_within_the_bound() {
     for timing in [Timing::LAN, Timing::DEFAULT, Timing::WAN] {

@@ -198,7 +198,6 @@ fn the_lost_master_is_never_barred_even_if_its_position_is_unknown() {
 }
 
 /// Promises: P7
-/// G22
 #[test]
 fn without_a_master_only_a_forced_transfer_elects_a_stale_replica() {
     for asked in [B, C] {
@@ -259,7 +258,7 @@ fn a_write_for_a_lagging_node_does_not_delay_the_one_in_the_next_term() {
 /// `DATA_SEEDS=N` runs more than the default.
 ///
 /// Promises: P7, P8
-/// R96, G21
+/// R96
 #[test]
 fn no_confirmed_write_is_lost_however_masters_end() {
     let seeds = env::var("DATA_SEEDS").map_or(25, |count| count.parse().unwrap());

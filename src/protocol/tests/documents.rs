@@ -15,7 +15,6 @@ use crate::types::{Nonce, Term};
 const NEW: Failback = Failback::After(Duration::from_secs(77));
 
 /// Promises: P4
-/// G48
 #[test]
 fn an_acknowledged_edit_survives_its_master() {
     let mut cluster = TestCluster::led_by_a(3);

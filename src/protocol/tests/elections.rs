@@ -26,7 +26,7 @@ fn nodes_started_together_elect_the_preferred_one() {
 }
 
 /// Promises: P1, P7
-/// F04, G6
+/// F04
 #[test]
 fn a_cut_between_the_two_lowest_of_three_changes_nothing() {
     let mut cluster = TestCluster::led_by_a(3);
@@ -99,7 +99,7 @@ fn two_halves_of_four_elect_nobody() {
 }
 
 /// Promises: P7
-/// F01, G3
+/// F01
 #[test]
 fn the_others_elect_when_the_master_dies_within_a_promise_and_little_more() {
     let mut cluster = TestCluster::led_by_a(3);
@@ -247,7 +247,7 @@ fn a_chain_of_five_settles_on_one_master() {
 }
 
 /// Promises: P2
-/// F18, G2
+/// F18
 #[test]
 fn every_new_master_has_a_higher_term_over_restarts_of_everybody() {
     let mut cluster = TestCluster::led_by_a(3);

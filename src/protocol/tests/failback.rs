@@ -62,7 +62,6 @@ fn a_step_down_without_a_hold_off_lasts_as_long() {
 }
 
 /// Promises: P8
-/// G13
 #[test]
 fn the_next_master_knows_of_a_transfer_that_it_had_no_part_in() {
     let mut cluster = led_for_long();

@@ -50,7 +50,7 @@ fn a_leaving_master_hands_over_and_goes() {
 }
 
 /// Promises: P9, P10
-/// R36, F88, G12
+/// R36, F88
 #[test]
 fn a_handover_nobody_can_take_is_refused_and_stops_nothing() {
     let mut cluster = TestCluster::led_by_a(3);
@@ -150,7 +150,7 @@ fn a_successor_whose_disk_hangs_is_passed_over_without_a_lease_wait() {
 }
 
 /// Promises: P9
-/// R36, G12
+/// R36
 #[test]
 fn nothing_stops_for_a_target_that_stood_still_just_now() {
     for asked in [A, C] {

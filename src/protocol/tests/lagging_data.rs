@@ -42,7 +42,7 @@ fn is_led_by(answer: &ClientReply, node: usize) -> bool {
 }
 
 /// Promises: P8
-/// R72, G20
+/// R72
 #[test]
 fn the_preferred_node_does_not_lead_if_another_voter_has_newer_data() {
     let mut cluster = with_max_lag(0);
@@ -59,7 +59,6 @@ fn the_preferred_node_does_not_lead_if_another_voter_has_newer_data() {
 }
 
 /// Promises: P7
-/// G20
 #[test]
 fn data_within_the_allowance_prevents_nobody() {
     let mut cluster = with_max_lag(2);
@@ -119,7 +118,6 @@ fn an_operator_can_choose_older_data_where_nobody_else_can_lead() {
 }
 
 /// Promises: P9
-/// G23
 #[test]
 fn a_transfer_to_older_data_has_to_be_forced() {
     for asked in [A, C] {

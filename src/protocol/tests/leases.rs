@@ -139,7 +139,6 @@ fn a_voter_that_restarts_again_and_again_carries_its_master_and_votes_for_nobody
 
 /// R22, R27: every clock keeps within the bound, and the master's is the slow one, or the fast one.
 /// Promises: P7
-/// G8
 #[test]
 fn clocks_at_the_edges_of_their_bound_cost_nobody_the_mastership() {
     for drift_ppm in [10_000_u32, 50_000] {

@@ -170,7 +170,6 @@ fn an_observer_that_is_down_or_just_back_or_lags_becomes_no_voter() {
 
 /// F70
 /// Promises: P7
-/// G54
 #[test]
 fn an_observer_becomes_a_voter_only_where_it_and_every_voter_hear_each_other() {
     let mut cluster = settled(&[V, V, V, O]);
@@ -263,7 +262,7 @@ fn two_dead_voters_are_replaced_one_after_the_other_under_a_master_that_stays() 
     assert_eq!(voters(&cluster, A), ["a", "b", "c", "f", "g"]);
 }
 
-/// F72, G71
+/// F72
 /// Promises: P10
 #[test]
 fn a_voter_that_was_removed_while_it_was_away_disturbs_nobody_on_its_return() {

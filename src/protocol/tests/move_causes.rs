@@ -103,7 +103,6 @@ fn table() -> BTreeMap<String, [String; 2]> {
 }
 
 /// Promises: P8
-/// G16
 #[test]
 fn mastership_moves_as_the_table_of_the_documents_says() {
     let mut table = table();

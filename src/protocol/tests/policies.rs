@@ -186,7 +186,7 @@ fn where_failover_is_not_automatic_whoever_was_master_last_leads_again_by_itself
 }
 
 /// Promises: P8
-/// F93, G16
+/// F93
 #[test]
 fn in_maintenance_sick_work_and_a_better_node_move_nothing_and_an_operator_does() {
     let mut cluster = TestCluster::of(3, Failback::After(LONG));
@@ -238,7 +238,7 @@ fn a_node_on_standby_leads_where_nobody_else_can() {
 }
 
 /// Promises: P8, P10
-/// R68, G19
+/// R68
 #[test]
 fn where_the_freshest_data_are_required_a_node_out_of_sync_never_leads() {
     let mut cluster = TestCluster::led_by_a(3);

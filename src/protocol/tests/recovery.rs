@@ -58,7 +58,6 @@ fn two_recoveries_whose_clocks_are_behind_the_known_term_begin_in_different_term
 }
 
 /// Promises: P1
-/// G45
 #[test]
 fn of_two_recoveries_exactly_one_ends_the_later_one_or_one_that_had_no_master() {
     let unled = |began| Recovery { began: Term(began), newest: Term(began) };

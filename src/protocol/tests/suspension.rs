@@ -61,7 +61,7 @@ fn nobody_acts_until_any_node_ends_it_and_then_the_same_master_at_once() {
 }
 
 /// Promises: P1, P7
-/// R77, G17
+/// R77
 #[test]
 fn it_survives_the_loss_of_the_master_and_the_restart_of_all() {
     let mut cluster = suspended();

@@ -144,7 +144,7 @@ fn another_document_at_the_same_position_gets_no_vote() {
 }
 
 /// Promises: P1, P6, P11
-/// R8, G27
+/// R8
 #[test]
 fn a_quiet_stopping_leading_or_failed_node_votes_for_nobody() {
     let quiet = bound(|poll| poll.quiet_left = Some(SECOND));

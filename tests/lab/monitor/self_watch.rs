@@ -64,7 +64,6 @@ fn a_master_that_was_lost_during_maintenance_is_reported_once_that_has_expired()
     });
 }
 
-/// G79
 #[test]
 fn one_of_two_reports_the_lost_quorum_once_across_its_restart() {
     let (mut cluster, shop) = watched(2, "watch: {quorum: 3s, nodes: off, reboot: 1s}\n");

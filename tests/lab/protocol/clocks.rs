@@ -50,7 +50,7 @@ fn all_clocks(ppm: i64) -> String {
     format!("clock boot {ppm} 0\nclock raw {ppm} 0\nclock monotonic {ppm} 0")
 }
 
-/// F28, G8
+/// F28
 #[test]
 fn a_slow_master_and_fast_voters_within_the_bound_never_act_at_once() {
     let Some((frail, network, master, others)) = Frail::apart() else { return };

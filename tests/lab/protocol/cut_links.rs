@@ -6,7 +6,7 @@
 use crate::lab::support::namespace_cluster::NamespaceCluster;
 use crate::support::cluster::report;
 
-/// F04, G6
+/// F04
 #[test]
 fn cutting_the_link_between_the_two_lowest_moves_nothing_and_doubles_nobody() {
     let Some(led) = NamespaceCluster::of(3) else { return };
@@ -38,7 +38,7 @@ fn a_master_that_cannot_hear_one_node_stays_master() {
     led.stays_with_alpha();
 }
 
-/// F02, F03, G1
+/// F02, F03
 #[test]
 fn an_isolated_master_stops_before_the_next_one_acts_and_follows_after_the_heal() {
     let Some(led) = NamespaceCluster::of(3) else { return };
@@ -51,7 +51,7 @@ fn an_isolated_master_stops_before_the_next_one_acts_and_follows_after_the_heal(
     assert_eq!(led.cluster.settles(), (heir, later));
 }
 
-/// H24, G4
+/// H24
 #[test]
 fn a_follower_that_was_cut_off_disturbs_nobody_when_it_returns() {
     let Some(led) = NamespaceCluster::of(3) else { return };

@@ -209,7 +209,7 @@ fn assert_linearizable(record: &Record) {
     panic!("no order explains the {} edits in {file}", record.edits.len());
 }
 
-/// R43, H47, G48
+/// R43, H47
 #[test]
 fn edits_from_all_nodes_under_faults_have_one_order() {
     let mut scene = EditedCluster::new();

@@ -43,7 +43,7 @@ fn two_groups_that_share_one_node_have_one_stable_master() {
     assert_eq!(led.cluster.settles(), (heir, later));
 }
 
-/// F11, G5
+/// F11
 #[test]
 fn an_even_split_has_no_master_on_either_side_until_it_heals() {
     let Some(led) = NamespaceCluster::of(4) else { return };

@@ -3,7 +3,7 @@
 use crate::support::polling::eventually;
 use crate::support::run_cluster::RunCluster;
 
-/// R77, G17
+/// R77
 #[test]
 fn maintenance_with_stop_succeeds_once_nothing_runs_anywhere_and_any_node_ends_it() {
     let mut stage = RunCluster::of(3);

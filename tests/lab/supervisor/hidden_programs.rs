@@ -43,7 +43,6 @@ fn record(node: &Node) -> PathBuf {
 }
 
 /// F99: also if its environment could never be read.
-/// G26
 #[test]
 fn what_the_last_daemon_saw_dies_before_the_next_one_takes_part() {
     let Some(prefix) = uncontained() else { return };
@@ -70,7 +69,6 @@ fn what_the_last_daemon_saw_dies_before_the_next_one_takes_part() {
 }
 
 /// F36: they do not see that their daemon is dead.
-/// G26
 #[test]
 fn what_supervisors_that_stand_still_run_is_dead_before_the_next_daemon_takes_part() {
     let mut stage = RunCluster::of(1);
@@ -196,7 +194,6 @@ fn a_killed_client_leaves_its_node_a_vote_also_where_processes_are_hidden() {
 }
 
 /// It is never in a list of processes for long, and dies with its process group.
-/// G26
 #[test]
 fn what_forks_and_ends_on_and_on_is_dead_before_the_next_begins() {
     let Some(prefix) = uncontained() else { return };

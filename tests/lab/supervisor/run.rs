@@ -6,7 +6,6 @@ use crate::support::node::Node;
 use crate::support::polling::eventually;
 use crate::support::run_cluster::RunCluster;
 
-/// G26
 #[test]
 fn a_stubborn_program_is_dead_before_the_next_begins_when_its_node_is_cut_off() {
     let Some(led) = NamespaceCluster::of(3) else { return };

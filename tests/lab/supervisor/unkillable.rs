@@ -87,7 +87,7 @@ impl Stuck {
 }
 
 /// F97: the lease is the limit of what is promised; what hangs cannot act meanwhile.
-/// R34, G27
+/// R34
 #[test]
 fn a_node_whose_program_cannot_be_killed_votes_for_nobody_before_it_is_dead() {
     let Some(mut stuck) = Stuck::program() else { return };
@@ -122,7 +122,6 @@ fn a_node_whose_program_cannot_be_killed_votes_for_nobody_before_it_is_dead() {
 }
 
 /// F97: its supervisors live, and cannot end it either.
-/// G27
 #[test]
 fn a_daemon_that_is_started_again_takes_no_part_before_what_hangs_is_dead() {
     let Some(mut stuck) = Stuck::program() else { return };

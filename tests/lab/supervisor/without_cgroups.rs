@@ -66,7 +66,6 @@ pub(crate) fn kill_all(stage: &mut RunCluster, client: &Running) {
 }
 
 /// The system cuts this name within a character.
-/// G26
 #[test]
 fn a_program_whose_name_is_no_text_is_dead_before_the_next_begins() {
     let Some(prefix) = uncontained() else { return };
@@ -202,7 +201,7 @@ fn ends_what_was_left(mut stage: RunCluster) {
     assert!(stage.cluster.node("alpha").log().contains("an earlier daemon left running"));
 }
 
-/// F99, G26
+/// F99
 #[test]
 fn what_daemon_client_and_supervisor_left_dies_before_the_next_daemon_takes_part() {
     if let Some(stage) = abandoned() {
@@ -220,7 +219,6 @@ fn what_was_left_running_dies_before_the_recovered_node_is_master() {
 }
 
 /// F97: it belongs to another user, and this daemon has no CAP_KILL.
-/// G27
 #[test]
 fn a_process_that_may_not_be_killed_is_named_and_its_node_votes_for_nobody() {
     let Some(prefix) = uncontained() else { return };

@@ -65,7 +65,6 @@ fn terms() -> Vec<u64> {
     (1..=CROWD).map(|index| index * 7_919 % 61 + 1).collect()
 }
 
-/// G33
 #[test]
 fn in_a_crowd_nobody_passes_after_a_higher_term_was_let_pass() {
     let world = World::new();
@@ -90,7 +89,6 @@ fn in_a_crowd_nobody_passes_after_a_higher_term_was_let_pass() {
     }
 }
 
-/// G33
 #[test]
 fn checks_that_are_killed_at_any_moment_leave_a_whole_term_that_never_falls() {
     let world = World::new();
@@ -161,7 +159,6 @@ fn a_check_killed_at_any_step_leaves_the_old_or_the_new_term() {
     }
 }
 
-/// G33
 #[test]
 fn a_disk_that_fails_lets_nobody_pass_and_keeps_a_whole_term() {
     let Some(frail) = Frail::new() else { return };

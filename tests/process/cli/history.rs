@@ -19,7 +19,6 @@ fn masters(node: &Node) -> Vec<(String, u64)> {
     reigns.into_iter().filter_map(|reign| Some((reign.master?, reign.term?))).collect()
 }
 
-/// G65
 #[test]
 fn a_history_survives_kills_and_restarts_and_shows_who_was_master_for_how_long() {
     let mut cluster = Cluster::of(3);

@@ -75,7 +75,6 @@ fn roles(roles: &[(&str, &str)]) -> Vec<(String, String)> {
     roles.iter().map(|(id, role)| ((*id).to_owned(), (*role).to_owned())).collect()
 }
 
-/// G51
 #[test]
 fn a_node_is_added_promoted_and_another_removed_and_every_remark_stays() {
     let (mut cluster, delta, line) = remarked();
@@ -146,7 +145,7 @@ fn one_voter_is_swapped_for_another_in_steps_that_are_shown() {
     assert!(listed(&mut cluster, "alpha").contains(&echo));
 }
 
-/// F71, F74, G56
+/// F71, F74
 #[test]
 fn a_removal_that_would_do_harm_is_refused_and_the_master_hands_over_first_if_so_asked() {
     let mut cluster = Cluster::of(3);
@@ -181,7 +180,6 @@ fn a_removal_that_would_do_harm_is_refused_and_the_master_hands_over_first_if_so
     refused.refused(65, &["unknown value `king`"]);
 }
 
-/// G18
 #[test]
 fn standby_moves_the_mastership_says_who_set_it_and_ends_by_itself() {
     let mut cluster = Cluster::of(3);
@@ -204,7 +202,6 @@ fn standby_moves_the_mastership_says_who_set_it_and_ends_by_itself() {
     assert!(online.contains("\"unchanged\""), "{online}");
 }
 
-/// G16
 #[test]
 fn maintenance_is_shown_until_it_is_taken_back_and_nobody_takes_over_meanwhile() {
     let mut cluster = Cluster::of(3);

@@ -102,7 +102,6 @@ fn a_node_that_was_away_says_which_documents_it_did_not_see_and_its_files_tell_w
     }
 }
 
-/// G49
 #[test]
 fn who_edits_second_sees_both_changes_and_has_both_where_no_line_was_changed_twice() {
     let mut cluster = with_master();

@@ -120,7 +120,6 @@ fn a_release_that_is_not_what_its_checksums_say_changes_nothing() {
     image.install(&words).refused(65, &["no line for quorate"]);
 }
 
-/// G72
 #[test]
 fn a_program_that_does_not_run_or_does_not_take_the_settings_replaces_nothing() {
     let image = Image::new();
@@ -155,7 +154,6 @@ fn what_leads_out_of_the_folder_is_not_followed() {
     }
 }
 
-/// G75
 #[test]
 fn uninstalling_keeps_settings_and_state_until_they_are_to_be_purged() {
     let image = Image::new();

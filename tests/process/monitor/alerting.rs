@@ -20,7 +20,6 @@ use crate::support::skipping::has_time_zones;
 use crate::support::stub_server::{StubServer, response};
 
 /// Promises: P4
-/// G77
 #[test]
 fn an_outage_is_reported_once_through_an_edit_a_failover_and_a_restart_of_all() {
     let mut cluster = Cluster::of(3);
@@ -47,7 +46,6 @@ fn an_outage_is_reported_once_through_an_edit_a_failover_and_a_restart_of_all() 
     eventually("every node has the event", || node.log().find("läden is up again after"));
 }
 
-/// G80
 #[test]
 fn a_message_whose_master_died_before_the_answer_comes_again_with_its_id_and_a_mark() {
     let mut cluster = Cluster::of(3);
@@ -91,7 +89,6 @@ fn people_learn_who_has_acknowledged_and_a_program_gets_only_down_and_up() {
     assert_eq!(shop.is_told(&["down", "up"])[1].1["severity"], "critical");
 }
 
-/// G81
 #[test]
 fn an_open_incident_survives_a_recovery_and_a_join() {
     let mut cluster = Cluster::of(2);
@@ -116,7 +113,6 @@ fn an_open_incident_survives_a_recovery_and_a_join() {
     shop.is_told(&["down", "up"]);
 }
 
-/// G81
 #[test]
 fn a_cluster_restored_from_its_backup_reports_only_the_end_of_an_open_incident() {
     let mut cluster = Cluster::of(1);
@@ -136,7 +132,6 @@ fn a_cluster_restored_from_its_backup_reports_only_the_end_of_an_open_incident()
     shop.is_told(&["down", "up"]);
 }
 
-/// G82
 #[test]
 fn without_checks_there_is_no_thread_for_them_and_no_record() {
     let mut cluster = Cluster::of(1);

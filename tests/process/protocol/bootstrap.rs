@@ -61,7 +61,7 @@ fn only_the_master_says_yes_by_its_exit_code() {
     assert_eq!(cluster.node("charlie").ask(&["is-master"]).code, 69);
 }
 
-/// F12, G5
+/// F12
 #[test]
 fn without_a_majority_nobody_is_master() {
     let mut cluster = Cluster::of(3);
@@ -123,7 +123,6 @@ fn forget_acting(cluster: &mut Cluster, names: &[&str]) {
 }
 
 /// alpha is a cluster of its own already when two more lines are added to the file it came from.
-/// G1
 #[test]
 fn two_new_nodes_found_no_second_cluster_beside_the_one_that_runs() {
     let mut cluster = Cluster::unfounded(3);

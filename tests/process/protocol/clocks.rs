@@ -6,7 +6,7 @@ use crate::support::fault_injection::Frail;
 
 const DAY_MS: i64 = 86_400_000;
 const HOUR_MS: i64 = 3_600_000;
-/// F30, F38, F46, F82, G7
+/// F30, F38, F46, F82
 #[test]
 fn a_wall_clock_that_jumps_is_reported_and_moves_nothing() {
     let Some((frail, master, term)) = Frail::settled(3) else { return };
@@ -30,7 +30,7 @@ fn a_wall_clock_that_jumps_is_reported_and_moves_nothing() {
 }
 
 /// F82: certificates have dates, and nobody asks for them.
-/// R74, G7
+/// R74
 #[test]
 fn nodes_that_start_in_1970_know_each_other_by_their_keys() {
     let Some(mut frail) = Frail::founded(3) else { return };
@@ -44,7 +44,7 @@ fn nodes_that_start_in_1970_know_each_other_by_their_keys() {
     }
 }
 
-/// R20, F32, G9
+/// R20, F32
 #[test]
 fn a_master_that_was_suspended_for_an_hour_acts_no_more_in_its_old_term() {
     let Some((frail, master, term)) = Frail::settled(3) else { return };

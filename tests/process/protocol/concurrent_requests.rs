@@ -25,7 +25,7 @@ fn ask(socket: &Path, to: &str) -> HandoverReport {
     }
 }
 
-/// H45, G15
+/// H45
 #[test]
 fn of_a_thousand_transfers_at_once_one_happens_at_a_time_and_each_is_answered() {
     let cluster = Cluster::of(3);

@@ -42,7 +42,6 @@ fn streak_at_takeover(cluster: &Cluster) -> (String, u64) {
     })
 }
 
-/// G10
 #[test]
 fn a_returning_preferred_node_takes_over_after_its_cooldown_and_not_before() {
     let (mut cluster, _) = led_by_alpha();
@@ -54,7 +53,7 @@ fn a_returning_preferred_node_takes_over_after_its_cooldown_and_not_before() {
     assert!(log.contains("handing over to alpha: failback to the preferred node"), "{log}");
 }
 
-/// F90, G10
+/// F90
 #[test]
 fn a_flap_of_the_preferred_node_restarts_its_cooldown() {
     let (mut cluster, _) = led_by_alpha();

@@ -32,7 +32,7 @@ fn a_killed_master_is_replaced_and_returns_as_a_follower() {
     assert_eq!(cluster.settles(), (second, later));
 }
 
-/// F105, G11, G25
+/// F105
 #[test]
 fn a_terminated_master_hands_over_before_it_ends() {
     let mut cluster = Cluster::of(3);
@@ -47,7 +47,7 @@ fn a_terminated_master_hands_over_before_it_ends() {
     assert!(log.contains(&format!("handing over to {heir}")), "{log}");
 }
 
-/// F34, G1
+/// F34
 #[test]
 fn a_frozen_master_is_replaced_and_never_acts_again_when_it_thaws() {
     let mut cluster = Cluster::of(3);
@@ -62,7 +62,6 @@ fn a_frozen_master_is_replaced_and_never_acts_again_when_it_thaws() {
     assert_ne!(master, frozen);
 }
 
-/// G4, G25
 #[test]
 fn restarting_each_follower_in_turn_moves_nothing() {
     let mut cluster = Cluster::of(3);
@@ -77,7 +76,6 @@ fn restarting_each_follower_in_turn_moves_nothing() {
     });
 }
 
-/// G4
 #[test]
 fn killing_each_follower_in_turn_moves_nothing() {
     let mut cluster = Cluster::of(3);
@@ -89,7 +87,7 @@ fn killing_each_follower_in_turn_moves_nothing() {
     }
 }
 
-/// F18, F27, G2
+/// F18, F27
 #[test]
 fn a_cluster_that_was_killed_whole_comes_back_with_a_higher_term() {
     let mut cluster = Cluster::of(3);
@@ -117,7 +115,7 @@ fn an_operator_moves_mastership_to_a_named_node() {
     assert_eq!((now, later), (target, term + 1));
 }
 
-/// F88, G12
+/// F88
 #[test]
 fn a_transfer_to_a_node_that_is_down_stops_nothing() {
     let mut cluster = Cluster::of(3);

@@ -13,7 +13,6 @@ use crate::support::command::Running;
 use crate::support::polling::eventually;
 use crate::support::run_cluster::RunCluster;
 
-/// G13
 #[test]
 fn a_transfer_stays_for_a_whole_failback_delay_and_says_when_it_ends() {
     let mut cluster = ClusterBuilder::of(3).failback("5s").start();
@@ -39,7 +38,6 @@ fn a_transfer_stays_for_a_whole_failback_delay_and_says_when_it_ends() {
     assert!(asked.left_of(Duration::from_secs(5)).is_zero(), "alpha is back early");
 }
 
-/// G14
 #[test]
 fn a_step_down_outlives_restarts_of_all_daemons_until_it_is_taken_back() {
     let mut cluster = Cluster::of(3);
@@ -68,7 +66,6 @@ fn a_step_down_outlives_restarts_of_all_daemons_until_it_is_taken_back() {
     cluster.settles_on("alpha", &["bravo", "charlie"]);
 }
 
-/// G16
 #[test]
 fn in_maintenance_a_program_that_keeps_failing_moves_nothing_and_is_told_of() {
     let mut stage = RunCluster::of(3);

@@ -19,13 +19,13 @@ fn a_program_on_every_node_runs_on_the_master_only_and_moves_with_a_transfer() {
     });
 }
 
-/// F96, F101, G26
+/// F96, F101
 #[test]
 fn a_stubborn_program_is_dead_before_the_next_begins_when_its_daemon_is_killed() {
     RunCluster::of(3).succeeds_after(Cluster::crash);
 }
 
-/// R33, F34, F96, G26
+/// R33, F34, F96
 #[test]
 fn a_stubborn_program_is_dead_before_the_next_begins_when_its_daemon_stands_still() {
     RunCluster::of(3).succeeds_after(|cluster, master| {
@@ -86,7 +86,7 @@ fn a_program_whose_client_stands_still_dies_with_its_last_extension() {
     front.signal(Signal::KILL);
 }
 
-/// F100, G26
+/// F100
 #[test]
 fn a_program_that_forks_on_and_on_is_killed_whole() {
     let mut stage = RunCluster::of(1);

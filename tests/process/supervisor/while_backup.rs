@@ -72,7 +72,7 @@ fn a_program_for_backups_ends_with_its_daemon_and_its_quorum() {
     stage.all_die();
 }
 
-/// F104, G28
+/// F104
 #[test]
 fn a_program_that_fails_at_once_again_and_again_gives_mastership_away() {
     let stage = RunCluster::of(3);

@@ -95,7 +95,7 @@ fn random_faults_alone_show_that_the_rules_of_stability_are_needed() {
     assert_eq!(survivors, []);
 }
 
-/// M8, M10, M11, M12, G79
+/// M8, M10, M11, M12
 #[test]
 fn every_seed_reports_lost_voters_lost_quorums_and_unwatched_checks() {
     sweep(watching_faults::run_seed, ["lost voters", "lost quorums", "unwatched checks"]);
@@ -222,7 +222,7 @@ fn random_faults_alone_show_that_the_rules_of_evidence_are_needed() {
     assert_eq!(survivors, []);
 }
 
-/// N1, N2, N8, N9, G77
+/// N1, N2, N8, N9
 #[test]
 fn every_seed_reports_each_incident_once() {
     sweep(faults::run_seed, ["masters", "incidents", "notices", "marked repetitions"]);

@@ -194,7 +194,6 @@ fn alarms_of_the_daemon_are_counted_like_events_of_the_protocol() {
     assert_eq!(codes.map(|code| counts.of(code)), [1, 1, 1, 0]);
 }
 
-/// G64
 #[test]
 fn a_follower_that_stands_still_is_kept_and_told_how_much_it_missed() {
     let test_dir = TestDir::new();

@@ -104,7 +104,7 @@ fn remaining(news: &mut EventStream) -> Vec<(u64, u64)> {
 
 const QUEUE: u64 = FOLLOWER_QUEUE_MAX as u64;
 
-/// H43, G64
+/// H43
 #[test]
 fn a_follower_that_does_not_read_holds_nobody_up() {
     let mut ring = EventRing::default();
@@ -116,7 +116,6 @@ fn a_follower_that_does_not_read_holds_nobody_up() {
     }
 }
 
-/// G64
 #[test]
 fn a_slow_follower_is_told_how_many_events_are_missing_where_they_are_missing() {
     let mut ring = EventRing::default();

@@ -67,7 +67,7 @@ fn a_follower_serves_readers_and_a_master_everybody() {
     assert_eq!((master.role(), master.term()), ("master", Term(8)));
 }
 
-/// G62: `ready` would end a maintenance that was set in HAProxy.
+/// `ready` would end a maintenance that was set in HAProxy.
 #[test]
 fn the_agent_answers_only_up_or_down() {
     let mut snapshot = follower();

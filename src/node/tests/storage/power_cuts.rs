@@ -132,7 +132,7 @@ fn cuts(steps: &[Step]) -> (usize, usize) {
     (sound, all.len() - sound)
 }
 
-/// R1, F50, G36
+/// R1, F50
 #[test]
 fn no_power_cut_leaves_anything_but_the_old_or_the_new_record() {
     for steps in [&STEPS[..], &NEW_FILE_STEPS] {

@@ -72,7 +72,7 @@ fn sweep(seeds: Range<u64>) -> (Counters, Breaks) {
     totals.into_inner().expect("no worker panics")
 }
 
-/// F10, F68, G1
+/// F10, F68
 #[test]
 fn a_thousand_seeds_keep_every_promise() {
     let seeds = seeds_or(EVERY_TIME);

@@ -70,26 +70,26 @@ fn sections(path: &str, titles: &[&str]) -> String {
 
 const DISASTER: &str = "contrib/doc/disaster.md";
 
-/// F63, F64, F65, F72, G47
+/// F63, F64, F65, F72
 #[test]
 fn the_page_brings_back_one_lost_damaged_rolled_back_or_cloned_disk() {
     let all = ["One disk", "A state file", "A virtual machine", "A machine was cloned"];
     play(&sections(DISASTER, &all));
 }
 
-/// F75, G47
+/// F75
 #[test]
 fn the_page_goes_on_after_the_majority_is_lost() {
     play(&sections(DISASTER, &["The majority is lost"]));
 }
 
-/// R61, F75, G47
+/// R61, F75
 #[test]
 fn the_page_goes_on_from_a_backup_alone_and_from_one_half() {
     play(&sections(DISASTER, &["All is lost", "Two halves"]));
 }
 
-/// F76, G47
+/// F76
 #[test]
 fn the_page_ends_a_recovery_that_was_wrong() {
     play(&sections(DISASTER, &["Somebody recovered"]));
@@ -149,7 +149,6 @@ const PLAYED: [&str; 10] = [
     "contrib/doc/upgrade.md",
 ];
 
-/// G76
 #[test]
 fn every_page_with_a_story_is_played() {
     let pages = pages::all().into_iter();

@@ -153,7 +153,6 @@ impl Machines {
     }
 }
 
-/// G76
 #[test]
 fn the_tutorial_is_as_it_says_under_three_real_inits() {
     let Some(mut lab) = Machines::installed() else { return };
@@ -232,7 +231,6 @@ fn start_gives_the_state_to_the_user_of_the_service_and_founds_no_second_cluster
     init("shop").refused(69, &["neither systemd, OpenRC nor runit", "quorate init --from -"]);
 }
 
-/// G76
 #[test]
 fn the_readme_types_only_what_the_tutorial_types() {
     let commands = |path: &str| {

@@ -225,7 +225,6 @@ fn a_node_under_openrc_is_installed_upgraded_repaired_and_taken_away_again() {
     });
 }
 
-/// G73
 #[test]
 fn a_node_under_runit_is_upgraded_and_goes_back_to_what_it_ran_before() {
     lives("runit", |host| {
@@ -234,7 +233,6 @@ fn a_node_under_runit_is_upgraded_and_goes_back_to_what_it_ran_before() {
     });
 }
 
-/// G73
 #[test]
 fn a_node_under_systemd_is_upgraded_and_goes_back_to_what_it_ran_before() {
     lives("systemd", |host| {

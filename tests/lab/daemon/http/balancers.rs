@@ -217,7 +217,6 @@ impl HaProxy {
     }
 }
 
-/// G60
 #[test]
 fn haproxy_follows_a_failover_by_checks_and_by_agents() {
     let Some(mut haproxy) = HaProxy::start() else { return };
@@ -225,7 +224,6 @@ fn haproxy_follows_a_failover_by_checks_and_by_agents() {
     haproxy.stop();
 }
 
-/// G62
 #[test]
 fn maintenance_that_was_set_in_haproxy_stays_until_it_is_ended_there() {
     let Some(haproxy) = HaProxy::start() else { return };

@@ -123,7 +123,6 @@ fn status(stream: TcpStream) -> u16 {
     Reply::of(&read_to_end(stream)).expect("nginx answers").status
 }
 
-/// G60
 #[test]
 fn nginx_follows_a_failover() {
     let Some(mut nginx) = Nginx::start() else { return };
@@ -132,7 +131,6 @@ fn nginx_follows_a_failover() {
     nginx.stop();
 }
 
-/// G61
 #[test]
 fn every_request_through_nginx_is_carried_out_once_and_by_the_master() {
     let Some(nginx) = Nginx::start() else { return };

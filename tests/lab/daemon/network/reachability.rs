@@ -27,7 +27,6 @@ fn joined(cluster: &mut Cluster, at: &str, name: &str, address: &str, prefix: &[
 }
 
 /// F70: a firewall that lets in answers only.
-/// G54
 #[test]
 fn a_newcomer_gets_its_vote_once_it_or_each_voter_can_dial_the_other() {
     let Some(network) = Network::of(4) else { return };

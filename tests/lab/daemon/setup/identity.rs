@@ -20,7 +20,7 @@ fn other_machine(cluster: &Cluster) -> Option<Holder> {
     Some(holder)
 }
 
-/// F64, G37
+/// F64
 #[test]
 fn a_clone_on_another_machine_refuses_to_start_and_a_state_that_moved_is_confirmed() {
     let mut cluster = Cluster::of(3);

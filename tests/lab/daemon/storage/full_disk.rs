@@ -12,7 +12,7 @@ use crate::support::command::{must, run};
 use crate::support::node::Node;
 use crate::support::polling::eventually;
 
-/// F48, G35
+/// F48
 #[test]
 fn nodes_whose_disks_are_full_elect_a_master_take_an_edit_and_archive_it_later() {
     let Some(holder) = Holder::try_new(&["--mount"]) else { return };

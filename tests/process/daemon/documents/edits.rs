@@ -68,7 +68,6 @@ fn a_file_applied_at_a_follower_becomes_the_document_everywhere() {
     );
 }
 
-/// G49
 #[test]
 fn of_two_edits_of_one_revision_the_second_is_refused_and_changes_nothing() {
     let mut cluster = with_master(3);
@@ -228,7 +227,6 @@ fn edits_that_one_machine_makes_at_once_follow_one_another() {
     assert_eq!(shown(&mut cluster, "alpha").1, before + 8);
 }
 
-/// G24
 #[test]
 fn a_command_that_is_repeated_succeeds_again_and_changes_nothing() {
     let mut cluster = with_master(3);

@@ -145,7 +145,6 @@ fn an_edit_by_hand_that_the_master_refuses_is_kept_with_the_reason() {
     assert_eq!(shown(&mut cluster, "alpha")["revision"], 1);
 }
 
-/// G50
 #[test]
 fn of_twenty_edits_by_hand_on_two_nodes_at_once_none_is_lost() {
     let mut cluster = with_master();
@@ -206,7 +205,6 @@ fn an_edit_by_hand_while_the_daemon_was_down_is_proposed_or_kept_if_others_came_
     });
 }
 
-/// G50
 #[test]
 fn an_edit_by_hand_that_a_killed_daemon_had_in_hand_is_kept() {
     let mut cluster = with_master();

@@ -6,7 +6,7 @@ use crate::support::fencing::{fenced, has_acted, held_after, runs, waiting_after
 use crate::support::hooked_cluster::Deed;
 use crate::support::polling::eventually;
 
-/// R66, G32
+/// R66
 #[test]
 fn nothing_acts_for_a_lost_master_before_its_fence_hook_succeeded() {
     let (mut hooked, first) = fenced();
@@ -34,7 +34,7 @@ fn nothing_acts_for_a_lost_master_before_its_fence_hook_succeeded() {
     assert!(done < acts, "{:?}", hooked.deeds());
 }
 
-/// R95, G32
+/// R95
 #[test]
 fn a_fence_outlives_restarts_and_failovers_until_an_operator_confirms_it() {
     let (mut hooked, lost) = fenced();
@@ -102,7 +102,6 @@ fn a_master_whose_backup_hook_fails_is_fenced_although_it_released_and_follows()
 
 /// alpha was down while mastership went from bravo to charlie; then charlie is lost, and bravo
 /// restarts along with alpha.
-/// G32
 #[test]
 fn a_master_that_the_winner_never_saw_is_fenced_by_name() {
     let (mut hooked, first) = fenced();

@@ -36,7 +36,7 @@ fn a_handover_is_undone_before_the_next_master_hook_begins() {
     });
 }
 
-/// F01, F96, F101, G30
+/// F01, F96, F101
 #[test]
 fn a_killed_daemon_is_undone_before_the_next_master_hook_begins() {
     is_undone_before_the_next_begins(|hooked, master| {
@@ -61,7 +61,7 @@ fn a_stopped_daemon_is_undone_before_the_next_master_hook_begins() {
     is_undone_before_the_next_begins(|hooked, master| hooked.cluster.stop(master));
 }
 
-/// F34, G30
+/// F34
 #[test]
 fn a_daemon_that_stands_still_is_undone_before_the_next_master_hook_begins() {
     is_undone_before_the_next_begins(|hooked, master| {
@@ -200,7 +200,6 @@ fn a_master_hook_that_fails_hands_mastership_over() {
     assert!(log.contains("hook master: not today"), "{log}");
 }
 
-/// G29
 #[test]
 fn five_changes_of_role_during_one_hook_leave_the_last_one_applied() {
     let hooked = HookedCluster::of(3, "");
@@ -221,7 +220,7 @@ fn five_changes_of_role_during_one_hook_leave_the_last_one_applied() {
     assert_eq!([last.what.as_str(), &last.step], ["master", "end"]);
 }
 
-/// H69, G31
+/// H69
 #[test]
 fn a_hook_that_others_may_change_is_never_started_and_the_log_says_why() {
     let mut hooked = HookedCluster::founded(1, "");

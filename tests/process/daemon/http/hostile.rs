@@ -220,7 +220,7 @@ fn other_protocols_and_a_queue_of_requests_get_one_answer_and_the_end() {
     is_unmoved(&cluster, &address);
 }
 
-/// H54, G63
+/// H54
 #[test]
 fn a_page_of_another_site_reads_nothing_whatever_its_name_was_bent_to() {
     let mut cluster = super::founded_with(1, |_| "http_hosts: [Shop.example.NET]\n".to_owned());
@@ -304,7 +304,6 @@ fn without_a_word_in_node_yaml_only_this_machine_is_answered() {
 }
 
 /// H56: each idle caller comes again as soon as it is let go.
-/// G59
 #[test]
 fn a_balancer_is_told_who_is_master_whatever_a_crowd_of_idle_callers_does() {
     let (cluster, address) = alone();

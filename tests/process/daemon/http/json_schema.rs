@@ -161,7 +161,6 @@ fn described() -> BTreeSet<String> {
     all
 }
 
-/// G67
 #[test]
 fn what_every_program_reads_is_described_and_every_field_has_a_value_somewhere() {
     let mut cluster = cluster();

@@ -82,7 +82,7 @@ fn every_question_has_its_answer_on_the_master_on_a_follower_and_on_a_node_alone
     says_yes_to(&alpha, &[&["/liveness"]]);
 }
 
-/// G60, G61: the question by which HAProxy and nginx choose the node.
+/// The question by which HAProxy and nginx choose the node.
 #[test]
 fn only_the_master_answers_yes_before_and_after_a_failover() {
     let mut cluster = founded(3);
@@ -120,7 +120,7 @@ fn a_node_on_standby_and_a_witness_are_of_no_use_to_readers() {
     assert_eq!(get(&charlie, "/readiness").status, 200);
 }
 
-/// H57, G59
+/// H57
 #[test]
 fn a_master_that_stood_still_answers_no_to_what_it_was_asked_meanwhile() {
     let mut cluster = founded(3);

@@ -119,7 +119,7 @@ fn two_nodes_join_a_founded_one_and_all_three_vote() {
     assert_eq!((report.role.as_str(), report.newcomers.len()), ("master", 0));
 }
 
-/// H33, G52
+/// H33
 #[test]
 fn of_two_joins_with_one_token_at_once_exactly_one_wins() {
     let (mut cluster, others) = with_master(3, 2);
@@ -139,7 +139,7 @@ fn of_two_joins_with_one_token_at_once_exactly_one_wins() {
     assert!(!body.contains("invites"), "{body}");
 }
 
-/// F77, H31, H32, H34, G52
+/// F77, H31, H32, H34
 #[test]
 fn tokens_that_are_used_over_revoked_foreign_or_guessed_are_refused_alike() {
     let (mut cluster, others) = with_master(1, 6);
@@ -268,7 +268,7 @@ fn a_join_whose_answer_got_lost_is_answered_again() {
     has_line(cluster.node("alpha"), "delta joined before, and was answered again");
 }
 
-/// H35, G53
+/// H35
 #[test]
 fn a_manual_invitation_votes_only_after_its_very_key_was_approved() {
     let (mut cluster, others) = with_master(1, 1);

@@ -74,7 +74,7 @@ fn is_heard_by_all(cluster: &Cluster, name: &str) {
     });
 }
 
-/// F81, G57
+/// F81
 #[test]
 fn the_key_of_a_follower_and_of_the_master_changes_and_mastership_stays() {
     let mut cluster = Cluster::of(3);
@@ -107,7 +107,7 @@ fn the_key_of_a_follower_and_of_the_master_changes_and_mastership_stays() {
     is_heard_by_all(&cluster, "bravo");
 }
 
-/// R74, F81, G57
+/// R74, F81
 #[test]
 fn a_change_of_key_waits_for_a_voter_that_is_down_and_survives_being_killed() {
     let mut cluster = Cluster::of(3);

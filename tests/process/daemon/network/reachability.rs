@@ -10,7 +10,6 @@ use crate::support::rejoining::move_all;
 use crate::support::rejoining::told;
 
 /// F111: of four nodes three must agree; alpha is told of bravo, then of charlie.
-/// G55
 #[test]
 fn after_all_addresses_changed_one_node_is_told_and_the_same_cluster_goes_on() {
     let mut addresses = loopback_addresses(8);

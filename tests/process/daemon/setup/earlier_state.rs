@@ -8,7 +8,6 @@ use crate::support::node::Node;
 
 const STORED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/lab/state-of-f9d3130.tar.gz");
 
-/// G74
 #[test]
 fn a_daemon_could_start_on_what_the_first_published_build_stored() {
     let place = tempfile::tempdir().unwrap();

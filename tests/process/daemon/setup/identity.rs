@@ -38,7 +38,7 @@ fn counts_again(mut cluster: Cluster, name: &str) {
     });
 }
 
-/// R52, F63, G71, G47
+/// R52, F63
 #[test]
 fn a_wiped_disk_comes_back_under_a_new_storage_id_by_what_the_messages_say() {
     let mut cluster = Cluster::of(3);
@@ -81,7 +81,7 @@ fn a_damaged_a_foreign_and_a_neighbours_state_are_named_and_left_out() {
     counts_again(cluster, "charlie");
 }
 
-/// R55, F65, G37
+/// R55, F65
 #[test]
 fn of_two_live_instances_neither_counts_until_one_is_gone() {
     let mut cluster = Cluster::of(3);
@@ -139,7 +139,7 @@ fn of_two_live_instances_neither_counts_until_one_is_gone() {
     });
 }
 
-/// R54, F55, F64, G38
+/// R54, F55, F64
 #[test]
 fn a_disk_that_was_rolled_back_is_known_even_to_those_who_restarted_meanwhile() {
     let mut cluster = Cluster::of(3);

@@ -34,7 +34,7 @@ fn stays_out(node: &Node) {
 }
 
 /// F76: what alpha has by then is of a cluster that the others never belonged to.
-/// R62, G41
+/// R62
 #[test]
 fn after_a_second_recovery_the_old_nodes_still_elect_nobody() {
     let mut cluster = stopped();
@@ -49,7 +49,6 @@ fn after_a_second_recovery_the_old_nodes_still_elect_nobody() {
 }
 
 /// F76: its key was lost with its disk, so whoever calls it finds a stranger there.
-/// G41
 #[test]
 fn beside_a_recovery_with_a_new_key_the_old_nodes_elect_nobody() {
     let mut cluster = stopped();
@@ -63,7 +62,6 @@ fn beside_a_recovery_with_a_new_key_the_old_nodes_elect_nobody() {
 }
 
 /// F76: alpha is recovered from what it had before the others joined, and does not know their keys.
-/// G41
 #[test]
 fn old_nodes_that_a_backup_does_not_list_elect_nobody_beside_it() {
     let mut cluster = Cluster::unfounded(3);
@@ -90,7 +88,6 @@ fn old_nodes_that_a_backup_does_not_list_elect_nobody_beside_it() {
 }
 
 /// F76: alpha, which recovered the cluster, is lost in its turn; charlie is of the first one still.
-/// G41
 #[test]
 fn whoever_joined_a_recovered_cluster_knows_what_it_was_made_from() {
     let mut cluster = stopped();
@@ -109,7 +106,7 @@ fn whoever_joined_a_recovered_cluster_knows_what_it_was_made_from() {
 }
 
 /// Each was recovered while the other one was away, and led.
-/// R105, G45
+/// R105
 #[test]
 fn of_two_recovered_clusters_that_meet_the_later_one_ends() {
     let mut cluster = Cluster::founded(3);
@@ -134,7 +131,7 @@ fn of_two_recovered_clusters_that_meet_the_later_one_ends() {
 }
 
 /// F76: while nobody could reach alpha, the others came back and elected.
-/// R62, G44
+/// R62
 #[test]
 fn a_recovered_master_ends_when_it_reaches_an_old_majority_with_a_master() {
     // The logs of both would show what is the limit here: a moment with two masters.
@@ -158,7 +155,7 @@ fn a_recovered_master_ends_when_it_reaches_an_old_majority_with_a_master() {
     assert!(told(cluster.node("bravo")).unwrap().master.is_some());
 }
 
-/// R102, F142, G43, G47
+/// R102, F142
 #[test]
 fn old_voters_that_came_back_yield_to_a_completed_recovery_also_after_a_restart() {
     let mut cluster = recovered_on_alpha(3);
@@ -189,7 +186,6 @@ fn a_voter_that_never_had_a_master_stores_the_recovery_for_which_it_refuses_to_s
 }
 
 /// F76: the majority only seemed lost, and is silent again when somebody tries once more.
-/// G40
 #[test]
 fn a_recovery_that_ended_for_the_old_majority_is_not_begun_again() {
     let mut cluster = stopped();
@@ -206,7 +202,6 @@ fn a_recovery_that_ended_for_the_old_majority_is_not_begun_again() {
 }
 
 /// It may have a new key since the document was written that the recovery begins from.
-/// G39
 #[test]
 fn a_voter_at_whose_address_another_key_answers_is_not_taken_for_lost() {
     let mut cluster = Cluster::founded(3);

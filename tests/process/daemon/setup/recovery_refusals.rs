@@ -9,7 +9,7 @@ use crate::support::node::Node;
 use crate::support::polling::eventually;
 use crate::support::rejoining::told;
 
-/// F75, H72, G39
+/// F75, H72
 #[test]
 fn a_recovery_is_refused_while_a_voter_answers_and_without_the_clusters_name() {
     let mut cluster = Cluster::of(3);
@@ -78,7 +78,7 @@ fn a_recovered_node_is_quiet_for_a_promise_though_it_never_gave_one() {
 }
 
 /// Two people recover on two machines at once, before either daemon runs again.
-/// R62, G42
+/// R62
 #[test]
 fn the_second_of_two_recoveries_leads_nobody() {
     let mut cluster = Cluster::founded(3);
@@ -95,7 +95,6 @@ fn the_second_of_two_recoveries_leads_nobody() {
 }
 
 /// The majority was only off when alpha was recovered, and a master there has written by its token.
-/// G46
 #[test]
 fn the_rightful_master_may_write_again_after_a_mistaken_recovery_is_undone() {
     let mut cluster = Cluster::founded(3);
@@ -129,7 +128,6 @@ fn the_rightful_master_may_write_again_after_a_mistaken_recovery_is_undone() {
 }
 
 /// In a script, whoever names those that are off answers for these and no others.
-/// G39
 #[test]
 fn a_voter_that_does_not_answer_has_to_be_named_where_others_are() {
     let mut cluster = Cluster::founded(3);

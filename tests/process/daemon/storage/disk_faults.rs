@@ -83,7 +83,6 @@ const CALLS: [(Step, &str); 5] = [
 ];
 
 /// F48, F61, R4: every cell of the table in `storage::write_error`.
-/// G35
 #[test]
 fn a_refusing_disk_is_asked_again_and_one_that_may_have_lost_something_is_not() {
     side_by_side([NO_SPACE, READ_ONLY, TOO_MANY_FILES, INPUT_OUTPUT], |errno| {
@@ -120,7 +119,7 @@ fn a_refusing_disk_is_asked_again_and_one_that_may_have_lost_something_is_not() 
     });
 }
 
-/// F48, G35
+/// F48
 #[test]
 fn a_full_disk_silences_no_node_for_good_and_no_cluster_for_longer_than_it_is_full() {
     let Some((mut frail, master, term)) = Frail::settled(3) else { return };
@@ -212,7 +211,7 @@ fn a_record_is_written_in_the_steps_whose_power_cuts_are_played_through() {
     assert_eq!(all[start..start + STEPS.len()], STEPS.map(Played::call), "{all:?}");
 }
 
-/// R1, R3, F50, G36
+/// R1, R3, F50
 #[test]
 fn a_crash_at_any_step_of_a_write_leaves_the_old_or_the_new_record() {
     // The first write of a start is the loaded state's; then come vote, document, commit.

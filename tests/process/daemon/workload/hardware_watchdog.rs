@@ -60,7 +60,7 @@ fn a_watchdog_is_armed_while_its_node_acts_and_disarmed_at_the_end() {
     assert!(bytes.ends_with('V') && bytes.matches('V').count() == 1, "{bytes}");
 }
 
-/// R31, F36, G34
+/// R31, F36
 /// Promises: P6
 #[test]
 fn a_watchdog_is_not_petted_for_a_daemon_that_stands_still_nor_disarmed_by_its_death() {

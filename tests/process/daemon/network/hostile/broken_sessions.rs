@@ -247,7 +247,7 @@ impl Write for Tap {
     }
 }
 
-/// H19, H20, G69
+/// H19, H20
 #[test]
 fn what_was_recorded_is_worth_nothing_in_its_session_or_in_another() {
     let house = House::new();

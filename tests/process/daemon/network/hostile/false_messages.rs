@@ -165,7 +165,7 @@ fn a_document_that_no_master_wrote_is_never_committed() {
     scene.canary.sings(&scene.cluster);
 }
 
-/// F120, H26, G70
+/// F120, H26
 #[test]
 fn a_flood_of_pre_votes_delays_nobody() {
     const FLOOD: u64 = 1_500;

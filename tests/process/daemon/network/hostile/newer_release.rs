@@ -39,7 +39,7 @@ fn newer_than(document: &Document, term: Term) -> Document {
     }
 }
 
-/// R44, F80, G58
+/// R44, F80
 #[test]
 fn a_document_of_a_later_release_is_kept_byte_by_byte_and_through_a_restart() {
     let mut scene = HostileCluster::with_an_honest_charlie();

@@ -128,7 +128,7 @@ fn whoever_resets_every_connection_is_called_less_and_less_often() {
     door.canary.recovers();
 }
 
-/// H25, G70
+/// H25
 #[test]
 fn a_member_that_asks_without_end_and_never_reads_is_given_up() {
     let door = Door::open();

@@ -302,7 +302,7 @@ pub(super) fn source(cluster: &Cluster, number: usize) -> String {
     format!("{corner}.{}", 100 + number)
 }
 
-/// H03, H04, H05, H06, H07, H09, G68
+/// H03, H04, H05, H06, H07, H09
 #[test]
 fn whoever_proves_no_key_is_refused_by_name_and_moves_nothing() {
     let cluster = without(3, &["charlie"]);
@@ -362,7 +362,7 @@ fn whoever_does_not_get_on_with_it_is_closed_after_five_seconds() {
     canary.recovers();
 }
 
-/// H01, H22, H43, G68
+/// H01, H22, H43
 #[test]
 fn three_hundred_strangers_at_once_keep_no_member_and_no_person_out() {
     let cluster = without(3, &["charlie"]);
