@@ -13,7 +13,7 @@ fn every_number_that_a_comment_cites_is_on_its_page() {
         let unknown = cited(source).into_iter().filter(|number| !listed.contains(number));
         wrong.extend(unknown.map(|number| format!("{}: {number}", source.path)));
     }
-    assert!(wrong.is_empty(), "no such rule, fault or promise:\n{}", wrong.join("\n"));
+    assert!(wrong.is_empty(), "no such rule or fault:\n{}", wrong.join("\n"));
 }
 
 #[test]
@@ -21,7 +21,7 @@ fn every_rule_is_cited_or_says_where_it_is_kept() {
     let sources = ["src/protocol", "src/alerting"].map(program_files);
     let cited: BTreeSet<String> = sources.iter().flatten().flat_map(cited).collect();
     let is_kept = |row: &evidence::Row| {
-        let mut places = row.by_hand.iter().filter_map(|part| part.strip_prefix(KEPT_IN));
+        let mut places = row.evidence.iter().filter_map(|part| part.strip_prefix(KEPT_IN));
         cited.contains(&row.id) || places.any(|place| root().join(place.trim_matches('`')).exists())
     };
     let rows = evidence::rows(RULES).into_iter();
