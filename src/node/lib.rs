@@ -5,7 +5,7 @@
 //! interface only through [`extension`].
 //!
 //! Begin reading at [`serve`], which starts and stops everything, and at [`core::driver`], which
-//! has the only lock around the protocol. `contrib/doc/internals/threads.md` lists all threads.
+//! has the only lock around the protocol.
 //!
 //! | folder | subject |
 //! |---|---|
