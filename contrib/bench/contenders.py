@@ -101,7 +101,13 @@ class Etcd(Cluster):
         self.flags = flags
 
     def line(self, index):
-        return [*lab.Etcd.line(self.place, [machine.address for machine in self.machines], index), *self.flags]
+        members = [f"m{i}=http://{machine.address}:2380" for i, machine in enumerate(self.machines)]
+        peer = f"http://{self.machines[index].address}:2380"
+        client = f"http://{self.machines[index].address}:2379"
+        line = ["etcd", "--name", f"m{index}", "--data-dir", self.place / f"m{index}"]
+        line += ["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer]
+        line += ["--listen-client-urls", client, "--advertise-client-urls", client]
+        return [*line, "--initial-cluster", ",".join(members), "--initial-cluster-state", "new", *self.flags]
 
 
 class Keepalived(Cluster):

@@ -1,10 +1,9 @@
-"""The lab of the programs beside it: real quorate daemons, real etcd members, one machine.
+"""The lab of the programs beside it: real quorate daemons on one machine.
 
 Only Python's standard library. Every process it starts ends with it.
 """
 
-from .etcd import Etcd
-from .machines import Machine, loopback_bytes, network, own_network
+from .machines import Machine, network, own_network
 from .process import (
     PATIENCE,
     ROOT,
@@ -24,7 +23,6 @@ __all__ = [
     "PATIENCE",
     "ROOT",
     "TIMINGS",
-    "Etcd",
     "Machine",
     "Node",
     "Process",
@@ -35,7 +33,6 @@ __all__ = [
     "family",
     "kill_together",
     "logs_on_failure",
-    "loopback_bytes",
     "memory_kib",
     "network",
     "own_network",

@@ -3,7 +3,6 @@
 import os
 import subprocess
 import sys
-from pathlib import Path
 
 from .process import fail
 
@@ -81,12 +80,3 @@ def own_network():
         return False
     os.environ["QUORATE_BENCH_INSIDE"] = "1"
     os.execvp("unshare", ["unshare", *kinds, sys.executable, *sys.argv])
-
-
-def loopback_bytes():
-    """Bytes that this network's loopback carried so far, headers included."""
-    for line in Path("/proc/net/dev").read_text().splitlines():
-        name, _, counters = line.partition(":")
-        if name.strip() == "lo":
-            return int(counters.split()[0])
-    return 0
